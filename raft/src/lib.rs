@@ -2,7 +2,9 @@
 
 mod bootstrap;
 mod codec;
+mod disk_health;
 pub mod durable;
+mod election;
 mod executor;
 pub mod gateway;
 pub mod group;
@@ -17,7 +19,7 @@ pub mod snapshot;
 pub mod status;
 mod task;
 pub mod testing;
-pub mod tick_grid;
+mod timing;
 mod transfer;
 pub mod types;
 

@@ -1,7 +1,9 @@
 //! This node's cluster status, for operators and metrics.
 
+use std::time::Duration;
+
 use crate::group::GroupStatus;
-use crate::meta::{ClusterId, Incarnation};
+use crate::meta::ClusterId;
 pub use crate::network::Contacts;
 use crate::network::Refusal;
 use crate::types::NodeId;
@@ -18,7 +20,13 @@ pub struct ClusterStatus {
     /// Which cluster it is a member of.
     pub cluster: Option<ClusterId>,
     /// The members, by name.
-    pub members: Vec<Incarnation>,
+    pub members: Vec<MemberStatus>,
+    /// Why this member should get no calls; `None` while it is ready.
+    pub unready: Option<String>,
+    /// The current election timeout.
+    pub election: Duration,
+    /// The time that a decision of the slowest group spends on the network.
+    pub decision_time: Duration,
     /// Its feature level; zero before there is a cluster.
     pub level: u32,
     /// Names that may join.
@@ -29,12 +37,42 @@ pub struct ClusterStatus {
     pub is_leaderless: bool,
     /// Reachability in both directions.
     pub contacts: Contacts,
-    /// Problems with its name or membership that peers recently revealed.
+    /// Problems with names, addresses and settings that peers revealed.
     pub warnings: Vec<String>,
     /// How often this node and its peers refused each other, since its start.
     pub refusals: Vec<(Refusal, u64)>,
     /// Whether its counters survive a restart.
     pub persists_counters: bool,
+}
+
+/// A member, as this node sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MemberStatus {
+    /// The member's name.
+    pub name: String,
+    /// The id of the member's incarnation.
+    pub id: NodeId,
+    /// The address that this node dials.
+    pub address: String,
+    /// Whether the member counts towards a majority.
+    pub state: MemberState,
+    /// The round trip from this node; `None` for this node and for a member that is down.
+    pub round_trip: Option<Duration>,
+    /// The members that respond to this node, but not to this member.
+    pub cut_from: Vec<String>,
+}
+
+/// Whether a member counts towards a majority.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MemberState {
+    /// The member responds and takes part in every group.
+    Up,
+    /// The member responds, but is still catching up or has no contact with a leader.
+    Unready,
+    /// The member cannot write to its data directory, for this reason.
+    DiskFault(String),
+    /// The member does not respond to this node.
+    Down,
 }
 
 /// How far a node has come.

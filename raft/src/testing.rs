@@ -305,6 +305,7 @@ impl MemoryCluster {
             Arc::new(MemoryGroupHandle { me, group: Arc::clone(group) }) as Arc<dyn GroupHandle>
         };
         let parts = GatewayParts {
+            timing: Arc::default(),
             me,
             session: me,
             groups: self.groups.iter().map(handle).collect(),

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use openraft::network::{RPCOption, RaftNetworkFactory as _, RaftNetworkV2 as _};
+use openraft::network::{RPCOption, RaftNetworkV2 as _};
 use openraft::raft::TransferLeaderRequest;
 use openraft_rt::WatchReceiver as _;
 
@@ -53,19 +53,22 @@ impl Group {
             let last = state.log_ids.last().or(state.log_ids.purged()).copied();
             (*state.vote_ref(), last)
         });
-        let (vote, last) = state.await.map_err(|_| TransferError::NotLeader)?;
+        // The group's task may be waiting for the disk.
+        let state = tokio::time::timeout(self.timing.lease(), state).await;
+        let state = state.map_err(|_| TransferError::TimedOut)?;
+        let (vote, last) = state.map_err(|_| TransferError::NotLeader)?;
         let request = TransferLeaderRequest::new(vote, to, last);
-        let mut client = factory.for_group(self.id()).new_heartbeat_client(to, &member).await;
+        let mut client = factory.for_group(self.id()).network(to, &member);
+        let timeout = self.timing.ack_timeout();
         let transfer = async {
             // If the target's restart broke the connection, the second attempt reconnects.
-            while client.transfer_leader(request.clone(), RPCOption::new(self.lease)).await.is_err()
-            {
+            while client.transfer_leader(request.clone(), RPCOption::new(timeout)).await.is_err() {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
             while self.is_leader().is_some() {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
         };
-        tokio::time::timeout(self.lease, transfer).await.map_err(|_| TransferError::TimedOut)
+        tokio::time::timeout(timeout, transfer).await.map_err(|_| TransferError::TimedOut)
     }
 }

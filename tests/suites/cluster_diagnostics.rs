@@ -98,11 +98,13 @@ async fn wait_refusals(process: &Process, labels: &str) -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unresolvable_address_is_reported() -> anyhow::Result<()> {
     let cluster = stopped_cluster().await?;
-    // Only one node's file is wrong; it notifies the node that it cannot reach.
+    // Only one node's file is wrong, so it learns the right address once c runs.
     cluster.edit_config("a", "c: {address: \"127.0.0.1:", "c: {address: \"nobody.invalid:")?;
-    let _launched = launch(&cluster, &NAMES)?;
+    let _first = launch(&cluster, &["a", "b"])?;
     wait_trouble(&cluster, "a", "c does not answer: the name in nobody.invalid:").await?;
-    wait_trouble(&cluster, "c", "a does not reach this node: the name in nobody.invalid:").await?;
+    let _last = launch(&cluster, &["c"])?;
+    wait_trouble(&cluster, "a", "but not at nobody.invalid:").await?;
+    cluster.run_json("a", &["status", "--wait"])?;
     Ok(())
 }
 
@@ -116,6 +118,9 @@ async fn lone_survivor_suggests_recovery() -> anyhow::Result<()> {
         }
     }
     cluster.kill("a")?;
+    wait_trouble(&cluster, "c", "a does not answer").await?;
+    let degraded = cluster.run_json("c", &["cluster", "status", "--fail-on-degraded"]);
+    ensure!(degraded.is_err_and(|error| error.to_string().contains("exit status: 10")));
     cluster.kill("b")?;
     let advice = "`tollgate cluster snapshot FOLDER`";
     wait_trouble(&cluster, "c", advice).await?;

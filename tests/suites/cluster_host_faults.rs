@@ -1,12 +1,14 @@
 //! Host faults under a live process: a failing disk or a stepped wall clock. The node acknowledges
 //! nothing that it has not stored, and the others continue.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use tollgate_client::{Check, Decide as _};
 use tollgate_tests::cluster::{Cluster, ClusterOptions, NAMES};
 use tollgate_tests::fault_injector::{Disk, FaultInjector, Faults};
+use tollgate_tests::http;
 use tollgate_tests::startup::all_events;
 use tollgate_tests::wait::{self, Probe};
 
@@ -86,6 +88,41 @@ async fn full_disk_acknowledges_nothing() -> anyhow::Result<()> {
 async fn failed_sync_acknowledges_nothing() -> anyhow::Result<()> {
     let name = "cluster_host_faults::failed_sync_acknowledges_nothing";
     run_disk_fault(name, Disk::SyncFails, "Input/output error").await
+}
+
+/// Waits until a path of a listener returns this status.
+async fn wait_status(address: SocketAddr, path: &str, status: u16) -> anyhow::Result<()> {
+    wait::until(path, LOG_TIMEOUT, async || match http::get(address, path, &[]).await {
+        Ok(page) if page.status == status => Probe::Ready(()),
+        Ok(page) => Probe::NotYet(page.text().into_owned()),
+        Err(error) => Probe::NotYet(format!("{error:#}")),
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn faulty_disk_is_unready_until_repaired() -> anyhow::Result<()> {
+    let name = "cluster_host_faults::faulty_disk_is_unready_until_repaired";
+    let Some(failing) = FaultInjector::or_skip(name)? else { return Ok(()) };
+    let mut cluster = start("  durability: os\n  data_dir: data\n", failing).await?;
+    let (addresses, id) =
+        (cluster.node("a")?.addresses(), cluster.node("a")?.status()?["id"].take());
+    let mut history = Callers::new(&cluster, 1)?.run(check, 5).await?;
+    for disk in [Disk::Full, Disk::SyncFails] {
+        cluster.faults()?.set("a", Faults { disk, ..Faults::default() })?;
+        history.calls.extend(Callers::new(&cluster, 1)?.run(check, 5).await?.calls);
+        wait_status(addresses.admin, "/readyz", 503).await?;
+        wait_status(addresses.http, "/healthcheck", 500).await?;
+        wait_status(addresses.admin, "/livez", 200).await?;
+        cluster.faults()?.set("a", Faults::default())?;
+        wait_status(addresses.admin, "/readyz", 200).await?;
+        cluster.wait_healthy().await?;
+    }
+    cluster.kill("a")?;
+    cluster.start_again("a").await?;
+    ensure!(cluster.node("a")?.status()?["id"] == id, "its log was damaged");
+    expect_equal_replicas(&cluster).await?;
+    history.expect_counted(hits(&cluster, "everybody")?)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

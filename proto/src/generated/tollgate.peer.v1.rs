@@ -246,6 +246,9 @@ pub struct ForwardRequest {
     /// A batch of tollgate.log.v1, not stamped yet.
     #[prost(bytes = "bytes", tag = "4")]
     pub batch: ::prost::bytes::Bytes,
+    /// The leader to pass the batch on to, if the sender cannot reach it; otherwise zero.
+    #[prost(fixed64, tag = "5")]
+    pub relay_to: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ForwardResponse {
@@ -653,6 +656,68 @@ pub struct InspectResponse {
     #[prost(bytes = "bytes", tag = "1")]
     pub activity: ::prost::bytes::Bytes,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PingRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The caller's address in its own configuration.
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PingResponse {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(fixed64, tag = "2")]
+    pub id: u64,
+    /// 16 bytes, or none while this node belongs to no cluster.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub cluster: ::prost::bytes::Bytes,
+    /// The leaders that this node is in contact with.
+    #[prost(message, repeated, tag = "4")]
+    pub leaders: ::prost::alloc::vec::Vec<GroupLeader>,
+    /// The names of the nodes whose response to this node's ping is overdue.
+    #[prost(string, repeated, tag = "5")]
+    pub silent: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The addresses from the pings that this node received.
+    #[prost(message, repeated, tag = "6")]
+    pub addresses: ::prost::alloc::vec::Vec<PeerAddress>,
+    /// Why this node cannot write to its data directory; empty if it can.
+    #[prost(string, tag = "7")]
+    pub disk_fault: ::prost::alloc::string::String,
+    /// Whether this node is a member and ready.
+    #[prost(bool, tag = "8")]
+    pub is_ready: bool,
+    /// This node's `cluster.preferred_leaders`.
+    #[prost(string, repeated, tag = "9")]
+    pub preferred_leaders: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// This node's round trip to a majority, in nanoseconds.
+    #[prost(uint64, tag = "10")]
+    pub majority_round_trip: u64,
+    /// Whether this node, or a peer that it reaches, is in contact with the leader of every group.
+    #[prost(bool, tag = "11")]
+    pub knows_leaders: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GroupLeader {
+    #[prost(uint32, tag = "1")]
+    pub group: u32,
+    #[prost(fixed64, tag = "2")]
+    pub leader: u64,
+    #[prost(uint64, tag = "3")]
+    pub term: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PeerAddress {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// host:port
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+    /// The IP address that the node's connection came from; empty unless the host is a DNS name.
+    #[prost(string, tag = "3")]
+    pub ip: ::prost::alloc::string::String,
+}
 /// Generated client implementations.
 pub mod peer_client {
     #![allow(
@@ -951,6 +1016,29 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("tollgate.peer.v1.Peer", "Inspect"));
             self.inner.unary(req, path, codec).await
         }
+        /// Measures the round trip, and exchanges what routes calls around a fault. Older versions return
+        /// UNIMPLEMENTED, and a removed node FAILED_PRECONDITION.
+        pub async fn ping(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PingRequest>,
+        ) -> std::result::Result<tonic::Response<super::PingResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tollgate.peer.v1.Peer/Ping",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tollgate.peer.v1.Peer", "Ping"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -1034,6 +1122,12 @@ pub mod peer_server {
             &self,
             request: tonic::Request<super::InspectRequest>,
         ) -> std::result::Result<tonic::Response<super::InspectResponse>, tonic::Status>;
+        /// Measures the round trip, and exchanges what routes calls around a fault. Older versions return
+        /// UNIMPLEMENTED, and a removed node FAILED_PRECONDITION.
+        async fn ping(
+            &self,
+            request: tonic::Request<super::PingRequest>,
+        ) -> std::result::Result<tonic::Response<super::PingResponse>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct PeerServer<T> {
@@ -1493,6 +1587,49 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = InspectSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tollgate.peer.v1.Peer/Ping" => {
+                    #[allow(non_camel_case_types)]
+                    struct PingSvc<T: Peer>(pub Arc<T>);
+                    impl<T: Peer> tonic::server::UnaryService<super::PingRequest>
+                    for PingSvc<T> {
+                        type Response = super::PingResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PingRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Peer>::ping(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PingSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -19,7 +19,7 @@ use crate::network::{Contacts, PeerPool, Refusal};
 use crate::progress::LeaderCommit;
 use crate::types::{LogId, Member};
 
-/// Longest wait for an answer.
+/// Longest wait for an answer, on a fast network.
 const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Maximum length of a failure reason: an address and a sentence.
@@ -62,6 +62,9 @@ pub(crate) async fn hello_all(peers: &PeerPool, local: &LocalNode) -> BTreeMap<S
         match result.and_then(reject_removed) {
             Ok(response) => {
                 contacts.incarnations.insert(response.id);
+                contacts
+                    .missed
+                    .insert(name.clone(), response.unreachable.keys().cloned().collect());
                 peers.refusals.note_reachable(&name);
                 let one_way = response.unreachable.get(&local.name);
                 if peers.note_one_way(&name, one_way.is_some()) {
@@ -104,24 +107,29 @@ pub(crate) async fn hello_one(
         names: local.peers.keys().cloned().collect(),
         rival: rival.map(Incarnation::to_message),
     };
-    let peer = peers.at(address);
+    let peer = peers.named(name, address).connections();
     let mut client = peer.control.clone();
-    let unreachable = || peer.dial_error().unwrap_or_else(|| format!("{address} does not answer"));
-    let (refusal, reason) = match tokio::time::timeout(RPC_TIMEOUT, client.hello(request)).await {
-        Ok(Ok(response)) => match parse_hello(response.into_inner()) {
-            Some(response) => return Ok(response),
-            None => (Refusal::NoResponse, format!("what answers at {address} is no node")),
-        },
-        Ok(Err(status)) if status.code() == Code::Unauthenticated => {
-            let reason = format!(
-                "the node at {address} has another cluster.secret than this one: give all \
+    let unreachable = || peer.dial_error().unwrap_or_else(|| format!("no response from {address}"));
+    let (refusal, reason) =
+        match tokio::time::timeout(rpc_timeout(peers), client.hello(request)).await {
+            Ok(Ok(response)) => match parse_hello(response.into_inner()) {
+                Some(response) => return Ok(response),
+                None => (Refusal::NoResponse, format!("what answers at {address} is no node")),
+            },
+            Ok(Err(status)) if status.code() == Code::Unauthenticated => {
+                let reason = format!(
+                    "the node at {address} has another cluster.secret than this one: give all \
                  nodes the same"
-            );
-            (Refusal::OwnSecretRejected, reason)
-        }
-        Ok(Err(_)) | Err(_) => (Refusal::NoResponse, unreachable()),
-    };
+                );
+                (Refusal::OwnSecretRejected, reason)
+            }
+            Ok(Err(_)) | Err(_) => (Refusal::NoResponse, unreachable()),
+        };
     Err(HelloError { refusal, reason: reason.chars().take(REASON_CHARS_MAX).collect() })
+}
+
+fn rpc_timeout(peers: &PeerPool) -> Duration {
+    peers.timing().timeout(RPC_TIMEOUT)
 }
 
 fn parse_hello(response: message::HelloResponse) -> Option<PeerInfo> {
@@ -187,9 +195,9 @@ pub(crate) async fn request_bootstrap(
     let call = |(name, address): (&String, &String)| {
         let (spec, inherited) = (Some(spec.to_message()), after.map(InheritedPosition::to_message));
         let request = message::BootstrapRequest { from: local.id, spec, inherited };
-        let (name, mut client) = (name.clone(), peers.at(address).control.clone());
+        let (name, mut client) = (name.clone(), peers.named(name, address).control());
         async move {
-            let result = tokio::time::timeout(RPC_TIMEOUT, client.found(request)).await;
+            let result = tokio::time::timeout(rpc_timeout(peers), client.found(request)).await;
             match result {
                 Ok(Ok(response)) => match response.into_inner() {
                     message::BootstrapResponse { is_outdated: true, .. } => {
@@ -221,10 +229,10 @@ pub(crate) async fn request_change(
     request: &message::ChangeRequest,
 ) -> Option<String> {
     let others = local.peers.iter().filter(|(name, _)| **name != local.name);
-    let call = |(_, address): (&String, &String)| {
-        let (mut client, request) = (peers.at(address).control.clone(), request.clone());
+    let call = |(name, address): (&String, &String)| {
+        let (mut client, request) = (peers.named(name, address).control(), request.clone());
         async move {
-            let result = tokio::time::timeout(RPC_TIMEOUT, client.change(request)).await;
+            let result = tokio::time::timeout(rpc_timeout(peers), client.change(request)).await;
             Some(result.ok()?.ok()?.into_inner().refused)
         }
     };
@@ -252,12 +260,12 @@ pub(crate) async fn request_join(
     let Some(address) = local.peers.get(&local.name).cloned() else { return JoinOutcome::NoLeader };
     let start = Incarnation { id: local.id, member: Member { name: local.name.clone(), address } };
     let others = local.peers.iter().filter(|(name, _)| **name != local.name);
-    let call = |(_, address): (&String, &String)| {
+    let call = |(name, address): (&String, &String)| {
         let cluster = cluster.to_bytes().to_vec().into();
         let request = message::JoinRequest { cluster, member: Some(start.to_message()), level };
-        let mut client = peers.at(address).control.clone();
+        let mut client = peers.named(name, address).control();
         async move {
-            let result = tokio::time::timeout(RPC_TIMEOUT, client.join(request)).await;
+            let result = tokio::time::timeout(rpc_timeout(peers), client.join(request)).await;
             let message::JoinResponse { spec, refused } = result.ok()?.ok()?.into_inner();
             Some(match spec.map(ClusterSpec::from_message) {
                 Some(Ok(spec)) => JoinOutcome::Admitted(spec),

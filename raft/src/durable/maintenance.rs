@@ -170,13 +170,8 @@ impl Inner {
         loop {
             tokio::time::sleep(PERIOD).await;
             let segments = Arc::clone(&self.segments);
-            if let Err(error) = self.executor.run(move || segments.sync()).await {
-                // The next change of the log fails, and openraft ends the group.
-                // Event: Syncing a Raft log to disk failed. The group stops on this node at its
-                // next write. Action: Repair the disk, then restart the node.
-                tracing::error!(event = "log_not_synced", %error);
-                return std::future::pending().await;
-            }
+            // The group's `DiskHealth` has the result.
+            let _ = self.executor.run(move || segments.sync()).await;
         }
     }
 
@@ -217,6 +212,7 @@ impl Inner {
         }
         let (segments, log_bytes) = self.segments.size();
         limits.is_exceeded(segments, log_bytes, state, age)
+            || self.machine.applied().is_some_and(|last| self.segments.covers_failed(last))
     }
 }
 

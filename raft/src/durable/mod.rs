@@ -48,6 +48,7 @@ use self::segments::Segments;
 pub use self::snapshots::{SnapshotFileError, SnapshotFiles};
 use self::write_queue::WriteQueue;
 use self::writer::{SEGMENT_BYTES, SegmentWriter, WriteOptions};
+use crate::disk_health::DiskHealth;
 use crate::log::{MemoryLog, Retention};
 use crate::machine::{ApplyWatcher, GroupState, SharedState, StateMachine};
 use crate::snapshot::{BlockingExecutor, GroupRef, SnapshotData};
@@ -94,6 +95,7 @@ pub struct GroupStorage {
     pub machine: SharedState,
     /// Background sync and snapshots.
     pub maintenance: Maintenance,
+    pub(crate) health: Arc<DiskHealth>,
 }
 
 impl GroupStorage {
@@ -191,7 +193,11 @@ pub async fn open(dir: &Path, options: StorageOptions) -> Result<GroupStorage, O
     }
     let path = dir.to_owned();
     let opened = options.executor.run(move || match DiskDir::open(&path)? {
-        Some(dir) => open_in(Arc::new(dir), &options, SEGMENT_BYTES),
+        Some(dir) => {
+            #[cfg(test)]
+            let dir = full_disk::FillableDir::new(dir, path);
+            open_in(Arc::new(dir), &options, SEGMENT_BYTES)
+        }
         None => Err(RecoveryError::InUse),
     });
     opened.await.map_err(|reason| OpenError { dir: dir.to_owned(), reason })
@@ -216,7 +222,8 @@ fn in_memory(options: &StorageOptions) -> GroupStorage {
     let machine = SharedState::new(GroupState::for_group(owner.group));
     let store = StateMachine::new(machine.clone(), memory.clone(), Arc::clone(watcher), *executor);
     let log = DurableLog::new(memory.clone(), None);
-    GroupStorage { log, store, memory, machine, maintenance: Maintenance::noop() }
+    let health = DiskHealth::new(*owner, Arc::clone(clock));
+    GroupStorage { log, store, memory, machine, maintenance: Maintenance::noop(), health }
 }
 
 fn open_in(
@@ -234,7 +241,8 @@ fn open_in(
         .iter()
         .try_for_each(|segment| dir.sync_file(&segments::segment_name(segment.number)))?;
     dir.sync()?;
-    let segments = Arc::new(Segments::new(dir, segments));
+    let health = DiskHealth::new(owner, Arc::clone(&options.clock));
+    let segments = Arc::new(Segments::new(dir, segments, Arc::clone(&health)));
     let write_options = WriteOptions { is_synced: durability == Durability::Disk, segment_bytes };
     let (segment, offset) = end;
     let writer = SegmentWriter::resume_after(
@@ -253,7 +261,7 @@ fn open_in(
     let (queue, closed) = WriteQueue::start(writer, tail.committed, executor)?;
     let maintenance = Maintenance::new(options, machine.clone(), segments, snapshots, closed);
     let log = DurableLog::new(memory.clone(), Some(queue));
-    Ok(GroupStorage { log, store, memory, machine, maintenance })
+    Ok(GroupStorage { log, store, memory, machine, maintenance, health })
 }
 
 #[cfg(test)]
@@ -262,6 +270,8 @@ mod conformance_tests;
 mod corruption_tests;
 #[cfg(test)]
 mod fixture;
+#[cfg(test)]
+pub(crate) mod full_disk;
 #[cfg(test)]
 pub(crate) mod kill;
 #[cfg(test)]

@@ -2,11 +2,13 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
 use super::dir::{Dir, WritableFile};
+use crate::disk_health::{DiskHealth, DiskOperation};
 use crate::types::LogId;
 
 const SUFFIX: &str = ".log";
@@ -26,13 +28,18 @@ pub(super) struct Segment {
 pub(super) struct Segments {
     pub(super) folder: Arc<dyn Dir>,
     list: Mutex<VecDeque<Segment>>,
-    /// Why nothing may be acknowledged any more.
-    failed: OnceLock<String>,
+    pub(super) health: Arc<DiskHealth>,
+    /// The last segment whose write or sync failed; zero if none did.
+    last_failed: AtomicU64,
 }
 
 impl Segments {
-    pub(super) fn new(dir: Arc<dyn Dir>, segments: VecDeque<Segment>) -> Self {
-        Self { folder: dir, list: Mutex::new(segments), failed: OnceLock::new() }
+    pub(super) fn new(
+        dir: Arc<dyn Dir>,
+        segments: VecDeque<Segment>,
+        health: Arc<DiskHealth>,
+    ) -> Self {
+        Self { folder: dir, list: Mutex::new(segments), health, last_failed: AtomicU64::new(0) }
     }
 
     pub(super) fn add(&self, segment: Segment) {
@@ -58,9 +65,7 @@ impl Segments {
         loop {
             let first = {
                 let mut list = self.list.lock();
-                let next = list.get(1).and_then(|next| next.last);
-                let is_covered = next.is_some_and(|last| last.index <= upto.index);
-                if !is_covered {
+                if !is_first_covered(&list, upto) {
                     return Ok(());
                 }
                 list.pop_front()
@@ -79,35 +84,37 @@ impl Segments {
             (files.collect(), list.back().map_or(0, |last| last.number))
         };
         let synced = unsynced.iter().try_for_each(|file| file.sync());
-        // After a failed sync, the data may be gone from the page cache and is never rewritten.
-        synced.and_then(|()| self.folder.sync()).inspect_err(|error| self.fail(error))?;
+        let synced = synced.and_then(|()| self.folder.sync());
+        let synced = synced.inspect_err(|_| self.mark_failed(last));
+        self.health.record(DiskOperation::Sync, &synced);
+        synced?;
         let mut list = self.list.lock();
         let closed = list.iter_mut().filter(|segment| segment.number < last);
         closed.for_each(|segment| segment.unsynced = None);
         Ok(())
     }
 
-    /// From now on nothing is acknowledged: what is written after a hole is lost with it.
-    pub(super) fn fail(&self, error: &io::Error) {
-        if self.failed.set(error.to_string()).is_ok() {
-            // Event: Writing a Raft log failed. The node acknowledges no more writes in this group.
-            // Action: Free or repair the disk, then restart the node.
-            tracing::error!(
-                event = "log_not_written",
-                %error,
-                "this node acknowledges nothing more in this group until it is started again"
-            );
-        }
+    /// Stops trusting the segments up to this one. After a failed sync, the kernel may drop data
+    /// and report the next sync as successful. So the log continues in a new segment, whose header
+    /// lets replay detect such a loss, and a snapshot replaces the failed ones.
+    pub(super) fn mark_failed(&self, number: u64) {
+        self.last_failed.fetch_max(number, Ordering::Relaxed);
     }
 
-    pub(super) fn check(&self) -> io::Result<()> {
-        match self.failed.get() {
-            None => Ok(()),
-            Some(before) => {
-                Err(io::Error::other(format!("the log could not be written: {before}")))
-            }
-        }
+    pub(super) fn is_failed(&self, number: u64) -> bool {
+        number <= self.last_failed.load(Ordering::Relaxed)
     }
+
+    /// Whether a snapshot up to `upto` would replace a failed segment.
+    pub(super) fn covers_failed(&self, upto: LogId) -> bool {
+        let list = self.list.lock();
+        is_first_covered(&list, upto)
+            && list.front().is_some_and(|first| self.is_failed(first.number))
+    }
+}
+
+fn is_first_covered(list: &VecDeque<Segment>, upto: LogId) -> bool {
+    list.get(1).and_then(|next| next.last).is_some_and(|last| last.index <= upto.index)
 }
 
 /// The name of a segment's file.

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 
 use super::dir::{Dir, TEMP_SUFFIX};
 use super::segments::Segments;
+use crate::disk_health::{DiskOperation, RETRY_INTERVAL};
 use crate::machine::SnapshotStore;
 use crate::snapshot::{
     BlockingExecutor, FRAME_BYTES_MAX, GroupRef, SnapshotData, SnapshotDecoder, SnapshotEncoder,
@@ -107,7 +108,16 @@ impl SnapshotStore for SnapshotFiles {
         meta: SnapshotMeta,
         data: SnapshotData,
     ) -> BoxFuture<'static, io::Result<()>> {
-        Box::pin(async move { self.write(meta, data).await })
+        Box::pin(async move {
+            loop {
+                let result = self.write(meta.clone(), data.clone()).await;
+                self.segments.health.record(DiskOperation::Install, &result);
+                if result.is_ok() || !self.segments.health.is_retrying() {
+                    return result;
+                }
+                tokio::time::sleep(RETRY_INTERVAL).await;
+            }
+        })
     }
 }
 

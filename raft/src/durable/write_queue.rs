@@ -13,6 +13,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::record::LogRecord;
 use super::writer::SegmentWriter;
+use crate::disk_health::RETRY_INTERVAL;
 use crate::snapshot::BlockingExecutor;
 use crate::types::{LogId, TypeConfig};
 
@@ -122,10 +123,17 @@ impl WriteQueue {
         let job = WriteJob { record, committed: self.committed(), completion };
         match &self.mode {
             WriteMode::Thread(jobs) => jobs.send(job).await.map_err(|_| closed_error()),
-            WriteMode::Inline(writer, _) => match &mut *writer.lock() {
-                Some(writer) => write(writer, vec![job]),
-                None => Err(closed_error()),
-            },
+            WriteMode::Inline(writer, _) => {
+                let mut batch = [job];
+                loop {
+                    let result =
+                        write(writer.lock().as_mut().ok_or_else(closed_error)?, &mut batch);
+                    match result {
+                        Some(result) => return result,
+                        None => tokio::time::sleep(RETRY_INTERVAL).await,
+                    }
+                }
+            }
         }
     }
 
@@ -164,19 +172,24 @@ fn write_all(
         {
             batch.push(next);
         }
-        // Waiters already have the error; later writes fail too, until openraft stops the group.
-        let _ = write(&mut writer, batch);
+        while write(&mut writer, &mut batch).is_none() {
+            thread::sleep(RETRY_INTERVAL);
+        }
     }
     writer.close(*committed.lock())
 }
 
-fn write(writer: &mut SegmentWriter, batch: Vec<WriteJob>) -> io::Result<()> {
+/// Writes a batch and notifies its waiters; `None` if the write is to be repeated.
+fn write(writer: &mut SegmentWriter, batch: &mut [WriteJob]) -> Option<io::Result<()>> {
     let records = batch.iter().map(|job| (&job.record, job.committed));
     let result = writer.write(records);
-    for mut job in batch {
+    if result.is_err() && writer.is_retrying() {
+        return None;
+    }
+    for job in batch {
         job.completion.complete(result.as_ref().copied().map_err(clone_error));
     }
-    result
+    Some(result)
 }
 
 fn clone_error(error: &io::Error) -> io::Error {

@@ -65,6 +65,8 @@ pub(super) struct SegmentWriter {
     at: u64,
     /// Bytes of its file.
     len: u64,
+    /// Whether it has more than its header.
+    has_records: bool,
     frames: Vec<u8>,
 }
 
@@ -79,21 +81,42 @@ impl SegmentWriter {
         tail: LogTail,
     ) -> io::Result<Self> {
         let frames = Vec::new();
-        let mut writer =
-            Self { segments, owner, options, tail, number, file: None, at: end, len: 0, frames };
+        let mut writer = Self {
+            segments,
+            owner,
+            options,
+            tail,
+            number,
+            file: None,
+            at: end,
+            len: 0,
+            has_records: false,
+            frames,
+        };
         writer.start_segment(0)?;
         Ok(writer)
     }
 
-    /// Writes records, each with its commit position, to the configured durability. After an error
-    /// nothing more is written.
+    /// Writes records, each with its commit position, to the configured durability. After an error,
+    /// only the same records may be written.
     pub(super) fn write<'a>(
         &mut self,
         records: impl Iterator<Item = (&'a LogRecord, Option<LogId>)> + Clone,
     ) -> io::Result<()> {
-        self.segments.check()?;
-        let written = self.write_all(records);
-        written.inspect_err(|error| self.segments.fail(error))
+        let segments = Arc::clone(&self.segments);
+        segments.health.write(|| {
+            let written = self.write_all(records);
+            // An empty segment is written again in place, so that retries create no files.
+            if written.is_err() && self.has_records {
+                segments.mark_failed(self.number);
+            }
+            written
+        })
+    }
+
+    /// Whether a failed write is to be repeated.
+    pub(super) fn is_retrying(&self) -> bool {
+        self.segments.health.is_retrying()
     }
 
     /// Writes down what is committed, and returns when everything is on the disk.
@@ -107,7 +130,7 @@ impl SegmentWriter {
         records: impl Iterator<Item = (&'a LogRecord, Option<LogId>)> + Clone,
     ) -> io::Result<()> {
         self.encode(records.clone())?;
-        if self.at + self.frames.len() as u64 > self.len {
+        if self.at + self.frames.len() as u64 > self.len || self.segments.is_failed(self.number) {
             self.start_segment(self.frames.len() as u64)?;
             // A frame's checksum covers its offset.
             self.encode(records.clone())?;
@@ -119,6 +142,7 @@ impl SegmentWriter {
             }
         }
         self.at += self.frames.len() as u64;
+        self.has_records = true;
         self.segments.set_last_len(self.at);
         self.frames.clear();
         self.frames.shrink_to(BUFFER_BYTES_MAX);
@@ -166,6 +190,7 @@ impl SegmentWriter {
         let unsynced = (!self.options.is_synced).then(|| Arc::clone(&file));
         self.segments.add(Segment { number, last, bytes, unsynced });
         (self.number, self.file, self.at, self.len) = (number, Some(file), bytes, len);
+        self.has_records = false;
         Ok(())
     }
 }

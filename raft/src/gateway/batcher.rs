@@ -20,20 +20,21 @@ use super::proposer::ProposalSender;
 use super::queue::{CallQueue, PendingCall};
 use super::stats::GatewayStats;
 use super::traits::{Forward, GroupHandle};
+use crate::timing::Timing;
 use crate::types::NodeId;
 
-/// Maximum in-flight batches per group. More would only make them smaller.
+/// Maximum in-flight batches per group on a fast network. More would only make them smaller.
 const IN_FLIGHT_MAX: usize = 4;
 
 /// Queue length that triggers a batch while another is in flight; larger batches save little more.
 pub(super) const FLUSH_CALLS: usize = 128;
 
-/// How long calls wait for the previous batch to complete.
+/// How long calls wait for the previous batch to complete, at least.
 const LINGER: Duration = Duration::from_millis(10);
 
 /// How far a sequence number may run ahead of the oldest in flight: a replica retains at least this
 /// many responses per node, whatever their size.
-const AHEAD_MAX: u64 = 8;
+const AHEAD_MAX: u32 = 8;
 
 /// Calls of a batch.
 const BATCH_CALLS_MAX: usize = 1_000;
@@ -49,6 +50,7 @@ pub(super) struct BatchContext {
     pub(super) proposals: ProposalSender,
     pub(super) forward: Arc<dyn Forward>,
     pub(super) clock: Arc<dyn Clock>,
+    pub(super) timing: Arc<Timing>,
     pub(super) stats: Arc<GatewayStats>,
     pub(super) leaderless: LeaderlessTimer,
 }
@@ -79,7 +81,7 @@ impl Batcher {
             while self.should_flush() && self.flush() {}
             let has_capacity = self.has_capacity();
             // Queued calls now wait for capacity, more calls, or the previous batch.
-            let flush_at = has_capacity.then(|| self.last_sent.plus(LINGER));
+            let flush_at = has_capacity.then(|| self.last_sent.plus(self.linger()));
             let earliest =
                 self.queue.earliest().map(|at| flush_at.map_or(at, |flush_at| at.min(flush_at)));
             let wait = earliest.map(|at| at.since(self.context.clock.monotonic()));
@@ -99,11 +101,23 @@ impl Batcher {
 
     fn has_capacity(&self) -> bool {
         let oldest = self.seqs.first().copied().unwrap_or(self.next_seq);
-        self.in_flight.len() < IN_FLIGHT_MAX && self.next_seq - oldest < AHEAD_MAX
+        (self.in_flight.len() < IN_FLIGHT_MAX || self.context.timing.round_trip() > LINGER)
+            && self.next_seq - oldest < AHEAD_MAX.into()
+    }
+
+    /// Spaces the batches evenly over the time that one takes. Otherwise all that may be in flight
+    /// would leave in a burst, and later calls would wait for a whole round trip.
+    fn linger(&self) -> Duration {
+        let round_trip = self.context.timing.round_trip();
+        if round_trip <= LINGER {
+            return LINGER;
+        }
+        let round_trips = if self.context.group.leader_term().is_some() { 1 } else { 2 };
+        LINGER.max(round_trip * round_trips / (AHEAD_MAX - 1))
     }
 
     fn should_flush(&self) -> bool {
-        let is_late = || self.context.clock.monotonic() >= self.last_sent.plus(LINGER);
+        let is_late = || self.context.clock.monotonic() >= self.last_sent.plus(self.linger());
         let has_enough = || self.queue.len() >= FLUSH_CALLS;
         self.has_capacity() && (self.in_flight.is_empty() || has_enough() || is_late())
     }

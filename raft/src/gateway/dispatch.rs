@@ -103,7 +103,8 @@ impl Gateway {
         responder: Option<oneshot::Sender<CallResult>>,
     ) {
         let started = self.clock.monotonic();
-        let timing = CallTiming { started, deadline: started.plus(TIMEOUT_DEFAULT) };
+        let timing =
+            CallTiming { started, deadline: started.plus(self.timing.timeout(TIMEOUT_DEFAULT)) };
         if self.enqueue(group, call, responder, timing).is_err() {
             self.stats.overloaded.inc();
         }

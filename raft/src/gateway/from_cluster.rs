@@ -28,6 +28,7 @@ impl Gateway {
             groups: (1..=spec.groups()).map(handle).collect::<Option<_>>()?,
             forward: cluster.forwarder()?,
             clock,
+            timing: cluster.timing(),
             bounds: spec.bounds(),
             level: Arc::new(move || node.spec().map_or(0, |spec| spec.level())),
             secret: spec.key_secret(),

@@ -27,7 +27,7 @@ impl GroupHandle for RaftGroupHandle {
     }
 
     fn leader(&self) -> Option<(NodeId, u64)> {
-        self.0.leader()
+        self.0.known_leader()
     }
 
     fn leader_term(&self) -> Option<u64> {

@@ -1,20 +1,28 @@
 //! Tracks how long callers have seen a group without a leader.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tollgate_core::time::Monotonic;
 
+use crate::timing::Timing;
+
+/// Calls fail fast after so many leases without a leader, which is longer than any election.
+const LEASES: u32 = 5;
+
+/// The least time for which calls wait for a leader.
+const WAIT_MIN: Duration = Duration::from_secs(1);
+
 /// Notes since when there is no leader.
 pub(super) struct LeaderlessTimer {
-    max: Duration,
+    timing: Arc<Timing>,
     since: Mutex<Option<Monotonic>>,
 }
 
 impl LeaderlessTimer {
-    /// Calls fail fast after `max` without a leader.
-    pub(super) fn new(max: Duration) -> Self {
-        Self { max, since: Mutex::default() }
+    pub(super) fn new(timing: Arc<Timing>) -> Self {
+        Self { timing, since: Mutex::default() }
     }
 
     /// Records an observation. True if calls should stop waiting for a leader.
@@ -24,7 +32,7 @@ impl LeaderlessTimer {
             *since = None;
             return false;
         }
-        now.since(*since.get_or_insert(now)) > self.max
+        now.since(*since.get_or_insert(now)) > WAIT_MIN.max(self.timing.lease() * LEASES)
     }
 }
 
@@ -34,8 +42,8 @@ mod tests {
 
     #[test]
     fn observed_leader_resets_the_timer() {
-        let leaderless = LeaderlessTimer::new(Duration::from_nanos(10));
-        let at = Monotonic::from_nanos;
+        let leaderless = LeaderlessTimer::new(Arc::default());
+        let at = |tenths: u64| Monotonic::from_nanos(tenths * 100_000_000);
         assert!(!leaderless.should_fail_fast(false, at(5)));
         assert!(!leaderless.should_fail_fast(false, at(15)));
         assert!(leaderless.should_fail_fast(false, at(16)));

@@ -23,6 +23,7 @@ mod multi_group;
 mod proposer;
 mod queue;
 mod reservations;
+mod short_deadline;
 mod split;
 mod stats;
 mod tasks;
@@ -44,14 +45,16 @@ pub use self::denial_cache::{DENIALS_MAX, DenialCache};
 use self::proposer::ProposalSender;
 use self::queue::CallQueue;
 pub use self::queue::QueueBounds;
+use self::short_deadline::ShortDeadline;
 pub use self::split::GROUPS_MAX;
 pub use self::stats::{Counter, GatewayStats};
 pub use self::tasks::GatewayTasks;
 use self::traits::{Committed, Forward, GroupHandle, GroupId, ProposeError, ReadLevel};
 use crate::node::ForwardHandler;
+use crate::timing::Timing;
 use crate::types::NodeId;
 
-/// Timeout of a call without a deadline.
+/// Timeout of a call without a deadline, on a fast network.
 pub const TIMEOUT_DEFAULT: Duration = Duration::from_secs(1);
 
 /// The longest that any call waits.
@@ -106,9 +109,6 @@ fn with_margin(started: Monotonic, deadline: Monotonic) -> Monotonic {
 /// A gateway's bounds.
 #[derive(Clone, Copy, Debug)]
 pub struct GatewayOptions {
-    /// After a group has been leaderless this long, calls fail fast until it has a leader. Longer
-    /// than any election.
-    pub leaderless_max: Duration,
     /// Queue bounds per group.
     pub queue: QueueBounds,
     /// Capacity of the denial cache.
@@ -118,7 +118,7 @@ pub struct GatewayOptions {
 impl Default for GatewayOptions {
     fn default() -> Self {
         let queue = QueueBounds { calls_max: 8_192, bytes_max: 4 * 1_024 * 1_024 };
-        Self { queue, denials_max: DENIALS_MAX, leaderless_max: Duration::from_secs(1) }
+        Self { queue, denials_max: DENIALS_MAX }
     }
 }
 
@@ -135,6 +135,8 @@ pub struct GatewayParts {
     pub forward: Arc<dyn Forward>,
     /// The node's clock.
     pub clock: Arc<dyn Clock>,
+    /// The node's timeouts.
+    pub timing: Arc<Timing>,
     /// A group's equal part of the store's capacity.
     pub bounds: Bounds,
     /// Reads the cluster's feature level.
@@ -150,6 +152,8 @@ pub struct Gateway {
     session: u64,
     groups: Vec<GroupClient>,
     clock: Arc<dyn Clock>,
+    timing: Arc<Timing>,
+    short_deadline: ShortDeadline,
     secret: KeySecret,
     denials: Arc<DenialCache>,
     stats: Arc<GatewayStats>,
@@ -171,12 +175,22 @@ impl Gateway {
         let mut groups = Vec::with_capacity(parts.groups.len());
         for group in parts.groups.iter().take(GROUPS_MAX) {
             let queue = Arc::new(CallQueue::new(options.queue));
-            let proposals = tasks.add(&parts, group, &queue, &stats, options);
+            let proposals = tasks.add(&parts, group, &queue, &stats);
             groups.push(GroupClient { group: Arc::clone(group), queue, proposals });
         }
-        let GatewayParts { session, clock, secret, denials, .. } = parts;
-        let reservations = AtomicU64::new(0);
-        let gateway = Self { session, groups, clock, secret, denials, stats, reservations };
+        let GatewayParts { session, clock, timing, secret, denials, .. } = parts;
+        let (reservations, short_deadline) = (AtomicU64::new(0), ShortDeadline::default());
+        let gateway = Self {
+            session,
+            groups,
+            clock,
+            timing,
+            short_deadline,
+            secret,
+            denials,
+            stats,
+            reservations,
+        };
         (Arc::new(gateway), tasks)
     }
 
@@ -192,7 +206,11 @@ impl Gateway {
         deadline: Option<Monotonic>,
     ) -> Result<CallResponse, CallError> {
         let started = self.clock.monotonic();
-        let own = started.plus(if deadline.is_some() { TIMEOUT_MAX } else { TIMEOUT_DEFAULT });
+        let own = started.plus(if deadline.is_some() {
+            TIMEOUT_MAX
+        } else {
+            self.timing.timeout(TIMEOUT_DEFAULT)
+        });
         let callers = deadline.map(|deadline| with_margin(started, deadline));
         let callers = callers.filter(|deadline| *deadline <= own);
         let timing = dispatch::CallTiming { started, deadline: callers.unwrap_or(own) };
@@ -208,6 +226,11 @@ impl Gateway {
             CallError::NotExecuted if callers.is_none() => CallError::Overloaded,
             error => error,
         });
+        if let (Err(CallError::TimedOut | CallError::NotExecuted), Some(deadline)) =
+            (&result, deadline)
+        {
+            self.short_deadline.record(deadline.since(started), started);
+        }
         self.record_error(&result);
         result
     }
@@ -271,6 +294,11 @@ impl Gateway {
     /// The gateway's statistics.
     pub fn stats(&self) -> &Arc<GatewayStats> {
         &self.stats
+    }
+
+    /// The shortest time that a caller recently allowed for a call that then timed out.
+    pub fn missed_deadline(&self) -> Option<Duration> {
+        self.short_deadline.recent(self.clock.monotonic())
     }
 
     /// Queued calls per group, starting at group 1.

@@ -25,7 +25,7 @@ use super::stats::GatewayStats;
 use super::traits::{Committed, GroupHandle, GroupId, ProposeError};
 use super::wire;
 
-/// Maximum pending proposals per group: what sixteen nodes have in flight.
+/// Maximum pending proposals per group: what eight distant nodes have in flight.
 const PROPOSED_MAX: usize = 64;
 
 /// How long batches wait for the commit of those before them.

@@ -15,7 +15,7 @@ use super::proposer::{ProposalSender, Proposer};
 use super::queue::CallQueue;
 use super::stats::GatewayStats;
 use super::traits::GroupHandle;
-use super::{GatewayOptions, GatewayParts, proposer};
+use super::{GatewayParts, proposer};
 
 /// Interval for sweeping expired denials.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
@@ -38,7 +38,6 @@ impl GatewayTasks {
         group: &Arc<dyn GroupHandle>,
         queue: &Arc<CallQueue>,
         stats: &Arc<GatewayStats>,
-        options: GatewayOptions,
     ) -> ProposalSender {
         let (proposals, receiver) = proposer::ProposalSender::channel();
         let context = BatchContext {
@@ -49,7 +48,8 @@ impl GatewayTasks {
             forward: Arc::clone(&parts.forward),
             clock: Arc::clone(&parts.clock),
             stats: Arc::clone(stats),
-            leaderless: LeaderlessTimer::new(options.leaderless_max),
+            leaderless: LeaderlessTimer::new(Arc::clone(&parts.timing)),
+            timing: Arc::clone(&parts.timing),
         };
         let proposer = Proposer {
             group: Arc::clone(group),

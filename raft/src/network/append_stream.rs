@@ -4,81 +4,121 @@
 //! dropping the responses then drops the requests, which hold an openraft lock while they wait. The
 //! first request is pulled before dialing, because openraft backs off inside that pull; otherwise a
 //! peer that refuses connections causes a busy loop.
+//!
+//! A new leader finds a follower's position by sending it half of its log again, which takes
+//! seconds over a slow link. So the first request leaves out what earlier leaders have committed,
+//! until the follower turns out to lack it.
 
+use std::collections::VecDeque;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use futures_util::stream::{self, Stream, StreamExt as _};
-use openraft::errors::RPCError;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use futures_util::TryFutureExt as _;
+use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
+use openraft::errors::{NetworkError, RPCError};
+use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
+use prost::Message as _;
 use tokio::sync::mpsc;
 use tokio::time::Sleep;
 use tollgate_proto::peer as message;
-use tonic::Streaming;
+use tonic::{Response, Status};
 
 use super::client::unreachable;
 use super::commit_delay::CommitDelay;
 use super::convert;
-use super::peer::Client;
+use super::peer::Peer;
+use crate::timing::Timing;
 use crate::types::TypeConfig;
 
-/// Maximum requests in flight. At 1 MiB each, this bounds the memory per follower.
-pub(super) const IN_FLIGHT_MAX: usize = 16;
+/// Maximum requests in flight: as many as openraft queues for a stream on the follower.
+pub(super) const IN_FLIGHT_MAX: usize = 64;
 
-/// Timeout for the peer to accept the stream.
-pub(super) const SETUP_TIMEOUT: Duration = Duration::from_secs(1);
+/// Bytes in flight beyond which no request is sent. This bounds the memory per follower.
+const IN_FLIGHT_BYTES_MAX: usize = 16 << 20;
 
-/// Timeout for a response while requests are in flight.
+/// The same until the first response, so that attempts to reach a dead peer cost little.
+const INITIAL_BYTES_MAX: usize = 64 << 10;
+
+/// Timeout for a response while requests are in flight, on a fast network.
 pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 type AppendResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 /// Streams `input` to the peer and returns the responses; `None` if there is nothing to send.
-pub(super) async fn open_append_stream<S>(
-    mut client: Client,
+/// `is_behind` records that the peer lacked entries which a request left out.
+pub(super) async fn open_append_stream<'a, S>(
+    peer: &Peer,
+    timing: &Timing,
     route: message::Route,
+    is_behind: &'a mut bool,
     mut input: S,
-) -> Result<Option<AppendStream<S>>, RPCError<TypeConfig>>
+) -> Option<AppendStream<'a, S>>
 where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
 {
-    let Some(first) = input.next().await else { return Ok(None) };
+    let mut first = input.next().await?;
+    let is_behind = (!*is_behind && skip_inherited(&mut first)).then_some(is_behind);
     let input = CommitDelay::new(input, route.group);
     let mut first = convert::append(&first);
     first.route = Some(route);
     let (requests, mut to_send) = mpsc::channel(IN_FLIGHT_MAX);
+    let in_flight = VecDeque::from([first.encoded_len()]);
     let _ = requests.try_send(first);
     let body = stream::poll_fn(move |cx| to_send.poll_recv(cx));
-    let accepted = tokio::time::timeout(SETUP_TIMEOUT, client.append(body)).await;
-    let responses = accepted.map_err(|_| unreachable(&"the stream was not taken in time"))?;
-    let responses = responses.map_err(|status| unreachable(&status))?.into_inner();
-    Ok(Some(AppendStream {
+    // Later requests do not wait a round trip for the peer to accept the stream.
+    let mut client = peer.bulk();
+    let accepted = async move { client.append(body).await.map(Response::into_inner) };
+    let responses = accepted.try_flatten_stream().boxed();
+    let response_timeout = timing.timeout(RESPONSE_TIMEOUT);
+    Some(AppendStream {
+        is_behind,
+        bytes_max: INITIAL_BYTES_MAX,
         input: Some(input),
         requests: Some(requests),
         responses,
-        in_flight: 1,
-        timeout: Box::pin(tokio::time::sleep(RESPONSE_TIMEOUT)),
+        in_flight,
+        response_timeout,
+        timeout: Box::pin(tokio::time::sleep(response_timeout)),
         is_done: false,
-    }))
+    })
 }
 
-pub(super) struct AppendStream<S> {
+/// Removes the entries that earlier leaders have committed; false if there are none. The follower
+/// checks the new previous entry as usual, so its response is as valid as one to the whole request.
+fn skip_inherited(request: &mut AppendEntriesRequest<TypeConfig>) -> bool {
+    let count = request.entries.partition_point(|entry| {
+        entry.log_id.leader_id.term < request.vote.leader_id.term
+            && Some(entry.log_id) <= request.leader_commit
+    });
+    let Some(last) = request.entries.drain(..count).next_back() else { return false };
+    request.prev_log_id = Some(last.log_id);
+    true
+}
+
+pub(super) struct AppendStream<'a, S> {
     input: Option<CommitDelay<S>>,
     requests: Option<mpsc::Sender<message::AppendRequest>>,
-    responses: Streaming<message::AppendResponse>,
-    in_flight: usize,
+    responses: BoxStream<'static, Result<message::AppendResponse, Status>>,
+    /// Set while the response to a shortened first request is pending.
+    is_behind: Option<&'a mut bool>,
+    bytes_max: usize,
+    /// The size of each request in flight.
+    in_flight: VecDeque<usize>,
+    response_timeout: Duration,
     timeout: Pin<Box<Sleep>>,
     is_done: bool,
 }
 
-impl<S> AppendStream<S>
+impl<S> AppendStream<'_, S>
 where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
 {
     /// Sends what may be sent.
     fn send(&mut self, cx: &mut Context<'_>) {
-        while self.in_flight < IN_FLIGHT_MAX {
+        while self.in_flight.len() < IN_FLIGHT_MAX
+            && self.in_flight.iter().sum::<usize>() < self.bytes_max
+        {
             let Some(input) = &mut self.input else { return };
             match input.poll_next_unpin(cx) {
                 Poll::Pending => return,
@@ -88,15 +128,16 @@ where
                     return;
                 }
                 Poll::Ready(Some(request)) => {
+                    let request = convert::append(&request);
+                    if self.in_flight.is_empty() {
+                        self.reset_timeout();
+                    }
+                    self.in_flight.push_back(request.encoded_len());
                     // The channel cannot be full: it holds only in-flight requests. If its receiver
                     // is gone, the responses end too.
                     if let Some(requests) = &self.requests {
-                        let _ = requests.try_send(convert::append(&request));
+                        let _ = requests.try_send(request);
                     }
-                    if self.in_flight == 0 {
-                        self.reset_timeout();
-                    }
-                    self.in_flight += 1;
                 }
             }
         }
@@ -104,16 +145,24 @@ where
 
     /// Restarts the response timeout.
     fn reset_timeout(&mut self) {
-        self.timeout.as_mut().reset(tokio::time::sleep(RESPONSE_TIMEOUT).deadline());
+        self.timeout.as_mut().reset(tokio::time::sleep(self.response_timeout).deadline());
     }
 
     fn on_response(&mut self, response: message::AppendResponse) -> AppendResult {
-        self.in_flight = self.in_flight.saturating_sub(1);
+        self.in_flight.pop_front();
         self.reset_timeout();
         let result =
             convert::read_append_response(response).map_err(|malformed| unreachable(&malformed));
         // No responses follow a mismatch.
         self.is_done = !matches!(result, Ok(Ok(_)));
+        self.bytes_max = IN_FLIGHT_BYTES_MAX;
+        if let (Some(is_behind), Ok(Err(StreamAppendError::Conflict(_)))) =
+            (self.is_behind.take(), &result)
+        {
+            *is_behind = true;
+            // The conflict is not with openraft's request. After this error it repeats that at once.
+            return Err(NetworkError::from_string("the peer lacks committed entries").into());
+        }
         result
     }
 
@@ -123,7 +172,7 @@ where
     }
 }
 
-impl<S> Stream for AppendStream<S>
+impl<S> Stream for AppendStream<'_, S>
 where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
 {
@@ -139,14 +188,14 @@ where
                 return Poll::Ready(Some(this.on_response(response)));
             }
             Poll::Ready(Some(Err(status))) => return this.fail(&status),
-            Poll::Ready(None) if this.in_flight > 0 || this.input.is_some() => {
+            Poll::Ready(None) if !this.in_flight.is_empty() || this.input.is_some() => {
                 return this.fail(&"the peer ended the stream");
             }
             Poll::Ready(None) => return Poll::Ready(None),
             Poll::Pending => {}
         }
         this.send(cx);
-        if this.in_flight > 0 && this.timeout.as_mut().poll(cx).is_ready() {
+        if !this.in_flight.is_empty() && this.timeout.as_mut().poll(cx).is_ready() {
             return this.fail(&"the peer does not answer");
         }
         Poll::Pending
@@ -162,16 +211,34 @@ mod tests {
     use futures_util::FutureExt as _;
     use futures_util::future::BoxFuture;
     use openraft::alias::VoteOf;
+    use openraft::entry::RaftEntry as _;
     use tollgate_core::time::{ManualClock, Wall};
 
     use super::*;
-    use crate::network::{BoxIo, ClusterSecret, Dial, PeerPool, SecretInterceptor};
+    use crate::network::{BoxIo, ClusterSecret, Dial, PeerPool, SecretInterceptor, Target};
+    use crate::types::{Entry, log_id};
 
     struct RefusingDial;
 
     impl Dial for RefusingDial {
-        fn dial(&self, _address: String) -> BoxFuture<'static, io::Result<BoxIo>> {
+        fn dial(&self, _target: Target) -> BoxFuture<'static, io::Result<BoxIo>> {
             Box::pin(async { Err(io::ErrorKind::ConnectionRefused.into()) })
+        }
+    }
+
+    #[test]
+    fn only_inherited_commits_are_skipped() {
+        let ids = [log_id(1, 1), log_id(1, 2), log_id(2, 3)];
+        for (committed, skipped) in [(None, 0), (Some(ids[0]), 1), (Some(ids[2]), 2)] {
+            let mut request = AppendEntriesRequest {
+                vote: VoteOf::<TypeConfig>::new_committed(2, 1),
+                prev_log_id: Some(log_id(1, 0)),
+                entries: ids.map(Entry::new_blank).into(),
+                leader_commit: committed,
+            };
+            assert_eq!(skip_inherited(&mut request), skipped > 0);
+            assert_eq!(request.prev_log_id, Some(log_id(1, skipped)));
+            assert_eq!(request.entries[0].log_id.index, skipped + 1);
         }
     }
 
@@ -180,13 +247,16 @@ mod tests {
     async fn dial_waits_for_the_first_request() {
         let clock = Arc::new(ManualClock::starting_at(Wall::default()));
         let interceptor = SecretInterceptor::new(ClusterSecret::new(vec![1; 16]).unwrap(), "a");
-        let peers = PeerPool::new(Arc::new(RefusingDial), clock, interceptor);
-        let client = || peers.at("b:1").bulk.clone();
-        let requested = || peers.dial_stats.requested.load(Ordering::Relaxed);
+        let peers = PeerPool::new(Arc::new(RefusingDial), clock, interceptor, Arc::default());
+        let peer = peers.named("b", "b:1");
+        let requested = || peers.dial_stats().requested.load(Ordering::Relaxed);
 
+        let mut is_behind = false;
         let mut waiting = Box::pin(open_append_stream(
-            client(),
+            &peer,
+            peers.timing(),
             message::Route::default(),
+            &mut is_behind,
             stream::pending::<AppendEntriesRequest<TypeConfig>>(),
         ));
         for _ in 0..100 {
@@ -194,6 +264,7 @@ mod tests {
             tokio::task::yield_now().await;
         }
         assert_eq!(requested(), 0);
+        drop(waiting);
 
         let request = AppendEntriesRequest {
             vote: VoteOf::<TypeConfig>::new_committed(1, 1),
@@ -202,8 +273,15 @@ mod tests {
             leader_commit: None,
         };
         let ready = stream::iter([request]);
-        let refused = open_append_stream(client(), message::Route::default(), ready).await;
-        assert!(matches!(refused, Err(RPCError::Unreachable(_))));
+        let refused = open_append_stream(
+            &peer,
+            peers.timing(),
+            message::Route::default(),
+            &mut is_behind,
+            ready,
+        )
+        .await;
+        assert!(matches!(refused.unwrap().next().await, Some(Err(RPCError::Unreachable(_)))));
         assert_eq!(requested(), 1);
     }
 }

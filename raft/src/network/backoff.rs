@@ -35,6 +35,8 @@ pub(super) struct DialBackoff {
 struct State {
     not_before: Monotonic,
     wait: Duration,
+    /// Dials since the last success.
+    attempts: u32,
 }
 
 impl DialBackoff {
@@ -42,8 +44,8 @@ impl DialBackoff {
         Self { clock, stats, state: Mutex::default() }
     }
 
-    /// Permits a dial unless backing off, and extends the backoff.
-    pub(super) fn try_acquire(&self) -> io::Result<()> {
+    /// Permits a dial unless backing off, and extends the backoff. Returns the attempt's number.
+    pub(super) fn try_acquire(&self) -> io::Result<u32> {
         self.stats.requested.fetch_add(1, Ordering::Relaxed);
         let now = self.clock.monotonic();
         let mut state = self.state.lock();
@@ -53,12 +55,14 @@ impl DialBackoff {
         state.wait = (state.wait * 2).clamp(BACKOFF_MIN, BACKOFF_MAX);
         self.stats.dialed.fetch_add(1, Ordering::Relaxed);
         state.not_before = now.plus(state.wait);
-        Ok(())
+        state.attempts = state.attempts.wrapping_add(1);
+        Ok(state.attempts)
     }
 
     /// Resets the backoff after a successful dial.
     pub(super) fn reset(&self) {
-        self.state.lock().wait = Duration::ZERO;
+        let mut state = self.state.lock();
+        (state.wait, state.attempts) = (Duration::ZERO, 0);
     }
 }
 

@@ -18,14 +18,16 @@ use tollgate_proto::peer::beat_request::Kind as RequestKind;
 use tollgate_proto::peer::beat_response::Kind as ResponseKind;
 use tollgate_proto::peer::snapshot_request::Part;
 
-use super::append_stream::open_append_stream;
+use super::append_stream::{RESPONSE_TIMEOUT, open_append_stream};
 use super::backoff::{BACKOFF_MAX, BACKOFF_MIN};
 use super::convert;
 use super::heartbeat_stream::HeartbeatStream;
-use super::peer::{Peer, PeerPool};
+use super::peer::Peer;
+use super::pool::PeerPool;
 use crate::codec::{self, MalformedError};
 use crate::meta::ClusterId;
 use crate::snapshot::{self, BlockingExecutor, GroupRef, SnapshotData};
+use crate::timing::Timing;
 use crate::types::{Member, NodeId, TypeConfig};
 
 /// Creates one group's per-peer clients.
@@ -44,14 +46,17 @@ impl NetworkFactory {
         Self { group, ..self.clone() }
     }
 
-    fn network(&self, to: NodeId, member: &Member, is_heartbeat: bool) -> PeerNetwork {
+    /// This group's client for a member.
+    pub(crate) fn network(&self, to: NodeId, member: &Member) -> PeerNetwork {
         let (cluster, group) = (self.cluster.to_bytes().to_vec().into(), self.group);
         PeerNetwork {
-            peer: self.peers.at(&member.address),
+            peer: self.peers.member(member),
+            timing: Arc::clone(self.peers.timing()),
             route: message::Route { cluster, group, from: self.from, to },
             owner: GroupRef { cluster: self.cluster, group },
             executor: self.executor,
-            heartbeats: is_heartbeat.then(HeartbeatStream::default),
+            heartbeats: None,
+            is_behind: false,
         }
     }
 }
@@ -60,22 +65,25 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
     type Network = PeerNetwork;
 
     async fn new_client(&mut self, target: NodeId, node: &Member) -> PeerNetwork {
-        self.network(target, node, false)
+        self.network(target, node)
     }
 
     async fn new_heartbeat_client(&mut self, target: NodeId, node: &Member) -> PeerNetwork {
-        self.network(target, node, true)
+        PeerNetwork { heartbeats: Some(HeartbeatStream::default()), ..self.network(target, node) }
     }
 }
 
 /// One group's client for one peer.
 pub(crate) struct PeerNetwork {
     peer: Arc<Peer>,
+    timing: Arc<Timing>,
     route: message::Route,
     owner: GroupRef,
     executor: BlockingExecutor,
     /// Set in the client for heartbeats, which must not wait behind entries.
     heartbeats: Option<HeartbeatStream>,
+    /// Whether the peer has lacked entries of earlier leaders.
+    is_behind: bool,
 }
 
 type Rpc<T> = Result<T, RPCError<TypeConfig>>;
@@ -88,9 +96,10 @@ pub(super) fn unreachable(reason: &dyn Display) -> RPCError<TypeConfig> {
 
 impl PeerNetwork {
     async fn beat(&self, kind: RequestKind, option: &RPCOption) -> Rpc<ResponseKind> {
-        let mut client = self.peer.control.clone();
+        let mut client = self.peer.control();
         let request = message::BeatRequest { route: Some(self.route.clone()), kind: Some(kind) };
-        let result = tokio::time::timeout(option.hard_ttl(), client.beat(request)).await;
+        let timeout = option.hard_ttl().min(self.timing.timeout(RESPONSE_TIMEOUT));
+        let result = tokio::time::timeout(timeout, client.beat(request)).await;
         let result = result.map_err(|_| unreachable(&"no answer in time"))?;
         let reply = result.map_err(|status| unreachable(&status))?.into_inner().kind;
         reply.ok_or_else(|| unreachable(&MalformedError("an answer without kind")))
@@ -113,7 +122,7 @@ impl PeerNetwork {
             .chain(frames.map(Part::Frame))
             .map(|part| message::SnapshotRequest { part: Some(part) })
             .take_until(cancel.cancelled_owned());
-        let mut client = self.peer.snapshot.clone();
+        let mut client = self.peer.connections().snapshot.clone();
         let result = client.snapshot(parts).await.map_err(|status| unreachable(&status))?;
         let vote = codec::read_vote(result.into_inner().vote);
         Ok(SnapshotResponse::new(vote.map_err(|malformed| unreachable(&malformed))?))
@@ -153,16 +162,22 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
         if let Some(heartbeats) = &mut self.heartbeats {
-            let (client, route) = (&self.peer.control, &self.route);
+            let (peer, timing, route) = (&*self.peer, &*self.timing, &self.route);
             let next = move |(mut input, heartbeats): (S, &'s mut HeartbeatStream)| async move {
                 let heartbeat = input.next().await?;
-                Some((heartbeats.send(client, route, &heartbeat).await, (input, heartbeats)))
+                Some((heartbeats.send(peer, timing, route, &heartbeat).await, (input, heartbeats)))
             };
             return Box::pin(async move { Ok(stream::unfold((input, heartbeats), next).boxed()) });
         }
-        let appends = open_append_stream(self.peer.bulk.clone(), self.route.clone(), input);
+        let appends = open_append_stream(
+            &self.peer,
+            &self.timing,
+            self.route.clone(),
+            &mut self.is_behind,
+            input,
+        );
         Box::pin(async move {
-            Ok(match appends.await? {
+            Ok(match appends.await {
                 Some(appends) => appends.boxed(),
                 None => stream::empty().boxed(),
             })

@@ -1,6 +1,9 @@
 //! The sending side of batch forwarding: one stream per peer, shared by all groups.
+//!
+//! While the link to a leader is silent, batches go through a member that reaches it.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,16 +18,21 @@ use tollgate_proto::peer as message;
 use tollgate_proto::peer::forward_response::Outcome;
 use tonic::Streaming;
 
-use super::append_stream::SETUP_TIMEOUT;
 use super::forward_server::IN_FLIGHT_MAX;
-use super::peer::{Client, PeerPool};
+use super::peer::Peer;
+use super::pool::PeerPool;
 use crate::group::{Committed, ProposeError};
 use crate::machine::ClusterMembership;
+use crate::meta::{META_GROUP, NO_INCARNATION};
 use crate::task::spawn_until;
+use crate::timing::Timing;
 use crate::types::NodeId;
 
 /// Batches that wait for a peer's stream, at most.
 const QUEUE_MAX: usize = 64;
+
+/// Timeout for the peer to accept the stream, on a fast network.
+const SETUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Timeout for any response while batches are pending; longer than the leader's own.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(8);
@@ -38,12 +46,20 @@ pub struct Forwarder {
     from: NodeId,
     tasks: TaskTracker,
     shutdown: CancellationToken,
-    open: Mutex<BTreeMap<NodeId, mpsc::Sender<ForwardJob>>>,
+    open: Mutex<BTreeMap<NodeId, PeerQueue>>,
+}
+
+#[derive(Clone)]
+struct PeerQueue {
+    peer: Arc<Peer>,
+    jobs: mpsc::Sender<ForwardJob>,
 }
 
 struct ForwardJob {
     group: u32,
     batch: Bytes,
+    /// The leader, if the peer only passes the batch on.
+    relay_to: NodeId,
     responder: oneshot::Sender<ForwardResult>,
 }
 
@@ -66,19 +82,45 @@ impl Forwarder {
         group: u32,
         batch: Bytes,
     ) -> BoxFuture<'static, Result<Committed, ProposeError>> {
-        let (responder, receiver) = oneshot::channel();
-        let sent =
-            self.queue(to).map(|queue| queue.try_send(ForwardJob { group, batch, responder }));
-        Box::pin(async move {
-            match sent {
-                Some(Ok(())) => receiver.await.unwrap_or(Err(ProposeError::Unknown)),
-                // It did not leave this node.
-                Some(Err(_)) | None => Err(ProposeError::NotLeader(None)),
-            }
-        })
+        let queue = self.queue(to);
+        if queue.as_ref().is_some_and(|queue| queue.peer.is_silent())
+            && let Some(relay) = self.find_relay(to)
+        {
+            return enqueue(self.queue(relay), to, group, batch);
+        }
+        enqueue(queue, NO_INCARNATION, group, batch)
     }
 
-    fn queue(&self, to: NodeId) -> Option<mpsc::Sender<ForwardJob>> {
+    /// Passes another member's batch on. It takes no second detour, so it cannot loop.
+    pub(super) fn relay(
+        &self,
+        to: NodeId,
+        group: u32,
+        batch: Bytes,
+    ) -> BoxFuture<'static, ForwardResult> {
+        enqueue(self.queue(to), NO_INCARNATION, group, batch)
+    }
+
+    /// Whether batches have a way to this member.
+    pub(crate) fn can_reach(&self, to: NodeId) -> bool {
+        self.queue(to).is_some_and(|queue| !queue.peer.is_silent()) || self.find_relay(to).is_some()
+    }
+
+    /// The nearest member that this node reaches, and that reaches `to`.
+    fn find_relay(&self, to: NodeId) -> Option<NodeId> {
+        let spec = self.membership.spec();
+        let name = &spec.member(to)?.name;
+        let others = spec.members().iter().filter(|other| other.id != self.from && other.id != to);
+        let relays = others.filter_map(|other| {
+            let peer = self.peers.member(&other.member);
+            let report = peer.report()?;
+            (report.id == other.id && !report.silent.contains(name))
+                .then(|| (peer.round_trip(), other.id))
+        });
+        relays.min().map(|(_, id)| id)
+    }
+
+    fn queue(&self, to: NodeId) -> Option<PeerQueue> {
         let mut open = self.open.lock();
         if let Some(queue) = open.get(&to) {
             return Some(queue.clone());
@@ -87,11 +129,12 @@ impl Forwarder {
         let member = spec.member(to).filter(|_| to != self.from)?;
         // Dropping a former member's queue ends its stream.
         open.retain(|id, _| spec.member(*id).is_some());
-        let (queue, jobs) = mpsc::channel(QUEUE_MAX);
+        let (sender, jobs) = mpsc::channel(QUEUE_MAX);
         let cluster = spec.cluster().to_bytes().to_vec().into();
         let route = message::Route { cluster, group: 0, from: self.from, to };
-        let stream =
-            PeerStream { client: self.peers.at(&member.address).bulk.clone(), route, jobs };
+        let (peer, timing) = (self.peers.member(member), Arc::clone(self.peers.timing()));
+        let queue = PeerQueue { peer: Arc::clone(&peer), jobs: sender };
+        let stream = PeerStream { peer, timing, route, jobs };
         let shutdown = self.shutdown.clone();
         spawn_until(&self.tasks, shutdown, Box::pin(stream.run()));
         open.insert(to, queue.clone());
@@ -99,9 +142,27 @@ impl Forwarder {
     }
 }
 
+fn enqueue(
+    queue: Option<PeerQueue>,
+    relay_to: NodeId,
+    group: u32,
+    batch: Bytes,
+) -> BoxFuture<'static, ForwardResult> {
+    let (responder, receiver) = oneshot::channel();
+    let job = ForwardJob { group, batch, relay_to, responder };
+    let is_queued = queue.is_some_and(|queue| queue.jobs.try_send(job).is_ok());
+    Box::pin(async move {
+        match is_queued {
+            true => receiver.await.unwrap_or(Err(ProposeError::Unknown)),
+            false => Err(ProposeError::NotLeader(None)),
+        }
+    })
+}
+
 /// The stream to one peer, as long as the node lives.
 struct PeerStream {
-    client: Client,
+    peer: Arc<Peer>,
+    timing: Arc<Timing>,
     route: message::Route,
     jobs: mpsc::Receiver<ForwardJob>,
 }
@@ -110,7 +171,8 @@ struct PeerStream {
 struct OpenStream {
     requests: mpsc::Sender<message::ForwardRequest>,
     responses: Streaming<message::ForwardResponse>,
-    pending: BTreeMap<u64, oneshot::Sender<ForwardResult>>,
+    /// The group and the waiter of each batch that was sent.
+    pending: BTreeMap<u64, (u32, oneshot::Sender<ForwardResult>)>,
     last_id: u64,
 }
 
@@ -120,7 +182,7 @@ impl PeerStream {
             match self.open().await {
                 Some(mut open) => {
                     open.send(first);
-                    open.run(&mut self.jobs).await;
+                    open.run(&mut self.jobs, &self.peer).await;
                     // Dropping it fails all pending batches with an unknown outcome.
                 }
                 None => self.refuse(first),
@@ -144,7 +206,12 @@ impl PeerStream {
         let first = message::ForwardRequest { route, ..message::ForwardRequest::default() };
         let _ = requests.try_send(first);
         let body = stream::poll_fn(move |cx| to_send.poll_recv(cx));
-        let accepted = tokio::time::timeout(SETUP_TIMEOUT, self.client.forward(body)).await;
+        let (mut client, timeout) = (self.peer.bulk(), self.timing.timeout(SETUP_TIMEOUT));
+        let accepted = tokio::select! {
+            biased;
+            accepted = tokio::time::timeout(timeout, client.forward(body)) => accepted,
+            () = self.peer.fell_silent() => return None,
+        };
         let responses = accepted.ok()?.ok()?.into_inner();
         Some(OpenStream { requests, responses, pending: BTreeMap::new(), last_id: 0 })
     }
@@ -155,15 +222,17 @@ impl OpenStream {
     /// most slightly after their responses.
     fn send(&mut self, job: ForwardJob) {
         self.last_id += 1;
-        let ForwardJob { group, batch, responder } = job;
-        let request = message::ForwardRequest { route: None, id: self.last_id, group, batch };
+        let ForwardJob { group, batch, relay_to, responder } = job;
+        let request =
+            message::ForwardRequest { route: None, id: self.last_id, group, batch, relay_to };
         match self.requests.try_send(request) {
-            Ok(()) => drop(self.pending.insert(self.last_id, responder)),
+            Ok(()) => drop(self.pending.insert(self.last_id, (group, responder))),
             Err(_) => drop(responder.send(Err(ProposeError::NotLeader(None)))),
         }
     }
 
-    async fn run(&mut self, jobs: &mut mpsc::Receiver<ForwardJob>) {
+    async fn run(&mut self, jobs: &mut mpsc::Receiver<ForwardJob>, peer: &Peer) {
+        let mut fell_silent = pin!(peer.fell_silent());
         loop {
             let may_send = self.pending.len() < IN_FLIGHT_MAX;
             tokio::select! {
@@ -172,6 +241,12 @@ impl OpenStream {
                     Ok(Some(response)) => self.on_response(response),
                     Ok(None) | Err(_) => return,
                 },
+                () = &mut fell_silent => {
+                    fell_silent.set(peer.fell_silent());
+                    // Their senders try another way. Writes of records are not deduplicated, so
+                    // those keep waiting.
+                    self.pending.retain(|_, (group, _)| *group == META_GROUP);
+                }
                 next = jobs.recv(), if may_send => match next {
                     Some(next) => self.send(next),
                     None => return,
@@ -182,7 +257,7 @@ impl OpenStream {
     }
 
     fn on_response(&mut self, response: message::ForwardResponse) {
-        let Some(responder) = self.pending.remove(&response.id) else { return };
+        let Some((_, responder)) = self.pending.remove(&response.id) else { return };
         let result = match response.outcome {
             Some(Outcome::Committed(message::Committed { index, reply })) => {
                 Ok(Committed { index, reply })

@@ -1,4 +1,4 @@
-//! The leader's side of a stream of forwarded batches.
+//! The receiving side of a stream of forwarded batches.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,6 +12,7 @@ use tonic::Streaming;
 use super::handler::PeerHandler;
 use super::refusals::RefusalStats;
 use crate::group::{Committed, ProposeError};
+use crate::meta::NO_INCARNATION;
 use crate::types::NodeId;
 
 /// Maximum in-flight batches per node, several per group. Beyond it the stream is not read.
@@ -61,14 +62,18 @@ impl ForwardSession {
     }
 
     fn dispatch(&mut self, request: message::ForwardRequest) {
-        let message::ForwardRequest { id, group, batch, .. } = request;
+        let message::ForwardRequest { id, group, batch, relay_to, .. } = request;
         // Checked per batch, because a stream may outlive its node's membership.
         let proposal: BoxFuture<'static, Result<Committed, ProposeError>> =
-            if self.host.is_member(Some(group), self.from) {
-                self.host.forwarded(self.from, group, batch)
-            } else {
+            if !self.host.is_member(Some(group), self.from) {
                 self.refusals.count_non_member(self.from);
                 Box::pin(async { Err(ProposeError::NotLeader(None)) })
+            } else if relay_to != NO_INCARNATION
+                && let Some(forwarder) = self.host.forwarder()
+            {
+                forwarder.relay(relay_to, group, batch)
+            } else {
+                self.host.forwarded(self.from, group, batch)
             };
         self.in_flight.push(Box::pin(async move {
             let result = tokio::time::timeout(RESPONSE_TIMEOUT, proposal).await;

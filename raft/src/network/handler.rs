@@ -1,5 +1,6 @@
 //! What the peer service needs of the node behind it.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -7,6 +8,7 @@ use futures_util::future::BoxFuture;
 use tollgate_proto::peer as message;
 use tonic::Status;
 
+use super::forward_client::Forwarder;
 use crate::group::{Committed, Group, GroupId, ProposeError};
 use crate::types::NodeId;
 
@@ -23,6 +25,16 @@ pub(crate) trait PeerHandler: Send + Sync + 'static {
 
     /// Describes this node to a peer.
     fn hello(&self, request: message::HelloRequest) -> message::HelloResponse;
+
+    /// Notes the caller's address, and reports this node's links and leaders.
+    fn ping(
+        &self,
+        request: message::PingRequest,
+        source: Option<IpAddr>,
+    ) -> Result<message::PingResponse, Status>;
+
+    /// The forwarder that relays other members' batches, once this node is a member.
+    fn forwarder(&self) -> Option<Arc<Forwarder>>;
 
     /// Becomes a member of a new cluster, or says why not.
     fn bootstrap(

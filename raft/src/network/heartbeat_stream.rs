@@ -1,18 +1,30 @@
 //! The leader's heartbeats to one follower, over a stream that stays open.
 //!
 //! A call for each would cost a quiet cluster its headers, tasks and buffers many times a second.
+//! openraft sends one heartbeat at a time, and its response can take long: the follower may be far
+//! away, or wait for its disk. The heartbeat is repeated meanwhile, so that no election starts.
+
+use std::pin::pin;
+use std::time::Duration;
 
 use futures_util::stream;
 use openraft::errors::RPCError;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
 use tokio::sync::mpsc;
+use tokio::time::{sleep, timeout};
 use tollgate_proto::peer as message;
 use tonic::Streaming;
 
+use super::append_stream::{IN_FLIGHT_MAX, RESPONSE_TIMEOUT};
 use super::client::unreachable;
 use super::convert;
-use super::peer::Client;
+use super::peer::Peer;
+use crate::timing::Timing;
 use crate::types::TypeConfig;
+
+const ENDED: &str = "the peer ended the stream";
+
+type HeartbeatResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 /// Sends one heartbeat at a time.
 #[derive(Default)]
@@ -22,33 +34,84 @@ pub(super) struct HeartbeatStream {
     idle: Option<OpenStream>,
 }
 
-type OpenStream = (mpsc::Sender<message::AppendRequest>, Streaming<message::AppendResponse>);
+struct OpenStream {
+    requests: mpsc::Sender<message::AppendRequest>,
+    responses: Streaming<message::AppendResponse>,
+    /// Repetitions without a response yet.
+    repeats: usize,
+}
 
 impl HeartbeatStream {
-    /// Sends a heartbeat and awaits its response. openraft bounds the wait.
+    /// Sends a heartbeat and awaits its response.
     pub(super) async fn send(
         &mut self,
-        client: &Client,
+        peer: &Peer,
+        timing: &Timing,
         route: &message::Route,
         heartbeat: &AppendEntriesRequest<TypeConfig>,
-    ) -> Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>> {
-        let (ended, mut request) = ("the peer ended the stream", convert::append(heartbeat));
-        let (requests, mut responses) = if let Some((requests, responses)) = self.idle.take() {
-            requests.try_send(request).map_err(|_| unreachable(&ended))?;
-            (requests, responses)
-        } else {
-            request.route = Some(route.clone());
-            let (requests, mut to_send) = mpsc::channel(1);
-            let _ = requests.try_send(request);
-            let body = stream::poll_fn(move |cx| to_send.poll_recv(cx));
-            let accepted = client.clone().append(body).await;
-            (requests, accepted.map_err(|status| unreachable(&status))?.into_inner())
+    ) -> HeartbeatResult {
+        let request = convert::append(heartbeat);
+        let exchange = async {
+            let mut stream = if let Some(stream) = self.idle.take() {
+                stream.requests.try_send(request.clone()).map_err(|_| unreachable(&ENDED))?;
+                stream
+            } else {
+                let first =
+                    message::AppendRequest { route: Some(route.clone()), ..request.clone() };
+                OpenStream::open(peer, first).await?
+            };
+            let result = stream.response(peer, &request, timing.heartbeat()).await?;
+            // No responses follow a mismatch.
+            self.idle = result.is_ok().then_some(stream);
+            Ok(result)
         };
-        let response = responses.message().await.map_err(|status| unreachable(&status))?;
-        let response = response.ok_or_else(|| unreachable(&ended))?;
-        let result = convert::read_append_response(response).map_err(|it| unreachable(&it))?;
-        // No responses follow a mismatch.
-        self.idle = result.is_ok().then_some((requests, responses));
-        Ok(result)
+        // A follower whose responses are lost must time out before the next stream reaches it.
+        let result = timeout(RESPONSE_TIMEOUT.max(timing.ack_timeout() * 3), exchange).await;
+        result.map_err(|_| unreachable(&"no answer in time"))?
+    }
+}
+
+impl OpenStream {
+    async fn open(
+        peer: &Peer,
+        first: message::AppendRequest,
+    ) -> Result<Self, RPCError<TypeConfig>> {
+        let (requests, mut to_send) = mpsc::channel(IN_FLIGHT_MAX);
+        let _ = requests.try_send(first);
+        let body = stream::poll_fn(move |cx| to_send.poll_recv(cx));
+        let accepted = peer.control().append(body).await.map_err(|status| unreachable(&status))?;
+        Ok(Self { requests, responses: accepted.into_inner(), repeats: 0 })
+    }
+
+    /// Awaits the response to `request`, which was just sent, and repeats it at each `interval`.
+    async fn response(
+        &mut self,
+        peer: &Peer,
+        request: &message::AppendRequest,
+        interval: Duration,
+    ) -> HeartbeatResult {
+        // These were sent before `request`, so their responses do not acknowledge it.
+        let mut earlier = std::mem::take(&mut self.repeats);
+        let mut repeat = pin!(sleep(interval));
+        loop {
+            let response = tokio::select! {
+                biased;
+                response = self.responses.message() => response,
+                () = &mut repeat => {
+                    repeat.set(sleep(interval));
+                    // A leader that receives nothing must let its followers elect another.
+                    if !peer.is_silent() && earlier + self.repeats < IN_FLIGHT_MAX {
+                        self.repeats += usize::from(self.requests.try_send(request.clone()).is_ok());
+                    }
+                    continue;
+                }
+            };
+            let response = response.map_err(|status| unreachable(&status))?;
+            let response = response.ok_or_else(|| unreachable(&ENDED))?;
+            match convert::read_append_response(response).map_err(|it| unreachable(&it))? {
+                Ok(_) | Err(StreamAppendError::Conflict(_)) if earlier > 0 => earlier -= 1,
+                result => return Ok(result),
+            }
+        }
     }
 }

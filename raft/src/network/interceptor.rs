@@ -7,7 +7,7 @@ use tonic::{Request, Status};
 
 use super::refusals::{Refusal, RefusalStats};
 use super::secret::{ClusterSecret, RejectedPeers};
-use super::transport::AuthFlag;
+use super::transport::ConnectionInfo;
 
 /// Checks the cluster secret before any of the message is read.
 #[derive(Clone)]
@@ -31,8 +31,8 @@ impl Interceptor for AuthInterceptor {
             return Err(Status::unauthenticated("not the secret of this cluster"));
         }
         self.rejected.remove(request.metadata());
-        if let Some(flag) = request.extensions().get::<AuthFlag>() {
-            flag.set();
+        if let Some(connection) = request.extensions().get::<ConnectionInfo>() {
+            connection.set_authenticated();
         }
         Ok(request)
     }

@@ -9,13 +9,16 @@ mod append_stream;
 mod backoff;
 mod client;
 mod commit_delay;
+mod connections;
 pub(crate) mod convert;
 mod forward_client;
 mod forward_server;
+mod group_calls;
 mod handler;
 mod heartbeat_stream;
 mod interceptor;
 mod peer;
+mod pool;
 mod refusals;
 mod secret;
 mod server;
@@ -24,15 +27,19 @@ mod transport;
 mod wire_tests;
 
 pub(crate) use client::NetworkFactory;
+pub(crate) use connections::Connections;
+pub use connections::MESSAGE_BYTES_MAX;
 pub use forward_client::Forwarder;
 pub(crate) use handler::PeerHandler;
-pub use peer::{Contacts, DIAL_TIMEOUT, MESSAGE_BYTES_MAX};
-pub(crate) use peer::{Peer, PeerPool};
+pub(crate) use peer::Peer;
+pub use pool::Contacts;
+pub(crate) use pool::PeerPool;
 pub(crate) use refusals::NOT_A_MEMBER;
 pub use refusals::Refusal;
 pub(crate) use secret::SecretInterceptor;
 pub use secret::{ClusterSecret, SECRET_BYTES_MAX, SECRET_BYTES_MIN};
 pub(crate) use server::{misrouted, serve};
 pub use transport::{
-    AUTH_TIMEOUT, BoxIo, CONNECTIONS_MAX, Dial, Incoming, Io, TcpDial, incoming, incoming_with,
+    AUTH_TIMEOUT, Accepted, BoxIo, CONNECTIONS_MAX, Dial, Incoming, Io, Target, TcpDial, incoming,
+    incoming_with,
 };

@@ -1,181 +1,102 @@
-//! The connections to one peer, shared by all groups: bulk (entries and batches), control (which
-//! must not queue behind them) and snapshots.
+//! One peer: its current connections, and what its pings show.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::io;
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::Uri;
-use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use tollgate_core::time::{Clock, Monotonic};
-use tollgate_proto::peer::peer_client::PeerClient;
-use tonic::service::interceptor::InterceptedService;
-use tonic::transport::{Channel, Endpoint};
+use tokio::sync::Notify;
+use tokio::sync::futures::Notified;
+use tollgate_proto::peer::PingResponse;
 
-use super::backoff::{DialBackoff, DialStats};
-use super::refusals::RefusalStats;
-use super::secret::SecretInterceptor;
-use super::transport::{BoxIo, Dial};
-use crate::types::NodeId;
+use super::connections::{Client, Connections};
+use super::transport::Target;
 
-/// Bytes of a message, at most: a log message is capped at one mebibyte unless one entry is longer.
-pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
+/// The round trip is the shortest of so many pings. Dials, retransmissions and pauses only add
+/// time, so they do not count.
+const SAMPLES: usize = 5;
 
-/// How long a peer must report that it does not reach this node until operators see it: the report
-/// is of the peer's last round of calls, and this node may have started since.
-const ONE_WAY_MIN: Duration = Duration::from_secs(5);
-
-/// Longest wait for a connection.
-pub const DIAL_TIMEOUT: Duration = Duration::from_millis(500);
-
-/// An idle connection is pinged this often, and closed without a reply within
-/// [`KEEPALIVE_TIMEOUT`]: one that a partition cut would come back as late as TCP likes.
-pub(super) const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
-
-/// See [`KEEPALIVE_INTERVAL`].
-pub(super) const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Flow-control window per stream: two messages.
-pub(super) const STREAM_WINDOW: u32 = 2 << 20;
-
-/// Flow-control window per connection, shared by its groups.
-pub(super) const CONNECTION_WINDOW: u32 = 8 << 20;
-
-/// A client of one connection.
-pub(crate) type Client = PeerClient<InterceptedService<Channel, SecretInterceptor>>;
-
-/// The connections to one peer, opened and reopened on demand.
+/// Another node, or this one as its peers reach it.
 pub(crate) struct Peer {
-    pub(crate) bulk: Client,
-    pub(crate) control: Client,
-    pub(crate) snapshot: Client,
-    dial_error: LastDialError,
+    state: Mutex<State>,
+    fell_silent: Notify,
 }
 
-/// The last dial's error; `None` if it succeeded.
-type LastDialError = Arc<Mutex<Option<String>>>;
+struct State {
+    connections: Arc<Connections>,
+    samples: VecDeque<Duration>,
+    is_silent: bool,
+    report: Option<Arc<PingResponse>>,
+    announced: Option<Target>,
+}
 
 impl Peer {
-    /// A human-readable dial error; `None` if connected or never dialed.
-    pub(crate) fn dial_error(&self) -> Option<String> {
-        self.dial_error.lock().clone()
-    }
-}
-
-/// The connections to all peers.
-pub(crate) struct PeerPool {
-    dial: Arc<dyn Dial>,
-    clock: Arc<dyn Clock>,
-    interceptor: SecretInterceptor,
-    pub(crate) dial_stats: Arc<DialStats>,
-    /// What this node and its peers refused each other.
-    pub(crate) refusals: Arc<RefusalStats>,
-    /// The results of the last hello round.
-    pub(crate) contacts: Mutex<Contacts>,
-    /// Since when each peer reports that it does not reach this node.
-    one_way: Mutex<BTreeMap<String, Monotonic>>,
-    /// By address: as many as members and configured peers name.
-    open: Mutex<BTreeMap<String, Arc<Peer>>>,
-}
-
-impl PeerPool {
-    pub(crate) fn new(
-        dial: Arc<dyn Dial>,
-        clock: Arc<dyn Clock>,
-        interceptor: SecretInterceptor,
-    ) -> Self {
-        let (dial_stats, refusals) = (Arc::default(), Arc::default());
-        let (contacts, one_way, open) = (Mutex::default(), Mutex::default(), Mutex::default());
-        Self { dial, clock, interceptor, dial_stats, refusals, contacts, one_way, open }
+    pub(super) fn new(connections: Arc<Connections>) -> Self {
+        let samples = VecDeque::new();
+        let state = State { connections, samples, is_silent: false, report: None, announced: None };
+        Self { state: Mutex::new(state), fell_silent: Notify::new() }
     }
 
-    /// Notes whether the peer `name` reports that it does not reach this node. True once it has
-    /// done so for [`ONE_WAY_MIN`].
-    pub(crate) fn note_one_way(&self, name: &str, is_reported: bool) -> bool {
-        let (mut one_way, now) = (self.one_way.lock(), self.clock.monotonic());
-        if !is_reported {
-            one_way.remove(name);
-            return false;
+    pub(crate) fn connections(&self) -> Arc<Connections> {
+        Arc::clone(&self.state.lock().connections)
+    }
+
+    /// Sends new calls to another address. Open streams stay where they are.
+    pub(crate) fn set_connections(&self, connections: Arc<Connections>) {
+        self.state.lock().connections = connections;
+    }
+
+    /// The client for entries and batches.
+    pub(crate) fn bulk(&self) -> Client {
+        self.connections().bulk.clone()
+    }
+
+    /// The client for messages that must not queue behind entries.
+    pub(crate) fn control(&self) -> Client {
+        self.connections().control.clone()
+    }
+
+    /// The last measured round trip; `None` if the peer has never responded.
+    pub(crate) fn round_trip(&self) -> Option<Duration> {
+        self.state.lock().samples.iter().min().copied()
+    }
+
+    /// Whether the last ping failed or is overdue. One lost packet can cause that.
+    pub(crate) fn is_silent(&self) -> bool {
+        self.state.lock().is_silent
+    }
+
+    /// Completes when the peer next turns from responsive to silent.
+    pub(crate) fn fell_silent(&self) -> Notified<'_> {
+        self.fell_silent.notified()
+    }
+
+    /// The response to the last ping; `None` if the peer is silent or an older version.
+    pub(crate) fn report(&self) -> Option<Arc<PingResponse>> {
+        self.state.lock().report.clone()
+    }
+
+    pub(crate) fn record_response(&self, elapsed: Duration, report: Option<PingResponse>) {
+        let mut state = self.state.lock();
+        state.samples.truncate(SAMPLES - 1);
+        state.samples.push_front(elapsed);
+        (state.is_silent, state.report) = (false, report.map(Arc::new));
+    }
+
+    pub(crate) fn record_silence(&self) {
+        let mut state = self.state.lock();
+        state.report = None;
+        if !std::mem::replace(&mut state.is_silent, true) {
+            self.fell_silent.notify_waiters();
         }
-        now.since(*one_way.entry(name.to_owned()).or_insert(now)) >= ONE_WAY_MIN
     }
 
-    /// The connections to `address`.
-    pub(crate) fn at(&self, address: &str) -> Arc<Peer> {
-        let mut open = self.open.lock();
-        if let Some(peer) = open.get(address) {
-            return Arc::clone(peer);
-        }
-        let dial_error = LastDialError::default();
-        let peer = Arc::new(Peer {
-            bulk: self.connection(address, &dial_error),
-            control: self.connection(address, &dial_error),
-            snapshot: self.connection(address, &dial_error),
-            dial_error,
-        });
-        open.insert(address.to_owned(), Arc::clone(&peer));
-        peer
+    /// The address in the peer's last ping to this node.
+    pub(crate) fn announced(&self) -> Option<Target> {
+        self.state.lock().announced.clone()
     }
 
-    fn connection(&self, address: &str, dial_error: &LastDialError) -> Client {
-        let backoff =
-            Arc::new(DialBackoff::new(Arc::clone(&self.clock), Arc::clone(&self.dial_stats)));
-        let (dial, dial_error) = (Arc::clone(&self.dial), Arc::clone(dial_error));
-        let address = address.to_owned();
-        let connector = tower::service_fn(move |_: Uri| {
-            let (backoff, dial) = (Arc::clone(&backoff), Arc::clone(&dial));
-            connect(backoff, dial, address.clone(), Arc::clone(&dial_error))
-        });
-        // The connector has the address; the authority is a placeholder.
-        let channel = Endpoint::from_static("http://peer.tollgate")
-            .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
-            .keep_alive_timeout(KEEPALIVE_TIMEOUT)
-            .keep_alive_while_idle(true)
-            .initial_stream_window_size(STREAM_WINDOW)
-            .initial_connection_window_size(CONNECTION_WINDOW)
-            .connect_with_connector_lazy(connector);
-        PeerClient::with_interceptor(channel, self.interceptor.clone())
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(MESSAGE_BYTES_MAX)
+    pub(crate) fn set_announced(&self, target: Target) {
+        self.state.lock().announced = Some(target);
     }
-}
-
-async fn connect(
-    backoff: Arc<DialBackoff>,
-    dial: Arc<dyn Dial>,
-    address: String,
-    dial_error: LastDialError,
-) -> io::Result<TokioIo<BoxIo>> {
-    backoff.try_acquire()?;
-    let dialed = tokio::time::timeout(DIAL_TIMEOUT, dial.dial(address.clone())).await;
-    let dialed = dialed.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
-    *dial_error.lock() = dialed.as_ref().err().map(|error| describe_error(&address, error));
-    let io = dialed?;
-    backoff.reset();
-    Ok(TokioIo::new(io))
-}
-
-fn describe_error(address: &str, error: &io::Error) -> String {
-    match error.kind() {
-        io::ErrorKind::NotFound => format!(
-            "the name in {address} does not resolve ({error}): correct it in cluster.members, or where \
-             names are kept"
-        ),
-        io::ErrorKind::ConnectionRefused => format!("nobody listens at {address}"),
-        io::ErrorKind::TimedOut => format!("{address} does not answer"),
-        _ => format!("{address}: {error}"),
-    }
-}
-
-/// The result of the last discovery round among the listed nodes.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Contacts {
-    /// Nodes that did not respond, with the reason; may include this one.
-    pub unreachable: BTreeMap<String, String>,
-    /// Nodes that respond but cannot reach this one, with the reason they report.
-    pub one_way: BTreeMap<String, String>,
-    /// The starts that answered.
-    pub incarnations: BTreeSet<NodeId>,
 }

@@ -6,13 +6,11 @@ use std::time::Duration;
 use futures_util::TryFutureExt as _;
 use futures_util::future::{self, BoxFuture, Either};
 use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
-use openraft::alias::SnapshotOf;
 use openraft::vote::RaftLeaderId as _;
 use tokio_util::sync::CancellationToken;
 use tollgate_proto::grpc::reject_non_grpc;
 use tollgate_proto::peer as message;
 use tollgate_proto::peer::beat_request::Kind as RequestKind;
-use tollgate_proto::peer::beat_response::Kind as ResponseKind;
 use tollgate_proto::peer::peer_server::{self, PeerServer};
 use tollgate_proto::peer::snapshot_request::Part;
 use tonic::body::Body;
@@ -20,21 +18,22 @@ use tonic::transport::Server;
 use tonic::{Request, Response, Status, Streaming};
 use tower::Service as _;
 
-use super::convert;
-use super::forward_server;
-use super::handler::PeerHandler;
-use super::interceptor::AuthInterceptor;
-use super::peer::{
+use super::connections::{
     CONNECTION_WINDOW, KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, MESSAGE_BYTES_MAX, STREAM_WINDOW,
 };
+use super::convert;
+use super::forward_server;
+use super::group_calls::{handle_beat, install_snapshot};
+use super::handler::PeerHandler;
+use super::interceptor::AuthInterceptor;
 use super::refusals::{NOT_A_MEMBER, RefusalStats};
 use super::secret::ClusterSecret;
-use super::transport::{Incoming, bounded};
+use super::transport::{ConnectionInfo, Incoming, bounded};
 use crate::codec::{self, MalformedError};
 use crate::group::Group;
 use crate::meta::ClusterId;
-use crate::snapshot::{BlockingExecutor, GroupRef, SnapshotData, SnapshotReceiver};
-use crate::types::{NodeId, TypeConfig};
+use crate::snapshot::{BlockingExecutor, GroupRef};
+use crate::types::NodeId;
 
 /// Streams of one connection, at most: a few for each group.
 const STREAMS_MAX: u32 = 128;
@@ -46,9 +45,6 @@ const RESET_STREAMS_MAX: usize = 4_096;
 
 /// Timeout for a unary call, or for a stream's first message.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Idle timeout while receiving a snapshot.
-const SNAPSHOT_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Longest time for one snapshot to come.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
@@ -131,7 +127,7 @@ impl PeerService {
         Response::new(responses.take_until(shutdown.cancelled_owned()).boxed())
     }
 
-    /// Refuses a non-member's vote request while there is a leader. openraft's own rule lasts only
+    /// Refuses a non-member's vote request while there is a leader. The usual rule lasts only
     /// for the leader's lease, and exempts candidates that claim a leadership transfer.
     fn check_candidate(
         &self,
@@ -182,7 +178,7 @@ impl peer_server::Peer for PeerService {
                 };
                 match convert::read_append(route.from, request) {
                     Ok(request) => {
-                        follower.record_contact(route.from);
+                        follower.record_contact(&request);
                         Some((request, (None, requests)))
                     }
                     Err(malformed) => {
@@ -227,7 +223,7 @@ impl peer_server::Peer for PeerService {
         let route = route.ok_or(MalformedError("no route"))?;
         let group = self.handler.group(&route)?;
         let vote = codec::read_vote(vote)?;
-        if *vote.leader_id.node_id() != route.from {
+        if !vote.committed || *vote.leader_id.node_id() != route.from {
             return Err(MalformedError("a snapshot that does not come from its leader").into());
         }
         let Ok(_receiving) = Arc::clone(&group.receiving).try_acquire_owned() else {
@@ -235,17 +231,13 @@ impl peer_server::Peer for PeerService {
         };
         let cluster = ClusterId::from_bytes(&route.cluster).ok_or(MalformedError("no cluster"))?;
         let owner = GroupRef { cluster, group: route.group };
-        let received = async {
-            let snapshot = receive(requests, owner, self.executor).await?;
-            let installed = group.raft().install_full_snapshot(vote, snapshot).await;
-            installed.map_err(|fatal| Status::unavailable(fatal.to_string()))
-        };
+        let received = install_snapshot(&group, vote, requests, owner, self.executor);
         let installed = tokio::select! {
             () = self.shutdown.cancelled() => return Err(Status::unavailable("the node is shutting down")),
             installed = tokio::time::timeout(SNAPSHOT_TIMEOUT, received) => installed,
         };
         let installed = installed.map_err(|_| Status::deadline_exceeded("too slow"))??;
-        let vote = Some(codec::vote(&installed.vote));
+        let vote = Some(codec::vote(&installed));
         Ok(Response::new(message::SnapshotResponse { vote }))
     }
 
@@ -266,6 +258,14 @@ impl peer_server::Peer for PeerService {
         request: Request<message::HelloRequest>,
     ) -> Result<Response<message::HelloResponse>, Status> {
         Ok(Response::new(self.handler.hello(request.into_inner())))
+    }
+
+    async fn ping(
+        &self,
+        request: Request<message::PingRequest>,
+    ) -> Result<Response<message::PingResponse>, Status> {
+        let source = request.extensions().get::<ConnectionInfo>().and_then(|info| info.source);
+        self.handler.ping(request.into_inner(), source).map(Response::new)
     }
 
     async fn found(
@@ -306,67 +306,4 @@ impl peer_server::Peer for PeerService {
         let activity = answer.map_err(|_| Status::deadline_exceeded("it is busy"))??;
         Ok(Response::new(message::InspectResponse { activity }))
     }
-}
-
-async fn handle_beat(
-    group: &Group,
-    from: NodeId,
-    kind: Option<RequestKind>,
-) -> Result<ResponseKind, Status> {
-    let unavailable = |fatal: &dyn std::fmt::Display| Status::unavailable(fatal.to_string());
-    Ok(match kind.ok_or(MalformedError("a call without kind"))? {
-        RequestKind::Append(request) => {
-            let request = convert::read_append(from, request)?;
-            group.record_contact(from);
-            let (previous, last) = (request.prev_log_id, request.entries.last());
-            let last = last.map(|entry| entry.log_id).or(previous);
-            let response = group.raft().append_entries(request).await;
-            let response = response.map_err(|fatal| unavailable(&fatal))?;
-            if response.is_conflict() && previous.is_none() {
-                return Err(MalformedError("a conflict without a log id").into());
-            }
-            ResponseKind::Append(convert::append_response(
-                &response.into_stream_result(previous, last),
-            ))
-        }
-        RequestKind::Vote(request) => {
-            let request = convert::read_vote_request(from, request)?;
-            let response = group.raft().vote(request).await.map_err(|fatal| unavailable(&fatal))?;
-            ResponseKind::Vote(convert::vote_response(&response))
-        }
-        RequestKind::PreVote(request) => {
-            let request = convert::read_vote_request(from, request)?;
-            let response =
-                group.raft().pre_vote(request).await.map_err(|fatal| unavailable(&fatal))?;
-            ResponseKind::Vote(convert::vote_response(&response))
-        }
-        RequestKind::Transfer(request) => {
-            let request = convert::read_transfer(from, request)?;
-            let response = group.raft().handle_transfer_leader(request).await;
-            ResponseKind::Transfer(convert::transfer_response(
-                &response.map_err(|fatal| unavailable(&fatal))?,
-            ))
-        }
-    })
-}
-
-async fn receive(
-    mut requests: Streaming<message::SnapshotRequest>,
-    owner: GroupRef,
-    executor: BlockingExecutor,
-) -> Result<SnapshotOf<TypeConfig, SnapshotData>, Status> {
-    let invalid = |invalid: &dyn std::fmt::Display| Status::invalid_argument(invalid.to_string());
-    let mut receiver = SnapshotReceiver::new(owner, executor);
-    loop {
-        let next = tokio::time::timeout(SNAPSHOT_IDLE_TIMEOUT, requests.message()).await;
-        match next.map_err(|_| Status::deadline_exceeded("the snapshot stopped"))?? {
-            Some(message::SnapshotRequest { part: Some(Part::Frame(frame)) }) => {
-                receiver.push(frame).await.map_err(|error| invalid(&error))?;
-            }
-            Some(_) => return Err(MalformedError("a snapshot within a snapshot").into()),
-            None => break,
-        }
-    }
-    let (meta, snapshot) = receiver.finish().map_err(|error| invalid(&error))?;
-    Ok(SnapshotOf::<TypeConfig, SnapshotData> { meta, snapshot })
 }

@@ -1,12 +1,12 @@
 //! Connections between nodes: TCP, or a simulated transport.
 
-use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
+use std::{fmt, io};
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
@@ -41,13 +41,43 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Io for T {}
 pub type BoxIo = Box<dyn Io>;
 
 /// A stream of inbound connections.
-pub type Incoming = BoxStream<'static, io::Result<BoxIo>>;
+pub type Incoming = BoxStream<'static, io::Result<Accepted>>;
+
+/// An inbound connection.
+pub struct Accepted {
+    /// The connection.
+    pub io: BoxIo,
+    /// The source address, on a network that has them.
+    pub source: Option<IpAddr>,
+}
+
+/// Where a peer is dialed.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Target {
+    /// `host:port`. With TLS, the peer's certificate must name the host.
+    pub address: String,
+    /// The IP address to use instead of resolving the host.
+    pub ip: Option<IpAddr>,
+}
+
+impl Target {
+    pub(crate) fn new(address: &str) -> Self {
+        Self { address: address.to_owned(), ip: None }
+    }
+}
+
+impl fmt::Display for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.address)?;
+        self.ip.map_or(Ok(()), |ip| write!(f, " ({ip})"))
+    }
+}
 
 /// How a connection to a peer is made.
 pub trait Dial: Send + Sync + 'static {
-    /// Connects to `host:port`. The caller sets the timeout. The error is `NotFound` if the host
+    /// Connects to a peer. The caller sets the timeout. The error is `NotFound` if the host
     /// has no address.
-    fn dial(&self, address: String) -> BoxFuture<'static, io::Result<BoxIo>>;
+    fn dial(&self, target: Target) -> BoxFuture<'static, io::Result<BoxIo>>;
 }
 
 /// Over TCP.
@@ -55,8 +85,8 @@ pub trait Dial: Send + Sync + 'static {
 pub struct TcpDial;
 
 impl Dial for TcpDial {
-    fn dial(&self, address: String) -> BoxFuture<'static, io::Result<BoxIo>> {
-        Box::pin(async move { Ok(Box::new(connect(&address).await?) as BoxIo) })
+    fn dial(&self, target: Target) -> BoxFuture<'static, io::Result<BoxIo>> {
+        Box::pin(async move { Ok(Box::new(connect(&target).await?) as BoxIo) })
     }
 }
 
@@ -76,13 +106,20 @@ pub fn incoming_with(
         if accepted.is_err() {
             tokio::time::sleep(ACCEPT_PAUSE).await;
         }
-        Some((accepted.map(|(stream, from)| wrap(stream, from)), (listener, wrap)))
+        let accepted = accepted.map(|(stream, from)| Accepted {
+            io: wrap(stream, from),
+            source: Some(from.ip().to_canonical()),
+        });
+        Some((accepted, (listener, wrap)))
     })
     .boxed()
 }
 
-async fn connect(address: &str) -> io::Result<TcpStream> {
-    let (host, port) = dns::split_host_port(address)?;
+async fn connect(target: &Target) -> io::Result<TcpStream> {
+    let (host, port) = dns::split_host_port(&target.address)?;
+    if let Some(ip) = target.ip {
+        return TcpStream::connect((ip, port)).await.map(with_nodelay);
+    }
     let name = Name::shared(host);
     if name.addresses(port, OnNotFound::Keep).is_err() {
         drop(tokio::time::timeout(LOOKUP_TIMEOUT, name.lookup()).await);
@@ -105,7 +142,7 @@ fn with_nodelay(stream: TcpStream) -> TcpStream {
 /// An accepted connection: counted, and closed unless it authenticates.
 pub(super) struct PeerConnection {
     io: BoxIo,
-    is_authenticated: Arc<AtomicBool>,
+    info: ConnectionInfo,
     /// Cleared on authentication.
     auth_deadline: Option<Pin<Box<Sleep>>>,
     /// Counts it, once, if it does not show the secret in time.
@@ -113,13 +150,17 @@ pub(super) struct PeerConnection {
     _permit: OwnedSemaphorePermit,
 }
 
-/// Set once a connection has presented the secret.
+/// The state of a connection that its calls see.
 #[derive(Clone, Debug)]
-pub(super) struct AuthFlag(Arc<AtomicBool>);
+pub(super) struct ConnectionInfo {
+    pub(super) source: Option<IpAddr>,
+    is_authenticated: Arc<AtomicBool>,
+}
 
-impl AuthFlag {
-    pub(super) fn set(&self) {
-        self.0.store(true, Ordering::Relaxed);
+impl ConnectionInfo {
+    /// Records that the connection has presented the secret.
+    pub(super) fn set_authenticated(&self) {
+        self.is_authenticated.store(true, Ordering::Relaxed);
     }
 }
 
@@ -133,9 +174,9 @@ pub(super) fn bounded(
         .filter_map(move |accepted| {
             let permit = Arc::clone(&permits).try_acquire_owned().ok();
             let accepted = match (accepted, permit) {
-                (Ok(io), Some(permit)) => Some(Ok(PeerConnection {
+                (Ok(Accepted { io, source }), Some(permit)) => Some(Ok(PeerConnection {
                     io,
-                    is_authenticated: Arc::default(),
+                    info: ConnectionInfo { source, is_authenticated: Arc::default() },
                     auth_deadline: Some(Box::pin(tokio::time::sleep(AUTH_TIMEOUT))),
                     refusals: Some(Arc::clone(&refusals)),
                     _permit: permit,
@@ -168,7 +209,7 @@ impl PeerConnection {
     /// Ready with an error when the authentication deadline passes.
     fn poll_auth_timeout(&mut self, cx: &mut Context<'_>) -> Poll<io::Error> {
         let Some(until) = &mut self.auth_deadline else { return Poll::Pending };
-        if self.is_authenticated.load(Ordering::Relaxed) {
+        if self.info.is_authenticated.load(Ordering::Relaxed) {
             self.auth_deadline = None;
             return Poll::Pending;
         }
@@ -190,10 +231,10 @@ impl PeerConnection {
 }
 
 impl Connected for PeerConnection {
-    type ConnectInfo = AuthFlag;
+    type ConnectInfo = ConnectionInfo;
 
-    fn connect_info(&self) -> AuthFlag {
-        AuthFlag(Arc::clone(&self.is_authenticated))
+    fn connect_info(&self) -> ConnectionInfo {
+        self.info.clone()
     }
 }
 
@@ -249,7 +290,7 @@ mod tests {
     #[tokio::test]
     async fn both_ends_set_tcp_nodelay() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap().to_string();
+        let address = Target::new(&listener.local_addr().unwrap().to_string());
         let (inbound, dialed) = tokio::join!(accept(&listener), connect(&address));
         let ((inbound, _), dialed) = (inbound.unwrap(), dialed.unwrap());
         assert!(inbound.nodelay().unwrap());
@@ -266,13 +307,16 @@ mod tests {
             ("nobody.invalid:1", io::ErrorKind::NotFound),
             (closed.as_str(), io::ErrorKind::ConnectionRefused),
         ] {
-            assert_eq!(connect(address).await.unwrap_err().kind(), kind, "{address}");
+            assert_eq!(connect(&Target::new(address)).await.unwrap_err().kind(), kind, "{address}");
         }
     }
 
     fn connections(count: usize) -> (Incoming, Vec<tokio::io::DuplexStream>) {
         let (ours, theirs): (Vec<_>, Vec<_>) = (0..count).map(|_| tokio::io::duplex(64)).unzip();
-        (stream::iter(ours).map(|io| Ok(Box::new(io) as BoxIo)).boxed(), theirs)
+        (
+            stream::iter(ours).map(|io| Ok(Accepted { io: Box::new(io), source: None })).boxed(),
+            theirs,
+        )
     }
 
     #[tokio::test(start_paused = true)]
@@ -288,7 +332,7 @@ mod tests {
 
         let (incoming, mut theirs) = connections(1);
         let mut accepted = bounded(incoming, Arc::default()).next().await.unwrap().unwrap();
-        accepted.connect_info().set();
+        accepted.connect_info().set_authenticated();
         let later = async {
             tokio::time::sleep(2 * AUTH_TIMEOUT).await; // tidy: virtual time
             theirs[0].write_all(b"x").await.unwrap();

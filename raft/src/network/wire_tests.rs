@@ -45,6 +45,18 @@ impl PeerHandler for FakeHandler {
         message::HelloResponse::default()
     }
 
+    fn ping(
+        &self,
+        _: message::PingRequest,
+        _: Option<std::net::IpAddr>,
+    ) -> Result<message::PingResponse, Status> {
+        Ok(message::PingResponse::default())
+    }
+
+    fn forwarder(&self) -> Option<Arc<Forwarder>> {
+        None
+    }
+
     fn bootstrap(
         &self,
         _request: message::BootstrapRequest,
@@ -94,7 +106,12 @@ fn secret(fill: u8) -> ClusterSecret {
 
 fn peers(fill: u8) -> Arc<PeerPool> {
     let clock = Arc::new(ManualClock::starting_at(Wall::default()));
-    Arc::new(PeerPool::new(Arc::new(TcpDial), clock, SecretInterceptor::new(secret(fill), "b")))
+    Arc::new(PeerPool::new(
+        Arc::new(TcpDial),
+        clock,
+        SecretInterceptor::new(secret(fill), "b"),
+        Arc::default(),
+    ))
 }
 
 /// The address of a node that serves until the token is dropped.
@@ -130,34 +147,43 @@ fn beat() -> message::BeatRequest {
 async fn wrong_secret_or_cluster_is_refused() {
     let (address, refusals, _shutdown) = start_server().await;
     let stranger = peers(2);
-    let refused = stranger.at(&address).control.clone().beat(beat()).await.unwrap_err();
-    assert_eq!(refused.code(), Code::Unauthenticated);
     let refused =
-        stranger.at(&address).control.clone().hello(message::HelloRequest::default()).await;
+        stranger.named("a", &address).connections().control.clone().beat(beat()).await.unwrap_err();
+    assert_eq!(refused.code(), Code::Unauthenticated);
+    let refused = stranger
+        .named("a", &address)
+        .connections()
+        .control
+        .clone()
+        .hello(message::HelloRequest::default())
+        .await;
     assert_eq!(refused.unwrap_err().code(), Code::Unauthenticated);
     assert_eq!(count(&refusals, Refusal::WrongSecret), 2);
 
     let peers = peers(1);
-    let refused = peers.at(&address).control.clone().beat(beat()).await.unwrap_err();
+    let refused =
+        peers.named("a", &address).connections().control.clone().beat(beat()).await.unwrap_err();
     assert_eq!(refused.code(), Code::FailedPrecondition);
     let append = message::AppendRequest {
         route: Some(message::Route::default()),
         ..message::AppendRequest::default()
     };
-    let refused = peers.at(&address).bulk.clone().append(stream::iter([append])).await;
+    let refused =
+        peers.named("a", &address).connections().bulk.clone().append(stream::iter([append])).await;
     assert_eq!(refused.unwrap_err().code(), Code::FailedPrecondition);
     let begin = message::SnapshotBegin { route: Some(message::Route::default()), vote: None };
     let part = Some(message::snapshot_request::Part::Begin(begin));
     let snapshot = stream::iter([message::SnapshotRequest { part }]);
-    let refused = peers.at(&address).snapshot.clone().snapshot(snapshot).await;
+    let refused =
+        peers.named("a", &address).connections().snapshot.clone().snapshot(snapshot).await;
     assert_eq!(refused.unwrap_err().code(), Code::FailedPrecondition);
-    assert_eq!(peers.dial_stats.dialed.load(Ordering::Relaxed), 3);
+    assert_eq!(peers.dial_stats().dialed.load(Ordering::Relaxed), 3);
 }
 
 #[tokio::test]
 async fn only_members_may_inspect_activity() {
     let (address, _refusals, _shutdown) = start_server().await;
-    let peer = peers(1).at(&address);
+    let peer = peers(1).named("a", &address).connections();
     for (from, to, expected) in [
         (1, 2, Ok(Bytes::from_static(b"show=limits"))),
         (3, 2, Err(Code::PermissionDenied)),
@@ -260,7 +286,8 @@ fn malformed_append_requests_are_refused() {
 fn one_way_partition_report_is_delayed() {
     let clock = Arc::new(ManualClock::starting_at(Wall::default()));
     let interceptor = SecretInterceptor::new(secret(1), "b");
-    let peers = PeerPool::new(Arc::new(TcpDial), Arc::clone(&clock) as _, interceptor);
+    let peers =
+        PeerPool::new(Arc::new(TcpDial), Arc::clone(&clock) as _, interceptor, Arc::default());
     assert!(!peers.note_one_way("a", true), "this node may have started since");
     clock.advance(Duration::from_secs(5));
     assert!(peers.note_one_way("a", true));

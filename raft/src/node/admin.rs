@@ -139,7 +139,7 @@ pub(super) async fn submit_change(
         return Err(ChangeError::Refused(node.removal_message()));
     }
     let running = node.running().ok_or(ChangeError::NoResponse)?;
-    let deadline = node.clock.monotonic().plus(RETRY_TIMEOUT);
+    let deadline = node.clock.monotonic().plus(node.peers.timing().timeout(RETRY_TIMEOUT));
     let mut result = attempt_change(node, &running, &change).await;
     if result != Err(ChangeError::NoResponse) {
         return result;
@@ -166,7 +166,7 @@ async fn attempt_change(
         return result.map_err(ChangeError::Refused);
     }
     let request = change.to_message(running.cluster, running.id);
-    match bootstrap::request_change(&node.peers, &node.local(), &request).await {
+    match bootstrap::request_change(&node.peers, &node.local_with_members(), &request).await {
         Some(refused) if refused.is_empty() => Ok(()),
         Some(refused) => Err(ChangeError::Refused(refused)),
         None => Err(ChangeError::NoResponse),
@@ -303,7 +303,7 @@ async fn transfer_leader(
             }
         }
     };
-    let transfer = tokio::time::timeout(TRANSFER_TIMEOUT, transfer).await;
+    let transfer = tokio::time::timeout(group.timing.timeout(TRANSFER_TIMEOUT), transfer).await;
     transfer.map_err(|_| match is_ready() {
         true => format!("{name} did not take the lead in time"),
         false => format!("{name} does not answer, or does not have all entries yet"),

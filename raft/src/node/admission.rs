@@ -145,6 +145,6 @@ async fn is_alive(node: &NodeInner, previous: &Incarnation, rival: &Incarnation)
     let (local, Member { name, address }) = (node.local(), &previous.member);
     let result =
         bootstrap::hello_one(&node.peers, &local, name.as_str(), address.as_str(), Some(rival));
-    let result = tokio::time::timeout(ALIVE_TIMEOUT, result).await;
+    let result = tokio::time::timeout(node.peers.timing().timeout(ALIVE_TIMEOUT), result).await;
     matches!(result, Ok(Ok(response)) if response.id == previous.id)
 }

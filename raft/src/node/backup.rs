@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use openraft::Config;
 use openraft::storage::RaftLogStorageExt as _;
 use tollgate_core::time::Clock;
 
@@ -118,9 +117,7 @@ impl NodeInner {
             seeded.map_err(|error| error.to_string())?;
             storage.push(next);
         }
-        let config = Config { enable_elect: false, ..Config::clone(&self.config) };
-        let running =
-            RunningGroups::start(self, id, spec, None, storage, &Arc::new(config)).await?;
+        let running = RunningGroups::start(self, id, spec, None, storage).await?;
         self.state.lock().running = Some(Arc::clone(&running));
         // Event: The node bootstrapped a new cluster from the data in `--recover-from`. Action:
         // Start the other members with empty data directories. Omit the flag at the next start.

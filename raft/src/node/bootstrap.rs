@@ -14,6 +14,7 @@ use super::init_groups::{finish_bootstrap, finish_join, init_counter_groups};
 use super::inner::{InitialState, NodeInner};
 use super::log_positions::track_log_positions;
 use super::options::StartError;
+use super::readiness::readiness_loop;
 use super::removal::{retire, wait_removed};
 use super::resume::rejoin;
 use crate::bootstrap::{
@@ -102,7 +103,12 @@ async fn run_member(node: &NodeInner) {
     let inheritance = std::mem::take(&mut node.state.lock().inheritance);
     node.executor.dispose(inheritance);
     let background = async {
-        tokio::join!(level_loop(node), freshness_loop(node), track_log_positions(node));
+        tokio::join!(
+            level_loop(node),
+            freshness_loop(node),
+            track_log_positions(node),
+            readiness_loop(node)
+        );
     };
     tokio::select! {
         biased;
@@ -127,7 +133,7 @@ async fn level_loop(node: &NodeInner) {
         if spec.level() >= node.options.level() {
             continue;
         }
-        let responses = bootstrap::hello_all(&node.peers, &node.local()).await;
+        let responses = bootstrap::hello_all(&node.peers, &node.local_with_members()).await;
         let responds = |id| responses.values().any(|peer| peer.id == id);
         let level = common_level(&responses);
         if level > spec.level() && spec.members().iter().all(|member| responds(member.id)) {

@@ -258,7 +258,8 @@ async fn assert_few_dials(nodes: &Nodes, dead: &'static str) {
     })
     .await;
     let dial_stats = |name: &str| {
-        let dial_stats = std::sync::Arc::clone(&nodes.node(name).inner.peers.dial_stats);
+        let node = nodes.node(name);
+        let dial_stats = node.inner.peers.dial_stats();
         (dial_stats.requested.load(Ordering::Relaxed), dial_stats.dialed.load(Ordering::Relaxed))
     };
     let before = alive.map(dial_stats);
@@ -268,8 +269,9 @@ async fn assert_few_dials(nodes: &Nodes, dead: &'static str) {
     }
     for (name, (requested, dialed)) in alive.into_iter().zip(before) {
         let (requested, dialed) = (dial_stats(name).0 - requested, dial_stats(name).1 - dialed);
-        // Two connections to one peer, 250 ms apart once it is known to be gone.
-        assert!(dialed <= 10 * 2 * 5, "{name} dialed {dialed} times in 10 s");
+        // Two connections to one peer, 250 ms apart once it is known to be gone, and two searches
+        // a second for another address.
+        assert!(dialed <= 10 * (2 * 5 + 2), "{name} dialed {dialed} times in 10 s");
         // Three groups' heartbeats each 30 ms, and streams a few times a second.
         assert!(requested <= 10 * 3 * (34 + 10), "{name} tried {requested} times in 10 s");
     }

@@ -18,7 +18,7 @@ use super::{Cluster, NodeOptions, NodeParts, Phase, Random, Timers};
 use crate::durable::kill::kill;
 use crate::group::Group;
 use crate::machine::NoopWatcher;
-use crate::network::{BoxIo, ClusterSecret, Dial, Incoming};
+use crate::network::{Accepted, BoxIo, ClusterSecret, Dial, Incoming, Target};
 use crate::snapshot::BlockingExecutor;
 
 pub(super) const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -46,8 +46,16 @@ impl Clock for SimClock {
 pub(crate) struct SimDial;
 
 impl Dial for SimDial {
-    fn dial(&self, address: String) -> BoxFuture<'static, io::Result<BoxIo>> {
-        Box::pin(async move { Ok(Box::new(TcpStream::connect(address).await?) as BoxIo) })
+    fn dial(&self, target: Target) -> BoxFuture<'static, io::Result<BoxIo>> {
+        Box::pin(async move {
+            let (host, port) = tollgate_runtime::dns::split_host_port(&target.address)?;
+            let ip = match target.ip {
+                Some(ip) => ip,
+                None if host.ends_with(".invalid") => return Err(io::ErrorKind::NotFound.into()),
+                None => turmoil::lookup(host),
+            };
+            Ok(Box::new(TcpStream::connect((ip, port)).await?) as BoxIo)
+        })
     }
 }
 
@@ -55,7 +63,10 @@ impl Dial for SimDial {
 pub(crate) async fn listen() -> Incoming {
     let listener = TcpListener::bind(("0.0.0.0", PORT)).await.unwrap();
     stream::unfold(listener, |listener| async {
-        let accepted = listener.accept().await.map(|(stream, _)| Box::new(stream) as BoxIo);
+        let accepted = listener
+            .accept()
+            .await
+            .map(|(stream, from)| Accepted { io: Box::new(stream), source: Some(from.ip()) });
         Some((accepted, listener))
     })
     .boxed()
@@ -81,6 +92,7 @@ pub(super) fn options(name: &str) -> NodeOptions {
         groups: 2,
         bounds: Bounds { keys_max: 1_000, bytes_max: 1 << 20, reservations_max: 10 },
         timers: Timers::default(),
+        preferred_leaders: Vec::new(),
         data: None,
         recover_from: None,
         level_max: None,
@@ -91,6 +103,7 @@ pub(super) fn options(name: &str) -> NodeOptions {
 enum HostCommand {
     Crash(&'static str),
     Bounce(&'static str),
+    SetRoundTrip(Duration),
 }
 
 /// The nodes, as a test sees them.
@@ -120,6 +133,10 @@ impl Nodes {
 
     pub(super) fn bounce(&self, name: &'static str) {
         self.commands.borrow_mut().push(HostCommand::Bounce(name));
+    }
+
+    pub(super) fn set_round_trip(&self, round_trip: Duration) {
+        self.commands.borrow_mut().push(HostCommand::SetRoundTrip(round_trip));
     }
 
     pub(super) fn name_of(&self, id: u64) -> Option<&'static str> {
@@ -210,6 +227,11 @@ pub(super) fn simulate<F>(
             match command {
                 HostCommand::Crash(name) => kill(|| sim.crash(name)),
                 HostCommand::Bounce(name) => kill(|| sim.bounce(name)),
+                HostCommand::SetRoundTrip(time) => {
+                    for (a, b) in [("a", "b"), ("a", "c"), ("b", "c")] {
+                        sim.set_link_latency(a, b, time / 2);
+                    }
+                }
             }
         }
     }

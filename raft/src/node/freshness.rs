@@ -45,7 +45,8 @@ async fn probe(node: &NodeInner, running: &RunningGroups) -> Option<Freshness> {
                 member.address.as_str(),
                 None,
             );
-            let response = tokio::time::timeout(TIMEOUT, response).await.ok()?.ok()?;
+            let response =
+                tokio::time::timeout(meta.timing.timeout(TIMEOUT), response).await.ok()?.ok()?;
             node.check_membership(running, [&response]);
             response.leader_commit.filter(|_| response.id == leader)?
         }
@@ -57,6 +58,6 @@ async fn probe(node: &NodeInner, running: &RunningGroups) -> Option<Freshness> {
 
 /// Waits until this node has applied an entry; false if that takes too long.
 pub(super) async fn wait_applied(group: &Group, index: u64) -> bool {
-    let waiting = group.raft().wait(Some(TIMEOUT));
+    let waiting = group.raft().wait(Some(group.timing.timeout(TIMEOUT)));
     waiting.applied_index_at_least(Some(index), "an entry of group 0").await.is_ok()
 }

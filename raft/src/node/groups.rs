@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::{BoxFuture, FutureExt as _, join_all};
 use openraft::errors::Fatal;
 use openraft::{Config, Raft};
 use parking_lot::Mutex;
@@ -15,10 +14,12 @@ use tollgate_core::time::{Clock, Monotonic, saturating_nanos};
 use tollgate_proto::peer as message;
 
 use super::inner::NodeInner;
+use super::placement::Placement;
 use super::reconcile::reconcile_loop;
 use crate::durable::{
     self, Durability, DurableLog, GroupStorage, Maintenance, OpenError, SnapshotThresholds,
 };
+use crate::election::run_timers;
 use crate::group::{Group, GroupId};
 use crate::log::Retention;
 use crate::machine::{ClusterMembership, StateMachine, run_compaction};
@@ -45,12 +46,15 @@ pub(super) struct RunningGroups {
     pub(super) forwarder: Arc<Forwarder>,
     /// The network to the other members.
     pub(super) factory: NetworkFactory,
+    pub(super) placement: Arc<Placement>,
+    /// Why this member should get no calls; `None` while it is ready.
+    pub(super) unready: Mutex<Option<String>>,
     /// The last entry that group 0 had before this cluster, if it goes on from another one.
     pub(super) starts_after: Option<LogId>,
     /// When this node last had all of group 0, as far as it knows.
     pub(super) fresh: Mutex<Option<Freshness>>,
-    /// Whether peers reach its groups.
-    is_open: AtomicBool,
+    /// Cancelled once peers reach its groups.
+    opened: CancellationToken,
     /// One per group.
     maintenance_tasks: Vec<Arc<Maintenance>>,
     shutdown: CancellationToken,
@@ -97,7 +101,6 @@ impl RunningGroups {
         spec: ClusterSpec,
         starts_after: Option<LogId>,
         opened: Vec<GroupStorage>,
-        config: &Arc<Config>,
     ) -> Result<Arc<Self>, String> {
         let (cluster, spec) = (spec.cluster(), Arc::new(spec));
         let shutdown = node.shutdown.child_token();
@@ -111,17 +114,14 @@ impl RunningGroups {
         };
         for (group, opened) in (0..).zip(opened) {
             let factory = factory.for_group(group);
-            let started = start_group(node, factory, opened, Arc::clone(config), &shutdown).await;
+            let started = start_group(node, factory, opened, &shutdown).await;
             let (group, maintenance) = started.inspect_err(|_| shutdown.cancel())?;
             groups.push(group);
             maintenance_tasks.push(maintenance);
         }
         let meta = groups.first().ok_or("no group 0")?;
         let membership = ClusterMembership::new(spec, meta.machine().clone());
-        for group in &groups {
-            let task = reconcile_loop(Arc::clone(group), membership.clone(), factory.clone());
-            spawn_until(&node.tasks, shutdown.clone(), Box::pin(task));
-        }
+        let placement = Arc::new(Placement::new(node, id, membership.clone(), &groups));
         let forwarder = Forwarder::new(
             Arc::clone(&node.peers),
             membership.clone(),
@@ -130,8 +130,7 @@ impl RunningGroups {
             shutdown.clone(),
         );
         let forwarder = Arc::new(forwarder);
-        let (fresh, is_open) = (Mutex::default(), AtomicBool::new(false));
-        Ok(Arc::new(Self {
+        let running = Self {
             id,
             cluster,
             membership,
@@ -139,20 +138,43 @@ impl RunningGroups {
             forwarder,
             factory,
             starts_after,
-            fresh,
-            is_open,
+            placement,
+            unready: Mutex::default(),
+            fresh: Mutex::default(),
+            opened: CancellationToken::new(),
             maintenance_tasks,
             shutdown,
-        }))
+        };
+        running.spawn_group_tasks(node);
+        Ok(Arc::new(running))
     }
 
-    /// Lets peers reach the groups: from now on they vote and acknowledge.
+    fn spawn_group_tasks(&self, node: &NodeInner) {
+        let origin = tokio::time::sleep(Duration::ZERO).deadline();
+        for group in &self.groups {
+            let (factory, placement) =
+                (self.factory.for_group(group.id()), Arc::clone(&self.placement));
+            let reconcile = reconcile_loop(
+                Arc::clone(group),
+                self.membership.clone(),
+                placement,
+                factory.clone(),
+            );
+            spawn_until(&node.tasks, self.shutdown.clone(), Box::pin(reconcile));
+            let timers = run_timers(Arc::clone(group), factory, origin);
+            let timers = self.opened.clone().cancelled_owned().then(|()| timers);
+            let seed = node.seed.map(|seed| seed.wrapping_sub(u64::from(group.id())));
+            spawn_until(&node.tasks, self.shutdown.clone(), with_seed(seed, Box::pin(timers)));
+        }
+    }
+
+    /// Lets peers reach the groups: from now on they vote, acknowledge and stand for election.
     pub(super) fn open(&self) {
-        self.is_open.store(true, Ordering::Release);
+        self.opened.cancel();
     }
 
     pub(super) fn is_open(&self) -> bool {
-        self.is_open.load(Ordering::Acquire)
+        self.opened.is_cancelled()
     }
 
     /// A group, by its number.
@@ -177,6 +199,11 @@ impl RunningGroups {
     /// Whether some group has no leader that this node knows of.
     pub(super) fn is_leaderless(&self) -> bool {
         !self.groups.iter().all(|group| group.has_leader())
+    }
+
+    /// Why some group cannot write to the data directory.
+    pub(super) fn disk_fault(&self) -> Option<String> {
+        self.groups.iter().find_map(|group| group.disk.fault())
     }
 
     /// The members at bootstrap, in openraft's form. Every node initializes groups with these,
@@ -210,6 +237,7 @@ impl RunningGroups {
     /// Stops the groups. True if everything they acknowledged is durable.
     pub(super) async fn stop(&self) -> bool {
         self.shutdown.cancel();
+        self.groups.iter().for_each(|group| group.disk.set_retrying(false));
         let stopped = join_all(self.groups.iter().map(|group| group.raft().shutdown()));
         if tokio::time::timeout(STOP_TIMEOUT, stopped).await.is_err() {
             // Event: The Raft groups did not stop in time.
@@ -238,12 +266,11 @@ async fn start_group(
     node: &NodeInner,
     factory: NetworkFactory,
     opened: GroupStorage,
-    config: Arc<Config>,
     shutdown: &CancellationToken,
 ) -> Result<(Arc<Group>, Arc<Maintenance>), String> {
-    let GroupStorage { log, store, memory, machine, maintenance } = opened;
+    let GroupStorage { log, store, memory, machine, maintenance, health } = opened;
     let (id, group) = (factory.from, factory.group);
-    let raft = new_raft(id, config, factory, log, store);
+    let raft = new_raft(id, Arc::clone(&node.config), factory, log, store);
     let seed = node.seed.map(|seed| seed.wrapping_add(u64::from(group)));
     let raft = with_seed(seed, raft).await;
     let raft = raft.map_err(|fatal| format!("group {group} does not start: {fatal}"))?;
@@ -257,8 +284,9 @@ async fn start_group(
         };
         spawn_until(&node.tasks, shutdown.clone(), Box::pin(task));
     }
-    let lease = node.options.timers.election_max;
-    Ok((Arc::new(Group::new(group, raft, machine, memory, lease)), maintenance))
+    health.set_retrying(true);
+    let timing = Arc::clone(node.peers.timing());
+    Ok((Arc::new(Group::new(group, raft, machine, memory, timing, health)), maintenance))
 }
 
 /// Boxed and never inlined, so that this crate compiles openraft's tasks.

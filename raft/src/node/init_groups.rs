@@ -72,7 +72,7 @@ pub(super) async fn finish_bootstrap(
 /// new bootstrap.
 pub(super) async fn finish_join(node: &Arc<NodeInner>, running: &RunningGroups) -> bool {
     let mut polls = 0;
-    while !running.groups.iter().all(|group| group.is_voter()) {
+    while !running.groups.iter().all(|group| group.is_caught_up()) {
         tokio::time::sleep(POLL_INTERVAL).await;
         polls += 1;
         if polls % HELLO_POLLS == 0 {

@@ -10,9 +10,9 @@ use tonic::{Code, Status};
 
 use super::inner::NodeInner;
 use crate::meta::{Incarnation, META_GROUP};
-use crate::network::Peer;
+use crate::network::Connections;
 
-/// How long a member may take. One that hangs delays every answer to an operator by this much.
+/// How long a member may take on a fast network. One that hangs delays every answer by this much.
 const INSPECT_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Answers other members' inspections.
@@ -34,26 +34,31 @@ pub struct Inspection {
 pub(super) async fn inspect_peers(node: &NodeInner, query: &str) -> Vec<Inspection> {
     let Some(running) = node.running() else { return Vec::new() };
     let spec = running.membership.spec();
+    let timeout = node.peers.timing().timeout(INSPECT_TIMEOUT);
     let call = |Incarnation { id, member, .. }: &Incarnation| {
         let cluster = running.cluster.to_bytes().to_vec().into();
         let route = message::Route { cluster, group: META_GROUP, from: running.id, to: *id };
         let request = message::InspectRequest { route: Some(route), query: query.to_owned() };
-        let (peer, member) = (node.peers.at(&member.address), member.name.clone());
-        async move { Inspection { member, result: inspect(&peer, request).await } }
+        let (peer, member) = (node.peers.member(member).connections(), member.name.clone());
+        async move { Inspection { member, result: inspect(&peer, request, timeout).await } }
     };
     join_all(spec.members().iter().filter(|other| other.id != running.id).map(call)).await
 }
 
-async fn inspect(peer: &Peer, request: message::InspectRequest) -> Result<Bytes, String> {
+async fn inspect(
+    peer: &Connections,
+    request: message::InspectRequest,
+    timeout: Duration,
+) -> Result<Bytes, String> {
     // On this connection a long answer delays neither entries nor heartbeats.
     let mut client = peer.snapshot.clone();
-    match tokio::time::timeout(INSPECT_TIMEOUT, client.inspect(request)).await {
+    match tokio::time::timeout(timeout, client.inspect(request)).await {
         Ok(Ok(response)) => Ok(response.into_inner().activity),
         Ok(Err(status)) if status.code() == Code::Unimplemented => {
             Err("it runs a version of Tollgate without a dashboard".to_owned())
         }
         Ok(Err(status)) => Err(peer.dial_error().unwrap_or_else(|| status.message().to_owned())),
-        Err(_) => Err(format!("no answer within {} ms", INSPECT_TIMEOUT.as_millis())),
+        Err(_) => Err(format!("no answer within {} ms", timeout.as_millis())),
     }
 }
 

@@ -15,7 +15,7 @@ const HELLO_INTERVAL: Duration = Duration::from_secs(1);
 /// Polls the leaders' log positions for as long as this node is a member.
 pub(super) async fn track_log_positions(node: &NodeInner) {
     while let Some(running) = node.running() {
-        let responses = bootstrap::hello_all(&node.peers, &node.local()).await;
+        let responses = bootstrap::hello_all(&node.peers, &node.local_with_members()).await;
         node.check_membership(&running, responses.values());
         for peer in responses.values().filter(|peer| peer.cluster == Some(running.cluster)) {
             for group in &running.groups {

@@ -4,6 +4,7 @@
 //! Everything runs as tasks on the runtime that [`Cluster::start`] is called on, and ends with
 //! [`Cluster::shutdown`].
 
+mod addresses;
 mod admin;
 mod admission;
 mod backup;
@@ -18,13 +19,20 @@ mod data_dir;
 pub(crate) mod fixture;
 mod freshness;
 mod groups;
+mod handler;
 mod inherited;
 mod init_groups;
 mod inner;
 mod inspect;
 mod log_positions;
+mod member_status;
+#[cfg(test)]
+mod network_tests;
 mod options;
 mod permissions;
+mod ping;
+mod placement;
+mod readiness;
 mod reconcile;
 mod record_writes;
 #[cfg(test)]
@@ -55,12 +63,13 @@ use self::conflicts::IdentityConflicts;
 use self::data_dir::DataDir;
 pub use self::data_dir::DataOptions;
 use self::groups::Freshness;
+use self::handler::NodeHandler;
 use self::inherited::Inheritance;
 #[cfg(test)]
 use self::inner::InitialState;
-use self::inner::{NodeHandler, NodeInner, NodeState, new_id};
+use self::inner::{NodeInner, NodeState, new_id};
 pub use self::inspect::{InspectHandler, Inspection};
-pub use self::options::{NodeOptions, NodeParts, Random, StartError, Timers, system_random};
+pub use self::options::{NodeOptions, NodeParts, Random, StartError, system_random};
 pub use self::record_writes::{WriteError, parse_write_reply};
 use crate::durable::Durability;
 use crate::group::{Committed, Group, GroupId, ProposeError};
@@ -69,6 +78,7 @@ use crate::network::{Forwarder, PeerPool, SecretInterceptor, serve};
 use crate::runtime::with_seed;
 use crate::status::ClusterStatus;
 pub use crate::status::Phase;
+pub use crate::timing::{HEARTBEATS_MIN, Timers, Timing};
 use crate::types::NodeId;
 
 /// Longest wait for tasks to end.
@@ -110,7 +120,10 @@ impl Cluster {
         let data_dir = data_dir.map(Arc::new);
         let secret = options.secret.clone();
         let interceptor = SecretInterceptor::new(secret.clone(), &options.name);
-        let peers = Arc::new(PeerPool::new(dial, Arc::clone(&clock), interceptor));
+        let timing = Arc::new(Timing::new(options.timers));
+        let peers = Arc::new(PeerPool::new(dial, Arc::clone(&clock), interceptor, timing));
+        // The file's addresses come before those that the cluster has stored.
+        options.peers.iter().for_each(|(name, address)| drop(peers.named(name, address)));
         let missing = options.peers.keys().filter(|name| **name != options.name).cloned();
         let (phase, _) = watch::channel(Phase::Waiting { missing: missing.collect() });
         let shutdown = CancellationToken::new();
@@ -142,12 +155,12 @@ impl Cluster {
         let identity_loaded = CancellationToken::new();
         let serving = serve(handler, secret, refusals, executor, incoming, shutdown.clone());
         let is_ready = identity_loaded.clone().cancelled_owned();
-        let until = shutdown.clone();
+        let (until, pings) = (shutdown.clone(), ping::ping_peers(Arc::clone(&inner)));
         let serving = async move {
             // Do not respond before the previous identity is loaded: peers would bootstrap without
             // its state.
             if until.run_until_cancelled(is_ready).await.is_some() {
-                serving.await;
+                tokio::join!(serving, until.run_until_cancelled(pings));
             }
         };
         let lifecycle = bootstrap::run_lifecycle(Arc::clone(&inner), identity_loaded);
@@ -189,6 +202,21 @@ impl Cluster {
         running.group(id).cloned()
     }
 
+    /// Why this member should get no calls, although other members can decide them.
+    pub fn unready_reason(&self) -> Option<String> {
+        self.inner.running()?.unready.lock().clone()
+    }
+
+    /// Why this node cannot write to its data directory; `None` if it can.
+    pub fn disk_fault(&self) -> Option<String> {
+        self.inner.running()?.disk_fault()
+    }
+
+    /// This node's timeouts.
+    pub(crate) fn timing(&self) -> Arc<Timing> {
+        Arc::clone(self.inner.peers.timing())
+    }
+
     /// The forwarder to group leaders, once there is a cluster.
     pub fn forwarder(&self) -> Option<Arc<Forwarder>> {
         self.inner.running().map(|running| Arc::clone(&running.forwarder))
@@ -223,17 +251,29 @@ impl Cluster {
         let data = options.data.as_ref();
         let spec = running.as_ref().map(|running| running.membership.spec());
         let groups = running.iter().flat_map(|running| &running.groups);
+        let contacts = self.inner.peers.contacts.lock().clone();
+        let mut warnings = self.inner.conflicts.recent(self.inner.clock.monotonic());
+        warnings.extend(member_status::warnings(&self.inner));
         ClusterStatus {
             name: options.name.clone(),
             id: self.id(),
             phase: self.inner.phase.borrow().clone(),
             cluster: running.as_ref().map(|running| running.cluster),
-            members: spec.iter().flat_map(|spec| spec.members()).cloned().collect(),
+            members: running
+                .iter()
+                .flat_map(|running| member_status::list(&self.inner, running))
+                .collect(),
+            unready: self.unready_reason(),
+            election: self.timing().election(),
+            decision_time: running
+                .as_ref()
+                .map(|running| member_status::decision_time(&self.inner, running))
+                .unwrap_or_default(),
             level: spec.as_ref().map_or(0, |spec| spec.level()),
             invited: spec.iter().flat_map(|spec| spec.invited()).cloned().collect(),
             groups: groups.map(|group| group.status()).collect(),
-            contacts: self.inner.peers.contacts.lock().clone(),
-            warnings: self.inner.conflicts.recent(self.inner.clock.monotonic()),
+            contacts,
+            warnings,
             refusals: self.inner.peers.refusals.totals(),
             persists_counters: data.is_some_and(|data| data.durability != Durability::Memory),
             is_leaderless: running.as_ref().is_some_and(|running| running.is_leaderless()),
@@ -303,10 +343,10 @@ impl Cluster {
     }
 
     /// Transfers leadership of this node's groups, so that its shutdown causes no election. Takes
-    /// at most a second; groups that cannot be transferred stay.
+    /// at most a second and a few round trips; groups that cannot be transferred stay.
     pub async fn transfer_leadership(&self) {
         if let Some(running) = self.inner.running() {
-            step_down::transfer_all(&running.groups, &running.factory).await;
+            step_down::transfer_all(&running).await;
         }
     }
 

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use openraft::Config;
 use tollgate_core::command::Bounds;
@@ -16,6 +15,7 @@ use crate::machine::{ApplyWatcher, configure};
 use crate::meta::{GROUPS_MAX, LEVEL_MAX, LEVEL_MIN, MEMBERS_MAX, NAME_BYTES_MAX, is_valid_name};
 use crate::network::{ClusterSecret, Dial, Incoming};
 use crate::snapshot::BlockingExecutor;
+use crate::timing::Timers;
 
 /// Fills bytes with secure randomness, or fails.
 pub type Random = Arc<dyn Fn(&mut [u8]) -> io::Result<()> + Send + Sync>;
@@ -41,6 +41,8 @@ pub struct NodeOptions {
     pub bounds: Bounds,
     /// How fast a lost leader is noticed.
     pub timers: Timers,
+    /// The members that lead the groups while they can; all members if empty.
+    pub preferred_leaders: Vec<String>,
     /// Where the node persists state; `None` keeps everything in memory.
     pub data: Option<DataOptions>,
     /// The newest feature level that this node agrees to; all that it knows, if absent.
@@ -70,27 +72,6 @@ pub struct NodeParts {
     pub watcher: Arc<dyn Fn(GroupId) -> Arc<dyn ApplyWatcher> + Send + Sync>,
 }
 
-/// Raft timers, truncated to milliseconds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Timers {
-    /// The heartbeat interval.
-    pub heartbeat: Duration,
-    /// The minimum election timeout.
-    pub election_min: Duration,
-    /// The maximum election timeout. Failover takes up to about twice this.
-    pub election_max: Duration,
-}
-
-impl Default for Timers {
-    fn default() -> Self {
-        Self {
-            heartbeat: Duration::from_millis(30),
-            election_min: Duration::from_millis(100),
-            election_max: Duration::from_millis(200),
-        }
-    }
-}
-
 /// Why a node does not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
@@ -112,9 +93,9 @@ pub enum StartError {
     /// None or too many.
     #[error("{0} groups of counters; a cluster has 1 to {GROUPS_MAX}")]
     Groups(u32),
-    /// The times contradict each other.
-    #[error("the timers contradict each other: {0}")]
-    Timers(#[from] openraft::ConfigError),
+    /// openraft rejects its settings.
+    #[error("invalid Raft settings: {0}")]
+    Raft(#[from] openraft::ConfigError),
     /// Another process runs there.
     #[error("{0}: another process uses this folder")]
     InUse(String),
@@ -127,14 +108,22 @@ pub enum StartError {
 }
 
 /// Bytes of a peer's address, at most.
-const ADDRESS_BYTES_MAX: usize = 300;
+pub(super) const ADDRESS_BYTES_MAX: usize = 300;
 
 /// Requests that may wait for a group's own task. openraft's 65 536 slots cost 2 MB a group; the
-/// gateway has four batches of each node in flight.
+/// gateway has eight batches of each node in flight.
+///
+/// Keep it below 5 000: after that many notifications in a row, openraft 0.10.0-alpha.37 cuts its
+/// budget for requests, and a budget below 16 never grows again.
 const GROUP_QUEUE_MAX: u64 = 1_024;
 
-/// Entries of one message, at most; its bytes are bounded by the log.
-const MESSAGE_ENTRIES_MAX: u64 = 1_024;
+/// Entries of one message, at most; its bytes are bounded by the log. With fewer, a new leader
+/// needs more round trips to find a follower's position.
+const MESSAGE_ENTRIES_MAX: u64 = 8_192;
+
+/// openraft's own timers, in milliseconds. They outlast any of ours, so that only ours take effect:
+/// see `election.rs`.
+const UNUSED_TIMER_MILLIS: u64 = 600_000;
 
 impl NodeOptions {
     /// The newest feature level that this node agrees to.
@@ -163,32 +152,28 @@ impl NodeOptions {
         if !(1..=GROUPS_MAX).contains(&self.groups) {
             return Err(StartError::Groups(self.groups));
         }
-        Ok(Arc::new(self.timers.config().validate()?))
+        Ok(Arc::new(raft_config().validate()?))
     }
 }
 
-impl Timers {
-    fn config(self) -> Config {
-        let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-        let mut config = Config {
-            cluster_name: "tollgate".into(),
-            heartbeat_interval: millis(self.heartbeat),
-            election_timeout_min: millis(self.election_min),
-            election_timeout_max: millis(self.election_max),
-            // A node that was cut off must not unseat the leader when it is back.
-            enable_pre_vote: Some(true),
-            // Resend entries to a follower that silently lost some. Otherwise the leader panics, or
-            // stops replicating to it.
-            allow_log_reversion: Some(true),
-            max_payload_entries: MESSAGE_ENTRIES_MAX,
-            api_channel_size: Some(GROUP_QUEUE_MAX),
-            notification_channel_size: Some(GROUP_QUEUE_MAX),
-            state_machine_channel_size: Some(GROUP_QUEUE_MAX),
-            ..Config::default()
-        };
-        configure(&mut config);
-        config
-    }
+fn raft_config() -> Config {
+    let mut config = Config {
+        cluster_name: "tollgate".into(),
+        enable_tick: false,
+        heartbeat_interval: UNUSED_TIMER_MILLIS,
+        election_timeout_min: UNUSED_TIMER_MILLIS * 2,
+        election_timeout_max: UNUSED_TIMER_MILLIS * 3,
+        // Resend entries to a follower that silently lost some. Otherwise the leader panics, or
+        // stops replicating to it.
+        allow_log_reversion: Some(true),
+        max_payload_entries: MESSAGE_ENTRIES_MAX,
+        api_channel_size: Some(GROUP_QUEUE_MAX),
+        notification_channel_size: Some(GROUP_QUEUE_MAX),
+        state_machine_channel_size: Some(GROUP_QUEUE_MAX),
+        ..Config::default()
+    };
+    configure(&mut config);
+    config
 }
 
 #[cfg(test)]
@@ -199,12 +184,13 @@ mod tests {
 
     #[test]
     fn unsuitable_openraft_defaults_are_overridden() {
-        let config = Timers::default().config().validate().unwrap();
+        let config = raft_config().validate().unwrap();
         assert_eq!(config.snapshot_policy, SnapshotPolicy::Never);
         assert_eq!(config.max_in_snapshot_log_to_keep, u64::MAX);
         assert_eq!(config.install_snapshot_timeout, 120_000);
         assert_eq!(config.enable_leader_restore, Some(false));
-        assert_eq!(config.enable_pre_vote, Some(true));
+        assert!(!config.enable_tick);
+        assert!(config.notification_channel_size.is_some_and(|size| size < 5_000));
         assert_ne!(config.broadcast_submitted_on_append, Some(true));
         assert_eq!(config.allow_log_reversion, Some(true));
     }

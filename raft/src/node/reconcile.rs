@@ -1,4 +1,4 @@
-//! Reconciles each group's voters with group 0's membership, and rebalances leaders.
+//! Reconciles each group's voters with group 0's membership, and moves leaders.
 //!
 //! Every member watches each of its groups and acts where it leads, one step at a time. A new
 //! incarnation starts as a learner; once caught up, it replaces its predecessor as a voter in a
@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use openraft::ChangeMembers;
 
-use crate::group::{Group, GroupId};
+use super::placement::{MoveReason, Placement};
+use crate::group::Group;
 use crate::machine::ClusterMembership;
 use crate::meta::{ClusterSpec, Incarnation};
 use crate::network::NetworkFactory;
@@ -24,8 +25,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout for a change; the next check picks up from there.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Idle checks before leadership moves to the preferred leader: 5 s.
-const QUIET_POLLS: u32 = 50;
+/// How long a preferred member must be able to lead before it takes over.
+const PREFERENCE_DELAY: Duration = Duration::from_secs(5);
 
 /// What is to be done next.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,39 +47,49 @@ enum Step {
 pub(super) async fn reconcile_loop(
     group: Arc<Group>,
     membership: ClusterMembership,
+    placement: Arc<Placement>,
     factory: NetworkFactory,
 ) {
-    let mut quiet = 0;
+    let (mut planned, mut waited) = (None, Duration::ZERO);
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         group.update_log_progress();
         let Some(progress) = group.leader_view() else {
-            quiet = 0;
+            planned = None;
             continue;
         };
         let spec = membership.spec();
         let step = next_step(&progress, &spec);
-        quiet = if step == Step::Idle { quiet + 1 } else { 0 };
-        if quiet >= QUIET_POLLS {
-            quiet = 0;
-            let preferred = preferred_leader(group.id(), &spec)
-                .filter(|preferred| progress.caught_up.contains(preferred));
-            if let Some(preferred) =
-                preferred.filter(|preferred| preferred != group.raft().node_id())
-            {
-                // Best effort: the election decides.
-                let _ = group.transfer_to(preferred, &factory).await;
+        let better = placement.survey(group.id(), &progress).better_leader();
+        let better =
+            better.filter(|(_, reason)| *reason != MoveReason::Preference || step == Step::Idle);
+        let reason = better.map(|(_, reason)| reason);
+        waited = if reason == planned { waited + POLL_INTERVAL } else { Duration::ZERO };
+        planned = reason;
+        if let Some((to, reason)) = better {
+            let delay = match reason {
+                MoveReason::DiskFault => POLL_INTERVAL,
+                MoveReason::Unreachable => group.timing.cut_timeout() / 3,
+                MoveReason::CutLink => group.timing.cut_timeout(),
+                MoveReason::Preference => PREFERENCE_DELAY,
+            };
+            if waited >= delay {
+                planned = None;
+                if group.transfer_to(to, &factory).await.is_ok() {
+                    let to = progress.voters.get(&to);
+                    // Event: This node handed a group to a better leader. `reason` is `DiskFault`,
+                    // `Unreachable`, `CutLink` or `Preference`.
+                    tracing::info!(
+                        event = "leadership_transferred",
+                        group = group.id(),
+                        to,
+                        ?reason
+                    );
+                }
             }
         }
         execute(&group, step).await;
     }
-}
-
-/// A group's preferred leader, which spreads the load: the member that initialized it.
-fn preferred_leader(group: GroupId, spec: &ClusterSpec) -> Option<NodeId> {
-    let members = spec.members();
-    let position = usize::try_from(group.saturating_sub(1)).ok()?.checked_rem(members.len())?;
-    members.get(position).map(|member| member.id)
 }
 
 fn next_step(progress: &GroupProgress, spec: &ClusterSpec) -> Step {
@@ -185,12 +196,5 @@ mod tests {
         assert_eq!(next_step(&progress(&before, &[4], &[1, 3, 4]), &spec), follow);
         let forget = Step::RemoveLearners(BTreeSet::from([4]));
         assert_eq!(next_step(&progress(&before, &[4, 5], &[1, 3, 4]), &spec), forget);
-    }
-
-    #[test]
-    fn preferred_leaders_are_spread_evenly() {
-        let leaders: Vec<_> =
-            (0..=4).map(|group| preferred_leader(group, &three_members(1)).unwrap()).collect();
-        assert_eq!(leaders, [1, 1, 2, 3, 1]);
     }
 }

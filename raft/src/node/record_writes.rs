@@ -44,6 +44,9 @@ pub enum WriteError {
     /// This node is no member of its cluster any more.
     #[error("this node is no member of its cluster any more: `tollgate status` says what helps")]
     Removed,
+    /// This node cannot write to its data directory.
+    #[error("this node cannot write to its data directory; repair the disk, or use another member")]
+    DiskFault,
     /// No leader was reached, or the outcome is unknown.
     #[error("no leader answered: whether it was written is not known")]
     NoResponse,
@@ -61,13 +64,16 @@ pub(super) async fn write(node: &NodeInner, writes: Vec<RecordWrite>) -> Result<
     if running.membership.spec().level() < LEVEL_OF_RECORDS {
         return Err(WriteError::LevelTooLow);
     }
+    let meta = running.groups.first().ok_or(WriteError::NoResponse)?;
+    if meta.disk.fault().is_some() {
+        return Err(WriteError::DiskFault);
+    }
     let committed =
         tokio::time::timeout(WRITE_TIMEOUT, commit(&running, MetaState::write_entry(&writes)));
     let Ok(Some(Committed { index, reply })) = committed.await else {
         return Err(WriteError::NoResponse);
     };
     // Read your writes: the caller sees its write, or the record it conflicted with.
-    let meta = running.groups.first().ok_or(WriteError::NoResponse)?;
     let mut is_applied = false;
     for _ in 0..APPLY_WAITS {
         is_applied = is_applied || wait_applied(meta, index).await;
@@ -92,7 +98,7 @@ pub fn parse_write_reply(reply: &[u8]) -> Result<u64, WriteError> {
 async fn commit(running: &RunningGroups, entry: Bytes) -> Option<Committed> {
     let meta = running.groups.first()?;
     loop {
-        let committed = match meta.leader() {
+        let committed = match meta.known_leader() {
             Some((leader, term)) if leader == running.id => meta.propose(term, entry.clone()).await,
             Some((leader, _)) => running.forwarder.forward(leader, META_GROUP, entry.clone()).await,
             None => Err(ProposeError::NotLeader(None)),

@@ -67,10 +67,10 @@ pub(super) async fn retire(node: &NodeInner) {
     node.phase.send_replace(Phase::Removed(reason));
     let Some(running) = node.running() else { return };
     for group in &running.groups {
-        group.raft().runtime_config().elect(false);
+        group.retire();
     }
     while running.groups.iter().any(|group| group.is_leader().is_some()) {
-        transfer_all(&running.groups, &running.factory).await;
+        transfer_all(&running).await;
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

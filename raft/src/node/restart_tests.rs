@@ -21,7 +21,7 @@ use crate::snapshot::BlockingExecutor;
 const HOUR: Duration = Duration::from_secs(3_600);
 
 /// Gives each node a data directory inside a temporary one.
-fn durable_options(dir: &Rc<TempDir>) -> impl Fn(&str) -> NodeOptions + Clone + 'static {
+pub(super) fn durable_options(dir: &Rc<TempDir>) -> impl Fn(&str) -> NodeOptions + Clone + 'static {
     let dir = Rc::clone(dir);
     move |name| {
         let data = DataOptions { dir: dir.path().join(name), durability: Durability::Disk };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::{Config, EntryPayload};
+use openraft::EntryPayload;
 use tollgate_core::time::Now;
 
 use super::Phase;
@@ -16,7 +16,7 @@ use super::init_groups::{init_counter_groups, is_cluster_gone};
 use super::inner::NodeInner;
 use crate::bootstrap::{self, LocalNode, PeerInfo, recover_time};
 use crate::durable::{Durability, GroupStorage, NodeIdentity, OpenError, RecoveryError};
-use crate::group::{Group, GroupId};
+use crate::group::GroupId;
 use crate::meta::{ClusterSpec, META_GROUP};
 #[cfg(test)]
 use crate::sim::bugs::{self, InjectedBug};
@@ -27,8 +27,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Polls between membership checks with the peers: 2 s.
 const HELLO_POLLS: u32 = 100;
 
-/// Retries of unresponsive peers once a majority has responded: 1 s.
-const HELLO_RETRIES: u32 = 5;
+/// How long unresponsive peers are retried once a majority has responded.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The smallest time jump that is logged.
 const JUMP_WARN_MIN: Duration = Duration::from_secs(2);
@@ -87,9 +87,7 @@ impl NodeInner {
         let written =
             self.executor.run(move || data_dir.write_identity(cluster, &name, id, false)).await;
         written.map_err(|error| format!("the data folder cannot be written: {error}"))?;
-        // Leaders stamp entries, so time must be recovered before any election.
-        let config = Config { enable_elect: false, ..Config::clone(&self.config) };
-        let running = RunningGroups::start(self, id, spec, None, opened, &Arc::new(config)).await?;
+        let running = RunningGroups::start(self, id, spec, None, opened).await?;
         let mut state = self.state.lock();
         state.id = id;
         state.running = Some(Arc::clone(&running));
@@ -172,7 +170,7 @@ pub(super) async fn rejoin(node: &Arc<NodeInner>, running: &RunningGroups) -> Re
     let local = node.local();
     let others = local.peers.keys().filter(|name| **name != local.name).cloned();
     set_phase(node, Phase::Resuming { missing: others.collect() });
-    let mut retries = 0;
+    let mut majority_since = None;
     loop {
         let local = node.local();
         let responses = bootstrap::hello_all(&node.peers, &local).await;
@@ -195,8 +193,11 @@ pub(super) async fn rejoin(node: &Arc<NodeInner>, running: &RunningGroups) -> Re
         // A late responder may reveal that this directory is a stale copy.
         let are_all = responses.len() == local.peers.len();
         let is_majority = members.len() > running.membership.spec().members().len() / 2;
-        retries += u32::from(is_majority);
-        if (are_all || retries > HELLO_RETRIES) && restore_time(running, &members) {
+        let now = node.clock.monotonic();
+        let has_waited = is_majority
+            && now.since(*majority_since.get_or_insert(now))
+                >= node.peers.timing().timeout(RETRY_TIMEOUT);
+        if (are_all || has_waited) && restore_time(running, &members) {
             break;
         }
         let missing = local.peers.into_keys();
@@ -204,10 +205,9 @@ pub(super) async fn rejoin(node: &Arc<NodeInner>, running: &RunningGroups) -> Re
         set_phase(node, Phase::Resuming { missing: missing.collect() });
         tokio::time::sleep(HELLO_INTERVAL).await;
     }
+    // Only now may the node be elected: leaders stamp entries with the recovered time.
     running.open();
-    for group in &running.groups {
-        group.raft().runtime_config().elect(true);
-    }
+    set_phase(node, Phase::Resuming { missing: Vec::new() });
     let (is_member, ()) =
         tokio::join!(wait_for_leaders(node, running), init_counter_groups(running));
     if is_member {
@@ -222,8 +222,8 @@ pub(super) async fn rejoin(node: &Arc<NodeInner>, running: &RunningGroups) -> Re
 
 async fn wait_for_leaders(node: &NodeInner, running: &RunningGroups) -> bool {
     let mut polls = 0;
-    let is_led = |group: &Arc<Group>| group.leader().is_some() && group.is_voter();
-    while !running.groups.iter().all(is_led) {
+    // The stored vote names a leader too, but that one may be long gone.
+    while !running.groups.iter().all(|group| group.is_caught_up()) {
         tokio::time::sleep(POLL_INTERVAL).await;
         polls += 1;
         if polls % HELLO_POLLS == 0 {

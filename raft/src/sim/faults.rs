@@ -7,6 +7,7 @@ use super::harness::{GROUPS, Harness, HostCommand};
 use super::history::host_name;
 use super::restarts;
 use super::rng::SimRng;
+use crate::durable::full_disk::FullDisk;
 
 /// The time in which faults happen.
 pub(super) const FAULT_PHASE: Duration = Duration::from_secs(6);
@@ -17,7 +18,7 @@ const PAUSE: Duration = Duration::from_secs(3_600);
 /// The furthest that a wall clock is set.
 const STEP_SECONDS_MAX: u64 = 7_200;
 
-/// The time that a message takes at most without a fault.
+/// The time that a message takes at most without a fault, beyond its link's latency.
 pub(super) const LATENCY_MAX: Duration = Duration::from_millis(3);
 
 /// Injects faults in sequence for [`FAULT_PHASE`], then heals all but lost nodes.
@@ -42,7 +43,7 @@ pub(super) fn heal(harness: &Harness) {
 
 async fn inject_one(harness: &Harness, rng: &mut SimRng) {
     let (host, other) = two_hosts(harness.hosts.len(), rng);
-    match rng.below(100) {
+    match rng.below(108) {
         0..8 => restarts::lose_node(harness, host, rng).await,
         8..18 => restarts::restart(harness, false, rng).await,
         18..24 => restarts::lose_all(harness, host, rng).await,
@@ -86,7 +87,20 @@ async fn inject_one(harness: &Harness, rng: &mut SimRng) {
         }
         77..81 => pause_all(harness, rng),
         81..90 => transfer(harness, host, rng).await,
-        _ => force_snapshot(harness, host, rng).await,
+        90..100 => force_snapshot(harness, host, rng).await,
+        _ => fill_disk(harness, host, rng).await,
+    }
+}
+
+/// Fails a running member's writes for a while.
+async fn fill_disk(harness: &Harness, host: usize, rng: &mut SimRng) {
+    // A process that starts on a full disk exits, and nothing here would start it again.
+    let _guard = harness.crash_lock.lock().await;
+    if harness.caller(host).is_some() {
+        harness.event(format!("{} has a full disk", host_name(host)));
+        let _full = FullDisk::new(&harness.hosts[host].disk.data().dir);
+        sleep_random(rng, 100, 2_000).await;
+        harness.event(format!("{} has space again", host_name(host)));
     }
 }
 
@@ -167,7 +181,7 @@ pub(super) async fn sleep_random(rng: &mut SimRng, first_millis: u64, last_milli
     advance(Duration::from_millis(rng.between(first_millis, last_millis))).await;
 }
 
-fn two_hosts(hosts: usize, rng: &mut SimRng) -> (usize, usize) {
+pub(super) fn two_hosts(hosts: usize, rng: &mut SimRng) -> (usize, usize) {
     let first = rng.index(hosts);
     (first, (first + 1 + rng.index(hosts - 1)) % hosts)
 }

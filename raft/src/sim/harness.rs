@@ -14,6 +14,7 @@ use super::disk::{Disk, Survives};
 use super::history::{SharedHistory, host_name};
 use super::invariants;
 use super::keys::{SimLimit, limits};
+use super::network::Network;
 use super::recording::{LossyForward, Recorder, RecordingGroup};
 use super::rng::SimRng;
 use super::run::run_caller;
@@ -22,7 +23,7 @@ use crate::durable::Durability;
 use crate::gateway::group_handle::RaftGroupHandle;
 use crate::gateway::{self, DENIALS_MAX, DenialCache, Gateway};
 use crate::network::ClusterSecret;
-use crate::node::fixture::{PORT, SimDial, listen};
+use crate::node::fixture::{PORT, listen};
 use crate::node::{Cluster, NodeOptions, NodeParts, Phase, Random, Timers};
 use crate::snapshot::BlockingExecutor;
 use crate::types::NodeId;
@@ -40,7 +41,7 @@ pub(super) enum HostCommand {
     Bounce(usize),
     /// Nothing is left of the cluster.
     Reset,
-    /// The time that messages take between two nodes.
+    /// The time that messages take between two nodes at most, beyond their link's latency.
     Slow(usize, usize, Duration),
 }
 
@@ -66,6 +67,7 @@ pub(super) struct HostProcess {
 /// All that tasks of a run share.
 pub(super) struct Harness {
     pub(super) hosts: Vec<Host>,
+    pub(super) network: Network,
     pub(super) true_time: TrueTime,
     pub(super) history: SharedHistory,
     pub(super) commands: Mutex<Vec<HostCommand>>,
@@ -91,6 +93,7 @@ impl Harness {
         let hosts = (0..nodes).map(host).collect();
         Arc::new(Self {
             hosts,
+            network: Network::draw(nodes, rng),
             true_time: TrueTime::default(),
             history: SharedHistory::default(),
             commands: Mutex::default(),
@@ -208,6 +211,7 @@ impl Harness {
             gateway,
             clock: Arc::clone(&self.hosts[host].clock),
             true_time: self.true_time.clone(),
+            round_trip: self.network.round_trip(),
             history: Arc::clone(&self.history),
             limits: Arc::clone(&self.limits),
             workload: Arc::clone(&self.workload),
@@ -241,11 +245,8 @@ impl Harness {
             secret: ClusterSecret::new(vec![1; 16]).unwrap(),
             groups: GROUPS,
             bounds: BOUNDS,
-            timers: Timers {
-                heartbeat: Duration::from_millis(50),
-                election_min: Duration::from_millis(150),
-                election_max: Duration::from_millis(300),
-            },
+            timers: Timers { heartbeat: Duration::from_millis(50), election: None },
+            preferred_leaders: Vec::new(),
             data: Some(self.hosts[host].disk.data()),
             recover_from: None,
             level_max: None,
@@ -265,7 +266,7 @@ impl Harness {
         };
         NodeParts {
             clock: Arc::clone(&self.hosts[host].clock) as Arc<_>,
-            dial: Arc::new(SimDial),
+            dial: self.network.dialer(),
             incoming: listen().await,
             random,
             seed: Some(rng.next_u64()),
@@ -303,6 +304,7 @@ impl Harness {
             groups: (1..=GROUPS).map(recording).collect(),
             forward: Arc::new(forward),
             clock: Arc::clone(&self.hosts[host].clock) as Arc<_>,
+            timing: cluster.timing(),
             bounds: BOUNDS,
             level: Arc::new(|| crate::meta::LEVEL_MAX),
             secret: KeySecret::new([7; 16]),

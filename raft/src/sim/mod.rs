@@ -5,6 +5,7 @@
 //! happened. A seed is run again by its number: `cargo xtask sim --seed N`. Injected bugs
 //! ([`bugs`]) show that the invariants find them.
 
+mod availability;
 pub(crate) mod bugs;
 mod clock;
 mod disk;
@@ -13,6 +14,7 @@ mod harness;
 mod history;
 mod invariants;
 mod keys;
+mod network;
 mod probes;
 mod recording;
 mod restarts;

@@ -82,17 +82,18 @@ impl Caller {
         let started = self.true_time.now();
         let mut pending: Vec<_> = self.limits.iter().copied().collect();
         while !pending.is_empty() {
-            if self.true_time.now() - started > timeout {
-                let keys: Vec<_> = pending.iter().map(|bucket| bucket.key.low()).collect();
-                let detail = format!("{} answers for none of {keys:?}", host_name(self.host));
-                return self.history.lock().record_violation("progress", detail);
-            }
             let calls = pending.iter().map(|bucket| {
                 let mut rng = rng.fork();
                 async move { (*bucket, self.is_over(bucket, Charge::Hits(0), &mut rng).await) }
             });
             let result: Vec<_> = calls.collect();
             let result = futures_util::future::join_all(result).await;
+            if self.true_time.now() - started > timeout {
+                let keys: Vec<_> = pending.iter().map(|bucket| bucket.key.low()).collect();
+                let detail =
+                    format!("{} needs over {timeout:?} for {keys:?}", host_name(self.host));
+                return self.history.lock().record_violation("progress", detail);
+            }
             let undecided = result.into_iter().filter(|(_, over)| over.is_none());
             pending = undecided.map(|(bucket, _)| bucket).collect();
             // Calls to a leaderless group fail fast, so pause here.

@@ -77,6 +77,9 @@ pub(super) async fn restart(harness: &Harness, are_all: bool, rng: &mut SimRng) 
         sleep_random(rng, 0, 800).await;
         harness.start(host);
     }
+    // Let the last one open its files. A power loss right after a clean stop loses nothing, which
+    // the simulated disk does not know.
+    advance(Duration::from_millis(2)).await;
 }
 
 /// Stops all nodes, which ends the cluster unless it is on disk. First a majority may lose its

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use super::availability::{expect_decisions, survive_one_fault};
 use super::bugs::{self, InjectedBug};
 use super::clock::advance;
 use super::faults::{self, LATENCY_MAX};
@@ -17,11 +18,14 @@ use crate::durable::kill::kill;
 /// Timeout for bootstrap.
 const BOOTSTRAP_MAX: Duration = Duration::from_secs(15);
 
-/// Once faults are over, every key is decided again within this.
+/// Once faults are over, every key is decided again within this on a fast network.
 const PROGRESS_MAX: Duration = Duration::from_secs(8);
 
 /// The longest that a run takes.
 const RUN_MAX: Duration = Duration::from_secs(90);
+
+/// Writes in flight on a connection, at most: enough for the longest round trip.
+const SEGMENTS_MAX: usize = 1_024;
 
 /// The result of a run.
 #[derive(Debug)]
@@ -54,14 +58,19 @@ fn run_loop(harness: &Arc<Harness>, rng: &mut SimRng) {
     let mut sim = turmoil::Builder::new()
         .simulation_duration(RUN_MAX)
         .tick_duration(Duration::from_millis(1))
-        .min_message_latency(Duration::from_micros(200))
-        .max_message_latency(LATENCY_MAX)
+        .tcp_capacity(SEGMENTS_MAX)
         .rng_seed(rng.next_u64())
         .build();
     for host in 0..harness.hosts.len() {
         let harness = Arc::clone(harness);
         sim.host(host_name(host), move || Arc::clone(&harness).run(host));
     }
+    let set_jitter = |sim: &turmoil::Sim<'_>, a, b, jitter| {
+        let latency = harness.network.latency(a, b);
+        sim.set_link_latency(host_name(a), host_name(b), latency);
+        sim.set_link_max_message_latency(host_name(a), host_name(b), latency + jitter);
+    };
+    faults::pairs(harness.hosts.len()).for_each(|(a, b)| set_jitter(&sim, a, b, LATENCY_MAX));
     let driven = drive(Arc::clone(harness), rng.fork());
     sim.client("driver", async move {
         driven.await;
@@ -87,15 +96,14 @@ fn run_loop(harness: &Arc<Harness>, rng: &mut SimRng) {
                 }
                 HostCommand::Bounce(host) => sim.bounce(host_name(host)),
                 HostCommand::Reset => harness.reset(),
-                HostCommand::Slow(a, b, limit) => {
-                    sim.set_link_max_message_latency(host_name(a), host_name(b), limit);
-                }
+                HostCommand::Slow(a, b, jitter) => set_jitter(&sim, a, b, jitter),
             }
         }
     }
 }
 
 async fn drive(harness: Arc<Harness>, mut rng: SimRng) {
+    harness.event(format!("{:?}", harness.network));
     let all: Vec<_> = (0..harness.hosts.len()).collect();
     let is_bootstrapped = || all.iter().all(|host| harness.caller(*host).is_some());
     if !wait_until(BOOTSTRAP_MAX, is_bootstrapped).await {
@@ -105,6 +113,10 @@ async fn drive(harness: Arc<Harness>, mut rng: SimRng) {
             .record_violation("progress", "no cluster is born".to_owned());
     }
     advance(Duration::from_millis(rng.between(0, 1_000))).await;
+    if rng.percent(50) {
+        expect_decisions(&harness, progress_max(&harness), &mut rng).await;
+        survive_one_fault(&harness, &mut rng).await;
+    }
     let mut second = rng.fork();
     if rng.percent(40) {
         tokio::join!(
@@ -123,16 +135,16 @@ async fn drive(harness: Arc<Harness>, mut rng: SimRng) {
     }
     let callers: Vec<_> =
         harness.alive().into_iter().filter_map(|host| harness.caller(host)).collect();
-    let decided = callers.iter().map(|caller| {
-        let mut rng = rng.fork();
-        async move { caller.check_progress(PROGRESS_MAX, &mut rng).await }
-    });
-    let decided: Vec<_> = decided.collect();
-    futures_util::future::join_all(decided).await;
+    expect_decisions(&harness, progress_max(&harness), &mut rng).await;
     let probed = callers.into_iter().map(|caller| caller.exhaust_and_refund(rng.fork()));
     let probed: Vec<_> = probed.collect();
     futures_util::future::join_all(probed).await;
     converge(&harness).await;
+}
+
+/// [`PROGRESS_MAX`], and the round trips of new connections and two elections.
+fn progress_max(harness: &Harness) -> Duration {
+    PROGRESS_MAX + harness.network.round_trip() * 30
 }
 
 /// Waits for the resumed nodes; for all nodes after a total loss.
@@ -140,7 +152,7 @@ async fn wait_members(harness: &Harness) -> bool {
     let alive = harness.alive();
     let all: Vec<_> = (0..harness.hosts.len()).collect();
     let (waits, limit) =
-        if alive.is_empty() { (all, BOOTSTRAP_MAX) } else { (alive, PROGRESS_MAX) };
+        if alive.is_empty() { (all, BOOTSTRAP_MAX) } else { (alive, progress_max(harness)) };
     wait_until(limit, || waits.iter().all(|host| harness.caller(*host).is_some())).await
 }
 
@@ -159,7 +171,7 @@ async fn converge(harness: &Harness) {
             applied.len() == 1 && applied[0].is_some()
         })
     };
-    if !wait_until(PROGRESS_MAX, have_converged).await {
+    if !wait_until(progress_max(harness), have_converged).await {
         return harness
             .history
             .lock()

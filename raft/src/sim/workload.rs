@@ -44,6 +44,8 @@ pub(super) struct Caller {
     pub(super) gateway: Arc<Gateway>,
     pub(super) clock: Arc<NodeClock>,
     pub(super) true_time: TrueTime,
+    /// The longest round trip of the run.
+    pub(super) round_trip: Duration,
     pub(super) history: SharedHistory,
     pub(super) limits: Arc<Vec<SimLimit>>,
     pub(super) workload: Arc<Mutex<WorkloadState>>,
@@ -84,7 +86,7 @@ impl Caller {
             op
         };
         let call = self.history.lock().ops[op].call.clone();
-        let deadline = Duration::from_millis(rng.between(100, 1_500));
+        let deadline = Duration::from_millis(rng.between(100, 1_500)) + self.round_trip * 3;
         let deadline = Some(self.clock.monotonic().plus(deadline));
         let result = self.gateway.execute(call.clone(), deadline).await;
         let mut history = self.history.lock();

@@ -71,11 +71,20 @@ impl Api {
         })
     }
 
-    /// Problems between this node or agent and its cluster; none on a single node.
+    /// Problems between this node or agent and its cluster, or with a single node's disk.
     pub(crate) fn problems(&self) -> Vec<String> {
         match &self.cluster {
             Some(cluster) => cluster.view(false).troubles,
-            None => self.caller_problems(),
+            None => {
+                let describe =
+                    |error| format!("this node cannot write to its data directory: {error}");
+                self.registry
+                    .disk_fault()
+                    .map(describe)
+                    .into_iter()
+                    .chain(self.caller_problems())
+                    .collect()
+            }
         }
     }
 

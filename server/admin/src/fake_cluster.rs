@@ -30,6 +30,7 @@ impl ClusterAdmin for FakeCluster {
             id: "1".to_owned(),
             cluster: None,
             is_whole: false,
+            health: None,
             troubles: Vec::new(),
             members: Vec::new(),
             feature_level: 0,

@@ -105,6 +105,7 @@ pub(super) fn status(api: &Api) -> Status {
         ready: api.state.is_ready()
             && !api.state.is_draining()
             && !api.state.is_removed()
+            && !api.state.is_cut_off()
             && active.is_loaded(),
         draining: api.state.is_draining(),
         troubles: api.problems(),
@@ -129,6 +130,7 @@ pub(super) fn status(api: &Api) -> Status {
         ),
         edges: api.attached.list().into_iter().map(edge).collect(),
         agent_nodes: api.agent_nodes(),
+        members: api.cluster(false).map(|view| view.members).unwrap_or_default(),
         nodes: api.node_views(),
         ledger: LedgerView {
             keys: totals.keys,

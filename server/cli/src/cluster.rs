@@ -4,13 +4,14 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
-use tollgate_api::view::{ClusterChanged, ClusterView, GroupView, MemberView};
+use tollgate_api::view::{ClusterChanged, ClusterView};
 
 use super::client::{AdminClient, Watch};
+use super::cluster_status::{is_degraded, text};
 use super::confirm::{ConfirmArgs, RunMode};
 use super::error::{CliError, CliResult};
 use super::exit::{Cause, Exit};
-use super::output::{Style, Table, Tone, cell, sanitize};
+use super::output::{Style, sanitize};
 
 const TARGET: &str = "/v1/cluster";
 const TARGET_HASHED: &str = "/v1/cluster?hashes=true";
@@ -56,7 +57,7 @@ Examples:
 
 const TRANSFER_HELP: &str = "\
 Leadership returns to the group's usual leader after the cluster has been stable
-for a few seconds.
+for a few seconds. To move it for good, set `cluster.preferred_leaders`.
 
 Examples:
   tollgate cluster transfer 1 b";
@@ -73,13 +74,14 @@ Examples:
 
 const STATUS_HELP: &str = "\
 The output also reports problems between nodes, such as a wrong secret or an
-unreachable address. Without `--exit-code`, the command exits with 0 whenever
-the node responds.
+unreachable address. Without `--exit-code` or `--fail-on-degraded`, the command
+exits with 0 whenever the node responds.
 
 Examples:
   tollgate cluster status
   tollgate cluster status --watch=1s
   tollgate cluster status --exit-code -o name  for scripts
+  tollgate cluster status --fail-on-degraded   before you restart a member
   tollgate cluster status -o json | jq '.groups[] | {group, leader, term}'
   tollgate cluster status --socket /run/tollgate.sock";
 
@@ -101,6 +103,9 @@ enum ClusterCommand {
         /// Exit with 10 if this node knows no leader for some group
         #[arg(long, conflicts_with = "watch")]
         exit_code: bool,
+        /// Exit with 10 unless all members and links are up and every group has a leader
+        #[arg(long, conflicts_with = "watch")]
+        fail_on_degraded: bool,
         /// Add a hash of each group's state, equal on nodes with the same `applied_index`; as
         /// expensive as a snapshot
         #[arg(long)]
@@ -151,14 +156,11 @@ impl ClusterArgs {
     /// Runs the command.
     pub(super) fn run(&self) -> CliResult {
         match &self.command {
-            ClusterCommand::Status { exit_code, hashes, watch } => {
+            ClusterCommand::Status { exit_code, fail_on_degraded, hashes, watch } => {
                 let target = if *hashes { TARGET_HASHED } else { TARGET };
                 let view = self.reach.show(*watch, target, names, text)?;
-                return Ok(if *exit_code && !view.is_whole {
-                    Exit::Unhealthy
-                } else {
-                    Exit::Success
-                });
+                let fails = *exit_code && !view.is_whole || *fail_on_degraded && is_degraded(&view);
+                return Ok(if fails { Exit::Unhealthy } else { Exit::Success });
             }
             ClusterCommand::Add { name, dry_run } => {
                 self.change(&json!({ "add": name }), *dry_run)?;
@@ -198,152 +200,4 @@ fn changed_text(ClusterChanged { name, now, dry_run }: &ClusterChanged, _: &Styl
 
 fn names(view: &ClusterView) -> Vec<String> {
     view.members.iter().map(|member| member.name.clone()).collect()
-}
-
-fn text(view: &ClusterView, style: &Style) -> String {
-    let ClusterView { node, id, cluster, is_whole, members, invited, groups, gateway, .. } = view;
-    let problems = view.troubles.iter().map(|problem| format!("  {}\n", sanitize(problem)));
-    let state = match (cluster, is_whole) {
-        (None, _) => style.tone(Tone::Bad, "not born yet: it waits for its members"),
-        (Some(_), false) => style.tone(Tone::Bad, "NOT WHOLE: some group has no leader"),
-        (Some(_), true) => style.tone(Tone::Good, "whole"),
-    };
-    let mut text = format!(
-        "cluster {} is {state}; this is {} ({})\n",
-        sanitize(cluster.as_deref().unwrap_or("-")),
-        sanitize(node),
-        sanitize(id)
-    );
-    text.extend(problems);
-    text.push_str(&members_table(members, style));
-    if !invited.is_empty() {
-        text.push_str(&format!("may join: {}\n", sanitize(&invited.join(", "))));
-    }
-    if !groups.is_empty() {
-        text.push_str(&groups_table(groups, style));
-    }
-    text.push_str(&format!(
-        "asked   {} calls in {} entries, {} sent again; {} denied from memory; {} unanswered\n",
-        gateway.calls,
-        gateway.batches,
-        gateway.resent,
-        gateway.denied_from_memory,
-        gateway.unanswered
-    ));
-    text
-}
-
-fn members_table(members: &[MemberView], style: &Style) -> String {
-    let mut table = Table::new(&["=MEMBER", "ADDRESS", "LEADS", "ID"]);
-    for MemberView { name, id, address, leads } in members {
-        let leads: Vec<_> = leads.iter().map(u32::to_string).collect();
-        let leads = (!leads.is_empty()).then(|| leads.join(", "));
-        table.row([name.clone(), address.clone(), cell(leads), cell(id.clone())]);
-    }
-    table.text(style, "no members")
-}
-
-fn groups_table(groups: &[GroupView], style: &Style) -> String {
-    let mut table = Table::new(&[
-        "=GROUP",
-        "LEADER",
-        "STATE",
-        ">TERM",
-        ">COMMITTED",
-        ">BEHIND",
-        ">KEYS",
-        "+>LAST",
-        "+>APPLIED",
-        "+>SNAPSHOT",
-        "+>LOG BYTES",
-        "+>BYTES",
-        "+>SESSIONS",
-        "+>RESERVATIONS",
-        "+STATE HASH",
-    ]);
-    for group in groups {
-        let behind = group.committed_index.saturating_sub(group.applied_index);
-        table.row([
-            if group.group == 0 { "meta".to_owned() } else { group.group.to_string() },
-            cell(group.leader.clone()),
-            group.state.clone(),
-            group.term.to_string(),
-            group.committed_index.to_string(),
-            behind.to_string(),
-            group.keys.to_string(),
-            group.last_index.to_string(),
-            group.applied_index.to_string(),
-            group.snapshot_index.to_string(),
-            group.log_bytes.to_string(),
-            group.bytes.to_string(),
-            group.sessions.to_string(),
-            group.reservations.to_string(),
-            cell(group.state_hash.clone()),
-        ]);
-    }
-    table.text(style, "no groups")
-}
-
-#[cfg(test)]
-mod tests {
-    use tollgate_api::view::GatewayView;
-
-    use super::*;
-
-    fn view(leader: Option<&str>) -> ClusterView {
-        let group = |group| GroupView {
-            group,
-            leader: leader.map(str::to_owned),
-            state: "follower".to_owned(),
-            term: 4,
-            last_index: 12,
-            committed_index: 11,
-            applied_index: 9,
-            snapshot_index: 0,
-            log_bytes: 100,
-            keys: 7,
-            bytes: 900,
-            sessions: 3,
-            reservations: 0,
-            state_hash: None,
-        };
-        let member = |name: &str, leads| MemberView {
-            name: name.to_owned(),
-            id: Some("00000000000000aa".to_owned()),
-            address: format!("{name}:7600"),
-            leads,
-        };
-        ClusterView {
-            node: "a".to_owned(),
-            id: "00000000000000aa".to_owned(),
-            cluster: Some("c0ffee".to_owned()),
-            is_whole: leader.is_some(),
-            troubles: leader.is_none().then(|| "a and b are gone".to_owned()).into_iter().collect(),
-            members: vec![member("a", vec![]), member("b", vec![0, 1])],
-            feature_level: 2,
-            invited: vec!["d".to_owned()],
-            groups: vec![group(0), group(1)],
-            gateway: GatewayView::default(),
-        }
-    }
-
-    #[test]
-    fn tables_show_leaders_and_progress() {
-        let text = text(&view(Some("b")), &Style::default());
-        for part in
-            ["cluster c0ffee is whole; this is a", "b       b:7600   0, 1", "join: d", "meta"]
-        {
-            assert!(text.contains(part), "{part} in {text}");
-        }
-        let row = text.lines().find(|line| line.starts_with("1 ")).unwrap();
-        let cells: Vec<_> = row.split_whitespace().collect();
-        assert_eq!(cells, ["1", "b", "follower", "4", "11", "2", "7"]);
-    }
-
-    #[test]
-    fn leaderless_group_is_reported_first() {
-        let text = text(&view(None), &Style::default());
-        assert!(text.starts_with("cluster c0ffee is NOT WHOLE"), "{text}");
-        assert!(text.lines().nth(1) == Some("  a and b are gone"), "{text}");
-    }
 }

@@ -4,11 +4,11 @@
 use serde::Serialize;
 use serde_json::Value;
 use tollgate_api::view::{
-    ClusterView, ConfigView, CounterRow, Counters, EntryView, Explained, ExplainedCounter,
-    ExplainedDescriptor, ExplainedRequest, GatewayView, GroupView, HeaderView, HoldRow,
-    IdentityView, LedgerView, LimitRow, Limits, ListenerView, MemberView, MetCounter, ProviderSays,
-    ReservationRow, Reservations, ReservationsReleased, Reset, Revoked, RouteMismatchView,
-    ServerView, Status, Step, TlsView, TokenCreated, TokenRow, Tokens, Whoami,
+    ConfigView, CounterRow, Counters, EntryView, Explained, ExplainedCounter, ExplainedDescriptor,
+    ExplainedRequest, HeaderView, HoldRow, IdentityView, LedgerView, LimitRow, Limits,
+    ListenerView, MetCounter, ProviderSays, ReservationRow, Reservations, ReservationsReleased,
+    Reset, Revoked, RouteMismatchView, ServerView, Status, Step, TlsView, TokenCreated, TokenRow,
+    Tokens, Whoami,
 };
 
 use super::check::{self, FileView, IssueView};
@@ -309,6 +309,7 @@ fn a_status_has_its_fields() {
         failing_services: Vec::new(),
         edges: Vec::new(),
         agent_nodes: Vec::new(),
+        members: Vec::new(),
         nodes: Vec::new(),
         ledger,
     };
@@ -325,47 +326,6 @@ fn a_status_has_its_fields() {
                     route_mismatches[].requests route_mismatches[].route troubles \
                     uptime_seconds version";
     assert_eq!(fields(&status), expected);
-}
-
-#[test]
-fn the_cluster_has_its_fields() {
-    let member = MemberView { name: text(), id: some(), address: text(), leads: vec![1] };
-    let group = GroupView {
-        group: 1,
-        leader: some(),
-        state: text(),
-        term: 1,
-        last_index: 1,
-        committed_index: 1,
-        applied_index: 1,
-        snapshot_index: 1,
-        log_bytes: 1,
-        keys: 1,
-        bytes: 1,
-        sessions: 1,
-        reservations: 1,
-        state_hash: some(),
-    };
-    let view = ClusterView {
-        node: text(),
-        id: text(),
-        cluster: some(),
-        is_whole: true,
-        troubles: vec![text()],
-        feature_level: 1,
-        invited: vec![text()],
-        members: vec![member],
-        groups: vec![group],
-        gateway: GatewayView::default(),
-    };
-    let expected = "asked asked.batches asked.calls asked.denied_from_memory asked.resent \
-                    asked.unanswered cluster feature_level groups groups[].applied_index groups[].bytes \
-                    groups[].committed_index groups[].group groups[].keys groups[].last_index \
-                    groups[].leader groups[].log_bytes groups[].reservations groups[].sessions \
-                    groups[].snapshot_index groups[].state groups[].state_hash groups[].term id \
-                    invited is_whole members members[].address members[].id members[].leads \
-                    members[].name node troubles";
-    assert_eq!(fields(&view), expected);
 }
 
 #[test]
@@ -398,3 +358,6 @@ fn local_reports_have_their_fields() {
     let version = Version { name, version, architecture, system };
     assert_eq!(fields(&version), "architecture name system version");
 }
+
+#[path = "json_cluster_tests.rs"]
+mod cluster;

@@ -7,6 +7,7 @@ mod canary;
 mod check;
 mod client;
 mod cluster;
+mod cluster_status;
 mod completion;
 mod confirm;
 mod counters;

@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use clap::Args;
 use tollgate_api::view::{
-    ConfigView, EdgeView, ListenerView, NodeView, RouteMismatchView, ServerView, ServiceView,
-    Status, TlsView,
+    ConfigView, EdgeView, ListenerView, MemberView, NodeView, RouteMismatchView, ServerView,
+    ServiceView, Status, TlsView,
 };
 
 use super::client::{AdminClient, Watch};
+use super::cluster_status::milliseconds;
 use super::duration;
 use super::error::CliResult;
 use super::exit::Exit;
@@ -136,10 +137,23 @@ fn failing_text(service: &ServiceView, style: &Style) -> String {
 fn node_text(node: &NodeView, style: &Style) -> String {
     let tone = if node.state == "serving" { Tone::Good } else { Tone::Bad };
     let state = style.tone(tone, sanitize(&node.state.replace('_', " ")));
-    let millis = node.round_trip_seconds.map(|seconds| seconds * 1e3);
-    let round_trip = millis.map(|it| format!(", round trip {it:.1}ms")).unwrap_or_default();
+    let round_trip = round_trip_text(node.round_trip_seconds);
     let in_use = if node.in_use { ", in use" } else { "" };
     format!("node    {}: {state}{round_trip}{in_use}\n", sanitize(&node.address))
+}
+
+fn member_text(member: &MemberView, style: &Style) -> String {
+    let state = member.state.as_deref().unwrap_or_default().replace('_', " ");
+    let state = style.tone(if state == "up" { Tone::Good } else { Tone::Bad }, sanitize(&state));
+    format!(
+        "member  {}: {state}{}\n",
+        sanitize(&member.name),
+        round_trip_text(member.round_trip_seconds)
+    )
+}
+
+fn round_trip_text(seconds: Option<f64>) -> String {
+    seconds.map(|seconds| format!(", round trip {}", milliseconds(seconds))).unwrap_or_default()
 }
 
 fn pluralize(number: usize, what: &str) -> String {
@@ -208,6 +222,7 @@ fn text(status: &Status, style: &Style) -> String {
         let line = format!("edge    {name}, version {version}, attached since {since}");
         text.push_str(&(sanitize(&line) + "\n"));
     }
+    text.extend(status.members.iter().map(|member| member_text(member, style)));
     status.nodes.iter().for_each(|node| text.push_str(&node_text(node, style)));
     if !status.agent_nodes.is_empty() {
         return text + &format!("agent   of {}\n", sanitize(&status.agent_nodes.join(", ")));

@@ -1,10 +1,12 @@
 //! Describes current and impending cluster problems and their remedies, for the log, `/readyz` and
 //! operators.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use tollgate_raft::node::{Cluster, Phase};
-use tollgate_raft::status::ClusterStatus;
+use tollgate_raft::status::{ClusterStatus, MemberState};
 use tollgate_runtime::log_throttle::LogThrottle;
 
 use super::telemetry::record_refusals;
@@ -61,14 +63,46 @@ pub(super) fn problems(status: &ClusterStatus) -> Vec<String> {
         return vec![why.clone()];
     }
     let mut messages: Vec<_> = wait_reason(status).into_iter().chain(quorum_loss(status)).collect();
+    for member in &status.members {
+        let is_local = member.id == status.id;
+        match &member.state {
+            MemberState::DiskFault(error) => messages.push(format!(
+                "{} cannot write to its data directory: {error}; free or repair the disk, and it \
+                 recovers without a restart",
+                if is_local { "this node" } else { &member.name }
+            )),
+            _ if is_local => messages.extend(status.unready.clone()),
+            _ => {}
+        }
+    }
     messages.extend(contacts.unreachable.iter().map(|(other, why)| match other == name {
         true => format!("this node does not reach itself, and so no other will: {why}"),
         false => format!("{other} does not answer: {why}"),
     }));
     let one_way = contacts.one_way.iter();
     messages.extend(one_way.map(|(other, why)| format!("{other} does not reach this node: {why}")));
+    let elsewhere = cut_links(status).into_iter().filter(|ends| !ends.contains(&name));
+    messages
+        .extend(elsewhere.map(|[one, other]| format!("the link between {one} and {other} is cut")));
     messages.extend(complaints.iter().cloned());
     messages
+}
+
+/// The ends of each link that fails between members that respond to this node.
+pub(super) fn cut_links(status: &ClusterStatus) -> BTreeSet<[&String; 2]> {
+    let ends =
+        status.members.iter().flat_map(|one| one.cut_from.iter().map(|other| (&one.name, other)));
+    ends.map(|(one, other)| [one.min(other), one.max(other)]).collect()
+}
+
+/// Warns of a caller's deadline that is shorter than the round trips of a decision.
+pub(super) fn deadline_warning(status: &ClusterStatus, missed: Duration) -> Option<String> {
+    let needed = status.decision_time;
+    // A part of each deadline is reserved for the response, and calls wait for their batch.
+    (missed < needed + needed / 4).then(|| format!(
+        "calls with a deadline of {missed:.0?} time out, because an exact decision at this node takes \
+         {needed:.0?} or more; raise the caller's timeout, or see docs/regions.md"
+    ))
 }
 
 fn wait_reason(status: &ClusterStatus) -> Option<String> {
@@ -84,6 +118,9 @@ fn wait_reason(status: &ClusterStatus) -> Option<String> {
              counters; to go on from them, there: {RECOVERY_COMMAND}",
             left.join(", ")
         ),
+        Phase::Resuming { missing } if missing.is_empty() => {
+            "waiting to catch up with the leader of each group".to_owned()
+        }
         Phase::Resuming { missing } => format!(
             "the counters are here, a majority of the members is not: waiting for {}",
             missing.join(", ")
@@ -100,10 +137,11 @@ const RECOVERY_COMMAND: &str = "`tollgate cluster snapshot FOLDER`";
 /// Advice for a member that reaches no majority; `None` if it does, or there is a leader.
 pub(super) fn quorum_loss(status: &ClusterStatus) -> Option<String> {
     let members = &status.members;
-    let is_reachable = |id| id == status.id || status.contacts.incarnations.contains(&id);
-    let gone = members.iter().filter(|member| !is_reachable(member.id));
-    let gone: Vec<_> = gone.map(|member| member.member.name.as_str()).collect();
-    if status.phase != Phase::Member || !status.is_leaderless || gone.len() * 2 < members.len() {
+    let gone = members.iter().filter(|member| member.state == MemberState::Down);
+    let gone: Vec<_> = gone.map(|member| member.name.as_str()).collect();
+    // An unready member knows that others have a leader.
+    let has_leader = !status.is_leaderless || status.unready.is_some();
+    if status.phase != Phase::Member || has_leader || gone.len() * 2 < members.len() {
         return None;
     }
     let advice = if status.persists_counters {
@@ -121,18 +159,18 @@ pub(super) fn quorum_loss(status: &ClusterStatus) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::{BTreeMap, BTreeSet};
+    use std::collections::BTreeMap;
 
-    use tollgate_raft::meta::{ClusterId, Incarnation};
-    use tollgate_raft::status::Contacts;
-    use tollgate_raft::types::Member;
+    use tollgate_raft::meta::ClusterId;
+    use tollgate_raft::status::{Contacts, MemberStatus};
 
     use super::*;
 
     fn status(phase: Phase, is_leaderless: bool, reachable: &[u64]) -> ClusterStatus {
         let member = |(id, name): (u64, &str)| {
             let (name, address) = (name.to_owned(), format!("{name}:7600"));
-            Incarnation { id, member: Member { name, address } }
+            let state = if reachable.contains(&id) { MemberState::Up } else { MemberState::Down };
+            MemberStatus { name, id, address, state, round_trip: None, cut_from: Vec::new() }
         };
         ClusterStatus {
             name: "c".to_owned(),
@@ -140,14 +178,14 @@ mod tests {
             phase,
             cluster: None,
             members: [(1, "a"), (2, "b"), (3, "c")].map(member).into(),
+            unready: None,
+            election: Duration::ZERO,
+            decision_time: Duration::from_millis(70),
             level: 1,
             invited: Vec::new(),
             groups: Vec::new(),
             is_leaderless,
-            contacts: Contacts {
-                incarnations: reachable.iter().copied().collect(),
-                ..Contacts::default()
-            },
+            contacts: Contacts::default(),
             warnings: Vec::new(),
             refusals: Vec::new(),
             persists_counters: false,
@@ -182,6 +220,15 @@ mod tests {
     }
 
     #[test]
+    fn only_impossible_deadlines_are_reported() {
+        let warning = |millis| {
+            deadline_warning(&status(Phase::Member, false, &[]), Duration::from_millis(millis))
+        };
+        assert!(warning(20).unwrap().contains("deadline of 20ms time out"));
+        assert_eq!(warning(200), None);
+    }
+
+    #[test]
     fn removed_node_reports_only_removal() {
         let why = "this node was removed".to_owned();
         let removed = status(Phase::Removed(why.clone()), true, &[3]);
@@ -196,7 +243,7 @@ mod tests {
         let why = |name: &str, why: &str| BTreeMap::from([(name.to_owned(), why.to_owned())]);
         let mut waiting = status(Phase::Waiting { missing }, false, &[]);
         let (unreachable, one_way) = (why("a", "another secret"), why("b", "b has no name for it"));
-        waiting.contacts = Contacts { unreachable, one_way, incarnations: BTreeSet::new() };
+        waiting.contacts = Contacts { unreachable, one_way, ..Contacts::default() };
         let messages = problems(&waiting);
         assert_eq!(messages.len(), 3, "{messages:?}");
         assert_eq!(messages[1], "a does not answer: another secret");

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tollgate_listen::tls::{self, TlsAcceptor};
-use tollgate_raft::network::{BoxIo, Dial, TcpDial};
+use tollgate_raft::network::{BoxIo, Dial, Target, TcpDial};
 use tollgate_runtime::log_throttle::LogThrottle;
 use tollgate_telemetry::metrics;
 
@@ -46,10 +46,11 @@ impl PeerDialer {
 }
 
 impl Dial for PeerDialer {
-    fn dial(&self, address: String) -> BoxFuture<'static, io::Result<BoxIo>> {
+    fn dial(&self, target: Target) -> BoxFuture<'static, io::Result<BoxIo>> {
         let (connector, failures) = (self.acceptor.connector(), Arc::clone(&self.failures));
         Box::pin(async move {
-            let stream = TcpDial.dial(address.clone()).await?;
+            let address = target.address.clone();
+            let stream = TcpDial.dial(target).await?;
             let io = match connector {
                 None => stream,
                 Some(connector) => {

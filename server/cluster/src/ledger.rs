@@ -108,6 +108,11 @@ impl ReplicatedLedger {
         self.cluster.is_removed()
     }
 
+    /// Whether this member should get calls, or no other would do better.
+    pub fn is_ready(&self) -> bool {
+        self.cluster.unready_reason().is_none()
+    }
+
     /// Whether this node was the counters' first leader, and so started them empty.
     pub fn cold_started_here(&self) -> bool {
         self.gateway.stats().cold_starts.total() > 0

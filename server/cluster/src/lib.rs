@@ -23,7 +23,7 @@ use tollgate_core::command::Bounds;
 use tollgate_core::key::KeySecret;
 use tollgate_core::time::Clock;
 use tollgate_raft::network::ClusterSecret;
-use tollgate_raft::node::{DataOptions, NodeOptions, Timers};
+use tollgate_raft::node::{DataOptions, NodeOptions};
 use tollgate_registry::Registry;
 
 pub use self::diagnostics::JoinProgress;
@@ -120,11 +120,8 @@ fn options(cluster: &Cluster, name: &str, config: &Config) -> anyhow::Result<Nod
             bytes_max: each(config.ledger.bytes_max),
             reservations_max: each(config.ledger.reservations_max),
         },
-        timers: Timers {
-            heartbeat: cluster.heartbeat,
-            election_min: cluster.election,
-            election_max: cluster.election * 2,
-        },
+        timers: cluster.timers,
+        preferred_leaders: cluster.preferred_leaders.clone(),
         data: cluster.data.as_ref().map(|data| DataOptions { dir: data.dir.join(name), ..*data }),
         recover_from: None,
         level_max: cluster.feature_level_max,

@@ -3,7 +3,7 @@
 use metrics::{Label, counter, gauge};
 use tollgate_raft::gateway::GatewayStats;
 use tollgate_raft::group::GroupStatus;
-use tollgate_raft::status::ClusterStatus;
+use tollgate_raft::status::{ClusterStatus, MemberState};
 
 use super::ReplicatedLedger;
 
@@ -11,7 +11,7 @@ use tollgate_telemetry::declare_metrics;
 use tollgate_telemetry::metrics::catalog;
 
 declare_metrics! {
-    /// 1 if this node leads the group.
+    /// 1 if this node leads the group and reaches a majority.
     LEADS: Gauge = "tollgate_raft_leads" { group: "`0` holds the membership and API keys" };
     /// 1 if this node knows of a leader that reaches a majority.
     HAS_LEADER: Gauge = "tollgate_raft_has_leader" { group: "" };
@@ -35,8 +35,10 @@ declare_metrics! {
     BYTES: Gauge = "tollgate_raft_bytes" { group: "" };
     /// Nodes whose last responses the group keeps to deduplicate resent batches.
     SESSIONS: Gauge = "tollgate_raft_sessions" { group: "" };
-    /// Members, by whether this node reaches them. It counts itself as up.
+    /// Members, including this node. One that is unreachable, unready or cannot write is down.
     MEMBERS: Gauge = "tollgate_cluster_members" { state: "`up`, `down`" };
+    /// The last measured round trip from this node to another member.
+    ROUND_TRIP: Gauge = "tollgate_cluster_round_trip_seconds" { member: "" };
     /// Calls that wait on this node for a batch.
     WAITING: Gauge = "tollgate_cluster_waiting_calls" { group: "" };
     /// Calls that were put into batches. A call counts once for each of its groups.
@@ -84,10 +86,14 @@ pub(super) fn describe() {
 pub(super) fn refresh(ledger: &ReplicatedLedger) {
     let status = ledger.status();
     record_refusals(&status);
-    let answers = |id| id == status.id || status.contacts.incarnations.contains(&id);
-    let up = status.members.iter().filter(|member| answers(member.id)).count();
+    let up = status.members.iter().filter(|member| member.state == MemberState::Up).count();
     gauge!(MEMBERS, "state" => "up").set(up as f64);
     gauge!(MEMBERS, "state" => "down").set((status.members.len() - up) as f64);
+    for member in &status.members {
+        if let Some(round_trip) = member.round_trip {
+            gauge!(ROUND_TRIP, "member" => member.name.clone()).set(round_trip);
+        }
+    }
     for status in &status.groups {
         record_group(ledger, status);
     }
@@ -115,7 +121,7 @@ fn record_group(ledger: &ReplicatedLedger, status: &GroupStatus) {
     let lag = status.committed.unwrap_or_default().saturating_sub(status.applied.unwrap_or(0));
     let totals = ledger.totals_of(status.id);
     let values = [
-        (LEADS, f64::from(u8::from(status.state == "leader"))),
+        (LEADS, f64::from(u8::from(status.state == "leader" && status.leader.is_some()))),
         (HAS_LEADER, f64::from(u8::from(status.leader.is_some()))),
         (TERM, status.term as f64),
         (COMMITTED, index(status.committed)),

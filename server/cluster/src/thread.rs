@@ -25,11 +25,6 @@ use super::{JoinError, PeerTransport, ReplicatedLedger};
 /// How often a node logs that it waits for peers.
 const WAIT_LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A group counts as leaderless after this many maximum election timeouts, but no sooner than the
-/// minimum below; calls then fail at once.
-const LEADERLESS_ELECTIONS: u32 = 5;
-const LEADERLESS_MIN: Duration = Duration::from_secs(1);
-
 /// A thread with its own runtime, running until stopped.
 pub(super) struct ClusterThread {
     shutdown: CancellationToken,
@@ -52,7 +47,6 @@ impl ClusterThread {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let until = shutdown.clone();
         let body = move || {
-            tollgate_raft::tick_grid::align_ticks(options.timers.heartbeat);
             runtime.block_on(run(options, peers, clock, registry, sender, progress, until));
         };
         let thread = std::thread::Builder::new().name("cluster".to_owned()).spawn(body)?;
@@ -89,9 +83,8 @@ async fn run(
         usize::try_from(options.groups).unwrap_or_default(),
         gateway::DENIALS_MAX,
     ));
-    let leaderless_max = LEADERLESS_MIN.max(options.timers.election_max * LEADERLESS_ELECTIONS);
     let watcher = watchers(&denials, &registry);
-    let started = start(options.clone(), peers, Arc::clone(&clock), watcher);
+    let started = start(options, peers, Arc::clone(&clock), watcher);
     let cluster = match started {
         Ok(cluster) => cluster,
         Err(error) => return drop(sender.send(Err(error))),
@@ -101,8 +94,7 @@ async fn run(
         joined = wait_until_member(&cluster, &progress) => joined,
         () = shutdown.cancelled() => Err(JoinError::Stopped),
     };
-    let ledger =
-        joined.map_err(Into::into).and_then(|()| ledger(&cluster, clock, denials, leaderless_max));
+    let ledger = joined.map_err(Into::into).and_then(|()| ledger(&cluster, clock, denials));
     match ledger {
         Ok((ledger, running)) => {
             registry.set_store(cluster.clone());
@@ -215,9 +207,8 @@ fn ledger(
     cluster: &Cluster,
     clock: Arc<dyn Clock>,
     denials: Arc<DenialCache>,
-    leaderless_max: Duration,
 ) -> anyhow::Result<(Arc<ReplicatedLedger>, gateway::GatewayTasks)> {
-    let options = gateway::GatewayOptions { leaderless_max, ..gateway::GatewayOptions::default() };
+    let options = gateway::GatewayOptions::default();
     let (gateway, running) =
         Gateway::from_cluster(cluster, clock, denials, options).context("no cluster")?;
     let ledger = ReplicatedLedger::new(cluster.clone(), gateway).context("no cluster")?;

@@ -1,11 +1,11 @@
 //! Builds the admin API's view of the cluster.
 
-use tollgate_api::view::{ClusterView, GatewayView, GroupView, MemberView};
+use tollgate_api::view::{ClusterHealth, ClusterView, GatewayView, GroupView, MemberView};
 use tollgate_raft::group::GroupStatus;
-use tollgate_raft::status::ClusterStatus;
+use tollgate_raft::status::{ClusterStatus, MemberState, MemberStatus};
 
 use super::ReplicatedLedger;
-use super::diagnostics::problems;
+use super::diagnostics::{cut_links, deadline_warning, problems};
 
 /// The cluster as this node sees it now; with hashes of its state, which cost what a snapshot does.
 pub(super) fn cluster(ledger: &ReplicatedLedger, with_hashes: bool) -> ClusterView {
@@ -13,11 +13,24 @@ pub(super) fn cluster(ledger: &ReplicatedLedger, with_hashes: bool) -> ClusterVi
     let groups = status.groups.iter().map(|status| group(ledger, status, with_hashes));
     let groups: Vec<_> = groups.collect();
     let stats = ledger.gateway().stats();
+    let mut troubles = problems(&status);
+    troubles.extend(
+        ledger.gateway().missed_deadline().and_then(|missed| deadline_warning(&status, missed)),
+    );
+    let up = status.members.iter().filter(|member| member.state == MemberState::Up).count();
+    let links_cut = cut_links(&status).len();
     ClusterView {
         node: status.name.clone(),
         id: format!("{:016x}", status.id),
         cluster: status.cluster.map(|cluster| cluster.to_string()),
-        troubles: problems(&status),
+        troubles,
+        health: Some(ClusterHealth {
+            members_up: up,
+            links_cut,
+            failures_tolerated: up.saturating_sub(status.members.len() / 2 + 1 + links_cut),
+            election_seconds: status.election.as_secs_f64(),
+            decision_seconds: status.decision_time.as_secs_f64(),
+        }),
         is_whole: !groups.is_empty() && groups.iter().all(|group| group.leader.is_some()),
         members: members(&status, &groups),
         feature_level: status.level,
@@ -34,13 +47,21 @@ pub(super) fn cluster(ledger: &ReplicatedLedger, with_hashes: bool) -> ClusterVi
 }
 
 fn members(status: &ClusterStatus, groups: &[GroupView]) -> Vec<MemberView> {
-    let member = |incarnation: &tollgate_raft::meta::Incarnation| {
-        let name = incarnation.member.name.clone();
+    let member = |member: &MemberStatus| {
+        let name = member.name.clone();
+        let state = match member.state {
+            MemberState::Up => "up",
+            MemberState::Unready => "unready",
+            MemberState::DiskFault(_) => "disk_fault",
+            MemberState::Down => "down",
+        };
         let leads = groups.iter().filter(|group| group.leader.as_ref() == Some(&name));
         MemberView {
             leads: leads.map(|group| group.group).collect(),
-            id: Some(format!("{:016x}", incarnation.id)),
-            address: incarnation.member.address.clone(),
+            id: Some(format!("{:016x}", member.id)),
+            address: member.address.clone(),
+            state: Some(state.to_owned()),
+            round_trip_seconds: member.round_trip.map(|time| time.as_secs_f64()),
             name,
         }
     };

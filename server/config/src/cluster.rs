@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
-use std::time::Duration;
 
 use tollgate_listen::tls::Tls;
-use tollgate_raft::node::DataOptions;
+use tollgate_raft::node::{DataOptions, Timers};
 
 use super::Listeners;
 use super::exposure::is_local;
@@ -31,10 +30,10 @@ pub struct Cluster {
     pub data: Option<DataOptions>,
     /// The newest feature level that the node agrees to; all that it knows, if absent.
     pub feature_level_max: Option<u32>,
-    /// The heartbeat interval.
-    pub heartbeat: Duration,
-    /// The minimum election timeout; the maximum is twice that.
-    pub election: Duration,
+    /// The heartbeat interval and the election timeout.
+    pub timers: Timers,
+    /// The members that lead while they can, sorted; all members if empty.
+    pub preferred_leaders: Vec<String>,
 }
 
 /// A member of the cluster.

@@ -44,7 +44,10 @@ fn members_and_local_member_are_parsed() {
     let cluster = config.cluster.as_ref().unwrap();
     assert_eq!(cluster.secret.as_bytes(), b"0123456789abcdef");
     assert_eq!((cluster.groups, cluster.listen), (3, None));
-    assert_eq!(cluster.heartbeat, Duration::from_millis(30));
+    assert_eq!(
+        (cluster.timers.heartbeat, cluster.timers.election),
+        (Duration::from_millis(30), None)
+    );
     assert_eq!(cluster.local_member(None).unwrap().1.address, "node-b.internal:7600");
     let (name, member) = cluster.local_member(Some("c")).unwrap();
     assert_eq!((name, member.port()), ("c", 7602));
@@ -118,7 +121,11 @@ fn timers_leave_room_for_lost_heartbeats() {
     for (timers, message) in [
         ("heartbeat: 1ms", "heartbeat: expected 10ms to 5s, found 1ms"),
         ("election: 2m", "election: expected 50ms to 1m, found 2m"),
-        ("heartbeat: 50ms", "election: expected at least 3 heartbeats, 150ms, found 100ms"),
+        ("preferred_leaders: [a, x]", "preferred_leaders[1]: `x` is not in `cluster.members`"),
+        (
+            "heartbeat: 50ms, election: 100ms",
+            "election: expected at least 3 heartbeats, 150ms, found 100ms",
+        ),
     ] {
         assert_eq!(errors(&format!("{rest}, {timers}")), [format!("cluster.{message}")]);
     }

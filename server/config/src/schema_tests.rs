@@ -110,8 +110,12 @@ fn example_lists_every_property_with_default() {
     let mut all = BTreeSet::new();
     properties(&schema_value(), "", &mut all);
     for path in &all {
-        // Members need a secret, and TLS has no value that means off: only configuration.md has them.
-        if [".cluster.members.*.", ".agent.tls"].iter().any(|prefix| path.starts_with(prefix)) {
+        // Members need a secret, and the others have no value that means their default: only
+        // configuration.md has them.
+        if [".cluster.members.*.", ".cluster.election", ".agent.tls"]
+            .iter()
+            .any(|prefix| path.starts_with(prefix))
+        {
             continue;
         }
         let steps: Vec<_> = path.split('.').skip(1).collect();

@@ -11,6 +11,7 @@ pub struct HealthState {
     ready: Arc<AtomicBool>,
     forced_unhealthy: Arc<AtomicBool>,
     removed: Arc<AtomicBool>,
+    cut_off: Arc<AtomicBool>,
     draining: DrainSignal,
 }
 
@@ -21,11 +22,12 @@ impl HealthState {
             ready: Arc::default(),
             forced_unhealthy: Arc::default(),
             removed: Arc::default(),
+            cut_off: Arc::default(),
             draining,
         }
     }
 
-    /// Latches readiness; only a drain or removal overrides it.
+    /// Latches readiness; a drain, removal or being cut off overrides it.
     pub fn set_ready(&self) {
         self.ready.store(true, Ordering::Release);
     }
@@ -53,6 +55,16 @@ impl HealthState {
     /// Whether its cluster has removed it.
     pub fn is_removed(&self) -> bool {
         self.removed.load(Ordering::Acquire)
+    }
+
+    /// Sets whether the network or the disk keeps this member from following its cluster's leaders.
+    pub fn set_cut_off(&self, is_cut_off: bool) {
+        self.cut_off.store(is_cut_off, Ordering::Release);
+    }
+
+    /// Whether this member cannot follow leaders that other members have.
+    pub fn is_cut_off(&self) -> bool {
+        self.cut_off.load(Ordering::Acquire)
     }
 
     /// Whether it takes no new work.

@@ -223,6 +223,11 @@ impl Registry {
         self.store.get().is_some_and(|store| store.is_removed())
     }
 
+    /// Why the records cannot be written to disk; `None` if they can.
+    pub fn disk_fault(&self) -> Option<String> {
+        self.store.get()?.disk_fault()
+    }
+
     /// How many API keys there are, inactive ones included.
     pub fn key_count(&self) -> usize {
         self.index.count(RecordKind::ApiKey)

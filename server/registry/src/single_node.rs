@@ -18,7 +18,7 @@ use tollgate_core::time::Clock;
 use tollgate_raft::durable::{Durability, boot_id};
 use tollgate_raft::machine::{ApplyWatcher, NoopWatcher};
 use tollgate_raft::meta::META_GROUP;
-use tollgate_raft::network::{BoxIo, ClusterSecret, Dial};
+use tollgate_raft::network::{Accepted, BoxIo, ClusterSecret, Dial, Target};
 use tollgate_raft::node::{
     Cluster, DataOptions, NodeOptions, NodeParts, Phase, Timers, system_random,
 };
@@ -35,12 +35,8 @@ const PIPE_BYTES: usize = 64 << 10;
 /// Connections that wait to be taken.
 const BACKLOG: usize = 16;
 
-/// With one voter, these only set how soon it elects itself and how often it wakes idly.
-const TIMERS: Timers = Timers {
-    heartbeat: Duration::from_secs(1),
-    election_min: Duration::from_millis(1_500),
-    election_max: Duration::from_millis(1_600),
-};
+/// A sole voter elects itself at once, so this only sets how often it wakes idly.
+const TIMERS: Timers = Timers { heartbeat: Duration::from_secs(1), election: None };
 
 /// How often startup logs that it is still reading. There is no timeout: nothing else would make it
 /// ready.
@@ -56,7 +52,7 @@ pub struct SingleNode {
 struct PipeDialer(tokio::sync::mpsc::Sender<BoxIo>);
 
 impl Dial for PipeDialer {
-    fn dial(&self, _address: String) -> BoxFuture<'static, io::Result<BoxIo>> {
+    fn dial(&self, _target: Target) -> BoxFuture<'static, io::Result<BoxIo>> {
         let queue = self.0.clone();
         Box::pin(async move {
             let (ours, theirs) = tokio::io::duplex(PIPE_BYTES);
@@ -129,6 +125,7 @@ async fn start(
         groups: 1,
         bounds: Bounds { keys_max: 1, bytes_max: 1, reservations_max: 0 },
         timers: TIMERS,
+        preferred_leaders: Vec::new(),
         data: dir.map(|dir| DataOptions { dir, durability: Durability::Disk }),
         recover_from: None,
         level_max,
@@ -140,7 +137,7 @@ async fn start(
     };
     let incoming = futures_util::stream::unfold(queue, |mut queue| async {
         let pipe = queue.recv().await?;
-        Some((Ok(pipe), queue))
+        Some((Ok(Accepted { io: pipe, source: None }), queue))
     });
     let cluster = Cluster::start(
         options,

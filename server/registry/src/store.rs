@@ -31,6 +31,11 @@ pub trait RecordStore: Send + Sync {
         false
     }
 
+    /// Why the records cannot be written to disk; `None` if they can.
+    fn disk_fault(&self) -> Option<String> {
+        None
+    }
+
     /// Makes all of these writes, or none.
     fn write(&self, writes: Vec<RecordWrite>) -> BoxFuture<'_, Result<u64, WriteError>>;
 }
@@ -46,6 +51,10 @@ impl RecordStore for Cluster {
 
     fn is_removed(&self) -> bool {
         Self::is_removed(self)
+    }
+
+    fn disk_fault(&self) -> Option<String> {
+        Self::disk_fault(self)
     }
 
     fn write(&self, writes: Vec<RecordWrite>) -> BoxFuture<'_, Result<u64, WriteError>> {

@@ -66,9 +66,16 @@ impl<'a> Ticker<'a> {
                 health.stop().await;
                 continue;
             }
-            if state.is_forced_unhealthy() && decider.active().is_loaded() {
+            let is_serving = || !state.is_cut_off() && !state.is_forced_unhealthy();
+            let was_serving = is_serving();
+            state.set_cut_off(cluster.is_some_and(|cluster| !cluster.is_ready()));
+            if decider.active().is_loaded() {
                 state.force_unhealthy(false);
-                health.resume().await;
+            }
+            match (was_serving, is_serving()) {
+                (false, true) => health.resume().await,
+                (true, false) => health.stop().await,
+                _ => {}
             }
         }
     }

@@ -340,6 +340,8 @@ impl From<WriteError> for ApiError {
             // Error: The store of API keys, revocations and other records is full. Delete unused
             // ones, for example with `tollgate keys forget`.
             WriteError::Full => Self::unavailable("no_room", message),
+            // Error: The node cannot write to its data directory. Free or repair the disk.
+            WriteError::DiskFault => Self::unavailable("disk_fault", message),
             WriteError::Removed => Self::unavailable("removed", message),
             // Error: The cluster did not confirm a change of records or members in time. The change
             // may still apply.

@@ -14,6 +14,9 @@ pub struct ClusterView {
     pub cluster: Option<String>,
     /// Whether this node knows a leader for every Raft group, so that every counter can be charged.
     pub is_whole: bool,
+    /// How many members are up, and how long the network takes. Absent from older nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<ClusterHealth>,
     /// Messages that describe missing leaders or unreachable members, with remedies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub troubles: Vec<String>,
@@ -33,6 +36,22 @@ pub struct ClusterView {
     pub gateway: GatewayView,
 }
 
+/// A summary of the members and of the network between them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct ClusterHealth {
+    /// The number of members whose `state` is `up`.
+    pub members_up: usize,
+    /// The number of links that fail between members that respond to this node.
+    pub links_cut: usize,
+    /// How many more members can fail before the majority is lost. A cut link counts as a failure.
+    pub failures_tolerated: usize,
+    /// The election timeout: `cluster.election`, or the value derived from the round trips.
+    pub election_seconds: f64,
+    /// The time that an exact decision at this node spends on the network, in the slowest group.
+    pub decision_seconds: f64,
+}
+
 /// The response of `POST /v1/cluster`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -46,17 +65,23 @@ pub struct ClusterChanged {
 }
 
 /// A cluster member.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MemberView {
     /// The member's name.
     pub name: String,
     /// The member ID, as 16 hexadecimal digits. Null until the cluster has bootstrapped.
     pub id: Option<String>,
-    /// The address that other members connect to.
+    /// The address that this node connects to.
     pub address: String,
     /// The Raft groups that it leads.
     pub leads: Vec<u32>,
+    /// `up`, `down` (no response to this node), `unready` or `disk_fault`. Absent from older nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state: Option<String>,
+    /// The round trip from this node. Absent for this node and for a member that is down.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub round_trip_seconds: Option<f64>,
 }
 
 /// This node's view of a Raft group.

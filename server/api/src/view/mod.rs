@@ -21,7 +21,9 @@ pub use self::authorization::{
     CallerView, ExplainInput, ExplainedRequest, HeaderInput, HeaderView, IdentityView, LegView,
     MetCounter, ProviderSays,
 };
-pub use self::cluster::{ClusterChanged, ClusterView, GatewayView, GroupView, MemberView};
+pub use self::cluster::{
+    ClusterChanged, ClusterHealth, ClusterView, GatewayView, GroupView, MemberView,
+};
 pub use self::counters::{CounterRow, Counters, LeaseRow, Reset};
 pub use self::keys::{
     KeyChanged, KeyIssued, KeyRow, Keys, KeysImported, RevocationChanged, RevocationRow,
@@ -215,6 +217,9 @@ pub struct Status {
     /// The nodes that this process calls, if it is an agent. An agent's own counter store is empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub agent_nodes: Vec<String>,
+    /// The state and distance of each member, if this process is a member of a cluster.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub members: Vec<MemberView>,
     /// The health and distance of each node, if this process is an agent or a standalone edge.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<NodeView>,

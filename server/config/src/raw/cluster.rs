@@ -71,12 +71,18 @@ pub(crate) struct RawCluster {
     pub(crate) feature_level_max: u64,
     /// Interval between a leader's heartbeats. Default: 30ms. Range: 10ms to 5s.
     pub(crate) heartbeat: HumanDuration,
-    /// Time without a heartbeat before followers start a leader election. The actual wait is up to
-    /// twice as long. Default: 100ms. Range: 50ms to 60s.
+    /// Election timeout. Followers elect a new leader after three to four times this long without a
+    /// heartbeat. Default: 100ms plus two round trips to the farthest member. Range: 50ms to 60s.
     ///
-    /// It must be at least three times `heartbeat`. It should be at least ten times the latency
-    /// between members.
-    pub(crate) election: HumanDuration,
+    /// It must be at least three times `heartbeat`, and the default grows to fit. `tollgate status`
+    /// warns of a value that is too short for the network.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "HumanDuration"))]
+    pub(crate) election: Option<HumanDuration>,
+    /// Names of the members that lead the Raft groups while they are healthy. Default: all members.
+    ///
+    /// Set the same list on all members. See `docs/regions.md#place-the-leaders`.
+    pub(crate) preferred_leaders: Vec<String>,
 }
 
 impl Default for RawCluster {
@@ -92,7 +98,8 @@ impl Default for RawCluster {
             durability: RawDurability::Memory,
             data_dir: String::new(),
             heartbeat: HumanDuration(Duration::from_millis(30)),
-            election: HumanDuration(Duration::from_millis(100)),
+            election: None,
+            preferred_leaders: Vec::new(),
         }
     }
 }

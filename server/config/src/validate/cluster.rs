@@ -9,7 +9,7 @@ use std::time::Duration;
 use tollgate_listen::tls::{ClientAuth, ClientCertPolicy, KeyPairFiles, Protocol, Tls};
 use tollgate_raft::durable::Durability;
 use tollgate_raft::meta::NAME_BYTES_MAX;
-use tollgate_raft::node::DataOptions;
+use tollgate_raft::node::{DataOptions, HEARTBEATS_MIN, Timers};
 
 use super::listeners::key_of;
 use super::{Validator, secret};
@@ -22,25 +22,14 @@ use crate::report::excerpt;
 /// Allowed cluster sizes: odd for a clear majority, and no larger than a decision needs.
 const CLUSTER_SIZES: [usize; 2] = [3, 5];
 
-/// Heartbeats that may be lost before followers elect another leader.
-const HEARTBEATS_MIN: u32 = 3;
-
 impl Validator<'_> {
     pub(super) fn cluster(&mut self, raw: &raw::RawCluster, base_dir: &Path) -> Option<Cluster> {
         let section = KeyPath::Root.key("cluster");
         let groups = self.integer(&section.key("groups"), raw.groups, raw::GROUPS);
         let level = &section.key("feature_level_max");
         self.integer(level, raw.feature_level_max, raw::FEATURE_LEVEL);
-        let heartbeat = self.duration_in(&section.key("heartbeat"), raw.heartbeat, raw::HEARTBEAT);
-        let election = self.duration_in(&section.key("election"), raw.election, raw::ELECTION);
-        if election < heartbeat * HEARTBEATS_MIN && !self.has_errors_in("cluster") {
-            let message = format!(
-                "expected at least {HEARTBEATS_MIN} heartbeats, {}, found {}",
-                HumanDuration(heartbeat * HEARTBEATS_MIN),
-                raw.election
-            );
-            self.issues.push(self.document.issue(&section.key("election"), message));
-        }
+        let timers = self.timers(&section, raw);
+        let preferred_leaders = self.preferred_leaders(&section, raw);
         let members = self.members(&section.key("members"), &raw.members);
         let listen = self.ip_address(&section.key("listen"), &raw.listen);
         let tls = self.cluster_tls(&section.key("tls"), &raw.tls, base_dir);
@@ -67,9 +56,36 @@ impl Validator<'_> {
             groups,
             data,
             feature_level_max: level_max(raw),
-            heartbeat,
-            election,
+            timers,
+            preferred_leaders,
         })
+    }
+
+    fn timers(&mut self, section: &KeyPath<'_>, raw: &raw::RawCluster) -> Timers {
+        let heartbeat = self.duration_in(&section.key("heartbeat"), raw.heartbeat, raw::HEARTBEAT);
+        let (key_path, min) = (section.key("election"), heartbeat.saturating_mul(HEARTBEATS_MIN));
+        let election =
+            raw.election.map(|length| self.duration_in(&key_path, length, raw::ELECTION));
+        if let Some(found) = raw.election.filter(|found| found.0 < min)
+            && !self.has_errors_in("cluster")
+        {
+            let min = HumanDuration(min);
+            let message =
+                format!("expected at least {HEARTBEATS_MIN} heartbeats, {min}, found {found}");
+            self.issues.push(self.document.issue(&key_path, message));
+        }
+        Timers { heartbeat, election }
+    }
+
+    fn preferred_leaders(&mut self, section: &KeyPath<'_>, raw: &raw::RawCluster) -> Vec<String> {
+        let (list, members) = (section.key("preferred_leaders"), section.key("members"));
+        for (index, name) in raw.preferred_leaders.iter().enumerate() {
+            if !raw.members.contains_key(name) && !self.document.is_reported(&members) {
+                let message = format!("`{}` is not in `cluster.members`", excerpt(name));
+                self.issues.push(self.document.issue(&list.index(index), message));
+            }
+        }
+        BTreeSet::from_iter(&raw.preferred_leaders).into_iter().cloned().collect()
     }
 
     fn data(

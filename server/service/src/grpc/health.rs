@@ -29,9 +29,11 @@ impl Health {
         Self { reporter }
     }
 
-    /// Serving under [`SERVICE_NAME`], too.
+    /// Reports SERVING under both names.
     pub async fn resume(&self) {
-        self.reporter.set_service_status(SERVICE_NAME, ServingStatus::Serving).await;
+        for name in [SERVICE_NAME, ""] {
+            self.reporter.set_service_status(name, ServingStatus::Serving).await;
+        }
     }
 
     /// Reports NOT_SERVING under both names, so checkers that name no service see it too.

@@ -1,24 +1,29 @@
 //! One Raft group on this node: its log, state machine and leader.
 
+mod leadership;
+mod voting;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::FutureExt as _;
 use openraft::errors::{ClientWriteError, Fatal, ForwardToLeader, InitializeError, RaftError};
 use openraft::impls::OneshotResponder;
-use openraft::metrics::RaftServerMetrics;
 use openraft::{Instant as _, Raft, ServerState};
 use openraft_rt::WatchReceiver as _;
 use parking_lot::Mutex;
-use tokio::sync::{RwLock, Semaphore};
+use tokio::sync::{RwLock, Semaphore, watch};
 use tollgate_core::time::{Monotonic, Now};
 
+use self::leadership::Contact;
+use self::voting::Candidacy;
+use crate::disk_health::DiskHealth;
 use crate::log::{MemoryLog, Stamp};
 use crate::machine::{SharedState, StateMachine};
 use crate::progress::{GroupProgress, LeaderCommit, LogPositions};
-use crate::types::{Data, Instant, LogId, Member, NodeId, TypeConfig};
+use crate::timing::Timing;
+use crate::types::{Data, LogId, Member, NodeId, TypeConfig};
 
 /// A group's id: 0 holds cluster metadata, and the rest hold counters.
 pub type GroupId = u32;
@@ -76,9 +81,6 @@ pub struct GroupStatus {
 /// Entries a node may lag and still count as caught up; it has them a moment later.
 const LAG_MAX: u64 = 512;
 
-/// Leases without contact after which the status reports the leader as lost.
-const CONTACT_LEASES: u32 = 3;
-
 /// One group on this node.
 pub struct Group {
     id: GroupId,
@@ -87,11 +89,13 @@ pub struct Group {
     log: MemoryLog,
     /// Each member's known log position, to detect one that returns with a shorter log.
     log_progress: Mutex<LogPositions>,
-    /// Leadership lapses after this long without a quorum acknowledgement or, on a follower,
-    /// without contact.
-    pub(crate) lease: Duration,
-    /// The last sender of entries or a heartbeat, and when.
-    last_contact: Mutex<Option<(NodeId, Instant)>>,
+    pub(crate) timing: Arc<Timing>,
+    pub(crate) disk: Arc<DiskHealth>,
+    /// The last entries or heartbeat from a leader.
+    last_contact: Mutex<Option<Contact>>,
+    /// The newest leader that a peer is in contact with, and its term.
+    reported_leader: watch::Sender<Option<(NodeId, u64)>>,
+    candidacy: Mutex<Candidacy>,
     /// Proposals take the read lock; the write lock pauses them: see [`Group::transfer_to`].
     pub(crate) proposal_lock: RwLock<()>,
     /// Allows one incoming snapshot at a time.
@@ -104,42 +108,28 @@ impl Group {
         raft: Raft<TypeConfig, StateMachine>,
         machine: SharedState,
         log: MemoryLog,
-        lease: Duration,
+        timing: Arc<Timing>,
+        disk: Arc<DiskHealth>,
     ) -> Self {
-        let receiving = Arc::new(Semaphore::new(1));
-        let (log_progress, last_contact, proposal_lock) =
-            (Mutex::default(), Mutex::default(), RwLock::default());
-        Self { id, raft, machine, log, log_progress, lease, last_contact, proposal_lock, receiving }
+        Self {
+            id,
+            raft,
+            machine,
+            log,
+            timing,
+            disk,
+            log_progress: Mutex::default(),
+            last_contact: Mutex::default(),
+            reported_leader: watch::Sender::default(),
+            candidacy: Mutex::default(),
+            proposal_lock: RwLock::default(),
+            receiving: Arc::new(Semaphore::new(1)),
+        }
     }
 
     /// Its id.
     pub fn id(&self) -> GroupId {
         self.id
-    }
-
-    /// The leader and term; `None` if there is none, or it is this node without a quorum. A remote
-    /// leader is returned even though it may be gone.
-    pub fn leader(&self) -> Option<(NodeId, u64)> {
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let leader = metrics.current_leader?;
-        if leader == metrics.id {
-            if metrics.state != ServerState::Leader {
-                return None;
-            }
-            // A sole voter needs no acknowledgements.
-            let mut voters = metrics.membership_config.membership().voter_ids();
-            let has_quorum = || Some(metrics.last_quorum_acked.as_ref()?.elapsed() <= self.lease);
-            if !voters.all(|id| id == metrics.id) && has_quorum() != Some(true) {
-                return None;
-            }
-        }
-        Some((leader, metrics.current_term))
-    }
-
-    /// The term in which this node leads; `None` if it does not, or does not reach a majority.
-    pub fn is_leader(&self) -> Option<u64> {
-        self.leader().filter(|(leader, _)| leader == self.raft.node_id()).map(|(_, term)| term)
     }
 
     /// Puts `data` into the log, if this node still leads in `term`, and waits for its replies.
@@ -178,42 +168,6 @@ impl Group {
     /// The state on this node.
     pub fn machine(&self) -> &SharedState {
         &self.machine
-    }
-
-    /// Waits until the leader or term changes, or the group stops; never completes for a group
-    /// already stopped. A leader merely losing its quorum is not reported.
-    pub async fn changed(&self) {
-        let mut metrics = self.raft.server_metrics();
-        let leadership = |metrics: &RaftServerMetrics<TypeConfig>| {
-            (metrics.current_leader, metrics.vote.leader_id.term)
-        };
-        let before = leadership(&metrics.borrow_and_update());
-        match metrics.changed().now_or_never() {
-            // Returning would make a caller's loop spin.
-            Some(Err(_)) => return std::future::pending().await,
-            Some(Ok(())) if leadership(&metrics.borrow_and_update()) != before => return,
-            Some(Ok(())) | None => {}
-        }
-        while metrics.changed().await.is_ok() {
-            if leadership(&metrics.borrow_and_update()) != before {
-                return;
-            }
-        }
-    }
-
-    /// Records a leader-only message from a member.
-    pub(crate) fn record_contact(&self, from: NodeId) {
-        *self.last_contact.lock() = Some((from, Instant::now()));
-    }
-
-    /// Whether this node leads with a quorum or was recently contacted by the leader. Heartbeats
-    /// may be late on a busy machine without an election, which should not raise an alert.
-    pub(crate) fn has_leader(&self) -> bool {
-        let Some((leader, _)) = self.leader() else { return false };
-        let is_recent = |(from, at): &(NodeId, Instant)| {
-            *from == leader && at.elapsed() <= self.lease * CONTACT_LEASES
-        };
-        leader == *self.raft.node_id() || self.last_contact.lock().as_ref().is_some_and(is_recent)
     }
 
     /// What operators see.
@@ -257,12 +211,12 @@ impl Group {
             (id, membership.get_node(&id).map(|member| member.name.clone()).unwrap_or_default())
         };
         let last = metrics.last_log_index.unwrap_or_default();
-        let mut caught_up = BTreeSet::new();
+        let (mut caught_up, timeout) = (BTreeSet::new(), self.timing.ack_timeout());
         if let (Some(matching), Some(heartbeats)) = (&metrics.replication, &metrics.heartbeat) {
             for (id, at) in matching {
                 let has_all = at.is_some_and(|at| at.index.saturating_add(LAG_MAX) >= last);
                 let acked_at = heartbeats.get(id).and_then(Option::as_ref);
-                if has_all && acked_at.is_some_and(|acked_at| acked_at.elapsed() < self.lease) {
+                if has_all && acked_at.is_some_and(|acked_at| acked_at.elapsed() < timeout) {
                     caught_up.insert(*id);
                 }
             }
@@ -336,12 +290,15 @@ impl Group {
         metrics.borrow_watched().committed_membership_config.voter_ids().collect()
     }
 
-    /// Whether this node is a voter in the committed membership.
+    /// Whether this node is a voter, and no change of voters is half done. During a change, the
+    /// group also needs a majority of the old voters, and so tolerates one failure less.
     pub(crate) fn is_voter(&self) -> bool {
-        self.has_voter(*self.raft.node_id())
+        let committed =
+            Arc::clone(&self.raft.metrics().borrow_watched().committed_membership_config);
+        matches!(&committed.membership().get_joint_config()[..], [voters] if voters.contains(self.raft.node_id()))
     }
 
-    /// The same for any incarnation.
+    /// Whether an incarnation is a voter in the committed membership.
     pub(crate) fn has_voter(&self, id: NodeId) -> bool {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();

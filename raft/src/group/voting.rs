@@ -1,0 +1,106 @@
+//! When a node stands for election, and when it supports another candidate.
+//!
+//! These rules only keep a working leader in place. openraft grants and stores the real votes.
+
+use std::sync::Arc;
+
+use openraft::Instant as _;
+use openraft::errors::RaftError;
+use openraft::raft::{VoteRequest, VoteResponse};
+use openraft_rt::WatchReceiver as _;
+
+use super::Group;
+use crate::types::{Instant, TypeConfig};
+
+/// This node's state as a candidate.
+#[derive(Default)]
+pub(super) struct Candidacy {
+    /// Set once the node was removed from its cluster.
+    is_retired: bool,
+    /// Whether its pre-vote is in flight.
+    is_campaigning: bool,
+    /// When it last gave way to another candidate.
+    yielded_at: Option<Instant>,
+}
+
+/// Marks a pre-vote as in flight until it is dropped.
+pub(crate) struct CampaignGuard<'a>(&'a Group);
+
+impl Drop for CampaignGuard<'_> {
+    fn drop(&mut self) {
+        self.0.candidacy.lock().is_campaigning = false;
+    }
+}
+
+impl Group {
+    /// When to stand for election, after waiting from `since`. `jitter` is from 0 to 1.
+    pub(crate) fn election_deadline(&self, since: Instant, jitter: f64) -> Instant {
+        let since = self.candidacy.lock().yielded_at.map_or(since, |at| at.max(since));
+        // An election in progress needs this long to show its result.
+        let settled = since + self.timing.round_trip() * 2;
+        let lease_end = self.last_contact.lock().map(|contact| contact.at + self.timing.lease());
+        lease_end.map_or(settled, |end| end.max(settled))
+            + self.timing.election().mul_f64(1.0 + jitter)
+    }
+
+    /// Starts a pre-vote; `None` if this node must not lead.
+    pub(crate) fn start_campaign(&self) -> Option<CampaignGuard<'_>> {
+        let id = *self.raft.node_id();
+        let latest = Arc::clone(&self.raft.metrics().borrow_watched().membership_config);
+        // A voter whose removal is not committed may be the only one that can win.
+        let is_voter = self.has_voter(id) || latest.voter_ids().any(|voter| voter == id);
+        let mut candidacy = self.candidacy.lock();
+        candidacy.is_campaigning = is_voter && !candidacy.is_retired && self.disk.fault().is_none();
+        candidacy.is_campaigning.then(|| CampaignGuard(self))
+    }
+
+    /// Stops this node from standing for election.
+    pub(crate) fn retire(&self) {
+        self.candidacy.lock().is_retired = true;
+    }
+
+    /// Says whether this node would vote for a candidate, and changes no Raft state.
+    pub(crate) fn handle_pre_vote(
+        &self,
+        request: &VoteRequest<TypeConfig>,
+    ) -> VoteResponse<TypeConfig> {
+        let mut response = self.rejection();
+        response.vote_granted = !self.is_lease_valid()
+            && request.last_log_id >= response.last_log_id
+            && request.vote >= response.vote;
+        // Two candidates whose requests cross would split the vote, so one of them gives way.
+        let is_better = (request.last_log_id, request.vote.leader_id.voted_for)
+            > (response.last_log_id, *self.raft.node_id());
+        let mut candidacy = self.candidacy.lock();
+        if response.vote_granted && (is_better || !candidacy.is_campaigning) {
+            candidacy.yielded_at = Some(Instant::now());
+        }
+        response
+    }
+
+    /// Votes, unless a leader is alive that has not asked for this election (Ongaro's
+    /// dissertation, §4.2.3).
+    pub(crate) async fn handle_vote(
+        &self,
+        mut request: VoteRequest<TypeConfig>,
+    ) -> Result<VoteResponse<TypeConfig>, RaftError<TypeConfig>> {
+        if !request.leadership_transfer && self.is_lease_valid() {
+            return Ok(self.rejection());
+        }
+        // The flag's only effect is that openraft skips the same check with its own, fixed lease.
+        request.leadership_transfer = true;
+        self.raft.vote(request).await
+    }
+
+    fn is_lease_valid(&self) -> bool {
+        let Some((leader, term)) = self.leader() else { return false };
+        let contact = self.last_contact.lock().filter(|contact| contact.term == term);
+        leader == *self.raft.node_id()
+            || contact.is_some_and(|contact| contact.at.elapsed() < self.timing.lease())
+    }
+
+    fn rejection(&self) -> VoteResponse<TypeConfig> {
+        let vote = self.raft.metrics().borrow_watched().vote;
+        VoteResponse::new(vote, self.log.stats().last, false)
+    }
+}

@@ -1,0 +1,109 @@
+//! Hands a peer's votes, transfers and snapshots to their group, once the route is checked.
+
+use std::time::Duration;
+
+use openraft::alias::SnapshotOf;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use tollgate_proto::peer as message;
+use tollgate_proto::peer::beat_request::Kind as RequestKind;
+use tollgate_proto::peer::beat_response::Kind as ResponseKind;
+use tollgate_proto::peer::snapshot_request::Part;
+use tonic::{Status, Streaming};
+
+use super::convert;
+use crate::codec::MalformedError;
+use crate::group::Group;
+use crate::snapshot::{BlockingExecutor, GroupRef, SnapshotData, SnapshotReceiver};
+use crate::types::{NodeId, RaftVote, TypeConfig};
+
+/// Idle timeout while receiving a snapshot.
+const SNAPSHOT_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(super) async fn handle_beat(
+    group: &Group,
+    from: NodeId,
+    kind: Option<RequestKind>,
+) -> Result<ResponseKind, Status> {
+    Ok(match kind.ok_or(MalformedError("a call without kind"))? {
+        RequestKind::Append(request) => {
+            let request = convert::read_append(from, request)?;
+            group.record_contact(&request);
+            let (previous, last) = (request.prev_log_id, request.entries.last());
+            let last = last.map(|entry| entry.log_id).or(previous);
+            let response = group.raft().append_entries(request).await;
+            let response = response.map_err(|fatal| unavailable(&fatal))?;
+            if response.is_conflict() && previous.is_none() {
+                return Err(MalformedError("a conflict without a log id").into());
+            }
+            ResponseKind::Append(convert::append_response(
+                &response.into_stream_result(previous, last),
+            ))
+        }
+        RequestKind::Vote(request) => {
+            let request = convert::read_vote_request(from, request)?;
+            let response = group.handle_vote(request).await.map_err(|fatal| unavailable(&fatal))?;
+            ResponseKind::Vote(convert::vote_response(&response))
+        }
+        RequestKind::PreVote(request) => {
+            let request = convert::read_vote_request(from, request)?;
+            let response = group.handle_pre_vote(&request);
+            ResponseKind::Vote(convert::vote_response(&response))
+        }
+        RequestKind::Transfer(request) => {
+            let request = convert::read_transfer(from, request)?;
+            let response = group.raft().handle_transfer_leader(request).await;
+            ResponseKind::Transfer(convert::transfer_response(
+                &response.map_err(|fatal| unavailable(&fatal))?,
+            ))
+        }
+    })
+}
+
+/// Receives and installs a leader's snapshot, and returns this node's vote.
+pub(super) async fn install_snapshot(
+    group: &Group,
+    vote: RaftVote,
+    requests: Streaming<message::SnapshotRequest>,
+    owner: GroupRef,
+    executor: BlockingExecutor,
+) -> Result<RaftVote, Status> {
+    let snapshot = receive(requests, owner, executor).await?;
+    group
+        .raft()
+        .install_full_snapshot(vote, snapshot)
+        .await
+        .map_err(|fatal| unavailable(&fatal))?;
+    // openraft 0.10.0-alpha.37 acknowledges a redundant snapshot before the entries that it covers
+    // are on disk. It answers an empty append only after all earlier writes.
+    let flush =
+        AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
+    match group.raft().append_entries(flush).await.map_err(|fatal| unavailable(&fatal))? {
+        AppendEntriesResponse::HigherVote(higher) => Ok(higher),
+        _ => Ok(vote),
+    }
+}
+
+async fn receive(
+    mut requests: Streaming<message::SnapshotRequest>,
+    owner: GroupRef,
+    executor: BlockingExecutor,
+) -> Result<SnapshotOf<TypeConfig, SnapshotData>, Status> {
+    let invalid = |invalid: &dyn std::fmt::Display| Status::invalid_argument(invalid.to_string());
+    let mut receiver = SnapshotReceiver::new(owner, executor);
+    loop {
+        let next = tokio::time::timeout(SNAPSHOT_IDLE_TIMEOUT, requests.message()).await;
+        match next.map_err(|_| Status::deadline_exceeded("the snapshot stopped"))?? {
+            Some(message::SnapshotRequest { part: Some(Part::Frame(frame)) }) => {
+                receiver.push(frame).await.map_err(|error| invalid(&error))?;
+            }
+            Some(_) => return Err(MalformedError("a snapshot within a snapshot").into()),
+            None => break,
+        }
+    }
+    let (meta, snapshot) = receiver.finish().map_err(|error| invalid(&error))?;
+    Ok(SnapshotOf::<TypeConfig, SnapshotData> { meta, snapshot })
+}
+
+fn unavailable(fatal: &dyn std::fmt::Display) -> Status {
+    Status::unavailable(fatal.to_string())
+}

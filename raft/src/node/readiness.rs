@@ -1,0 +1,70 @@
+//! Decides whether a running member should get calls.
+//!
+//! A member is unready only if another one would do better. Without any leader all stay ready, so
+//! that callers get the limits' `on_unavailable` instead of a load balancer's error.
+
+use openraft::Instant as _;
+
+use super::groups::RunningGroups;
+use super::inner::NodeInner;
+use super::ping::{PING_INTERVAL, member_reports};
+use crate::group::Group;
+use crate::types::Instant;
+
+/// Cut timeouts for which a member may lack contact with a leader. Leadership moves away from a
+/// cut link within one of them.
+const GRACE_CUT_TIMEOUTS: u32 = 3;
+
+const LEFT_OUT: &str = "this node reaches no leader, although the cluster has them; check the \
+    firewall and the addresses between the members";
+
+/// Updates the member's readiness for as long as it is a member.
+pub(super) async fn readiness_loop(node: &NodeInner) {
+    let mut connected_at = Instant::now();
+    while let Some(running) = node.running().filter(|_| node.options.peers.len() > 1) {
+        let cut_off = running.groups.iter().find_map(|group| lost_contact(&running, group));
+        let reports = member_reports(node, &running);
+        let is_left_out = running.is_leaderless() && reports.iter().any(|peer| peer.knows_leaders);
+        let cut_off = cut_off.or_else(|| is_left_out.then(|| LEFT_OUT.to_owned()));
+        if cut_off.is_none() {
+            connected_at = Instant::now();
+        }
+        let was_unready = running.unready.lock().is_some();
+        let grace = node.peers.timing().cut_timeout() * GRACE_CUT_TIMEOUTS;
+        let cut_off = cut_off.filter(|_| was_unready || connected_at.elapsed() > grace);
+        let has_healthy_peer =
+            reports.iter().any(|peer| peer.disk_fault.is_empty() && !peer.leaders.is_empty());
+        let disk_fault = running.disk_fault().filter(|_| has_healthy_peer);
+        let reason = disk_fault
+            .map(|error| format!("this node cannot write to its data directory: {error}"))
+            .or(cut_off);
+        match &reason {
+            // Event: The member cannot keep up with a leader that other members have, and fails its
+            // readiness checks. Action: Repair the disk or the network, as `reason` says.
+            Some(reason) if !was_unready => tracing::warn!(event = "member_unready", reason),
+            // Event: The member passes its readiness checks again.
+            None if was_unready => tracing::info!(event = "member_ready"),
+            Some(_) | None => {}
+        }
+        *running.unready.lock() = reason;
+        drop(running);
+        tokio::time::sleep(PING_INTERVAL).await;
+    }
+}
+
+/// Why this node is out of contact with a leader that is alive.
+fn lost_contact(running: &RunningGroups, group: &Group) -> Option<String> {
+    let is_followed = group.has_leader();
+    let (leader, _) = if is_followed { group.leader() } else { group.reported_leader() }?;
+    let problem = match is_followed {
+        true if leader == running.id || running.forwarder.can_reach(leader) => return None,
+        true => "cannot connect to",
+        false => "receives nothing from",
+    };
+    let spec = running.membership.spec();
+    let name = spec.member(leader).map_or("a new member", |member| &member.name);
+    Some(format!(
+        "this node {problem} {name}, the leader of group {}; check the firewall and the addresses between them",
+        group.id()
+    ))
+}

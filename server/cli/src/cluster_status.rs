@@ -1,0 +1,216 @@
+//! The text of `tollgate cluster status`.
+
+use tollgate_api::view::{ClusterHealth, ClusterView, GroupView, MemberView};
+
+use super::output::{Style, Table, Tone, cell, sanitize};
+
+/// Whether a leader, a member or a link is missing. An older node only lists its problems.
+pub(super) fn is_degraded(view: &ClusterView) -> bool {
+    let is_lacking =
+        |health: ClusterHealth| health.members_up < view.members.len() || health.links_cut > 0;
+    !view.is_whole || view.health.map_or(!view.troubles.is_empty(), is_lacking)
+}
+
+pub(super) fn text(view: &ClusterView, style: &Style) -> String {
+    let ClusterView { node, id, cluster, members, invited, groups, gateway, .. } = view;
+    let problems = view.troubles.iter().map(|problem| format!("  {}\n", sanitize(problem)));
+    let state = summary(view, style);
+    let mut text = format!(
+        "cluster {} is {state}; this is {} ({})\n",
+        sanitize(cluster.as_deref().unwrap_or("-")),
+        sanitize(node),
+        sanitize(id)
+    );
+    text.extend(problems);
+    text.push_str(&members_table(members, style));
+    if let Some(health) = view.health.filter(|_| view.is_whole) {
+        let [decision, election] =
+            [health.decision_seconds, health.election_seconds].map(milliseconds);
+        text.push_str(&format!(
+            "network {decision} for an exact decision here; election timeout {election}\n"
+        ));
+    }
+    if !invited.is_empty() {
+        text.push_str(&format!("may join: {}\n", sanitize(&invited.join(", "))));
+    }
+    if !groups.is_empty() {
+        text.push_str(&groups_table(groups, style));
+    }
+    text.push_str(&format!(
+        "asked   {} calls in {} entries, {} sent again; {} denied from memory; {} unanswered\n",
+        gateway.calls,
+        gateway.batches,
+        gateway.resent,
+        gateway.denied_from_memory,
+        gateway.unanswered
+    ));
+    text
+}
+
+fn summary(view: &ClusterView, style: &Style) -> String {
+    if view.cluster.is_none() {
+        return style.tone(Tone::Bad, "not bootstrapped: waiting for its members");
+    }
+    let up = view
+        .health
+        .map(|health| format!("{} of {} members up", health.members_up, view.members.len()));
+    let margin = view.health.map(|health| match health.failures_tolerated {
+        0 => "survives no further failure".to_owned(),
+        1 => "survives 1 more failure".to_owned(),
+        count => format!("survives {count} more failures"),
+    });
+    let (tone, state, detail) = match (view.is_whole, is_degraded(view)) {
+        (false, _) => {
+            (Tone::Bad, "unavailable", Some("this node follows no leader in some group".to_owned()))
+        }
+        (true, true) => (Tone::Bad, "degraded", margin),
+        (true, false) => (Tone::Good, "whole", margin),
+    };
+    let details = up.into_iter().chain(detail).collect::<Vec<_>>().join(", ");
+    let colon = if details.is_empty() { "" } else { ": " };
+    format!("{}{colon}{details}", style.tone(tone, state))
+}
+
+pub(super) fn milliseconds(seconds: f64) -> String {
+    format!("{:.1}ms", seconds * 1_000.0)
+}
+
+fn members_table(members: &[MemberView], style: &Style) -> String {
+    let mut table = Table::new(&["=MEMBER", "ADDRESS", "LEADS", "ID", "STATE", ">ROUND TRIP"]);
+    for MemberView { name, id, address, leads, state, round_trip_seconds } in members {
+        let leads: Vec<_> = leads.iter().map(u32::to_string).collect();
+        let leads = (!leads.is_empty()).then(|| leads.join(", "));
+        table.row([
+            name.clone(),
+            address.clone(),
+            cell(leads),
+            cell(id.clone()),
+            cell(state.clone()),
+            cell(round_trip_seconds.map(milliseconds)),
+        ]);
+    }
+    table.text(style, "no members")
+}
+
+fn groups_table(groups: &[GroupView], style: &Style) -> String {
+    let mut table = Table::new(&[
+        "=GROUP",
+        "LEADER",
+        "STATE",
+        ">TERM",
+        ">COMMITTED",
+        ">BEHIND",
+        ">KEYS",
+        "+>LAST",
+        "+>APPLIED",
+        "+>SNAPSHOT",
+        "+>LOG BYTES",
+        "+>BYTES",
+        "+>SESSIONS",
+        "+>RESERVATIONS",
+        "+STATE HASH",
+    ]);
+    for group in groups {
+        let behind = group.committed_index.saturating_sub(group.applied_index);
+        table.row([
+            if group.group == 0 { "meta".to_owned() } else { group.group.to_string() },
+            cell(group.leader.clone()),
+            group.state.clone(),
+            group.term.to_string(),
+            group.committed_index.to_string(),
+            behind.to_string(),
+            group.keys.to_string(),
+            group.last_index.to_string(),
+            group.applied_index.to_string(),
+            group.snapshot_index.to_string(),
+            group.log_bytes.to_string(),
+            group.bytes.to_string(),
+            group.sessions.to_string(),
+            group.reservations.to_string(),
+            cell(group.state_hash.clone()),
+        ]);
+    }
+    table.text(style, "no groups")
+}
+
+#[cfg(test)]
+mod tests {
+    use tollgate_api::view::GatewayView;
+
+    use super::*;
+
+    fn view(leader: Option<&str>) -> ClusterView {
+        let group = |group| GroupView {
+            group,
+            leader: leader.map(str::to_owned),
+            state: "follower".to_owned(),
+            term: 4,
+            last_index: 12,
+            committed_index: 11,
+            applied_index: 9,
+            snapshot_index: 0,
+            log_bytes: 100,
+            keys: 7,
+            bytes: 900,
+            sessions: 3,
+            reservations: 0,
+            state_hash: None,
+        };
+        let member = |name: &str, leads| MemberView {
+            name: name.to_owned(),
+            id: Some("00000000000000aa".to_owned()),
+            address: format!("{name}:7600"),
+            leads,
+            state: Some("up".to_owned()),
+            round_trip_seconds: Some(0.035),
+        };
+        ClusterView {
+            node: "a".to_owned(),
+            id: "00000000000000aa".to_owned(),
+            cluster: Some("c0ffee".to_owned()),
+            is_whole: leader.is_some(),
+            health: Some(ClusterHealth { members_up: 2, ..ClusterHealth::default() }),
+            troubles: leader.is_none().then(|| "a and b are gone".to_owned()).into_iter().collect(),
+            members: vec![member("a", vec![]), member("b", vec![0, 1])],
+            feature_level: 2,
+            invited: vec!["d".to_owned()],
+            groups: vec![group(0), group(1)],
+            gateway: GatewayView::default(),
+        }
+    }
+
+    #[test]
+    fn tables_show_leaders_and_progress() {
+        let text = text(&view(Some("b")), &Style::default());
+        for part in [
+            "cluster c0ffee is whole: 2 of 2 members up",
+            "35.0ms",
+            "b       b:7600   0, 1",
+            "join: d",
+            "meta",
+        ] {
+            assert!(text.contains(part), "{part} in {text}");
+        }
+        let row = text.lines().find(|line| line.starts_with("1 ")).unwrap();
+        let cells: Vec<_> = row.split_whitespace().collect();
+        assert_eq!(cells, ["1", "b", "follower", "4", "11", "2", "7"]);
+    }
+
+    #[test]
+    fn missing_member_degrades_the_summary() {
+        let mut view = view(Some("b"));
+        view.members.push(view.members[0].clone());
+        let text = text(&view, &Style::default());
+        assert!(
+            text.contains("degraded: 2 of 3 members up, survives no further failure"),
+            "{text}"
+        );
+    }
+
+    #[test]
+    fn leaderless_group_is_reported_first() {
+        let text = text(&view(None), &Style::default());
+        assert!(text.starts_with("cluster c0ffee is unavailable"), "{text}");
+        assert!(text.lines().nth(1) == Some("  a and b are gone"), "{text}");
+    }
+}
