@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream;
 use parking_lot::Mutex;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tollgate_proto::peer as message;
@@ -53,6 +53,7 @@ pub struct Forwarder {
 struct PeerQueue {
     peer: Arc<Peer>,
     jobs: mpsc::Sender<ForwardJob>,
+    preconnect: Arc<Notify>,
 }
 
 struct ForwardJob {
@@ -101,6 +102,16 @@ impl Forwarder {
         enqueue(self.queue(to), NO_INCARNATION, group, batch)
     }
 
+    /// Opens the stream to each responsive member, so that no batch waits two round trips for that.
+    pub(crate) fn preconnect(&self) {
+        for member in self.membership.spec().members() {
+            let Some(queue) = self.queue(member.id) else { continue };
+            if queue.peer.report().is_some_and(|report| report.id == member.id) {
+                queue.preconnect.notify_one();
+            }
+        }
+    }
+
     /// Whether batches have a way to this member.
     pub(crate) fn can_reach(&self, to: NodeId) -> bool {
         self.queue(to).is_some_and(|queue| !queue.peer.is_silent()) || self.find_relay(to).is_some()
@@ -133,8 +144,9 @@ impl Forwarder {
         let cluster = spec.cluster().to_bytes().to_vec().into();
         let route = message::Route { cluster, group: 0, from: self.from, to };
         let (peer, timing) = (self.peers.member(member), Arc::clone(self.peers.timing()));
-        let queue = PeerQueue { peer: Arc::clone(&peer), jobs: sender };
-        let stream = PeerStream { peer, timing, route, jobs };
+        let queue = PeerQueue { peer: Arc::clone(&peer), jobs: sender, preconnect: Arc::default() };
+        let stream =
+            PeerStream { peer, timing, route, jobs, preconnect: Arc::clone(&queue.preconnect) };
         let shutdown = self.shutdown.clone();
         spawn_until(&self.tasks, shutdown, Box::pin(stream.run()));
         open.insert(to, queue.clone());
@@ -165,6 +177,8 @@ struct PeerStream {
     timing: Arc<Timing>,
     route: message::Route,
     jobs: mpsc::Receiver<ForwardJob>,
+    /// Opens the stream without a batch.
+    preconnect: Arc<Notify>,
 }
 
 /// A stream that the peer has accepted.
@@ -178,10 +192,15 @@ struct OpenStream {
 
 impl PeerStream {
     async fn run(mut self) {
-        while let Some(first) = self.jobs.recv().await {
+        loop {
+            let first = tokio::select! {
+                biased;
+                job = self.jobs.recv() => if job.is_some() { job } else { return },
+                () = self.preconnect.notified() => None,
+            };
             match self.open().await {
                 Some(mut open) => {
-                    open.send(first);
+                    first.into_iter().for_each(|job| open.send(job));
                     open.run(&mut self.jobs, &self.peer).await;
                     // Dropping it fails all pending batches with an unknown outcome.
                 }
@@ -191,9 +210,8 @@ impl PeerStream {
     }
 
     /// Fails all queued batches as never sent.
-    fn refuse(&mut self, first: ForwardJob) {
-        let _ = first.responder.send(Err(ProposeError::NotLeader(None)));
-        while let Ok(job) = self.jobs.try_recv() {
+    fn refuse(&mut self, first: Option<ForwardJob>) {
+        for job in first.into_iter().chain(std::iter::from_fn(|| self.jobs.try_recv().ok())) {
             let _ = job.responder.send(Err(ProposeError::NotLeader(None)));
         }
     }

@@ -22,6 +22,7 @@ const LEFT_OUT: &str = "this node reaches no leader, although the cluster has th
 pub(super) async fn readiness_loop(node: &NodeInner) {
     let mut connected_at = Instant::now();
     while let Some(running) = node.running().filter(|_| node.options.peers.len() > 1) {
+        running.forwarder.preconnect();
         let cut_off = running.groups.iter().find_map(|group| lost_contact(&running, group));
         let reports = member_reports(node, &running);
         let is_left_out = running.is_leaderless() && reports.iter().any(|peer| peer.knows_leaders);
