@@ -77,7 +77,7 @@ async fn watch_peer(node: &NodeInner, name: String, peer: Arc<Peer>) -> String {
 }
 
 async fn ping_loop(node: &NodeInner, name: &str, peer: &Peer) {
-    let connections = peer.connections();
+    let (connections, mut is_connected) = (peer.connections(), false);
     while node.local_with_members().peers.contains_key(name) {
         let (sent, mut response) = (Instant::now(), pin!(ping(node, name, &connections)));
         let overdue = OVERDUE_AFTER + peer.round_trip().unwrap_or(OVERDUE_AFTER) * 2;
@@ -88,7 +88,10 @@ async fn ping_loop(node: &NodeInner, name: &str, peer: &Peer) {
             publish(node);
             response.await
         };
+        let was_connected = std::mem::replace(&mut is_connected, result.is_ok());
         match result {
+            // This ping included DNS and the dial, and as the only sample would inflate all timers.
+            Ok(_) if !was_connected && peer.round_trip().is_none() => continue,
             Ok(report) => peer.record_response(sent.elapsed(), report),
             Err(PingError) => peer.record_silence(),
         }
