@@ -105,7 +105,7 @@ pub(super) fn status(api: &Api) -> Status {
         ready: api.state.is_ready()
             && !api.state.is_draining()
             && !api.state.is_removed()
-            && !api.state.is_cut_off()
+            && !api.state.is_out_of_sync()
             && active.is_loaded(),
         draining: api.state.is_draining(),
         troubles: api.problems(),

@@ -11,7 +11,7 @@ pub struct HealthState {
     ready: Arc<AtomicBool>,
     forced_unhealthy: Arc<AtomicBool>,
     removed: Arc<AtomicBool>,
-    cut_off: Arc<AtomicBool>,
+    out_of_sync: Arc<AtomicBool>,
     draining: DrainSignal,
 }
 
@@ -22,12 +22,12 @@ impl HealthState {
             ready: Arc::default(),
             forced_unhealthy: Arc::default(),
             removed: Arc::default(),
-            cut_off: Arc::default(),
+            out_of_sync: Arc::default(),
             draining,
         }
     }
 
-    /// Latches readiness; a drain, removal or being cut off overrides it.
+    /// Latches readiness; a drain, removal or being out of sync overrides it.
     pub fn set_ready(&self) {
         self.ready.store(true, Ordering::Release);
     }
@@ -58,13 +58,13 @@ impl HealthState {
     }
 
     /// Sets whether the network or the disk keeps this member from following its cluster's leaders.
-    pub fn set_cut_off(&self, is_cut_off: bool) {
-        self.cut_off.store(is_cut_off, Ordering::Release);
+    pub fn set_out_of_sync(&self, is_out_of_sync: bool) {
+        self.out_of_sync.store(is_out_of_sync, Ordering::Release);
     }
 
     /// Whether this member cannot follow leaders that other members have.
-    pub fn is_cut_off(&self) -> bool {
-        self.cut_off.load(Ordering::Acquire)
+    pub fn is_out_of_sync(&self) -> bool {
+        self.out_of_sync.load(Ordering::Acquire)
     }
 
     /// Whether it takes no new work.

@@ -66,9 +66,9 @@ impl<'a> Ticker<'a> {
                 health.stop().await;
                 continue;
             }
-            let is_serving = || !state.is_cut_off() && !state.is_forced_unhealthy();
+            let is_serving = || !state.is_out_of_sync() && !state.is_forced_unhealthy();
             let was_serving = is_serving();
-            state.set_cut_off(cluster.is_some_and(|cluster| !cluster.is_ready()));
+            state.set_out_of_sync(cluster.is_some_and(|cluster| !cluster.is_ready()));
             if decider.active().is_loaded() {
                 state.force_unhealthy(false);
             }

@@ -277,7 +277,7 @@ impl Admin {
         if !state.is_ready() {
             return respond::text(StatusCode::SERVICE_UNAVAILABLE, "starting\n");
         }
-        if state.is_removed() || state.is_cut_off() {
+        if state.is_removed() || state.is_out_of_sync() {
             let reason = self.api.problems().join("\n");
             return respond::text(StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n"));
         }

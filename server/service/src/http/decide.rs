@@ -152,8 +152,11 @@ impl DecideHttp {
         if self.state.is_removed() {
             return respond::text(StatusCode::INTERNAL_SERVER_ERROR, "removed\n");
         }
-        if self.state.is_cut_off() {
-            return respond::text(StatusCode::INTERNAL_SERVER_ERROR, "cut off from the cluster\n");
+        if self.state.is_out_of_sync() {
+            return respond::text(
+                StatusCode::INTERNAL_SERVER_ERROR,
+                "out of sync with the cluster\n",
+            );
         }
         if self.state.is_forced_unhealthy() {
             return respond::text(StatusCode::INTERNAL_SERVER_ERROR, "no configuration\n");
