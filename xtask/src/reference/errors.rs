@@ -96,9 +96,9 @@ fn native<'a>(sources: &'a Sources, catalog: &mut Catalog<'a>) -> Result<String>
     Ok(table(["HTTP", "`error`", "gRPC", "executed", "cause"], rows))
 }
 
-/// The value in `if *self == PATTERN { return VALUE; }`.
+/// The value in `if TEST(PATTERN.reason()) { return VALUE; }`.
 fn early_return<'a>(body: &'a str, pattern: &str) -> Option<&'a str> {
-    let (_, block) = body.split_once(&format!("*self=={pattern}{{"))?;
+    let (_, block) = body.split_once(&format!("({pattern}.reason()){{"))?;
     Some(block.split_once("return")?.1.split_once(';')?.0)
 }
 
@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn early_return_applies_to_one_variant() {
-        let body = "{if*self==Self::A{returnS::X;}S::Y}";
+        let body = "{iftest(Self::A.reason()){returnS::X;}S::Y}";
         assert_eq!(early_return(body, "Self::A"), Some("S::X"));
         assert_eq!(early_return(body, "Self::B"), None);
     }
