@@ -73,6 +73,8 @@ pub(super) struct Harness {
     pub(super) commands: Mutex<Vec<HostCommand>>,
     /// Whether the workload is running.
     pub(super) is_calling: AtomicBool,
+    /// Whether nodes lose some responses to their batches.
+    pub(super) loses_responses: Arc<AtomicBool>,
     /// What nodes keep.
     pub(super) durability: Durability,
     /// Held while processes are being stopped.
@@ -98,6 +100,7 @@ impl Harness {
             history: SharedHistory::default(),
             commands: Mutex::default(),
             is_calling: AtomicBool::new(true),
+            loses_responses: Arc::new(AtomicBool::new(true)),
             durability,
             crash_lock: tokio::sync::Mutex::default(),
             limits: Arc::new(limits(rng, u16::try_from(GROUPS).unwrap())),
@@ -297,6 +300,7 @@ impl Harness {
             rng: Mutex::new(rng.fork()),
             duplicate_percent: 10,
             lost_percent: 3,
+            loses_responses: Arc::clone(&self.loses_responses),
         };
         let parts = gateway::GatewayParts {
             me: cluster.id(),

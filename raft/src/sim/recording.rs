@@ -1,6 +1,7 @@
 //! Wrappers that record what a node's parts do, duplicate batches and lose responses.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -119,6 +120,7 @@ pub(super) struct LossyForward {
     pub(super) rng: Mutex<SimRng>,
     pub(super) duplicate_percent: u64,
     pub(super) lost_percent: u64,
+    pub(super) loses_responses: Arc<AtomicBool>,
 }
 
 impl LossyForward {
@@ -151,6 +153,7 @@ impl Forward for LossyForward {
         let mut rng = self.rng.lock();
         let late = rng.percent(self.duplicate_percent).then(|| rng.between(0, LATE_MILLIS_MAX));
         let lost = rng.percent(self.lost_percent).then(|| rng.between(0, LOST_MILLIS_MAX));
+        let lost = lost.filter(|_| self.loses_responses.load(Ordering::Relaxed));
         drop(rng);
         let result = self.inner.forward(to, group, batch.clone());
         let duplicate =

@@ -115,7 +115,10 @@ async fn drive(harness: Arc<Harness>, mut rng: SimRng) {
     advance(Duration::from_millis(rng.between(0, 1_000))).await;
     if rng.percent(50) {
         expect_decisions(&harness, progress_max(&harness), &mut rng).await;
+        // A lost response would be a second fault, and adds its own retry to the recovery time.
+        harness.loses_responses.store(false, Ordering::Relaxed);
         survive_one_fault(&harness, &mut rng).await;
+        harness.loses_responses.store(true, Ordering::Relaxed);
     }
     let mut second = rng.fork();
     if rng.percent(40) {
