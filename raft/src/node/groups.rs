@@ -16,6 +16,7 @@ use tollgate_proto::peer as message;
 use super::inner::NodeInner;
 use super::placement::Placement;
 use super::reconcile::reconcile_loop;
+use crate::disk_health::RETRY_INTERVAL;
 use crate::durable::{
     self, Durability, DurableLog, GroupStorage, Maintenance, OpenError, SnapshotThresholds,
 };
@@ -237,6 +238,10 @@ impl RunningGroups {
     /// Stops the groups. True if everything they acknowledged is durable.
     pub(super) async fn stop(&self) -> bool {
         self.shutdown.cancel();
+        if self.disk_fault().is_some() {
+            // The disk may be repaired by now, and one more attempt then makes the stop clean.
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
         self.groups.iter().for_each(|group| group.disk.set_retrying(false));
         let stopped = join_all(self.groups.iter().map(|group| group.raft().shutdown()));
         if tokio::time::timeout(STOP_TIMEOUT, stopped).await.is_err() {

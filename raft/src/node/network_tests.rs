@@ -8,6 +8,7 @@ use super::cluster_tests::{last_applied, write};
 use super::fixture::{NAMES, Nodes, PORT, advance, options, simulate, wait_until};
 use super::restart_tests::durable_options;
 use super::{NodeOptions, Phase};
+use crate::durable::NodeIdentity;
 use crate::durable::full_disk::FullDisk;
 use crate::status::MemberState;
 
@@ -169,6 +170,21 @@ fn full_disk_recovers_without_restart() {
         nodes.bounce("b");
         nodes.wait_members(&NAMES).await;
         assert_eq!(nodes.node("b").id(), id);
+    });
+}
+
+#[test]
+fn stop_right_after_disk_repair_is_clean() {
+    let dir = Rc::new(tempfile::tempdir().unwrap());
+    simulate(49, durable_options(&dir), |nodes| async move {
+        nodes.wait_members(&NAMES).await;
+        let data_dir = dir.path().join("b");
+        let full = FullDisk::new(&data_dir);
+        write(&nodes, &NAMES, 1, 3).await;
+        wait_until("b has a fault", || nodes.node("b").disk_fault().is_some()).await;
+        drop(full);
+        nodes.node("b").shutdown().await;
+        assert!(NodeIdentity::read(&data_dir).unwrap().unwrap().is_clean);
     });
 }
 

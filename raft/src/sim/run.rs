@@ -131,10 +131,10 @@ async fn drive(harness: Arc<Harness>, mut rng: SimRng) {
     }
     harness.is_calling.store(false, Ordering::Relaxed);
     if !wait_members(&harness).await {
-        return harness
-            .history
-            .lock()
-            .record_violation("progress", "not all are members again".to_owned());
+        let phase = |host: &usize| Some(harness.cluster(*host)?.phase().borrow().clone());
+        let phases: Vec<_> = all.iter().map(phase).collect();
+        let detail = format!("not all are members again: {phases:?}");
+        return harness.history.lock().record_violation("progress", detail);
     }
     let callers: Vec<_> =
         harness.alive().into_iter().filter_map(|host| harness.caller(host)).collect();

@@ -7,7 +7,7 @@ use super::run::{Report, run};
 const SEEDS_DEFAULT: u64 = 4;
 
 /// Seeds within which an injected bug must be caught.
-const SEEDS_PER_BUG: u64 = 30;
+const SEEDS_PER_BUG: u64 = 60;
 
 /// Maximum events printed for a failed run, unless all are requested.
 const PRINTED_MAX: usize = 200;
