@@ -57,7 +57,8 @@ fn old_client_program_still_passes() -> anyhow::Result<()> {
 #[ignore = "`cargo xtask released` runs it"]
 fn old_configuration_keeps_its_meaning() -> anyhow::Result<()> {
     let defaults = fs::read_to_string(repository().join("docs/reference/config.example.yaml"))?;
-    let defaults = yaml::document(&defaults)?;
+    let mut defaults = yaml::document(&defaults)?;
+    defaults["cluster"]["election"] = election_without_distance()?.into();
     for version in versions()? {
         let file = "config.example.yaml";
         let check = |binary: Option<&Path>| {
@@ -80,6 +81,15 @@ fn old_configuration_keeps_its_meaning() -> anyhow::Result<()> {
         version.expect_compatible(file, &broken)?;
     }
     Ok(())
+}
+
+/// The default election timeout on a fast network. The example cannot list it, because an explicit
+/// value does not grow with the round trip.
+fn election_without_distance() -> anyhow::Result<String> {
+    let reference = fs::read_to_string(repository().join("docs/reference/configuration.md"))?;
+    let row = reference.lines().find_map(|line| line.strip_prefix("| `election` | "));
+    let (base, _) = row.and_then(|row| row.split_once(" plus ")).context("no election default")?;
+    Ok(base.to_owned())
 }
 
 /// Every key whose default is another one, or is gone.
