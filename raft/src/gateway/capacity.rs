@@ -90,7 +90,7 @@ fn resize(
 struct Resource {
     /// A group's equal part.
     part: usize,
-    /// What the group uses.
+    /// The group's usage.
     own: usize,
     /// What each other group uses, in ascending order.
     others: Vec<usize>,

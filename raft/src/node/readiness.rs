@@ -41,7 +41,7 @@ pub(super) async fn readiness_loop(node: &NodeInner) {
             .or(cut_off);
         match &reason {
             // Event: The member cannot keep up with a leader that other members have, and fails its
-            // readiness checks. Action: Repair the disk or the network, as `reason` says.
+            // readiness checks. Action: Check `reason`, and repair the disk or the network.
             Some(reason) if !was_unready => tracing::warn!(event = "member_unready", reason),
             // Event: The member passes its readiness checks again.
             None if was_unready => tracing::info!(event = "member_ready"),
