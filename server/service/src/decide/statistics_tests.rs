@@ -106,15 +106,19 @@ fn stats_survive_reload_and_reordering(kind: LedgerKind) {
     assert_eq!(totals, [named("d.fixed", 5), named("d.shown_v", 5), named("d.tokens", 2)]);
 }
 
+/// Counts each descriptor's status, not the request's. The domain is not atomic, so two requests can
+/// each take the last hit of one limit, and both be denied by the other limit.
 fn threads_count_every_hit_once(kind: LedgerKind) {
     let (_, decider) = node(kind, false);
-    let allowed = AtomicU64::new(0);
+    let allowed = [AtomicU64::new(0), AtomicU64::new(0)];
     std::thread::scope(|scope| {
         for _ in 0..8 {
             scope.spawn(|| {
                 for _ in 0..500 {
-                    let (code, _) = check(&decider, &["fixed", "shown"], Charge::Hits(1));
-                    allowed.fetch_add(u64::from(code == Code::Ok), Ordering::Relaxed);
+                    let (_, codes) = check(&decider, &["fixed", "shown"], Charge::Hits(1));
+                    for (allowed, code) in allowed.iter().zip(codes) {
+                        allowed.fetch_add(u64::from(code == Code::Ok), Ordering::Relaxed);
+                    }
                 }
             });
         }
@@ -123,7 +127,7 @@ fn threads_count_every_hit_once(kind: LedgerKind) {
         HitStats { total: 4_000, within: 10, near: 2, over: 3_990, ..HitStats::default() };
     assert_eq!(stats_for(&decider, "d.fixed"), counted);
     assert_eq!(stats_for(&decider, "d.shown_v"), counted);
-    assert_eq!(allowed.into_inner(), 10);
+    assert_eq!(allowed.map(AtomicU64::into_inner), [10, 10]);
 }
 
 proptest! {
