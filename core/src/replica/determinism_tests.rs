@@ -197,3 +197,23 @@ fn batch_reply_size_is_bounded() {
     // A retry succeeds.
     assert!(replica.apply(&batch(0, peeks(1))).iter().all(|one| !is_full(&one)));
 }
+
+/// These sizes decide when a replica refuses calls and evicts counters or replies, so members of
+/// different versions must agree on them. If a type has to change, account for its old size.
+#[test]
+#[cfg(target_pointer_width = "64")]
+fn accounted_sizes_match_released_versions() {
+    use crate::bucket::{Bucket, Outcome, PenaltyBucket, SlidingWindow};
+
+    let sizes = [
+        size_of::<CallResult>(),
+        size_of::<Outcome>(),
+        size_of::<crate::store::Part>(),
+        size_of::<crate::reservation::Reservation>(),
+        size_of::<Option<(Bucket, Box<str>)>>(),
+        size_of::<Option<crate::lease::Grant>>(),
+        size_of::<PenaltyBucket>(),
+        size_of::<SlidingWindow>(),
+    ];
+    assert_eq!(sizes, [80, 56, 120, 80, 32, 88, 72, 48]);
+}
