@@ -7,9 +7,10 @@ use std::time::Duration;
 use super::cluster_tests::{last_applied, write};
 use super::fixture::{NAMES, Nodes, PORT, advance, options, simulate, wait_until};
 use super::restart_tests::durable_options;
-use super::{NodeOptions, Phase};
+use super::{NodeOptions, Phase, WriteError};
 use crate::durable::NodeIdentity;
 use crate::durable::full_disk::FullDisk;
+use crate::meta::{LEVEL_MAX, Precondition, RecordWrite};
 use crate::status::MemberState;
 
 const MS: Duration = Duration::from_millis(1);
@@ -170,6 +171,28 @@ fn full_disk_recovers_without_restart() {
         nodes.bounce("b");
         nodes.wait_members(&NAMES).await;
         assert_eq!(nodes.node("b").id(), id);
+    });
+}
+
+#[test]
+fn first_failed_write_blames_the_disk() {
+    let dir = Rc::new(tempfile::tempdir().unwrap());
+    simulate(52, durable_options(&dir), |nodes| async move {
+        nodes.wait_members(&NAMES).await;
+        let node = nodes.node(nodes.leader(&NAMES, 0).unwrap().0);
+        let put = |key: &'static str| {
+            let (key, value) = (key.into(), Some("v".into()));
+            node.write(vec![RecordWrite { key, value, precondition: Precondition::Any }])
+        };
+        wait_until("records are supported", || node.status().level == LEVEL_MAX).await;
+        let full = FullDisk::new(dir.path());
+        assert_eq!(put("first").await, Err(WriteError::WaitingForDisk));
+        assert_eq!(put("second").await, Err(WriteError::DiskFault));
+        drop(full);
+        let is_repaired = || NAMES.iter().all(|name| nodes.node(name).disk_fault().is_none());
+        wait_until("the disks are repaired", is_repaired).await;
+        put("third").await.unwrap();
+        assert!(node.records().unwrap().get(b"second").is_none());
     });
 }
 

@@ -47,9 +47,21 @@ pub enum WriteError {
     /// This node cannot write to its data directory.
     #[error("this node cannot write to its data directory; repair the disk, or use another member")]
     DiskFault,
+    /// The disk failed during the write, which the node retries.
+    #[error(
+        "this node cannot write to its data directory; the change may still apply once the disk is repaired"
+    )]
+    WaitingForDisk,
     /// No leader was reached, or the outcome is unknown.
     #[error("no leader answered: whether it was written is not known")]
     NoResponse,
+}
+
+impl WriteError {
+    /// Whether the writes may be applied despite the error.
+    pub const fn is_in_doubt(&self) -> bool {
+        matches!(self, Self::WaitingForDisk | Self::NoResponse)
+    }
 }
 
 /// Makes these writes, here or at the leader.
@@ -68,10 +80,14 @@ pub(super) async fn write(node: &NodeInner, writes: Vec<RecordWrite>) -> Result<
     if meta.disk.fault().is_some() {
         return Err(WriteError::DiskFault);
     }
+    let in_doubt = || match meta.disk.fault() {
+        Some(_) => WriteError::WaitingForDisk,
+        None => WriteError::NoResponse,
+    };
     let committed =
         tokio::time::timeout(WRITE_TIMEOUT, commit(&running, MetaState::write_entry(&writes)));
     let Ok(Some(Committed { index, reply })) = committed.await else {
-        return Err(WriteError::NoResponse);
+        return Err(in_doubt());
     };
     // Read your writes: the caller sees its write, or the record it conflicted with.
     let mut is_applied = false;
@@ -79,7 +95,7 @@ pub(super) async fn write(node: &NodeInner, writes: Vec<RecordWrite>) -> Result<
         is_applied = is_applied || wait_applied(meta, index).await;
     }
     let revision = parse_write_reply(&reply)?;
-    is_applied.then_some(revision).ok_or(WriteError::NoResponse)
+    is_applied.then_some(revision).ok_or_else(in_doubt)
 }
 
 /// Decodes the group's reply to a write entry into the new revision.

@@ -131,10 +131,11 @@ impl Api {
                 audit_revocation(audit::write_unknown, actor, action, existing);
             });
         };
-        let is_in_doubt = |error: &WriteError| *error == WriteError::NoResponse;
         let revoked = match dry_run {
             true => existing.clone(),
-            false => audit::track(self.registry.unrevoke(id), is_in_doubt, unknown).await?,
+            false => {
+                audit::track(self.registry.unrevoke(id), WriteError::is_in_doubt, unknown).await?
+            }
         };
         let revoked = revoked.ok_or_else(|| {
             let message =

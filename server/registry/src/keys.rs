@@ -98,7 +98,7 @@ pub enum KeyError {
 impl KeyError {
     /// Whether the write may have succeeded anyway.
     pub fn may_be_written(&self) -> bool {
-        matches!(self, Self::NotWritten(WriteError::NoResponse))
+        matches!(self, Self::NotWritten(error) if error.is_in_doubt())
     }
 }
 

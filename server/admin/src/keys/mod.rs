@@ -345,7 +345,9 @@ impl From<WriteError> for ApiError {
             WriteError::Removed => Self::unavailable("removed", message),
             // Error: The cluster did not confirm a change of records or members in time. The change
             // may still apply.
-            WriteError::NoResponse => Self::unavailable("no_leader", message),
+            WriteError::NoResponse | WriteError::WaitingForDisk => {
+                Self::unavailable("no_leader", message)
+            }
         }
     }
 }

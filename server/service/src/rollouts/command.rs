@@ -83,7 +83,7 @@ pub enum ChangeError {
 impl ChangeError {
     /// Whether the write may have been applied despite the error.
     pub const fn is_in_doubt(&self) -> bool {
-        matches!(self, Self::NotWritten(WriteError::NoResponse))
+        matches!(self, Self::NotWritten(error) if error.is_in_doubt())
     }
 }
 
