@@ -209,14 +209,21 @@ impl Cluster {
         Ok(())
     }
 
+    /// Starts a node's graceful shutdown, and does not wait for its exit.
+    ///
+    /// # Errors
+    /// When there is none of this name, or it has ended.
+    pub fn drain(&mut self, name: &str) -> anyhow::Result<()> {
+        self.node(name)?.process.signal(Signal::Terminate)
+    }
+
     /// Stops a node gracefully and waits for its exit.
     ///
     /// # Errors
     /// When there is none of this name, or it does not end in time.
     pub async fn stop(&mut self, name: &str) -> anyhow::Result<()> {
-        let node = self.node(name)?;
-        node.process.signal(Signal::Terminate)?;
-        node.process.wait_exit(STOP_TIMEOUT).await?;
+        self.drain(name)?;
+        self.node(name)?.process.wait_exit(STOP_TIMEOUT).await?;
         self.nodes.retain(|node| node.name != name);
         Ok(())
     }

@@ -109,6 +109,37 @@ async fn unresolvable_address_is_reported() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn draining_member_degrades_the_cluster() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(LIMITS, SECTIONS).await?;
+    cluster.stop("a").await?;
+    cluster.edit_config("a", "drain_notice: 0s", "drain_notice: 60s")?;
+    cluster.start_again("a").await?;
+    wait_member_state(&cluster, "up").await?;
+    cluster.drain("a")?;
+    wait_member_state(&cluster, "unready").await?;
+    for name in NAMES {
+        let status = cluster.run_json(name, &["cluster", "status", "--fail-on-degraded"]);
+        ensure!(status.is_err_and(|error| error.to_string().contains("exit status: 10")), "{name}");
+    }
+    Ok(())
+}
+
+/// Waits until both other members show `a` in this state.
+async fn wait_member_state(cluster: &Cluster, state: &str) -> anyhow::Result<()> {
+    for name in ["b", "c"] {
+        wait::until(&format!("a {state} at {name}"), REPORT_TIMEOUT, async || {
+            match cluster.run_json(name, &["cluster", "status"]) {
+                Ok(status) if status["members"][0]["state"] == state => Probe::Ready(()),
+                Ok(status) => Probe::NotYet(status.to_string()),
+                Err(error) => Probe::NotYet(format!("{error:#}")),
+            }
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lone_survivor_suggests_recovery() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(LIMITS, SECTIONS).await?;
     // Even a node that leads nothing must notice that it has no peers.

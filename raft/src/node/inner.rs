@@ -47,6 +47,8 @@ pub(super) struct NodeInner {
     pub(super) conflicts: IdentityConflicts,
     /// It was a member, and is none any more.
     pub(super) removed: AtomicBool,
+    /// The process has begun its shutdown.
+    pub(super) draining: AtomicBool,
     pub(super) forward_handler: OnceLock<Arc<dyn ForwardHandler>>,
     pub(super) inspect_handler: OnceLock<Arc<dyn InspectHandler>>,
     pub(super) on_admitted: OnceLock<OnAdmitted>,

@@ -46,7 +46,7 @@ mod resume;
 mod step_down;
 
 use std::path::PathBuf;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -143,6 +143,7 @@ impl Cluster {
             phase,
             conflicts: IdentityConflicts::default(),
             removed: AtomicBool::new(false),
+            draining: AtomicBool::new(false),
             forward_handler: OnceLock::new(),
             inspect_handler: OnceLock::new(),
             on_admitted: OnceLock::new(),
@@ -205,6 +206,11 @@ impl Cluster {
     /// Why this member should get no calls, although other members can decide them.
     pub fn unready_reason(&self) -> Option<String> {
         self.inner.running()?.unready.lock().clone()
+    }
+
+    /// Reports this member as unready from now on, so that the others stop counting on it.
+    pub fn start_draining(&self) {
+        self.inner.draining.store(true, Ordering::Relaxed);
     }
 
     /// Why this node cannot write to its data directory; `None` if it can.

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
@@ -184,7 +185,9 @@ pub(super) fn report(node: &NodeInner) -> PingResponse {
         let (leader, term) = group.leader().filter(|_| group.has_leader())?;
         Some(GroupLeader { group: group.id(), leader, term })
     };
-    let is_ready = *node.phase.borrow() == Phase::Member && running.unready.lock().is_none();
+    let is_ready = *node.phase.borrow() == Phase::Member
+        && running.unready.lock().is_none()
+        && !node.draining.load(Ordering::Relaxed);
     PingResponse {
         cluster: running.cluster.to_bytes().to_vec().into(),
         leaders: running.groups.iter().filter_map(leader).collect(),

@@ -1,7 +1,8 @@
 //! Chooses which member should lead a group.
 //!
-//! A working disk comes first, then the number of working links, then the operator's preference.
-//! Only the current leader acts on the choice, by a transfer. Elections ignore it.
+//! A working disk comes first, then the number of working links, then readiness, then the
+//! operator's preference. Only the current leader acts on the choice, by a transfer. Elections
+//! ignore it.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -38,6 +39,8 @@ struct Candidate {
     /// The members that it does not reach; `None` if it does not say.
     silent: Option<Vec<String>>,
     has_disk_fault: bool,
+    /// Whether another member reports itself unready, as one does that is about to stop.
+    is_unready: bool,
     /// Whether it is a voter that could take over now.
     can_lead: bool,
     /// Whether it has the leader's preferences. Otherwise it would hand the group back.
@@ -81,6 +84,7 @@ impl Placement {
                     name,
                     silent,
                     has_disk_fault,
+                    is_unready: false,
                     can_lead: true,
                     agrees: true,
                 };
@@ -92,6 +96,7 @@ impl Placement {
                 name,
                 silent: report.map(|report| report.silent.clone()),
                 has_disk_fault: report.is_some_and(|report| !report.disk_fault.is_empty()),
+                is_unready: report.is_some_and(|report| !report.is_ready),
                 can_lead: progress.caught_up.contains(&id) && progress.voters.contains_key(&id),
                 agrees: report.map_or(&[][..], |report| &report.preferred_leaders)
                     == self.preferred,
@@ -131,6 +136,7 @@ impl Survey {
             (
                 candidate.has_disk_fault,
                 links,
+                candidate.is_unready,
                 home.unwrap_or(usize::MAX),
                 candidate.id != self.leader,
             )
@@ -176,6 +182,7 @@ mod tests {
                 name: name.to_owned(),
                 silent: (silent != "?").then(|| silent.chars().map(String::from).collect()),
                 has_disk_fault: false,
+                is_unready: false,
                 can_lead: true,
                 agrees: true,
             });
@@ -204,6 +211,14 @@ mod tests {
         assert_eq!(survey.better_leader(), None);
         survey.candidates[..2].iter_mut().for_each(|one| one.has_disk_fault = true);
         assert_eq!(survey.better_leader(), Some((3, MoveReason::DiskFault)));
+    }
+
+    #[test]
+    fn unready_home_is_the_last_choice() {
+        let mut survey = survey([""; 3], 2);
+        survey.candidates[1].is_unready = true;
+        assert_eq!(survey.better_leader(), None);
+        assert_eq!(survey.successors(), [3, 2]);
     }
 
     #[test]

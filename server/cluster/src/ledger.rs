@@ -113,6 +113,11 @@ impl ReplicatedLedger {
         self.cluster.unready_reason().is_none()
     }
 
+    /// Tells the other members that this one is about to stop.
+    pub fn start_draining(&self) {
+        self.cluster.start_draining();
+    }
+
     /// Whether this node was the counters' first leader, and so started them empty.
     pub fn cold_started_here(&self) -> bool {
         self.gateway.stats().cold_starts.total() > 0

@@ -115,8 +115,8 @@ pub(super) async fn serve(
     let ticker = Ticker::new(&decider, cluster, registry, &acceptors, &health, &state, start.role);
     let result = async {
         let notice = config.node.drain_notice;
-        let draining = shutdown.run(&mut signals, &health, notice, &acceptors, hot_restart);
-        tokio::try_join!(accepting, draining)?;
+        let drain = shutdown.run(&mut signals, &health, cluster, notice, &acceptors, hot_restart);
+        tokio::try_join!(accepting, drain)?;
         shutdown::join(&mut signals, || callers.join()).await
     };
     tokio::select! {

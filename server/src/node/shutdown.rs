@@ -10,6 +10,7 @@
 
 use std::time::Duration;
 
+use tollgate_cluster::ReplicatedLedger;
 use tollgate_runtime::drain::{Drain, ShutdownSignal, Signals};
 use tollgate_service::grpc::Health;
 
@@ -43,6 +44,7 @@ impl Shutdown {
         &self,
         signals: &mut Signals,
         health: &Health,
+        cluster: Option<&ReplicatedLedger>,
         notice: Duration,
         acceptors: &Acceptors,
         handover: Option<HotRestart>,
@@ -78,6 +80,7 @@ impl Shutdown {
         // `notice_ms`.
         tracing::info!(event = "draining", signal, notice_ms, "health checks report draining");
         self.announced.start();
+        cluster.into_iter().for_each(ReplicatedLedger::start_draining);
         health.stop().await;
         tokio::select! {
             () = tokio::time::sleep(notice) => {}
