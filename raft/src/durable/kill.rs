@@ -13,6 +13,6 @@ pub(crate) fn kill(teardown: impl FnOnce()) {
     IS_KILLED.set(false);
 }
 
-pub(super) fn is_killed() -> bool {
+pub(crate) fn is_killed() -> bool {
     IS_KILLED.get()
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use futures_util::{StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 use tollgate_core::command::Bounds;
 use tollgate_core::key::KeySecret;
@@ -18,11 +19,12 @@ use super::network::Network;
 use super::recording::{LossyForward, Recorder, RecordingGroup};
 use super::rng::SimRng;
 use super::run::run_caller;
+use super::sockets::{Register, Sockets};
 use super::workload::{Caller, WorkloadState};
 use crate::durable::Durability;
 use crate::gateway::group_handle::RaftGroupHandle;
 use crate::gateway::{self, DENIALS_MAX, DenialCache, Gateway};
-use crate::network::ClusterSecret;
+use crate::network::{Accepted, ClusterSecret};
 use crate::node::fixture::{PORT, listen};
 use crate::node::{Cluster, NodeOptions, NodeParts, Phase, Random, Timers};
 use crate::snapshot::BlockingExecutor;
@@ -187,9 +189,9 @@ impl Harness {
 
     /// Runs a host: an incarnation of its node, and its callers.
     pub(super) async fn run(self: Arc<Self>, host: usize) -> turmoil::Result {
-        let mut rng = self.rng.lock().fork();
+        let (sockets, mut rng) = (Arc::<Sockets>::default(), self.rng.lock().fork());
         let denials = Arc::new(DenialCache::new(usize::try_from(GROUPS)?, DENIALS_MAX));
-        let parts = self.parts(host, &denials, &mut rng).await;
+        let parts = self.parts(host, &denials, sockets.register(), &mut rng).await;
         let cluster = Cluster::start(self.options(host), parts)?;
         let (was_id, was_lost) = {
             let mut state = self.hosts[host].state.lock();
@@ -256,7 +258,13 @@ impl Harness {
         }
     }
 
-    async fn parts(&self, host: usize, denials: &Arc<DenialCache>, rng: &mut SimRng) -> NodeParts {
+    async fn parts(
+        &self,
+        host: usize,
+        denials: &Arc<DenialCache>,
+        register: Register,
+        rng: &mut SimRng,
+    ) -> NodeParts {
         let (history, denials) = (Arc::clone(&self.history), Arc::clone(denials));
         let bytes = Mutex::new(rng.fork());
         let random: Random = Arc::new(move |to| {
@@ -267,10 +275,12 @@ impl Harness {
             let (history, denials) = (Arc::clone(&history), Arc::clone(&denials));
             Arc::new(Recorder { host, group, history, denials }) as Arc<_>
         };
+        let dial = self.network.dialer(Arc::clone(&register));
+        let accept = move |Accepted { io, source }| Accepted { io: register(io), source };
         NodeParts {
             clock: Arc::clone(&self.hosts[host].clock) as Arc<_>,
-            dial: self.network.dialer(),
-            incoming: listen().await,
+            dial,
+            incoming: listen().await.map_ok(accept).boxed(),
             random,
             seed: Some(rng.next_u64()),
             executor: BlockingExecutor::Inline,

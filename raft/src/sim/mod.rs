@@ -20,5 +20,6 @@ mod recording;
 mod restarts;
 mod rng;
 mod run;
+mod sockets;
 mod tests;
 mod workload;

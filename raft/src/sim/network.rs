@@ -11,6 +11,7 @@ use super::clock::advance;
 use super::faults::pairs;
 use super::history::host_name;
 use super::rng::SimRng;
+use super::sockets::Register;
 use crate::network::{BoxIo, Dial, Target};
 use crate::node::fixture::SimDial;
 
@@ -57,9 +58,9 @@ impl Network {
     }
 
     /// The dialer of a new process.
-    pub(super) fn dialer(&self) -> Arc<dyn Dial> {
+    pub(super) fn dialer(&self, register: Register) -> Arc<dyn Dial> {
         let resolved_at = turmoil::sim_elapsed().unwrap() + self.lookup;
-        Arc::new(DnsDial { resolved_at, unresolvable: self.unresolvable })
+        Arc::new(DnsDial { resolved_at, unresolvable: self.unresolvable, register })
     }
 }
 
@@ -67,11 +68,13 @@ impl Network {
 struct DnsDial {
     resolved_at: Duration,
     unresolvable: Option<usize>,
+    register: Register,
 }
 
 impl Dial for DnsDial {
     fn dial(&self, target: Target) -> BoxFuture<'static, io::Result<BoxIo>> {
-        let Self { resolved_at, unresolvable } = *self;
+        let Self { resolved_at, unresolvable, .. } = *self;
+        let register = Arc::clone(&self.register);
         Box::pin(async move {
             if target.ip.is_none() {
                 advance(resolved_at.saturating_sub(turmoil::sim_elapsed().unwrap())).await;
@@ -79,7 +82,7 @@ impl Dial for DnsDial {
                     return Err(io::ErrorKind::NotFound.into());
                 }
             }
-            SimDial.dial(target).await
+            SimDial.dial(target).await.map(&*register)
         })
     }
 }

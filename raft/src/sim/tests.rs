@@ -58,12 +58,17 @@ fn seeds_break_nothing() {
 
 #[test]
 fn same_seed_gives_same_run() {
-    let (first, second) = (run(1, None), run(1, None));
-    for (one, other) in first.events.iter().zip(&second.events) {
-        assert_eq!(one, other);
-    }
-    assert_eq!(first.trace, second.trace);
-    assert_ne!(first.trace, run(2, None).trace);
+    let [one, other] = [1, 2].map(|seed| {
+        // Side by side, the runs get unrelated task ids.
+        let second = std::thread::spawn(move || run(seed, None));
+        let (first, second) = (run(seed, None), second.join().unwrap());
+        for (one, other) in first.events.iter().zip(&second.events) {
+            assert_eq!(one, other);
+        }
+        assert_eq!(first.trace, second.trace);
+        first.trace
+    });
+    assert_ne!(one, other);
 }
 
 fn assert_caught(bug: InjectedBug, by: &[&str]) {
