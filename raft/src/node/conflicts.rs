@@ -16,10 +16,14 @@ use crate::meta::{MEMBERS_MAX, is_valid_name};
 /// How long after its last occurrence a conflict is displayed and not logged again.
 const RETENTION: Duration = Duration::from_secs(600);
 
+/// The same for a call that was meant for another node. Outdated DNS causes a few of these, whereas
+/// a node with a wrong address repeats them every five seconds or sooner.
+const MISADDRESSED_RETENTION: Duration = Duration::from_secs(12);
+
 /// Maximum reported address length; no node accepts a longer one.
 const ADDRESS_CHARS_MAX: usize = 300;
 
-/// Conflict messages and when each was last seen, capped at the member limit.
+/// Conflict messages and when each expires, capped at the member limit.
 #[derive(Debug, Default)]
 pub(super) struct IdentityConflicts(Mutex<BTreeMap<String, Monotonic>>);
 
@@ -33,22 +37,24 @@ impl IdentityConflicts {
     ) {
         let Some(text) = detect_conflict(local, request) else { return };
         let mut all = self.0.lock();
-        all.retain(|_, last_seen| now.since(*last_seen) < RETENTION);
-        if let Some(last_seen) = all.get_mut(&text) {
-            *last_seen = now;
+        all.retain(|_, expiry| now < *expiry);
+        let is_misaddressed = request.expected_name != local.name;
+        let expiry = now.plus(if is_misaddressed { MISADDRESSED_RETENTION } else { RETENTION });
+        if let Some(earlier) = all.get_mut(&text) {
+            *earlier = expiry;
         } else if all.len() < MEMBERS_MAX {
             // Event: Another process uses this node's name, or a peer expects another member at
             // this address.
             // Action: Stop or rename the duplicate, or correct `cluster.members` on the peer.
             tracing::warn!(event = "peer_complains", "{text}");
-            all.insert(text, now);
+            all.insert(text, expiry);
         }
     }
 
     /// The recent conflicts.
     pub(super) fn recent(&self, now: Monotonic) -> Vec<String> {
         let all = self.0.lock();
-        let active = all.iter().filter(|(_, last_seen)| now.since(**last_seen) < RETENTION);
+        let active = all.iter().filter(|(_, expiry)| now < **expiry);
         active.map(|(text, _)| text.clone()).collect()
     }
 }
@@ -73,10 +79,13 @@ fn detect_conflict(local: &LocalNode, request: &message::HelloRequest) -> Option
              its own"
         ));
     }
-    (request.expected_name != *name && is_valid_name(caller) && is_valid_name(&request.expected_name)).then(|| {
+    (request.expected_name != *name
+        && is_valid_name(caller)
+        && is_valid_name(&request.expected_name))
+    .then(|| {
         format!(
-            "{caller} looks for {} at the address of this node, which is {name}: correct cluster.members \
-             there",
+            "{caller} looks for {} at the address of this node, which is {name}: if this lasts, \
+             correct cluster.members there, or DNS",
             request.expected_name
         )
     })
@@ -113,7 +122,7 @@ mod tests {
 
     #[test]
     fn conflicts_expire_and_are_bounded() {
-        let (conflicts, request) = (IdentityConflicts::default(), hello("a", 1, "c"));
+        let (conflicts, request) = (IdentityConflicts::default(), hello("b", 3, "b"));
         let at = |seconds| Monotonic::default().plus(Duration::from_secs(seconds));
         conflicts.observe(&own(), &request, at(0));
         conflicts.observe(&own(), &request, at(300));
@@ -123,5 +132,6 @@ mod tests {
             conflicts.observe(&own(), &hello(&format!("x{caller}"), 1, "c"), at(900));
         }
         assert_eq!(conflicts.recent(at(900)).len(), MEMBERS_MAX);
+        assert!(conflicts.recent(at(912)).is_empty(), "the callers found the right node");
     }
 }

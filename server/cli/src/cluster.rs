@@ -75,7 +75,8 @@ Examples:
 const STATUS_HELP: &str = "\
 The output also reports problems between nodes, such as a wrong secret or an
 unreachable address. Without `--exit-code` or `--fail-on-degraded`, the command
-exits with 0 whenever the node responds.
+exits with 0 in any state of the cluster. It exits with 1 if the node is still
+starting, and prints what the node waits for.
 
 Examples:
   tollgate cluster status

@@ -87,7 +87,7 @@ impl Reload {
         clock: Arc<dyn Clock>,
     ) -> std::io::Result<Self> {
         let status = origin.report_load(decider, &*clock);
-        process.report_warnings(config, &origin.warnings, &status);
+        status.set_warnings(process.log_warnings(config, &origin.warnings));
         if origin.source == Source::Embedded {
             return Ok(Self { status, reload_loop: None, client: None });
         }

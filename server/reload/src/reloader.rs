@@ -37,9 +37,9 @@ pub struct Process {
 }
 
 impl Process {
-    /// Logs the warnings of a configuration, and publishes them with those of the process.
-    pub(super) fn report_warnings(&self, config: &Config, issues: &[Issue], status: &ConfigStatus) {
-        status.set_warnings([self.warnings.clone(), warnings::log(config, issues)].concat());
+    /// Logs the warnings of a configuration, and returns them with those of the process.
+    pub(super) fn log_warnings(&self, config: &Config, issues: &[Issue]) -> Vec<String> {
+        [self.warnings.clone(), warnings::log(config, issues)].concat()
     }
 
     /// Refuses a configuration with which this process would not have started.
@@ -167,10 +167,11 @@ impl Reloader {
             self.node.decider.replace(active);
             self.node.access.replace_roles(&config.listeners.admin_roles);
             self.refused = None;
-            self.node.process.report_warnings(&config, &warnings, &self.node.status);
+            let mut warnings = self.node.process.log_warnings(&config, &warnings);
+            warnings.extend(self.warn_of_restart(&config));
+            self.node.status.set_warnings(warnings);
             self.node.status.accept(content.hash(), self.node.clock.wall());
             log_loaded(content, domains, limits);
-            self.warn_of_restart(&config);
         } else {
             self.recover();
         }
@@ -205,7 +206,8 @@ impl Reloader {
         }
     }
 
-    fn warn_of_restart(&mut self, new: &Config) {
+    /// Logs the changed settings that need a restart, and returns a warning for the status.
+    fn warn_of_restart(&mut self, new: &Config) -> Option<String> {
         let keys = restart_required::keys(&self.node.config, new);
         if !keys.is_empty() && keys != self.warned {
             let keys = keys.join(", ");
@@ -214,6 +216,12 @@ impl Reloader {
             tracing::warn!(event = "reload_needs_restart", keys, "the rest is applied");
         }
         self.warned = keys;
+        (!self.warned.is_empty()).then(|| {
+            format!(
+                "changes to {} are not active; restart this process to apply them",
+                self.warned.join(", ")
+            )
+        })
     }
 }
 

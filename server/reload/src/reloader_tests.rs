@@ -94,6 +94,18 @@ fn valid_content_becomes_active() {
 }
 
 #[test]
+fn pending_restart_stays_in_the_status() {
+    let mut fixture = Fixture::new();
+    let mut is_pending = |file, text| {
+        fixture.write(file, text);
+        fixture.reload().warnings.iter().any(|it| it.contains("ledger.keys_max are not active"))
+    };
+    assert!(is_pending("tollgate.yaml", "ratelimit_files: [limits]\nledger: {keys_max: 5000}"));
+    assert!(is_pending("limits/a.yaml", BETTER));
+    assert!(!is_pending("tollgate.yaml", "ratelimit_files: [limits]"));
+}
+
+#[test]
 fn only_valid_reloads_change_roles() {
     let files = tollgate_listen::tls::test_certs::TestCerts::new();
     let mut fixture = Fixture::new();

@@ -56,8 +56,8 @@ pub(super) fn keys(started: &Config, new: &Config) -> Vec<&'static str> {
         "telemetry.statsd": telemetry.statsd,
         "telemetry.ratelimit_prometheus": telemetry.ratelimit_prometheus,
     );
-    let mut keys: Vec<_> =
-        values.iter().filter(|(_, differs)| *differs).map(|(key, _)| *key).collect();
+    let values = values.into_iter().chain(cluster_values(started, new));
+    let mut keys: Vec<_> = values.filter(|(_, differs)| *differs).map(|(key, _)| key).collect();
     // A section with a key that the list above lacks is named as a whole.
     for (section, differs) in sections(started, new) {
         let is_named = |key: &&str| key.split('.').next() == Some(section);
@@ -66,6 +66,22 @@ pub(super) fn keys(started: &Config, new: &Config) -> Vec<&'static str> {
         }
     }
     keys
+}
+
+/// Whether each key of `cluster` differs, if both configurations have one.
+fn cluster_values(started: &Config, new: &Config) -> impl Iterator<Item = (&'static str, bool)> {
+    started.cluster.iter().zip(&new.cluster).flat_map(|(started, new)| {
+        differing!(
+            started, new,
+            "cluster.members": members,
+            "cluster.secret": secret,
+            "cluster.tls": tls,
+            "cluster.listen": listen,
+            "cluster.heartbeat": timers.heartbeat,
+            "cluster.election": timers.election,
+            "cluster.preferred_leaders": preferred_leaders,
+        )
+    })
 }
 
 /// Whether each section differs.
