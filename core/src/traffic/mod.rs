@@ -19,6 +19,7 @@ mod retry_budget;
 mod rolling_window;
 pub mod rollout;
 pub mod rollout_plan;
+pub mod round_trip;
 mod silence;
 pub mod split;
 pub mod stats;

@@ -8,6 +8,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU8, AtomicU32};
 use std::time::Duration;
 
+use super::round_trip;
+
 /// The pause between health checks: a tenth of a node's default drain notice.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -17,8 +19,11 @@ const CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 /// How often that timeout doubles, so that a node beyond it is still measured (RFC 6298 §5.5).
 const DOUBLINGS_MAX: u8 = 2;
 
-/// The round trip is the shortest of this many checks, because load and loss only add time.
+/// The checks that the round trip is estimated from.
 const SAMPLES: usize = 32;
+
+/// Slow checks in a row that show a longer route. With fewer, a burst of load would move callers.
+const OUTLIERS_MIN: usize = 4;
 
 /// The round trip that a call allows for until one is measured: half way around the world.
 const ROUND_TRIP_ASSUMED: Duration = Duration::from_millis(300);
@@ -73,7 +78,7 @@ pub struct NodeHealth {
     checked: AtomicU8,
     /// The times of the last checks in microseconds, newest first; zero for none.
     samples: [AtomicU32; SAMPLES],
-    /// The shortest of the samples.
+    /// The estimate from the samples.
     round_trip_micros: AtomicU32,
     /// Checks that timed out since the last response.
     timeouts: AtomicU8,
@@ -141,13 +146,14 @@ impl NodeHealth {
         // After a timeout, the path may be another one.
         let starts_over = self.timeouts.swap(0, Relaxed) > 0 || self.round_trip().is_none();
         let mut sample = u32::try_from(elapsed.as_micros()).unwrap_or(u32::MAX).max(1);
-        let mut shortest = sample;
         for slot in &self.samples {
-            shortest = if sample > 0 { shortest.min(sample) } else { shortest };
             let older = slot.swap(sample, Relaxed);
             sample = if starts_over { 0 } else { older };
         }
-        self.round_trip_micros.store(shortest, Relaxed);
+        let micros = self.samples.iter().map(|slot| slot.load(Relaxed)).take_while(|it| *it > 0);
+        let samples = micros.map(|micros| Duration::from_micros(micros.into()));
+        let estimate = round_trip::estimate(samples, OUTLIERS_MIN).unwrap_or_default();
+        self.round_trip_micros.store(estimate.as_micros() as u32, Relaxed);
         // An outage that has ended explains the failed calls.
         let was_out = self.checked.swap(state as u8, Relaxed) >= NodeState::Failing as u8;
         self.penalty.store(if was_out { 0 } else { self.penalty().saturating_sub(1) }, Relaxed);

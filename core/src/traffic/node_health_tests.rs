@@ -61,12 +61,14 @@ fn failure_expires_or_ends_with_restart() {
 
 #[test]
 fn round_trip_follows_only_lasting_change() {
-    let node = node(1);
-    for _ in 0..SAMPLES {
-        assert_eq!(node.round_trip(), Some(millis(1)));
-        respond(&node, 300);
+    for (round_trip, checks) in [(30, SAMPLES), (150, OUTLIERS_MIN)] {
+        let node = node(1);
+        for _ in 0..checks {
+            assert_eq!(node.round_trip(), Some(millis(1)));
+            respond(&node, round_trip);
+        }
+        assert_eq!(node.round_trip(), Some(millis(round_trip)));
     }
-    assert_eq!(node.round_trip(), Some(millis(300)));
 }
 
 #[test]

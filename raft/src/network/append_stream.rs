@@ -4,10 +4,6 @@
 //! dropping the responses then drops the requests, which hold an openraft lock while they wait. The
 //! first request is pulled before dialing, because openraft backs off inside that pull; otherwise a
 //! peer that refuses connections causes a busy loop.
-//!
-//! A new leader finds a follower's position by sending it half of its log again, which takes
-//! seconds over a slow link. So the first request leaves out what earlier leaders have committed,
-//! until the follower turns out to lack it.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -16,8 +12,8 @@ use std::time::Duration;
 
 use futures_util::TryFutureExt as _;
 use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
-use openraft::errors::{NetworkError, RPCError};
-use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
+use openraft::errors::RPCError;
+use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use prost::Message as _;
 use tokio::sync::mpsc;
 use tokio::time::Sleep;
@@ -45,22 +41,19 @@ pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 type AppendResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
-/// Streams `input` to the peer and returns the responses; `None` if there is nothing to send.
-/// `is_behind` records that the peer lacked entries which a request left out.
-pub(super) async fn open_append_stream<'a, S>(
+/// Streams `first` and `input` to the peer, and returns the responses.
+pub(super) fn open_append_stream<S>(
     peer: &Peer,
     timing: &Timing,
     route: message::Route,
-    is_behind: &'a mut bool,
-    mut input: S,
-) -> Option<AppendStream<'a, S>>
+    first: &AppendEntriesRequest<TypeConfig>,
+    input: S,
+) -> AppendStream<S>
 where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
 {
-    let mut first = input.next().await?;
-    let is_behind = (!*is_behind && skip_inherited(&mut first)).then_some(is_behind);
     let input = CommitDelay::new(input, route.group);
-    let mut first = convert::append(&first);
+    let mut first = convert::append(first);
     first.route = Some(route);
     let (requests, mut to_send) = mpsc::channel(IN_FLIGHT_MAX);
     let in_flight = VecDeque::from([first.encoded_len()]);
@@ -71,8 +64,7 @@ where
     let accepted = async move { client.append(body).await.map(Response::into_inner) };
     let responses = accepted.try_flatten_stream().boxed();
     let response_timeout = timing.timeout(RESPONSE_TIMEOUT);
-    Some(AppendStream {
-        is_behind,
+    AppendStream {
         bytes_max: INITIAL_BYTES_MAX,
         input: Some(input),
         requests: Some(requests),
@@ -81,27 +73,13 @@ where
         response_timeout,
         timeout: Box::pin(tokio::time::sleep(response_timeout)),
         is_done: false,
-    })
+    }
 }
 
-/// Removes the entries that earlier leaders have committed; false if there are none. The follower
-/// checks the new previous entry as usual, so its response is as valid as one to the whole request.
-fn skip_inherited(request: &mut AppendEntriesRequest<TypeConfig>) -> bool {
-    let count = request.entries.partition_point(|entry| {
-        entry.log_id.leader_id.term < request.vote.leader_id.term
-            && Some(entry.log_id) <= request.leader_commit
-    });
-    let Some(last) = request.entries.drain(..count).next_back() else { return false };
-    request.prev_log_id = Some(last.log_id);
-    true
-}
-
-pub(super) struct AppendStream<'a, S> {
+pub(super) struct AppendStream<S> {
     input: Option<CommitDelay<S>>,
     requests: Option<mpsc::Sender<message::AppendRequest>>,
     responses: BoxStream<'static, Result<message::AppendResponse, Status>>,
-    /// Set while the response to a shortened first request is pending.
-    is_behind: Option<&'a mut bool>,
     bytes_max: usize,
     /// The size of each request in flight.
     in_flight: VecDeque<usize>,
@@ -110,7 +88,7 @@ pub(super) struct AppendStream<'a, S> {
     is_done: bool,
 }
 
-impl<S> AppendStream<'_, S>
+impl<S> AppendStream<S>
 where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
 {
@@ -156,13 +134,6 @@ where
         // No responses follow a mismatch.
         self.is_done = !matches!(result, Ok(Ok(_)));
         self.bytes_max = IN_FLIGHT_BYTES_MAX;
-        if let (Some(is_behind), Ok(Err(StreamAppendError::Conflict(_)))) =
-            (self.is_behind.take(), &result)
-        {
-            *is_behind = true;
-            // The conflict is not with openraft's request. After this error it repeats that at once.
-            return Err(NetworkError::from_string("the peer lacks committed entries").into());
-        }
         result
     }
 
@@ -172,7 +143,7 @@ where
     }
 }
 
-impl<S> Stream for AppendStream<'_, S>
+impl<S> Stream for AppendStream<S>
 where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
 {
@@ -211,12 +182,16 @@ mod tests {
     use futures_util::FutureExt as _;
     use futures_util::future::BoxFuture;
     use openraft::alias::VoteOf;
-    use openraft::entry::RaftEntry as _;
+    use openraft::network::{RPCOption, RaftNetworkV2 as _};
     use tollgate_core::time::{ManualClock, Wall};
 
     use super::*;
-    use crate::network::{BoxIo, ClusterSecret, Dial, PeerPool, SecretInterceptor, Target};
-    use crate::types::{Entry, log_id};
+    use crate::meta::ClusterId;
+    use crate::meta::tests::incarnation;
+    use crate::network::{
+        BoxIo, ClusterSecret, Dial, NetworkFactory, PeerPool, SecretInterceptor, Target,
+    };
+    use crate::snapshot::BlockingExecutor;
 
     struct RefusingDial;
 
@@ -226,41 +201,21 @@ mod tests {
         }
     }
 
-    #[test]
-    fn only_inherited_commits_are_skipped() {
-        let ids = [log_id(1, 1), log_id(1, 2), log_id(2, 3)];
-        for (committed, skipped) in [(None, 0), (Some(ids[0]), 1), (Some(ids[2]), 2)] {
-            let mut request = AppendEntriesRequest {
-                vote: VoteOf::<TypeConfig>::new_committed(2, 1),
-                prev_log_id: Some(log_id(1, 0)),
-                entries: ids.map(Entry::new_blank).into(),
-                leader_commit: committed,
-            };
-            assert_eq!(skip_inherited(&mut request), skipped > 0);
-            assert_eq!(request.prev_log_id, Some(log_id(1, skipped)));
-            assert_eq!(request.entries[0].log_id.index, skipped + 1);
-        }
-    }
-
     /// openraft backs off in the pull of the first request.
     #[tokio::test(start_paused = true)]
     async fn dial_waits_for_the_first_request() {
         let clock = Arc::new(ManualClock::starting_at(Wall::default()));
         let interceptor = SecretInterceptor::new(ClusterSecret::new(vec![1; 16]).unwrap(), "a");
         let peers = PeerPool::new(Arc::new(RefusingDial), clock, interceptor, Arc::default());
-        let peer = peers.named("b", "b:1");
-        let requested = || peers.dial_stats().requested.load(Ordering::Relaxed);
+        let (peers, executor) = (Arc::new(peers), BlockingExecutor::Inline);
+        let factory = NetworkFactory { peers, cluster: ClusterId(1), group: 1, from: 1, executor };
+        let mut client = factory.network(2, &incarnation(2, "b").member);
+        let requested = || factory.peers.dial_stats().requested.load(Ordering::Relaxed);
 
-        let mut is_behind = false;
-        let mut waiting = Box::pin(open_append_stream(
-            &peer,
-            peers.timing(),
-            message::Route::default(),
-            &mut is_behind,
-            stream::pending::<AppendEntriesRequest<TypeConfig>>(),
-        ));
+        let option = RPCOption::new(RESPONSE_TIMEOUT);
+        let mut waiting = client.stream_append(stream::pending(), option.clone()).await.unwrap();
         for _ in 0..100 {
-            assert!(waiting.as_mut().now_or_never().is_none());
+            assert!(waiting.next().now_or_never().is_none());
             tokio::task::yield_now().await;
         }
         assert_eq!(requested(), 0);
@@ -272,15 +227,7 @@ mod tests {
             entries: Vec::new(),
             leader_commit: None,
         };
-        let ready = stream::iter([request]);
-        let refused = open_append_stream(
-            &peer,
-            peers.timing(),
-            message::Route::default(),
-            &mut is_behind,
-            ready,
-        )
-        .await;
+        let refused = client.stream_append(stream::iter([request]), option).await;
         assert!(matches!(refused.unwrap().next().await, Some(Err(RPCError::Unreachable(_)))));
         assert_eq!(requested(), 1);
     }

@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::sync::Arc;
 
+use futures_util::TryFutureExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
 use openraft::alias::{SnapshotOf, VoteOf};
@@ -22,9 +23,11 @@ use super::append_stream::{RESPONSE_TIMEOUT, open_append_stream};
 use super::backoff::{BACKOFF_MAX, BACKOFF_MIN};
 use super::convert;
 use super::heartbeat_stream::HeartbeatStream;
+use super::log_probe::LogProbe;
 use super::peer::Peer;
 use super::pool::PeerPool;
 use crate::codec::{self, MalformedError};
+use crate::machine::SharedState;
 use crate::meta::ClusterId;
 use crate::snapshot::{self, BlockingExecutor, GroupRef, SnapshotData};
 use crate::timing::Timing;
@@ -56,20 +59,31 @@ impl NetworkFactory {
             owner: GroupRef { cluster: self.cluster, group },
             executor: self.executor,
             heartbeats: None,
-            is_behind: false,
+            probe: LogProbe::Done,
         }
     }
 }
 
-impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
+/// Creates the clients that openraft replicates with.
+pub(crate) struct ReplicationFactory {
+    pub(crate) factory: NetworkFactory,
+    /// Shows what is committed. A new leader's requests do not, until it has committed an entry.
+    pub(crate) state: SharedState,
+}
+
+impl RaftNetworkFactory<TypeConfig> for ReplicationFactory {
     type Network = PeerNetwork;
 
     async fn new_client(&mut self, target: NodeId, node: &Member) -> PeerNetwork {
-        self.network(target, node)
+        let probe = self.state.applied().map_or(LogProbe::Done, LogProbe::Pending);
+        PeerNetwork { probe, ..self.factory.network(target, node) }
     }
 
     async fn new_heartbeat_client(&mut self, target: NodeId, node: &Member) -> PeerNetwork {
-        PeerNetwork { heartbeats: Some(HeartbeatStream::default()), ..self.network(target, node) }
+        PeerNetwork {
+            heartbeats: Some(HeartbeatStream::default()),
+            ..self.factory.network(target, node)
+        }
     }
 }
 
@@ -82,8 +96,7 @@ pub(crate) struct PeerNetwork {
     executor: BlockingExecutor,
     /// Set in the client for heartbeats, which must not wait behind entries.
     heartbeats: Option<HeartbeatStream>,
-    /// Whether the peer has lacked entries of earlier leaders.
-    is_behind: bool,
+    probe: LogProbe,
 }
 
 type Rpc<T> = Result<T, RPCError<TypeConfig>>;
@@ -103,6 +116,27 @@ impl PeerNetwork {
         let result = result.map_err(|_| unreachable(&"no answer in time"))?;
         let reply = result.map_err(|status| unreachable(&status))?.into_inner().kind;
         reply.ok_or_else(|| unreachable(&MalformedError("an answer without kind")))
+    }
+
+    /// Streams `input` to the peer, unless the peer is known to have its first entries.
+    async fn append_stream<S>(
+        &mut self,
+        mut input: S,
+        option: RPCOption,
+    ) -> Rpc<BoxStream<'static, Rpc<StreamAppendResult<TypeConfig>>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
+    {
+        let Some(first) = input.next().await else { return Ok(stream::empty().boxed()) };
+        if let Some(query) = self.probe.query(&first)
+            && self.append_entries(query, option).await?.is_success()
+        {
+            self.probe.confirm();
+        }
+        if let Some(matching) = self.probe.matching(&first) {
+            return Ok(stream::iter([Ok(Ok(Some(matching)))]).boxed());
+        }
+        Ok(open_append_stream(&self.peer, &self.timing, self.route.clone(), &first, input).boxed())
     }
 
     async fn send_snapshot(
@@ -156,12 +190,12 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
-        _option: RPCOption,
+        option: RPCOption,
     ) -> BoxFuture<'s, Rpc<BoxStream<'s, Rpc<StreamAppendResult<TypeConfig>>>>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
-        if let Some(heartbeats) = &mut self.heartbeats {
+        if let Some(ref mut heartbeats) = self.heartbeats {
             let (peer, timing, route) = (&*self.peer, &*self.timing, &self.route);
             let next = move |(mut input, heartbeats): (S, &'s mut HeartbeatStream)| async move {
                 let heartbeat = input.next().await?;
@@ -169,19 +203,8 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
             };
             return Box::pin(async move { Ok(stream::unfold((input, heartbeats), next).boxed()) });
         }
-        let appends = open_append_stream(
-            &self.peer,
-            &self.timing,
-            self.route.clone(),
-            &mut self.is_behind,
-            input,
-        );
-        Box::pin(async move {
-            Ok(match appends.await {
-                Some(appends) => appends.boxed(),
-                None => stream::empty().boxed(),
-            })
-        })
+        // openraft can cancel a stream, but not this future.
+        Box::pin(async move { Ok(self.append_stream(input, option).try_flatten_stream().boxed()) })
     }
 
     async fn vote(

@@ -17,6 +17,7 @@ mod group_calls;
 mod handler;
 mod heartbeat_stream;
 mod interceptor;
+mod log_probe;
 mod peer;
 mod pool;
 mod refusals;
@@ -26,7 +27,7 @@ mod transport;
 #[cfg(test)]
 mod wire_tests;
 
-pub(crate) use client::NetworkFactory;
+pub(crate) use client::{NetworkFactory, ReplicationFactory};
 pub(crate) use connections::Connections;
 pub use connections::MESSAGE_BYTES_MAX;
 pub use forward_client::Forwarder;

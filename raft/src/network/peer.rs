@@ -7,14 +7,18 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
+use tollgate_core::traffic::round_trip;
 use tollgate_proto::peer::PingResponse;
 
 use super::connections::{Client, Connections};
 use super::transport::Target;
 
-/// The round trip is the shortest of so many pings. Dials, retransmissions and pauses only add
-/// time, so they do not count.
+/// The pings that the round trip is estimated from.
 const SAMPLES: usize = 5;
+
+/// Slow pings in a row that show a longer route. Until then, a leader takes every acknowledgement
+/// for late and decides nothing.
+const OUTLIERS_MIN: usize = 2;
 
 /// Another node, or this one as its peers reach it.
 pub(crate) struct Peer {
@@ -58,7 +62,7 @@ impl Peer {
 
     /// The last measured round trip; `None` if the peer has never responded.
     pub(crate) fn round_trip(&self) -> Option<Duration> {
-        self.state.lock().samples.iter().min().copied()
+        round_trip::estimate(self.state.lock().samples.iter().copied(), OUTLIERS_MIN)
     }
 
     /// Whether the last ping failed or is overdue. One lost packet can cause that.

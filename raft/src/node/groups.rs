@@ -25,7 +25,7 @@ use crate::group::{Group, GroupId};
 use crate::log::Retention;
 use crate::machine::{ClusterMembership, StateMachine, run_compaction};
 use crate::meta::{ClusterId, ClusterSpec, META_GROUP};
-use crate::network::{Forwarder, NetworkFactory};
+use crate::network::{Forwarder, NetworkFactory, ReplicationFactory};
 use crate::runtime::with_seed;
 use crate::snapshot::GroupRef;
 use crate::task::spawn_until;
@@ -275,6 +275,7 @@ async fn start_group(
 ) -> Result<(Arc<Group>, Arc<Maintenance>), String> {
     let GroupStorage { log, store, memory, machine, maintenance, health } = opened;
     let (id, group) = (factory.from, factory.group);
+    let factory = ReplicationFactory { factory, state: machine.clone() };
     let raft = new_raft(id, Arc::clone(&node.config), factory, log, store);
     let seed = node.seed.map(|seed| seed.wrapping_add(u64::from(group)));
     let raft = with_seed(seed, raft).await;
@@ -299,7 +300,7 @@ async fn start_group(
 fn new_raft(
     id: NodeId,
     config: Arc<Config>,
-    factory: NetworkFactory,
+    factory: ReplicationFactory,
     log: DurableLog,
     store: StateMachine,
 ) -> BoxFuture<'static, Result<Raft<TypeConfig, StateMachine>, Fatal<TypeConfig>>> {

@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use super::cluster_tests::{last_applied, write};
+use super::cluster_tests::{last_applied, others, write};
 use super::fixture::{NAMES, Nodes, PORT, advance, options, simulate, wait_until};
 use super::restart_tests::durable_options;
 use super::{NodeOptions, Phase, WriteError};
@@ -47,6 +47,37 @@ fn timers_follow_a_changing_distance() {
             let derived = nodes.node("c").status().election;
             assert!(derived.abs_diff(MS * election) <= MS * 6, "{derived:?}");
         }
+    });
+}
+
+#[test]
+fn leaders_resume_soon_on_longer_route() {
+    simulate(40, options, |nodes| async move {
+        nodes.wait_members(&NAMES).await;
+        advance(SECOND * 2).await;
+        nodes.set_round_trip(MS * 300);
+        advance(SECOND).await;
+        for group in 0..=2 {
+            assert!(NAMES.iter().any(|name| nodes.group(name, group).is_leader().is_some()));
+        }
+    });
+}
+
+#[test]
+fn long_log_delays_no_new_leader() {
+    simulate(39, options, |nodes| async move {
+        nodes.wait_members(&NAMES).await;
+        for _ in 0..200 {
+            write(&nodes, &NAMES, 1, 20).await;
+        }
+        nodes.set_round_trip(MS * 150);
+        advance(SECOND * 2).await;
+        let (leader, _) = nodes.leader(&NAMES, 1).unwrap();
+        let (survivors, before) = (others(leader), last_applied(&nodes, leader, 1));
+        nodes.crash(leader);
+        wait_until("another leader", || nodes.leader(&survivors, 1).is_some()).await;
+        advance(MS * 150 * 3).await;
+        assert!(survivors.iter().any(|name| last_applied(&nodes, name, 1) > before));
     });
 }
 

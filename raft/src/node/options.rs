@@ -117,8 +117,7 @@ pub(super) const ADDRESS_BYTES_MAX: usize = 300;
 /// budget for requests, and a budget below 16 never grows again.
 const GROUP_QUEUE_MAX: u64 = 1_024;
 
-/// Entries of one message, at most; its bytes are bounded by the log. With fewer, a new leader
-/// needs more round trips to find a follower's position.
+/// Entries of one message, at most; its bytes are bounded by the log.
 const MESSAGE_ENTRIES_MAX: u64 = 8_192;
 
 /// openraft's own timers, in milliseconds. They outlast any of ours, so that only ours take effect:

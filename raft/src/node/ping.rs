@@ -15,6 +15,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use openraft::Instant as _;
 use tokio::time::{sleep, timeout};
 use tollgate_core::time::saturating_nanos;
+use tollgate_core::traffic::round_trip::is_outlier;
 use tollgate_proto::peer::{GroupLeader, PingRequest, PingResponse};
 use tonic::{Code, Status};
 
@@ -97,6 +98,11 @@ async fn ping_loop(node: &NodeInner, name: &str, peer: &Peer) {
             Err(PingError) => peer.record_silence(),
         }
         publish(node);
+        // The next ping shows whether the route has become longer.
+        if is_connected && peer.round_trip().is_some_and(|usual| is_outlier(sent.elapsed(), usual))
+        {
+            continue;
+        }
         let is_local = name == node.options.name && !peer.is_silent();
         sleep(if is_local { SELF_PING_INTERVAL } else { PING_INTERVAL }).await;
     }

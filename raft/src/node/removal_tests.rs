@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::network::{RPCOption, RaftNetworkFactory as _, RaftNetworkV2 as _};
+use openraft::network::{RPCOption, RaftNetworkV2 as _};
 use openraft::raft::VoteRequest;
 
 use super::cluster_tests::{others, write};
@@ -48,12 +48,12 @@ async fn forward(nodes: &Nodes, from: &str, leader: &str) -> Result<(), ProposeE
 
 /// Whether `to` considers a vote request of `from`; it is never granted.
 async fn is_candidate(nodes: &Nodes, from: &str, to: &str) -> bool {
-    let mut factory = nodes.node(from).inner.running().unwrap().factory.for_group(1);
+    let factory = nodes.node(from).inner.running().unwrap().factory.for_group(1);
     let id = nodes.node(to).id();
     let member = Member { name: to.into(), address: format!("{to}:{PORT}") };
     let request = VoteRequest::new(RaftVote::new(1, nodes.node(from).id()), None);
     let response = async move {
-        let mut client = factory.new_heartbeat_client(id, &member).await;
+        let mut client = factory.network(id, &member);
         client.pre_vote(request, RPCOption::new(A_SECOND)).await.is_ok()
     };
     run_on(&nodes.node(from), response).await
