@@ -15,7 +15,7 @@ use crate::lease::Grant;
 use crate::limit::Quota;
 pub use crate::operands::{ChargeOp, Combiner, HoldOp, LeaseOp};
 use crate::reservation::Reservation;
-use crate::store::{Part, SettleOutcome};
+use crate::store::{Part, SettleOutcome, Weights};
 use crate::time::Now;
 
 /// How the charges of a request depend on each other.
@@ -110,6 +110,8 @@ pub enum Command {
         bounds: Bounds,
         /// Whether exhausted counters are evicted too, after all others of their limit.
         evicts_exhausted: bool,
+        /// The new weights of the limits; none below feature level 8.
+        weights: Weights,
     },
     /// Advances time, expiring buckets, holds, leases and replies. Returns [`Reply::Done`].
     Tick,

@@ -14,8 +14,8 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tollgate_core::bucket::Outcome;
 use tollgate_core::command::{Bounds, ChargeOp};
-use tollgate_core::key::KeySecret;
-use tollgate_core::replica::{Batch, Replica};
+use tollgate_core::key::{DomainTag, KeySecret};
+use tollgate_core::replica::{Batch, Replica, Usage};
 use tollgate_core::time::{Clock, Monotonic, NANOS_PER_SECOND, Now, Wall};
 use tollgate_proto::log;
 
@@ -253,6 +253,10 @@ impl GroupHandle for MemoryGroupHandle {
 
     fn summary(&self) -> GroupSummary {
         self.group.read(group_handle::summarize)
+    }
+
+    fn usage_by_limit(&self) -> BTreeMap<DomainTag, Usage> {
+        self.group.read(Replica::usage_by_limit)
     }
 
     fn preview(&self, charges: &[ChargeOp]) -> Vec<(Outcome, Outcome)> {

@@ -148,7 +148,8 @@ fn lowered_bounds_evict_and_refuse() {
     replica.apply(&batch(0, vec![hit(3, 7)]));
     let shards = replica.view().head().shards;
     let fewer = Bounds { keys_max: 64, bytes_max: 1, reservations_max: 0 };
-    let resize = Command::Resize { bounds: fewer, evicts_exhausted: false };
+    let resize =
+        Command::Resize { bounds: fewer, evicts_exhausted: false, weights: Default::default() };
     replica.apply(&batch(0, vec![call(resize)]));
     assert_eq!((replica.bounds(), replica.view().head().shards), (Some(fewer), shards));
     assert_eq!(replica.totals().keys, 0);

@@ -48,7 +48,8 @@ fn replicas_trim_the_same_counters() {
     let (mut one, mut other) = (bounded(), bounded());
     for (round, keys_max) in (0..).zip([20_000, 640, 6_400]) {
         let bounds = Bounds { keys_max, ..BOUNDS };
-        let resize = call(Command::Resize { bounds, evicts_exhausted: true });
+        let weights = [(DomainTag(round), 300)].into_iter().collect();
+        let resize = call(Command::Resize { bounds, evicts_exhausted: true, weights });
         let charges = (0..9_000).map(|number| charge(round + 1, number, true));
         for (at, call) in std::iter::once(resize).chain(charges).enumerate() {
             let batch = batch(0, vec![call]);

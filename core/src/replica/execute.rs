@@ -90,7 +90,8 @@ impl State {
             }
             Command::Reset { keys } => Ok(self.reset(keys)),
             Command::SetBounds(_) => Ok(Reply::Done),
-            Command::Resize { bounds, evicts_exhausted } => {
+            Command::Resize { bounds, evicts_exhausted, weights } => {
+                self.shards.weights.clone_from(weights);
                 self.set_bounds(*bounds, now);
                 self.shards.trim(*evicts_exhausted, now);
                 Ok(Reply::Done)

@@ -212,7 +212,8 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
     });
     let bound = (1..400_usize, 0..8_usize).prop_map(|(keys_max, reservations_max)| {
         let bounds = Bounds { keys_max, reservations_max, ..BOUNDS };
-        Command::Resize { bounds, evicts_exhausted: keys_max % 2 == 0 }
+        let weights = (0..keys_max as u32 % 3).map(|tag| (DomainTag(tag), 300 << tag)).collect();
+        Command::Resize { bounds, evicts_exhausted: keys_max % 2 == 0, weights }
     });
     prop_oneof![
         8 => with_atomicity().prop_map(|(charges, atomicity)| Command::Charge { charges, atomicity }),

@@ -24,6 +24,7 @@ pub use reservations::CELLS as RESERVATION_PARTS;
 pub use sessions::{REPLIES_MAX, SESSIONS_MAX};
 pub use snapshot::{ReplicaSnapshot, RestoreError, SessionSnapshot, SnapshotHead, View};
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use self::execute::State;
@@ -31,10 +32,10 @@ use self::idempotency_cache::IdempotencyCache;
 use self::sessions::Sessions;
 use crate::bucket::Bucket;
 use crate::command::{Bounds, Call, Command, CommandError};
-use crate::key::{HoldKey, Key, ReservationId};
+use crate::key::{DomainTag, HoldKey, Key, ReservationId};
 use crate::limit::Quota;
 use crate::reservation::Reservation;
-use crate::store::{HeldHits, Leases, Shard, Slot, Stats};
+use crate::store::{HeldHits, Leases, Shard, Slot, Stats, Weights};
 use crate::time::Now;
 
 /// Calls that were proposed together.
@@ -241,6 +242,16 @@ impl Replica {
     /// How much of its bounds the replica uses.
     pub fn usage(&self) -> Usage {
         Usage { reservations: self.state.open.used(), ..self.state.shards.usage() }
+    }
+
+    /// An estimate of each limit's keys and bytes.
+    pub fn usage_by_limit(&self) -> BTreeMap<DomainTag, Usage> {
+        self.state.shards.usage_by_limit()
+    }
+
+    /// The weights of the last [`Command::Resize`].
+    pub fn weights(&self) -> &Weights {
+        &self.state.shards.weights
     }
 
     /// Current gauges and counters.

@@ -1,11 +1,12 @@
 //! A group's copy-on-write shards.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{RestoreError, Usage};
 use crate::command::Bounds;
-use crate::key::Key;
-use crate::store::{self, Shard};
+use crate::key::{DomainTag, Key};
+use crate::store::{self, Shard, Weights};
 use crate::time::Now;
 
 /// Keys of a full shard. A shard that a view holds is copied whole with the first charge after it,
@@ -31,6 +32,8 @@ pub(super) struct Shards {
     /// The bounds of each shard. A shard takes them with its next change, so that new bounds copy
     /// neither empty shards nor those that a view holds.
     each: store::Bounds,
+    /// The limits' weights, which a shard takes together with its bounds.
+    pub(super) weights: Weights,
     /// The next one that is swept.
     hand: usize,
 }
@@ -57,7 +60,7 @@ impl Shards {
             self.hand = (self.hand + 1) % count;
             scanned += usize::from(shard.cell_count());
             if is_over || shard.is_sparse() || shard.has_expired(now) {
-                let shard = make_mut(shard, self.each);
+                let shard = make_mut(shard, self.each, &self.weights);
                 let (keys, bytes) = (shard.keys(), shard.bytes());
                 shard.sweep(shard.cell_count(), now);
                 if is_over {
@@ -86,6 +89,27 @@ impl Shards {
             usage.trims_due = cells.div_ceil(TRIM_CELLS_MAX);
         }
         usage
+    }
+
+    /// Estimates each limit's usage from the first shards. Keys are hashed, so these are a fair
+    /// sample, and the cost does not grow with the store.
+    pub(super) fn usage_by_limit(&self) -> BTreeMap<DomainTag, Usage> {
+        let (mut limits, mut sample) = (BTreeMap::<_, Usage>::new(), Usage::default());
+        for used in self.iter().take(SHARDS_MIN).flat_map(Shard::usage_by_limit) {
+            for sum in [limits.entry(used.tag).or_default(), &mut sample] {
+                sum.keys += used.keys;
+                sum.bytes += used.bytes;
+            }
+        }
+        let all = self.usage();
+        let scale = |used: usize, all: usize, sample: usize| {
+            (used as u128 * all as u128 / sample.max(1) as u128) as usize
+        };
+        for limit in limits.values_mut() {
+            limit.keys = scale(limit.keys, all.keys, sample.keys);
+            limit.bytes = scale(limit.bytes, all.bytes, sample.bytes);
+        }
+        limits
     }
 
     fn is_over(&self, usage: Usage) -> bool {
@@ -121,7 +145,7 @@ impl Shards {
     /// Settles all expired leases, and frees expired buckets in the next few shards.
     pub(super) fn sweep(&mut self, now: Now) {
         for shard in self.all.iter_mut().filter(|shard| shard.has_expired_leases(now)) {
-            make_mut(shard, self.each).expire_leases(now);
+            make_mut(shard, self.each, &self.weights).expire_leases(now);
         }
         let count = self.all.len();
         for _ in 0..count.div_ceil(SWEEP_TICKS) {
@@ -139,6 +163,7 @@ impl Shards {
     pub(super) fn from_parts(
         all: Vec<Arc<Shard>>,
         bounds: Option<Bounds>,
+        weights: Weights,
         hand: usize,
     ) -> Result<Self, RestoreError> {
         let count = all.len();
@@ -148,7 +173,7 @@ impl Shards {
             return Err(RestoreError::Shards { found: count });
         }
         let each = bounds.map(|bounds| shard_bounds(bounds, count)).unwrap_or_default();
-        Ok(Self { all, each, hand })
+        Ok(Self { all, each, weights, hand })
     }
 
     fn index(&self, key: Key) -> Option<usize> {
@@ -159,14 +184,19 @@ impl Shards {
 impl store::Shards for Shards {
     fn shard(&mut self, key: Key) -> Option<&mut Shard> {
         let at = self.index(key)?;
-        self.all.get_mut(at).map(|shard| make_mut(shard, self.each))
+        self.all.get_mut(at).map(|shard| make_mut(shard, self.each, &self.weights))
     }
 }
 
 #[inline]
-fn make_mut(shard: &mut Arc<Shard>, bounds: store::Bounds) -> &mut Shard {
+fn make_mut<'a>(
+    shard: &'a mut Arc<Shard>,
+    bounds: store::Bounds,
+    weights: &Weights,
+) -> &'a mut Shard {
     let shard = Arc::make_mut(shard);
     shard.approach_bounds(bounds);
+    shard.set_weights(weights);
     shard
 }
 

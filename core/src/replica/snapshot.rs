@@ -12,7 +12,7 @@ use super::{CallResult, Replica};
 use crate::command::Bounds;
 use crate::idempotency::Entry;
 use crate::reservation::Reservation;
-use crate::store::{Shard, ShardSnapshot};
+use crate::store::{Shard, ShardSnapshot, Weights};
 use crate::time::{LogTime, Now};
 
 /// A point-in-time view of a replica, readable while the replica keeps running.
@@ -41,12 +41,14 @@ pub struct SessionSnapshot {
 }
 
 /// A replica's scalar fields.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SnapshotHead {
     /// The latest time applied.
     pub latest: Now,
     /// Its capacity; `None` before the first command.
     pub bounds: Option<Bounds>,
+    /// The weights of its limits.
+    pub weights: Weights,
     /// How many shards it has: a power of two, none without bounds.
     pub shards: usize,
     /// The next shard to be swept.
@@ -117,6 +119,7 @@ impl View {
         SnapshotHead {
             latest: state.latest,
             bounds: state.bounds,
+            weights: state.shards.weights.clone(),
             shards: state.shards.count(),
             shard_hand: state.shards.hand(),
             idempotency_hand: cache.hand(),
@@ -164,8 +167,8 @@ impl Replica {
         }
         let capacity = bounds.map_or(0, |bounds| bounds.reservations_max);
         let open = OpenReservations::from_parts(reservations, capacity, head.reservations_expired)?;
-        let state =
-            State { latest, bounds, shards: Shards::from_parts(shards, bounds, shard_hand)?, open };
+        let shards = Shards::from_parts(shards, bounds, head.weights, shard_hand)?;
+        let state = State { latest, bounds, shards, open };
         let cache = IdempotencyCache::from_parts(idempotency, idempotency_hand)?;
         let sessions = Sessions::from_snapshots(sessions)?;
         Ok(Self { state, idempotency: cache, sessions, calls: head.calls })

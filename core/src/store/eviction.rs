@@ -2,7 +2,7 @@
 //!
 //! One limit may use the whole shard until it is full. Then the largest limit, counting the new
 //! key, is evicted from: with equal shares it is the furthest over its own. So flooding one limit
-//! with keys takes nothing from smaller limits.
+//! with keys takes nothing from smaller limits. In a cluster, `weights.rs` scales their sizes.
 //!
 //! The victim is the first expired bucket scanned, else the least used; a nearly unused one
 //! shortens the scan. A spent bucket is never evicted for its own limit, which would reopen it;
@@ -73,7 +73,8 @@ enum VictimPool {
     /// Buckets of the largest limits.
     Largest {
         resource: Resource,
-        used: usize,
+        /// The weighted usage of each.
+        used: u64,
         /// Whether spent ones stay: the newcomer, the first of its limit, needs as much as any
         /// limit holds.
         spares_spent: bool,
@@ -149,6 +150,7 @@ impl Shard {
         let own = self.domains.number(demand.domain);
         let own_used =
             own.map_or(0, |own| self.domains.used(own, resource)).saturating_add(required);
+        let own_used = self.domains.weigh(demand.domain, own_used);
         let used = self.domains.largest(resource);
         match own {
             Some(own) if used <= own_used => VictimPool::Own(own),
@@ -160,7 +162,7 @@ impl Shard {
         match pool {
             VictimPool::Own(own) => slot.domain == *own,
             VictimPool::Largest { resource, used, .. } => {
-                self.domains.used(slot.domain, *resource) == *used
+                self.domains.weighted(slot.domain, *resource) == *used
             }
         }
     }

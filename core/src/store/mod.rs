@@ -26,6 +26,7 @@ mod snapshot;
 mod stats;
 mod text_arena;
 mod trim;
+mod weights;
 
 pub use atomic::{Shards, charge_all_or_none, hold_all_or_none};
 pub use charge_request::{ChargeRequest, KeyText};
@@ -39,3 +40,4 @@ pub use shard::{Bounds, Shard, Slot, StoreFullError};
 pub use slots::FULL;
 pub use snapshot::{HoldSnapshot, InvalidShardError, ShardSnapshot, SlotSnapshot};
 pub use stats::Stats;
+pub use weights::Weights;

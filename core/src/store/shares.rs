@@ -7,6 +7,7 @@ use std::fmt;
 
 use hashbrown::HashTable;
 
+use super::weights::Weights;
 use crate::key::DomainTag;
 
 /// A tag's number in its shard.
@@ -37,6 +38,8 @@ pub(super) struct Shares {
     index: HashTable<u16>,
     /// No number below it is free.
     free_from: usize,
+    /// A group sets its weights before each change of the shard, so snapshots of shards omit them.
+    pub(super) weights: Weights,
 }
 
 /// Omits the lookup index.
@@ -46,11 +49,12 @@ impl fmt::Debug for Shares {
     }
 }
 
+/// The keys and bytes of one share.
 #[derive(Clone, Copy, Debug)]
-struct Usage {
-    tag: DomainTag,
-    keys: usize,
-    bytes: usize,
+pub(crate) struct Usage {
+    pub(crate) tag: DomainTag,
+    pub(crate) keys: usize,
+    pub(crate) bytes: usize,
 }
 
 impl Usage {
@@ -154,9 +158,24 @@ impl Shares {
         self.all.get(usize::from(number.0)).map_or(0, |usage| usage.get(resource))
     }
 
-    /// The largest usage of any tag. Scans all of them, so use it only on a full shard.
-    pub(super) fn largest(&self, resource: Resource) -> usize {
-        self.all.iter().map(|usage| usage.get(resource)).max().unwrap_or(0)
+    /// The usage of the tag of this number, times its weight.
+    pub(super) fn weighted(&self, number: ShareId, resource: Resource) -> u64 {
+        self.weigh(self.tag(number), self.used(number, resource))
+    }
+
+    /// An amount times the weight of a tag.
+    pub(super) fn weigh(&self, tag: DomainTag, amount: usize) -> u64 {
+        (amount as u64).saturating_mul(self.weights.of(tag).into())
+    }
+
+    /// The largest weighted usage of any tag. Scans all of them, so use it only on a full shard.
+    pub(super) fn largest(&self, resource: Resource) -> u64 {
+        self.all.iter().map(|usage| self.weigh(usage.tag, usage.get(resource))).max().unwrap_or(0)
+    }
+
+    /// The tags that hold keys, with their usage.
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Usage> {
+        self.all.iter().filter(|usage| usage.keys > 0)
     }
 
     /// The number of this tag, if it holds keys.
@@ -167,7 +186,7 @@ impl Shares {
 
     /// Tags that hold keys.
     pub(super) fn count(&self) -> usize {
-        self.all.iter().filter(|usage| usage.keys > 0).count()
+        self.iter().count()
     }
 
     /// The tag's current id, or its last one if not reassigned.
@@ -205,7 +224,8 @@ mod tests {
         domains.resize(a, 0, 100);
         domains.resize(a, 40, 10);
         let bytes = |number| domains.used(number, Resource::Bytes);
-        assert_eq!((bytes(a), bytes(b), domains.largest(Resource::Bytes)), (70, 0, 70));
+        assert_eq!((bytes(a), bytes(b)), (70, 0));
+        assert_eq!(domains.largest(Resource::Bytes), 70 * u64::from(Weights::EVEN));
         assert_eq!((domains.number(DomainTag(8)), domains.count()), (None, 1));
         assert_eq!(domains.add(DomainTag(9)), b);
         assert_eq!((domains.tag(b), domains.number(DomainTag(8))), (DomainTag(9), None));

@@ -9,8 +9,9 @@ use hashbrown::HashTable;
 
 use super::cold_start::SlotOrigin;
 use super::shard::{Bounds, Shard};
-use super::shares::{Resource, ShareId};
+use super::shares::{Resource, ShareId, Usage};
 use super::slots::{CHUNK, FULL};
+use super::weights::Weights;
 use crate::time::Now;
 
 impl Shard {
@@ -24,6 +25,17 @@ impl Shard {
                 bytes_max: bounds.bytes_max.max(self.bytes.min(self.bounds.bytes_max)),
             });
         }
+    }
+
+    /// Sets the weights by which eviction compares limits.
+    #[inline]
+    pub(crate) fn set_weights(&mut self, weights: &Weights) {
+        self.domains.weights.follow(weights);
+    }
+
+    /// The usage of each limit that has keys here.
+    pub(crate) fn usage_by_limit(&self) -> impl Iterator<Item = &Usage> {
+        self.domains.iter()
     }
 
     /// Evicts the least used buckets of the largest limits until the shard fits `bounds`.
@@ -42,7 +54,8 @@ impl Shard {
         }
         by_limit.values_mut().for_each(|victims| victims.sort_unstable());
         while let Some(scarce) = self.exceeded(bounds) {
-            let largest = by_limit.iter_mut().max_by_key(|(id, _)| self.domains.used(**id, scarce));
+            let largest =
+                by_limit.iter_mut().max_by_key(|(id, _)| self.domains.weighted(**id, scarce));
             let Some((_, at)) = largest.and_then(|(_, victims)| victims.pop()) else { return };
             self.evict(at, now);
         }

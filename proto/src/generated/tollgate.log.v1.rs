@@ -267,12 +267,24 @@ pub struct Bounds {
     pub reservations_max: u64,
 }
 /// From feature level 7 on.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Resize {
     #[prost(message, optional, tag = "1")]
     pub bounds: ::core::option::Option<Bounds>,
     #[prost(bool, tag = "2")]
     pub evicts_exhausted: bool,
+    /// From feature level 8 on.
+    #[prost(message, repeated, tag = "3")]
+    pub weights: ::prost::alloc::vec::Vec<Weight>,
+}
+/// Scales a limit's usage in one group to its usage in all groups.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Weight {
+    #[prost(fixed32, tag = "1")]
+    pub tag: u32,
+    /// 1024 for a limit that is spread evenly.
+    #[prost(uint32, tag = "2")]
+    pub weight: u32,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Tick {}
@@ -664,7 +676,7 @@ pub mod record {
         Tail(super::Tail),
     }
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Head {
     #[prost(message, optional, tag = "1")]
     pub latest: ::core::option::Option<Now>,
@@ -681,6 +693,9 @@ pub struct Head {
     pub reservations_expired: u64,
     #[prost(uint64, tag = "7")]
     pub calls: u64,
+    /// From feature level 8 on.
+    #[prost(message, repeated, tag = "8")]
+    pub weights: ::prost::alloc::vec::Vec<Weight>,
 }
 /// A shard's header; its slots and holds follow.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -12,7 +12,7 @@ use super::bounds::{CHARGES_MAX, RESET_MAX};
 use super::charge_op::{read_charge, write_charge};
 use super::error::MalformedError;
 use super::generated as wire;
-use super::primitives::{read_all, required};
+use super::primitives::{read_all, read_weights, required, write_weights};
 use wire::call::Command as Kind;
 
 impl From<&Call> for wire::Call {
@@ -96,9 +96,10 @@ impl From<&Command> for Kind {
                 Self::Reset(wire::Reset { keys: keys.iter().map(|key| (*key).into()).collect() })
             }
             Command::SetBounds(bounds) => Self::SetBounds((*bounds).into()),
-            Command::Resize { bounds, evicts_exhausted } => Self::Resize(wire::Resize {
+            Command::Resize { bounds, evicts_exhausted, weights } => Self::Resize(wire::Resize {
                 bounds: Some((*bounds).into()),
                 evicts_exhausted: *evicts_exhausted,
+                weights: write_weights(weights),
             }),
             Command::Tick => Self::Tick(wire::Tick {}),
         }
@@ -150,6 +151,7 @@ impl TryFrom<Kind> for Command {
             Kind::Resize(message) => Self::Resize {
                 bounds: required("the bounds of a group", message.bounds)?.try_into()?,
                 evicts_exhausted: message.evicts_exhausted,
+                weights: read_weights(&message.weights)?,
             },
             Kind::Tick(wire::Tick {}) => Self::Tick,
         })

@@ -128,28 +128,29 @@ fn command() -> impl Strategy<Value = Command> {
     let quotas = vec(any_charge_op().prop_map(|one| (one.key, one.quota)), 0..3);
     let hold = (id(), 0..5 * SECOND, vec(hold_op(), 0..3), combiner());
     prop_oneof![
-        6 => (charges(), atomicity()).prop_map(|(charges, atomicity)| Command::Charge { charges, atomicity }),
-        1 => (charges(), atomicity()).prop_map(|(charges, atomicity)| Command::Preview { charges, atomicity }),
-        1 => (charges(), now())
-            .prop_map(|(charges, charged_at)| Command::RollBack { charges, charged_at }),
-        1 => charges().prop_map(|charges| Command::Penalize { charges }),
-        4 => hold.prop_map(|(id, nanos, holds, combiner)| {
-            let hold_for = Duration::from_nanos(nanos);
-            Command::Hold { id, hold_for, holds, combiner }
-        }),
-        1 => id().prop_map(|id| Command::Describe { id }),
-        1 => (id(), 0..50_u64, quotas)
-            .prop_map(|(id, hits, quotas)| Command::Settle { id, hits, quotas }),
-        1 => id().prop_map(|id| Command::Release { id }),
-        1 => charges().prop_map(|all| {
-            Command::Reset { keys: all.into_iter().map(|one| one.key).collect() }
-        }),
-        1 => (1..2_000_usize, 0..20_usize).prop_map(|(keys_max, reservations_max)| {
-            let bounds = Bounds { keys_max, reservations_max, ..BOUNDS };
-            Command::Resize { bounds, evicts_exhausted: keys_max % 2 == 0 }
-        }),
-        1 => Just(Command::Tick),
-    ]
+            6 => (charges(), atomicity()).prop_map(|(charges, atomicity)| Command::Charge { charges, atomicity }),
+            1 => (charges(), atomicity()).prop_map(|(charges, atomicity)| Command::Preview { charges, atomicity }),
+            1 => (charges(), now())
+                .prop_map(|(charges, charged_at)| Command::RollBack { charges, charged_at }),
+            1 => charges().prop_map(|charges| Command::Penalize { charges }),
+            4 => hold.prop_map(|(id, nanos, holds, combiner)| {
+                let hold_for = Duration::from_nanos(nanos);
+                Command::Hold { id, hold_for, holds, combiner }
+            }),
+            1 => id().prop_map(|id| Command::Describe { id }),
+            1 => (id(), 0..50_u64, quotas)
+                .prop_map(|(id, hits, quotas)| Command::Settle { id, hits, quotas }),
+            1 => id().prop_map(|id| Command::Release { id }),
+            1 => charges().prop_map(|all| {
+                Command::Reset { keys: all.into_iter().map(|one| one.key).collect() }
+            }),
+            1 => (1..2_000_usize, 0..20_usize).prop_map(|(keys_max, reservations_max)| {
+                let bounds = Bounds { keys_max, reservations_max, ..BOUNDS };
+                let weights = (0..keys_max as u32 % 3).map(|tag| (DomainTag(tag), 300 << tag)).collect();
+    Command::Resize { bounds, evicts_exhausted: keys_max % 2 == 0, weights }
+            }),
+            1 => Just(Command::Tick),
+        ]
 }
 
 pub(super) fn any_call() -> impl Strategy<Value = Call> {

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use tollgate_core::command::Bounds;
-use tollgate_core::key::{Key, ReservationId};
+use tollgate_core::key::{DomainTag, Key, ReservationId};
 use tollgate_core::limit::{Algorithm, ColdStartMode, Quota, Window};
+use tollgate_core::store::Weights;
 use tollgate_core::time::{LogTime, Now, Wall, saturating_nanos};
 
 use super::bounds::TEXT_BYTES_MAX;
@@ -156,4 +157,13 @@ where
 {
     MalformedError::check_max(max, what, found.len())?;
     found.into_iter().map(U::try_from).collect()
+}
+
+pub(super) fn write_weights(weights: &Weights) -> Vec<wire::Weight> {
+    weights.iter().map(|(DomainTag(tag), weight)| wire::Weight { tag, weight }).collect()
+}
+
+pub(super) fn read_weights(found: &[wire::Weight]) -> Result<Weights, MalformedError> {
+    MalformedError::check_max(Weights::LIMITS_MAX, "weights", found.len())?;
+    Ok(found.iter().map(|one| (DomainTag(one.tag), one.weight)).collect())
 }

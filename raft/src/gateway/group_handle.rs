@@ -1,5 +1,6 @@
 //! Adapts this node's Raft groups to the gateway's traits.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -7,8 +8,8 @@ use futures_util::future::{BoxFuture, FutureExt as _};
 use tollgate_core::bucket::Outcome;
 use tollgate_core::command::ChargeOp;
 use tollgate_core::descriptor::Charge;
-use tollgate_core::key::Key;
-use tollgate_core::replica::Replica;
+use tollgate_core::key::{DomainTag, Key};
+use tollgate_core::replica::{Replica, Usage};
 use tollgate_core::time::{Monotonic, Now};
 
 use super::denial_cache::DenialCache;
@@ -62,6 +63,11 @@ impl GroupHandle for RaftGroupHandle {
         self.0.machine().read(|machine| machine.counters().map(summarize)).unwrap_or_default()
     }
 
+    fn usage_by_limit(&self) -> BTreeMap<DomainTag, Usage> {
+        let usage = self.0.machine().read(|it| it.counters().map(Replica::usage_by_limit));
+        usage.unwrap_or_default()
+    }
+
     fn preview(&self, charges: &[ChargeOp]) -> Vec<(Outcome, Outcome)> {
         let on_replica = |replica: &Replica| preview(replica, charges);
         self.0.machine().read(|machine| machine.counters().map(on_replica)).unwrap_or_default()
@@ -79,6 +85,7 @@ pub(crate) fn summarize(replica: &Replica) -> GroupSummary {
     GroupSummary {
         bounds: replica.bounds(),
         usage: replica.usage(),
+        weights: replica.weights().clone(),
         has_expirable: replica.has_expiring_state(),
     }
 }

@@ -2,13 +2,16 @@
 //!
 //! They are traits so that tests can drive any order of events without a network.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use tollgate_core::bucket::Outcome;
 use tollgate_core::command::{Bounds, ChargeOp};
+use tollgate_core::key::DomainTag;
 use tollgate_core::replica::Usage;
+use tollgate_core::store::Weights;
 use tollgate_core::time::{Monotonic, Now};
 
 pub use crate::group::{Committed, GroupId, ProposeError};
@@ -42,18 +45,23 @@ pub trait GroupHandle: Send + Sync + 'static {
     /// Summarizes the local replica.
     fn summary(&self) -> GroupSummary;
 
+    /// Estimates what each limit uses in the local replica.
+    fn usage_by_limit(&self) -> BTreeMap<DomainTag, Usage>;
+
     /// For each charge, the local replica's current state and the charge's outcome in isolation.
     /// Empty without local state.
     fn preview(&self, charges: &[ChargeOp]) -> Vec<(Outcome, Outcome)>;
 }
 
 /// A summary of a group's local replica.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupSummary {
     /// The group's bounds, once they are set.
     pub bounds: Option<Bounds>,
     /// How much of them the group uses.
     pub usage: Usage,
+    /// The weights of the group's limits.
+    pub weights: Weights,
     /// Whether it holds anything that expires.
     pub has_expirable: bool,
 }

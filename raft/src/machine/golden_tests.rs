@@ -21,8 +21,8 @@ use super::{Effects, GroupState};
 use crate::meta::tests::{incarnation, three_members};
 use crate::meta::{
     ClusterId, LEVEL_MAX, LEVEL_OF_COLD_STARTS, LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS,
-    LEVEL_OF_RECORDS, LEVEL_OF_RESIZING, LEVEL_OF_ROUND_TRIPS, META_GROUP, MetaState, Precondition,
-    RecordWrite,
+    LEVEL_OF_RECORDS, LEVEL_OF_RESIZING, LEVEL_OF_ROUND_TRIPS, LEVEL_OF_WEIGHTS, META_GROUP,
+    MetaState, Precondition, RecordWrite,
 };
 use crate::snapshot::{GroupRef, SnapshotDecoder, SnapshotEncoder};
 use crate::types::{SnapshotMeta, log_id};
@@ -99,14 +99,7 @@ fn batches(level: u32) -> Vec<Batch> {
         commands.push(Command::Renew { leases: vec![lease(9, 2, 4)] });
     }
     if level >= LEVEL_OF_RESIZING {
-        // All keys are in one shard, which grows, and is then trimmed and compacted.
-        let resize = |keys_max, evicts_exhausted| Command::Resize {
-            bounds: Bounds { keys_max, ..bounds },
-            evicts_exhausted,
-        };
-        let charge = |number: u64| leveled(3 * number, Charge::Hits(number % 10 + 1));
-        commands.extend([resize(9_000, false), each((10..120).map(charge).collect())]);
-        commands.push(resize(64, true));
+        commands.extend(resizes(level, bounds));
     }
     let at = |position: usize| {
         let nanos = 1_700_000_000_000_000_000 + position as u64 * 1_000_000;
@@ -118,6 +111,33 @@ fn batches(level: u32) -> Vec<Batch> {
         calls: vec![Call { idempotency: None, command }],
     };
     commands.into_iter().enumerate().map(batch).collect()
+}
+
+/// All keys are in one shard, which grows, and is then trimmed and compacted.
+fn resizes(level: u32, bounds: Bounds) -> Vec<Command> {
+    let resize = |keys_max, evicts_exhausted, weight: Option<u32>| Command::Resize {
+        bounds: Bounds { keys_max, ..bounds },
+        evicts_exhausted,
+        weights: weight.map(|weight| (DomainTag(2), weight)).into_iter().collect(),
+    };
+    let charges = |numbers: std::ops::Range<u64>, tag| {
+        let charge = |number: u64| {
+            let mut op = charging(3 * number, Charge::Hits(number % 10 + 1));
+            (op.domain, op.quota.tracks_last_request) = (DomainTag(tag), true);
+            op
+        };
+        Command::Charge {
+            charges: numbers.map(charge).collect(),
+            atomicity: Atomicity::Independent,
+        }
+    };
+    let mut commands =
+        vec![resize(9_000, false, None), charges(10..120, 1), resize(64, true, None)];
+    if level >= LEVEL_OF_WEIGHTS {
+        commands.extend([resize(1_024, false, Some(341)), charges(120..134, 2)]);
+        commands.extend([charges(140..148, 1), resize(512, true, Some(341))]);
+    }
+    commands
 }
 
 /// What a leader of group 0 may write, from the level on that has records.

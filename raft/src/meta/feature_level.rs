@@ -15,7 +15,8 @@
 /// | 5 | noted requests; shares of limits in a full ledger; changes that name their sender |
 /// | 6 | leases |
 /// | 7 | groups that share the store's capacity; renewals that name their round trip |
-pub const LEVEL_MAX: u32 = 7;
+/// | 8 | weights, by which a full group finds the largest limits of the whole store |
+pub const LEVEL_MAX: u32 = 8;
 
 /// The first level.
 pub const LEVEL_MIN: u32 = 1;
@@ -43,3 +44,6 @@ pub(crate) const LEVEL_OF_RESIZING: u32 = 7;
 
 /// From here on a renewal names its holder's round trip, which extends the lease's term.
 pub const LEVEL_OF_ROUND_TRIPS: u32 = 7;
+
+/// From here on a resize names the weights of the group's limits.
+pub(crate) const LEVEL_OF_WEIGHTS: u32 = 8;

@@ -25,7 +25,7 @@ pub use feature_level::{
     LEVEL_MAX, LEVEL_MIN, LEVEL_OF_COLD_STARTS, LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS,
     LEVEL_OF_RECORDS, LEVEL_OF_ROUND_TRIPS, LEVEL_OF_SPARE_RECORDS,
 };
-pub(crate) use feature_level::{LEVEL_OF_CHANGE_SENDERS, LEVEL_OF_RESIZING};
+pub(crate) use feature_level::{LEVEL_OF_CHANGE_SENDERS, LEVEL_OF_RESIZING, LEVEL_OF_WEIGHTS};
 pub use records::{RECORDS_BYTES_MAX, RECORDS_MAX, RECORDS_SPARE, Record, Records};
 pub use spec::{
     ClusterId, ClusterSpec, GROUPS_MAX, Incarnation, MEMBERS_MAX, NAME_BYTES_MAX, is_valid_name,

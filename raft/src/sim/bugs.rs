@@ -133,8 +133,8 @@ fn without_sessions(replica: &Replica) -> Replica {
     };
     let shard = |at| Arc::new(Shard::from_snapshot(view.shard_snapshot(at).unwrap()).unwrap());
     Replica::from_snapshot(ReplicaSnapshot {
-        head,
         shards: (0..head.shards).map(shard).collect(),
+        head,
         reservations: (0..RESERVATION_PARTS)
             .flat_map(|part| view.reservation_part(part).cloned().collect::<Vec<_>>())
             .collect(),

@@ -1,5 +1,6 @@
 //! Wrappers that record what a node's parts do, duplicate batches and lose responses.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -9,7 +10,8 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tollgate_core::bucket::Outcome;
 use tollgate_core::command::ChargeOp;
-use tollgate_core::key::Key;
+use tollgate_core::key::{DomainTag, Key};
+use tollgate_core::replica::Usage;
 use tollgate_core::time::{Monotonic, Now};
 
 use super::clock::{TrueTime, advance};
@@ -105,6 +107,10 @@ impl GroupHandle for RecordingGroup {
 
     fn summary(&self) -> GroupSummary {
         self.group.summary()
+    }
+
+    fn usage_by_limit(&self) -> BTreeMap<DomainTag, Usage> {
+        self.group.usage_by_limit()
     }
 
     fn preview(&self, charges: &[ChargeOp]) -> Vec<(Outcome, Outcome)> {

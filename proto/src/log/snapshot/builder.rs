@@ -13,7 +13,7 @@ use super::shard::ShardBuilder;
 use super::{CHUNK_BYTES_MAX, SnapshotError};
 use crate::log::error::MalformedError;
 use crate::log::generated as wire;
-use crate::log::primitives::required;
+use crate::log::primitives::{read_weights, required};
 use crate::log::reply::read_result;
 use wire::record::Record as Kind;
 
@@ -206,6 +206,7 @@ fn read_head(head: &wire::Head) -> Result<SnapshotHead, MalformedError> {
     Ok(SnapshotHead {
         latest: required("the time of a snapshot", head.latest)?.into(),
         bounds: head.bounds.map(Bounds::try_from).transpose()?,
+        weights: read_weights(&head.weights)?,
         shards: head.shards as usize,
         shard_hand: head.shard_hand as usize,
         idempotency_hand: head.idempotency_hand as usize,

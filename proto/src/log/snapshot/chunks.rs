@@ -9,6 +9,7 @@ use tollgate_core::replica::{IDEMPOTENCY_PARTS, RESERVATION_PARTS, SessionSnapsh
 use super::CHUNK_BYTES;
 use super::shard;
 use crate::log::generated as wire;
+use crate::log::primitives::write_weights;
 use crate::log::reply::write_result;
 use wire::record::Record as Kind;
 
@@ -113,6 +114,7 @@ impl Chunks {
             idempotency_hand: to_u32(head.idempotency_hand),
             reservations_expired: head.reservations_expired,
             calls: head.calls,
+            weights: write_weights(&head.weights),
         }));
     }
 

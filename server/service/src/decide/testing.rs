@@ -58,7 +58,7 @@ pub fn with_reservations_max(decider: Decider, max: usize) -> Decider {
     };
     let (keys_max, bytes_max) = (1 << 20, 1 << 30);
     let bounds = command::Bounds { keys_max, bytes_max, reservations_max: max };
-    let command = Command::Resize { bounds, evicts_exhausted: false };
+    let command = Command::Resize { bounds, evicts_exhausted: false, weights: Default::default() };
     let call = Call { idempotency: None, command };
     assert_eq!(ledger.submit(call, None).block_on().unwrap().response, Reply::Done);
     decider
