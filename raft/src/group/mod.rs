@@ -1,5 +1,6 @@
 //! One Raft group on this node: its log, state machine and leader.
 
+mod install_snapshot;
 mod leadership;
 mod voting;
 

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use openraft::alias::SnapshotOf;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use tollgate_proto::peer as message;
 use tollgate_proto::peer::beat_request::Kind as RequestKind;
 use tollgate_proto::peer::beat_response::Kind as ResponseKind;
@@ -68,19 +67,7 @@ pub(super) async fn install_snapshot(
     executor: BlockingExecutor,
 ) -> Result<RaftVote, Status> {
     let snapshot = receive(requests, owner, executor).await?;
-    group
-        .raft()
-        .install_full_snapshot(vote, snapshot)
-        .await
-        .map_err(|fatal| unavailable(&fatal))?;
-    // openraft 0.10.0-alpha.37 acknowledges a redundant snapshot before the entries that it covers
-    // are on disk. It answers an empty append only after all earlier writes.
-    let flush =
-        AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
-    match group.raft().append_entries(flush).await.map_err(|fatal| unavailable(&fatal))? {
-        AppendEntriesResponse::HigherVote(higher) => Ok(higher),
-        _ => Ok(vote),
-    }
+    group.install_snapshot(vote, snapshot).await.map_err(|error| unavailable(&error))
 }
 
 async fn receive(

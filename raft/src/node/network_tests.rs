@@ -4,6 +4,8 @@ use std::cell::OnceCell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use openraft::raft::AppendEntriesRequest;
+
 use super::cluster_tests::{last_applied, others, write};
 use super::fixture::{NAMES, Nodes, PORT, advance, options, simulate, wait_until};
 use super::restart_tests::durable_options;
@@ -78,6 +80,28 @@ fn long_log_delays_no_new_leader() {
         wait_until("another leader", || nodes.leader(&survivors, 1).is_some()).await;
         advance(MS * 150 * 3).await;
         assert!(survivors.iter().any(|name| last_applied(&nodes, name, 1) > before));
+    });
+}
+
+#[test]
+fn snapshot_within_the_log_only_commits() {
+    simulate(38, options, |nodes| async move {
+        nodes.wait_members(&NAMES).await;
+        let (name, _) = nodes.leader(&NAMES, 1).unwrap();
+        let [cut_off, _] = others(name);
+        others(cut_off).into_iter().for_each(|other| turmoil::partition(cut_off, other));
+        let (leader, follower) = (nodes.group(name, 1), nodes.group(cut_off, 1));
+        write(&nodes, &[name], 1, 3).await;
+        let (vote, snapshot) = (leader.vote(), leader.machine().snapshot());
+        write(&nodes, &[name], 1, 3).await;
+        // The follower gets every entry, but the leader gets no response.
+        let entries = leader.log().range(..);
+        let append = AppendEntriesRequest { vote, prev_log_id: None, entries, leader_commit: None };
+        assert!(follower.raft().append_entries(append).await.unwrap().is_success());
+        let last = snapshot.meta.last_log_id;
+        assert_eq!(follower.install_snapshot(vote, snapshot).await.unwrap(), vote);
+        wait_until("the entries are applied", || follower.machine().applied() == last).await;
+        assert_eq!(follower.machine().installed(), 0);
     });
 }
 
