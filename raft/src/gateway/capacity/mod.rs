@@ -109,13 +109,17 @@ fn resize(
 fn weights(tags: &BTreeSet<DomainTag>, scarce: &Resource) -> Weights {
     let largest = scarce.limits.iter().map(Spread::total).max().unwrap_or(0);
     let mut limits: Vec<_> = tags.iter().zip(&scarce.limits).collect();
-    limits.retain(|(_, limit)| limit.apparent_total() > largest / 4);
+    limits.retain(|(_, limit)| limit.apparent_total() > largest / 32);
     limits.sort_by_key(|(_, limit)| Reverse(limit.own));
     let weight = |limit: &Spread| {
         let weight = limit.total().saturating_mul(Weights::EVEN as usize) / limit.apparent_total();
+        let weight = weight.min(WEIGHT_MAX as usize) as u32;
         // A clearly smaller limit must not lose keys in a shard that has many of them by chance.
-        let discount = if limit.total() < largest / 4 * 3 { 2 } else { 1 };
-        weight.min(WEIGHT_MAX as usize) as u32 / discount
+        match limit.total() {
+            total if total < largest / 4 => Weights::EVEN / 8,
+            total if total < largest / 4 * 3 => weight / 2,
+            _ => weight,
+        }
     };
     let weights = limits.into_iter().map(|(tag, limit)| (*tag, weight(limit)));
     weights.filter(|(_, weight)| differ(Weights::EVEN, *weight)).collect()

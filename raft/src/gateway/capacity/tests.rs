@@ -151,6 +151,17 @@ fn flood_spares_limit_within_its_share() {
 }
 
 #[test]
+fn small_shards_spare_a_small_limit() {
+    // `keys_max` sets the number of shards, so each has room for only about 20 keys.
+    let mut store = Store::new(Bounds { keys_max: 333_334, bytes_max: 16_000 * 48, ..BY_KEYS });
+    store.add(&[0, 1, 2], 3_000, EXHAUSTED);
+    for (groups, flood) in [&[0][..], &[0, 1, 2], &[2]].into_iter().zip(AMPLE..) {
+        store.add(groups, 50_000, flood);
+    }
+    assert_eq!(store.keys_of(EXHAUSTED), 3_000);
+}
+
+#[test]
 fn new_limit_gets_its_share() {
     for case in cases() {
         let ((groups, flooded, flood), mut store) = (case, Store::new(BY_KEYS));
