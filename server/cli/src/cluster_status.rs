@@ -93,6 +93,8 @@ fn members_table(members: &[MemberView], style: &Style) -> String {
 }
 
 fn groups_table(groups: &[GroupView], style: &Style) -> String {
+    // Hashes compare only at the same applied index.
+    let has_hashes = groups.iter().any(|group| group.state_hash.is_some());
     let mut table = Table::new(&[
         "=GROUP",
         "LEADER",
@@ -102,13 +104,13 @@ fn groups_table(groups: &[GroupView], style: &Style) -> String {
         ">BEHIND",
         ">KEYS",
         "+>LAST",
-        "+>APPLIED",
+        if has_hashes { ">APPLIED" } else { "+>APPLIED" },
         "+>SNAPSHOT",
         "+>LOG BYTES",
         "+>BYTES",
         "+>SESSIONS",
         "+>RESERVATIONS",
-        "+STATE HASH",
+        if has_hashes { "=STATE HASH" } else { "+STATE HASH" },
     ]);
     for group in groups {
         let behind = group.committed_index.saturating_sub(group.applied_index);
@@ -194,6 +196,14 @@ mod tests {
         let row = text.lines().find(|line| line.starts_with("1 ")).unwrap();
         let cells: Vec<_> = row.split_whitespace().collect();
         assert_eq!(cells, ["1", "b", "follower", "4", "11", "2", "7"]);
+    }
+
+    #[test]
+    fn requested_hashes_need_no_wide_output() {
+        let mut view = view(Some("b"));
+        view.groups[1].state_hash = Some("5eed".to_owned());
+        let text = text(&view, &Style::default());
+        assert!(text.contains("APPLIED") && text.contains("5eed"), "{text}");
     }
 
     #[test]

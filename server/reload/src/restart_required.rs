@@ -11,6 +11,7 @@ macro_rules! differing {
 
 /// The restart-only keys that differ between the startup configuration and a new one.
 pub(super) fn keys(started: &Config, new: &Config) -> Vec<&'static str> {
+    let new = &without_added_members(started, new);
     let values = differing!(
         started, new,
         "node.workers": node.workers,
@@ -66,6 +67,15 @@ pub(super) fn keys(started: &Config, new: &Config) -> Vec<&'static str> {
         }
     }
     keys
+}
+
+/// Running members learn of a new one when it joins, and need no restart for it.
+fn without_added_members(started: &Config, new: &Config) -> Config {
+    let mut new = new.clone();
+    if let (Some(started), Some(cluster)) = (&started.cluster, &mut new.cluster) {
+        cluster.members.retain(|name, _| started.members.contains_key(name));
+    }
+    new
 }
 
 /// Whether each key of `cluster` differs, if both configurations have one.
@@ -131,6 +141,21 @@ telemetry: {log_format: json}",
             "telemetry.log_format",
         ];
         assert_eq!(keys(&started, &new), expected);
+    }
+
+    #[test]
+    fn only_added_members_need_no_restart() {
+        let cluster = |ports: &[u16]| {
+            let member = |(name, port)| format!("{name}: {{address: '127.0.0.1:{port}'}}");
+            let members = ('a'..).zip(ports).map(member).collect::<Vec<_>>().join(", ");
+            let dir = tempfile::tempdir().unwrap();
+            std::fs::write(dir.path().join("secret"), "0123456789abcdef".repeat(2)).unwrap();
+            let text = format!("cluster: {{secret: '${{file:secret}}', members: {{{members}}}}}");
+            Config::parse("t.yaml", &text, dir.path()).unwrap()
+        };
+        let started = cluster(&[1, 2, 3]);
+        assert_eq!(keys(&started, &cluster(&[1, 2, 3, 4, 5])), [""; 0]);
+        assert_eq!(keys(&started, &cluster(&[1, 2, 9])), ["cluster.members"]);
     }
 
     #[test]
