@@ -13,7 +13,7 @@ use crate::cluster_faults::hits;
 const OLD: &str = "  feature_level_max: 1\n";
 
 /// The newest that this version knows.
-pub(crate) const NEW: u64 = 7;
+pub(crate) const NEW: u64 = 8;
 
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
 
