@@ -7,7 +7,7 @@ use anyhow::{Context as _, ensure};
 use futures_util::future::try_join_all;
 use http::Method;
 use tokio::net::UnixStream;
-use tollgate_api::view::{ClusterView, GatewayView, GroupView};
+use tollgate_admin_api::view::{ClusterView, GatewayView, GroupView};
 use tollgate_tests::http::send_over;
 
 use super::nodes::Node;

@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use tollgate_api::role::{ListenerPermissions, PermissionSet};
+use tollgate_admin_api::role::{ListenerPermissions, PermissionSet};
 use tollgate_config::{Config, ResponseOptions};
 use tollgate_core::descriptor::{Charge, Descriptor, Request};
 use tollgate_core::key::KeySecret;

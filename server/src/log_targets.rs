@@ -9,7 +9,7 @@ use tracing_subscriber::EnvFilter;
 const MOVED: &[(&str, &str)] = &[
     ("access", "tollgate_registry::access"),
     ("admin", "tollgate_admin"),
-    ("admin::socket", "tollgate_api::socket"),
+    ("admin::socket", "tollgate_admin_api::socket"),
     ("allow_from", "tollgate_listen::allow_from"),
     ("authorize", "tollgate_service::authorize"),
     ("budget", "tollgate_listen::budget"),
@@ -18,7 +18,7 @@ const MOVED: &[(&str, &str)] = &[
     ("config", "tollgate_config"),
     ("decide", "tollgate_service::decide"),
     ("drained", "tollgate_listen::drain"),
-    ("edge", "tollgate_proxy"),
+    ("edge", "tollgate_edge_host"),
     ("edges", "tollgate_service::edge_control"),
     ("exposed", "tollgate_listen::secret_permissions"),
     ("grpc", "tollgate_service::grpc"),

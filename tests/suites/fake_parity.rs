@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use tollgate_api::role::PermissionSet;
+use tollgate_admin_api::role::PermissionSet;
 use tollgate_client::testing::Fake;
 use tollgate_client::{
     Algorithm, Check, Decide, Decision, Descriptor, Error, Inline, Reservation, Settled, Ticket,

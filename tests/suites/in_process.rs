@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use tollgate_api::role::{ListenerPermissions, Permission, PermissionSet};
+use tollgate_admin_api::role::{ListenerPermissions, Permission, PermissionSet};
 use tollgate_client::testing::Fake;
 use tollgate_client::{Algorithm, Check, Client, Decide, Decision, Error, Inline, Settled, Status};
 use tollgate_config::{Config, ResponseOptions};

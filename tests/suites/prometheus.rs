@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
-use tollgate_api::query::encode;
+use tollgate_admin_api::query::encode;
 use tollgate_tests::ads::FakeAds;
 use tollgate_tests::certificates::TestCa;
 use tollgate_tests::held_port::HeldPort;

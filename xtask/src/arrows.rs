@@ -33,39 +33,39 @@ const ALLOWED_DEPS: &[(&str, Allowed)] = &[
     ("json", Only(&[])),
     ("edge", Only(&["core", "json", "runtime"])),
     ("testing", Only(&[])),
-    ("api", Only(&["auth", "core", "runtime"])),
+    ("admin-api", Only(&["auth", "core", "runtime"])),
     ("telemetry", Only(&["auth", "core", "edge", "proto", "runtime"])),
     ("listen", Only(&["auth", "core", "runtime", "telemetry", "testing"])),
     ("otlp", Only(&["core", "listen", "runtime", "telemetry"])),
     ("config", Only(&[
-        "api", "auth", "core", "edge", "json", "listen", "proto", "raft", "runtime", "telemetry",
+        "admin-api", "auth", "core", "edge", "json", "listen", "proto", "raft", "runtime", "telemetry",
         "testing",
     ])),
-    ("cli", Only(&["api", "config", "core", "listen", "runtime", "testing"])),
+    ("cli", Only(&["admin-api", "config", "core", "listen", "runtime", "testing"])),
     ("registry", Only(&[
-        "api", "auth", "config", "core", "listen", "proto", "raft", "runtime", "telemetry",
+        "admin-api", "auth", "config", "core", "listen", "proto", "raft", "runtime", "telemetry",
         "testing",
     ])),
     ("service", Only(&[
-        "api", "auth", "client", "config", "core", "edge", "listen", "proto", "raft", "registry",
+        "admin-api", "auth", "client", "config", "core", "edge", "listen", "proto", "raft", "registry",
         "runtime", "telemetry", "testing",
     ])),
     ("reload", Only(&[
-        "api", "config", "core", "listen", "proto", "registry", "runtime", "service", "telemetry",
+        "admin-api", "config", "core", "listen", "proto", "registry", "runtime", "service", "telemetry",
     ])),
-    ("proxy", Only(&[
+    ("edge-host", Only(&[
         "auth", "config", "core", "edge", "listen", "proto", "runtime", "service", "telemetry",
     ])),
     ("admin", Only(&[
-        "api", "auth", "config", "core", "edge", "listen", "proto", "raft", "registry", "reload",
+        "admin-api", "auth", "config", "core", "edge", "listen", "proto", "raft", "registry", "reload",
         "runtime", "service", "telemetry", "testing",
     ])),
     ("cluster", Only(&[
-        "admin", "api", "config", "core", "listen", "raft", "registry", "runtime", "service",
+        "admin", "admin-api", "config", "core", "listen", "raft", "registry", "runtime", "service",
         "telemetry", "testing",
     ])),
     ("server", Only(&[
-        "admin", "api", "cli", "cluster", "config", "core", "edge", "listen", "otlp", "proxy",
+        "admin", "admin-api", "cli", "cluster", "config", "core", "edge", "listen", "otlp", "edge-host",
         "registry", "reload", "runtime", "service", "telemetry", "testing",
     ])),
     ("tests", Any),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use http::StatusCode;
 use http::header::{CONTENT_TYPE, WWW_AUTHENTICATE};
 use tokio::runtime::LocalOptions;
-use tollgate_api::role::Role;
+use tollgate_admin_api::role::Role;
 use tollgate_config::CertificateRole;
 use tollgate_listen::tls::San;
 use tollgate_registry::access::{Actor, Caller, PeerIdentity};
@@ -263,13 +263,14 @@ fn created_token_works_until_revoked() {
         let body = r#"{"name": "ci", "role": "operator", "expires_seconds": 5}"#;
         let created = fixture.call(8, "POST", "/v1/tokens", body).await;
         assert_eq!(created.head.headers[http::header::CACHE_CONTROL], "no-store");
-        let created: tollgate_api::view::TokenCreated =
+        let created: tollgate_admin_api::view::TokenCreated =
             serde_json::from_slice(&created.body).unwrap();
         let token = format!("Bearer {}", created.token.unwrap());
         let whoami = || request("GET", "/v1/whoami", "", Some(&token));
         let tcp = || PeerIdentity::Names(Arc::default());
         let response = fixture.send(tcp(), whoami(), false).await;
-        let parsed: tollgate_api::view::Whoami = serde_json::from_slice(&response.body).unwrap();
+        let parsed: tollgate_admin_api::view::Whoami =
+            serde_json::from_slice(&response.body).unwrap();
         assert_eq!(parsed.who, format!("token:{}:ci", created.made.id));
         assert_eq!(parsed.role.as_deref(), Some("operator"));
         let path = format!("/v1/tokens/{}", created.made.id);

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use tollgate_api::view::NodeView;
+use tollgate_admin_api::view::NodeView;
 use tollgate_core::traffic::NodeState;
 use tollgate_edge::{Node, Service};
 

@@ -1,6 +1,6 @@
 //! Converts a caller's identity to what operators see of it, and back for `explain`.
 
-use tollgate_api::view::CallerView;
+use tollgate_admin_api::view::CallerView;
 use tollgate_auth::{Identity, QuotaOverride};
 use tollgate_config::{Rate, excerpt};
 

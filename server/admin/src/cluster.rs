@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde::Deserialize;
-use tollgate_api::view::{ClusterChanged, ClusterView};
+use tollgate_admin_api::view::{ClusterChanged, ClusterView};
 use tollgate_raft::node::{ChangeError, ClusterChange, Inspection};
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};

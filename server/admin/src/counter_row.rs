@@ -5,7 +5,7 @@
 
 use std::cmp::Reverse;
 
-use tollgate_api::view::{CounterRow, EntryView, LeaseRow, LimitRow};
+use tollgate_admin_api::view::{CounterRow, EntryView, LeaseRow, LimitRow};
 use tollgate_core::bucket::{Bucket, FixedWindow, Kind, Outcome, PlainBucket};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::Key;
@@ -113,7 +113,7 @@ fn percent(fill: u8) -> u8 {
 
 #[cfg(test)]
 mod tests {
-    use tollgate_api::query::parse_key;
+    use tollgate_admin_api::query::parse_key;
 
     use super::*;
 

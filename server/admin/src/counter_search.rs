@@ -1,7 +1,7 @@
 //! A search of counters as the admin API offers it: with the recent denials of all members.
 
-use tollgate_api::query::parse_key;
-use tollgate_api::view::{Counters, NearCounter};
+use tollgate_admin_api::query::parse_key;
+use tollgate_admin_api::view::{Counters, NearCounter};
 use tollgate_core::descriptor::Entry;
 use tollgate_core::plan::Label;
 

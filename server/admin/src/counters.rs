@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
-use tollgate_api::view::{CounterRow, Counters};
+use tollgate_admin_api::view::{CounterRow, Counters};
 use tollgate_core::key::Key;
 use tollgate_core::plan::Label;
 use tollgate_core::store::{FULL, Slot};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tollgate_api::query::parse_key;
+use tollgate_admin_api::query::parse_key;
 use tollgate_config::ResponseOptions;
 use tollgate_core::descriptor::{Charge, Descriptor, Entry, Request};
 use tollgate_core::key::KeySecret;

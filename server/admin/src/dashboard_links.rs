@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 
 use serde::Deserialize;
-use tollgate_api::role::Role;
-use tollgate_api::view::DashboardLink;
+use tollgate_admin_api::role::Role;
+use tollgate_admin_api::view::DashboardLink;
 use tollgate_registry::access::{Actor, LINK_TTL};
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
 

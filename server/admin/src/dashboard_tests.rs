@@ -6,7 +6,7 @@ use http::{HeaderMap, Request};
 use http_body_util::Full;
 use serde_json::{Value, json};
 use tokio::runtime::LocalOptions;
-use tollgate_api::role::Role;
+use tollgate_admin_api::role::Role;
 use tollgate_registry::access::SESSION_HEADER;
 
 use super::fixture::{Fixture, TestResponse};

@@ -3,7 +3,7 @@
 //! All routing and authorization read this table; a test calls every endpoint as every kind of
 //! caller.
 
-use tollgate_api::role::Role;
+use tollgate_admin_api::role::Role;
 
 /// The operation of an endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 //!
 //! It goes through the same plan and the same charges as a decision, on copies: nothing is spent.
 
-use tollgate_api::view::{EntryView, Explained, ExplainedCounter, ExplainedDescriptor, Step};
+use tollgate_admin_api::view::{EntryView, Explained, ExplainedCounter, ExplainedDescriptor, Step};
 use tollgate_core::bucket::Outcome;
 use tollgate_core::decision::{Code, Status};
 use tollgate_core::descriptor::{Charge, Descriptor, Entry, Request};

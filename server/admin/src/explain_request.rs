@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use http::Uri;
-use tollgate_api::view::{
+use tollgate_admin_api::view::{
     ExplainInput, ExplainedRequest, HeaderView, IdentityView, MetCounter, ProviderSays,
 };
 use tollgate_auth::{

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use tollgate_api::view::{ClusterView, GatewayView};
+use tollgate_admin_api::view::{ClusterView, GatewayView};
 use tollgate_raft::node::{ChangeError, ClusterChange, Inspection};
 
 use super::cluster::{ClusterAdmin, InspectFn};

@@ -14,7 +14,7 @@ use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use metrics_exporter_prometheus::PrometheusBuilder;
 use tokio::net::UnixStream;
-use tollgate_api::role::{Permission, Role};
+use tollgate_admin_api::role::{Permission, Role};
 use tollgate_auth::Peppers;
 use tollgate_config::{IssueSettings, ResponseOptions};
 use tollgate_core::descriptor::{Charge, Descriptor, Entry};

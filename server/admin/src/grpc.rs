@@ -7,8 +7,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tollgate_api::query::parse_key;
-use tollgate_api::view::{CounterRow, Counters};
+use tollgate_admin_api::query::parse_key;
+use tollgate_admin_api::view::{CounterRow, Counters};
 use tollgate_core::key::Key;
 use tollgate_proto::v1::admin_server::Admin;
 use tollgate_proto::v1::{

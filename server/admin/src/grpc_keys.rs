@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tollgate_api::view::{KeyIssued, KeyRow, RevocationChanged};
+use tollgate_admin_api::view::{KeyIssued, KeyRow, RevocationChanged};
 use tollgate_auth::KeyStatus;
 use tollgate_config::Rate;
 use tollgate_proto::v1::{

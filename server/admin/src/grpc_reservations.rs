@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tollgate_api::view::{HoldRow, ReservationRow, Reservations, ReservationsReleased};
+use tollgate_admin_api::view::{HoldRow, ReservationRow, Reservations, ReservationsReleased};
 use tollgate_proto::v1::{
     self, Hold, ListReservationsRequest, ListReservationsResponse, ReleaseReservationsRequest,
     ReleaseReservationsResponse, Reservation, ReservationFilter,

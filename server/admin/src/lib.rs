@@ -1,7 +1,7 @@
 //! The admin API: what operators see and do.
 //!
 //! `endpoints` has the paths and required roles, `api` the dispatch, and the others the handlers;
-//! the response types are in `tollgate-api`. `socket_server` serves the owner-only Unix socket,
+//! the response types are in `tollgate-admin-api`. `socket_server` serves the owner-only Unix socket,
 //! which needs no credentials. [`crate::listener::Admin`] also serves TCP.
 
 mod activity;

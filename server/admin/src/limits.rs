@@ -1,6 +1,6 @@
 //! The configured limits, as rows and as the reference service's `/rlconfig` text.
 
-use tollgate_api::view::{LimitRow, Limits};
+use tollgate_admin_api::view::{LimitRow, Limits};
 use tollgate_core::limit::{Algorithm, Bound, Domain, Limit, LimitSet, Quota, Unit};
 use tollgate_core::plan::is_unprintable;
 use tollgate_core::time::NANOS_PER_SECOND;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::json;
-use tollgate_api::query::parse_key;
-use tollgate_api::view::{Activity, CounterRow};
+use tollgate_admin_api::query::parse_key;
+use tollgate_admin_api::view::{Activity, CounterRow};
 use tollgate_auth::{Identity, QuotaOverride};
 use tollgate_core::descriptor::{Descriptor, Entry, Request};
 use tollgate_core::time::Wall;

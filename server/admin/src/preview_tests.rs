@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tollgate_api::role::{ListenerPermissions, Permission};
+use tollgate_admin_api::role::{ListenerPermissions, Permission};
 use tollgate_config::{Domains, ResponseOptions};
 use tollgate_core::bucket::Bucket;
 use tollgate_core::decision::Code;

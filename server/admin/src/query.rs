@@ -79,7 +79,7 @@ fn decode(text: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use tollgate_api::query::encode;
+    use tollgate_admin_api::query::encode;
 
     use super::*;
 

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use tollgate_api::view::CounterRow;
+use tollgate_admin_api::view::CounterRow;
 use tollgate_auth::QuotaOverride;
 use tollgate_config::IssueSettings;
 use tollgate_core::descriptor::{Charge, Descriptor, Request};

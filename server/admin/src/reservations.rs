@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use serde::Deserialize;
-use tollgate_api::view::{HoldRow, ReservationRow, Reservations, ReservationsReleased};
+use tollgate_admin_api::view::{HoldRow, ReservationRow, Reservations, ReservationsReleased};
 use tollgate_core::key::{Key, ReservationId};
 use tollgate_core::plan::Label;
 use tollgate_registry::access::Actor;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tollgate_api::query::parse_key;
+use tollgate_admin_api::query::parse_key;
 use tollgate_config::ResponseOptions;
 use tollgate_core::decision::Code;
 use tollgate_core::descriptor::{Descriptor, Entry, Request};

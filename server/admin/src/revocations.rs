@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde::Deserialize;
-use tollgate_api::view::{RevocationChanged, RevocationRow, Revocations};
+use tollgate_admin_api::view::{RevocationChanged, RevocationRow, Revocations};
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 use tollgate_raft::node::WriteError;
 use tollgate_registry::access::Actor;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tollgate_api::view::{RolloutChanged, RolloutRow, Rollouts, VersionView};
+use tollgate_admin_api::view::{RolloutChanged, RolloutRow, Rollouts, VersionView};
 use tollgate_core::traffic::{Change, IntervalStats, Plan, VersionStats, Weight};
 use tollgate_edge::EdgeRollout;
 use tollgate_registry::access::Actor;

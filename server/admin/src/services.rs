@@ -1,6 +1,6 @@
 //! Views of the edge's upstreams: which are failing, and which a request would get.
 
-use tollgate_api::view::{ChosenView, LegView, ServerOutView, ServiceView};
+use tollgate_admin_api::view::{ChosenView, LegView, ServerOutView, ServiceView};
 use tollgate_auth::{AuthRequest, Verdict};
 use tollgate_core::time::Monotonic;
 use tollgate_core::traffic::State;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::runtime::LocalOptions;
 use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
-use tollgate_api::socket::{AdminSocket, admitted_uid};
+use tollgate_admin_api::socket::{AdminSocket, admitted_uid};
 use tollgate_registry::access::PeerIdentity;
 use tollgate_runtime::drain::DrainSignal;
 use tollgate_runtime::stream::Peer;

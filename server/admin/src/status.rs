@@ -1,7 +1,7 @@
 //! Node status: `/v1/status` as JSON, `/stats` as lines of text.
 
 use parking_lot::Mutex;
-use tollgate_api::view::{
+use tollgate_admin_api::view::{
     ConfigView, EdgeView, LedgerView, ListenerView, RouteMismatchView, ServerView, Status, TlsView,
 };
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};

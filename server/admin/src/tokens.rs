@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Deserializer};
-use tollgate_api::role::{Permission, Role};
+use tollgate_admin_api::role::{Permission, Role};
 #[cfg(test)]
-use tollgate_api::tokens::TTL_MAX;
-use tollgate_api::view::{Revoked, TokenCreated, TokenRow, Tokens, Whoami};
+use tollgate_admin_api::tokens::TTL_MAX;
+use tollgate_admin_api::view::{Revoked, TokenCreated, TokenRow, Tokens, Whoami};
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 use tollgate_registry::access::{
     AccessControl, Actor, Caller, TTL_DEFAULT, TokenChangeError, TokenRecord, TokenSpec,

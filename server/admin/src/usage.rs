@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::cell::Cell;
 use std::time::Duration;
 
-use tollgate_api::view::{CounterRow, Usage, UsageRow};
+use tollgate_admin_api::view::{CounterRow, Usage, UsageRow};
 use tollgate_auth::{Identity, LimitAttribute, RouteLimit};
 use tollgate_core::descriptor::{Charge, Descriptor, Entry, Request};
 use tollgate_core::key::Key;

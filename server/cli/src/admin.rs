@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::json;
-use tollgate_api::query::encode;
-use tollgate_api::role::{Permission, Role};
-use tollgate_api::tokens::{InvalidName, TTL_MAX, is_valid_name};
-use tollgate_api::view::{Revoked, TokenCreated, TokenRow, Tokens, Whoami};
+use tollgate_admin_api::query::encode;
+use tollgate_admin_api::role::{Permission, Role};
+use tollgate_admin_api::tokens::{InvalidName, TTL_MAX, is_valid_name};
+use tollgate_admin_api::view::{Revoked, TokenCreated, TokenRow, Tokens, Whoami};
 
 use super::client::AdminClient;
 use super::confirm::{ConfirmArgs, RunMode};

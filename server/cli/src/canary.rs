@@ -2,8 +2,8 @@
 
 use clap::{Args, Subcommand};
 use serde_json::json;
-use tollgate_api::query::encode;
-use tollgate_api::view::{RolloutChanged, RolloutRow, Rollouts, VersionView};
+use tollgate_admin_api::query::encode;
+use tollgate_admin_api::view::{RolloutChanged, RolloutRow, Rollouts, VersionView};
 
 use super::client::{AdminClient, Watch};
 use super::error::CliResult;
@@ -253,7 +253,7 @@ fn remark(row: &RolloutRow) -> String {
 
 #[cfg(test)]
 mod tests {
-    use tollgate_api::view::{ChosenView, EdgeView, ServerOutView, ServiceView};
+    use tollgate_admin_api::view::{ChosenView, EdgeView, ServerOutView, ServiceView};
 
     use super::super::json_output_tests::{fields, some, text};
     use super::*;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
-use tollgate_api::view::{ClusterChanged, ClusterView};
+use tollgate_admin_api::view::{ClusterChanged, ClusterView};
 
 use super::client::{AdminClient, Watch};
 use super::cluster_status::{is_degraded, text};

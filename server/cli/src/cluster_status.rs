@@ -1,6 +1,6 @@
 //! The text of `tollgate cluster status`.
 
-use tollgate_api::view::{ClusterHealth, ClusterView, GroupView, MemberView};
+use tollgate_admin_api::view::{ClusterHealth, ClusterView, GroupView, MemberView};
 
 use super::output::{Style, Table, Tone, cell, sanitize};
 
@@ -137,7 +137,7 @@ fn groups_table(groups: &[GroupView], style: &Style) -> String {
 
 #[cfg(test)]
 mod tests {
-    use tollgate_api::view::GatewayView;
+    use tollgate_admin_api::view::GatewayView;
 
     use super::*;
 

@@ -1,8 +1,8 @@
 //! `tollgate counters`: inspects and resets live counters.
 
 use clap::{Args, Subcommand, ValueEnum};
-use tollgate_api::query::{encode, parse_key};
-use tollgate_api::view::{CounterRow, Counters, LeaseRow, Reset};
+use tollgate_admin_api::query::{encode, parse_key};
+use tollgate_admin_api::view::{CounterRow, Counters, LeaseRow, Reset};
 
 use super::client::{AdminClient, ListRequest, Watch};
 use super::confirm::{ConfirmArgs, RunMode};

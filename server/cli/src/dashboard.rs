@@ -1,8 +1,8 @@
 //! `tollgate dashboard`: a link that opens the dashboard once.
 
 use clap::Args;
-use tollgate_api::role::Role;
-use tollgate_api::view::DashboardLink;
+use tollgate_admin_api::role::Role;
+use tollgate_admin_api::view::DashboardLink;
 
 use super::client::AdminClient;
 use super::error::CliResult;

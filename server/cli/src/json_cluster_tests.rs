@@ -1,6 +1,6 @@
 //! The JSON fields of `tollgate cluster status`, which scripts rely on.
 
-use tollgate_api::view::{ClusterHealth, ClusterView, GatewayView, GroupView, MemberView};
+use tollgate_admin_api::view::{ClusterHealth, ClusterView, GatewayView, GroupView, MemberView};
 
 use super::{fields, some, text};
 

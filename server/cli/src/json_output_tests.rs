@@ -3,7 +3,7 @@
 
 use serde::Serialize;
 use serde_json::Value;
-use tollgate_api::view::{
+use tollgate_admin_api::view::{
     ConfigView, CounterRow, Counters, EntryView, Explained, ExplainedCounter, ExplainedDescriptor,
     ExplainedRequest, HeaderView, HoldRow, IdentityView, LedgerView, LimitRow, Limits,
     ListenerView, MetCounter, ProviderSays, ReservationRow, Reservations, ReservationsReleased,

@@ -39,7 +39,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use clap::{Parser, Subcommand};
-use tollgate_api::openapi;
+use tollgate_admin_api::openapi;
 use tollgate_config::SCHEMA;
 
 pub use self::error::CliError;

@@ -1,8 +1,8 @@
 //! `tollgate limits`: a running node's configured limits.
 
 use clap::{Args, Subcommand};
-use tollgate_api::query::encode;
-use tollgate_api::view::{LimitRow, Limits};
+use tollgate_admin_api::query::encode;
+use tollgate_admin_api::view::{LimitRow, Limits};
 
 use super::client::AdminClient;
 use super::error::{CliError, CliResult, next};

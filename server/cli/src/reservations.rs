@@ -6,8 +6,8 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use http::Method;
 use serde_json::json;
-use tollgate_api::query::encode;
-use tollgate_api::view::{ReservationRow, Reservations, ReservationsReleased};
+use tollgate_admin_api::query::encode;
+use tollgate_admin_api::view::{ReservationRow, Reservations, ReservationsReleased};
 
 use super::client::{AdminClient, ListRequest, Watch};
 use super::confirm::{ConfirmArgs, RunMode};
@@ -281,7 +281,7 @@ fn released(all: &ReservationsReleased, style: &Style) -> String {
 
 #[cfg(test)]
 mod tests {
-    use tollgate_api::view::HoldRow;
+    use tollgate_admin_api::view::HoldRow;
 
     use super::*;
 

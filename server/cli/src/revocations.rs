@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde_json::json;
-use tollgate_api::query::encode;
-use tollgate_api::view::{RevocationChanged, Revocations};
+use tollgate_admin_api::query::encode;
+use tollgate_admin_api::view::{RevocationChanged, Revocations};
 
 use super::client::{AdminClient, ListRequest, Watch};
 use super::confirm::{ConfirmArgs, RunMode};

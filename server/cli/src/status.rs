@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use tollgate_api::view::{
+use tollgate_admin_api::view::{
     ConfigView, EdgeView, ListenerView, MemberView, NodeView, RouteMismatchView, ServerView,
     ServiceView, Status, TlsView,
 };
@@ -242,7 +242,7 @@ fn text(status: &Status, style: &Style) -> String {
 
 #[cfg(test)]
 mod tests {
-    use tollgate_api::view::ServerOutView;
+    use tollgate_admin_api::view::ServerOutView;
 
     use super::*;
 

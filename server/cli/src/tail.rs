@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use clap::{ArgAction, Args};
 use http::Method;
-use tollgate_api::query::encode;
-use tollgate_api::view::{Activity, DecisionRow, EventRow};
+use tollgate_admin_api::query::encode;
+use tollgate_admin_api::view::{Activity, DecisionRow, EventRow};
 
 use super::client::AdminClient;
 use super::error::{CliError, CliResult};

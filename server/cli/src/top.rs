@@ -1,8 +1,8 @@
 //! `tollgate top`: the traffic of all nodes, the busiest limits and keys, and who is limited now.
 
 use clap::Args;
-use tollgate_api::query::encode;
-use tollgate_api::view::{Activity, KeyHits, TrafficRow};
+use tollgate_admin_api::query::encode;
+use tollgate_admin_api::view::{Activity, KeyHits, TrafficRow};
 
 use super::client::{AdminClient, ListRequest, Watch};
 use super::error::CliResult;

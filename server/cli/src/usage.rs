@@ -1,8 +1,8 @@
 //! `tollgate usage`: a client's or user's spent and remaining quota.
 
 use clap::Args;
-use tollgate_api::query::encode;
-use tollgate_api::view::Usage;
+use tollgate_admin_api::query::encode;
+use tollgate_admin_api::view::Usage;
 
 use super::client::{AdminClient, ListRequest, Watch};
 use super::error::CliResult;
@@ -110,7 +110,7 @@ fn text(usage: &Usage, style: &Style) -> String {
 
 #[cfg(test)]
 mod tests {
-    use tollgate_api::view::UsageRow;
+    use tollgate_admin_api::view::UsageRow;
 
     use super::*;
 

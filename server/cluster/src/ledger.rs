@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
 use futures_util::future::BoxFuture;
 use tollgate_admin::{ClusterAdmin, InspectFn};
-use tollgate_api::view::ClusterView;
+use tollgate_admin_api::view::ClusterView;
 use tollgate_core::bucket::Bucket;
 use tollgate_core::command::{Call, ChargeOp, Command, HashSlot, Reply};
 use tollgate_core::key::{Key, KeySecret, ReservationId};

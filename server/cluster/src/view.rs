@@ -1,6 +1,6 @@
 //! Builds the admin API's view of the cluster.
 
-use tollgate_api::view::{ClusterHealth, ClusterView, GatewayView, GroupView, MemberView};
+use tollgate_admin_api::view::{ClusterHealth, ClusterView, GatewayView, GroupView, MemberView};
 use tollgate_raft::group::GroupStatus;
 use tollgate_raft::status::{ClusterStatus, MemberState, MemberStatus};
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ipnet::IpNet;
-use tollgate_api::role::Permission;
+use tollgate_admin_api::role::Permission;
 use tollgate_edge::Service;
 
 use crate::{BearerToken, Config, Listeners, Node, nodes_without_tls};

@@ -3,7 +3,7 @@
 use std::fs;
 
 use proptest::prelude::*;
-use tollgate_api::role::PermissionSet;
+use tollgate_admin_api::role::PermissionSet;
 use tollgate_core::decision::Modes;
 use tollgate_core::descriptor::Entry;
 use tollgate_core::hit_stats::NEAR_LIMIT_RATIO;

@@ -1,6 +1,6 @@
 //! Tests of `mode` and of the section `agent`.
 
-use tollgate_api::role::PermissionSet;
+use tollgate_admin_api::role::PermissionSet;
 
 use super::*;
 

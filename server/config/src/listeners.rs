@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use ipnet::IpNet;
-use tollgate_api::role::{ListenerPermissions, PermissionSet};
+use tollgate_admin_api::role::{ListenerPermissions, PermissionSet};
 use tollgate_edge::{HttpsRedirect, TrustedProxies};
 use tollgate_listen::drain::ConnectionAge;
 use tollgate_listen::tls::Tls;

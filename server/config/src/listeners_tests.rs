@@ -3,7 +3,7 @@
 use std::fs;
 
 use ipnet::IpNet;
-use tollgate_api::role::{Permission, PermissionSet, Role};
+use tollgate_admin_api::role::{Permission, PermissionSet, Role};
 use tollgate_edge::{ClientFrom, HttpsRedirect};
 use tollgate_listen::drain::ConnectionAge;
 

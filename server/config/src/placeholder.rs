@@ -1,6 +1,6 @@
 //! Finds placeholders that Tollgate does not expand, such as `${NAME}`, `$1` or nginx's `$host`.
 //!
-//! Such text is valid, so it only gets a warning. `tollgate_api::placeholder` does a stricter job
+//! Such text is valid, so it only gets a warning. `tollgate_admin_api::placeholder` does a stricter job
 //! for secrets, where even a URL is suspect; a configuration is full of URLs, regular expressions
 //! and prose, so the rules here depend on what a value is.
 

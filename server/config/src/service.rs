@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tollgate_api::role::Role;
+use tollgate_admin_api::role::Role;
 use tollgate_auth::Peppers;
 use tollgate_core::decision::Modes;
 use tollgate_core::hit_stats::NEAR_LIMIT_RATIO;

@@ -169,7 +169,7 @@ telemetry: {log_format: json}",
         let started = config("");
         let mut new = config("");
         let san = tollgate_listen::tls::San::parse("ops.test").unwrap();
-        let role = tollgate_api::role::Role::Viewer;
+        let role = tollgate_admin_api::role::Role::Viewer;
         new.listeners.admin_roles.push(tollgate_config::CertificateRole { san, role });
         assert_eq!(keys(&started, &new), [""; 0]);
         new.listeners.tokens_file = Some("tokens.json".into());

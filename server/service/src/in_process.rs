@@ -4,7 +4,7 @@
 use std::fmt;
 use std::future::Future;
 
-use tollgate_api::role::{ListenerPermissions, PermissionSet};
+use tollgate_admin_api::role::{ListenerPermissions, PermissionSet};
 use tollgate_client::{
     Check, Decide, Decision, Error, Executed, Reason, Reservation, Settled, Ticket, wire,
 };

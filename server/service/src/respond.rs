@@ -4,7 +4,7 @@ use bytes::Bytes;
 use http::header::{ALLOW, CONTENT_TYPE};
 use http::{HeaderValue, Response, StatusCode};
 use http_body_util::Full;
-use tollgate_api::openapi;
+use tollgate_admin_api::openapi;
 use tollgate_core::escape;
 
 /// A response whose body is in memory.

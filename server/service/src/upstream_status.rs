@@ -1,6 +1,6 @@
 //! The state of an edge's upstreams, as operators see it.
 
-use tollgate_api::view::{BreakerRow, EdgeStatus, EndpointRow};
+use tollgate_admin_api::view::{BreakerRow, EdgeStatus, EndpointRow};
 use tollgate_core::time::Monotonic;
 use tollgate_core::traffic::State;
 use tollgate_edge::RouteTable;

@@ -29,7 +29,7 @@ pub(super) struct AllowLists {
 impl AllowLists {
     pub(super) fn new(config: &Config) -> Self {
         let at = &config.listeners;
-        let edge = tollgate_proxy::LISTENER_NAMES.into_iter().zip(at.edges()).map(
+        let edge = tollgate_edge_host::LISTENER_NAMES.into_iter().zip(at.edges()).map(
             |(name, (_, entrance))| match &entrance.proxy_protocol {
                 Some(proxies) => AllowFrom::proxies(name, proxies),
                 None => AllowFrom::new(name, &entrance.allow_from),
@@ -126,8 +126,9 @@ impl Acceptors {
         let open = [("admin", self.admin.connections()), ("admin_socket", socket)];
         let decide = self.decide.iter().map(|acceptor| ("decide", acceptor));
         let http = self.http.iter().map(|acceptor| ("http", acceptor));
-        let callers =
-            decide.chain(http).chain(tollgate_proxy::LISTENER_NAMES.into_iter().zip(&self.edge));
+        let callers = decide
+            .chain(http)
+            .chain(tollgate_edge_host::LISTENER_NAMES.into_iter().zip(&self.edge));
         let callers = callers.map(|(listener, acceptor)| (listener, acceptor.connections()));
         for (listener, connections) in open.into_iter().chain(callers).chain(page) {
             metrics::set_connections(listener, connections);

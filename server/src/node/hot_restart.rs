@@ -27,7 +27,7 @@ use rustix::net::{
     SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
 };
 use tokio::io::AsyncReadExt as _;
-use tollgate_api::socket::{self, AdminSocket, SocketError};
+use tollgate_admin_api::socket::{self, AdminSocket, SocketError};
 use tollgate_runtime::drain::Drain;
 
 /// The preamble sent with the sockets; another version may send others.
@@ -41,7 +41,7 @@ const READY: u8 = b'!';
 const SOCKETS: usize = 2;
 
 /// Maximum sockets of extra edge addresses that may follow. Their count comes after [`HELLO`].
-const OTHERS_MAX: usize = tollgate_proxy::LISTENER_NAMES.len() - 1;
+const OTHERS_MAX: usize = tollgate_edge_host::LISTENER_NAMES.len() - 1;
 
 /// Timeout for each step of the other process.
 const PEER_TIMEOUT: Duration = Duration::from_secs(60);

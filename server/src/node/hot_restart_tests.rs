@@ -26,7 +26,7 @@ fn handed_over(count: usize) -> (InheritedSockets, Vec<SocketAddr>) {
 
 #[test]
 fn socket_transfers_with_queued_connections() {
-    for count in [1, 2, tollgate_proxy::LISTENER_NAMES.len()] {
+    for count in [1, 2, tollgate_edge_host::LISTENER_NAMES.len()] {
         let (mut inherited, addresses) = handed_over(count);
         for address in addresses {
             // It waits in the socket's backlog, whichever process owns that.

@@ -9,12 +9,12 @@ use anyhow::Context as _;
 use metrics_exporter_prometheus::PrometheusHandle;
 use tollgate_admin::listener::{Admin, AdminConnections};
 use tollgate_admin::{Api, ClusterAdmin, SocketServer};
-use tollgate_api::socket::AdminSocket;
+use tollgate_admin_api::socket::AdminSocket;
 use tollgate_config::Config;
+use tollgate_edge_host::DecidedBy;
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::state::HealthState;
 use tollgate_listen::tls::{CertReloader, Protocol, Tls, TlsAcceptor};
-use tollgate_proxy::DecidedBy;
 use tollgate_registry::Registry;
 use tollgate_registry::access::AccessControl;
 use tollgate_reload::ConfigStatus;
@@ -86,7 +86,7 @@ pub(super) struct Listeners {
 pub(super) struct CallerCores {
     pub(super) decide: Option<Cores>,
     pub(super) http: Option<Cores>,
-    pub(super) edge: Option<tollgate_proxy::EdgeServer>,
+    pub(super) edge: Option<tollgate_edge_host::EdgeServer>,
 }
 
 /// The cores of the admin listener and socket.
@@ -168,7 +168,7 @@ impl CallerCores {
     /// Waits for every core to end; call after their drain has started and the accepting has ended.
     pub(super) fn join(self) {
         self.decide.into_iter().chain(self.http).for_each(Cores::join);
-        self.edge.into_iter().for_each(tollgate_proxy::EdgeServer::join);
+        self.edge.into_iter().for_each(tollgate_edge_host::EdgeServer::join);
     }
 }
 
@@ -224,7 +224,7 @@ fn register(
     addresses.decide.iter().for_each(|decide| add("decide", decide.clone(), shares.decide));
     addresses.http.iter().for_each(|http| add("http", http.to_string(), shares.http));
     add("admin", addresses.admin.to_string(), shares.admin);
-    for (name, edge) in tollgate_proxy::LISTENER_NAMES.into_iter().zip(&addresses.edge) {
+    for (name, edge) in tollgate_edge_host::LISTENER_NAMES.into_iter().zip(&addresses.edge) {
         add(name, edge.to_string(), shares.edge);
     }
     if let Some(socket) = socket {
@@ -244,12 +244,13 @@ fn edges(
     config: &Config,
     addresses: &[SocketAddr],
     mut acceptor: impl FnMut(&'static str, &Option<Tls>) -> anyhow::Result<TlsAcceptor>,
-) -> anyhow::Result<Vec<tollgate_proxy::EdgeListener>> {
+) -> anyhow::Result<Vec<tollgate_edge_host::EdgeListener>> {
     let mut edges = Vec::new();
-    let all = addresses.iter().zip(tollgate_proxy::LISTENER_NAMES).zip(config.listeners.edges());
+    let all =
+        addresses.iter().zip(tollgate_edge_host::LISTENER_NAMES).zip(config.listeners.edges());
     for ((address, name), (_, entrance)) in all {
         let acceptor = acceptor(name, &entrance.tls)?;
-        edges.push(tollgate_proxy::EdgeListener {
+        edges.push(tollgate_edge_host::EdgeListener {
             address: *address,
             tls: acceptor,
             config: entrance.clone(),
@@ -261,13 +262,13 @@ fn edges(
 /// Starts the edge's cores, if it has an address.
 fn start_edge(
     config: &Config,
-    edges: &[tollgate_proxy::EdgeListener],
+    edges: &[tollgate_edge_host::EdgeListener],
     parts: &ListenerDeps,
-) -> anyhow::Result<Option<tollgate_proxy::EdgeServer>> {
+) -> anyhow::Result<Option<tollgate_edge_host::EdgeServer>> {
     if edges.is_empty() {
         return Ok(None);
     }
-    let server = tollgate_proxy::EdgeServer::start(
+    let server = tollgate_edge_host::EdgeServer::start(
         edges,
         &config.listeners.edge_connection,
         options("edge", workers(config), parts.shares.edge),

@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use tollgate_api::socket::AdminSocket;
+use tollgate_admin_api::socket::AdminSocket;
 use tollgate_cluster::ClusterHandle;
 use tollgate_config::{Config, Domains};
 use tollgate_core::key::KeySecret;
@@ -236,7 +236,7 @@ fn local_config(file: &Config, member: Option<&str>, role: Role) -> Config {
 /// What operators call this process: as a member by its name, else by its host's.
 fn node_name(config: &Config, member: Option<&str>) -> String {
     let own = config.cluster.as_ref().and_then(|cluster| cluster.local_member(member).ok());
-    own.map_or_else(|| tollgate_proxy::host_name().to_string(), |(name, _)| name.to_owned())
+    own.map_or_else(|| tollgate_edge_host::host_name().to_string(), |(name, _)| name.to_owned())
 }
 
 /// A random key secret for a single node.

@@ -11,10 +11,10 @@ use tollgate_admin::Api;
 use tollgate_cluster::ReplicatedLedger;
 use tollgate_config::{Config, HealthPolicy};
 use tollgate_edge::RouteTable;
+use tollgate_edge_host::DecidedBy;
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::state::HealthState;
 use tollgate_listen::tls;
-use tollgate_proxy::DecidedBy;
 use tollgate_registry::Registry;
 use tollgate_registry::access::AccessControl;
 use tollgate_reload::{Reload, Role};
@@ -230,7 +230,7 @@ fn announce(state: &HealthState, addresses: &Addresses) {
         ("http", http.map(|http| http.to_string())),
         ("admin", Some(admin.to_string())),
     ];
-    let edges = tollgate_proxy::LISTENER_NAMES
+    let edges = tollgate_edge_host::LISTENER_NAMES
         .into_iter()
         .zip(edge.iter().map(|edge| Some(edge.to_string())));
     for (listener, address) in all.into_iter().chain(edges) {
@@ -257,7 +257,7 @@ async fn print_banner(
         Demo::create_keys(registry, &active.authorization.issuing, decider.clock().wall()).await?;
     // Whoever started the demo owns its admin socket, and is to try every button.
     let owner = rustix::process::getuid().as_raw();
-    let link = api.dashboard_url(owner, tollgate_api::role::Role::Operator)?;
+    let link = api.dashboard_url(owner, tollgate_admin_api::role::Role::Operator)?;
     // Whoever closed standard output does not want the banner.
     let _ = std::io::stdout().write_all(banner::text(addresses, &keys, &link).as_bytes());
     Ok(Some((demo, keys)))

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use tollgate_api::socket::{self, AdminSocket, SocketError};
+use tollgate_admin_api::socket::{self, AdminSocket, SocketError};
 use tollgate_config::Config;
 use tollgate_runtime::listen;
 use tollgate_runtime::stream::Listener;

@@ -25,7 +25,7 @@ const TOPICS: [(&str, &[&str]); 9] = [
         "Edge and rollouts",
         &[
             "edge/",
-            "server/proxy/",
+            "server/edge-host/",
             "server/service/src/edge_control/",
             "server/service/src/rollouts/",
         ],

@@ -71,7 +71,7 @@ mod tests {
     fn included_files_must_be_tracked() {
         let text = "m!(include_str!(\"../../../docs/a.md\"));\nm!(include_bytes!(\"b.bin\"));\n\
                     include!(\"c.rs\");";
-        assert_eq!(lines("server/api/src/lib.rs", text), [3, 2]);
+        assert_eq!(lines("server/admin-api/src/lib.rs", text), [3, 2]);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //! Samples only say which counters to look at. Their figures are the ledger's, so a reset shows at
 //! once. A denial keeps a counter on the list for some seconds, whatever it has left.
 
-use tollgate_api::view::{EntryView, NearCounter};
+use tollgate_admin_api::view::{EntryView, NearCounter};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::Key;
 use tollgate_core::limit::Quota;

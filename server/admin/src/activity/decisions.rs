@@ -1,6 +1,6 @@
 //! Filters this node's rings of decisions and events.
 
-use tollgate_api::view::{Activity, DecisionRow, EntryView, EventRow};
+use tollgate_admin_api::view::{Activity, DecisionRow, EntryView, EventRow};
 use tollgate_core::plan::Label;
 use tollgate_telemetry::activity::{Collected, DecisionSample, Event, Subject};
 use tollgate_telemetry::time_format::{self, rfc3339_millis};

@@ -21,7 +21,7 @@ use http_body_util::StreamBody;
 use parking_lot::Mutex;
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
-use tollgate_api::view::Activity;
+use tollgate_admin_api::view::Activity;
 use tollgate_core::escape;
 use tollgate_core::time::{Monotonic, saturating_nanos};
 use tollgate_runtime::drain::DrainSignal;

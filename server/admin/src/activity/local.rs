@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tollgate_api::view::{
+use tollgate_admin_api::view::{
     Activity, EdgeRow, EdgeStatus, KeyHits, LimitTraffic, NodeRow, RouteRow, TrafficRow,
 };
 use tollgate_core::decision::Modes;

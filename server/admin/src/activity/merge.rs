@@ -3,7 +3,7 @@
 use std::cmp::{Ordering, Reverse};
 use std::collections::BTreeSet;
 
-use tollgate_api::view::{
+use tollgate_admin_api::view::{
     Activity, BreakerRow, EdgeRow, EdgeStatus, EndpointRow, KeyHits, LimitTraffic, NearCounter,
     TrafficRow,
 };

@@ -16,7 +16,7 @@ mod tests;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tollgate_api::view::{Activity, NodeRow};
+use tollgate_admin_api::view::{Activity, NodeRow};
 use tollgate_raft::node::Inspection;
 
 pub(crate) use self::feed::{Feed, is_requested};

@@ -1,6 +1,6 @@
 //! The parameters of `GET /v1/activity`.
 
-use tollgate_api::query::encode;
+use tollgate_admin_api::query::encode;
 use tollgate_telemetry::activity::{Api, Verdict};
 
 use super::cursor::Cursor;

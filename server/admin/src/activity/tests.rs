@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use tollgate_api::query::encode;
-use tollgate_api::view::{Activity, EdgeRow};
+use tollgate_admin_api::query::encode;
+use tollgate_admin_api::view::{Activity, EdgeRow};
 use tollgate_testing::block_on::BlockOn as _;
 
 use super::{ActivityQuery, merge};
@@ -49,7 +49,7 @@ fn reset_counter_leaves_the_list() {
     let fixture = Fixture::new();
     fixture.decide("ann", 6);
     let key = read(&fixture, "show=counters").counters[0].key.clone();
-    let key = tollgate_api::query::parse_key(&key).unwrap();
+    let key = tollgate_admin_api::query::parse_key(&key).unwrap();
     fixture.decider.reset_key(key, Default::default()).block_on().unwrap();
     assert_eq!(read(&fixture, "show=counters").counters, []);
 }

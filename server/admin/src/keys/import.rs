@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tollgate_api::keys::{IMPORTED_MAX, validate_key_text};
-use tollgate_api::view::KeysImported;
+use tollgate_admin_api::keys::{IMPORTED_MAX, validate_key_text};
+use tollgate_admin_api::view::KeysImported;
 use tollgate_auth::{ApiKey, KeyStatus};
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};

@@ -5,8 +5,8 @@ pub(crate) mod request;
 
 use std::time::Duration;
 
-use tollgate_api::keys::ROTATION_OVERLAP_MAX;
-use tollgate_api::view::{KeyChanged, KeyIssued, KeyRow, Keys, SecretRow};
+use tollgate_admin_api::keys::ROTATION_OVERLAP_MAX;
+use tollgate_admin_api::view::{KeyChanged, KeyIssued, KeyRow, Keys, SecretRow};
 use tollgate_auth::{ApiKey, KeyStatus, QuotaOverride};
 use tollgate_config::Rate;
 use tollgate_core::time::Wall;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde::Deserialize;
 #[cfg(test)]
-use tollgate_api::keys::ROTATION_OVERLAP_MAX;
-use tollgate_api::keys::{validate_count, validate_field};
+use tollgate_admin_api::keys::ROTATION_OVERLAP_MAX;
+use tollgate_admin_api::keys::{validate_count, validate_field};
 use tollgate_auth::{KeyStatus, QuotaOverride, RouteLimit};
 use tollgate_config::Rate;
 use tollgate_core::time::Wall;

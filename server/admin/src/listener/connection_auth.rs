@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::HeaderMap;
-use tollgate_api::role::Role;
+use tollgate_admin_api::role::Role;
 use tollgate_listen::tls::PeerCertificate;
 use tollgate_registry::access::{AccessControl, AccessError, Caller, PeerIdentity};
 

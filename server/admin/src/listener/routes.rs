@@ -9,7 +9,7 @@ use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Version};
 use hyper::body::Incoming;
 use metrics_exporter_prometheus::PrometheusHandle;
-use tollgate_api::openapi;
+use tollgate_admin_api::openapi;
 use tollgate_listen::budget::{MemoryBudget, MeteredBody};
 use tollgate_listen::call_peer;
 use tollgate_proto::grpc::reject_non_grpc;

@@ -1,7 +1,7 @@
 //! Recent activity, and links to the dashboard.
 
 use serde_json::{Value, json};
-use tollgate_api::view;
+use tollgate_admin_api::view;
 use tollgate_telemetry::activity::Api;
 
 use super::admin::OperationBuilder;

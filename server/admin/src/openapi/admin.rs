@@ -2,7 +2,7 @@
 
 use schemars::JsonSchema;
 use serde_json::{Map, Value, json};
-use tollgate_api::view;
+use tollgate_admin_api::view;
 
 use super::operation::{Operation, STALE_TOKENS, Security, json_response};
 use super::schemas::Schemas;

@@ -1,7 +1,7 @@
 //! Public plain-text endpoints: probes and metrics.
 
 use serde_json::{Map, json};
-use tollgate_api::openapi::PATH;
+use tollgate_admin_api::openapi::PATH;
 
 use super::operation::{Operation, Security};
 

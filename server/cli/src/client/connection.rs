@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use rustls::ClientConfig;
-use tollgate_api::socket::{default_path, usable_path};
+use tollgate_admin_api::socket::{default_path, usable_path};
 use tollgate_listen::tls::{ClientTls, KeyPairFiles};
 
 use super::endpoint::Endpoint;
@@ -133,7 +133,7 @@ impl ConnectionArgs {
     }
 }
 
-fn refused(error: tollgate_api::socket::SocketError) -> CliError {
+fn refused(error: tollgate_admin_api::socket::SocketError) -> CliError {
     CliError::new(Cause::NotAdmitted, error, next::ENDPOINT)
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use http::Method;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use tollgate_api::query::encode;
+use tollgate_admin_api::query::encode;
 
 use super::{AdminClient, Session, Watch};
 use crate::error::CliError;

@@ -18,7 +18,7 @@ use http::{Method, StatusCode};
 use serde::de::DeserializeOwned;
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tollgate_api::view::ErrorBody;
+use tollgate_admin_api::view::ErrorBody;
 
 use self::connection::{ConnectionArgs, ConnectionConfig};
 use self::endpoint::Endpoint;

@@ -15,7 +15,7 @@ use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::TlsConnector;
-use tollgate_api::socket;
+use tollgate_admin_api::socket;
 use tollgate_listen::tls;
 use tollgate_runtime::dns::{self, Name};
 

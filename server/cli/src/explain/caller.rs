@@ -1,7 +1,7 @@
 //! The flags with which `tollgate explain --url` assumes an identity.
 
 use clap::Args;
-use tollgate_api::view::CallerView;
+use tollgate_admin_api::view::CallerView;
 
 use crate::keys::parse_quota;
 

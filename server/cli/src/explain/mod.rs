@@ -5,7 +5,9 @@ mod request;
 
 use clap::{ArgGroup, Args};
 use serde_json::json;
-use tollgate_api::view::{Counters, EntryView, Explained, ExplainedDescriptor, ExplainedRequest};
+use tollgate_admin_api::view::{
+    Counters, EntryView, Explained, ExplainedDescriptor, ExplainedRequest,
+};
 
 use self::request::RequestArgs;
 use super::client::AdminClient;

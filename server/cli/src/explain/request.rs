@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use clap::Args;
 use serde_json::json;
-use tollgate_api::view::{
+use tollgate_admin_api::view::{
     ChosenView, ExplainInput, ExplainedRequest, HeaderInput, LegView, MetCounter,
 };
 

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
-use tollgate_api::keys::{validate_count, validate_field, validate_key_text};
-use tollgate_api::placeholder::Placeholder;
+use tollgate_admin_api::keys::{validate_count, validate_field, validate_key_text};
+use tollgate_admin_api::placeholder::Placeholder;
 use tollgate_config::{Issue, Issues, Report, excerpt};
 
 /// Keys of one file.

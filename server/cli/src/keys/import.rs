@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use serde_json::json;
-use tollgate_api::keys::IMPORTED_MAX;
-use tollgate_api::view::KeysImported;
+use tollgate_admin_api::keys::IMPORTED_MAX;
+use tollgate_admin_api::view::KeysImported;
 use tollgate_core::time::{Clock as _, NANOS_PER_SECOND};
 use tollgate_runtime::clock::SystemClock;
 

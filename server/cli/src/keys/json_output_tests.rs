@@ -1,6 +1,6 @@
 //! Pins the `-o json` fields of keys, revocations and usage, which are API.
 
-use tollgate_api::view::{
+use tollgate_admin_api::view::{
     KeyChanged, KeyIssued, KeyRow, Keys, RevocationRow, Revocations, SecretRow, Usage, UsageRow,
 };
 

@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::{Value, json};
-use tollgate_api::keys::ROTATION_OVERLAP_MAX;
-use tollgate_api::query::encode;
-use tollgate_api::view::{KeyChanged, KeyIssued, KeyRow, Keys};
+use tollgate_admin_api::keys::ROTATION_OVERLAP_MAX;
+use tollgate_admin_api::query::encode;
+use tollgate_admin_api::view::{KeyChanged, KeyIssued, KeyRow, Keys};
 
 use self::help::{
     AFTER_HELP, CREATE_HELP, FORGET_HELP, IMPORT_HELP, LIST_HELP, RESUME_HELP, REVOKE_HELP,

@@ -1,6 +1,6 @@
 //! Human-readable output for API keys.
 
-use tollgate_api::view::{KeyChanged, KeyIssued, KeyRow, Keys};
+use tollgate_admin_api::view::{KeyChanged, KeyIssued, KeyRow, Keys};
 
 use crate::output::{Cell, Style, Table, Tone, cell, sanitize};
 

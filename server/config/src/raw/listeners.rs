@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tollgate_api::role::{Permission, Role};
+use tollgate_admin_api::role::{Permission, Role};
 
 use super::{RawEdgeListener, RawForwardAuth};
 use crate::quantity::HumanDuration;

@@ -4,7 +4,7 @@
 use std::io::Read as _;
 use std::path::Path;
 
-use tollgate_api::placeholder::Placeholder;
+use tollgate_admin_api::placeholder::Placeholder;
 use tollgate_listen::secret_permissions;
 use tollgate_runtime::files::open_regular;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tollgate_core::time::{ManualClock, Wall};
 
-use tollgate_api::role::{PermissionSet, Role};
+use tollgate_admin_api::role::{PermissionSet, Role};
 
 use super::*;
 

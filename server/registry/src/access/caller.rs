@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use tollgate_api::role::{Permission, PermissionSet, Role};
+use tollgate_admin_api::role::{Permission, PermissionSet, Role};
 
 /// A caller and its privileges.
 ///

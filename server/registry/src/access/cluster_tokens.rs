@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tollgate_api::role::{Permission, Role};
-use tollgate_api::tokens::is_valid_name;
+use tollgate_admin_api::role::{Permission, Role};
+use tollgate_admin_api::tokens::is_valid_name;
 use tollgate_auth::ApiKeyStore as _;
 use tollgate_proto::records::AdminToken;
 use tollgate_raft::node::WriteError;

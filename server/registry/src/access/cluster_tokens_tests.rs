@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use tollgate_api::role::PermissionSet;
+use tollgate_admin_api::role::PermissionSet;
 use tollgate_core::time::{Clock, ManualClock};
 use tollgate_testing::block_on::BlockOn as _;
 

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use tollgate_api::role::{Permission, Role};
-use tollgate_api::tokens::is_valid_name;
+use tollgate_admin_api::role::{Permission, Role};
+use tollgate_admin_api::tokens::is_valid_name;
 use tollgate_auth::minted::is_id;
 
 use super::token::Digest;

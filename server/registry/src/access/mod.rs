@@ -24,7 +24,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue};
-use tollgate_api::role::{ListenerPermissions, Permission};
+use tollgate_admin_api::role::{ListenerPermissions, Permission};
 use tollgate_config::CertificateRole;
 use tollgate_core::plan::is_unprintable;
 use tollgate_core::time::{Clock, NANOS_PER_SECOND};

@@ -11,7 +11,7 @@ use std::time::Duration;
 use http::HeaderMap;
 use http::header::COOKIE;
 use parking_lot::Mutex;
-use tollgate_api::role::Role;
+use tollgate_admin_api::role::Role;
 use tollgate_core::time::Monotonic;
 
 use super::token::Digest;

@@ -1,7 +1,7 @@
 //! Signs browsers in to the dashboard, with a one-time link or a token, and out again.
 
 use http::HeaderMap;
-use tollgate_api::role::Role;
+use tollgate_admin_api::role::Role;
 
 use super::sessions::{Grant, SessionSecret};
 use super::token::Token;

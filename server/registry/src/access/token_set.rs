@@ -69,7 +69,7 @@ pub(super) fn is_tombstone_expired(expiry: Option<u64>, now: u64) -> bool {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use tollgate_api::role::PermissionSet;
+    use tollgate_admin_api::role::PermissionSet;
 
     use super::*;
     use crate::access::token::Digest;

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
-use tollgate_api::role::{PermissionSet, Role};
-use tollgate_api::tokens::{InvalidName, TTL_MAX, is_valid_name};
+use tollgate_admin_api::role::{PermissionSet, Role};
+use tollgate_admin_api::tokens::{InvalidName, TTL_MAX, is_valid_name};
 use tollgate_raft::node::WriteError;
 
 use super::caller::AuthnError;

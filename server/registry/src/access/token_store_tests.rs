@@ -1,6 +1,6 @@
 //! Tests of token creation, lookup, expiry and revocation.
 
-use tollgate_api::tokens::NAME_BYTES_MAX;
+use tollgate_admin_api::tokens::NAME_BYTES_MAX;
 
 use super::*;
 

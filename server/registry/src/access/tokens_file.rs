@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
-use tollgate_api::tokens::NAME_BYTES_MAX;
+use tollgate_admin_api::tokens::NAME_BYTES_MAX;
 use tollgate_runtime::files::open_regular;
 use tollgate_runtime::private_fs;
 

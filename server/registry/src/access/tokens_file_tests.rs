@@ -2,7 +2,7 @@
 
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 
-use tollgate_api::role::{Permission, Role};
+use tollgate_admin_api::role::{Permission, Role};
 
 use super::*;
 use crate::access::token::Token;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use http::HeaderValue;
 use http::header::AUTHORIZATION;
-use tollgate_api::role::{ListenerPermissions, Permission};
+use tollgate_admin_api::role::{ListenerPermissions, Permission};
 use tollgate_core::descriptor::{Descriptor, Entry, INLINE_DOMAIN, Request as CoreRequest};
 use tollgate_core::plan::Plan;
 use tollgate_proto::agent::agents_server::Agents;

@@ -9,7 +9,7 @@ use http::{HeaderValue, Uri};
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
-use tollgate_api::role::Permission;
+use tollgate_admin_api::role::Permission;
 use tollgate_config::{Agent, BearerToken};
 use tollgate_core::lease::Grant;
 use tollgate_core::limit::Quota;

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use http::HeaderValue;
-use tollgate_api::role::{ListenerPermissions, Permission};
+use tollgate_admin_api::role::{ListenerPermissions, Permission};
 use tollgate_core::decision::Code;
 use tollgate_core::descriptor::{Charge, Descriptor, Override, Request};
 use tollgate_core::limit::NAMED_DOMAIN;

@@ -10,7 +10,7 @@ use http::HeaderValue;
 use http::header::AUTHORIZATION;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
-use tollgate_api::role::{ListenerPermissions, Permission};
+use tollgate_admin_api::role::{ListenerPermissions, Permission};
 use tollgate_config::cluster::PeerSecret;
 use tollgate_core::plan::is_unprintable;
 use tollgate_core::time::{Clock, Monotonic};

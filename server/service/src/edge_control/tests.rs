@@ -9,7 +9,7 @@ use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-use tollgate_api::role::{ListenerPermissions, Permission, PermissionSet};
+use tollgate_admin_api::role::{ListenerPermissions, Permission, PermissionSet};
 use tollgate_config::cluster::PeerSecret;
 use tollgate_core::time::Clock as _;
 use tollgate_core::traffic::Phase;

@@ -9,7 +9,7 @@ use http::{HeaderMap, Request};
 use tokio::net::UnixStream;
 use tokio::runtime::LocalOptions;
 use tokio::task::JoinSet;
-use tollgate_api::role::{ListenerPermissions, PermissionSet};
+use tollgate_admin_api::role::{ListenerPermissions, PermissionSet};
 use tollgate_core::time::Clock;
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::tls::TlsAcceptor;

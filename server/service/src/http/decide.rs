@@ -7,7 +7,7 @@ use http::header::WWW_AUTHENTICATE;
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode};
 use ipnet::IpNet;
-use tollgate_api::openapi;
+use tollgate_admin_api::openapi;
 use tollgate_auth::{Denial, DenialKind, network_contains};
 use tollgate_listen::call_peer;
 use tollgate_listen::state::HealthState;

@@ -82,7 +82,7 @@ mod tests {
     use std::pin::pin;
     use std::task::{Context, Waker};
 
-    use tollgate_api::role::PermissionSet;
+    use tollgate_admin_api::role::PermissionSet;
     use tollgate_proto::v1::Verdict;
     use tollgate_proto::v1::check_result::Outcome;
 

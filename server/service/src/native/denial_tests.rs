@@ -1,6 +1,6 @@
 //! A denial reports the remaining hits and whether waiting helps.
 
-use tollgate_api::role::PermissionSet;
+use tollgate_admin_api::role::PermissionSet;
 use tollgate_proto::v1::CheckBatchRequest;
 use tollgate_proto::v1::check_result::Outcome;
 use tollgate_testing::block_on::BlockOn as _;

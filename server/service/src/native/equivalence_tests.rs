@@ -1,7 +1,7 @@
 //! A single node and a replicated ledger must respond identically to the same calls.
 
 use proptest::prelude::*;
-use tollgate_api::role::PermissionSet;
+use tollgate_admin_api::role::PermissionSet;
 use tollgate_core::time::ManualClock;
 use tollgate_proto::v1::{
     CancelRequest, CheckBatchRequest, CommitRequest, Descriptors, InlineLimit, RefundRequest,

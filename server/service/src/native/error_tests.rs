@@ -1,6 +1,6 @@
 //! Tests of each reason's gRPC code, HTTP status and details.
 
-use tollgate_api::role::Permission;
+use tollgate_admin_api::role::Permission;
 use tollgate_registry::access::ForbiddenError;
 
 use super::*;

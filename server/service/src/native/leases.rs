@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use http::header::AUTHORIZATION;
 use ipnet::IpNet;
-use tollgate_api::role::Permission;
+use tollgate_admin_api::role::Permission;
 use tollgate_auth::network_contains;
 use tollgate_core::decision::{CurrentLimit, Modes};
 use tollgate_core::descriptor::Request as CoreRequest;

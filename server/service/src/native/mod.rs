@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use arc_swap::Guard;
 use http::{HeaderMap, HeaderValue};
-use tollgate_api::role::{ListenerPermissions, Permission};
+use tollgate_admin_api::role::{ListenerPermissions, Permission};
 use tollgate_core::descriptor::Request;
 use tollgate_core::time::Monotonic;
 use tollgate_proto::Bounds;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use tollgate_api::role::{PermissionSet, Role};
+use tollgate_admin_api::role::{PermissionSet, Role};
 use tollgate_config::{Config, ResponseOptions, ratelimit};
 use tollgate_core::command::CommandError;
 use tollgate_core::key::KeySecret;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tollgate_api::role::Permission;
+use tollgate_admin_api::role::Permission;
 use tollgate_core::descriptor::Request;
 use tollgate_core::key::ReservationId;
 use tollgate_core::plan::Plan;

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
-use tollgate_api::role::PermissionSet;
+use tollgate_admin_api::role::PermissionSet;
 use tollgate_proto::v1::Verdict;
 use tollgate_proto::v1::check_result::Outcome;
 use tollgate_runtime::drain::Drain;
