@@ -1,4 +1,4 @@
-// An operator's visit to the dashboard. `tests/suites/dashboard.rs` starts the nodes, and describes
+// An operator's visit to the dashboard. `tests/suites/admin/dashboard.rs` starts the nodes, and describes
 // them in TOLLGATE_SCENARIO. Times are printed and never asserted, since the machine may be busy.
 
 const assert = require("node:assert/strict");

@@ -14,7 +14,7 @@ use tollgate_tests::{binary, skip, terminal};
 
 use self::blocks::{Block, Kind};
 use self::runner::{Dependencies, PageRunner};
-use crate::deploy::OPEN_LISTENER;
+use crate::deploy::files::OPEN_LISTENER;
 
 /// What a fragment about `cluster` leaves out.
 const CLUSTER: &str = "cluster:

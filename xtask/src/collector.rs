@@ -1,7 +1,7 @@
 //! `cargo xtask collector`: the OTLP exporter against a real OpenTelemetry Collector.
 //!
 //! The Collector is built from its Go modules, which takes too long for `ci`. The checks are in
-//! `tests/suites/otlp/collector.rs`.
+//! `tests/suites/telemetry/otlp/collector.rs`.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -15,7 +15,7 @@ use crate::{process, test};
 const VARIABLE: &str = "TOLLGATE_COLLECTOR";
 
 /// The Collector's Go module, relative to the root.
-const SOURCE: &str = "tests/suites/otlp/collector";
+const SOURCE: &str = "tests/suites/telemetry/otlp/collector";
 
 /// Builds the Collector and runs the tests that need it.
 pub(crate) fn run(workspace: &Workspace) -> Result<()> {
@@ -25,7 +25,7 @@ pub(crate) fn run(workspace: &Workspace) -> Result<()> {
     };
     test::build()?;
     let mut tests = Command::new(test::program(&["--test", "suites"], "suites")?);
-    tests.arg("otlp::collector::").env(VARIABLE, collector);
+    tests.arg("telemetry::otlp::collector::").env(VARIABLE, collector);
     process::run(tests.env("TOLLGATE_BIN", test::binary(workspace, "debug", "tollgate")))
 }
 

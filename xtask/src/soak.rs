@@ -2,7 +2,7 @@
 //! real nodes under load and faults, or while their groups change leaders, for long.
 //!
 //! The soak is a test of the suites, so that it has their harness and a short one runs with them;
-//! this builds it and says for how long. What must hold is in `tests/suites/cluster_soak.rs`.
+//! this builds it and says for how long. What must hold is in `tests/suites/cluster/soak.rs`.
 
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::process::{Command, ExitCode};
@@ -19,8 +19,8 @@ const MINUTES_MAX: u64 = 7 * 24 * 60;
 
 const DURABILITIES: [&str; 3] = ["memory", "os", "disk"];
 
-const TEST: &str = "cluster_soak::cluster_survives_seeded_faults";
-const HANDOVERS_TEST: &str = "cluster_handover::no_call_fails_while_leaders_change";
+const TEST: &str = "cluster::soak::cluster_survives_seeded_faults";
+const HANDOVERS_TEST: &str = "cluster::handover::no_call_fails_while_leaders_change";
 
 /// The parsed arguments.
 #[derive(Debug, PartialEq)]

@@ -14,7 +14,7 @@ use tollgate_tests::{binary, http};
 
 use super::records::{summary, wait_everywhere};
 use crate::cluster::LIMITS;
-use crate::edge_standalone::StandaloneEdge;
+use crate::edge::standalone::StandaloneEdge;
 
 /// Requests that the limit admits.
 const LIMIT: usize = 5;

@@ -14,9 +14,9 @@ use tollgate_tests::released::versions;
 
 use super::records::{summary, wait_everywhere};
 use crate::cluster::LIMITS;
-use crate::cluster_callers::{Callers, TIMEOUT};
-use crate::cluster_faults::hits;
-use crate::cluster_rejoin::durability_keys;
+use crate::cluster::callers::{Callers, TIMEOUT};
+use crate::cluster::faults::hits;
+use crate::cluster::rejoin::durability_keys;
 
 /// `orders` is never spent, so that every call is counted; `slide` is spent all the time.
 const SECTIONS: &str = "

@@ -1,0 +1,15 @@
+//! The admin API, the command line and the dashboard, and who may use them.
+
+mod access;
+mod access_fixture;
+mod access_table;
+mod activity;
+mod certificates;
+mod cluster_tokens;
+mod command_line;
+mod dashboard;
+mod floods;
+mod grpc;
+mod operators;
+mod private_files;
+mod schemathesis;

@@ -1,0 +1,113 @@
+//! nginx, Traefik and Caddy each protect an upstream through Tollgate's forward auth.
+//!
+//! `identity_headers.rs` has what they let through of a client's headers.
+
+use anyhow::ensure;
+use serde_json::json;
+use tollgate_tests::issuer::Issuer;
+use tollgate_tests::proxy::{Kind, Proxy};
+use tollgate_tests::tollgate::Tollgate;
+use tollgate_tests::upstream::Upstream;
+
+use crate::auth::fixture::{node, single_header};
+use crate::auth::proxy_configs::{ConfigureFn, ProxyAddresses, caddy, nginx, traefik};
+
+/// Protects an upstream and sends requests as each kind of client.
+async fn expect_protected(name: &str, kind: Kind, arrange: ConfigureFn) -> anyhow::Result<()> {
+    let Some(program) = kind.or_skip(name) else { return Ok(()) };
+    let issuer = Issuer::new("k1")?;
+    let started = node(&issuer)?.http("forward_auth: {proxies: [127.0.0.1]}").start();
+    let node: Tollgate = started.await?;
+    let upstream = Upstream::start().await?;
+    let (tollgate, behind) = (node.http_addr(), upstream.address());
+    let proxy = Proxy::start(&program, |dir, proxy| {
+        arrange(dir, ProxyAddresses { proxy, tollgate, upstream: behind })
+    });
+    let proxy = proxy.await?;
+    let ann = format!("Bearer {}", issuer.token("ann", &json!({"roles": ["admin"]}))?);
+    let bob = format!("Bearer {}", issuer.token("bob", &json!({}))?);
+    for (path, credential, user, role) in [
+        ("/orders/7?x=1", &*ann, Some("ann"), Some("admin")),
+        ("/admin/x", &ann, Some("ann"), Some("admin")),
+        ("/orders/7", &bob, Some("bob"), None),
+        ("/open/x", "", None, None),
+    ] {
+        let headers = [("authorization", credential)];
+        let headers = if credential.is_empty() { &[][..] } else { &headers };
+        let response = proxy.get(path, headers).await?;
+        ensure!(response.status == 200, "{kind:?} {path}: {response:?}");
+        let head = upstream.take_last()?;
+        let header =
+            |name| single_header(&head, name).map(|value| value.filter(|value| !value.is_empty()));
+        assert_eq!((header("x-user-id")?, header("x-user-role")?), (user, role), "{kind:?} {path}");
+        assert_eq!(head.uri, path);
+    }
+    let before = upstream.received();
+    for (path, credential, status) in [
+        ("/orders/7", "", 401),
+        ("/orders/7", "Bearer x", 401),
+        ("/admin/x", &*bob, 403),
+        ("/closed", &*ann, 403),
+    ] {
+        let headers = [("authorization", credential)];
+        let headers = if credential.is_empty() { &[][..] } else { &headers };
+        let response = proxy.get(path, headers).await?;
+        ensure!(response.status == status, "{kind:?} {path}: not {status} but {response:?}");
+    }
+    // Path traversal: some proxies normalize it first, and none lets it pass.
+    for path in ["/open/../closed", "/open/%2e%2e/closed", "/open/..%2fclosed", "//closed"] {
+        let response = proxy.get(path, &[("authorization", &ann)]).await?;
+        ensure!(response.status.is_client_error(), "{kind:?} {path}: {response:?}");
+    }
+    assert_eq!(upstream.received(), before, "{kind:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn nginx_protects_an_upstream() -> anyhow::Result<()> {
+    expect_protected("auth::forward_auth::nginx_protects_an_upstream", Kind::Nginx, nginx).await
+}
+
+/// nginx accepts only 401 and 403, yet still reports a spent limit.
+#[tokio::test]
+async fn nginx_sends_retry_after() -> anyhow::Result<()> {
+    let name = "auth::forward_auth::nginx_sends_retry_after";
+    let Some(program) = Kind::Nginx.or_skip(name) else { return Ok(()) };
+    let sections = "
+limits: {few: {by: [ip], limit: 2, window: 365d}}
+routes:
+  - {id: few, match: {path: /few}, require: none, limits: [few]}
+  - {id: open, match: {path: /open/*}, require: none}
+";
+    let node = Tollgate::builder().http("forward_auth: {proxies: [127.0.0.1]}").sections(sections);
+    let node = node.start().await?;
+    let upstream = Upstream::start().await?;
+    let (tollgate, behind) = (node.http_addr(), upstream.address());
+    let proxy = Proxy::start(&program, |dir, proxy| {
+        nginx(dir, ProxyAddresses { proxy, tollgate, upstream: behind })
+    });
+    let proxy = proxy.await?;
+    for status in [200, 200, 429] {
+        let response = proxy.get("/few", &[]).await?;
+        ensure!(response.status == status, "not {status} but {response:?}");
+        ensure!(response.headers.contains_key("retry-after") == (status == 429), "{response:?}");
+        ensure!(response.headers.contains_key("x-should-retry") == (status == 429), "{response:?}");
+    }
+    let response = proxy.get("/nowhere", &[]).await?;
+    ensure!(
+        response.status == 403 && !response.headers.contains_key("retry-after"),
+        "{response:?}"
+    );
+    Ok(())
+}
+
+#[tokio::test]
+async fn traefik_protects_an_upstream() -> anyhow::Result<()> {
+    expect_protected("auth::forward_auth::traefik_protects_an_upstream", Kind::Traefik, traefik)
+        .await
+}
+
+#[tokio::test]
+async fn caddy_protects_an_upstream() -> anyhow::Result<()> {
+    expect_protected("auth::forward_auth::caddy_protects_an_upstream", Kind::Caddy, caddy).await
+}

@@ -1,0 +1,15 @@
+//! Authentication and authorization, through ext_authz and forward auth.
+
+mod api_key_guessing;
+pub(crate) mod api_keys;
+mod attacks;
+mod claims;
+mod ext_authz;
+pub(crate) mod fixture;
+mod forward_auth;
+mod identity_headers;
+mod jwks;
+mod jwt_differential;
+mod proxy_configs;
+mod route_limits;
+mod token_binding;

@@ -1,0 +1,15 @@
+//! The client crate, the agent, and their leases.
+
+mod agent;
+mod agent_http;
+mod errors;
+mod example;
+pub(crate) mod failover;
+mod failover_callers;
+mod fake_parity;
+mod in_process;
+mod language_examples;
+mod lease_budgets;
+pub(crate) mod lease_fixture;
+mod leases;
+mod node_choice;

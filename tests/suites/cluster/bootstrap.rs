@@ -1,0 +1,135 @@
+//! Cluster bootstrap with nodes that start together, late or twice, or survive alone.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use tollgate_client::{Check, Decide as _};
+use tollgate_tests::cluster::{Cluster, NAMES};
+use tollgate_tests::process::{Process, Signal};
+use tollgate_tests::startup::events;
+use tollgate_tests::wait::{self, Probe};
+
+use crate::cluster::callers::{Callers, node_client};
+use crate::cluster::faults::hits;
+use crate::cluster::{LIMITS, SECTIONS};
+
+/// From a process's start to its log line about the cluster.
+const LOG_TIMEOUT: Duration = Duration::from_secs(20);
+
+fn check() -> Check {
+    Check::limit("costly").value("client", "everybody")
+}
+
+/// The id of the one cluster that all nodes belong to.
+fn cluster_id(cluster: &Cluster) -> anyhow::Result<String> {
+    let mut ids = BTreeSet::new();
+    for node in cluster.nodes() {
+        let status = node.status()?;
+        ensure!(status["members"].as_array().is_some_and(|members| members.len() == 3), "{status}");
+        ids.insert(status["cluster"].as_str().context("no cluster")?.to_owned());
+    }
+    let id = ids.pop_first().context("no nodes")?;
+    ensure!(ids.is_empty(), "{ids:?} beside {id}");
+    Ok(id)
+}
+
+/// Waits until a process has logged this event with this word in it.
+pub(crate) async fn wait_logged(process: &Process, event: &str, text: &str) -> anyhow::Result<()> {
+    wait::until(&format!("`{event}` with `{text}`"), LOG_TIMEOUT, async || {
+        let is_logged = events(process, event).iter().any(|event| event.to_string().contains(text));
+        if is_logged { Probe::Ready(()) } else { Probe::NotYet(process.log_tail()) }
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn any_start_order_forms_one_cluster() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(LIMITS, SECTIONS).await?;
+    let mut seen = BTreeSet::from([cluster_id(&cluster)?]);
+    for late in NAMES {
+        for is_late in [false, true] {
+            NAMES.into_iter().try_for_each(|name| cluster.kill(name))?;
+            let others = NAMES.into_iter().filter(|name| !is_late || *name != late);
+            let launched = others.map(|name| Ok((name, cluster.launch(name)?)));
+            let launched = launched.collect::<anyhow::Result<Vec<_>>>()?;
+            let mut last = None;
+            if is_late {
+                for (_, process) in &launched {
+                    wait_logged(process, "cluster_awaited", late).await?;
+                }
+                last = Some((late, cluster.launch(late)?));
+            }
+            for (name, process) in launched.into_iter().chain(last) {
+                cluster.rejoin(name, process).await?;
+            }
+            ensure!(seen.insert(cluster_id(&cluster)?), "a cluster of nodes that forgot it");
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn duplicate_node_name_is_refused() -> anyhow::Result<()> {
+    let cluster = Cluster::start(LIMITS, SECTIONS).await?;
+    let history = Callers::new(&cluster, 2)?.run(check, 20).await?;
+    // It cannot contact its namesake, whose address it lacks, so another node must lead.
+    let leader = cluster.leader(0, "").await?;
+    let name = NAMES.into_iter().find(|name| *name != leader).context("one node")?;
+    // By the same file but for where it listens, as on another machine.
+    let (mut config, mut elsewhere) = (fs::read_to_string(cluster.config_file(name))?, None);
+    for line in config.clone().lines().filter(|line| line.trim_start().starts_with("listen:")) {
+        let own = line.split('"').nth(1).context("no address")?;
+        let port = std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
+        config = config.replace(own, &port);
+        elsewhere = Some(port);
+    }
+    ensure!(elsewhere.is_some(), "{config}");
+    fs::write(cluster.config_file("second"), config)?;
+    let second = cluster.launch_with_config(name, "second")?;
+    wait_logged(&second, "cluster_refused", "two processes have its name").await?;
+    let first = cluster.nodes().iter().find(|node| node.name() == name).context("no first")?;
+    wait_logged(first.process(), "peer_complains", "another process has the name of this node")
+        .await?;
+    ensure!(events(&second, "ready").is_empty(), "{}", second.log_tail());
+    cluster.wait_healthy().await?;
+    history.expect_counted(hits(&cluster, "costly")?)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lone_survivor_refuses_until_new_bootstrap() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(LIMITS, SECTIONS).await?;
+    let before = cluster_id(&cluster)?;
+    cluster.kill("a")?;
+    cluster.kill("b")?;
+    let alone = node_client(cluster.node("c")?)?;
+    let launched = [("a", cluster.launch("a")?), ("b", cluster.launch("b")?)];
+    for (_, process) in &launched {
+        wait_logged(process, "cluster_joining", "").await?;
+        let response = alone.check(&check()).await;
+        ensure!(response.is_err(), "nobody else remembers: {response:?}");
+    }
+    cluster.kill("c")?;
+    let last = ("c", cluster.launch("c")?);
+    for (name, process) in launched.into_iter().chain([last]) {
+        cluster.rejoin(name, process).await?;
+    }
+    ensure!(cluster_id(&cluster)? != before, "a cluster that nobody remembers");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn waiting_node_exits_on_signal() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(LIMITS, SECTIONS).await?;
+    NAMES.into_iter().try_for_each(|name| cluster.kill(name))?;
+    for signal in [Signal::Interrupt, Signal::Terminate] {
+        let mut process = cluster.launch("a")?;
+        wait_logged(&process, "alive", "").await?;
+        process.signal(signal)?;
+        let exit = process.wait_exit(LOG_TIMEOUT).await?;
+        // It must exit itself: a container's first process is not killed by the signal.
+        ensure!(exit.code() == Some(0), "{exit}\n{}", process.log_tail());
+    }
+    Ok(())
+}

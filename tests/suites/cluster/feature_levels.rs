@@ -1,0 +1,57 @@
+//! Mixed-version clusters: a newer feature level is used once all nodes support it.
+
+use anyhow::{Context as _, ensure};
+use tollgate_client::Check;
+use tollgate_tests::cluster::{Cluster, NAMES};
+use tollgate_tests::wait::{self, Probe};
+
+use crate::cluster::callers::Callers;
+use crate::cluster::faults::hits;
+use crate::cluster::{LIMITS, SECTIONS};
+
+/// Emulates the first version, which has one feature level.
+const OLD: &str = "  feature_level_max: 1\n";
+
+/// The newest that this version knows.
+pub(crate) const NEW: u64 = 8;
+
+const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
+
+fn check() -> Check {
+    Check::limit("costly").value("client", "everybody")
+}
+
+pub(crate) async fn wait_level(cluster: &Cluster, level: u64) -> anyhow::Result<()> {
+    for node in cluster.nodes() {
+        wait::until("a feature level", TIMEOUT, async || match node.status() {
+            Ok(status) if status["feature_level"] == level => Probe::Ready(()),
+            seen => Probe::NotYet(format!("{seen:?}")),
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rolling_upgrade_raises_feature_level() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start_with(OLD, LIMITS, SECTIONS).await?;
+    wait_level(&cluster, 1).await?;
+    let mut history = Callers::new(&cluster, 2)?.run(check, 20).await?;
+    for name in NAMES {
+        // Old and new nodes count as one.
+        let status = cluster.nodes().first().context("no node")?.status()?;
+        ensure!(status["feature_level"] == 1, "{status}");
+        cluster.edit_config(name, OLD, "")?;
+        cluster.stop(name).await?;
+        cluster.start_again(name).await?;
+        history.calls.extend(Callers::new(&cluster, 2)?.run(check, 20).await?.calls);
+    }
+    wait_level(&cluster, NEW).await?;
+    history.expect_counted(hits(&cluster, "costly")?)?;
+    // A downgrade is refused with an explanation.
+    cluster.edit_config("a", "  members:\n", &format!("{OLD}  members:\n"))?;
+    cluster.stop("a").await?;
+    let refused = cluster.start_again("a").await.err().context("it came back")?;
+    ensure!(format!("{refused:#}").contains(&format!("feature level {NEW}")), "{refused:#}");
+    Ok(())
+}

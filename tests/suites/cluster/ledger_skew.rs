@@ -1,0 +1,47 @@
+//! A cluster's counters that all fall into one group, because their first entry is constant.
+
+use std::ops::Range;
+
+use anyhow::ensure;
+use tollgate_client::{Check, Client, Decide as _, Descriptor};
+use tollgate_tests::cluster::{Cluster, NAMES};
+
+use crate::client::lease_fixture::builder;
+use crate::cluster::feature_levels::{NEW, wait_level};
+
+const OLD: &str = "  feature_level_max: 6\n";
+const LIMITS: &str = "
+domain: api
+descriptors:
+  - key: generic_key
+    descriptors: [{key: user, rate_limit: {unit: year, requests_per_unit: 9}}]
+";
+
+/// Charges a hundred users for each number, and returns the most that one of them has left.
+async fn charge(cluster: &Cluster, hundreds: Range<u32>) -> anyhow::Result<u32> {
+    let client: Client = builder(&[cluster.nodes()[0].addresses().decide]).build()?;
+    let mut most = 0;
+    for hundred in hundreds {
+        let user = |number| {
+            Descriptor::new([("generic_key", "login"), ("user", &format!("{hundred}-{number}"))])
+        };
+        let decision = client.check(&Check::descriptors("api", (0..100).map(user))).await?;
+        most = decision.statuses().iter().fold(most, |most, status| most.max(status.remaining));
+    }
+    Ok(most)
+}
+
+#[tokio::test]
+async fn upgraded_group_uses_the_whole_store() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start_with(OLD, LIMITS, "ledger: {keys_max: 6000}\n").await?;
+    charge(&cluster, 0..5).await?;
+    for name in NAMES {
+        cluster.edit_config(name, OLD, "")?;
+        cluster.stop(name).await?;
+        cluster.start_again(name).await?;
+    }
+    wait_level(&cluster, NEW).await?;
+    charge(&cluster, 5..40).await?;
+    ensure!(charge(&cluster, 0..40).await? == 7, "a user has a fresh quota");
+    Ok(())
+}

@@ -1,0 +1,10 @@
+//! Sources of configuration: files, environment variables and xDS.
+
+mod check;
+mod environment;
+mod references;
+mod reload;
+mod xds;
+mod xds_gateway;
+pub(crate) mod xds_node;
+pub(crate) mod xds_tls;

@@ -1,0 +1,11 @@
+//! The files in `deploy/`, the demo, and the ways in which a node is deployed.
+
+mod agent;
+mod compose;
+mod demo;
+mod envoy_example;
+mod envoy_gateway_pod;
+pub(crate) mod files;
+mod idle_memory;
+mod kubernetes;
+mod rolling_restart;

@@ -1,0 +1,84 @@
+//! Fixture: three nodes with edges, a limit, routes and a rollout, for what operators see of them.
+
+use std::fs;
+
+use tempfile::TempDir;
+use tollgate_tests::certificates::TestCa;
+use tollgate_tests::cluster::{Cluster, ClusterOptions, SECRET};
+use tollgate_tests::held_port::HeldPort;
+use tollgate_tests::upstream::Upstream;
+
+use crate::edge::standalone::StandaloneEdge;
+
+/// The domain `api` allows each `user` 3 hits.
+const LIMITS: &str =
+    "domain: api\ndescriptors: [{key: user, rate_limit: {unit: year, requests_per_unit: 3}}]";
+
+pub(crate) struct ObservedCluster {
+    pub(crate) cluster: Cluster,
+    pub(crate) shop: Upstream,
+    sections: String,
+    _next: Upstream,
+    /// A server of `flaky` that takes no connection.
+    _gone: HeldPort,
+}
+
+impl ObservedCluster {
+    /// Starts it, with TLS between the nodes if there is a CA.
+    pub(crate) async fn start(ca: Option<&TestCa>) -> anyhow::Result<Self> {
+        let (shop, next, gone) =
+            (Upstream::start().await?, Upstream::start().await?, HeldPort::any()?);
+        shop.set_body("[]");
+        let sections = format!(
+            "limits: {{plan: {{by: [client], rate: 1000/m}}}}
+providers: {{keys: {{api_key: {{}}}}}}
+upstreams:
+  shop: {{endpoints: ['{shop}']}}
+  next: {{endpoints: ['{}']}}
+  flaky: {{endpoints: ['{shop}', '{}'], balance: round_robin, breaker: {{failures: 3, open: 1s, open_max: 1s}}}}
+routes:
+  - {{id: orders, match: {{path: /orders}}, require: none, upstream: {{service: shop, sticky: none}}}}
+  - {{id: flaky, match: {{path: /flaky}}, require: none, upstream: {{service: flaky, breaker: {{open: 1s}}}}}}
+  - {{id: account, match: {{path: /account}}, require: keys, limits: [plan], upstream: {{service: shop}}}}
+  - {{id: home, match: {{path: /home}}, require: none, compose: {{legs: [{{name: news, service: shop, path: /news}}]}}}}
+rollouts: {{orders-2: {{routes: [orders], from: shop, to: next, steps: [50, 75, 100], interval: 1h}}}}",
+            next.address(),
+            gone.address()?,
+            shop = shop.address(),
+        );
+        let listeners = "  edge: {address: \"127.0.0.1:0\"}\n";
+        // A browser or a scrape beside it must not cause an election.
+        let keys = "  heartbeat: 100ms\n  election: 500ms\n";
+        let options = ClusterOptions {
+            keys,
+            limits: LIMITS,
+            sections: &sections,
+            listeners,
+            ca,
+            ..Default::default()
+        };
+        let cluster = Cluster::start_with_options(options).await?;
+        Ok(Self { cluster, shop, sections, _next: next, _gone: gone })
+    }
+
+    /// Starts a standalone edge that attaches to the node at this index.
+    pub(crate) async fn start_edge(
+        &self,
+        node: usize,
+    ) -> anyhow::Result<(StandaloneEdge, TempDir)> {
+        let (dir, decide) = (tempfile::tempdir()?, self.cluster.nodes()[node].addresses().decide);
+        let nodes = format!("upstreams:\n  nodes: {{endpoints: ['{decide}'], protocol: http2}}\n");
+        let config = format!(
+            "listeners: {{admin: {{address: '127.0.0.1:0'}}, edge: {{address: '127.0.0.1:0', decided_by: nodes}}}}
+cluster:
+  secret: '${{file:secret}}'
+  members: {{a: {{address: '127.0.0.1:1'}}, b: {{address: '127.0.0.1:2'}}, c: {{address: '127.0.0.1:3'}}}}
+telemetry: {{log_format: json}}
+{}",
+            self.sections.replace("upstreams:\n", &nodes)
+        );
+        fs::write(dir.path().join("secret"), SECRET)?;
+        fs::write(dir.path().join("edge.yaml"), config)?;
+        Ok((StandaloneEdge::start(&dir, &[]).await?, dir))
+    }
+}
