@@ -9,7 +9,7 @@ use tollgate_core::limit::{Algorithm, Quota, Unit};
 use tollgate_core::plan::{Label, Operation};
 use tollgate_core::store::Bounds;
 use tollgate_core::time::{LogTime, Now, Wall};
-use tollgate_service::decide::LocalLedger;
+use tollgate_service::ledger::LocalLedger;
 
 use super::Case;
 use super::report::CaseStats;

@@ -19,8 +19,9 @@ use tollgate_proto::ratelimit::Bounds;
 use tollgate_proto::rls::RateLimitResponse;
 use tollgate_runtime::clock::SystemClock;
 use tollgate_service::CallInfo;
-use tollgate_service::decide::{ActiveConfig, Decider};
+use tollgate_service::decide::Decider;
 use tollgate_service::grpc::RateLimit;
+use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::activity::{Api, EventQueue};
 
 use super::cases::{LIMITS, requests};

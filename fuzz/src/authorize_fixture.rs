@@ -12,8 +12,9 @@ use tollgate_core::store;
 use tollgate_core::time::{ManualClock, NANOS_PER_SECOND, Wall};
 use tollgate_registry::Registry;
 use tollgate_service::authorize::{Authorization, AuthzService};
-use tollgate_service::decide::{ActiveConfig, Decider};
+use tollgate_service::decide::Decider;
 use tollgate_service::grpc::ExtAuthz;
+use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::activity::Api;
 
 const ROUTES: &str = include_str!("../rules/authorization.yaml");

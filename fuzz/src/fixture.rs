@@ -10,9 +10,10 @@ use tollgate_core::time::{ManualClock, NANOS_PER_SECOND, Wall};
 use tollgate_proto::ratelimit::Bounds;
 use tollgate_proto::rls::{RateLimitRequest, RateLimitResponse};
 use tollgate_service::CallInfo;
-use tollgate_service::decide::{ActiveConfig, Decider};
+use tollgate_service::decide::Decider;
 use tollgate_service::error::CallError;
 use tollgate_service::grpc::RateLimit;
+use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::activity::Api;
 
 use crate::native_fixture::poll_once;

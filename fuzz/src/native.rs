@@ -11,7 +11,7 @@ use tollgate_proto::v1::{
     ReserveRequest, ResetRequest,
 };
 use tollgate_runtime::drain::Drain;
-use tollgate_service::native::Service;
+use tollgate_service::decision_api::Service;
 use tonic::{Code, Request, Response, Status};
 
 use crate::fixture::message_bytes_max;

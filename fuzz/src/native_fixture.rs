@@ -16,8 +16,9 @@ use tollgate_core::plan::{Label, Plan};
 use tollgate_core::store;
 use tollgate_core::time::{Clock, ManualClock, NANOS_PER_SECOND, Wall};
 use tollgate_registry::access::AccessControl;
-use tollgate_service::decide::{ActiveConfig, Decider};
-use tollgate_service::native::{NativeApi, Shared};
+use tollgate_service::decide::Decider;
+use tollgate_service::decision_api::{DecisionApi, Shared};
+use tollgate_service::snapshot::ActiveConfig;
 
 /// One limit of each algorithm.
 const LIMITS: &str = "limits:
@@ -51,7 +52,7 @@ pub(crate) fn limit_set() -> &'static LimitSet {
 
 /// The adapter under test.
 pub(crate) struct NativeFixture {
-    pub(crate) native: NativeApi,
+    pub(crate) native: DecisionApi,
     decider: Arc<Decider>,
     clock: Arc<ManualClock>,
 }
@@ -72,7 +73,7 @@ impl NativeFixture {
         let bounds = CONFIG.bounds.request_bounds();
         let parts = Shared { decider: Arc::clone(&decider), access, bounds };
         let listener = ListenerPermissions { listener: "fuzz", public: PermissionSet::ALL };
-        Self { native: NativeApi::new(parts, listener), decider, clock }
+        Self { native: DecisionApi::new(parts, listener), decider, clock }
     }
 
     /// Advances time and runs the node's periodic work.

@@ -5,7 +5,8 @@ use std::time::Duration;
 use http::{HeaderMap, StatusCode};
 use http_body_util::BodyExt as _;
 use serde_json::Value;
-use tollgate_service::http::{FullResponse, Json};
+use tollgate_service::decision_api::json::Json;
+use tollgate_service::http::FullResponse;
 
 use crate::fixture::message_bytes_max;
 use crate::native_fixture::{NativeFixture, poll_once};

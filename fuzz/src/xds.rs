@@ -13,7 +13,7 @@ use tollgate_proto::xds::{
     RateLimitDescriptor, RateLimitPolicy, RateLimitUnit, Shape, Struct, Value,
 };
 use tollgate_reload::xds::{DryRun, Outcome};
-use tollgate_service::decide::ActiveConfig;
+use tollgate_service::snapshot::ActiveConfig;
 
 use crate::yaml;
 

@@ -10,7 +10,7 @@ use tollgate_admin_api::view::{ClusterChanged, ClusterView};
 use tollgate_raft::node::{ChangeError, ClusterChange, Inspection};
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
-use tollgate_service::http::v1::Object;
+use tollgate_service::decision_api::json::Object;
 
 use super::api::Api;
 use super::error::ApiError;

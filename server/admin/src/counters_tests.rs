@@ -10,8 +10,9 @@ use tollgate_core::key::KeySecret;
 use tollgate_core::limit::{Bound, Limit, Node, Options, Quota, Rules, Unit};
 use tollgate_core::store::Bounds;
 use tollgate_core::time::{Clock, ManualClock, NANOS_PER_SECOND, Wall};
+use tollgate_service::decide::CallOptions;
 use tollgate_service::decide::testing::LedgerKind;
-use tollgate_service::decide::{ActiveConfig, CallOptions};
+use tollgate_service::snapshot::ActiveConfig;
 use tollgate_testing::block_on::BlockOn as _;
 
 use super::*;

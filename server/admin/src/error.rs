@@ -2,8 +2,8 @@
 
 use http::StatusCode;
 use tollgate_service::decide::DecideError;
+use tollgate_service::decision_api::DecisionApiError;
 use tollgate_service::error::CallError;
-use tollgate_service::native::NativeError;
 use tollgate_service::respond::{self, FullResponse};
 use tonic::Code;
 
@@ -71,7 +71,7 @@ impl ApiError {
 }
 
 /// The same over gRPC.
-impl From<ApiError> for NativeError {
+impl From<ApiError> for DecisionApiError {
     fn from(ApiError { status, reason, message }: ApiError) -> Self {
         let code = match status {
             StatusCode::BAD_REQUEST => Code::InvalidArgument,

@@ -32,8 +32,9 @@ use tollgate_reload::ConfigStatus;
 use tollgate_runtime::drain::Drain;
 use tollgate_runtime::stream::Peer;
 use tollgate_service::authorize::Authorization;
-use tollgate_service::decide::{ActiveConfig, CallOptions, CallSource, Decider};
+use tollgate_service::decide::{CallOptions, CallSource, Decider};
 use tollgate_service::http::Http1Bounds;
+use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::activity::EventQueue;
 use tollgate_testing::block_on::BlockOn as _;
 

@@ -20,7 +20,7 @@ use tollgate_proto::v1::{
     UpdateApiKeyRequest, top_counters_request,
 };
 use tollgate_registry::access::{Actor, Caller};
-use tollgate_service::native::NativeError;
+use tollgate_service::decision_api::DecisionApiError;
 use tollgate_telemetry::catch_panic::{catch_panic, catch_panic_async};
 use tonic::{Request, Response, Status};
 
@@ -42,7 +42,7 @@ impl GrpcService {
     async fn list(
         &self,
         message: ListCountersRequest,
-    ) -> Result<ListCountersResponse, NativeError> {
+    ) -> Result<ListCountersResponse, DecisionApiError> {
         let ListCountersRequest { domain, contains, over, page_size, page_token } = message;
         let text = |text: String| Some(text).filter(|text| !text.is_empty());
         let after = text(page_token).map(|token| key(&token, "page_token")).transpose()?;
@@ -52,7 +52,7 @@ impl GrpcService {
         Ok(page(self.0.find_counters(search).await))
     }
 
-    fn top(&self, message: &TopCountersRequest) -> Result<ListCountersResponse, NativeError> {
+    fn top(&self, message: &TopCountersRequest) -> Result<ListCountersResponse, DecisionApiError> {
         use top_counters_request::By as WireBy;
         let by = match WireBy::try_from(message.by) {
             Ok(WireBy::Unspecified | WireBy::Hits) => SortBy::Hits,
@@ -63,22 +63,22 @@ impl GrpcService {
         Ok(page(counters::top(&self.0.decider, &self.0.registry, by, count)))
     }
 
-    fn show(&self, message: &GetCounterRequest) -> Result<Counter, NativeError> {
+    fn show(&self, message: &GetCounterRequest) -> Result<Counter, DecisionApiError> {
         let row = counters::show(&self.0.decider, &self.0.registry, key(&message.key, "key")?);
-        row.map(counter).ok_or_else(|| NativeError::NoCounter(message.key.clone()))
+        row.map(counter).ok_or_else(|| DecisionApiError::NoCounter(message.key.clone()))
     }
 
     async fn reset(
         &self,
         message: &ResetCounterRequest,
         caller: &Caller,
-    ) -> Result<Counter, NativeError> {
+    ) -> Result<Counter, DecisionApiError> {
         let key = key(&message.key, "key")?;
         let row = match message.dry_run {
             true => counters::show(&self.0.decider, &self.0.registry, key),
             false => counters::reset(&self.0.decider, &self.0.registry, key, &caller.actor).await?,
         };
-        row.map(counter).ok_or_else(|| NativeError::NoCounter(message.key.clone()))
+        row.map(counter).ok_or_else(|| DecisionApiError::NoCounter(message.key.clone()))
     }
 }
 
@@ -89,7 +89,7 @@ impl Admin for GrpcService {
         request: Request<ListCountersRequest>,
     ) -> Result<Response<ListCountersResponse>, Status> {
         let call = self.list(request.into_inner());
-        Ok(Response::new(catch_panic_async(call, || Err(NativeError::Internal)).await?))
+        Ok(Response::new(catch_panic_async(call, || Err(DecisionApiError::Internal)).await?))
     }
 
     async fn top_counters(
@@ -111,9 +111,10 @@ impl Admin for GrpcService {
         request: Request<ResetCounterRequest>,
     ) -> Result<Response<Counter>, Status> {
         let (_, extensions, message) = request.into_parts();
-        let call =
-            async { self.reset(&message, extensions.get().ok_or(NativeError::Internal)?).await };
-        Ok(Response::new(catch_panic_async(call, || Err(NativeError::Internal)).await?))
+        let call = async {
+            self.reset(&message, extensions.get().ok_or(DecisionApiError::Internal)?).await
+        };
+        Ok(Response::new(catch_panic_async(call, || Err(DecisionApiError::Internal)).await?))
     }
 
     async fn list_reservations(
@@ -200,15 +201,15 @@ async fn handle_write<M, T>(
 ) -> Result<Response<T>, Status> {
     let (_, extensions, message) = request.into_parts();
     let call = async {
-        let caller: &Caller = extensions.get().ok_or(NativeError::Internal)?;
+        let caller: &Caller = extensions.get().ok_or(DecisionApiError::Internal)?;
         Ok(handler(message, &caller.actor).await?)
     };
-    Ok(Response::new(catch_panic_async(call, || Err(NativeError::Internal)).await?))
+    Ok(Response::new(catch_panic_async(call, || Err(DecisionApiError::Internal)).await?))
 }
 
 /// Runs `handler`; a panic fails this call only.
-fn handle<T>(handler: impl FnOnce() -> Result<T, NativeError>) -> Result<Response<T>, Status> {
-    Ok(Response::new(catch_panic(handler, || Err(NativeError::Internal))?))
+fn handle<T>(handler: impl FnOnce() -> Result<T, DecisionApiError>) -> Result<Response<T>, Status> {
+    Ok(Response::new(catch_panic(handler, || Err(DecisionApiError::Internal))?))
 }
 
 fn key(text: &str, field: &str) -> Result<Key, FieldError> {

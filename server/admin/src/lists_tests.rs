@@ -11,7 +11,8 @@ use tollgate_core::descriptor::{Descriptor, Entry, Request};
 use tollgate_core::time::Wall;
 use tollgate_registry::access::Actor;
 use tollgate_service::authorize::{SharedAuthState, testing};
-use tollgate_service::decide::{CallOptions, Ledger};
+use tollgate_service::decide::CallOptions;
+use tollgate_service::ledger::Ledger;
 use tollgate_telemetry::activity::{
     Api, DecisionDetails, DecisionSample, Subject, Verdict, inline_text,
 };

@@ -19,7 +19,8 @@ use tollgate_core::reservation::ReservationId;
 use tollgate_core::store::Bounds;
 use tollgate_core::time::{Clock, ManualClock, NANOS_PER_SECOND, Wall};
 use tollgate_service::decide::testing::{LedgerKind, on_both};
-use tollgate_service::decide::{ActiveConfig, CallOptions, Credential, Decider};
+use tollgate_service::decide::{CallOptions, Credential, Decider};
+use tollgate_service::snapshot::ActiveConfig;
 use tollgate_testing::block_on::BlockOn as _;
 
 use crate::fixture::unrelated_access;

@@ -14,7 +14,7 @@ use tollgate_core::plan::Label;
 use tollgate_core::store::Slot;
 use tollgate_core::time::Wall;
 use tollgate_registry::Registry;
-use tollgate_service::decide::ActiveConfig;
+use tollgate_service::snapshot::ActiveConfig;
 
 /// Keys of one owner that are considered, of those that differ in their quotas.
 const KEYS_MAX: usize = 8;

@@ -14,9 +14,8 @@ use tollgate_core::key::{Key, ReservationId};
 use tollgate_core::plan::Label;
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent};
-use tollgate_service::decide::{
-    CallOptions, DecideError, Decider, OpenReservation, Origin, SettleError,
-};
+use tollgate_service::decide::{CallOptions, DecideError, Decider, Origin, SettleError};
+use tollgate_service::ledger::OpenReservation;
 use tollgate_telemetry::time_format;
 
 use super::api::{Api, ROWS_DEFAULT, parse_counter_key};

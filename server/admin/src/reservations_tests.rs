@@ -10,8 +10,8 @@ use tollgate_core::key::KeySecret;
 use tollgate_core::limit::{Bound, Limit, Node, Options, Quota, Rules, Unit};
 use tollgate_core::store::Bounds;
 use tollgate_core::time::{Clock, ManualClock, Wall};
-use tollgate_service::decide::ActiveConfig;
 use tollgate_service::decide::testing::{LedgerKind, on_both};
+use tollgate_service::snapshot::ActiveConfig;
 use tollgate_testing::block_on::BlockOn as _;
 use tollgate_testing::logs::capture_logs;
 

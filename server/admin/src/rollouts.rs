@@ -8,7 +8,7 @@ use tollgate_core::traffic::{Change, IntervalStats, Plan, VersionStats, Weight};
 use tollgate_edge::EdgeRollout;
 use tollgate_registry::access::Actor;
 use tollgate_registry::{Ownership, RolloutRecord, audit};
-use tollgate_service::rollouts::{ChangeError, RolloutCommand, audit_change, phase};
+use tollgate_service::edge_control::rollouts::{ChangeError, RolloutCommand, audit_change, phase};
 use tollgate_telemetry::time_format::{self, rfc3339};
 
 use super::api::Api;

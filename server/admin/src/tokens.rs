@@ -12,7 +12,7 @@ use tollgate_registry::access::{
     AccessControl, Actor, Caller, TTL_DEFAULT, TokenChangeError, TokenRecord, TokenSpec,
 };
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
-use tollgate_service::http::v1::Object;
+use tollgate_service::decision_api::json::Object;
 use tollgate_telemetry::time_format;
 
 use super::error::ApiError;

@@ -7,7 +7,7 @@ use tollgate_core::bucket::Bucket;
 use tollgate_core::key::{DomainTag, Key};
 use tollgate_core::store::Slot;
 use tollgate_core::time::Now;
-use tollgate_service::decide::ActiveConfig;
+use tollgate_service::snapshot::ActiveConfig;
 
 /// Copies of the slots with the least ranks, at most a given number.
 pub(super) struct TopK {

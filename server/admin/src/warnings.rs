@@ -7,7 +7,7 @@ use tollgate_auth::{Issuer, QuotaOverride};
 use tollgate_config::{LEEWAY_MAX, did_you_mean, excerpt, truncate};
 use tollgate_core::plan::INLINE_LABEL;
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
-use tollgate_service::decide::ActiveConfig;
+use tollgate_service::snapshot::ActiveConfig;
 
 /// Names that a warning lists when none is a close match.
 const LISTED_MAX: usize = 5;

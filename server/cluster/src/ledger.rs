@@ -24,7 +24,7 @@ use tollgate_raft::meta::{
 };
 use tollgate_raft::node::{ChangeError, Cluster, ClusterChange, Inspection};
 use tollgate_raft::status::ClusterStatus;
-use tollgate_service::decide::{LedgerError, LedgerReply, OpenReservation, ReplicatedStore};
+use tollgate_service::ledger::{LedgerError, LedgerReply, OpenReservation, ReplicatedStore};
 use tollgate_telemetry::statistics::Totals;
 
 use super::diagnostics::quorum_loss;

@@ -12,7 +12,7 @@ use tollgate_auth::{
 use tollgate_core::limit::headers as limit_headers;
 use tollgate_edge::{Allowed, Decide, DecisionRequest, RouteTable, Verdict};
 use tollgate_service::authorize::{AuthzResult, AuthzService, identity_values};
-use tollgate_service::decide::ActiveConfig;
+use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::catch_panic::catch_panic_async;
 use tollgate_telemetry::trace::ParentSpan;
 

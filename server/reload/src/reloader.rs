@@ -7,7 +7,8 @@ use tollgate_config::{Component, Config, Issue, Report};
 use tollgate_core::time::Clock;
 use tollgate_registry::access::AccessControl;
 use tollgate_service::authorize::{SharedAuthState, authorization};
-use tollgate_service::decide::{ActiveConfig, Decider};
+use tollgate_service::decide::Decider;
+use tollgate_service::snapshot::ActiveConfig;
 
 use super::content_hash::ContentHash;
 use super::load::{self, EdgeConfigError, LoadError, LoadedConfig, Origin, Source};

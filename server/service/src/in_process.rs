@@ -11,7 +11,7 @@ use tollgate_client::{
 use tollgate_proto::v1::CheckBatchRequest;
 use tollgate_telemetry::catch_panic::catch_panic_async;
 
-use crate::native::{CallContext, NativeApi, NativeError};
+use crate::decision_api::{CallContext, DecisionApi, DecisionApiError};
 
 /// The listener label for `Authorization` failures; no credentials are presented here.
 const LISTENER: &str = "in_process";
@@ -21,7 +21,7 @@ const LISTENER: &str = "in_process";
 /// It responds as a node does, errors included, but without retries or fallback decisions.
 #[derive(Clone)]
 pub struct InProcess {
-    native: NativeApi,
+    native: DecisionApi,
 }
 
 impl InProcess {
@@ -29,15 +29,15 @@ impl InProcess {
     ///
     /// The owner of `native` and its decider calls their `tick`s.
     #[must_use]
-    pub fn new(native: &NativeApi, permissions: PermissionSet) -> Self {
+    pub fn new(native: &DecisionApi, permissions: PermissionSet) -> Self {
         let listener = ListenerPermissions { listener: LISTENER, public: permissions };
         Self { native: native.for_listener(listener) }
     }
 }
 
 /// Awaits `call`; a panic fails this call only.
-async fn run<T>(call: impl Future<Output = Result<T, NativeError>>) -> Result<T, Error> {
-    Ok(catch_panic_async(call, || Err(NativeError::Internal)).await?)
+async fn run<T>(call: impl Future<Output = Result<T, DecisionApiError>>) -> Result<T, Error> {
+    Ok(catch_panic_async(call, || Err(DecisionApiError::Internal)).await?)
 }
 
 /// No credentials and no deadline: only the caller's own timeout applies.
@@ -88,8 +88,8 @@ impl Decide for InProcess {
     }
 }
 
-impl From<NativeError> for Error {
-    fn from(failure: NativeError) -> Self {
+impl From<DecisionApiError> for Error {
+    fn from(failure: DecisionApiError) -> Self {
         Self::Refused {
             reason: Reason::of_word(failure.reason()),
             message: failure.to_string(),

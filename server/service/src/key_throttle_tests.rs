@@ -12,7 +12,7 @@ use tollgate_testing::block_on::BlockOn as _;
 
 use super::*;
 use crate::authorize::{AuthzService, SharedAuthState, authorization, testing};
-use crate::decide::ActiveConfig;
+use crate::snapshot::ActiveConfig;
 
 const THRESHOLD: InvalidKeyLimit =
     InvalidKeyLimit { keys: NonZeroU32::new(5).unwrap(), per: Duration::from_secs(10) };

@@ -1,11 +1,10 @@
 //! Decides requests: rate limits, authorization, and their gRPC and HTTP adapters.
 
 pub mod agent;
-mod attached_edges;
-mod auth_config;
 pub mod authorize;
 mod call_info;
 pub mod decide;
+pub mod decision_api;
 pub mod edge_control;
 pub mod error;
 pub mod grpc;
@@ -13,11 +12,9 @@ pub mod http;
 #[cfg(feature = "in-process")]
 pub mod in_process;
 mod key_throttle;
-pub mod native;
+pub mod ledger;
 mod origin;
 pub mod respond;
-pub mod rollouts;
-mod upstream_status;
+pub mod snapshot;
 
 pub use call_info::CallInfo;
-pub use upstream_status::upstream_status;

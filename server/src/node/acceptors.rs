@@ -9,7 +9,7 @@ use tollgate_listen::allow_from::AllowFrom;
 use tollgate_runtime::cores::{Acceptor, Cores};
 use tollgate_runtime::drain::DrainSignal;
 use tollgate_runtime::stream::Listener;
-use tollgate_service::native::NativeApi;
+use tollgate_service::decision_api::DecisionApi;
 use tollgate_telemetry::metrics;
 
 use super::listeners::{AdminCores, CallerCores};
@@ -56,7 +56,7 @@ pub(super) struct Acceptors {
     socket: Option<tollgate_admin::SocketConnections>,
     page: Option<Arc<Acceptor>>,
     api: Arc<Api>,
-    native: NativeApi,
+    native: DecisionApi,
 }
 
 impl Acceptors {
@@ -65,7 +65,7 @@ impl Acceptors {
         operators: &AdminCores,
         page: Option<Arc<Acceptor>>,
         api: Arc<Api>,
-        native: NativeApi,
+        native: DecisionApi,
         allowed: AllowLists,
     ) -> Self {
         Self {

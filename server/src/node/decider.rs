@@ -9,7 +9,9 @@ use tollgate_core::key::KeySecret;
 use tollgate_core::store::Bounds;
 use tollgate_core::time::Clock;
 use tollgate_reload::Role;
-use tollgate_service::decide::{ActiveConfig, Decider, NodeClient};
+use tollgate_service::decide::Decider;
+use tollgate_service::ledger::NodeClient;
+use tollgate_service::snapshot::ActiveConfig;
 
 /// Keys that an agent counts by itself for `on_unavailable: local`; a sidecar has little memory.
 const AGENT_KEYS_MAX: usize = 65_536;

@@ -34,7 +34,7 @@ use tollgate_registry::{RecordCache, Registry, SingleNode};
 use tollgate_reload::{LoadedConfig, Process, Reload, Role};
 use tollgate_runtime::clock::SystemClock;
 use tollgate_service::authorize::{SharedAuthState, authorization};
-use tollgate_service::decide::ActiveConfig;
+use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::activity::EventQueue;
 use tollgate_telemetry::metrics;
 

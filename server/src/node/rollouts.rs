@@ -9,8 +9,8 @@ use tollgate_config::{BearerToken, Config};
 use tollgate_registry::Registry;
 use tollgate_reload::Role;
 use tollgate_service::decide::Decider;
+use tollgate_service::edge_control::rollouts::RolloutController;
 use tollgate_service::edge_control::{AttachedEdges, ControlClient};
-use tollgate_service::rollouts::RolloutController;
 
 /// How a process takes part in rollouts.
 pub(super) enum RolloutRole {

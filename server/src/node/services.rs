@@ -13,12 +13,12 @@ use tollgate_runtime::drain::DrainSignal;
 use tollgate_service::agent::AgentService;
 use tollgate_service::authorize::{AuthzService, HttpAuthz};
 use tollgate_service::decide::Decider;
+use tollgate_service::decision_api::{self, DecisionApi, LeaseService};
 use tollgate_service::edge_control;
 use tollgate_service::grpc::{
     ExtAuthz, GrpcServer, Health, Http2Bounds, RateLimit, Router, Services, Stopwatches,
 };
-use tollgate_service::http::{DecideHttp, NativeHttp};
-use tollgate_service::native::{self, LeaseService, NativeApi};
+use tollgate_service::http::{DecideHttp, DecisionApiHttp};
 use tollgate_telemetry::activity::Api;
 
 /// The adapter of the decide listener.
@@ -26,20 +26,24 @@ pub(super) fn native(
     config: &Config,
     decider: &Arc<Decider>,
     access: &Arc<AccessControl>,
-) -> NativeApi {
-    NativeApi::new(shared(config, decider, access), config.listeners.decide_access())
+) -> DecisionApi {
+    DecisionApi::new(shared(config, decider, access), config.listeners.decide_access())
 }
 
-fn shared(config: &Config, decider: &Arc<Decider>, access: &Arc<AccessControl>) -> native::Shared {
+fn shared(
+    config: &Config,
+    decider: &Arc<Decider>,
+    access: &Arc<AccessControl>,
+) -> decision_api::Shared {
     let (decider, access) = (Arc::clone(decider), Arc::clone(access));
-    native::Shared { decider, access, bounds: config.bounds.request_bounds() }
+    decision_api::Shared { decider, access, bounds: config.bounds.request_bounds() }
 }
 
 /// The http listener's handler.
 pub(super) fn decide_http(
     config: &Config,
     decider: &Arc<Decider>,
-    native: NativeApi,
+    native: DecisionApi,
     state: HealthState,
     registry: Arc<Registry>,
 ) -> DecideHttp {
@@ -49,7 +53,7 @@ pub(super) fn decide_http(
     DecideHttp {
         rate_limit: RateLimit::beside(&native, Api::Json),
         stopwatch: statistics.json.stopwatch(Arc::clone(clock)),
-        native: NativeHttp::new(native, statistics.native.stopwatch(Arc::clone(clock))),
+        native: DecisionApiHttp::new(native, statistics.native.stopwatch(Arc::clone(clock))),
         state,
         authorize: HttpAuthz::new(&authorize, config.listeners.passes_reserved_headers)
             .with_certificate_header(config.listeners.certificate_header.clone()),
@@ -60,7 +64,7 @@ pub(super) fn decide_http(
 /// The services of the decide listener.
 pub(super) struct DecideServices {
     pub(super) health: Health,
-    pub(super) native: NativeApi,
+    pub(super) native: DecisionApi,
     pub(super) edges: edge_control::ControlService,
     pub(super) budget: MemoryBudget,
     pub(super) registry: Arc<Registry>,

@@ -14,9 +14,10 @@ use tollgate_core::key::KeySecret;
 use tollgate_core::store;
 use tollgate_core::time::{Clock, ManualClock, NANOS_PER_SECOND, Wall};
 use tollgate_registry::access::AccessControl;
-use tollgate_service::decide::{ActiveConfig, Decider};
+use tollgate_service::decide::Decider;
+use tollgate_service::decision_api::{DecisionApi, Shared};
 use tollgate_service::in_process::InProcess;
-use tollgate_service::native::{NativeApi, Shared};
+use tollgate_service::snapshot::ActiveConfig;
 use tollgate_tests::tollgate::Tollgate;
 
 /// Long enough that no hits are replenished during a test.
@@ -167,7 +168,7 @@ pub(super) fn in_process(permissions: PermissionSet) -> anyhow::Result<InProcess
     let access = Arc::new(AccessControl::empty(clock));
     let bounds = config.bounds.request_bounds();
     let listener = ListenerPermissions { listener: "none", public: PermissionSet::NONE };
-    let native = NativeApi::new(Shared { decider, access, bounds }, listener);
+    let native = DecisionApi::new(Shared { decider, access, bounds }, listener);
     Ok(InProcess::new(&native, permissions))
 }
 

@@ -8,7 +8,7 @@ use tollgate_core::descriptor::Charge;
 use tollgate_core::key::Key;
 use tollgate_core::limit::Quota;
 use tollgate_core::plan::Label;
-use tollgate_service::decide::ActiveConfig;
+use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::activity::{Collected, Watched};
 use tollgate_telemetry::time_format;
 

@@ -9,7 +9,7 @@ use tollgate_core::decision::Modes;
 use tollgate_core::plan::Label;
 use tollgate_core::time::Monotonic;
 use tollgate_service::edge_control::KnownEdge;
-use tollgate_service::upstream_status;
+use tollgate_service::edge_control::upstream_status;
 use tollgate_telemetry::activity::{self, ApiHistory, Collected, TopKey, TopKeys};
 use tollgate_telemetry::time_format::rfc3339_millis;
 

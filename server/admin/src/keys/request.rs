@@ -11,7 +11,7 @@ use tollgate_auth::{KeyStatus, QuotaOverride, RouteLimit};
 use tollgate_config::Rate;
 use tollgate_core::time::Wall;
 use tollgate_registry::{KeySpec, KeyUpdate};
-use tollgate_service::http::v1::Object;
+use tollgate_service::decision_api::json::Object;
 
 use crate::error::ApiError;
 

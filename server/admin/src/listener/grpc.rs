@@ -14,8 +14,8 @@ use hyper::body::Incoming;
 use tollgate_listen::budget::MeteredBody;
 use tollgate_proto::v1::admin_server::AdminServer;
 use tollgate_registry::access::{AccessError, Caller};
+use tollgate_service::decision_api::DecisionApiError;
 use tollgate_service::grpc::TimeoutBody;
-use tollgate_service::native::NativeError;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::StdError;
@@ -41,7 +41,7 @@ pub(super) async fn call(
         return refuse(forbidden.into());
     }
     if let Err(refusal) = api.refuse_at_agent(verb.op) {
-        return Status::from(NativeError::from(refusal)).into_http();
+        return Status::from(DecisionApiError::from(refusal)).into_http();
     }
     request.extensions_mut().insert(caller);
     let (auth, headers, role) = (Arc::clone(auth), request.headers().clone(), verb.role);
@@ -56,7 +56,7 @@ pub(super) async fn call(
 
 /// Refuses an unauthorized call, identically for every method.
 pub(super) fn refuse(refusal: AccessError) -> Response<Body> {
-    Status::from(NativeError::from(refusal)).into_http()
+    Status::from(DecisionApiError::from(refusal)).into_http()
 }
 
 /// A body that reauthorizes its sender at the end, before any method runs.
@@ -83,7 +83,7 @@ where
         let is_end =
             frame.as_ref().is_none_or(|frame| frame.as_ref().is_ok_and(Frame::is_trailers));
         if is_end && let Err(refusal) = (this.authorize)() {
-            return Poll::Ready(Some(Err(Status::from(NativeError::from(refusal)).into())));
+            return Poll::Ready(Some(Err(Status::from(DecisionApiError::from(refusal)).into())));
         }
         Poll::Ready(frame)
     }

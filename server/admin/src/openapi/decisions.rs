@@ -2,7 +2,7 @@
 
 use schemars::JsonSchema;
 use serde_json::{Map, Value, json};
-use tollgate_service::http::v1::{PATHS, Verb, request, response};
+use tollgate_service::decision_api::json::{PATHS, Verb, request, response};
 
 use super::operation::{Operation, STALE_TOKENS, Security, header, json_response};
 use super::schemas::Schemas;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use tollgate_service::http::v1::PATHS;
+use tollgate_service::decision_api::json::PATHS;
 use tollgate_testing::generated::assert_current;
 
 use super::*;

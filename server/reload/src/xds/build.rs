@@ -14,7 +14,7 @@ use siphasher::sip::SipHasher13;
 use tollgate_config::ratelimit::{self, DomainResult, Options};
 use tollgate_config::{Domains, Issue, Report, excerpt, truncate};
 use tollgate_proto::xds::{BudgetError, DecodeBudget, RATE_LIMIT_CONFIG, RateLimitConfig, Shape};
-use tollgate_service::decide::{ActiveConfig, UnavailableDomains};
+use tollgate_service::snapshot::{ActiveConfig, UnavailableDomains};
 
 use super::grace::DomainNames;
 use super::wire::{RawResource, Response};

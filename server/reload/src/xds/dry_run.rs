@@ -5,7 +5,7 @@ use tollgate_config::ratelimit::Options;
 use tollgate_config::xds::Backoff;
 use tollgate_core::key::KeySecret;
 use tollgate_core::time::Monotonic;
-use tollgate_service::decide::ActiveConfig;
+use tollgate_service::snapshot::ActiveConfig;
 
 use super::build::{Digests, build};
 use super::grace::DomainNames;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use tollgate_config::truncate;
 use tollgate_core::time::Monotonic;
-use tollgate_service::decide::ActiveConfig;
+use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::metrics;
 
 /// How long after a stream's first response: more than a server needs to look at all its objects.

@@ -9,7 +9,8 @@ use tollgate_registry::Registry;
 use tollgate_telemetry::metrics;
 use tonic::{Code, Status};
 
-use crate::decide::{Decider, NodeClient, NodeConnection};
+use crate::decide::Decider;
+use crate::ledger::{NodeClient, NodeConnection};
 
 /// On a fast network, a node that answers no sooner is left for the next one.
 const POLL_TIMEOUT: Duration = Duration::from_millis(500);

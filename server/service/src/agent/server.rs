@@ -22,7 +22,7 @@ use tollgate_telemetry::catch_panic::catch_panic_async;
 use tonic::{Request, Response, Status};
 
 use crate::decide::{CallOptions, CallSource, Credential, DecideError, LeaseRequest};
-use crate::native::{NativeError, Shared};
+use crate::decision_api::{DecisionApiError, Shared};
 
 /// Serves agents.
 #[derive(Clone)]
@@ -42,7 +42,7 @@ impl AgentService {
         Self { shared, registry, listener }
     }
 
-    fn authorize<M>(&self, request: &Request<M>) -> Result<(), NativeError> {
+    fn authorize<M>(&self, request: &Request<M>) -> Result<(), DecisionApiError> {
         let credential = request.metadata().as_ref().get(AUTHORIZATION);
         self.shared.access.authorize(Permission::Agent, credential, self.listener)?;
         Ok(())

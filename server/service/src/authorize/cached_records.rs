@@ -5,7 +5,7 @@ use tollgate_core::time::Monotonic;
 use tollgate_registry::RecordCache;
 
 use super::{AuthzService, early_denial};
-use crate::decide::NodeClient;
+use crate::ledger::NodeClient;
 
 /// Evaluations of one request. An imported key takes two fetches, and a token beside it one more.
 const ROUNDS_MAX: usize = 5;

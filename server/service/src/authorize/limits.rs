@@ -17,7 +17,8 @@ use tollgate_proto::limit_headers::{self, DEFAULT_NAMES, LimitState, Retry};
 
 use super::matched_limits::MatchedLimits;
 use super::preview::PreviewLog;
-use crate::decide::{ActiveConfig, CallOptions, DecideError, Decider, Tightest};
+use crate::decide::{CallOptions, DecideError, Decider, Tightest};
+use crate::snapshot::ActiveConfig;
 
 /// Rate limit response headers.
 pub(crate) type Headers = Vec<(&'static str, String)>;

@@ -48,11 +48,12 @@ pub use self::preview::{LimitPreview, PreviewedCounter, preview_limits};
 use self::route_version::RouteVersion;
 pub use self::route_version::{EDGE_KEY, IDENTITY_KEY, ROUTE_HASH_KEY};
 pub use self::shared_state::SharedAuthState;
-pub use crate::auth_config::Authorization;
 use crate::call_info::CallInfo;
-use crate::decide::{ActiveConfig, Decider, Tightest};
+use crate::decide::{Decider, Tightest};
 pub use crate::key_throttle::KeyThrottle;
 use crate::key_throttle::{Delay, DelayPolicy};
+use crate::snapshot::ActiveConfig;
+pub use crate::snapshot::Authorization;
 
 /// A verdict, with its response headers and decision id.
 pub struct AuthzResult<'a> {

@@ -9,7 +9,8 @@ use tollgate_telemetry::trace::{ContextSource, ParentSpan};
 
 use super::decision_log::PATH_DELIMITERS;
 use super::{AuthzResult, AuthzService};
-use crate::decide::{ActiveConfig, CallSource, Observation};
+use crate::decide::{CallSource, Observation};
+use crate::snapshot::ActiveConfig;
 
 impl AuthzService {
     /// The span that the request itself names. A proxy that traces names its span in the call, so

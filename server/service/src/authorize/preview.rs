@@ -9,7 +9,8 @@ use tollgate_core::descriptor::{Charge, Descriptor, Request};
 use tollgate_core::limit::NAMED_DOMAIN;
 
 use super::limits::{LimitDenial, LimitResult, RequestLimits};
-use crate::decide::{ActiveConfig, CallOptions, CheckResult, DecideError, Decider, PreviewResult};
+use crate::decide::{CallOptions, CheckResult, DecideError, Decider, PreviewResult};
+use crate::snapshot::ActiveConfig;
 
 /// The result that a request's limits would have.
 #[derive(Debug)]

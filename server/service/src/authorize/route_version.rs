@@ -12,7 +12,7 @@ use tollgate_auth::{AuthRequest, Denial, DenialKind, ROUTE_KEY};
 use tollgate_config::authorization::OnRouteMismatch;
 
 use super::AuthzService;
-use crate::decide::ActiveConfig;
+use crate::snapshot::ActiveConfig;
 
 /// The context key for [`tollgate_edge::Route::hash`].
 pub const ROUTE_HASH_KEY: &str = "tollgate.route_hash";
@@ -65,7 +65,7 @@ impl AuthzService {
         if active.authorization.has_route(route, hash) {
             return RouteVersion::Newest;
         }
-        if let Some(previous) = self.decider.previous_config(route, hash) {
+        if let Some(previous) = self.decider.config().previous(route, hash) {
             return RouteVersion::Previous(previous);
         }
         let is_refused = active.authorization.on_route_mismatch == OnRouteMismatch::Refuse;

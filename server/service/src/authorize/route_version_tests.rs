@@ -109,7 +109,7 @@ fn previous_configurations_last_one_minute() {
     node.advance(1_000);
     node.load(OPEN);
     let retained =
-        Arc::downgrade(&node.authorize.decider.previous_config("r", &hash(DENY)).unwrap());
+        Arc::downgrade(&node.authorize.decider.config().previous("r", &hash(DENY)).unwrap());
     node.advance(59);
     assert_eq!(node.edge_check(DENY), (403, "route"));
     assert!(retained.upgrade().is_some());

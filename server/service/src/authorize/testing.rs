@@ -9,7 +9,8 @@ use tollgate_core::store::Bounds;
 use tollgate_core::time::Clock;
 
 use super::{SharedAuthState, authorization};
-use crate::decide::{ActiveConfig, Decider};
+use crate::decide::Decider;
+use crate::snapshot::ActiveConfig;
 
 const SECRET: KeySecret = KeySecret::new([3; 16]);
 

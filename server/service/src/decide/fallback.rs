@@ -16,9 +16,9 @@ use tollgate_core::time::{Clock, Monotonic, Now};
 use tollgate_telemetry::metrics;
 
 use super::permissions::is_named_refund;
-use super::{
-    ActiveConfig, ChargeResult, DecideError, Decider, LedgerError, LocalLedger, is_atomic,
-};
+use super::{ChargeResult, DecideError, Decider, is_atomic};
+use crate::ledger::{LedgerError, LocalLedger};
+use crate::snapshot::ActiveConfig;
 
 /// The retry delay for requests denied without being counted. A leader is elected sooner.
 const RETRY_AFTER: Duration = Duration::from_secs(1);

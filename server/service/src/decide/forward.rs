@@ -5,7 +5,9 @@ use tollgate_core::plan::Plan;
 use tollgate_core::time::saturating_nanos;
 use tollgate_proto::agent::DecideRequest;
 
-use super::{ActiveConfig, CallOptions, ChargeResult, DecideError, Decider, NodeClient};
+use super::{CallOptions, ChargeResult, DecideError, Decider};
+use crate::ledger::NodeClient;
+use crate::snapshot::ActiveConfig;
 
 impl Decider {
     /// Has a node decide. That node counts the decision in its statistics, so there are no outcomes.

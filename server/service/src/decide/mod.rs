@@ -5,24 +5,17 @@
 //! shard lock at a time (those of all its buckets in an atomic domain). On a replicated ledger it
 //! makes one call and awaits it, unless its leases cover the request. An agent calls a node instead.
 
-mod active_config;
-mod any_ledger;
 pub(crate) mod audit_counter;
 mod call_options;
-mod config_history;
-mod error;
 mod fallback;
 mod forward;
 mod leases;
-mod local_ledger;
-mod node_client;
 mod observe;
 mod open_reservations;
 mod origins;
 mod permissions;
 mod preview;
 mod refund;
-mod replicated_ledger;
 mod reserve;
 mod settle;
 mod statistics;
@@ -30,7 +23,7 @@ mod submit;
 
 use std::sync::Arc;
 
-use arc_swap::{ArcSwap, Guard};
+use arc_swap::Guard;
 use parking_lot::Mutex;
 use tollgate_config::OriginBounds;
 use tollgate_core::bucket::Outcome;
@@ -47,27 +40,21 @@ use tollgate_telemetry::metrics;
 use tollgate_telemetry::statistics::{Statistics, Totals};
 use tollgate_telemetry::trace::Tracer;
 
-use self::config_history::ConfigHistory;
 use self::fallback::Fallback;
 use self::leases::LeaseHolder;
 use self::origins::OriginLimiter;
+pub use crate::ledger::DecideError;
+use crate::ledger::{Ledger, LocalLedger, NodeClient, ReplicatedStore};
 pub use crate::origin::Origin;
-pub use active_config::{ActiveConfig, UnavailableDomains};
-pub use any_ledger::Ledger;
+use crate::snapshot::{ActiveConfig, ConfigStore};
 pub use call_options::CallOptions;
-pub use error::DecideError;
 pub(crate) use leases::LeaseRequest;
 pub use leases::is_silent;
-pub use local_ledger::LocalLedger;
-pub use node_client::NodeClient;
-pub(crate) use node_client::{NodeConnection, transport_error};
 pub(crate) use observe::Observation;
 pub use observe::{CallSource, Tightest};
-pub use open_reservations::OpenReservation;
 pub use permissions::Credential;
 pub use preview::PreviewResult;
 pub use refund::{RefundResult, ResetCounter};
-pub use replicated_ledger::{LedgerError, LedgerReply, ReplicatedStore};
 pub use reserve::{ReserveError, ReserveResult};
 pub use settle::{SettleError, Settlement};
 
@@ -98,9 +85,7 @@ struct ChargeResult<'a> {
 
 /// Answers requests from the active limits and one ledger.
 pub struct Decider {
-    active: ArcSwap<ActiveConfig>,
-    /// Recently replaced configurations.
-    history: ConfigHistory,
+    config: Arc<ConfigStore>,
     ledger: Ledger,
     clock: Arc<dyn Clock>,
     time: LogClock,
@@ -116,7 +101,7 @@ pub struct Decider {
     /// Decides while a replicated ledger is unavailable.
     fallback: Fallback,
     /// This process's leases, if its counters are elsewhere.
-    holder: Option<Box<LeaseHolder>>,
+    holder: Option<Arc<LeaseHolder>>,
     /// In an agent: the nodes that have the counters. Its own ledger stays empty.
     nodes: Option<NodeClient>,
 }
@@ -166,8 +151,14 @@ impl Decider {
     /// Lets it hold leases under this name, if its counters are elsewhere. `id` must be random, and
     /// [`Self::renew_leases`] must run.
     pub fn with_leases(self, id: u64, name: &str) -> Self {
-        let holder = || Box::new(LeaseHolder::new(id, name, self.secret, &*self.clock));
-        Self { holder: self.may_wait().then(holder), ..self }
+        if !self.may_wait() {
+            return self;
+        }
+        let holder = Arc::new(LeaseHolder::new(id, name, self.secret, &*self.clock));
+        let (leases, clock) = (Arc::clone(&holder), Arc::clone(&self.clock));
+        // Slices of changed limits would strand until they are idle.
+        self.config.on_replace(move || leases.release_all(&*clock));
+        Self { holder: Some(holder), ..self }
     }
 
     fn with_ledger(
@@ -180,8 +171,7 @@ impl Decider {
         let monotonic = clock.monotonic();
         let time = LogClock::new(monotonic, clock.wall());
         Self {
-            active: ArcSwap::from_pointee(active),
-            history: ConfigHistory::default(),
+            config: Arc::new(ConfigStore::new(active, secret, Arc::clone(&clock))),
             ledger: ledger(time.now(monotonic)),
             time,
             clock,
@@ -212,9 +202,9 @@ impl Decider {
     /// The active configuration. Take it once per request and pass it to [`Self::check`].
     pub fn active(&self) -> Guard<Arc<ActiveConfig>> {
         match self.may_wait() {
-            false => self.active.load(),
+            false => self.config.load(),
             // Held across an await while other calls run, and a thread has only a few borrow slots.
-            true => Guard::from_inner(self.active.load_full()),
+            true => Guard::from_inner(self.config.snapshot()),
         }
     }
 
@@ -232,10 +222,20 @@ impl Decider {
 
     /// The active configuration, to hold for a whole request.
     pub fn snapshot(&self) -> Arc<ActiveConfig> {
-        self.active.load_full()
+        self.config.snapshot()
     }
 
-    /// What keys are hashed with.
+    /// The store of the active configuration.
+    pub fn config(&self) -> &Arc<ConfigStore> {
+        &self.config
+    }
+
+    /// Decides by `active` from the next request on; made with [`Self::secret`].
+    pub fn replace(&self, active: ActiveConfig) {
+        self.config.replace(active);
+    }
+
+    /// The secret that keys are hashed with.
     pub fn secret(&self) -> &KeySecret {
         &self.secret
     }
@@ -335,7 +335,7 @@ impl Decider {
             self.sweep_reservations(ledger, now);
         }
         self.fallback.sweep(now);
-        self.history.sweep(monotonic);
+        self.config.sweep();
         self.measure_leases();
         self.activity.tick(&self.statistics, monotonic);
     }

@@ -14,7 +14,8 @@ use tollgate_telemetry::activity::{
 use tollgate_telemetry::metrics::{self, PrometheusHandle};
 use tollgate_telemetry::trace::{OpenSpan, ParentSpan, Tracer, decision_span};
 
-use super::{ActiveConfig, ChargeResult, Decider};
+use super::{ChargeResult, Decider};
+use crate::snapshot::ActiveConfig;
 
 /// Who requested a decision.
 #[derive(Clone, Debug)]

@@ -1,39 +1,12 @@
 //! Open reservations as operators see them: who holds what, and until when.
 
-use tollgate_core::key::{Key, ReservationId};
-use tollgate_core::replica::Replica;
-use tollgate_core::reservation::Reservation;
-use tollgate_core::time::Now;
+use tollgate_core::key::ReservationId;
 
-use super::{Decider, Ledger, LocalLedger, Origin};
+use super::{Decider, Origin};
+use crate::ledger::{Ledger, LocalLedger, OpenReservation};
 
 /// Reservations visited per lock acquisition, so that listing millions blocks nobody.
 const VISIT_BATCH: usize = 256;
-
-/// An open reservation, or the part of it that one group holds.
-pub struct OpenReservation<'a> {
-    /// The reservation.
-    pub reservation: &'a Reservation,
-    /// The current time of its ledger.
-    pub now: Now,
-    held: &'a dyn Fn(Key) -> u64,
-}
-
-impl OpenReservation<'_> {
-    /// Hits that it holds of the bucket of one of its parts.
-    pub fn held(&self, key: Key) -> u64 {
-        (self.held)(key)
-    }
-
-    /// Visits every open reservation of a replica.
-    pub fn visit_replica(replica: &Replica, visit: &mut dyn FnMut(&OpenReservation<'_>)) {
-        let now = replica.latest();
-        for reservation in replica.reservations() {
-            let held = |key| replica.held_by(key, reservation.hold_key());
-            visit(&OpenReservation { reservation, now, held: &held });
-        }
-    }
-}
 
 impl Decider {
     /// Visits every open reservation. On a replicated ledger it visits those this node knows, once

@@ -15,8 +15,9 @@ use tollgate_core::reservation::PARTS_MEAN_MAX;
 use tollgate_core::time::Monotonic;
 use tollgate_runtime::log_throttle::LogThrottle;
 
-use super::{ActiveConfig, CallOptions, Decider, ReserveError, ReserveResult};
+use super::{CallOptions, Decider, ReserveError, ReserveResult};
 use crate::origin::Origin;
+use crate::snapshot::ActiveConfig;
 
 /// The duration that weighs as one reservation. A longer one weighs more, because it holds its hits
 /// longer.

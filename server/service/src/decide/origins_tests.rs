@@ -14,8 +14,8 @@ use tollgate_core::time::{Clock, ManualClock, Wall};
 use tollgate_testing::block_on::BlockOn as _;
 
 use super::*;
-use crate::decide::Ledger;
 use crate::decide::testing::{LedgerKind, on_both};
+use crate::ledger::Ledger;
 
 const SECRET: KeySecret = KeySecret::new([8; 16]);
 const MINUTE: Duration = Duration::from_secs(60);

@@ -15,10 +15,9 @@ use tollgate_core::plan::{Operation, Plan};
 use tollgate_registry::access::{AccessControl, AccessError, AuthnError, Caller};
 use tollgate_registry::audit::{self, Action};
 
-use super::{
-    ActiveConfig, CallOptions, ChargeResult, DecideError, Decider, Ledger, audit_counter, charge,
-    is_atomic,
-};
+use super::{CallOptions, ChargeResult, DecideError, Decider, audit_counter, charge, is_atomic};
+use crate::ledger::Ledger;
+use crate::snapshot::ActiveConfig;
 
 /// What a caller has presented; verified only if its request needs a permission.
 #[derive(Clone, Debug)]

@@ -15,10 +15,9 @@ use tollgate_core::store;
 use tollgate_core::time::Now;
 
 use super::leases::add_slices_to_remaining;
-use super::{
-    ActiveConfig, CallOptions, DecideError, Decider, Ledger, LocalLedger, ReplicatedStore,
-    is_atomic, submit,
-};
+use super::{CallOptions, DecideError, Decider, is_atomic, submit};
+use crate::ledger::{Ledger, LocalLedger, ReplicatedStore};
+use crate::snapshot::ActiveConfig;
 
 /// What would be decided, and why.
 #[derive(Clone, Debug)]

@@ -11,10 +11,9 @@ use tollgate_core::key::Key;
 use tollgate_core::plan::{Operation, Plan};
 use tollgate_core::time::Now;
 
-use super::{
-    ActiveConfig, CallOptions, ChargeResult, CheckResult, DecideError, Decider, Ledger,
-    LedgerReply, LocalLedger, ReplicatedStore, statistics, submit,
-};
+use super::{CallOptions, ChargeResult, CheckResult, DecideError, Decider, statistics, submit};
+use crate::ledger::{Ledger, LedgerReply, LocalLedger, ReplicatedStore};
+use crate::snapshot::ActiveConfig;
 
 /// The result of a refund.
 #[derive(Clone, Debug)]

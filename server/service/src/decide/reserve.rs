@@ -20,10 +20,9 @@ use tollgate_core::store::StoreFullError;
 use tollgate_core::time::Now;
 use tollgate_telemetry::statistics::LimitStats;
 
-use super::{
-    ActiveConfig, CallOptions, ChargeResult, CheckResult, DecideError, Decider, Ledger,
-    LedgerError, LedgerReply, LocalLedger, ReplicatedStore, statistics,
-};
+use super::{CallOptions, ChargeResult, CheckResult, DecideError, Decider, statistics};
+use crate::ledger::{Ledger, LedgerError, LedgerReply, LocalLedger, ReplicatedStore};
+use crate::snapshot::ActiveConfig;
 
 /// Expired reservations that a sweep removes per lock acquisition.
 const SWEEP_BATCH: usize = 256;

@@ -18,10 +18,9 @@ use tollgate_core::time::Now;
 use tollgate_telemetry::statistics::LimitStats;
 
 use super::reserve::ReservationTable;
-use super::{
-    ActiveConfig, CallOptions, DecideError, Decider, Ledger, LedgerError, LedgerReply, LocalLedger,
-    ReplicatedStore, statistics,
-};
+use super::{CallOptions, DecideError, Decider, statistics};
+use crate::ledger::{Ledger, LedgerError, LedgerReply, LocalLedger, ReplicatedStore};
+use crate::snapshot::ActiveConfig;
 
 /// Why a reservation could not be committed or cancelled. Nothing was spent then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -12,7 +12,8 @@ use tollgate_core::store::Part;
 use tollgate_telemetry::activity::Charge;
 use tollgate_telemetry::statistics::{LimitRegistry, LimitStats, Origin, Statistics};
 
-use super::{ActiveConfig, ChargeResult, CheckResult, Decider};
+use super::{ChargeResult, CheckResult, Decider};
+use crate::snapshot::ActiveConfig;
 
 /// Counts what a decision did. Where a denied request was charged nothing, only the limits that
 /// denied it count.

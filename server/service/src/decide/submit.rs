@@ -8,10 +8,9 @@ use tollgate_core::decision::{Decision, Modes};
 use tollgate_core::plan::Plan;
 
 use super::leases::add_slices_to_remaining;
-use super::{
-    ActiveConfig, CallOptions, ChargeResult, DecideError, Decider, LedgerError, LedgerReply,
-    ReplicatedStore, is_atomic,
-};
+use super::{CallOptions, ChargeResult, DecideError, Decider, is_atomic};
+use crate::ledger::{LedgerError, LedgerReply, ReplicatedStore};
+use crate::snapshot::ActiveConfig;
 
 impl Decider {
     /// Executes a command and records the ledger's availability. A refusal becomes an error.

@@ -17,6 +17,7 @@ use tollgate_core::time::{Clock, LogClock, Monotonic, Now};
 use tollgate_testing::block_on::BlockOn as _;
 
 use super::*;
+use crate::ledger::{LedgerError, LedgerReply, OpenReservation};
 
 /// The group bits of a reservation id.
 const ALL_GROUPS: u8 = 0b111;

@@ -24,8 +24,8 @@ use tonic::Status;
 use super::known_records::KnownRecords;
 use super::node_stream::{EdgeIdentity, NodeStream, Opened};
 use crate::decide::Decider;
-use crate::rollouts::{RolloutFollower, collect_reports};
-use crate::upstream_status;
+use crate::edge_control::rollouts::{RolloutFollower, collect_reports};
+use crate::edge_control::upstream_status;
 
 /// Delay before reopening a lost stream.
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);

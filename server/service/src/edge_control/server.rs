@@ -24,7 +24,7 @@ use tollgate_runtime::drain::DrainSignal;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::challenge;
-use crate::attached_edges::{AttachedEdges, EdgeInfo, EdgeSlot};
+use crate::edge_control::attached_edges::{AttachedEdges, EdgeInfo, EdgeSlot};
 
 /// Timeout for an edge's hello, and for its challenge response.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);

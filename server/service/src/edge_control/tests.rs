@@ -22,7 +22,7 @@ use tollgate_runtime::drain::Drain;
 use super::*;
 use crate::authorize::{SharedAuthState, testing};
 use crate::decide::Decider;
-use crate::rollouts::RolloutCommand;
+use crate::edge_control::rollouts::RolloutCommand;
 
 const WAIT_MAX: Duration = Duration::from_secs(20);
 

@@ -16,11 +16,11 @@ use tollgate_proto::rls::{RateLimitDescriptor, RateLimitRequest};
 use tonic::Code;
 
 use super::*;
-use crate::decide::ActiveConfig;
 use crate::decide::testing::FakeLedger;
 use crate::grpc::Http2Bounds;
 use crate::grpc::fixture::{self, Client, Reply, head, run};
 use crate::grpc::unary::{CHECK, SHOULD_RATE_LIMIT};
+use crate::snapshot::ActiveConfig;
 
 /// Longer than any test.
 const FOR_EVER: Duration = Duration::from_secs(3_600);

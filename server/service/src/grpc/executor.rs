@@ -20,7 +20,7 @@ use tollgate_runtime::connections::{Connection, RequestGuard};
 use tollgate_runtime::stream::Peer;
 use tollgate_runtime::time_slice::Owner;
 
-use crate::native::STREAM_IDLE_MAX;
+use crate::decision_api::STREAM_IDLE_MAX;
 
 /// Memory of a pending call besides its message: 16 KiB of head and its own state.
 const CALL_BYTES: usize = 16 * 1_024;

@@ -26,8 +26,8 @@ use super::*;
 use crate::agent::AgentService;
 use crate::authorize::AuthzService;
 use crate::decide::Decider;
+use crate::decision_api::{DecisionApi, LeaseService, Shared};
 use crate::edge_control;
-use crate::native::{LeaseService, NativeApi, Shared};
 
 const MESSAGE_BYTES_MAX: usize = 1_000;
 
@@ -68,7 +68,7 @@ pub(super) async fn router(decider: Arc<Decider>, clock: Arc<dyn Clock>) -> Rout
     });
     let shared = Shared { decider, access, bounds: BOUNDS };
     let agents = AgentService::new(shared.clone(), Registry::none(), listener);
-    let native = NativeApi::new(shared, listener);
+    let native = DecisionApi::new(shared, listener);
     let leases = LeaseService::new(native.clone(), Arc::default());
     let services = Services { rate_limit, authorization, native, leases, agents, edges, health };
     Router::new(services, MESSAGE_BYTES_MAX, draining, stopwatches)

@@ -32,8 +32,8 @@ use super::oracle_messages::{self as messages, CONFIG, damaged};
 use super::unary::{CHECK, SHOULD_RATE_LIMIT};
 use super::{Http2Bounds, Router};
 use crate::authorize::{SharedAuthState, authorization};
-use crate::decide::ActiveConfig;
 use crate::decide::testing::LedgerKind;
+use crate::snapshot::ActiveConfig;
 
 const CHECK_STREAM: &str = "/tollgate.v1.Decisions/CheckStream";
 

@@ -19,8 +19,8 @@ use tonic::Status;
 
 use crate::call_info::CallInfo;
 use crate::decide::{CallOptions, CallSource, Credential, Decider};
+use crate::decision_api::{DecisionApi, Shared};
 use crate::error::CallError;
-use crate::native::{NativeApi, Shared};
 
 /// Answers rate-limit requests.
 #[derive(Clone)]
@@ -40,7 +40,7 @@ impl RateLimit {
     }
 
     /// An adapter on the listener of `native`, whose callers have the same permissions.
-    pub fn beside(native: &NativeApi, api: Api) -> Self {
+    pub fn beside(native: &DecisionApi, api: Api) -> Self {
         let (Shared { decider, access, bounds }, listener) =
             (native.shared.clone(), native.listener);
         let anonymous = Some(Credential { access, listener, authorization: None });

@@ -35,8 +35,8 @@ use super::unary::{SHOULD_RATE_LIMIT, UnaryServices};
 use super::{ExtAuthz, RateLimit, deadline};
 use crate::agent::AgentService;
 use crate::call_info::Deadline;
+use crate::decision_api::{self, DecisionApi, LeaseService};
 use crate::edge_control;
-use crate::native::{self, LeaseService, NativeApi};
 
 /// The packages of Tollgate's own services.
 const OWN: &str = "/tollgate.";
@@ -65,9 +65,9 @@ pub struct Router {
     rate_limit: Arc<RateLimit>,
     authorization: AuthorizationServer<ExtAuthz>,
     unary: UnaryServices,
-    native: DecisionsServer<native::Service>,
+    native: DecisionsServer<decision_api::Service>,
     /// `None` in an agent, which relays checks as owned messages.
-    check_stream: Option<native::EncodedCheckStream>,
+    check_stream: Option<decision_api::EncodedCheckStream>,
     leases: LeasesServer<LeaseService>,
     agents: AgentsServer<AgentService>,
     registry: Arc<Registry>,
@@ -98,7 +98,7 @@ pub struct Services {
     /// Envoy's external authorization.
     pub authorization: ExtAuthz,
     /// The native API.
-    pub native: NativeApi,
+    pub native: DecisionApi,
     /// Leases for clients.
     pub leases: LeaseService,
     /// What sidecars call.
@@ -128,8 +128,8 @@ impl Router {
             authorization_stopwatch: stopwatches.authorization.clone(),
             message_bytes_max,
         };
-        let native = native::Service::new(native, draining.clone());
-        let check_stream = native::EncodedCheckStream::new(&native, message_bytes_max);
+        let native = decision_api::Service::new(native, draining.clone());
+        let check_stream = decision_api::EncodedCheckStream::new(&native, message_bytes_max);
         let authorization =
             AuthorizationServer::new(authorization).max_decoding_message_size(message_bytes_max);
         let rate_limit = Arc::new(rate_limit);

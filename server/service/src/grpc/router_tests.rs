@@ -26,8 +26,9 @@ use tonic::Code;
 use super::*;
 use crate::authorize::{SharedAuthState, testing};
 use crate::decide::testing::FakeLedger;
-use crate::decide::{ActiveConfig, LedgerError};
 use crate::grpc::fixture::{self, router};
+use crate::ledger::LedgerError;
+use crate::snapshot::ActiveConfig;
 
 const CHECK: &str = "/tollgate.v1.Decisions/Check";
 

@@ -9,8 +9,8 @@ use tollgate_core::time::{ManualClock, Wall};
 use tollgate_telemetry::activity::Api;
 
 use super::*;
-use crate::decide::ActiveConfig;
 use crate::decide::testing::LedgerKind;
+use crate::snapshot::ActiveConfig;
 
 /// Bounds that no test meets by accident.
 const BOUNDS: Bounds = Bounds {

@@ -19,7 +19,7 @@ use tollgate_telemetry::catch_panic::catch_panic_async;
 use tollgate_telemetry::statistics::Stopwatch;
 use tollgate_telemetry::trace::ContextSource;
 
-use super::NativeHttp;
+use super::DecisionApiHttp;
 use super::connection::{Body, BodyError, Handler, HttpServer};
 use crate::authorize::{HttpAuthz, ProxyKind};
 use crate::call_info::CallInfo;
@@ -35,7 +35,7 @@ pub struct DecideHttp {
     /// Measures decisions.
     pub stopwatch: Stopwatch,
     /// Everything below `/v1/`.
-    pub native: NativeHttp,
+    pub native: DecisionApiHttp,
     /// The state reported to health checks.
     pub state: HealthState,
     /// Authorizes requests for proxies.

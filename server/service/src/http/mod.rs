@@ -7,9 +7,9 @@ pub mod connection;
 mod decide;
 pub mod detect_timeout;
 mod http1_only;
-pub mod v1;
+mod v1;
 
 pub use crate::respond::FullResponse;
 pub use connection::{Body, Handler, Http1Bounds, HttpServer};
 pub use decide::DecideHttp;
-pub use v1::{Json, NativeHttp};
+pub use v1::DecisionApiHttp;

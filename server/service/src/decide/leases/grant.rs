@@ -10,7 +10,8 @@ use tollgate_core::limit::Mode;
 use tollgate_core::plan::{Operation, Plan, is_unprintable};
 
 use super::holder::{LeaseHolder, PlannedOp, find, mode_of, shard_of};
-use crate::decide::{Decider, Ledger, LedgerReply};
+use crate::decide::Decider;
+use crate::ledger::{Ledger, LedgerReply};
 
 /// A holder's renewal, with the request that leads to its bucket.
 pub(crate) struct LeaseRequest<'a> {

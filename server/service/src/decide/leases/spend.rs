@@ -5,7 +5,8 @@ use tollgate_core::descriptor::Request;
 use tollgate_core::plan::{Item, Plan};
 
 use super::LeaseHolder;
-use crate::decide::{ActiveConfig, CallOptions, ChargeResult, Decider};
+use crate::decide::{CallOptions, ChargeResult, Decider};
+use crate::snapshot::ActiveConfig;
 
 impl Decider {
     /// Decides from this process's slices; `None` if the request needs an exact decision.

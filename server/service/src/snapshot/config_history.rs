@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tollgate_core::key::KeySecret;
 use tollgate_core::time::Monotonic;
 
-use super::{ActiveConfig, Decider};
+use super::ActiveConfig;
 
 /// How long a replaced configuration is retained. Edges and nodes get a new file within this time.
 const RETENTION: Duration = Duration::from_secs(60);
@@ -42,7 +42,13 @@ impl PastConfig {
 
 impl ConfigHistory {
     /// Retains `last`, which `next` replaces.
-    fn push(&self, last: &ActiveConfig, next: &ActiveConfig, secret: &KeySecret, now: Monotonic) {
+    pub(super) fn push(
+        &self,
+        last: &ActiveConfig,
+        next: &ActiveConfig,
+        secret: &KeySecret,
+        now: Monotonic,
+    ) {
         if last.authorization.routes_are_in(&next.authorization) {
             return;
         }
@@ -62,7 +68,12 @@ impl ConfigHistory {
     }
 
     /// The last one whose route of this name has this hash.
-    fn find(&self, route: &str, hash: &str, now: Monotonic) -> Option<Arc<ActiveConfig>> {
+    pub(super) fn find(
+        &self,
+        route: &str,
+        hash: &str,
+        now: Monotonic,
+    ) -> Option<Arc<ActiveConfig>> {
         let all = self.0.lock();
         let is_match = |past: &&PastConfig| {
             past.is_retained(now) && past.active.authorization.has_route(route, hash)
@@ -80,31 +91,12 @@ impl ConfigHistory {
     }
 }
 
-impl Decider {
-    /// Decides by `active` from the next request on; made with [`Self::secret`].
-    pub fn replace(&self, active: ActiveConfig) {
-        let (last, now) = (self.active.load_full(), self.clock.monotonic());
-        // Before the swap, so that every route can be found at all times.
-        self.history.push(&last, &active, &self.secret, now);
-        self.active.store(Arc::new(active));
-        // Slices of changed limits would strand until they are idle.
-        if let Some(holder) = &self.holder {
-            holder.release_all(&*self.clock);
-        }
-    }
-
-    /// The last configuration of the past minute whose route of this name has this hash.
-    pub(crate) fn previous_config(&self, route: &str, hash: &str) -> Option<Arc<ActiveConfig>> {
-        self.history.find(route, hash, self.clock.monotonic())
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use tollgate_config::ResponseOptions;
 
     use super::*;
-    use crate::auth_config::Authorization;
+    use crate::snapshot::Authorization;
 
     const SECRET: KeySecret = KeySecret::new([3; 16]);
 

@@ -16,7 +16,7 @@ use tollgate_proto::v1::{self, ParsedSubject, RenewRequest, RenewResponse, Renew
 use tollgate_runtime::stream::Peer;
 use tonic::{Request, Response, Status};
 
-use super::{CallContext, NativeApi, NativeError};
+use super::{CallContext, DecisionApi, DecisionApiError};
 use crate::decide::LeaseRequest;
 
 /// Stands for a subject that is invalid or unknown, and matches nothing.
@@ -26,19 +26,19 @@ const NO_REQUEST: CoreRequest<'static> =
 /// Grants leases to clients.
 #[derive(Clone)]
 pub struct LeaseService {
-    native: NativeApi,
+    native: DecisionApi,
     /// Networks whose callers need no token.
     lease_from: Arc<[IpNet]>,
 }
 
 impl LeaseService {
     /// The service of the listener of `native`.
-    pub const fn new(native: NativeApi, lease_from: Arc<[IpNet]>) -> Self {
+    pub const fn new(native: DecisionApi, lease_from: Arc<[IpNet]>) -> Self {
         Self { native, lease_from }
     }
 
     /// A holder that disappears strands its hits, so not everybody may be one.
-    fn authorize(&self, request: &Request<RenewRequest>) -> Result<(), NativeError> {
+    fn authorize(&self, request: &Request<RenewRequest>) -> Result<(), DecisionApiError> {
         if let Some(Peer::Address(peer)) = call_peer::current()
             && self.lease_from.iter().any(|network| network_contains(network, peer.ip()))
         {
@@ -51,7 +51,7 @@ impl LeaseService {
         self.native.authorize(Permission::Lease, call).map(drop)
     }
 
-    async fn try_renew(&self, message: &RenewRequest) -> Result<RenewResponse, NativeError> {
+    async fn try_renew(&self, message: &RenewRequest) -> Result<RenewResponse, DecisionApiError> {
         let RenewRequest { holder, leases } = message;
         v1::renewals(message)?;
         let (active, bounds) = (self.native.active()?, &self.native.shared.bounds);

@@ -13,16 +13,17 @@ use tollgate_proto::v1::{
 use tollgate_registry::access::Caller;
 use tollgate_registry::audit::{self, Action};
 
-use super::{CallContext, NativeApi, NativeError};
-use crate::decide::{ActiveConfig, CallOptions, CheckResult, audit_counter};
+use super::{CallContext, DecisionApi, DecisionApiError};
+use crate::decide::{CallOptions, CheckResult, audit_counter};
+use crate::snapshot::ActiveConfig;
 
-impl NativeApi {
+impl DecisionApi {
     /// `ReserveRequest`.
     pub(crate) async fn reserve(
         &self,
         message: &ReserveRequest,
         call: CallContext<'_>,
-    ) -> Result<ReserveResponse, NativeError> {
+    ) -> Result<ReserveResponse, DecisionApiError> {
         let result = self.try_reserve(message, call).await;
         self.record(result, |response| match &response.decision {
             Some(decision) => decision.verdict(),
@@ -34,7 +35,7 @@ impl NativeApi {
         &self,
         message: &ReserveRequest,
         call: CallContext<'_>,
-    ) -> Result<ReserveResponse, NativeError> {
+    ) -> Result<ReserveResponse, DecisionApiError> {
         if let Some(relayed) = self.relay(message, call) {
             return relayed.await;
         }
@@ -55,7 +56,7 @@ impl NativeApi {
         hold_for: Duration,
         call: CallContext<'_>,
         options: CallOptions,
-    ) -> Result<ReserveResponse, NativeError> {
+    ) -> Result<ReserveResponse, DecisionApiError> {
         let subject = message.subject.as_ref();
         self.with_request(subject, message.hits, call, async |active, request| {
             let decider = &self.shared.decider;
@@ -83,7 +84,7 @@ impl NativeApi {
         &self,
         message: &CommitRequest,
         call: CallContext<'_>,
-    ) -> Result<CommitResponse, NativeError> {
+    ) -> Result<CommitResponse, DecisionApiError> {
         self.try_commit(message, call).await.map_err(|failure| self.count_error(failure))
     }
 
@@ -91,7 +92,7 @@ impl NativeApi {
         &self,
         message: &CommitRequest,
         call: CallContext<'_>,
-    ) -> Result<CommitResponse, NativeError> {
+    ) -> Result<CommitResponse, DecisionApiError> {
         if let Some(relayed) = self.relay(message, call) {
             return relayed.await;
         }
@@ -116,7 +117,7 @@ impl NativeApi {
         &self,
         message: &CancelRequest,
         call: CallContext<'_>,
-    ) -> Result<CancelResponse, NativeError> {
+    ) -> Result<CancelResponse, DecisionApiError> {
         self.try_cancel(message, call).await.map_err(|failure| self.count_error(failure))
     }
 
@@ -124,7 +125,7 @@ impl NativeApi {
         &self,
         message: &CancelRequest,
         call: CallContext<'_>,
-    ) -> Result<CancelResponse, NativeError> {
+    ) -> Result<CancelResponse, DecisionApiError> {
         if let Some(relayed) = self.relay(message, call) {
             return relayed.await;
         }
@@ -143,7 +144,7 @@ impl NativeApi {
         &self,
         message: &RefundRequest,
         call: CallContext<'_>,
-    ) -> Result<CheckResponse, NativeError> {
+    ) -> Result<CheckResponse, DecisionApiError> {
         self.try_refund(message, call).await.map_err(|failure| self.count_error(failure))
     }
 
@@ -151,7 +152,7 @@ impl NativeApi {
         &self,
         message: &RefundRequest,
         call: CallContext<'_>,
-    ) -> Result<CheckResponse, NativeError> {
+    ) -> Result<CheckResponse, DecisionApiError> {
         if let Some(relayed) = self.relay(message, call) {
             return relayed.await;
         }
@@ -168,7 +169,7 @@ impl NativeApi {
         caller: &Caller,
         call: CallContext<'_>,
         options: CallOptions,
-    ) -> Result<CheckResponse, NativeError> {
+    ) -> Result<CheckResponse, DecisionApiError> {
         let subject = message.subject.as_ref();
         self.with_request(subject, message.hits, call, async |active, request| {
             // The refund may have happened, and a replayed retry is not audited.
@@ -189,7 +190,7 @@ impl NativeApi {
         &self,
         message: &ResetRequest,
         call: CallContext<'_>,
-    ) -> Result<ResetResponse, NativeError> {
+    ) -> Result<ResetResponse, DecisionApiError> {
         self.try_reset(message, call).await.map_err(|failure| self.count_error(failure))
     }
 
@@ -197,7 +198,7 @@ impl NativeApi {
         &self,
         message: &ResetRequest,
         call: CallContext<'_>,
-    ) -> Result<ResetResponse, NativeError> {
+    ) -> Result<ResetResponse, DecisionApiError> {
         if let Some(relayed) = self.relay(message, call) {
             return relayed.await;
         }
@@ -223,7 +224,7 @@ fn audit_unknown(caller: &Caller, action: Action, active: &ActiveConfig, request
     audit_counter::unknown(caller, action, Plan::new(&active.limits, request).operations.iter());
 }
 
-fn parse_id(text: &str) -> Result<ReservationId, NativeError> {
+fn parse_id(text: &str) -> Result<ReservationId, DecisionApiError> {
     // The digits are validated first.
-    v1::reservation(text)?.parse().map_err(|_| NativeError::UnknownReservation)
+    v1::reservation(text)?.parse().map_err(|_| DecisionApiError::UnknownReservation)
 }

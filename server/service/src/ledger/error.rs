@@ -5,7 +5,7 @@ use tollgate_core::store::StoreFullError;
 use tollgate_registry::access::{AccessError, AuthnError};
 use tonic::Code;
 
-use super::replicated_ledger::LedgerError;
+use super::LedgerError;
 
 /// A decision could not be made; the caller's failure mode applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -53,7 +53,7 @@ pub enum DecideError {
 
 impl DecideError {
     /// Whether the replicated ledger is unavailable, so that `on_unavailable` applies.
-    pub(super) fn is_unavailable(self) -> bool {
+    pub(crate) fn is_unavailable(self) -> bool {
         matches!(
             self,
             Self::Overloaded | Self::NoLeader | Self::NoNode | Self::NotSent | Self::TimedOut

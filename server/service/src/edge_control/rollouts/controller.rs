@@ -17,8 +17,8 @@ use tollgate_telemetry::metrics::{self, RolloutGauges};
 use super::command::describe;
 use super::follow::{RolloutFollower, collect_reports};
 use super::reconcile::reconcile;
-use crate::attached_edges::AttachedEdges;
 use crate::decide::Decider;
+use crate::edge_control::attached_edges::AttachedEdges;
 
 /// How often records are polled: an abort reaches all nodes within this plus the cluster's
 /// heartbeat.

@@ -8,6 +8,7 @@ mod encoded_stream;
 mod error;
 mod grpc;
 mod idempotency;
+pub mod json;
 mod leases;
 mod operations;
 mod relay;
@@ -33,15 +34,16 @@ use tollgate_telemetry::metrics::DecisionMetrics;
 use tollgate_telemetry::trace::{ContextSource, ParentSpan};
 
 pub(crate) use self::encoded_stream::EncodedCheckStream;
-pub use self::error::NativeError;
+pub use self::error::DecisionApiError;
 pub(crate) use self::grpc::STREAM_IDLE_MAX;
 pub use self::grpc::Service;
 use self::idempotency::ShardedCache;
 pub use self::leases::LeaseService;
 use crate::call_info::Deadline;
-use crate::decide::{ActiveConfig, CallOptions, CallSource, DecideError, Decider};
+use crate::decide::{CallOptions, CallSource, DecideError, Decider};
 use crate::error::CallError;
 use crate::origin::Origin;
+use crate::snapshot::ActiveConfig;
 
 /// A call's metadata.
 #[derive(Clone, Copy, Debug, Default)]
@@ -78,14 +80,14 @@ pub struct Shared {
 
 /// Answers the messages of the native API.
 #[derive(Clone)]
-pub struct NativeApi {
+pub struct DecisionApi {
     pub(crate) shared: Shared,
     idempotency: Arc<ShardedCache>,
     decisions: DecisionMetrics,
     pub(crate) listener: ListenerPermissions,
 }
 
-impl NativeApi {
+impl DecisionApi {
     /// An adapter of one listener.
     pub fn new(shared: Shared, listener: ListenerPermissions) -> Self {
         let idempotency = Arc::new(ShardedCache::default());
@@ -103,7 +105,7 @@ impl NativeApi {
         &self,
         message: &CheckRequest,
         call: CallContext<'_>,
-    ) -> Result<CheckResponse, NativeError> {
+    ) -> Result<CheckResponse, DecisionApiError> {
         self.record(self.try_check(message, call).await, CheckResponse::verdict)
     }
 
@@ -127,7 +129,7 @@ impl NativeApi {
             let result = self.check_idempotent(message, CallContext { deadline, ..call }).await;
             self.record(result, CheckResponse::verdict)
         };
-        match catch_panic_async(decision, || Err(NativeError::Internal)).await {
+        match catch_panic_async(decision, || Err(DecisionApiError::Internal)).await {
             Ok(response) => {
                 CheckResult { outcome: Some(v1::check_result::Outcome::Response(response)) }
             }
@@ -139,7 +141,7 @@ impl NativeApi {
         &self,
         message: &CheckRequest,
         call: CallContext<'_>,
-    ) -> Result<CheckResponse, NativeError> {
+    ) -> Result<CheckResponse, DecisionApiError> {
         let own = v1::timeout(message.timeout.as_ref())?;
         let own = own.map(|timeout| self.deadline_after(timeout));
         let deadline = [call.deadline, own].into_iter().flatten().min();
@@ -150,7 +152,7 @@ impl NativeApi {
         &self,
         message: &CheckRequest,
         call: CallContext<'_>,
-    ) -> Result<CheckResponse, NativeError> {
+    ) -> Result<CheckResponse, DecisionApiError> {
         if self.shared.decider.nodes().is_some()
             && self.needs_node(message)
             && let Some(relayed) = self.relay(message, call)
@@ -170,7 +172,7 @@ impl NativeApi {
         message: &CheckRequest,
         call: CallContext<'_>,
         options: CallOptions,
-    ) -> Result<CheckResponse, NativeError> {
+    ) -> Result<CheckResponse, DecisionApiError> {
         let subject = message.subject.as_ref();
         self.with_request(subject, message.hits, call, async |active, request| {
             let checked = self.shared.decider.check(active, request, options).await;
@@ -185,7 +187,7 @@ impl NativeApi {
         &self,
         message: &PeekRequest,
         call: CallContext<'_>,
-    ) -> Result<CheckResponse, NativeError> {
+    ) -> Result<CheckResponse, DecisionApiError> {
         self.try_peek(message, call).await.map_err(|failure| self.count_error(failure))
     }
 
@@ -193,7 +195,7 @@ impl NativeApi {
         &self,
         message: &PeekRequest,
         call: CallContext<'_>,
-    ) -> Result<CheckResponse, NativeError> {
+    ) -> Result<CheckResponse, DecisionApiError> {
         if let Some(relayed) = self.relay(message, call) {
             return relayed.await;
         }
@@ -206,8 +208,8 @@ impl NativeApi {
             let previewed = self.shared.decider.preview(active, request, call.options()).await;
             let previewed = previewed.map_err(|error| match error.into() {
                 // A peek changes nothing.
-                NativeError::Unavailable { error, .. } => {
-                    NativeError::Unavailable { error, executed: false }
+                DecisionApiError::Unavailable { error, .. } => {
+                    DecisionApiError::Unavailable { error, executed: false }
                 }
                 failure => failure,
             })?;
@@ -222,8 +224,8 @@ impl NativeApi {
         subject: Option<&Subject>,
         hits: Option<u64>,
         call: CallContext<'_>,
-        handle: impl AsyncFnOnce(&ActiveConfig, &Request<'_>) -> Result<T, NativeError>,
-    ) -> Result<T, NativeError> {
+        handle: impl AsyncFnOnce(&ActiveConfig, &Request<'_>) -> Result<T, DecisionApiError>,
+    ) -> Result<T, DecisionApiError> {
         let active = self.active()?;
         let parsed = ParsedSubject::parse(subject, hits, &self.shared.bounds, &active.limits)?;
         let descriptors = parsed.descriptors();
@@ -233,7 +235,7 @@ impl NativeApi {
 
     /// The active configuration, or an error before the first load, so that no limit is wrongly
     /// reported as unknown.
-    fn active(&self) -> Result<Guard<Arc<ActiveConfig>>, NativeError> {
+    fn active(&self) -> Result<Guard<Arc<ActiveConfig>>, DecisionApiError> {
         let active = self.shared.decider.active();
         if active.is_loaded() { Ok(active) } else { Err(DecideError::NotLoaded.into()) }
     }
@@ -242,7 +244,7 @@ impl NativeApi {
         &self,
         subject: Option<&Subject>,
         call: CallContext<'_>,
-    ) -> Result<(), NativeError> {
+    ) -> Result<(), DecisionApiError> {
         match subject.and_then(|subject| subject.kind.as_ref()) {
             Some(Kind::Inline(_)) => self.authorize(Permission::InlineLimits, call).map(drop),
             _ => Ok(()),
@@ -253,7 +255,7 @@ impl NativeApi {
         &self,
         permission: Permission,
         call: CallContext<'_>,
-    ) -> Result<Caller, NativeError> {
+    ) -> Result<Caller, DecisionApiError> {
         Ok(self.shared.access.authorize(permission, call.authorization, self.listener)?)
     }
 
@@ -272,10 +274,10 @@ impl NativeApi {
     }
 
     /// Refuses a call whose deadline has passed.
-    fn check_deadline(&self, call: CallContext<'_>) -> Result<(), NativeError> {
+    fn check_deadline(&self, call: CallContext<'_>) -> Result<(), DecisionApiError> {
         match call.deadline {
             Some(Deadline(end)) if self.shared.decider.clock().monotonic() >= end => {
-                Err(NativeError::DeadlineExceeded)
+                Err(DecisionApiError::DeadlineExceeded)
             }
             _ => Ok(()),
         }
@@ -284,9 +286,9 @@ impl NativeApi {
     /// Counts a decision by its verdict, or why there is none.
     fn record<T>(
         &self,
-        result: Result<T, NativeError>,
+        result: Result<T, DecisionApiError>,
         verdict: impl FnOnce(&T) -> Verdict,
-    ) -> Result<T, NativeError> {
+    ) -> Result<T, DecisionApiError> {
         match &result {
             Ok(response) => self.decisions.count_verdict(verdict(response) == Verdict::Allowed),
             Err(failure) => self.record_error(failure),
@@ -295,27 +297,31 @@ impl NativeApi {
     }
 
     /// Counts a failed call.
-    pub(crate) fn count_error(&self, failure: NativeError) -> NativeError {
+    pub(crate) fn count_error(&self, failure: DecisionApiError) -> DecisionApiError {
         self.record_error(&failure);
         failure
     }
 
-    fn record_error(&self, failure: &NativeError) {
+    fn record_error(&self, failure: &DecisionApiError) {
         self.decisions.count_failure(failure.reason());
-        if let NativeError::Unavailable { error, .. } = failure {
+        if let DecisionApiError::Unavailable { error, .. } = failure {
             CallError::Unavailable(*error).count_by_origin(self.shared.decider.statistics());
         }
     }
 }
 
 /// Why a charge has failed, and whether a part of it may have been executed.
-fn charge_error(error: DecideError, active: &ActiveConfig, request: &Request<'_>) -> NativeError {
+fn charge_error(
+    error: DecideError,
+    active: &ActiveConfig,
+    request: &Request<'_>,
+) -> DecisionApiError {
     match error {
         DecideError::LedgerFull => {
             // In a non-atomic domain, some limits may have been charged already.
             let domain = active.limits.domain(request.domain);
             let executed = domain.is_some_and(|domain| !domain.options.atomic);
-            NativeError::Unavailable { error, executed }
+            DecisionApiError::Unavailable { error, executed }
         }
         error => error.into(),
     }
@@ -330,5 +336,4 @@ mod equivalence_tests;
 mod denial_tests;
 
 #[cfg(test)]
-#[path = "native_tests.rs"]
 mod tests;

@@ -9,10 +9,10 @@ use super::*;
 fn reasons_map_to_codes_and_details() {
     let malformed = tollgate_proto::v1::FieldErrorKind::Missing.at("subject");
     let table = [
-        (NativeError::from(malformed), "bad_request", Code::InvalidArgument, 400),
+        (DecisionApiError::from(malformed), "bad_request", Code::InvalidArgument, 400),
         (RequestError::unknown_limit("x").into(), "unknown_limit", Code::NotFound, 404),
-        (NativeError::UnknownReservation, "unknown_reservation", Code::NotFound, 404),
-        (NativeError::NoCounter("0".into()), "no_counter", Code::NotFound, 404),
+        (DecisionApiError::UnknownReservation, "unknown_reservation", Code::NotFound, 404),
+        (DecisionApiError::NoCounter("0".into()), "no_counter", Code::NotFound, 404),
         (AuthnError::Unknown.into(), "unauthenticated", Code::Unauthenticated, 401),
         (
             ForbiddenError::Permission(Permission::Refund).into(),
@@ -20,15 +20,15 @@ fn reasons_map_to_codes_and_details() {
             Code::PermissionDenied,
             403,
         ),
-        (NativeError::IdempotencyConflict, "idempotency_conflict", Code::AlreadyExists, 409),
-        (NativeError::DeadlineExceeded, "deadline_exceeded", Code::DeadlineExceeded, 504),
-        (NativeError::IdempotencyFull, "idempotency_full", Code::ResourceExhausted, 503),
-        (NativeError::ReservationsFull, "reservations_full", Code::ResourceExhausted, 503),
-        (NativeError::OriginFull, "address_full", Code::ResourceExhausted, 429),
-        (NativeError::OverBudget(BudgetError), "no_room", Code::ResourceExhausted, 503),
+        (DecisionApiError::IdempotencyConflict, "idempotency_conflict", Code::AlreadyExists, 409),
+        (DecisionApiError::DeadlineExceeded, "deadline_exceeded", Code::DeadlineExceeded, 504),
+        (DecisionApiError::IdempotencyFull, "idempotency_full", Code::ResourceExhausted, 503),
+        (DecisionApiError::ReservationsFull, "reservations_full", Code::ResourceExhausted, 503),
+        (DecisionApiError::OriginFull, "address_full", Code::ResourceExhausted, 429),
+        (DecisionApiError::OverBudget(BudgetError), "no_room", Code::ResourceExhausted, 503),
         (DecideError::LedgerFull.into(), "ledger_full", Code::Unavailable, 503),
         (DecideError::NotLoaded.into(), "not_loaded", Code::Unavailable, 503),
-        (NativeError::StreamEnded, "stream_ended", Code::Unavailable, 503),
+        (DecisionApiError::StreamEnded, "stream_ended", Code::Unavailable, 503),
     ];
     for (failure, reason, code, http) in table {
         assert_eq!((failure.reason(), failure.code()), (reason, code));
@@ -46,8 +46,8 @@ fn reasons_map_to_codes_and_details() {
 
 #[test]
 fn possible_execution_is_reported() {
-    let partly = NativeError::Unavailable { error: DecideError::LedgerFull, executed: true };
-    for failure in [NativeError::Internal, partly] {
+    let partly = DecisionApiError::Unavailable { error: DecideError::LedgerFull, executed: true };
+    for failure in [DecisionApiError::Internal, partly] {
         let info = Status::from(&failure).get_error_details().error_info().unwrap().clone();
         assert!(info.metadata.is_empty(), "{failure}");
         assert!(failure.to_check_error().executed);
@@ -57,7 +57,7 @@ fn possible_execution_is_reported() {
 #[test]
 fn unauthenticated_caller_gets_bearer_challenge() {
     for (failure, expected) in [
-        (NativeError::from(AuthnError::MissingFor(Permission::Refund)), Some("Bearer")),
+        (DecisionApiError::from(AuthnError::MissingFor(Permission::Refund)), Some("Bearer")),
         (AuthnError::Missing.into(), Some("Bearer")),
         (ForbiddenError::Permission(Permission::Refund).into(), None),
     ] {
@@ -69,10 +69,11 @@ fn unauthenticated_caller_gets_bearer_challenge() {
 
 #[test]
 fn field_and_retry_details_are_attached() {
-    let failure = NativeError::from(tollgate_proto::v1::FieldErrorKind::Missing.at("subject.kind"));
+    let failure =
+        DecisionApiError::from(tollgate_proto::v1::FieldErrorKind::Missing.at("subject.kind"));
     let details = Status::from(&failure).get_error_details();
     let [violation] = &details.bad_request().unwrap().field_violations[..] else { panic!() };
     assert_eq!(violation.field, "subject.kind");
-    let details = Status::from(&NativeError::IdempotencyFull).get_error_details();
+    let details = Status::from(&DecisionApiError::IdempotencyFull).get_error_details();
     assert_eq!(details.retry_info().unwrap().retry_delay, Some(RETENTION));
 }

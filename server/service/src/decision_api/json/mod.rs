@@ -1,7 +1,7 @@
 //! The native API as JSON, below `/v1/` on the http listener.
 //!
 //! Each body mirrors a message of `proto/tollgate/v1` and goes through the same adapter as gRPC
-//! ([`NativeApi`]). Routing and documentation share one table of paths.
+//! ([`DecisionApi`]). Routing and documentation share one table of paths.
 
 mod headers;
 mod object;
@@ -10,20 +10,16 @@ pub mod response;
 
 use futures_util::FutureExt as _;
 use http::header::{AUTHORIZATION, RETRY_AFTER, WWW_AUTHENTICATE};
-use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Method, StatusCode};
+use http::{HeaderMap, HeaderValue, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tollgate_core::time::NANOS_PER_SECOND;
 use tollgate_proto::limit_headers::Retry;
 use tollgate_proto::v1;
-use tollgate_registry::access::AccessControl;
 use tollgate_telemetry::catch_panic::catch_panic_async;
-use tollgate_telemetry::statistics::Stopwatch;
 
 pub use self::object::Object;
-use super::connection::{Body, BodyError};
-use crate::native::{CallContext, NativeApi, NativeError};
+use crate::decision_api::{CallContext, DecisionApi, DecisionApiError};
 use crate::origin::Origin;
 use crate::respond::{self, FullResponse};
 
@@ -63,55 +59,9 @@ pub const PATHS: [(&str, Verb); 8] = [
     ("/v1/reset", Verb::Reset),
 ];
 
-/// Answers the native API over HTTP.
-#[derive(Clone)]
-pub struct NativeHttp {
-    native: NativeApi,
-    stopwatch: Stopwatch,
-}
-
-impl NativeHttp {
-    /// An adapter whose calls `stopwatch` measures.
-    pub fn new(native: NativeApi, stopwatch: Stopwatch) -> Self {
-        Self { native, stopwatch }
-    }
-
-    /// Access control for privileged operations.
-    pub(super) fn access(&self) -> &AccessControl {
-        self.native.access()
-    }
-
-    /// Answers a call of a path below `/v1/`.
-    pub(super) async fn handle(&self, head: &Parts, body: Body) -> FullResponse {
-        let path = head.uri.path();
-        let Some((_, verb)) = PATHS.iter().find(|(route, _)| *route == path) else {
-            let paths: Vec<_> = PATHS.iter().map(|(path, _)| *path).collect();
-            return respond::not_found(&paths.join(", "));
-        };
-        if head.method != Method::POST {
-            return respond::method_not_allowed("POST");
-        }
-        // Of a batch's checks each may have a timeout; HTTP itself has none.
-        let mut timer = self.stopwatch.start(None);
-        let body = body.read().await;
-        let reply = match body {
-            Ok(body) => {
-                let origin = head.extensions.get().copied();
-                Json(&self.native).handle(*verb, &head.headers, origin, &body).await
-            }
-            Err(BodyError::OverBudget(error)) => refuse(&error.into()),
-            Err(error) => {
-                refuse(&NativeError::Unreadable { message: error.to_string(), field: None })
-            }
-        };
-        timer.finish();
-        reply
-    }
-}
-
 /// The adapter's JSON form, without a connection.
 #[derive(Clone, Copy)]
-pub struct Json<'a>(pub &'a NativeApi);
+pub struct Json<'a>(pub &'a DecisionApi);
 
 impl Json<'_> {
     /// Answers a POST of `body` to `path`; absent where there is no such path.
@@ -121,7 +71,7 @@ impl Json<'_> {
     }
 
     /// Answers a whole body; a panic costs this call only.
-    async fn handle(
+    pub(crate) async fn handle(
         self,
         verb: Verb,
         headers: &HeaderMap,
@@ -130,7 +80,7 @@ impl Json<'_> {
     ) -> FullResponse {
         let reply = self.dispatch(verb, headers, origin, body);
         let result = reply.map(|result| result.unwrap_or_else(|failure| refuse(&failure)));
-        catch_panic_async(result, || refuse(&NativeError::Internal)).await
+        catch_panic_async(result, || refuse(&DecisionApiError::Internal)).await
     }
 
     async fn dispatch(
@@ -139,7 +89,7 @@ impl Json<'_> {
         headers: &HeaderMap,
         origin: Option<Origin>,
         body: &[u8],
-    ) -> Result<FullResponse, NativeError> {
+    ) -> Result<FullResponse, DecisionApiError> {
         let native = self.0;
         let (authorization, parent) = (headers.get(AUTHORIZATION), native.parent(headers));
         let call = CallContext { authorization, deadline: None, origin, parent: parent.as_ref() };
@@ -186,17 +136,17 @@ impl Json<'_> {
     }
 
     /// Reads a body; one that is wrong is counted here, because the adapter never sees it.
-    fn read<T: DeserializeOwned>(&self, body: &[u8]) -> Result<T, NativeError> {
+    fn read<T: DeserializeOwned>(&self, body: &[u8]) -> Result<T, DecisionApiError> {
         match serde_json::from_slice(body) {
             Ok(Object(read)) => Ok(read),
             Err(error) => {
                 let (message, field) = (error_message(&error), error_field(&error));
-                Err(self.0.count_error(NativeError::Unreadable { message, field }))
+                Err(self.0.count_error(DecisionApiError::Unreadable { message, field }))
             }
         }
     }
 
-    fn validated<T>(&self, message: Result<T, v1::FieldError>) -> Result<T, NativeError> {
+    fn validated<T>(&self, message: Result<T, v1::FieldError>) -> Result<T, DecisionApiError> {
         message.map_err(|malformed| self.0.count_error(malformed.into()))
     }
 }
@@ -210,7 +160,7 @@ fn reserve_response(reply: &v1::ReserveResponse) -> FullResponse {
     let body = response::Reserve::from_wire(reply);
     match &reply.decision {
         Some(decision) => with_headers(json_response(status(decision), &body), decision),
-        None => refuse(&NativeError::Internal),
+        None => refuse(&DecisionApiError::Internal),
     }
 }
 
@@ -234,20 +184,20 @@ fn json_response(status: StatusCode, body: &impl Serialize) -> FullResponse {
     }
 }
 
-fn refuse(failure: &NativeError) -> FullResponse {
+pub(crate) fn refuse(failure: &DecisionApiError) -> FullResponse {
     let field = failure.field().map(json_field);
     let message = match (failure, &field) {
         // The sentence begins with the field as JSON calls it.
-        (NativeError::Refused(v1::RequestError::Malformed(malformed)), Some(field)) => {
+        (DecisionApiError::Refused(v1::RequestError::Malformed(malformed)), Some(field)) => {
             format!("{field}: {}", malformed.fault)
         }
-        (NativeError::Relayed { error, field: Some(original) }, Some(field)) => {
+        (DecisionApiError::Relayed { error, field: Some(original) }, Some(field)) => {
             error.message.replacen(&**original, field, 1)
         }
         _ => failure.to_string(),
     };
     let reason: &str = match failure {
-        NativeError::Relayed { error, .. } => &error.reason.to_ascii_lowercase(),
+        DecisionApiError::Relayed { error, .. } => &error.reason.to_ascii_lowercase(),
         own => own.reason(),
     };
     let mut body = serde_json::json!({ "error": reason, "message": message });
@@ -256,7 +206,7 @@ fn refuse(failure: &NativeError) -> FullResponse {
     }
     let mut reply = respond::json(failure.http_status(), body.to_string());
     let headers = reply.headers_mut();
-    if matches!(failure, NativeError::Unauthenticated(_))
+    if matches!(failure, DecisionApiError::Unauthenticated(_))
         || failure.http_status() == StatusCode::UNAUTHORIZED
     {
         headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));

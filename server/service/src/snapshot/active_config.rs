@@ -10,7 +10,7 @@ use tollgate_core::limit::{Domain, HeaderStyle, LimitSet, NAMED_DOMAIN};
 use tollgate_core::plan::{Label, Operation, Plan};
 use tollgate_telemetry::statistics::LimitStats;
 
-use crate::auth_config::Authorization;
+use super::Authorization;
 
 /// The active configuration. A reload replaces it atomically, so no decision sees parts of two.
 #[derive(Debug)]
@@ -27,7 +27,7 @@ pub struct ActiveConfig {
     unavailable: UnavailableDomains,
     /// Stats of each limit that is named by its path, indexed by `Limit::id`; created on the first
     /// hit.
-    pub(super) stats: Box<[OnceLock<Arc<LimitStats>>]>,
+    pub(crate) stats: Box<[OnceLock<Arc<LimitStats>>]>,
 }
 
 /// Domains whose rules exist but could not be loaded. Their requests get no decision, so that none
@@ -107,7 +107,7 @@ impl ActiveConfig {
     }
 
     /// Like [`Self::with_operation`], but also passes the operation's plan.
-    pub(super) fn with_plan<R>(
+    pub(crate) fn with_plan<R>(
         &self,
         key: Key,
         text: &str,

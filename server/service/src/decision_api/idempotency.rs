@@ -16,7 +16,7 @@ use tollgate_core::idempotency::{Bounds, IdempotencyError, IdempotencyKey, Respo
 use tollgate_core::key::{Fingerprint, KeySecret, Shape};
 use tollgate_core::time::LogTime;
 
-use super::{CallContext, NativeApi, NativeError};
+use super::{CallContext, DecisionApi, DecisionApiError};
 use crate::decide::CallOptions;
 
 /// Enough shards that cores rarely contend.
@@ -79,7 +79,7 @@ impl ShardedCache {
     }
 }
 
-impl NativeApi {
+impl DecisionApi {
     /// Executes an operation or replays its last response. The canonical message and `verb`
     /// identify the request. A replicated ledger deduplicates across nodes itself, so the key is
     /// passed to `execute`.
@@ -90,17 +90,17 @@ impl NativeApi {
         call: CallContext<'_>,
         canonical: impl FnOnce() -> M,
         execute: impl FnOnce(CallOptions) -> F,
-    ) -> Result<T, NativeError>
+    ) -> Result<T, DecisionApiError>
     where
         T: Message + Default,
         M: Message,
-        F: Future<Output = Result<T, NativeError>>,
+        F: Future<Output = Result<T, DecisionApiError>>,
     {
         let key = tollgate_proto::v1::idempotency_key(key)?;
         let Some(key) = key else {
             return execute(call.options()).await;
         };
-        let key = IdempotencyKey::parse(key).map_err(|_| NativeError::Internal)?;
+        let key = IdempotencyKey::parse(key).map_err(|_| DecisionApiError::Internal)?;
         let decider = &self.shared.decider;
         let mut bytes = verb.as_bytes().to_vec();
         bytes.push(0);
@@ -119,23 +119,24 @@ impl NativeApi {
         key: IdempotencyKey<'_>,
         fingerprint: Fingerprint,
         execute: impl FnOnce() -> F,
-    ) -> Result<T, NativeError>
+    ) -> Result<T, DecisionApiError>
     where
         T: Message + Default,
-        F: Future<Output = Result<T, NativeError>>,
+        F: Future<Output = Result<T, DecisionApiError>>,
     {
         let decider = &self.shared.decider;
-        let shard = self.idempotency.shard(key, decider.secret()).ok_or(NativeError::Internal)?;
+        let shard =
+            self.idempotency.shard(key, decider.secret()).ok_or(DecisionApiError::Internal)?;
         let mut shard = shard.lock();
         let response = shard.get_or_execute(key, fingerprint, decider.now().log, || {
-            let response = execute().now_or_never().unwrap_or(Err(NativeError::Internal));
+            let response = execute().now_or_never().unwrap_or(Err(DecisionApiError::Internal));
             response.map(|response| Bytes::from(response.encode_to_vec()))
         });
         drop(shard);
         match response {
-            Ok(response) => T::decode(response).map_err(|_| NativeError::Internal),
-            Err(IdempotencyError::Conflict) => Err(NativeError::IdempotencyConflict),
-            Err(IdempotencyError::Full) => Err(NativeError::IdempotencyFull),
+            Ok(response) => T::decode(response).map_err(|_| DecisionApiError::Internal),
+            Err(IdempotencyError::Conflict) => Err(DecisionApiError::IdempotencyConflict),
+            Err(IdempotencyError::Full) => Err(DecisionApiError::IdempotencyFull),
             Err(IdempotencyError::Failed(failure)) => Err(failure),
         }
     }

@@ -14,9 +14,9 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 use tonic_types::StatusExt as _;
 
-use super::{CallContext, NativeApi, NativeError};
+use super::{CallContext, DecisionApi, DecisionApiError};
 use crate::call_info::Deadline;
-use crate::decide::transport_error;
+use crate::ledger::transport_error;
 
 type Sent<R> = BoxFuture<'static, Result<Response<R>, Status>>;
 
@@ -49,13 +49,13 @@ relayed! {
     reset: ResetRequest => ResetResponse,
 }
 
-impl NativeApi {
+impl DecisionApi {
     /// The relayed call, in an agent.
     pub(super) fn relay<'a, M: Relayed>(
         &'a self,
         message: &'a M,
         call: CallContext<'a>,
-    ) -> Option<BoxFuture<'a, Result<M::Response, NativeError>>> {
+    ) -> Option<BoxFuture<'a, Result<M::Response, DecisionApiError>>> {
         let nodes = self.shared.decider.nodes()?;
         let timeout = nodes.timeout(call.deadline.map(|Deadline(end)| end));
         let send = move |channel, mut request: Request<M>| {
@@ -84,7 +84,7 @@ impl NativeApi {
 }
 
 /// A node's own error, or why there is none.
-fn relayed_error(status: &Status) -> NativeError {
+fn relayed_error(status: &Status) -> DecisionApiError {
     let Some(info) = status.get_details_error_info() else { return transport_error(status).into() };
     let violation = status.get_details_bad_request().and_then(|mut it| it.field_violations.pop());
     let error = Box::new(CheckError {
@@ -94,5 +94,5 @@ fn relayed_error(status: &Status) -> NativeError {
         executed: info.metadata.get("executed").is_none_or(|executed| executed != "no"),
         retry_after: status.get_details_retry_info().and_then(|it| it.retry_delay).map(to_duration),
     });
-    NativeError::Relayed { error, field: violation.map(|it| it.field.into()) }
+    DecisionApiError::Relayed { error, field: violation.map(|it| it.field.into()) }
 }

@@ -1,5 +1,11 @@
 //! A decider's ledger, either local or replicated.
 
+mod agent;
+mod error;
+mod local;
+mod open_reservation;
+mod replicated;
+
 use std::fmt;
 use std::sync::Arc;
 
@@ -9,7 +15,12 @@ use tollgate_core::store::{Leases, Slot};
 use tollgate_core::time::Now;
 use tollgate_telemetry::statistics::Totals;
 
-use super::{LocalLedger, ReplicatedStore};
+pub use self::agent::NodeClient;
+pub(crate) use self::agent::{NodeConnection, transport_error};
+pub use self::error::DecideError;
+pub use self::local::LocalLedger;
+pub use self::open_reservation::OpenReservation;
+pub use self::replicated::{LedgerError, LedgerReply, ReplicatedStore};
 
 /// Stores the buckets. Both kinds serve operator queries without waiting.
 pub enum Ledger {

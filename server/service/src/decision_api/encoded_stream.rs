@@ -18,7 +18,7 @@ use tonic::codegen::StdError;
 use tonic::server::Grpc;
 
 use super::stream::{StreamCheck, error_response};
-use super::{CallContext, NativeApi, NativeError, Service};
+use super::{CallContext, DecisionApi, DecisionApiError, Service};
 
 /// Room for the response to a check of one limit.
 const RESPONSE_BYTES: usize = 96;
@@ -93,26 +93,26 @@ impl StreamCheck for EncodedCheck {
         }
     }
 
-    fn fail(&self, failure: &NativeError) -> Vec<u8> {
+    fn fail(&self, failure: &DecisionApiError) -> Vec<u8> {
         match self {
             Self::Borrowed { id, .. } => error_response(*id, failure).encode_to_vec(),
             Self::Owned(check) => check.fail(failure).encode_to_vec(),
         }
     }
 
-    async fn answer(&self, native: &NativeApi, authorization: Option<&HeaderValue>) -> Vec<u8> {
+    async fn answer(&self, native: &DecisionApi, authorization: Option<&HeaderValue>) -> Vec<u8> {
         let decoded;
         let check = match self {
             Self::Owned(check) => &**check,
             Self::Borrowed { message, .. } => {
-                let panicked = || Some(Err(NativeError::Internal));
+                let panicked = || Some(Err(DecisionApiError::Internal));
                 match catch_panic_async(native.check_encoded(message), panicked).await {
                     Some(Ok(response)) => return response,
                     Some(Err(failure)) => return self.fail(&failure),
                     // Its limit is unknown, which the owned path words.
                     None => decoded = CheckStreamRequest::decode(&**message).map(Box::new),
                 }
-                let Ok(check) = &decoded else { return self.fail(&NativeError::Internal) };
+                let Ok(check) = &decoded else { return self.fail(&DecisionApiError::Internal) };
                 check
             }
         };
@@ -121,10 +121,10 @@ impl StreamCheck for EncodedCheck {
     }
 }
 
-impl NativeApi {
+impl DecisionApi {
     /// Decides an encoded check. `None`, at once and with nothing counted, if it needs the owned
     /// path.
-    async fn check_encoded(&self, message: &[u8]) -> Option<Result<Vec<u8>, NativeError>> {
+    async fn check_encoded(&self, message: &[u8]) -> Option<Result<Vec<u8>, DecisionApiError>> {
         let active = self.active().ok()?;
         let view = CheckView::decode(message, &self.shared.bounds)?;
         let (id, timeout) = (view.id, view.timeout);

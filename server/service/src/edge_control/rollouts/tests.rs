@@ -10,9 +10,9 @@ use tollgate_testing::block_on::BlockOn as _;
 use tollgate_testing::logs::capture_logs;
 
 use super::*;
-use crate::attached_edges::{AttachedEdges, EdgeInfo, EdgeSlot};
 use crate::authorize::{SharedAuthState, testing};
 use crate::decide::Decider;
+use crate::edge_control::attached_edges::{AttachedEdges, EdgeInfo, EdgeSlot};
 
 pub(super) const FILE: &str = "\
 upstreams: {shop: {endpoints: ['10.0.0.1:80']}, next: {endpoints: ['10.0.0.2:80']}}

@@ -18,8 +18,8 @@ use tollgate_testing::block_on::BlockOn as _;
 use tonic::Code;
 
 use super::*;
-use crate::decide::LedgerError;
 use crate::decide::testing::{FakeLedger, LedgerKind, on_both};
+use crate::ledger::LedgerError;
 
 const BOUNDS: Bounds = Bounds {
     descriptors_max: 100,
@@ -33,7 +33,10 @@ pub(super) const CALL: CallContext<'_> =
     CallContext { authorization: None, deadline: None, origin: None, parent: None };
 
 /// One limit, `hundred` a year, by `user`.
-pub(super) fn native(kind: LedgerKind, everybody: PermissionSet) -> (Arc<ManualClock>, NativeApi) {
+pub(super) fn native(
+    kind: LedgerKind,
+    everybody: PermissionSet,
+) -> (Arc<ManualClock>, DecisionApi) {
     native_with(everybody, &[], |active, secret, bounds, clock| {
         kind.decider(active, secret, bounds, clock)
     })
@@ -44,7 +47,7 @@ pub(super) fn native_with(
     everybody: PermissionSet,
     files: &[&str],
     decider: impl FnOnce(ActiveConfig, KeySecret, store::Bounds, Arc<dyn Clock>) -> Decider,
-) -> (Arc<ManualClock>, NativeApi) {
+) -> (Arc<ManualClock>, DecisionApi) {
     let text = "limits:\n  hundred: { by: [user], limit: 100, window: 365d }\n";
     let config = Config::parse("tested", text, Path::new("")).unwrap();
     let secret = KeySecret::new([5; 16]);
@@ -60,7 +63,7 @@ pub(super) fn native_with(
     let decider = Arc::new(decider(active, secret, bounds, Arc::clone(&shared)));
     let access = Arc::new(AccessControl::open(None, Vec::new(), shared).unwrap());
     let parts = Shared { decider, access, bounds: BOUNDS };
-    (clock, NativeApi::new(parts, ListenerPermissions { listener: "tested", public: everybody }))
+    (clock, DecisionApi::new(parts, ListenerPermissions { listener: "tested", public: everybody }))
 }
 
 pub(super) fn subject(user: &str) -> Option<Subject> {
@@ -72,12 +75,12 @@ pub(super) fn check(hits: u64) -> CheckRequest {
     CheckRequest { subject: subject("u"), hits: Some(hits), ..CheckRequest::default() }
 }
 
-fn remaining(native: &NativeApi) -> u32 {
+fn remaining(native: &DecisionApi) -> u32 {
     let peek = PeekRequest { subject: subject("u"), hits: Some(0) };
     native.peek(&peek, CALL).block_on().unwrap().statuses[0].remaining
 }
 
-pub(super) fn reserve(native: &NativeApi, hits: u64) -> v1::ReserveResponse {
+pub(super) fn reserve(native: &DecisionApi, hits: u64) -> v1::ReserveResponse {
     let message = ReserveRequest { subject: subject("u"), hits: Some(hits), ..Default::default() };
     native.reserve(&message, CALL).block_on().unwrap()
 }
@@ -106,7 +109,7 @@ fn idempotency_key_replays_for_ten_seconds(kind: LedgerKind) {
     assert_eq!(result.outcome, Some(Outcome::Response(first)));
     assert_eq!(remaining(&native), 90);
     let other = CheckRequest { hits: Some(11), ..keyed.clone() };
-    assert_eq!(native.check(&other, CALL).block_on(), Err(NativeError::IdempotencyConflict));
+    assert_eq!(native.check(&other, CALL).block_on(), Err(DecisionApiError::IdempotencyConflict));
     let of_another_verb = ReserveRequest {
         subject: subject("u"),
         hits: Some(10),
@@ -115,7 +118,7 @@ fn idempotency_key_replays_for_ten_seconds(kind: LedgerKind) {
     };
     assert_eq!(
         native.reserve(&of_another_verb, CALL).block_on(),
-        Err(NativeError::IdempotencyConflict)
+        Err(DecisionApiError::IdempotencyConflict)
     );
     clock.advance(Duration::from_secs(11));
     native.check(&keyed, CALL).block_on().unwrap();
@@ -126,7 +129,7 @@ fn failures_are_not_cached(kind: LedgerKind) {
     let (_, native) = native(kind, PermissionSet::NONE);
     let late = CallContext { deadline: Some(Deadline(Monotonic::from_nanos(0))), ..CALL };
     let keyed = CheckRequest { idempotency_key: "k".into(), ..check(10) };
-    assert_eq!(native.check(&keyed, late).block_on(), Err(NativeError::DeadlineExceeded));
+    assert_eq!(native.check(&keyed, late).block_on(), Err(DecisionApiError::DeadlineExceeded));
     assert_eq!(remaining(&native), 100);
     assert_eq!(native.check(&keyed, CALL).block_on().unwrap().verdict(), Verdict::Allowed);
 }
@@ -135,7 +138,7 @@ fn expired_deadline_changes_nothing(kind: LedgerKind) {
     let (_, native) = native(kind, PermissionSet::ALL);
     let late = CallContext { deadline: Some(Deadline(Monotonic::from_nanos(0))), ..CALL };
     let held = reserve(&native, 40).reservation;
-    let deadline = NativeError::DeadlineExceeded;
+    let deadline = DecisionApiError::DeadlineExceeded;
     assert_eq!(native.check(&check(1), late).block_on(), Err(deadline.clone()));
     let now = CheckRequest { timeout: Some(Default::default()), ..check(1) };
     assert_eq!(native.check(&now, CALL).block_on(), Err(deadline.clone()));
@@ -159,7 +162,7 @@ fn reservation_commits_cancels_or_expires(kind: LedgerKind) {
     let commit = CommitRequest { reservation: first.reservation, hits: 37, ..Default::default() };
     let committed = native.commit(&commit, CALL).block_on().unwrap();
     assert_eq!((committed.charged, committed.uncharged, remaining(&native)), (37, 0, 63));
-    assert_eq!(native.commit(&commit, CALL).block_on(), Err(NativeError::UnknownReservation));
+    assert_eq!(native.commit(&commit, CALL).block_on(), Err(DecisionApiError::UnknownReservation));
     let second = reserve(&native, 63);
     let denied = reserve(&native, 1);
     assert_eq!(denied.decision.unwrap().verdict(), Verdict::Denied);
@@ -170,11 +173,11 @@ fn reservation_commits_cancels_or_expires(kind: LedgerKind) {
     clock.advance(Duration::from_secs(61));
     assert_eq!(remaining(&native), 63);
     let cancel = CancelRequest { reservation: third.reservation, ..Default::default() };
-    assert_eq!(native.cancel(&cancel, CALL).block_on(), Err(NativeError::UnknownReservation));
+    assert_eq!(native.cancel(&cancel, CALL).block_on(), Err(DecisionApiError::UnknownReservation));
 }
 
 /// The header of an authenticated caller without permissions.
-fn viewer(native: &NativeApi) -> HeaderValue {
+fn viewer(native: &DecisionApi) -> HeaderValue {
     let life = Some(Duration::from_secs(60));
     let (role, permissions) = (Some(Role::Viewer), PermissionSet::NONE);
     let spec = TokenSpec { name: "t".into(), role, permissions, ttl: life };
@@ -322,7 +325,7 @@ fn batch_checks_are_decided_independently(kind: LedgerKind) {
 }
 
 /// A node whose next ledger call fails with `failure`.
-fn failing(failure: LedgerError) -> NativeApi {
+fn failing(failure: LedgerError) -> DecisionApi {
     let (_, native) = native_with(PermissionSet::ALL, &[], |active, secret, bounds, clock| {
         let fake = FakeLedger::new(bounds, 1, &clock);
         fake.fail(failure);
@@ -348,7 +351,7 @@ fn ledger_failures_map_to_reasons() {
         (CommandError::Malformed.into(), "internal", Code::Internal, true),
     ] {
         let summary =
-            |failed: NativeError| (failed.reason(), failed.code(), failed.may_be_executed());
+            |failed: DecisionApiError| (failed.reason(), failed.code(), failed.may_be_executed());
         let failed = failing(failure).check(&check(1), CALL).block_on().unwrap_err();
         assert_eq!(summary(failed), (reason, code, may_be_executed), "{failure:?}");
         let refund = RefundRequest { subject: subject("u"), ..Default::default() };
@@ -361,16 +364,16 @@ fn ledger_failures_map_to_reasons() {
     }
     let reserve = ReserveRequest { subject: subject("u"), ..Default::default() };
     let full = failing(CommandError::ReservationsFull.into()).reserve(&reserve, CALL).block_on();
-    assert_eq!(full, Err(NativeError::ReservationsFull));
+    assert_eq!(full, Err(DecisionApiError::ReservationsFull));
     let reservation = "0".repeat(32);
     let commit = CommitRequest { reservation: reservation.clone(), ..Default::default() };
     // Only the read-only call timed out, and the caller set no deadline.
     let unseen = failing(LedgerError::TimedOut).commit(&commit, CALL).block_on();
     let error = DecideError::NoLeader;
-    assert_eq!(unseen, Err(NativeError::Unavailable { error, executed: false }));
+    assert_eq!(unseen, Err(DecisionApiError::Unavailable { error, executed: false }));
     let cancel = CancelRequest { reservation, ..Default::default() };
     let unknown = failing(CommandError::UnknownReservation.into()).cancel(&cancel, CALL).block_on();
-    assert_eq!(unknown, Err(NativeError::UnknownReservation));
+    assert_eq!(unknown, Err(DecisionApiError::UnknownReservation));
 }
 
 on_both! {

@@ -12,15 +12,15 @@ use tollgate_proto::v1::subject::Kind;
 use tollgate_proto::v1::{self, CheckBatchRequest, CheckBatchResponse, CheckResult, Subject};
 use tollgate_runtime::time_slice::{self, SLICE_DECISIONS};
 
-use super::{CallContext, NativeApi, NativeError};
+use super::{CallContext, DecisionApi, DecisionApiError};
 
-impl NativeApi {
+impl DecisionApi {
     /// `CheckBatchRequest`.
     pub(crate) async fn check_batch(
         &self,
         message: &CheckBatchRequest,
         call: CallContext<'_>,
-    ) -> Result<CheckBatchResponse, NativeError> {
+    ) -> Result<CheckBatchResponse, DecisionApiError> {
         v1::batch(message).map_err(|malformed| self.count_error(malformed.into()))?;
         let started = self.shared.decider.clock().monotonic();
         let mut results = Vec::with_capacity(message.checks.len());

@@ -44,7 +44,7 @@ type Step = (u8, u8, u64, u8, u16);
 /// A node, and the names of its reservations in the order in which they were made.
 struct Fixture {
     clock: Arc<ManualClock>,
-    native: NativeApi,
+    native: DecisionApi,
     reservations: Vec<String>,
 }
 
@@ -150,7 +150,7 @@ fn subject_of(user: u8) -> Option<Subject> {
     Some(Subject { kind: Some(kind) })
 }
 
-fn render<T: std::fmt::Debug>(response: Result<T, NativeError>) -> String {
+fn render<T: std::fmt::Debug>(response: Result<T, DecisionApiError>) -> String {
     match response {
         Ok(response) => format!("{response:?}"),
         Err(failure) => format!("{} {failure}", failure.reason()),

@@ -19,7 +19,7 @@ const DOMAIN: &str = "tollgate";
 
 /// Why a call failed. Each reason code is part of the API: see `docs/reference/errors.md`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NativeError {
+pub enum DecisionApiError {
     /// The message is refused.
     #[error(transparent)]
     Refused(#[from] RequestError),
@@ -97,7 +97,7 @@ pub enum NativeError {
     Internal,
 }
 
-impl NativeError {
+impl DecisionApiError {
     /// The reason code for JSON bodies and metrics.
     pub fn reason(&self) -> &'static str {
         match self {
@@ -217,8 +217,8 @@ impl NativeError {
     }
 }
 
-impl From<&NativeError> for Status {
-    fn from(failure: &NativeError) -> Self {
+impl From<&DecisionApiError> for Status {
+    fn from(failure: &DecisionApiError) -> Self {
         let mut details = ErrorDetails::new();
         let executed = (!failure.may_be_executed()).then(|| ("executed".into(), "no".into()));
         let metadata: HashMap<String, String> = executed.into_iter().collect();
@@ -239,13 +239,13 @@ impl From<&NativeError> for Status {
     }
 }
 
-impl From<NativeError> for Status {
-    fn from(failure: NativeError) -> Self {
+impl From<DecisionApiError> for Status {
+    fn from(failure: DecisionApiError) -> Self {
         Self::from(&failure)
     }
 }
 
-impl From<AccessError> for NativeError {
+impl From<AccessError> for DecisionApiError {
     fn from(refusal: AccessError) -> Self {
         match refusal {
             AccessError::Unauthenticated(rejected) => rejected.into(),
@@ -254,13 +254,13 @@ impl From<AccessError> for NativeError {
     }
 }
 
-impl From<FieldError> for NativeError {
+impl From<FieldError> for DecisionApiError {
     fn from(malformed: FieldError) -> Self {
         Self::Refused(malformed.into())
     }
 }
 
-impl From<DecideError> for NativeError {
+impl From<DecideError> for DecisionApiError {
     fn from(error: DecideError) -> Self {
         match error {
             DecideError::Conflict => Self::IdempotencyConflict,
@@ -273,7 +273,7 @@ impl From<DecideError> for NativeError {
     }
 }
 
-impl From<ReserveError> for NativeError {
+impl From<ReserveError> for DecisionApiError {
     fn from(error: ReserveError) -> Self {
         match error {
             ReserveError::Full => Self::ReservationsFull,
@@ -283,7 +283,7 @@ impl From<ReserveError> for NativeError {
     }
 }
 
-impl From<SettleError> for NativeError {
+impl From<SettleError> for DecisionApiError {
     fn from(error: SettleError) -> Self {
         match error {
             SettleError::Unknown => Self::UnknownReservation,

@@ -122,17 +122,17 @@ impl LocalLedger {
     }
 
     /// Opens, renews or returns a lease: see [`Shard::renew_lease`].
-    pub(super) fn renew_lease(&self, lease: &LeaseOp, now: Now) -> Option<Grant> {
+    pub(crate) fn renew_lease(&self, lease: &LeaseOp, now: Now) -> Option<Grant> {
         self.shard(lease.op.key)?.lock().renew_lease(lease, now)
     }
 
     /// Visits the leases of each shard.
-    pub(super) fn visit_leases(&self, mut visit: impl FnMut(&Leases)) {
+    pub(crate) fn visit_leases(&self, mut visit: impl FnMut(&Leases)) {
         self.shards.iter().for_each(|shard| visit(shard.lock().leases()));
     }
 
     /// A copy of the bucket that a charge would use, and its holds.
-    pub(super) fn peek(&self, key: Key, quota: &Quota, now: Now) -> (Bucket, HeldHits) {
+    pub(crate) fn peek(&self, key: Key, quota: &Quota, now: Now) -> (Bucket, HeldHits) {
         let fresh = || (Bucket::new(quota, now), HeldHits::NOTHING);
         self.shard(key).map_or_else(fresh, |shard| shard.lock().inspect(key, quota, now))
     }
@@ -143,12 +143,12 @@ impl LocalLedger {
     }
 
     /// Hits that one reservation holds of a key.
-    pub(super) fn held_by(&self, key: Key, hold: HoldKey, now: Now) -> u64 {
+    pub(crate) fn held_by(&self, key: Key, hold: HoldKey, now: Now) -> u64 {
         self.shard(key).map_or(0, |shard| shard.lock().held_by(key, hold, now))
     }
 
     /// Up to the given number of reservations that hold hits of a key, earliest expiry first.
-    pub(super) fn holders(&self, key: Key, max: usize, now: Now) -> Vec<ReservationId> {
+    pub(crate) fn holders(&self, key: Key, max: usize, now: Now) -> Vec<ReservationId> {
         let holders = |shard: &Mutex<Shard>| shard.lock().holders(key, now).take(max).collect();
         self.shard(key).map(holders).unwrap_or_default()
     }

@@ -216,7 +216,7 @@ impl NodeClient {
     }
 
     /// Has a node decide a request.
-    pub(super) async fn decide(
+    pub(crate) async fn decide(
         &self,
         message: DecideRequest,
         timeout: Duration,
@@ -229,7 +229,7 @@ impl NodeClient {
     }
 
     /// Renews leases; empty if no node answered.
-    pub(super) async fn renew(
+    pub(crate) async fn renew(
         &self,
         holder: &str,
         leases: Vec<DescriptorRenewal>,

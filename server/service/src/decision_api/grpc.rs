@@ -19,7 +19,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::batch::decision_count;
 use super::stream::{ResponseStream, StreamCheck};
-use super::{CallContext, Deadline, NativeApi, NativeError};
+use super::{CallContext, Deadline, DecisionApi, DecisionApiError};
 use crate::origin::Origin;
 
 /// How long a stream may be silent. Longer than any steady caller's pause; what a silent stream
@@ -29,17 +29,17 @@ pub(crate) const STREAM_IDLE_MAX: Duration = Duration::from_secs(300);
 /// The service.
 #[derive(Clone)]
 pub struct Service {
-    native: NativeApi,
+    native: DecisionApi,
     draining: DrainSignal,
 }
 
 impl Service {
     /// A service whose streams end with the drain.
-    pub fn new(native: NativeApi, draining: DrainSignal) -> Self {
+    pub fn new(native: DecisionApi, draining: DrainSignal) -> Self {
         Self { native, draining }
     }
 
-    pub(super) const fn native(&self) -> &NativeApi {
+    pub(super) const fn native(&self) -> &DecisionApi {
         &self.native
     }
 
@@ -64,7 +64,7 @@ struct CallMetadata {
 }
 
 impl CallMetadata {
-    fn from_request<M>(request: &Request<M>, native: &NativeApi) -> Self {
+    fn from_request<M>(request: &Request<M>, native: &DecisionApi) -> Self {
         let deadline = request.extensions().get::<Deadline>().copied();
         let origin = request.extensions().get::<Origin>().copied();
         let parent = native.parent(request.metadata().as_ref());
@@ -80,9 +80,9 @@ impl CallMetadata {
 
 /// Awaits the response; a panic fails only this call.
 async fn respond<T>(
-    response: impl Future<Output = Result<T, NativeError>>,
+    response: impl Future<Output = Result<T, DecisionApiError>>,
 ) -> Result<Response<T>, Status> {
-    let response = catch_panic_async(response, || Err(NativeError::Internal)).await;
+    let response = catch_panic_async(response, || Err(DecisionApiError::Internal)).await;
     Ok(Response::new(response?))
 }
 

@@ -25,7 +25,7 @@ use tollgate_runtime::time_slice;
 use tonic::Status;
 
 use super::batch::decision_count;
-use super::{CallContext, NativeApi, NativeError};
+use super::{CallContext, DecisionApi, DecisionApiError};
 
 /// Decisions per time slice, before yielding to the core's other connections.
 const SLICE_DECISIONS: usize = time_slice::SLICE_DECISIONS;
@@ -51,12 +51,12 @@ pub trait StreamCheck: Send + Sync + Unpin + 'static {
     fn bytes(&self) -> usize;
 
     /// The response that reports a failure.
-    fn fail(&self, failure: &NativeError) -> Self::Response;
+    fn fail(&self, failure: &DecisionApiError) -> Self::Response;
 
     /// Decides it.
     fn answer(
         &self,
-        native: &NativeApi,
+        native: &DecisionApi,
         authorization: Option<&HeaderValue>,
     ) -> impl Future<Output = Self::Response> + Send;
 }
@@ -66,7 +66,7 @@ type Pending<R> = BoxFuture<'static, (usize, R)>;
 
 /// The answers of one stream.
 pub struct ResponseStream<S, C: StreamCheck> {
-    native: Arc<NativeApi>,
+    native: Arc<DecisionApi>,
     checks: S,
     /// In the order of the checks; empty where none has to wait.
     pending: FuturesOrdered<Pending<C::Response>>,
@@ -100,7 +100,7 @@ enum CloseReason {
 
 impl<S, C: StreamCheck> ResponseStream<S, C> {
     pub(super) fn new(
-        native: NativeApi,
+        native: DecisionApi,
         checks: S,
         authorization: Option<HeaderValue>,
         draining: DrainSignal,
@@ -129,7 +129,7 @@ impl<S, C: StreamCheck> ResponseStream<S, C> {
     fn start_check(&mut self, check: C) -> Option<C::Response> {
         if !self.native.may_wait() {
             let response = check.answer(&self.native, self.authorization.as_ref()).now_or_never();
-            return Some(response.unwrap_or_else(|| check.fail(&NativeError::Internal)));
+            return Some(response.unwrap_or_else(|| check.fail(&DecisionApiError::Internal)));
         }
         let bytes = check.bytes();
         let (native, authorization) = (Arc::clone(&self.native), self.authorization.clone());
@@ -157,7 +157,7 @@ impl<S, C: StreamCheck> ResponseStream<S, C> {
         match self.close.take()? {
             CloseReason::Finished => None,
             CloseReason::Broken(status) => Some(Err(status)),
-            CloseReason::Shutdown => Some(Err(NativeError::StreamEnded.into())),
+            CloseReason::Shutdown => Some(Err(DecisionApiError::StreamEnded.into())),
         }
     }
 }
@@ -173,13 +173,13 @@ impl StreamCheck for CheckStreamRequest {
         self.encoded_len()
     }
 
-    fn fail(&self, failure: &NativeError) -> CheckStreamResponse {
+    fn fail(&self, failure: &DecisionApiError) -> CheckStreamResponse {
         error_response(self.id, failure)
     }
 
     async fn answer(
         &self,
-        native: &NativeApi,
+        native: &DecisionApi,
         authorization: Option<&HeaderValue>,
     ) -> CheckStreamResponse {
         let Some(check) = &self.check else {
@@ -195,7 +195,7 @@ impl StreamCheck for CheckStreamRequest {
 }
 
 /// The response to the check `id` that reports a failure.
-pub(super) fn error_response(id: u64, failure: &NativeError) -> CheckStreamResponse {
+pub(super) fn error_response(id: u64, failure: &DecisionApiError) -> CheckStreamResponse {
     CheckStreamResponse { id, result: Some(v1::batch_error(failure.to_check_error())) }
 }
 

@@ -1,0 +1,10 @@
+//! The configuration that requests are decided by, and its atomic replacement.
+
+mod active_config;
+mod auth_config;
+mod config_history;
+mod store;
+
+pub use self::active_config::{ActiveConfig, UnavailableDomains};
+pub use self::auth_config::Authorization;
+pub use self::store::ConfigStore;
