@@ -42,7 +42,7 @@ impl From<&core::Descriptor<'_>> for Descriptor {
 }
 
 impl Descriptor {
-    /// Its entries; `None` if they exceed the bounds.
+    /// The descriptor's entries; `None` if they exceed the bounds.
     pub fn read_entries(&self, bounds: &Bounds) -> Option<Vec<Entry<'_>>> {
         let fits = |entry: &v1::Entry| {
             entry.key.len() <= bounds.key_bytes_max && entry.value.len() <= bounds.value_bytes_max

@@ -27,7 +27,7 @@ const RETRY_WAIT_MAX: Duration = Duration::from_secs(60);
 pub struct LimitState<'a> {
     /// The limit's name; may be empty.
     pub name: &'a str,
-    /// Its descriptor's position in the request, which stands in for an empty name.
+    /// The descriptor's position in the request, which stands in for an empty name.
     pub index: usize,
     /// Hits per window.
     pub limit: u32,
@@ -234,7 +234,8 @@ fn push(list: &mut String, before: &str, number: u64) {
     list.push_str(itoa::Buffer::new().format(number));
 }
 
-/// What a structured-field string holds unescaped: printable ASCII without quote and backslash.
+/// Whether a structured-field string holds `byte` unescaped: printable ASCII without quote and
+/// backslash.
 const fn is_quotable(byte: u8) -> bool {
     matches!(byte, b' '..=b'~') && byte != b'"' && byte != b'\\'
 }

@@ -1,4 +1,4 @@
-//! What a client that obeys the headers is told.
+//! Tests of the rate-limit headers, as read by a client that obeys them.
 
 use super::*;
 

@@ -24,7 +24,7 @@ impl<T> Histogram<T> {
     /// Does nothing.
     pub fn record_n(&mut self, _value: u64, _count: u64) {}
 
-    /// Those of no samples.
+    /// The percentiles of an empty histogram.
     pub fn percentile_stats(&self) -> PercentileStats {
         PercentileStats::default()
     }
@@ -33,7 +33,7 @@ impl<T> Histogram<T> {
 /// The fields that openraft shows; all are zero.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct PercentileStats {
-    /// How many.
+    /// The number of samples.
     pub samples: u64,
     /// 0.1 %.
     pub p0_1: u64,

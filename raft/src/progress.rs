@@ -15,12 +15,12 @@ pub(crate) struct LeaderCommit {
     pub(crate) elapsed: Duration,
 }
 
-/// What a leader sees of its group.
+/// A group's replication progress, as its leader sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct GroupProgress {
     /// The voters' names; during joint consensus, of both configurations.
     pub(crate) voters: BTreeMap<NodeId, String>,
-    /// Those who only follow.
+    /// Members without a vote.
     pub(crate) learners: BTreeSet<NodeId>,
     /// Members that respond and are nearly caught up.
     pub(crate) caught_up: BTreeSet<NodeId>,

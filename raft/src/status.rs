@@ -15,9 +15,9 @@ pub struct ClusterStatus {
     pub name: String,
     /// This incarnation's id.
     pub id: NodeId,
-    /// Its lifecycle phase.
+    /// This node's lifecycle phase.
     pub phase: Phase,
-    /// Which cluster it is a member of.
+    /// The cluster that this node is a member of.
     pub cluster: Option<ClusterId>,
     /// The members, by name.
     pub members: Vec<MemberStatus>,
@@ -27,11 +27,11 @@ pub struct ClusterStatus {
     pub election: Duration,
     /// The time that a decision of the slowest group spends on the network.
     pub decision_time: Duration,
-    /// Its feature level; zero before there is a cluster.
+    /// The cluster's feature level; zero before there is a cluster.
     pub level: u32,
     /// Names that may join.
     pub invited: Vec<String>,
-    /// Its groups, in the order of their numbers.
+    /// This node's groups, sorted by id.
     pub groups: Vec<GroupStatus>,
     /// Whether any group has no known leader.
     pub is_leaderless: bool,
@@ -75,25 +75,26 @@ pub enum MemberState {
     Down,
 }
 
-/// How far a node has come.
+/// A phase of a node's lifecycle.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// It is a member of no cluster and waits for these.
+    /// The node belongs to no cluster and waits for peers.
     Waiting {
-        /// Names of nodes.
+        /// The names of the awaited peers.
         missing: Vec<String>,
     },
     /// A cluster exists and this incarnation is replacing its predecessor. It waits for the leader
     /// and the counters, and decides nothing yet.
     Joining {
-        /// Theirs.
+        /// The existing cluster's id.
         cluster: ClusterId,
-        /// The name of one of them.
+        /// The name of a member that reported the cluster.
         reported_by: String,
         /// The survivors, if that cluster lost its majority; otherwise empty.
         survivors: Vec<String>,
     },
-    /// It was a member before its restart, and resumes under the same id once a majority is up.
+    /// The node was a member before its restart, and resumes under the same id once a majority is
+    /// up.
     Resuming {
         /// Names of nodes that do not answer.
         missing: Vec<String>,
@@ -102,8 +103,8 @@ pub enum Phase {
     Refused(String),
     /// All nodes are up, and group 0 is starting.
     Bootstrapped,
-    /// It is a member.
+    /// The node is a member.
     Member,
-    /// It was removed from the cluster; the text has the reason and the remedy.
+    /// The node was removed from the cluster; the text has the reason and the remedy.
     Removed(String),
 }

@@ -36,7 +36,7 @@ pub struct RuntimeClock {
 }
 
 impl RuntimeClock {
-    /// Its monotonic reading is zero now, its wall reading is one of 2023.
+    /// Starts a clock at monotonic time zero and a wall time in 2023.
     #[expect(clippy::disallowed_methods, reason = "it is the runtime's time, not the machine's")]
     pub fn start() -> Self {
         Self { origin: tokio::time::Instant::now() }
@@ -120,7 +120,7 @@ impl MemoryGroup {
         self.state.lock().faults.extend(faults);
     }
 
-    /// How long an entry takes to be committed.
+    /// Sets how long an entry takes to be committed.
     pub fn delay(&self, delay: Duration) {
         self.state.lock().delay = delay;
     }

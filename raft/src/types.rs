@@ -65,9 +65,9 @@ impl fmt::Display for Reply {
 /// A member of a group, as its log knows it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Member {
-    /// The name that its operator gave it.
+    /// The node's configured name.
     pub name: String,
-    /// Where its peers reach it: `host:port`.
+    /// The node's peer address: `host:port`.
     pub address: String,
 }
 
@@ -86,13 +86,13 @@ pub type Entry = EntryOf<TypeConfig>;
 /// An instant on openraft's timer clock.
 pub(crate) type Instant = InstantOf<TypeConfig>;
 
-/// Who a node votes for, and in which term.
+/// A node's vote: a candidate and a term.
 pub type RaftVote = VoteOf<TypeConfig>;
 
 /// The members of a group, and the entry that named them.
 pub type Membership = StoredMembershipOf<TypeConfig>;
 
-/// What a snapshot covers.
+/// A snapshot's last log id and membership.
 pub type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
 
 /// Names the entry at `index` that the leader of `term` wrote.

@@ -11,7 +11,7 @@ const MAP_ENTRIES_MAX: usize = 128;
 /// More headers than most requests have.
 const HEADERS_TYPICAL: usize = 24;
 
-/// What Envoy reports of a request.
+/// The attributes of a request that Envoy sends for authorization.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CheckRequestView<'a> {
     /// The HTTP method.
@@ -22,7 +22,7 @@ pub struct CheckRequestView<'a> {
     pub host: &'a str,
     /// The path with its query.
     pub path: &'a str,
-    /// Those of `headers`, unordered; without any, those of `header_map`.
+    /// The entries of `headers`, unordered, or those of `header_map` if `headers` is empty.
     pub headers: Vec<(&'a str, &'a [u8])>,
     /// The client's IP address as text; empty for another kind of socket.
     pub source_address: &'a str,

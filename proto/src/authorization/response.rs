@@ -16,16 +16,16 @@ pub type TextPair<'a> = (&'a str, Cow<'a, str>);
 /// A verdict for Envoy.
 #[derive(Clone, Debug)]
 pub struct CheckResponseView<'a> {
-    /// What happens to the request.
+    /// Envoy's instructions for the request.
     pub http: HttpResponseView<'a>,
     /// Dynamic metadata; of two with one name, the later counts.
     pub metadata: Vec<TextPair<'a>>,
 }
 
-/// What happens to a request.
+/// Instructs Envoy to forward or deny a request.
 #[derive(Clone, Debug)]
 pub enum HttpResponseView<'a> {
-    /// Envoy forwards it.
+    /// Envoy forwards the request.
     Ok {
         /// Request headers to overwrite.
         headers: Vec<TextPair<'a>>,

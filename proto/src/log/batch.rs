@@ -33,7 +33,7 @@ pub fn encode_call(call: &Call, to: &mut BytesMut) {
     message::encode(CALLS, &wire::Call::from(call), to);
 }
 
-/// What [`encode_call`] appends, in one allocation.
+/// The bytes that [`encode_call`] appends, in one allocation.
 pub fn call_field(call: &Call) -> Vec<u8> {
     let call = wire::Call::from(call);
     let mut field = Vec::with_capacity(message::encoded_len(CALLS, &call));

@@ -12,7 +12,7 @@ pub enum MalformedError {
     /// An enum value unknown to this version.
     #[error("{found} is no {what}")]
     Unknown {
-        /// What was looked for.
+        /// The name of the enum.
         what: &'static str,
         /// The number.
         found: i32,
@@ -23,17 +23,17 @@ pub enum MalformedError {
     /// More than is allowed.
     #[error("{found} {what} are more than {max}")]
     TooMany {
-        /// Of what.
+        /// The kind of item, in the plural.
         what: &'static str,
-        /// How many there are.
+        /// The actual count.
         found: usize,
-        /// How many there may be.
+        /// The largest allowed count.
         max: usize,
     },
     /// A number out of range for its field.
     #[error("{found} is no {what}")]
     OutOfRange {
-        /// What it should be.
+        /// The expected kind of value.
         what: &'static str,
         /// The number.
         found: u64,

@@ -25,7 +25,7 @@ pub use error::MalformedError;
 pub use reply::{decode_replies, encode_replies};
 pub use snapshot::{Builder, CHUNK_BYTES, CHUNK_BYTES_MAX, Chunks, SnapshotError, chunks};
 
-/// Where the generated code of other packages looks for this one's messages.
+/// The path by which other packages' generated code refers to this package's messages.
 pub(crate) mod v1 {
     pub(crate) use super::generated::{Now, Quota};
 }

@@ -9,7 +9,7 @@ use super::{LENGTH_DELIMITED, VARINT};
 pub struct Encoder<'a>(&'a mut Vec<u8>);
 
 impl<'a> Encoder<'a> {
-    /// Writes behind what `buffer` holds.
+    /// An encoder that appends to `buffer`.
     pub const fn new(buffer: &'a mut Vec<u8>) -> Self {
         Self(buffer)
     }

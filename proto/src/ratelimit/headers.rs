@@ -13,11 +13,11 @@ use crate::rls::{HeaderValue, RateLimitResponse};
 /// The names of the headers of [`HeaderStyle::RateLimit`]; all others are fixed by their drafts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeaderNames {
-    /// The limit.
+    /// The header for the limit.
     pub limit: Arc<str>,
-    /// What remains of it.
+    /// The header for the remaining hits.
     pub remaining: Arc<str>,
-    /// Seconds until it resets.
+    /// The header for the seconds until the limit resets.
     pub reset: Arc<str>,
 }
 

@@ -22,17 +22,17 @@ pub enum RequestError {
     /// More of something than is allowed.
     #[error("{what}: {found} is more than the {max} that this server allows")]
     TooMany {
-        /// What there is too much of, with its path in the message.
+        /// The quantity that exceeds its bound, with its path in the message.
         what: String,
-        /// How much the request has.
+        /// The amount in the request.
         found: usize,
-        /// How much is allowed.
+        /// The largest allowed amount.
         max: usize,
     },
     /// An override with a unit that does not exist.
     #[error("descriptors[{descriptor}].limit.unit: {unit} is not a unit")]
     UnknownUnit {
-        /// Which descriptor.
+        /// The descriptor's index.
         descriptor: usize,
         /// The number that was sent.
         unit: i32,

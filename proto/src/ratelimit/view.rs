@@ -14,7 +14,7 @@ const ENTRIES: usize = 8;
 pub struct RequestView<'a> {
     domain: &'a str,
     hits_addend: u32,
-    /// Of all descriptors, one after another.
+    /// The entries of all descriptors, one after another.
     entries: Vec<Entry<'a>>,
     descriptors: Vec<DescriptorFields>,
 }
@@ -47,7 +47,7 @@ impl<'a> RequestView<'a> {
         (has_domain && !view.descriptors.is_empty()).then_some(view)
     }
 
-    /// Its descriptors.
+    /// The request's descriptors.
     pub fn descriptors(&self) -> Vec<Descriptor<'_>> {
         let mut rest = &self.entries[..];
         let descriptor = |fields: &DescriptorFields| Descriptor {

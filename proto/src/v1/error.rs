@@ -8,7 +8,7 @@ const QUOTED_BYTES_MAX: usize = 80;
 /// Why a message of the native API is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
-    /// It is malformed, or beyond a bound.
+    /// A field is malformed or exceeds a bound.
     #[error(transparent)]
     Malformed(#[from] FieldError),
     /// There is no named limit of this name.
@@ -27,35 +27,35 @@ impl RequestError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{field}: {fault}")]
 pub struct FieldError {
-    /// Its path: `subject.descriptors.descriptors[0].entries`.
+    /// The field's path: `subject.descriptors.descriptors[0].entries`.
     pub field: String,
-    /// What is wrong with it.
+    /// The field's defect.
     pub fault: FieldErrorKind,
 }
 
-/// What is wrong with a field.
+/// The ways in which a field can be invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FieldErrorKind {
-    /// It must be there.
+    /// A required field is absent.
     #[error("is missing")]
     Missing,
     /// Not exactly one alternative is set.
     #[error("must have exactly one of `limit`, `descriptors` and `inline`")]
     NotExactlyOne,
-    /// More of it than is allowed.
+    /// A count exceeds its bound.
     #[error("{found} is more than the {max} that this server allows")]
     TooMany {
-        /// How much there is.
+        /// The actual count.
         found: usize,
-        /// How much is allowed.
+        /// The largest allowed count.
         max: usize,
     },
     /// A text that is too long.
     #[error("{found} bytes are more than the {max} that this server allows")]
     TooLong {
-        /// How long it is.
+        /// The length in bytes.
         found: usize,
-        /// How long it may be.
+        /// The largest allowed length in bytes.
         max: usize,
     },
     /// A number that is too small or too large.

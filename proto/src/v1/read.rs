@@ -40,7 +40,7 @@ const IDEMPOTENCY_KEY_MAX: usize = 128;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ParsedSubject<'a> {
     pub(super) domain: &'a str,
-    /// Of all descriptors, one after another.
+    /// The entries of all descriptors, one after another.
     pub(super) entries: Vec<Entry<'a>>,
     /// Per descriptor: its entry count and its own hits.
     pub(super) parts: Vec<(usize, Option<u64>)>,
@@ -76,7 +76,7 @@ impl<'a> ParsedSubject<'a> {
         }
     }
 
-    /// Its descriptors.
+    /// The subject's descriptors.
     pub fn descriptors(&self) -> Vec<Descriptor<'_>> {
         let mut rest = &self.entries[..];
         let limit_override = self.inline.map(Override::Inline);

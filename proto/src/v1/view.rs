@@ -14,7 +14,7 @@ use crate::protobuf::{Encoder, for_each_field, set_once, string_pair};
 /// A check of a named limit or of descriptors, without an idempotency key.
 #[derive(Debug, Default)]
 pub struct CheckView<'a> {
-    /// The caller's number for it.
+    /// The id that the caller gave this check.
     pub id: u64,
     /// The caller's timeout.
     pub timeout: Option<Duration>,
@@ -57,12 +57,12 @@ impl<'a> CheckView<'a> {
         (!view.name.is_empty()).then_some(view)
     }
 
-    /// How many decisions it takes.
+    /// The number of decisions that the check needs.
     pub fn decision_count(&self) -> usize {
         self.descriptors.as_ref().map_or(1, Vec::len)
     }
 
-    /// Its subject. `None` if `set` has no limit of its name and keys.
+    /// The check's subject. `None` if `set` has no limit of its name and keys.
     pub fn into_subject(self, set: &'a LimitSet) -> Option<ParsedSubject<'a>> {
         let Self { name, entries, hits, .. } = self;
         let hits = hits.unwrap_or(1);

@@ -50,7 +50,7 @@ pub struct RateLimitConfig {
     /// The domain.
     #[prost(string, tag = "2")]
     pub domain: String,
-    /// The first level of its tree.
+    /// The top level of the domain's descriptor tree.
     #[prost(message, repeated, tag = "3")]
     pub descriptors: Vec<RateLimitDescriptor>,
 }
@@ -64,7 +64,7 @@ pub struct RateLimitDescriptor {
     /// The entry's value; empty for every value.
     #[prost(string, tag = "2")]
     pub value: String,
-    /// Its limit.
+    /// The descriptor's limit.
     #[prost(message, optional, tag = "3")]
     pub rate_limit: Option<RateLimitPolicy>,
     /// The level below.
@@ -79,7 +79,7 @@ pub struct RateLimitDescriptor {
     /// Denies only together with every other such limit.
     #[prost(bool, tag = "7")]
     pub quota_mode: bool,
-    /// What responses carry.
+    /// Metadata to return in responses.
     #[prost(message, optional, tag = "8")]
     pub metadata: Option<Struct>,
 }
@@ -90,13 +90,13 @@ pub struct RateLimitPolicy {
     /// The window.
     #[prost(enumeration = "RateLimitUnit", tag = "1")]
     pub unit: i32,
-    /// Hits in it; zero blocks.
+    /// Hits per window; zero blocks.
     #[prost(uint32, tag = "2")]
     pub requests_per_unit: u32,
     /// No limit at all.
     #[prost(bool, tag = "3")]
     pub unlimited: bool,
-    /// Its name.
+    /// The limit's name.
     #[prost(string, tag = "4")]
     pub name: String,
     /// Limits that do not count where this one matches.
@@ -116,7 +116,7 @@ pub struct RateLimitReplace {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Enumeration)]
 #[repr(i32)]
 pub enum RateLimitUnit {
-    /// None.
+    /// No unit.
     Unknown = 0,
     /// A second.
     Second = 1,
@@ -135,7 +135,7 @@ pub enum RateLimitUnit {
 }
 
 impl RateLimitUnit {
-    /// What the protocol calls the unit with this number; the number itself if there is none.
+    /// The protocol's name for the unit with this number; the number itself if there is none.
     pub fn name_of(number: i32) -> String {
         let name = match Self::try_from(number) {
             Ok(Self::Unknown) => "UNKNOWN",

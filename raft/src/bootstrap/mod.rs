@@ -29,7 +29,6 @@ use crate::types::{LogId, NodeId};
 /// This node's identity and configured peers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LocalNode {
-    /// Its name.
     pub(crate) name: String,
     /// The id of this incarnation.
     pub(crate) id: NodeId,
@@ -50,22 +49,22 @@ pub(crate) struct PeerInfo {
     pub(crate) ever_initialised: bool,
     /// How often the members have changed.
     pub(crate) revision: u64,
-    /// The newest feature level that it agrees to.
+    /// The newest feature level that the peer agrees to.
     pub(crate) level: u32,
     pub(crate) wall: Wall,
-    /// The latest time it observed in each group.
+    /// The latest time the peer observed in each group.
     pub(crate) times: BTreeMap<GroupId, ObservedTime>,
-    /// Its inherited state from an earlier cluster, while it belongs to none.
+    /// The peer's inherited state from an earlier cluster, while it belongs to none.
     pub(crate) inherited: Option<InheritedPosition>,
     /// The caller's log positions, as this node observed them.
     pub(crate) observed_logs: BTreeMap<GroupId, LogId>,
-    /// Its own confirmed log positions, in groups it has led.
+    /// The peer's own confirmed log positions, in groups it has led.
     pub(crate) own_logs: BTreeMap<GroupId, LogId>,
-    /// Group 0's commit position, if it is the leader.
+    /// Group 0's commit position, if the peer is the leader.
     pub(crate) leader_commit: Option<LeaderCommit>,
-    /// Why it cannot reach listed nodes, by name.
+    /// Why the peer cannot reach listed nodes, by name.
     pub(crate) unreachable: BTreeMap<String, String>,
-    /// It is a member, and some group has no leader that it knows of.
+    /// The peer is a member, and some group has no leader that it knows of.
     pub(crate) is_leaderless: bool,
 }
 
@@ -76,7 +75,7 @@ impl PeerInfo {
     }
 }
 
-/// What a starting node does next.
+/// The next step of a starting node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum BootstrapAction {
     /// Some nodes did not respond.

@@ -34,11 +34,9 @@ pub(crate) enum BootstrapOutcome {
     Unreachable(String),
     /// A peer has newer state, so another node must bootstrap.
     Outdated,
-    /// Somebody refused.
+    /// A peer refused.
     Refused {
-        /// Who.
         name: String,
-        /// Its reason.
         reason: String,
     },
 }

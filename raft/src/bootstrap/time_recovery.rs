@@ -21,9 +21,9 @@ pub(crate) struct ObservedTime {
 /// The recovered time and its source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RecoveredTime {
-    /// From a node's observation.
+    /// Recovered from a node's observation.
     Observed(Now),
-    /// From wall clocks, this far past the log's last time.
+    /// Estimated from wall clocks, this far past the log's last time.
     Jumped(Now, Duration),
 }
 
@@ -71,8 +71,8 @@ pub(crate) fn recover_time(
     Some(RecoveredTime::Jumped(Now { log: last.log.plus(by), epoch: last.epoch.plus(by) }, by))
 }
 
-/// As [`LogClock::resume`](tollgate_core::time::LogClock::resume) does: never faster than real
-/// time, despite clock drift between machines.
+/// Advances an observed time as [`LogClock::resume`](tollgate_core::time::LogClock::resume) does:
+/// never faster than real time, despite clock drift between machines.
 fn extrapolate(ObservedTime { at, elapsed }: ObservedTime) -> Now {
     let carried = elapsed.saturating_sub(elapsed / u32::try_from(DRIFT_DIVISOR).unwrap_or(1));
     Now { log: at.log.plus(carried), epoch: at.epoch.plus(carried) }

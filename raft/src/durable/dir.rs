@@ -42,7 +42,7 @@ pub(super) trait Dir: Send + Sync {
 pub(super) trait WritableFile: Send + Sync {
     fn write_at(&self, bytes: &[u8], at: u64) -> io::Result<()>;
 
-    /// What is beyond the old length reads as zeros.
+    /// Resizes the file. Bytes beyond the old length read as zeros.
     fn set_len(&self, len: u64) -> io::Result<()>;
 
     /// Returns when all bytes are on the disk.

@@ -23,7 +23,7 @@ const SECTOR: usize = 512;
 /// The only frame format this version reads and writes. Non-zero, so a header is never all zeros.
 const FORMAT: u32 = u32::from_le_bytes(*b"TLG1");
 
-/// What was found at an offset of a segment.
+/// The result of reading a frame at an offset of a segment.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum FrameScan {
     /// A whole frame: where its body is, and where the next frame begins.

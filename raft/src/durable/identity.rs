@@ -31,37 +31,37 @@ const BYTES_MAX: u64 = 4 << 10;
 /// contents follow the cluster's feature level.
 pub const FEATURE_LEVEL: u32 = 1;
 
-/// A node as it last ran.
+/// A node's identity during its last run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeIdentity {
-    /// The cluster that it was a member of.
+    /// The cluster that the node was a member of.
     pub cluster: ClusterId,
-    /// The name that its operator gave it.
+    /// The node's configured name.
     pub name: String,
-    /// The id that it had.
+    /// The id of that incarnation.
     pub node: NodeId,
-    /// The lowest durability of its logs.
+    /// The lowest durability of the stored logs.
     pub durability: Durability,
     /// The kernel boot id, if known.
     pub boot: Option<String>,
-    /// Whether it shut down cleanly, after all of its logs were closed.
+    /// Whether the node shut down cleanly, after all of its logs were closed.
     pub is_clean: bool,
-    /// What its logs and states mean.
+    /// The feature level of the stored logs and states.
     pub feature_level: u32,
 }
 
 /// Why an identity was not read.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
-    /// It is not as it was written.
+    /// The file is damaged.
     #[error("the identity file is damaged")]
     Corrupt,
-    /// Another version wrote it.
+    /// A newer version wrote the file.
     #[error("a newer version of Tollgate wrote this folder: form {version}, level {level}")]
     Newer {
-        /// Of the file.
+        /// The file's format version.
         version: u16,
-        /// Of the logs and states.
+        /// The feature level of the stored logs and states.
         level: u32,
     },
     /// The file cannot be read.

@@ -57,7 +57,7 @@ use crate::types::{NodeId, RaftVote, SnapshotMeta};
 /// Which failures a group's log survives.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Durability {
-    /// Nothing: it is in memory.
+    /// No failure: the log is in memory.
     #[default]
     Memory,
     /// The process: the operating system has what is acknowledged, and the disk a second later.
@@ -66,10 +66,10 @@ pub enum Durability {
     Disk,
 }
 
-/// What a group is opened with.
+/// Options for opening a group's storage.
 #[derive(Clone)]
 pub struct StorageOptions {
-    /// Which group of which cluster.
+    /// The group and cluster that own the files.
     pub owner: GroupRef,
     /// Which failures the log must survive.
     pub durability: Durability,
@@ -79,19 +79,19 @@ pub struct StorageOptions {
     pub clock: Arc<dyn Clock>,
     /// Notified of applied entries, including replayed ones.
     pub watcher: Arc<dyn ApplyWatcher>,
-    /// Where files are read and written.
+    /// Runs the file operations.
     pub executor: BlockingExecutor,
 }
 
 /// A group's log and state.
 pub struct GroupStorage {
-    /// What openraft writes to: for `Raft::new`.
+    /// The log store, for `Raft::new`.
     pub log: DurableLog,
-    /// What openraft applies entries to: for `Raft::new`.
+    /// The state machine, for `Raft::new`.
     pub store: StateMachine,
-    /// The same log, for reads and compaction.
+    /// The in-memory part of `log`, for reads and compaction.
     pub memory: MemoryLog,
-    /// The same state, to look at.
+    /// The state behind `store`, for reads.
     pub machine: SharedState,
     /// Background sync and snapshots.
     pub maintenance: Maintenance,
@@ -130,7 +130,7 @@ pub struct OpenError {
     pub reason: RecoveryError,
 }
 
-/// What is wrong with a group's folder.
+/// Why a group cannot be recovered from its directory.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {
     /// Another process holds the lock.
@@ -139,37 +139,37 @@ pub enum RecoveryError {
     /// A file is corrupt in a way that a torn write cannot explain.
     #[error("{file} is damaged at byte {at}")]
     Corrupt {
-        /// Which file.
+        /// The file's name.
         file: String,
         /// Offset of the first unreadable data.
         at: u64,
     },
-    /// It is gone.
+    /// A required file is missing.
     #[error("{file} is missing")]
     Missing {
-        /// Which file.
+        /// The file's name.
         file: String,
     },
-    /// It was written by another group, or another cluster's.
+    /// A file belongs to another group or cluster.
     #[error("{file} is of group {} of cluster {}", owner.group, owner.cluster)]
     WrongOwner {
-        /// Which file.
+        /// The file's name.
         file: String,
-        /// Whose it is.
+        /// The group that wrote the file.
         owner: GroupRef,
     },
     /// No snapshot is usable; this is the newest one's error.
     #[error("{file}: {reason}")]
     Snapshot {
-        /// Which file.
+        /// The file's name.
         file: String,
         /// The reason.
         reason: SnapshotFileError,
     },
-    /// Neither a snapshot nor the log has it.
+    /// An entry is in neither a snapshot nor the log.
     #[error("the entry at {index} is missing")]
     Gap {
-        /// Where it should be.
+        /// The missing entry's index.
         index: u64,
     },
     /// The folder cannot be read or written.

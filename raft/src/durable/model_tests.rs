@@ -15,16 +15,16 @@ use crate::meta::MetaState;
 use crate::snapshot::SnapshotData;
 use crate::types::{Data, Entry, LogId, Membership, RaftVote, SnapshotMeta, log_id};
 
-/// What openraft does with a group.
+/// An operation of openraft on a group's storage.
 #[derive(Clone, Debug)]
 enum Step {
     /// Another term, in which this node votes.
     Vote,
-    /// So many entries, of so many bytes.
+    /// Appends this many entries of this many bytes.
     Append(u64, usize),
-    /// Only so many of the entries that are not committed stay.
+    /// Keeps only this many uncommitted entries.
     Truncate(u64),
-    /// So many more are committed and applied.
+    /// Commits and applies this many more entries.
     Commit(u64),
     /// Purges applied entries, keeping this many.
     Purge(u64),
@@ -34,7 +34,7 @@ enum Step {
     Install(u64),
 }
 
-/// From the start of a process to its end.
+/// The lifetime of one process.
 #[derive(Clone, Debug)]
 struct Run {
     steps: Vec<Step>,
@@ -46,7 +46,7 @@ enum Termination {
     Stop,
     /// Killed after this many file operations.
     Kill(u64),
-    /// The same, and what was not synced depends on this seed.
+    /// Like `Kill`, with a seed that decides which unsynced data survives.
     PowerLoss(u64, u64),
 }
 
@@ -80,7 +80,7 @@ struct Model {
     last: Option<LogId>,
     /// The last entry covered by an installed snapshot.
     covered: Option<LogId>,
-    /// How many are committed.
+    /// The number of committed entries.
     committed: u64,
 }
 

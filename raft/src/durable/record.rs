@@ -14,7 +14,7 @@ use crate::types::{Entry, LogId, RaftVote};
 pub(super) enum LogRecord {
     /// The node votes.
     Vote(RaftVote),
-    /// These follow the last entry.
+    /// Entries that follow the last one.
     Append(Vec<Entry>),
     /// Only entries up to this one stay.
     Truncate(Option<LogId>),
@@ -30,7 +30,7 @@ pub(super) struct SegmentHeader {
     pub(super) owner: GroupRef,
     /// Bytes of this segment's file, from its beginning to its end.
     pub(super) len: u64,
-    /// Where the segment before this one ended.
+    /// The offset at which the previous segment ended.
     pub(super) previous_end: u64,
     /// The last entry before this segment.
     pub(super) last: Option<LogId>,

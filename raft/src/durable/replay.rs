@@ -22,7 +22,7 @@ use crate::machine::{GroupState, SharedState, StateMachine};
 use crate::snapshot::GroupRef;
 use crate::types::{Entry, LogId};
 
-/// What was recovered from a directory.
+/// A group's state, recovered from its directory.
 pub(super) struct RecoveredGroup {
     pub(super) memory: MemoryLog,
     pub(super) machine: SharedState,
@@ -63,7 +63,7 @@ pub(super) fn replay(
     Ok(RecoveredGroup { memory, machine, store, tail, snapshot, segments, end })
 }
 
-/// Which group of which cluster wrote here; nothing if none did.
+/// The group and cluster that wrote to `dir`, if any.
 pub(super) fn read_owner(dir: &dyn Dir) -> Result<Option<GroupRef>, RecoveryError> {
     let first = dir.list()?.iter().filter_map(|name| segment_number(name)).min();
     first.map(|first| Ok(read_header(dir, first)?.owner)).transpose()

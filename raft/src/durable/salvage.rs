@@ -15,14 +15,14 @@ use crate::machine::{NoopWatcher, StateView};
 use crate::snapshot::{BlockingExecutor, GroupRef};
 use crate::types::LogId;
 
-/// A group as it was left.
+/// A group's state, read from the files that it left.
 #[derive(Debug)]
 pub struct SalvagedGroup {
-    /// Which group of which cluster it was.
+    /// The group and cluster that wrote the files.
     pub owner: GroupRef,
-    /// The last entry of its log.
+    /// The last entry of the group's log.
     pub last: LogId,
-    /// Its state with all log entries applied, since any of the last ones may have been
+    /// The state with all log entries applied, since any of the last ones may have been
     /// acknowledged.
     pub view: StateView,
 }

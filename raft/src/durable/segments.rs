@@ -16,7 +16,7 @@ const SUFFIX: &str = ".log";
 /// A segment's file.
 pub(super) struct Segment {
     pub(super) number: u64,
-    /// The last entry before it.
+    /// The last entry before this segment.
     pub(super) last: Option<LogId>,
     /// Bytes that are written.
     pub(super) bytes: u64,
@@ -53,7 +53,7 @@ impl Segments {
         }
     }
 
-    /// How many there are, and their bytes.
+    /// The number of segments, and their size in bytes.
     pub(super) fn size(&self) -> (usize, u64) {
         let list = self.list.lock();
         (list.len(), list.iter().map(|segment| segment.bytes).sum())

@@ -31,7 +31,7 @@ const LEN: usize = size_of::<u32>();
 /// The newest snapshot on the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct SnapshotInfo {
-    /// The last entry that it covers.
+    /// The last entry that the snapshot covers.
     pub(super) last: LogId,
     pub(super) bytes: u64,
 }
@@ -141,10 +141,10 @@ fn write_frames(dir: &dyn Dir, name: &str, frames: SnapshotEncoder) -> io::Resul
 /// Why a snapshot file could not be loaded.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotFileError {
-    /// Its content is invalid.
+    /// The file's content is invalid.
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
-    /// It cannot be read.
+    /// The file cannot be read.
     #[error(transparent)]
     Io(#[from] io::Error),
 }

@@ -29,7 +29,7 @@ pub(super) type CloseReceiver = watch::Receiver<Option<Result<(), String>>>;
 /// A queued record.
 pub(super) struct WriteJob {
     pub(super) record: LogRecord,
-    /// What was committed when it was made.
+    /// The commit position when the record was queued.
     pub(super) committed: Option<LogId>,
     pub(super) completion: Completion,
 }
@@ -79,7 +79,7 @@ pub(super) struct WriteQueue {
 
 enum WriteMode {
     Thread(mpsc::Sender<WriteJob>),
-    /// `None` once it is closed.
+    /// The writer is `None` once the queue is closed.
     Inline(Box<Mutex<Option<SegmentWriter>>>, watch::Sender<Option<Result<(), String>>>),
 }
 

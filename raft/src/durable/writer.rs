@@ -19,7 +19,7 @@ use crate::types::{LogId, RaftVote};
 /// Full segment size. A segment whose first write is larger gets a multiple of it.
 #[cfg(not(test))]
 pub(super) const SEGMENT_BYTES: u64 = 16 << 20;
-/// So small that a simulated node has several, and reads few zeros when it starts again.
+/// Small, so that a simulated node has several segments and reads few zeros at a restart.
 #[cfg(test)]
 pub(super) const SEGMENT_BYTES: u64 = 256 << 10;
 
@@ -52,7 +52,7 @@ pub(super) struct WriteOptions {
     pub(super) segment_bytes: u64,
 }
 
-/// Where a log's changes are written to.
+/// Writes a log's changes to segment files.
 pub(super) struct SegmentWriter {
     segments: Arc<Segments>,
     owner: GroupRef,
@@ -61,11 +61,11 @@ pub(super) struct SegmentWriter {
     /// The segment that is written.
     number: u64,
     file: Option<Arc<dyn WritableFile>>,
-    /// Where its next frame begins.
+    /// The offset of the next frame.
     at: u64,
-    /// Bytes of its file.
+    /// The file's length in bytes.
     len: u64,
-    /// Whether it has more than its header.
+    /// Whether the segment has more than its header.
     has_records: bool,
     frames: Vec<u8>,
 }
@@ -164,7 +164,7 @@ impl SegmentWriter {
         Ok(())
     }
 
-    /// Begins the next segment, with room for so many bytes.
+    /// Begins the next segment, with room for `capacity` bytes.
     fn start_segment(&mut self, capacity: u64) -> io::Result<()> {
         let Self { owner, at, tail: LogTail { last, vote, committed }, .. } = *self;
         let number = self.number + 1;

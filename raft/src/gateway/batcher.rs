@@ -42,7 +42,7 @@ const BATCH_CALLS_MAX: usize = 1_000;
 /// Bytes of a batch's calls, unless a single one is larger.
 const BATCH_BYTES_MAX: usize = 64 * 1_024;
 
-/// What an in-flight batch needs.
+/// The state that in-flight batches share.
 pub(super) struct BatchContext {
     pub(super) me: NodeId,
     pub(super) session: u64,

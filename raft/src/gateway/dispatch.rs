@@ -87,8 +87,8 @@ impl Gateway {
         self.send_with(group, call, None);
     }
 
-    /// The same, but ordered after the connection's queued calls. It counts against that connection
-    /// and gets no reserved capacity.
+    /// Sends a call without waiting for its result, ordered after the connection's queued calls. It
+    /// counts against that connection and gets no reserved capacity.
     pub(super) fn send_ordered(&self, owner: Owner, group: GroupId, call: &Call) {
         let current = Owner::current();
         owner.set_current();

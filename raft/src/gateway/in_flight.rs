@@ -33,11 +33,11 @@ pub(super) struct InFlightBatch {
     context: Arc<BatchContext>,
     seq: u64,
     calls: Vec<PendingCall>,
-    /// The batch as it is sent; made when it is needed.
+    /// The encoded batch, built on first use.
     raw: Option<Bytes>,
     created_at: Monotonic,
     attempts: u32,
-    /// It may be in the log already.
+    /// The batch may be in the log already.
     is_in_doubt: bool,
 }
 

@@ -72,9 +72,10 @@ pub struct CallResponse {
     pub response: Reply,
     /// The ledger's time when it was executed; of several groups, the latest.
     pub at: Now,
-    /// Its log index; zero if it came from the denial cache.
+    /// The call's log index; zero if it came from the denial cache.
     pub index: u64,
-    /// It replays the response to an earlier call with the same idempotency key; nothing changed.
+    /// Whether this replays the response to an earlier call with the same idempotency key; nothing
+    /// changed.
     pub is_repeated: bool,
 }
 
@@ -94,7 +95,7 @@ pub enum CallError {
     /// No answer came in time. It may have been executed.
     #[error("no answer came in time")]
     TimedOut,
-    /// It was refused.
+    /// The replica rejected the command.
     #[error(transparent)]
     Rejected(#[from] CommandError),
 }
@@ -122,9 +123,9 @@ impl Default for GatewayOptions {
     }
 }
 
-/// What a gateway is made of.
+/// A gateway's dependencies.
 pub struct GatewayParts {
-    /// This node.
+    /// This node's id.
     pub me: NodeId,
     /// Identifies this process's batches and reservations. Unique even among processes that resume
     /// as the same node.

@@ -27,7 +27,7 @@ pub(super) struct CallReply {
     pub(super) executed: replica::CallResult,
     /// The log index of its batch.
     pub(super) index: u64,
-    /// It may have been executed by an earlier entry than the one at `index`.
+    /// The call may have been executed by an earlier entry than the one at `index`.
     pub(super) may_be_duplicate: bool,
 }
 

@@ -113,7 +113,7 @@ impl Gateway {
         }
     }
 
-    /// What a reservation holds, in any group.
+    /// Looks up the hits that a reservation holds, in any group.
     pub(super) async fn describe(
         &self,
         call: &Call,

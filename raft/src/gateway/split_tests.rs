@@ -84,7 +84,7 @@ fn requests() -> impl Strategy<Value = Request> {
 }
 
 proptest! {
-    /// Of a request that passes every part is charged.
+    /// Every part of a request that passes is charged.
     #[test]
     fn parts_pass_whenever_the_whole_does((charges, combining, outcomes) in requests()) {
         prop_assume!(combining.passes(&charges, &outcomes));

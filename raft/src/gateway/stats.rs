@@ -10,7 +10,7 @@ use tollgate_core::time::saturating_nanos;
 pub struct Counter(AtomicU64);
 
 impl Counter {
-    /// What was counted so far.
+    /// The current count.
     pub fn total(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
@@ -29,7 +29,7 @@ impl Counter {
     }
 }
 
-/// Since the gateway was made. Times are sums in nanoseconds.
+/// Totals since the gateway was created. Times are sums in nanoseconds.
 #[derive(Debug, Default)]
 pub struct GatewayStats {
     /// Calls that were put into a queue; a call over several groups counts in each.
@@ -38,9 +38,9 @@ pub struct GatewayStats {
     pub multi_group: Counter,
     /// Batches that were made.
     pub batches: Counter,
-    /// Calls in them.
+    /// Calls in those batches.
     pub batched: Counter,
-    /// Bytes of them.
+    /// Bytes of those batches.
     pub batch_bytes: Counter,
     /// Time that calls waited for their batch.
     pub queue_nanos: Counter,
@@ -50,7 +50,7 @@ pub struct GatewayStats {
     pub completed: Counter,
     /// Batches that went to another node.
     pub forwarded: Counter,
-    /// Time until that node answered them.
+    /// Time spent waiting for the responses to forwarded batches.
     pub forward_nanos: Counter,
     /// Batches that were sent again, once for each time.
     pub resent: Counter,

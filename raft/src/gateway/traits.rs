@@ -58,11 +58,11 @@ pub trait GroupHandle: Send + Sync + 'static {
 pub struct GroupSummary {
     /// The group's bounds, once they are set.
     pub bounds: Option<Bounds>,
-    /// How much of them the group uses.
+    /// How much of its bounds the group uses.
     pub usage: Usage,
     /// The weights of the group's limits.
     pub weights: Weights,
-    /// Whether it holds anything that expires.
+    /// Whether the group holds anything that expires.
     pub has_expirable: bool,
 }
 

@@ -8,7 +8,7 @@ use tollgate_core::command::{Call, Command};
 use tollgate_core::replica::{CallResult, Session};
 use tollgate_proto::log;
 
-/// What a batch's session and stamp take at most.
+/// The largest encoded size of a batch's session and stamp.
 const HEADER_BYTES_MAX: usize = 128;
 
 /// The longest encoded call: a batch of it alone is within the log's bounds.
@@ -50,7 +50,7 @@ pub(super) fn internal_batch(command: Command) -> Bytes {
 pub(super) enum ReplyError {
     /// No replica could read the batch.
     Malformed,
-    /// They cannot be read, or are not as many as there are calls.
+    /// The responses cannot be decoded, or their count differs from that of the calls.
     Unreadable,
 }
 

@@ -1,4 +1,4 @@
-//! Who leads a group, by this node's own Raft state and by its peers' reports.
+//! Determines a group's leader from this node's Raft state and its peers' reports.
 
 use futures_util::FutureExt as _;
 use openraft::raft::AppendEntriesRequest;

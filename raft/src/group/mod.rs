@@ -32,7 +32,7 @@ pub type GroupId = u32;
 /// A committed batch's index and replies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Committed {
-    /// Its log index.
+    /// The entry's log index.
     pub index: u64,
     /// The encoded replies.
     pub reply: Bytes,
@@ -45,15 +45,15 @@ pub enum ProposeError {
     /// if known.
     #[error("another node leads")]
     NotLeader(Option<NodeId>),
-    /// It may be in the log, now or later.
+    /// The batch may be in the log, now or later.
     #[error("it is unknown whether it is in the log")]
     Unknown,
 }
 
-/// What operators see of a group on this node.
+/// A group's status on this node, for operators.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupStatus {
-    /// Which group.
+    /// The group's id.
     pub id: GroupId,
     /// The leader's name, if this node is in contact with it or itself leads with a quorum.
     pub leader: Option<String>,
@@ -128,7 +128,7 @@ impl Group {
         }
     }
 
-    /// Its id.
+    /// The group's id.
     pub fn id(&self) -> GroupId {
         self.id
     }
@@ -171,7 +171,7 @@ impl Group {
         &self.machine
     }
 
-    /// What operators see.
+    /// The group's status, for operators.
     pub fn status(&self) -> GroupStatus {
         let has_leader = self.has_leader();
         let metrics = self.raft.metrics();
@@ -278,7 +278,7 @@ impl Group {
         leads.then_some((leader, metrics.current_term))
     }
 
-    /// What this node voted last.
+    /// This node's latest vote.
     #[cfg(test)]
     pub(crate) fn vote(&self) -> crate::types::RaftVote {
         self.raft.metrics().borrow_watched().vote
@@ -317,7 +317,7 @@ impl Group {
         }
     }
 
-    /// Whether it ever had members.
+    /// Whether the group ever had members.
     pub(crate) async fn is_initialized(&self) -> Result<bool, Fatal<TypeConfig>> {
         self.raft.is_initialized().await
     }

@@ -19,7 +19,7 @@ pub(super) struct Candidacy {
     is_retired: bool,
     /// Whether its pre-vote is in flight.
     is_campaigning: bool,
-    /// When it last gave way to another candidate.
+    /// When this node last gave way to another candidate.
     yielded_at: Option<Instant>,
 }
 

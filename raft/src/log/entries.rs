@@ -15,7 +15,7 @@ const ENTRY_OVERHEAD: usize = size_of::<StoredEntry>() + 64;
 /// Counted for each member that an entry names.
 const MEMBER_OVERHEAD: usize = 256;
 
-/// How much of its past a log keeps.
+/// Bounds on the old entries that a log keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retention {
     /// Younger entries stay, so that a follower that was away for less catches up by entries.
@@ -42,7 +42,7 @@ impl Default for Retention {
 /// An entry's timestamp and its local arrival time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stamp {
-    /// What the leader wrote into the entry.
+    /// The time that the leader wrote into the entry.
     pub at: Now,
     /// This process's clock when it appended the entry.
     pub received: Monotonic,
@@ -218,11 +218,11 @@ impl Entries {
 /// The log prefix that may be purged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Purgeable {
-    /// Its last index.
+    /// The prefix's last index.
     pub upto: u64,
-    /// Its size in bytes.
+    /// The prefix's size in bytes.
     pub bytes: usize,
-    /// Part of it exceeds the maximum age.
+    /// Part of the prefix exceeds the maximum age.
     pub is_overdue: bool,
 }
 

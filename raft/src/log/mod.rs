@@ -47,16 +47,16 @@ struct State {
     recovered: Option<Stamp>,
 }
 
-/// What a log holds.
+/// A log's extent and size.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogStats {
     /// The last entry, if there ever was one.
     pub last: Option<LogId>,
     /// The last purged entry.
     pub purged: Option<LogId>,
-    /// Entries.
+    /// The number of entries.
     pub entries: usize,
-    /// Their size in bytes, including overhead.
+    /// The entries' size in bytes, including overhead.
     pub bytes: usize,
 }
 
@@ -77,7 +77,7 @@ impl MemoryLog {
         }
     }
 
-    /// The same, but only if this process observed it live and so knows its age.
+    /// The newest stamp, but only if this process observed it live and so knows its age.
     pub fn observed_stamp(&self) -> Option<Stamp> {
         let stamp = self.last_stamp();
         let state = self.shared.state.lock();
@@ -104,7 +104,7 @@ impl MemoryLog {
         self.shared.state.lock().entries.on_snapshot_installed(last.map(|last| last.index), stamp);
     }
 
-    /// What the log holds.
+    /// The log's extent and size.
     pub fn stats(&self) -> LogStats {
         let state = self.shared.state.lock();
         let entries = &state.entries;

@@ -57,7 +57,7 @@ fn charging(number: u64, charge: Charge) -> ChargeOp {
     }
 }
 
-/// What a leader of this level may write.
+/// The batches that a leader of this level may write.
 fn batches(level: u32) -> Vec<Batch> {
     let bounds = Bounds { keys_max: 1_000, bytes_max: 1 << 20, reservations_max: 10 };
     let leveled = |number, charge| {
@@ -140,7 +140,7 @@ fn resizes(level: u32, bounds: Bounds) -> Vec<Command> {
     commands
 }
 
-/// What a leader of group 0 may write, from the level on that has records.
+/// The entries that a leader of group 0 may write, at levels that have records.
 fn meta_entries(level: u32) -> Vec<Bytes> {
     if level < LEVEL_OF_RECORDS {
         return Vec::new();

@@ -41,9 +41,9 @@ pub enum GroupState {
 /// An immutable point-in-time view of a [`GroupState`].
 #[derive(Clone, Debug)]
 pub enum StateView {
-    /// Of group 0.
+    /// The state of group 0.
     Meta(MetaState),
-    /// Of a group of counters.
+    /// The state of a counter group.
     Counters(Box<replica::View>),
 }
 
@@ -87,9 +87,9 @@ impl ApplyWatcher for NoopWatcher {
 /// An entry's effects, for the watcher.
 #[derive(Debug, Default)]
 struct Effects {
-    /// Keys that it refunded or reset.
+    /// Keys that the entry refunded or reset.
     invalidated: Vec<Key>,
-    /// Writes of records, and what there is after them.
+    /// The resulting records, and the writes that produced them.
     written: Option<(Records, Vec<RecordWrite>)>,
 }
 
@@ -249,7 +249,7 @@ impl GroupState {
 pub struct SnapshotData(StateView);
 
 impl SnapshotData {
-    /// Of a picture.
+    /// Wraps a view of the state.
     pub fn new(view: StateView) -> Self {
         Self(view)
     }

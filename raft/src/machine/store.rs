@@ -40,7 +40,7 @@ pub struct StateMachine {
     executor: BlockingExecutor,
     /// Persists received snapshots before they take effect; `None` for an in-memory log.
     snapshot_store: Option<Arc<dyn SnapshotStore>>,
-    /// Of the entry that is applied.
+    /// The effects of the entry being applied.
     effects: Effects,
 }
 

@@ -21,29 +21,31 @@ pub const LEVEL_MAX: u32 = 8;
 /// The first level.
 pub const LEVEL_MIN: u32 = 1;
 
-/// From here on limits may begin spent.
+/// The first level at which limits may begin spent.
 pub const LEVEL_OF_COLD_STARTS: u32 = 2;
 
-/// From here on group 0 keeps records.
+/// The first level at which group 0 keeps records.
 pub const LEVEL_OF_RECORDS: u32 = 3;
 
-/// From here on there is room for more records than [`RECORDS_MAX`](super::RECORDS_MAX).
+/// The first level at which there is room for more records than
+/// [`RECORDS_MAX`](super::RECORDS_MAX).
 pub const LEVEL_OF_SPARE_RECORDS: u32 = 4;
 
-/// From here on buckets note their last request, so that a raised limit acts at once, and limits
-/// have shares of their own in a full ledger, instead of domains.
+/// The first level at which buckets note their last request, so that a raised limit acts at once,
+/// and limits have shares of their own in a full ledger, instead of domains.
 pub const LEVEL_OF_NOTED_REQUESTS: u32 = 5;
 
-/// From here on a cluster change request names the sender's incarnation.
+/// The first level at which a cluster change request names the sender's incarnation.
 pub(crate) const LEVEL_OF_CHANGE_SENDERS: u32 = 5;
-/// From here on counter groups grant leases.
+/// The first level at which counter groups grant leases.
 pub const LEVEL_OF_LEASES: u32 = 6;
 
-/// From here on a group may use the capacity that the others leave free.
+/// The first level at which a group may use the capacity that the others leave free.
 pub(crate) const LEVEL_OF_RESIZING: u32 = 7;
 
-/// From here on a renewal names its holder's round trip, which extends the lease's term.
+/// The first level at which a renewal names its holder's round trip, which extends the lease's
+/// term.
 pub const LEVEL_OF_ROUND_TRIPS: u32 = 7;
 
-/// From here on a resize names the weights of the group's limits.
+/// The first level at which a resize names the weights of the group's limits.
 pub(crate) const LEVEL_OF_WEIGHTS: u32 = 8;

@@ -51,28 +51,28 @@ pub struct MetaState {
     records: Records,
 }
 
-/// What an entry of group 0 did.
+/// The result of applying an entry of group 0.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ApplyResult {
-    /// The response to its proposer.
+    /// The response to the entry's proposer.
     pub response: Bytes,
-    /// The writes that it made.
+    /// The writes that the entry made.
     pub written: Option<Vec<RecordWrite>>,
 }
 
 /// Why a group 0 snapshot is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum MetaError {
-    /// It cannot be decoded.
+    /// The snapshot cannot be decoded.
     #[error("the state of the meta group cannot be read: {0}")]
     Unreadable(#[from] prost::DecodeError),
-    /// Its spec is invalid.
+    /// The cluster spec is invalid.
     #[error(transparent)]
     Spec(#[from] SpecError),
     /// The first cluster's id is not 16 bytes.
     #[error("an id has the wrong length")]
     Origin,
-    /// Its records are corrupt.
+    /// The records are corrupt.
     #[error("the records of the meta group: {0}")]
     Records(&'static str),
 }

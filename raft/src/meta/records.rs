@@ -15,7 +15,7 @@ use super::write::{RecordWrite, WriteRejection};
 /// Maximum number of records; every node holds all in memory.
 #[cfg(not(test))]
 pub const RECORDS_MAX: usize = 2_000_000;
-/// So few that a test fills them.
+/// Small, so that a test reaches the bound.
 #[cfg(test)]
 pub const RECORDS_MAX: usize = 3_000;
 
@@ -32,7 +32,7 @@ const BYTES_SPARE: usize = RECORDS_BYTES_MAX / 10;
 /// Records of a chunk, at most: about as many as there are chunks when there are a million.
 #[cfg(not(test))]
 const CHUNK_MAX: usize = 1_024;
-/// So few that a test has many chunks.
+/// Small, so that a test has many chunks.
 #[cfg(test)]
 const CHUNK_MAX: usize = 8;
 
@@ -55,12 +55,12 @@ impl Record {
         Self { bytes: [key, value].concat().into(), key_len: key.len() as u16, revision }
     }
 
-    /// Its key.
+    /// The record's key.
     pub fn key(&self) -> &[u8] {
         &self.bytes[..usize::from(self.key_len)]
     }
 
-    /// Its value.
+    /// The record's value.
     pub fn value(&self) -> &[u8] {
         &self.bytes[usize::from(self.key_len)..]
     }
@@ -113,7 +113,7 @@ impl Chunk {
 /// Records by key. A clone costs one reference count and is unaffected by later writes.
 #[derive(Clone, Default)]
 pub struct Records {
-    /// In the order of their keys; none is empty.
+    /// Sorted by key; no chunk is empty.
     chunks: Arc<Vec<Chunk>>,
     count: usize,
     bytes: usize,
@@ -133,7 +133,7 @@ impl Records {
         self.chunks.iter().flat_map(|chunk| chunk.records.iter())
     }
 
-    /// Those whose keys are `first` or come after it, in their order.
+    /// The records from the key `first` on, in key order.
     pub fn starting_at(&self, first: &[u8]) -> impl Iterator<Item = &Record> + use<'_> {
         let position = self.chunk_index(first);
         let before = self.chunks.get(position);
@@ -142,12 +142,12 @@ impl Records {
         self.chunks.iter().skip(position).flat_map(|chunk| chunk.records.iter()).skip(before)
     }
 
-    /// Those whose keys begin so, in their order.
+    /// The records whose keys start with `prefix`, in key order.
     pub fn with_prefix<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = &'a Record> {
         self.starting_at(prefix).take_while(move |record| record.key().starts_with(prefix))
     }
 
-    /// How many there are: at most [`RECORDS_MAX`], and [`RECORDS_SPARE`].
+    /// The number of records: at most [`RECORDS_MAX`] plus [`RECORDS_SPARE`].
     pub fn len(&self) -> usize {
         self.count
     }

@@ -48,7 +48,7 @@ impl fmt::Debug for ClusterId {
 pub struct Incarnation {
     /// The incarnation's id.
     pub id: NodeId,
-    /// Its name and address.
+    /// The node's name and address.
     pub member: Member,
 }
 
@@ -84,7 +84,7 @@ impl ClusterSpec {
         first.validated()
     }
 
-    /// The same at another feature level, if that is a newer one.
+    /// A copy of the spec at `level`, if that level is newer.
     pub(crate) fn with_level(&self, level: u32) -> Option<Self> {
         (level > self.level).then(|| Self { level, ..self.clone() })?.next_revision()
     }
@@ -156,7 +156,7 @@ impl ClusterSpec {
         is_valid.then_some(self)
     }
 
-    /// Which cluster.
+    /// The cluster's id.
     pub fn cluster(&self) -> ClusterId {
         self.cluster
     }
@@ -171,17 +171,17 @@ impl ClusterSpec {
         self.groups
     }
 
-    /// What each group of counters may hold.
+    /// The capacity of each counter group.
     pub fn bounds(&self) -> Bounds {
         self.bounds
     }
 
-    /// In the order of their names.
+    /// The members, sorted by name.
     pub fn members(&self) -> &[Incarnation] {
         &self.members
     }
 
-    /// Which assignment of slots to groups this is.
+    /// The version of the assignment of slots to groups.
     pub fn epoch(&self) -> u64 {
         self.epoch
     }

@@ -22,12 +22,12 @@ pub enum SpecError {
 }
 
 impl ClusterId {
-    /// Its 16 bytes.
+    /// Encodes the id.
     pub fn to_bytes(self) -> [u8; 16] {
         self.0.to_be_bytes()
     }
 
-    /// From its 16 bytes.
+    /// Decodes an id; `None` unless `bytes` has 16 bytes.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         Some(Self(u128::from_be_bytes(bytes.try_into().ok()?)))
     }

@@ -29,7 +29,7 @@ pub enum Precondition {
     Any,
     /// There is none of this key.
     Absent,
-    /// It is of this revision.
+    /// The record has this revision.
     Revision(u64),
 }
 
@@ -47,9 +47,9 @@ impl Precondition {
 /// A change of one record.
 #[derive(Clone, PartialEq, Eq)]
 pub struct RecordWrite {
-    /// Its key: 1 to [`KEY_BYTES_MAX`] bytes.
+    /// The record's key: 1 to [`KEY_BYTES_MAX`] bytes.
     pub key: Bytes,
-    /// Its value from now on, at most [`VALUE_BYTES_MAX`] bytes; `None` deletes it.
+    /// The new value, at most [`VALUE_BYTES_MAX`] bytes; `None` deletes the record.
     pub value: Option<Bytes>,
     /// The record's required current state.
     pub precondition: Precondition,
@@ -94,7 +94,7 @@ impl RecordWrite {
             && are_unique(writes)
     }
 
-    /// Bytes of the record that it leaves.
+    /// The record's size after this write.
     pub(super) fn stored_bytes(&self) -> usize {
         self.value.as_ref().map_or(0, |value| self.key.len() + value.len())
     }

@@ -33,7 +33,8 @@ pub(super) const IN_FLIGHT_MAX: usize = 64;
 /// Bytes in flight beyond which no request is sent. This bounds the memory per follower.
 const IN_FLIGHT_BYTES_MAX: usize = 16 << 20;
 
-/// The same until the first response, so that attempts to reach a dead peer cost little.
+/// The bound on bytes in flight until the first response, so that attempts to reach a dead peer
+/// cost little.
 const INITIAL_BYTES_MAX: usize = 64 << 10;
 
 /// Timeout for a response while requests are in flight, on a fast network.

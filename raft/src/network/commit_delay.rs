@@ -22,7 +22,7 @@ type Request = AppendEntriesRequest<TypeConfig>;
 
 /// A group's requests to one follower, without the commits that a later request replaces.
 pub(super) struct CommitDelay<S> {
-    /// `None` once it has ended.
+    /// `None` once the stream has ended.
     input: Option<S>,
     /// When `commit` is due; `None` if commits are not delayed.
     timer: Option<Pin<Box<Sleep>>>,

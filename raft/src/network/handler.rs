@@ -1,4 +1,4 @@
-//! What the peer service needs of the node behind it.
+//! The node's interface for the peer service.
 
 use std::net::IpAddr;
 use std::sync::Arc;

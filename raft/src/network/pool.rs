@@ -22,13 +22,13 @@ const ONE_WAY_MIN: Duration = Duration::from_secs(5);
 /// The connections to all peers.
 pub(crate) struct PeerPool {
     connector: Connector,
-    /// What this node and its peers refused each other.
+    /// Counts the refusals between this node and its peers.
     pub(crate) refusals: Arc<RefusalStats>,
     /// The results of the last hello round.
     pub(crate) contacts: Mutex<Contacts>,
     /// Since when each peer reports that it does not reach this node.
     one_way: Mutex<BTreeMap<String, Monotonic>>,
-    /// By name: as many as members and configured peers name.
+    /// The peers by name, bounded by the members and the configured peers.
     open: Mutex<BTreeMap<String, Arc<Peer>>>,
 }
 

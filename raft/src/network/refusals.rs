@@ -15,7 +15,7 @@ const ROUNDS_LOGGED: u32 = 10;
 pub(crate) const NOT_A_MEMBER: &str = "the calling node's incarnation is not in the cluster: it was \
     removed or replaced";
 
-/// What was refused, by whom and why.
+/// A kind of refusal between this node and a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
     /// This node refused a call that presented another secret.
@@ -33,7 +33,7 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// All there are.
+    /// Every variant.
     pub const ALL: [Self; 6] = [
         Self::WrongSecret,
         Self::NotMember,
@@ -56,7 +56,7 @@ impl Refusal {
     }
 }
 
-/// How often each happened since the start of this node.
+/// Counts each kind of refusal since this node started.
 #[derive(Debug, Default)]
 pub(crate) struct RefusalStats {
     counts: [AtomicU64; Refusal::ALL.len()],
@@ -72,7 +72,6 @@ impl RefusalStats {
         number.is_power_of_two().then_some(number)
     }
 
-    /// How often each happened.
     pub(crate) fn totals(&self) -> Vec<(Refusal, u64)> {
         let counts = self.counts.iter().map(|count| count.load(Ordering::Relaxed));
         Refusal::ALL.into_iter().zip(counts).collect()
@@ -117,7 +116,7 @@ impl RefusalStats {
         }
     }
 
-    /// Notes that it answered.
+    /// Notes that the peer answered.
     pub(crate) fn note_reachable(&self, name: &str) {
         let before = self.unreachable.lock().remove(name);
         let was_logged = |(refusal, rounds): (Refusal, u32)| {

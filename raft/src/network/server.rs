@@ -90,7 +90,7 @@ pub(crate) fn serve(
     })
 }
 
-/// Why a message is not for this node.
+/// The error for a message that is meant for another node.
 pub(crate) fn misrouted(reason: &'static str) -> Status {
     Status::failed_precondition(reason)
 }

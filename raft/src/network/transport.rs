@@ -51,7 +51,7 @@ pub struct Accepted {
     pub source: Option<IpAddr>,
 }
 
-/// Where a peer is dialed.
+/// A peer to dial.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Target {
     /// `host:port`. With TLS, the peer's certificate must name the host.
@@ -73,7 +73,7 @@ impl fmt::Display for Target {
     }
 }
 
-/// How a connection to a peer is made.
+/// Opens connections to peers.
 pub trait Dial: Send + Sync + 'static {
     /// Connects to a peer. The caller sets the timeout. The error is `NotFound` if the host
     /// has no address.

@@ -201,7 +201,7 @@ fn forwarder(address: &str, other: u64) -> Forwarder {
     forwarder_of(1, address, other)
 }
 
-/// The same from the incarnation `from`.
+/// A forwarder that sends as the incarnation `from`.
 fn forwarder_of(from: u64, address: &str, other: u64) -> Forwarder {
     let incarnation = |id, name: &str, address: &str| crate::meta::Incarnation {
         id,

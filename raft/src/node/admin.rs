@@ -34,7 +34,7 @@ const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 /// Interval for polling the leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// What is to change.
+/// A change to the cluster that an operator requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClusterChange {
     /// A node of this name may join, as one more member.
@@ -43,7 +43,7 @@ pub enum ClusterChange {
     Remove(String),
     /// A member is to lead a group.
     Lead {
-        /// Which; 0 is the one that knows the members.
+        /// The group; group 0 holds the membership.
         group: GroupId,
         /// The member's name.
         name: String,
@@ -98,7 +98,7 @@ impl ClusterChange {
         }
     }
 
-    /// The group whose leader makes it.
+    /// The group whose leader makes the change.
     fn group(&self) -> GroupId {
         match self {
             Self::Invite(_) | Self::Remove(_) => META_GROUP,

@@ -24,11 +24,11 @@ const ALIVE_TIMEOUT: Duration = Duration::from_millis(500);
 pub struct Admission {
     /// The member's name.
     pub name: String,
-    /// Where it is reached.
+    /// The admitted node's address.
     pub address: String,
     /// The incarnation's id.
     pub id: NodeId,
-    /// The incarnation it replaced; `None` if it was invited.
+    /// The incarnation that the node replaced; `None` if it was invited.
     pub replaces: Option<NodeId>,
     /// Whether its entry is known to be committed; else it may be.
     pub is_committed: bool,

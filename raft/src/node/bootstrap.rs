@@ -49,7 +49,7 @@ const LEVEL_INTERVAL: Duration = Duration::from_secs(2);
 enum StartRole {
     Bootstrapper,
     InitialMember,
-    /// It joined an existing cluster.
+    /// The node joined an existing cluster.
     Joiner,
 }
 

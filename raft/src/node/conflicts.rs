@@ -16,8 +16,8 @@ use crate::meta::{MEMBERS_MAX, is_valid_name};
 /// How long after its last occurrence a conflict is displayed and not logged again.
 const RETENTION: Duration = Duration::from_secs(600);
 
-/// The same for a call that was meant for another node. Outdated DNS causes a few of these, whereas
-/// a node with a wrong address repeats them every five seconds or sooner.
+/// Like [`RETENTION`], but for a call that was meant for another node. Outdated DNS causes a few of
+/// these, whereas a node with a wrong address repeats them every five seconds or sooner.
 const MISADDRESSED_RETENTION: Duration = Duration::from_secs(12);
 
 /// Maximum reported address length; no node accepts a longer one.

@@ -30,7 +30,7 @@ pub(super) const UNBORN: &str = "unborn";
 /// Where a node persists its state, and how durably.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DataOptions {
-    /// The folder; it is made if there is none.
+    /// The data directory, which is created if it is missing.
     pub dir: PathBuf,
     /// The counters' durability. Group 0 always survives a power loss.
     pub durability: Durability,
@@ -73,17 +73,16 @@ impl DataDir {
         if group == META_GROUP { Durability::Disk } else { self.data.durability }
     }
 
-    /// Where a group's files are in a folder like this one.
+    /// A group's directory, relative to the data directory.
     pub(super) fn relative_group_dir(group: GroupId) -> PathBuf {
         Path::new(GROUPS).join(group.to_string())
     }
 
-    /// Where a group's files are.
     pub(super) fn group_dir(&self, group: GroupId) -> PathBuf {
         self.data.dir.join(Self::relative_group_dir(group))
     }
 
-    /// Where a group's files are that were put aside.
+    /// The directory for a group's files that were set aside.
     pub(super) fn lost_dir(&self, group: GroupId) -> PathBuf {
         self.data.dir.join(LOST).join(group.to_string())
     }

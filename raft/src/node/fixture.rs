@@ -22,13 +22,13 @@ use crate::network::{Accepted, BoxIo, ClusterSecret, Dial, Incoming, Target};
 use crate::snapshot::BlockingExecutor;
 
 pub(super) const NAMES: [&str; 3] = ["a", "b", "c"];
-/// Where every host listens for its peers.
+/// Every host's peer port.
 pub(crate) const PORT: u16 = 7_600;
 
 /// Virtual time in which anything that is waited for must happen.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What the simulation's clock says.
+/// Reads the simulation's time.
 pub(super) struct SimClock;
 
 impl Clock for SimClock {

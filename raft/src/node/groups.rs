@@ -42,7 +42,7 @@ pub(super) struct RunningGroups {
     pub(super) id: NodeId,
     pub(super) cluster: ClusterId,
     pub(super) membership: ClusterMembership,
-    /// By their numbers.
+    /// Indexed by group id.
     pub(super) groups: Vec<Arc<Group>>,
     pub(super) forwarder: Arc<Forwarder>,
     /// The network to the other members.
@@ -54,7 +54,7 @@ pub(super) struct RunningGroups {
     pub(super) starts_after: Option<LogId>,
     /// When this node last had all of group 0, as far as it knows.
     pub(super) fresh: Mutex<Option<Freshness>>,
-    /// Cancelled once peers reach its groups.
+    /// Cancelled once peers reach this node's groups.
     opened: CancellationToken,
     /// One per group.
     maintenance_tasks: Vec<Arc<Maintenance>>,

@@ -23,7 +23,7 @@ use crate::progress::LeaderCommit;
 use crate::sim::bugs::{self, InjectedBug};
 use crate::types::{LogId, NodeId};
 
-/// [`NodeInner`] as the peer service needs it.
+/// Adapts [`NodeInner`] to the peer service.
 pub(super) struct NodeHandler(pub(super) Arc<NodeInner>);
 
 impl PeerHandler for NodeHandler {

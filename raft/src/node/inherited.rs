@@ -73,7 +73,7 @@ impl InheritedState {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Inheritance {
     pub(super) inherited: Option<Arc<InheritedState>>,
-    /// It is among the files that were put aside, which must stay then.
+    /// Whether the state is in the files that were set aside, which must then be kept.
     pub(super) is_aside: bool,
 }
 

@@ -27,7 +27,7 @@ use crate::network::{Peer, PeerPool};
 use crate::snapshot::BlockingExecutor;
 use crate::types::{LogId, NodeId};
 
-/// This node.
+/// The state that a node's tasks share.
 pub(super) struct NodeInner {
     pub(super) options: NodeOptions,
     pub(super) config: Arc<Config>,
@@ -45,7 +45,7 @@ pub(super) struct NodeInner {
     pub(super) shutdown: CancellationToken,
     pub(super) phase: watch::Sender<Phase>,
     pub(super) conflicts: IdentityConflicts,
-    /// It was a member, and is none any more.
+    /// Whether this node was removed from its cluster.
     pub(super) removed: AtomicBool,
     /// The process has begun its shutdown.
     pub(super) draining: AtomicBool,
@@ -55,7 +55,7 @@ pub(super) struct NodeInner {
     pub(super) state: Mutex<NodeState>,
     /// Held while the node takes up or abandons a membership.
     pub(super) membership_lock: tokio::sync::Mutex<()>,
-    /// The runtime of all its tasks.
+    /// The runtime of all this node's tasks.
     pub(super) runtime: tokio::runtime::Handle,
 }
 

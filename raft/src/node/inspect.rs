@@ -26,7 +26,7 @@ pub trait InspectHandler: Send + Sync + 'static {
 pub struct Inspection {
     /// The member's name.
     pub member: String,
-    /// What it answered, or why it did not, in words.
+    /// The member's response, or an error message.
     pub result: Result<Bytes, String>,
 }
 

@@ -251,7 +251,7 @@ impl Cluster {
         let _ = self.inner.on_admitted.set(Arc::new(callback));
     }
 
-    /// What operators see.
+    /// The cluster's status, for operators.
     pub fn status(&self) -> ClusterStatus {
         let (running, options) = (self.inner.running(), &self.inner.options);
         let data = options.data.as_ref();
@@ -340,7 +340,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// Why it could not.
+    /// A message that says why the backup failed.
     pub async fn backup(&self, dir: PathBuf) -> Result<(), String> {
         let inner = Arc::clone(&self.inner);
         let result = async move { backup::write_backup(&inner, dir).await };

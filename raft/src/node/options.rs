@@ -30,14 +30,14 @@ pub fn system_random() -> Random {
 pub struct NodeOptions {
     /// This node's name: one of `peers`.
     pub name: String,
-    /// Where each node is reached by the others, `host:port` by name; this one too.
+    /// Every node's peer address (`host:port`) by name, including this node's.
     pub peers: BTreeMap<String, String>,
     /// Authenticates the nodes to each other.
     pub secret: ClusterSecret,
     /// Groups of counters of a cluster that this node bootstraps: 1 to [`GROUPS_MAX`]. A cluster
     /// that exists keeps its own.
     pub groups: u32,
-    /// What each group of counters may hold, of a cluster that this node bootstraps.
+    /// The capacity of each counter group, if this node bootstraps the cluster.
     pub bounds: Bounds,
     /// How fast a lost leader is noticed.
     pub timers: Timers,
@@ -56,15 +56,15 @@ pub struct NodeOptions {
 pub struct NodeParts {
     /// Both clocks.
     pub clock: Arc<dyn Clock>,
-    /// How peers are dialed.
+    /// Opens connections to peers.
     pub dial: Arc<dyn Dial>,
     /// The connections of peers.
     pub incoming: Incoming,
-    /// Where ids and the key secret come from.
+    /// The source of ids and of the key secret.
     pub random: Random,
     /// Seeds the election times of a simulation; `None` elsewhere.
     pub seed: Option<u64>,
-    /// Where snapshots are written.
+    /// Runs the writing of snapshots.
     pub executor: BlockingExecutor,
     /// The kernel boot id, if known: see [`boot_id`](crate::durable::boot_id).
     pub boot: Option<String>,
@@ -75,13 +75,13 @@ pub struct NodeParts {
 /// Why a node does not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// This cannot be a name.
+    /// A node's name is invalid.
     #[error(
         "{0:?} cannot be a node's name: it has letters, digits, `-`, `_` and `.`, at most \
          {NAME_BYTES_MAX}"
     )]
     Name(String),
-    /// Nobody could reach it.
+    /// This node is not among the peers, so none could reach it.
     #[error("this node, {0}, is not among its peers")]
     NotAPeer(String),
     /// Too many.
@@ -99,7 +99,7 @@ pub enum StartError {
     /// Another process runs there.
     #[error("{0}: another process uses this folder")]
     InUse(String),
-    /// It cannot be made or written to.
+    /// The data directory cannot be created or written to.
     #[error("{0}: {1}")]
     Dir(String, io::Error),
     /// There is no randomness.

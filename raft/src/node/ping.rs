@@ -30,7 +30,7 @@ use crate::types::Instant;
 /// The pause between two pings to a peer.
 pub(super) const PING_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The same for this node's own address, on which no call depends.
+/// The interval between pings of this node's own address, on which no call depends.
 const SELF_PING_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How much longer than two round trips a response may take before the peer counts as silent. One

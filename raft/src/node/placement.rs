@@ -16,7 +16,7 @@ use crate::network::PeerPool;
 use crate::progress::GroupProgress;
 use crate::types::NodeId;
 
-/// Collects what the choice depends on.
+/// Collects the inputs for choosing a group's leader.
 pub(super) struct Placement {
     local: NodeId,
     preferred: Vec<String>,
@@ -41,9 +41,9 @@ struct Candidate {
     has_disk_fault: bool,
     /// Whether another member reports itself unready, as one does that is about to stop.
     is_unready: bool,
-    /// Whether it is a voter that could take over now.
+    /// Whether the member is a voter that could take over now.
     can_lead: bool,
-    /// Whether it has the leader's preferences. Otherwise it would hand the group back.
+    /// Whether the member has the leader's preferences. Otherwise it would hand the group back.
     agrees: bool,
 }
 

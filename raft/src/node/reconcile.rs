@@ -28,7 +28,7 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a preferred member must be able to lead before it takes over.
 const PREFERENCE_DELAY: Duration = Duration::from_secs(5);
 
-/// What is to be done next.
+/// The next step of reconciliation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Step {
     /// The voters are as desired.

@@ -20,9 +20,9 @@ const SECTOR: usize = 512;
 /// Which data survives a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Survives {
-    /// All that it wrote.
+    /// Everything that the process wrote.
     Written,
-    /// All that it synced: the machine lost its power.
+    /// Only synced data: the machine lost power.
     Synced,
     /// Nothing: the machine is another one.
     Nothing,

@@ -66,7 +66,7 @@ pub(super) struct HostProcess {
     id: Option<NodeId>,
 }
 
-/// All that tasks of a run share.
+/// The state that a run's tasks share.
 pub(super) struct Harness {
     pub(super) hosts: Vec<Host>,
     pub(super) network: Network,
@@ -77,7 +77,6 @@ pub(super) struct Harness {
     pub(super) is_calling: AtomicBool,
     /// Whether nodes lose some responses to their batches.
     pub(super) loses_responses: Arc<AtomicBool>,
-    /// What nodes keep.
     pub(super) durability: Durability,
     /// Held while processes are being stopped.
     pub(super) crash_lock: tokio::sync::Mutex<()>,

@@ -49,7 +49,7 @@ pub(super) struct Op {
 pub(super) struct LoggedEntry {
     pub(super) id: LogId,
     pub(super) data: Bytes,
-    /// Who executed it first.
+    /// The host that executed the entry first.
     pub(super) host: usize,
 }
 
@@ -57,11 +57,11 @@ pub(super) struct LoggedEntry {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Digest {
     pub(super) hash: u64,
-    /// Who had it first.
+    /// The host that reported the digest first.
     pub(super) host: usize,
 }
 
-/// All that happened in a run.
+/// The record of a run.
 #[derive(Debug, Default)]
 pub(super) struct History {
     pub(super) ops: Vec<Op>,
@@ -88,7 +88,6 @@ pub(super) struct History {
     trace: u64,
 }
 
-/// What all tasks of a run write into.
 pub(super) type SharedHistory = Arc<Mutex<History>>;
 
 impl History {

@@ -9,7 +9,7 @@ use tollgate_core::limit::{Algorithm, ColdStartMode, Quota, Window};
 
 use super::rng::SimRng;
 
-/// What is done to a bucket, so that invariants know what to expect.
+/// The operations that a bucket gets, so that invariants know what to expect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Usage {
     /// Nothing but hits.

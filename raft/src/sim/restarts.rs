@@ -33,7 +33,7 @@ pub(super) async fn lose_node(harness: &Harness, host: usize, rng: &mut SimRng) 
     }
 }
 
-/// What is left of a node that is lost.
+/// Chooses which data of a lost node survives.
 fn loss_kind(harness: &Harness, rng: &mut SimRng) -> Survives {
     match harness.durability {
         Durability::Memory => Survives::Written,

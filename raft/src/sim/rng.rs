@@ -31,7 +31,7 @@ impl SimRng {
         self.next_u64() % end
     }
 
-    /// From `first` to `last`.
+    /// A number from `first` to `last`.
     pub(super) fn between(&mut self, first: u64, last: u64) -> u64 {
         first + self.below(last - first + 1)
     }

@@ -11,7 +11,6 @@ pub const FRAME_BYTES_MAX: usize = CHUNK_BYTES_MAX + 64;
 
 const PREFIX_LEN: usize = 5;
 
-/// What a frame is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FrameKind {
     Header = 1,
@@ -36,7 +35,7 @@ pub enum SnapshotError {
     /// An unknown or unexpected kind of frame.
     #[error("a frame of kind {0} where another is due")]
     Order(u8),
-    /// It does not begin as a snapshot does.
+    /// The data does not start with a snapshot's magic bytes.
     #[error("this is no snapshot")]
     Magic,
     /// An unsupported format version.
@@ -45,7 +44,7 @@ pub enum SnapshotError {
     /// The header is malformed or invalid.
     #[error("the header: {0}")]
     Header(&'static str),
-    /// It is another cluster's, or another group's.
+    /// The snapshot belongs to another cluster or group.
     #[error("it is of group {} of cluster {}", .0.group, .0.cluster)]
     WrongOwner(super::GroupRef),
     /// A chunk is missing or came twice.
@@ -61,11 +60,11 @@ pub enum SnapshotError {
     Count {
         /// Chunks that came.
         found: u64,
-        /// Bytes of them.
+        /// The number of bytes read.
         found_bytes: u64,
         /// Chunks according to the trailer.
         expected: u64,
-        /// Bytes of them.
+        /// The number of bytes declared.
         expected_bytes: u64,
     },
     /// The stream's hash does not match.

@@ -13,8 +13,8 @@ pub fn catch_panic<T>(handler: impl FnOnce() -> T, on_panic: impl FnOnce() -> T)
     catch_unwind(AssertUnwindSafe(handler)).unwrap_or_else(|_| report_panic(on_panic))
 }
 
-/// The same for an asynchronous handler. An `async fn` would store the handler twice, and requests
-/// pay for each copy of their future.
+/// Like [`catch_panic`], but for an asynchronous handler. An `async fn` would store the handler
+/// twice, and requests pay for each copy of their future.
 pub fn catch_panic_async<T>(
     handler: impl Future<Output = T>,
     on_panic: impl FnOnce() -> T,

@@ -11,7 +11,7 @@ pub struct Totals {
     pub keys: usize,
     /// Bytes that the keys account for.
     pub bytes: usize,
-    /// How buckets left.
+    /// Counts of removed buckets, by cause.
     pub stats: Stats,
     /// Open reservations.
     pub reservations: usize,
@@ -19,7 +19,7 @@ pub struct Totals {
     pub reservations_expired: u64,
 }
 
-/// Of one group more.
+/// Adds one group's totals.
 impl AddAssign<replica::Totals> for Totals {
     fn add_assign(&mut self, group: replica::Totals) {
         self.keys += group.keys;

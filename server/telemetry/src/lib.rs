@@ -1,5 +1,5 @@
-//! What a node says about itself: metrics for Prometheus and statsd, samples of recent activity,
-//! spans, and the log's output.
+//! A node's telemetry: metrics for Prometheus and statsd, samples of recent activity, spans, and
+//! the log's output.
 
 pub mod activity;
 pub mod catch_panic;

@@ -15,7 +15,7 @@ pub fn rfc3339(wall: Wall) -> String {
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
 }
 
-/// The same to the millisecond: `2026-11-24T11:13:05.042Z`.
+/// Like [`rfc3339`], but to the millisecond: `2026-11-24T11:13:05.042Z`.
 pub fn rfc3339_millis(wall: Wall) -> String {
     let mut text = rfc3339(wall);
     text.pop();

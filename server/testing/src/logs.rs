@@ -21,12 +21,12 @@ impl io::Write for Lines {
     }
 }
 
-/// What `act` returns, and the lines that it logs.
+/// Runs `act`, and returns its result and the lines that it logged.
 pub fn capture_logs<T>(act: impl FnOnce() -> T) -> (T, Vec<Value>) {
     capture_filtered(EnvFilter::new("info"), act)
 }
 
-/// The same, as far as the filter lets lines through.
+/// Like [`capture_logs`], but only for lines that pass `filter`.
 pub fn capture_filtered<T>(filter: EnvFilter, act: impl FnOnce() -> T) -> (T, Vec<Value>) {
     let lines = Lines::default();
     let writer = lines.clone();

@@ -30,7 +30,7 @@ pub struct Builder {
     declared: wire::Tail,
 }
 
-/// Which kind of record came last; they come in this order.
+/// The kinds of record, in the order in which a snapshot holds them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum Section {
     #[default]

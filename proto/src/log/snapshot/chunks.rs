@@ -27,7 +27,7 @@ pub struct Chunks {
     counted: wire::Tail,
 }
 
-/// What is written next.
+/// The part of the snapshot to write next.
 #[derive(Clone, Copy, Debug)]
 enum Step {
     Head,

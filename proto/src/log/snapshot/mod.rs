@@ -33,22 +33,22 @@ pub enum SnapshotError {
     /// A record count differs from the declared one.
     #[error("{found} {what} of {expected}")]
     CountMismatch {
-        /// Of what.
+        /// The kind of record.
         what: &'static str,
-        /// How many came.
+        /// The number of records read.
         found: u64,
-        /// How many were written.
+        /// The number of records declared.
         expected: u64,
     },
-    /// It ended before its last record.
+    /// The snapshot ended before its last record.
     #[error("the end is missing")]
     Truncated,
     /// A shard is invalid.
     #[error("shard {at}: {why}")]
     Shard {
-        /// Its index.
+        /// The shard's index.
         at: usize,
-        /// What is wrong with it.
+        /// The shard's defect.
         why: tollgate_core::store::InvalidShardError,
     },
     /// The parts are inconsistent.

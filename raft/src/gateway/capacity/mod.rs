@@ -24,7 +24,7 @@ use crate::meta::{LEVEL_OF_RESIZING, LEVEL_OF_WEIGHTS};
 const KEY_BYTES: usize = 128;
 /// A bound stays until it is off by this part of itself, so that a steady load writes no entries.
 const TOLERANCE_DIVISOR: usize = 64;
-/// The same for a weight, which is an estimate.
+/// Like [`TOLERANCE_DIVISOR`], but for a weight, which is an estimate.
 const WEIGHT_TOLERANCE_DIVISOR: u32 = 32;
 /// With a higher weight, a single key could make its limit the largest in a shard.
 const WEIGHT_MAX: u32 = 2 * Weights::EVEN;

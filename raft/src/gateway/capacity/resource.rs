@@ -9,7 +9,7 @@ const FREE_DIVISOR: usize = 8;
 /// Extra keys for a group that must not evict. The shards of a small store fill unevenly, and the
 /// fullest would evict long before the others.
 const SLACK_KEYS: usize = 2_048;
-/// By so many keys, small groups may differ by chance.
+/// The number of keys by which small groups may differ by chance.
 const CHANCE_KEYS: usize = 128;
 /// Shards round their bounds up, which can exceed the capacity by this part. That must reopen no
 /// counter, or a flood would refill the space and do it again.
@@ -41,7 +41,7 @@ impl Resource {
         }
     }
 
-    /// What the group uses, and a part of the free space that grows with it. No two groups are
+    /// The group's usage, plus a part of the free space that grows with it. No two groups are
     /// offered the same space.
     pub(super) fn strict_bound(&self) -> usize {
         let weight = |used: usize, part: usize| 2 * used as u128 + part as u128;
@@ -129,7 +129,7 @@ impl Spread {
         max_min_share(capacity, &self.others)
     }
 
-    /// What this group must give up for the total to fit `capacity`.
+    /// The amount that this group must give up for the total to fit `capacity`.
     fn excess(&self, capacity: usize) -> usize {
         self.own.saturating_sub(self.fair_share(capacity))
     }

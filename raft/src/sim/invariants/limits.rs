@@ -23,7 +23,7 @@ const INVARIANT: &str = "limits";
 /// The ledger's time may be faster than true time by this fraction.
 const DRIFT_DIVISOR: u64 = 400;
 
-/// What happened to a bucket.
+/// A change to a bucket.
 #[derive(Clone, Copy, Debug)]
 enum Event {
     Admitted(u64),

@@ -22,9 +22,9 @@ pub(super) struct Entry {
     pub(super) index: u64,
     pub(super) batch: Batch,
     pub(super) responses: Arc<[CallResult]>,
-    /// When it was executed, in the ledger's time.
+    /// When the entry was executed, in the ledger's time.
     pub(super) at: Now,
-    /// When its leader stamped it, in true time.
+    /// When the leader stamped the entry, in true time.
     pub(super) stamped: Duration,
     /// False for a duplicate batch.
     pub(super) is_executed: bool,

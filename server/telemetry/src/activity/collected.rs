@@ -1,5 +1,4 @@
-//! What the collector has made of the samples. Readers see it under one lock, which no decision
-//! takes.
+//! The collector's summary of the samples. Readers see it under one lock, which no decision takes.
 
 use tollgate_core::time::{Monotonic, NANOS_PER_SECOND};
 

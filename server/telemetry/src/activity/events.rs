@@ -24,13 +24,13 @@ const DECISION: &str = "decision";
 /// One line of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// When it was written.
+    /// When the line was written.
     pub at: Wall,
-    /// Its level: info, warn or error.
+    /// The level: info, warn or error.
     pub level: Level,
-    /// Its field `event`.
+    /// The value of the `event` field.
     pub name: String,
-    /// Its message and its other fields.
+    /// The message and the other fields.
     pub text: String,
 }
 

@@ -21,7 +21,7 @@ pub struct LimitActivity {
     pub hits: Window,
     /// Hits that were over the limit.
     pub over: Window,
-    /// Whether the limit lets those pass.
+    /// Whether the limit lets excess hits pass.
     pub is_shadow: bool,
     /// How often a counter reached the near-limit threshold.
     pub crossings: Window,

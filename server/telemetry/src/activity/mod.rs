@@ -88,18 +88,18 @@ struct Recording {
 struct ApiCounters {
     /// By verdict.
     decisions: [AtomicU64; Verdict::ALL.len()],
-    /// Of allowed decisions, and of all others.
+    /// One sampler for allowed decisions, and one for all others.
     samplers: [Sampler; 2],
 }
 
-/// One charge, as the hot path has it.
+/// One charge, borrowed from the hot path.
 #[derive(Clone, Copy, Debug)]
 pub struct Charge<'a> {
-    /// What was charged.
+    /// The charged operation.
     pub operation: &'a Operation<'a>,
-    /// What the ledger answered.
+    /// The ledger's result.
     pub outcome: &'a Outcome,
-    /// How it counts in statistics.
+    /// The charge's contribution to the statistics.
     pub tally: &'a HitStats,
     /// The part of a limit from which on a counter is near it.
     pub near_limit_ratio: f32,
@@ -204,7 +204,7 @@ impl Activity {
         }
     }
 
-    /// What was lost since the start.
+    /// Counts of the items dropped since the start.
     pub fn dropped(&self) -> Dropped {
         self.0.get().map_or_else(Dropped::default, |recording| Dropped {
             decisions: recording.decisions.dropped(),

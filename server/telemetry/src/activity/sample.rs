@@ -17,12 +17,12 @@ const NAME_BYTES_MAX: usize = 256;
 /// Roles, and scopes, that a ring keeps of one caller: all that an API key can have.
 const LIST_LEN_MAX: usize = 32;
 
-/// Where a decision was requested.
+/// The API through which a decision was requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Api {
     /// Envoy's rate limit service.
     Rls,
-    /// The same over HTTP.
+    /// Envoy's rate limit service as JSON over HTTP.
     Json,
     /// The native API.
     Native,
@@ -35,11 +35,11 @@ pub enum Api {
 }
 
 impl Api {
-    /// All of them, in the order of their discriminants.
+    /// All variants, in the order of their discriminants.
     pub const ALL: [Self; 6] =
         [Self::Rls, Self::Json, Self::Native, Self::ExtAuthz, Self::ForwardAuth, Self::Edge];
 
-    /// Its name, as in the label `api` of metrics.
+    /// The API's name, as in the label `api` of metrics.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Rls => "rls",
@@ -55,21 +55,21 @@ impl Api {
 /// How a request ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It was allowed.
+    /// The request was allowed.
     Allow,
-    /// It was allowed, and a shadow limit or policy would have denied it.
+    /// The request was allowed, and a shadow limit or policy would have denied it.
     Shadow,
-    /// It was denied.
+    /// The request was denied.
     Deny,
-    /// It got no decision.
+    /// The request got no decision.
     Error,
 }
 
 impl Verdict {
-    /// All of them, in the order of their discriminants.
+    /// All variants, in the order of their discriminants.
     pub const ALL: [Self; 4] = [Self::Allow, Self::Shadow, Self::Deny, Self::Error];
 
-    /// Its name in the admin API and in spans.
+    /// The verdict's name in the admin API and in spans.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Allow => "allow",
@@ -86,30 +86,30 @@ type LabelText = ArrayString<LABEL_BYTES_MAX>;
 /// One decision.
 #[derive(Clone, Debug)]
 pub struct DecisionSample {
-    /// When it was made.
+    /// The time of the decision.
     pub at: Wall,
-    /// Where it was requested.
+    /// The API that was called.
     pub api: Api,
-    /// How it ended.
+    /// The decision's result.
     pub verdict: Verdict,
-    /// How many decisions it stands for.
+    /// The number of decisions that this sample represents.
     pub weight: u32,
-    /// The trace of its span, if it has one.
+    /// The trace id, if the decision has a span.
     pub trace_id: Option<u128>,
-    /// What it was about.
+    /// The subject and the reason.
     pub details: DecisionDetails,
 }
 
-/// What a decision was about, and why it ended as it did.
+/// A decision's subject, and the reason for its verdict.
 #[derive(Clone, Debug)]
 pub struct DecisionDetails {
-    /// The reason code; empty if it was simply allowed.
+    /// The reason code; empty if the request was simply allowed.
     pub reason: &'static str,
     /// The limit that denied it, or that has the least left.
     pub limit: Option<LimitOutcome>,
     /// That limit's name; absent where the caller supplied the limit.
     pub limit_name: Option<Arc<str>>,
-    /// What the caller sent.
+    /// The caller's request.
     pub subject: Subject,
 }
 
@@ -126,7 +126,7 @@ pub struct LimitOutcome {
     pub retry_after: Option<Duration>,
 }
 
-/// What a caller sent.
+/// A summary of a caller's request.
 #[derive(Clone, Debug)]
 pub enum Subject {
     /// A descriptor.
@@ -138,9 +138,9 @@ pub enum Subject {
     },
     /// An HTTP request.
     Request {
-        /// The route that it is on.
+        /// The matched route.
         route: Option<Arc<str>>,
-        /// Its method, host and path, without the query.
+        /// The request's method, host and path, without the query.
         line: ArrayString<160>,
         /// The caller, if the request got as far as authentication.
         identity: Option<Arc<Identity>>,
@@ -202,7 +202,7 @@ pub(super) struct KeySample {
     pub(super) quota: Quota,
     /// Whether that was a tier's, an API key's or the caller's own, and not the limit's.
     pub(super) is_overridden: bool,
-    /// The hits that it stands for.
+    /// The hits that this sample represents.
     pub(super) hits: u64,
     /// The crossings of the near-limit threshold that it stands for.
     pub(super) crossings: u64,

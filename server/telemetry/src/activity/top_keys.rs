@@ -17,9 +17,9 @@ pub struct TopKeys(Vec<TopKey>);
 pub struct TopKey {
     /// The counter.
     pub key: Key,
-    /// Its label.
+    /// The key's label.
     pub label: Box<str>,
-    /// Its hits since it is tracked; never those of the key that it replaced.
+    /// The key's hits since tracking began, without those of the key that it replaced.
     pub hits: Window,
     /// The hits plus those inherited from the key that it replaced. The least is replaced next.
     rank: u64,

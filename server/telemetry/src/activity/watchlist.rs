@@ -35,9 +35,9 @@ pub struct Watchlist {
 /// A watched counter.
 #[derive(Debug)]
 pub struct Watched {
-    /// Its limit's name in statistics.
+    /// The limit's name in statistics.
     pub limit: Arc<str>,
-    /// Its label.
+    /// The counter's label.
     pub label: Box<str>,
     /// The quota of its last sample.
     pub quota: Quota,
@@ -45,9 +45,9 @@ pub struct Watched {
     pub is_overridden: bool,
     /// Whether its limit lets everything pass.
     pub is_shadow: bool,
-    /// Its hits over the limit.
+    /// The counter's hits over the limit.
     pub over: Window,
-    /// When its last denial was collected.
+    /// When the last denial was collected.
     denied_at: Option<Monotonic>,
     /// The time from that denial until the counter has all its hits again.
     reset_after: Duration,
@@ -57,7 +57,7 @@ pub struct Watched {
 }
 
 impl Watched {
-    /// Whether it had a sample in the last 10 to 20 seconds.
+    /// Whether the counter had a sample in the last 10 to 20 seconds.
     pub const fn is_recent(&self) -> bool {
         self.idle_slots < 2
     }

@@ -6,9 +6,9 @@ use metrics::{describe_counter, describe_gauge, describe_histogram};
 /// A Prometheus metric type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// It only increases.
+    /// A value that only increases.
     Counter,
-    /// It goes up and down.
+    /// A value that goes up and down.
     Gauge,
     /// Observations in buckets.
     Histogram,

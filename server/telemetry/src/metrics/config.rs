@@ -77,7 +77,7 @@ pub enum XdsResponse {
     Rejected,
     /// Identical to one that was refused before.
     Repeated,
-    /// Of a type that was not requested.
+    /// The response has a type that was not requested.
     UnknownType,
 }
 

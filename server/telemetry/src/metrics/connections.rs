@@ -22,7 +22,7 @@ pub fn set_connections(listener: &'static str, open: usize) {
     gauge!(CONNECTIONS, "listener" => listener).set(open as f64);
 }
 
-/// How many connections a listener may have open.
+/// Records how many connections a listener may have open.
 pub fn set_connections_max(listener: &'static str, max: usize) {
     gauge!(CONNECTIONS_MAX, "listener" => listener).set(max as f64);
 }

@@ -19,7 +19,7 @@ impl Page {
         }
     }
 
-    /// One sample. The names are constants; values are anything.
+    /// Writes one sample. Names must be constants; label values may be any text.
     pub(crate) fn sample(&mut self, name: &str, labels: &[(&str, &str)], value: impl Display) {
         self.0.push_str(name);
         for (index, (label, value)) in labels.iter().enumerate() {

@@ -34,7 +34,7 @@ declare_metrics! {
 /// The leases on all buckets of one limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LimitLeases {
-    /// What became of its leased hits.
+    /// Totals of the limit's leased hits, by outcome.
     pub totals: LeaseTotals,
     /// Hits at holders that renew.
     pub active: u64,

@@ -1,4 +1,4 @@
-//! What alerts need to know of a node: its capacity, its clock, and the telemetry that it lost.
+//! A node's metrics for alerts: its capacity, its clock, and the telemetry that it lost.
 
 use metrics::{counter, gauge};
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};

@@ -18,7 +18,7 @@ declare_metrics! {
 /// Where Linux reports CPU time, in hundredths of a second.
 const STAT: &str = "/proc/self/stat";
 
-/// Where it reports memory, in kibibytes.
+/// Where Linux reports memory, in kibibytes.
 const STATUS: &str = "/proc/self/status";
 
 /// Bytes that are read of a file; each has less than two thousand.
@@ -41,7 +41,7 @@ pub(crate) fn process() -> String {
     page.into_text()
 }
 
-/// Empty if it cannot be read.
+/// The file's text; empty if it cannot be read.
 fn read(path: &str) -> String {
     let mut text = String::new();
     let _ =

@@ -51,7 +51,6 @@ impl CallStats {
         LatencyRecorder(core)
     }
 
-    /// What was counted so far.
     pub(crate) fn totals(&self) -> CallTotals {
         let mut totals = CallTotals::default();
         for core in self.cores.lock().iter() {
@@ -93,7 +92,7 @@ impl Stopwatch {
 pub struct CallTimer {
     started_at: Monotonic,
     deadline: Option<Duration>,
-    /// None once it is answered.
+    /// `None` once the call is answered.
     open: Option<Stopwatch>,
 }
 

@@ -26,7 +26,6 @@ impl LegStats {
         legs.entry(name).or_default().recorder()
     }
 
-    /// What was counted so far.
     pub(super) fn totals(&self) -> Vec<(LegName, CallTotals)> {
         self.0.lock().iter().map(|(name, calls)| (name.clone(), calls.totals())).collect()
     }

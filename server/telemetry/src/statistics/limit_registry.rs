@@ -25,7 +25,7 @@ const NAME_BYTES_MAX: usize = 64 << 20;
 /// The name that all others share.
 pub(crate) const OTHER: &str = "_other";
 
-/// Who chose a name.
+/// The source of a limit's name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
     /// The operator.

@@ -23,13 +23,12 @@ pub struct HitCounters {
 /// A limit's name and counters.
 #[derive(Debug)]
 pub struct LimitStats {
-    /// Its domain.
     pub(crate) domain: Box<str>,
-    /// Its name: domain and levels, joined with dots.
+    /// The limit's name: domain and levels, joined with dots.
     pub name: Arc<str>,
     /// The levels of its name, which may hold dots themselves.
     pub(crate) levels: Box<[String]>,
-    /// What was counted.
+    /// The limit's hit counters.
     pub counters: CachePadded<HitCounters>,
     /// Pick its charges for the node's recent activity: those within it, and those over it.
     pub(crate) samplers: [Sampler; 2],
@@ -50,7 +49,7 @@ impl HitCounters {
         add(&self.within, tally.within).wrapping_add(add(&self.over, tally.over))
     }
 
-    /// What was counted so far.
+    /// The current counts.
     pub fn read(&self) -> HitStats {
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         HitStats {

@@ -55,7 +55,7 @@ pub struct Statistics {
     pub native: CallStats,
     /// Edge requests, timed until the response starts.
     pub edge: CallStats,
-    /// Their legs.
+    /// The legs of composed routes.
     pub legs: LegStats,
     shadowed: AtomicU64,
     service_errors: AtomicU64,
@@ -63,7 +63,7 @@ pub struct Statistics {
 }
 
 impl Statistics {
-    /// All of `/metrics`, with the ledger's gauges up to date.
+    /// Renders `/metrics`, with the ledger's gauges up to date.
     pub fn render(&self, recorder: &PrometheusHandle, totals: &Totals) -> String {
         set_ledger(totals);
         recorder.run_upkeep();

@@ -13,7 +13,7 @@ use crate::metrics::{
 /// The exported buckets: 10 µs to 1 s.
 const EXPORTED_RANGE: (Duration, Duration) = (Duration::from_micros(10), Duration::from_secs(1));
 
-/// Writes all of it.
+/// Writes all statistics to `page`.
 pub(crate) fn write(page: &mut Page, statistics: &Statistics) {
     limits(page, statistics);
     page.family(SHADOWED);

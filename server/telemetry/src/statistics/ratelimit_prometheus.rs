@@ -44,7 +44,7 @@ const REFERENCE_BOUNDS: [(&str, u64); 11] = [
 /// up.
 type Labels = (String, String, Option<String>);
 
-/// Writes all of it.
+/// Writes all statistics to `page`, under envoyproxy/ratelimit's names.
 pub(crate) fn write(page: &mut Page, statistics: &Statistics, loads: LoadCounts, unit: TimeUnit) {
     limits(page, statistics);
     page.family(DOMAIN_NOT_FOUND);

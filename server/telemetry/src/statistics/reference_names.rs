@@ -18,9 +18,9 @@ pub(crate) const METHOD: &str = "ShouldRateLimit";
 /// Configuration loads by outcome.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LoadCounts {
-    /// Applied.
+    /// Loads that were applied.
     pub ok: u64,
-    /// Refused.
+    /// Loads that were refused.
     pub failed: u64,
 }
 

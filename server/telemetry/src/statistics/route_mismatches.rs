@@ -17,22 +17,22 @@ const CHARS_MAX: usize = 64;
 /// How long a pair is displayed; afterwards it may be logged again or evicted.
 const RECENT: Duration = Duration::from_secs(10 * 60);
 
-/// How often requests came on such routes.
+/// Counts requests on routes of which an edge has another version.
 #[derive(Debug, Default)]
 pub struct RouteMismatches(Mutex<Vec<RouteMismatch>>);
 
 /// An edge and a route of which it has another version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RouteMismatch {
-    /// The edge, as it calls itself.
+    /// The name that the edge reports.
     pub edge: Box<str>,
     /// The route's id.
     pub route: Box<str>,
-    /// Requests on it.
+    /// Requests on the route.
     pub requests: u64,
-    /// When the last one came.
+    /// The time of the last request.
     pub last: Wall,
-    /// When it was logged.
+    /// When the mismatch was logged.
     logged_at: Wall,
 }
 
@@ -66,14 +66,14 @@ impl RouteMismatches {
         Some(one)
     }
 
-    /// All of them, by edge and route.
+    /// All mismatches, by edge and route.
     pub fn all(&self) -> Vec<RouteMismatch> {
         let mut all = self.0.lock().clone();
         all.sort_by(|a, b| (&a.edge, &a.route).cmp(&(&b.edge, &b.route)));
         all
     }
 
-    /// Those with a recent request.
+    /// The mismatches with a recent request.
     pub fn recent(&self, now: Wall) -> Vec<RouteMismatch> {
         let mut all = self.all();
         all.retain(|one| one.is_recent(now));

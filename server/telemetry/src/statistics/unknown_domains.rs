@@ -53,7 +53,7 @@ impl UnknownDomains {
         is_admitted
     }
 
-    /// All of them, by name.
+    /// The count for each domain, by name.
     pub(crate) fn all(&self) -> Vec<(Box<str>, u64)> {
         let mut all: Vec<_> =
             self.counts.iter().map(|count| (count.key().clone(), count.load(Relaxed))).collect();

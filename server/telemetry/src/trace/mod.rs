@@ -65,26 +65,26 @@ impl ParentSpan {
 /// A span that has been sampled and has not ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OpenSpan {
-    /// Its trace and its own id.
+    /// The trace id and the span's own id.
     pub context: TraceContext,
-    /// Its parent, unless it is the root.
+    /// The parent span's id; `None` for a root span.
     pub parent_id: Option<u64>,
-    /// The trace state that it inherits.
+    /// The inherited trace state.
     pub state: Option<Arc<str>>,
 }
 
 /// A finished span.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Span {
-    /// Its place in its trace.
+    /// The span's place in its trace.
     pub ids: OpenSpan,
-    /// Its name.
+    /// The span's name.
     pub name: Cow<'static, str>,
-    /// Its kind.
+    /// The span's kind.
     pub kind: SpanKind,
-    /// When it started.
+    /// The start time.
     pub start: Wall,
-    /// When it ended.
+    /// The end time.
     pub end: Wall,
     /// Whether its status is an error. A denial is none.
     pub is_error: bool,

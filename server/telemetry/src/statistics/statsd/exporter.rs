@@ -24,7 +24,7 @@ const FLUSH_BYTES_MAX: usize = 1 << 20;
 /// The longest backoff while the peer is unreachable.
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
 
-/// For the flush at the end of a drain.
+/// The timeout for the flush at the end of a drain.
 const LAST_FLUSH_MAX: Duration = Duration::from_secs(1);
 
 /// Sends deltas to a peer.

@@ -18,11 +18,12 @@ const LINE_BYTES_MAX: usize = 4 * 1_024;
 pub(super) struct LineFormatter {
     client: StatsdClient,
     settings: Statsd,
-    /// What tags add to every name of plain statsd: `.__key=value`, as the reference writes them.
+    /// The text that tags add to every name of plain statsd: `.__key=value`, as the reference
+    /// writes them.
     suffix: String,
 }
 
-/// A duration in milliseconds and parts of them.
+/// Displays a duration in fractional milliseconds.
 struct Millis(Duration);
 
 impl ToTimerValue for Millis {
@@ -94,7 +95,7 @@ fn sanitize_tag(text: &str) -> String {
     tag_text(text).replace(['.', ':', '='], "_")
 }
 
-/// The same for a tag that a rule made, in which colons and dots may stand.
+/// Replaces delimiters in a tag that a rule made, which may contain colons and dots.
 fn tag_text(text: &str) -> String {
     text.replace(|c: char| matches!(c, '|' | ',' | '#') || c.is_control(), "_")
 }

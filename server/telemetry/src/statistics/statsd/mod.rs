@@ -38,7 +38,7 @@ pub struct Statsd {
 pub enum Protocol {
     /// Lines over a TCP connection, as the reference sends them.
     StatsdTcp,
-    /// The same in datagrams.
+    /// Plain statsd over UDP.
     StatsdUdp,
     /// Datagrams with tags.
     Dogstatsd,

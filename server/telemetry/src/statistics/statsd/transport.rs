@@ -12,10 +12,10 @@ use tollgate_runtime::dns::{Name, OnNotFound};
 
 use super::{Protocol, Statsd};
 
-/// For resolving a name and connecting.
+/// The timeout for resolving a name and connecting.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// For the peer to take one chunk. One that reads at all takes it at once.
+/// The timeout for writing one chunk. A peer that reads at all accepts it at once.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Bytes of a chunk on a connection.
@@ -45,7 +45,7 @@ pub(super) struct UdpPeer {
 #[derive(Debug)]
 pub(super) struct SendError {
     pub(super) error: io::Error,
-    /// A part of it may have been.
+    /// Whether a part of the chunk may have been sent.
     pub(super) maybe_partial: bool,
 }
 
