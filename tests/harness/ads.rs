@@ -34,12 +34,12 @@ use tonic::{Request, Response, Status, Streaming};
 pub const RATE_LIMIT_CONFIG: &str =
     "type.googleapis.com/ratelimit.config.ratelimit.v3.RateLimitConfig";
 
-/// What the server offers.
+/// The resources that the server offers, with their version.
 #[derive(Clone, Debug, Default)]
 pub struct Snapshot {
-    /// Its number; empty for none, and then requests are parked.
+    /// The version; while it is empty, requests are parked.
     pub version: String,
-    /// Its resources.
+    /// The encoded resources.
     pub resources: Vec<Any>,
     /// Counted up to end every stream.
     ended: usize,
@@ -115,7 +115,7 @@ impl FakeAds {
         Ok(Self { address, snapshot, recorded, stop: Some(stop), thread: Some(thread) })
     }
 
-    /// Where it listens.
+    /// The server's address.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address

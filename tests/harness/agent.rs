@@ -12,13 +12,13 @@ use crate::tollgate::ADMIN_SOCKET_VARIABLE;
 use crate::wait::{self, Probe};
 use crate::{binary, startup};
 
-/// From the start of the process to its `ready`.
+/// The longest wait from the start of the process to its `ready`.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A running agent. Dropped, its process is killed.
 #[derive(Debug)]
 pub struct Agent {
-    /// Its process.
+    /// The agent's process.
     pub process: Process,
     config: PathBuf,
 }
@@ -47,7 +47,7 @@ impl Agent {
         Ok(Self { process: launch(&config).await?, config })
     }
 
-    /// Kills it, and starts it again.
+    /// Kills the agent and starts it again.
     ///
     /// # Errors
     /// As of [`Agent::start`].
@@ -65,7 +65,7 @@ impl Agent {
         Ok(self.listening(listener)?.parse()?)
     }
 
-    /// Its decide listener, as the client crate takes it.
+    /// The agent's decide listener, as the client crate takes it.
     ///
     /// # Errors
     /// When it has not logged one.

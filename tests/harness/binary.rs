@@ -22,7 +22,7 @@ pub fn command() -> anyhow::Result<Command> {
     command_for(None)
 }
 
-/// The same for another binary of Tollgate, if there is one.
+/// Like [`command`], but runs `other` if it is given.
 ///
 /// # Errors
 /// When the binary is not there.
@@ -37,7 +37,7 @@ pub fn command_for(other: Option<&Path>) -> anyhow::Result<Command> {
     Ok(command)
 }
 
-/// What `tollgate ARGUMENTS -o json` prints; `command` says of which node.
+/// Runs `tollgate ARGUMENTS -o json` and parses its output. `command` selects the node.
 ///
 /// # Errors
 /// When the command fails or prints no JSON.

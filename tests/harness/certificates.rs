@@ -20,7 +20,7 @@ use tokio_rustls::client::TlsStream;
 
 use crate::issuer;
 
-/// For a connection and its handshake.
+/// The timeout for a connection and its handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A certificate authority.
@@ -33,7 +33,7 @@ pub struct TestCa {
 pub struct IssuedCert {
     /// The certificate.
     pub cert: String,
-    /// Its key.
+    /// The private key.
     pub key: String,
     der: CertificateDer<'static>,
 }
@@ -51,7 +51,7 @@ impl TestCa {
         Ok(Self { issuer: CertifiedIssuer::self_signed(params, KeyPair::generate()?)? })
     }
 
-    /// Its own certificate, in PEM.
+    /// The CA's certificate, in PEM.
     #[must_use]
     pub fn pem(&self) -> String {
         self.issuer.pem()

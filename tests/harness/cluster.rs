@@ -23,10 +23,11 @@ use crate::process::{Process, Signal};
 /// The names of the nodes.
 pub const NAMES: [&str; 3] = ["a", "b", "c"];
 
-/// From the start of the last node until every group has a leader that every node knows.
+/// The longest wait from the start of the last node until every group has a leader that every node
+/// knows.
 pub(crate) const HEALTHY_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// From SIGTERM to the exit of an idle node.
+/// The longest wait from SIGTERM to the exit of an idle node.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Timers for nodes behind simulated links: the extra hop can exceed the defaults on a busy
@@ -42,7 +43,7 @@ pub const SECRET: &str = "the secret of three nodes under test";
 /// The prefix of the configuration line that enables peer TLS.
 pub const TLS_KEY: &str = "  tls: ";
 
-/// What a cluster is started with.
+/// Options for starting a cluster.
 #[derive(Default)]
 #[expect(missing_debug_implementations, reason = "an authority holds a key")]
 pub struct ClusterOptions<'a> {
@@ -64,7 +65,8 @@ pub struct ClusterOptions<'a> {
     pub faults: Option<FaultInjector>,
     /// The CA for peer TLS, if any: see [`Cluster::install_cert`].
     pub ca: Option<&'a TestCa>,
-    /// What the nodes run until [`Cluster::upgrade`], if that is not the binary under test.
+    /// The binary that the nodes run until [`Cluster::upgrade`], if that is not the binary under
+    /// test.
     pub binary: Option<&'a Path>,
 }
 
@@ -91,7 +93,8 @@ impl Cluster {
         Self::start_with("", limits, sections).await
     }
 
-    /// The same, with these keys of the section `cluster` beside its members, a line each.
+    /// Like [`Self::start`], with these keys of the section `cluster` beside its members, a line
+    /// each.
     ///
     /// # Errors
     /// As of [`Cluster::start`].
@@ -105,7 +108,7 @@ impl Cluster {
         .await
     }
 
-    /// The same over TLS, with certificates from this CA.
+    /// Like [`Self::start`], but over TLS, with certificates from this CA.
     ///
     /// # Errors
     /// As of [`Cluster::start`].
@@ -120,7 +123,7 @@ impl Cluster {
         .await
     }
 
-    /// The same, with full options.
+    /// Like [`Self::start`], with full options.
     ///
     /// # Errors
     /// As of [`Cluster::start`].
@@ -257,7 +260,7 @@ impl Cluster {
         self.launch_with_config(name, name)
     }
 
-    /// The same by another file of the folder, `FILE.yaml`.
+    /// Launches a node with the configuration `FILE.yaml` in the cluster's directory.
     ///
     /// # Errors
     /// As of [`Cluster::launch`].
@@ -273,8 +276,7 @@ impl Cluster {
         Ok(process)
     }
 
-    /// What `tollgate ARGUMENTS -o json` prints of a node that was launched, and may be no member
-    /// yet.
+    /// Runs `tollgate ARGUMENTS -o json` against a launched node, which may not be a member yet.
     ///
     /// # Errors
     /// When that fails or is no JSON.

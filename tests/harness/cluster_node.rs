@@ -18,7 +18,7 @@ use crate::wait::{self, Probe};
 /// Far above the time that members need to catch up.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// For connecting, and for one call on the typed client.
+/// The timeout for connecting, and for one call on the typed client.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// One node of a cluster. Dropped, its process is killed.
@@ -54,7 +54,7 @@ pub(crate) fn socket(dir: &Path, name: &str) -> PathBuf {
     dir.join(format!("{name}.sock"))
 }
 
-/// What `tollgate ARGUMENTS -o json` prints of the node with this admin socket.
+/// Runs `tollgate ARGUMENTS -o json` against the node with this admin socket.
 pub(crate) fn run_json(
     socket: &Path,
     arguments: &[&str],
@@ -75,19 +75,19 @@ impl Node {
         Ok(Self { name, process, addresses, socket: socket(dir, name), binary })
     }
 
-    /// Its name.
+    /// The node's name.
     #[must_use]
     pub fn name(&self) -> &'static str {
         self.name
     }
 
-    /// Where it listens.
+    /// The addresses of the node's listeners.
     #[must_use]
     pub fn addresses(&self) -> Addresses {
         self.addresses
     }
 
-    /// Its process.
+    /// The node's process.
     #[must_use]
     pub fn process(&self) -> &Process {
         &self.process
@@ -101,7 +101,7 @@ impl Node {
         self.process.signal(Signal::Stop)
     }
 
-    /// Resumes it.
+    /// Resumes the paused process.
     ///
     /// # Errors
     /// When it has ended.
@@ -109,7 +109,7 @@ impl Node {
         self.process.signal(Signal::Continue)
     }
 
-    /// Where its edge proxy listens.
+    /// The address of the node's edge listener.
     ///
     /// # Errors
     /// When it has none.
@@ -120,7 +120,7 @@ impl Node {
         Ok(address.context("the node has no edge")?.parse()?)
     }
 
-    /// What `tollgate ARGUMENTS -o json` prints of it.
+    /// Runs `tollgate ARGUMENTS -o json` against this node.
     ///
     /// # Errors
     /// When that fails or is no JSON.
@@ -128,7 +128,7 @@ impl Node {
         run_json(&self.socket, arguments, self.binary.as_deref())
     }
 
-    /// What `tollgate cluster status` says.
+    /// The output of `tollgate cluster status`.
     ///
     /// # Errors
     /// As of [`Node::run_json`].
@@ -136,7 +136,7 @@ impl Node {
         self.run_json(&["cluster", "status"])
     }
 
-    /// The leader of a group, as it sees it.
+    /// The leader of a group, as this node sees it.
     ///
     /// # Errors
     /// As of [`Node::run_json`].

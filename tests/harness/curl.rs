@@ -19,7 +19,7 @@ const QUIET_FLAGS: [&str; 8] = ["-s", "-i", "-v", "-S", "-sS", "-si", "--silent"
 pub struct Curl {
     /// The method: the one named, else POST with a body and GET without.
     pub method: Method,
-    /// Where to send it; curl's `localhost` is 127.0.0.1 here.
+    /// The server's address; curl's `localhost` is 127.0.0.1 here.
     pub address: SocketAddr,
     /// The path with its query.
     pub path: String,

@@ -27,7 +27,7 @@ const BINARY_VARIABLE: &str = "TOLLGATE_ENVOY";
 /// The variable that names an older one.
 const OLDER_VARIABLE: &str = "TOLLGATE_OLDER_ENVOY";
 
-/// From the start of the process to its first answer.
+/// The longest wait from the start of the process to its first answer.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 const ADMIN_ADDRESS_FILE: &str = "admin-address";
@@ -76,7 +76,7 @@ pub struct Envoy {
 }
 
 impl Envoy {
-    /// Starts it and waits until it serves.
+    /// Starts Envoy and waits until it serves.
     ///
     /// # Errors
     /// When it does not serve in time, with what it logged.

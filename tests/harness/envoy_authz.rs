@@ -11,7 +11,7 @@ pub(crate) const EXT_AUTHZ_FILTER: &str = "envoy.filters.http.ext_authz";
 
 pub(crate) const HTTP_CLUSTER: &str = "tollgate-http";
 
-/// What a test may vary.
+/// Settings of Envoy's ext_authz filter.
 #[derive(Debug, Clone, Default)]
 pub struct ExtAuthz {
     /// Whether requests pass while the service is unavailable.

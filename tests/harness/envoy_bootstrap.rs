@@ -51,7 +51,7 @@ pub struct Bootstrap {
     pub first_filters: Vec<Value>,
     /// Further domains, each with its own filter.
     pub shared_domains: Vec<String>,
-    /// What is limited, first match first; anything else goes to the upstream unlimited.
+    /// The limited routes, first match first; anything else goes to the upstream unlimited.
     pub routes: Vec<Route>,
     /// An OTLP receiver; with one, Envoy traces every request.
     pub collector: Option<SocketAddr>,
@@ -64,7 +64,7 @@ pub struct ClientTls {
     pub ca: PathBuf,
     /// The files of Envoy's own certificate and key, if it shows one.
     pub pair: Option<[PathBuf; 2]>,
-    /// Whether it names HTTP/2 in the handshake (ALPN).
+    /// Whether Envoy offers HTTP/2 in the handshake (ALPN).
     pub alpn: bool,
 }
 

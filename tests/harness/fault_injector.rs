@@ -15,7 +15,7 @@ use crate::skip::skip;
 
 const SOURCE: &str = include_str!("fault_injector.c");
 
-/// What is wrong with a node's disk.
+/// The condition of a node's disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Disk {
     /// Nothing.
@@ -27,10 +27,10 @@ pub enum Disk {
     SyncFails,
 }
 
-/// What is wrong with a node's machine.
+/// The faults injected into a node's machine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Faults {
-    /// Its disk.
+    /// The disk's condition.
     pub disk: Disk,
     /// Seconds by which its wall clock is ahead.
     pub wall_seconds: i64,
@@ -96,7 +96,7 @@ impl FaultInjector {
     }
 }
 
-/// As the C source reads it.
+/// Encodes the faults for `fault_injector.c`.
 fn encode(Faults { disk, wall_seconds }: Faults) -> Vec<u8> {
     let (is_full, refuses_sync) = (disk == Disk::Full, disk == Disk::SyncFails);
     let switches = [is_full, refuses_sync].map(|switch| i32::from(switch).to_ne_bytes());

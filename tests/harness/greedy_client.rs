@@ -17,7 +17,7 @@ use tollgate_client::{Check, Client, Decide as _};
 
 use crate::http as client;
 
-/// The section with the limit that it spends.
+/// The section with the limit that the client spends.
 pub const SECTION: &str = "limits: {greedy: {by: [user], limit: 1000000000, window: 365d}}\n";
 
 /// As many checks as a batch may have.
@@ -26,13 +26,13 @@ const BATCH: u64 = 1_000;
 /// Keys that its long batches are about.
 const KEYS: u64 = 10_000;
 
-/// It waits for long.
+/// Long, so that the client's calls stay queued.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A source address distinct from other callers', for idle connections.
 const ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 
-/// Where it calls.
+/// The addresses that the client calls.
 #[derive(Clone, Copy, Debug)]
 pub struct Listeners {
     /// gRPC.
@@ -45,7 +45,7 @@ pub struct Listeners {
     pub edge: SocketAddr,
 }
 
-/// How much load it generates.
+/// How much load the client generates.
 #[derive(Clone, Copy, Debug)]
 pub struct Intensity {
     /// Connections per kind of call.
@@ -59,7 +59,7 @@ pub struct Intensity {
 pub enum Kind {
     /// Batches of a thousand checks over gRPC.
     Batches,
-    /// The same over HTTP.
+    /// Batches over HTTP.
     HttpBatches,
     /// Batches about keys that nobody has used.
     NewKeys,
@@ -72,7 +72,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// All of them.
+    /// Every kind.
     pub const ALL: [Self; 6] = [
         Self::Batches,
         Self::HttpBatches,

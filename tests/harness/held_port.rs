@@ -43,7 +43,7 @@ impl HeldPort {
         Ok(Self { socket })
     }
 
-    /// What is held.
+    /// The held address.
     ///
     /// # Errors
     /// When the address cannot be read.

@@ -24,23 +24,23 @@ pub enum Outcome {
 /// One call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Call {
-    /// Since the start of the history.
+    /// When the call was sent, since the start of the history.
     pub sent: Duration,
     /// Likewise; of a call without an answer, when the caller gave up.
     pub ended: Duration,
-    /// What came of it.
+    /// The call's outcome.
     pub outcome: Outcome,
 }
 
 /// The calls of all callers on one counter, one hit each.
 #[derive(Clone, Debug, Default)]
 pub struct History {
-    /// In any order.
+    /// The calls, in any order.
     pub calls: Vec<Call>,
 }
 
 impl History {
-    /// How many had this outcome.
+    /// The number of calls with this outcome.
     #[must_use]
     pub fn count(&self, outcome: Outcome) -> usize {
         self.calls.iter().filter(|call| call.outcome == outcome).count()

@@ -18,7 +18,7 @@ use tokio::net::{TcpSocket, TcpStream};
 
 use crate::wait::{self, Probe};
 
-/// For connecting and the whole exchange; a peer that needs longer hangs.
+/// The timeout for connecting and the whole exchange; a peer that needs longer hangs.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The largest response accepted; `/metrics` is the largest expected.

@@ -23,10 +23,10 @@ use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
-/// What stands in its tokens' `iss`.
+/// The `iss` claim of the issued tokens.
 pub const ISSUER: &str = "https://idp.example";
 
-/// For whom its tokens are.
+/// The `aud` claim of the issued tokens.
 pub const AUDIENCE: &str = "api";
 
 /// Seconds since 1970, as tokens have them.
@@ -123,7 +123,7 @@ impl KeyServer {
         Ok(Self { address, reply, fetches, _accepting: accepting })
     }
 
-    /// Where the set is.
+    /// The URL of the key set.
     #[must_use]
     pub fn url(&self) -> String {
         format!("http://{}/keys", self.address)

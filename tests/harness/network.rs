@@ -27,37 +27,37 @@ const CONNECTIONS_MAX: usize = 128;
 /// How long a new connection waits for a cut link.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// From one node to another.
+/// A directed link: the sender and the receiver.
 type Pair = (&'static str, &'static str);
 
-/// What happens to the bytes from one node to another.
+/// The state of the link from one node to another.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LinkState {
-    /// They arrive.
+    /// Bytes arrive.
     #[default]
     Open,
     /// Each piece of up to 16 KiB takes so long.
     Slow(Duration),
-    /// They are held until it is open again.
+    /// Bytes are held until the link opens again.
     Cut,
 }
 
 #[derive(Clone, Debug, Default)]
 struct Network {
-    /// Those that are not open.
+    /// The links that are not open.
     states: BTreeMap<Pair, LinkState>,
-    /// How often the connections were broken that the first made to the second.
+    /// How often each link's connections were reset.
     broken: BTreeMap<Pair, u64>,
-    /// Who has which process.
+    /// Process ids, with the names of their nodes.
     processes: Vec<(u32, &'static str)>,
 }
 
 /// A node as its network knows it.
 #[derive(Debug)]
 pub struct LinkEndpoint {
-    /// Its name.
+    /// The node's name.
     pub name: &'static str,
-    /// Where it listens.
+    /// Where the node listens.
     pub listen_addr: SocketAddr,
     /// The listener at its advertised address.
     pub proxy: std::net::TcpListener,
@@ -107,7 +107,7 @@ impl Links {
             .send_modify(|network| network.states.extend(pairs.iter().map(|pair| (*pair, state))));
     }
 
-    /// The same for all nodes.
+    /// Sets the state of every link.
     pub fn set_all(&self, state: LinkState) {
         let states = self.pairs().map(|pair| (pair, state)).collect();
         self.network.send_modify(|network| network.states = states);

@@ -2,7 +2,7 @@
 
 use crate::node_config::NodeConfig;
 
-/// What to start; see [`Tollgate::builder`](crate::tollgate::Tollgate::builder).
+/// Configures a node; see [`Tollgate::builder`](crate::tollgate::Tollgate::builder).
 #[derive(Debug, Clone)]
 pub struct Builder {
     pub(crate) settings: NodeConfig,
@@ -68,7 +68,7 @@ impl Builder {
         self
     }
 
-    /// Has it listen as an edge proxy, too, with further keys as above; `edge_addr` says where.
+    /// Adds an edge listener with these further keys. `edge_addr` returns its address.
     #[must_use]
     pub fn edge(mut self, keys: &str) -> Self {
         let keys = if keys.is_empty() { String::new() } else { format!(", {keys}") };

@@ -9,7 +9,7 @@ pub(crate) const LIMITS_DIR: &str = "limits";
 #[derive(Debug, Clone)]
 pub(crate) struct NodeConfig {
     pub(crate) workers: usize,
-    /// How long it keeps serving after SIGTERM.
+    /// How long the node keeps serving after SIGTERM.
     pub(crate) drain_notice: String,
     /// More keys of `node`, each with a comma before it.
     pub(crate) node: String,
@@ -21,7 +21,7 @@ pub(crate) struct NodeConfig {
     pub(crate) edge: Option<String>,
     /// The most files that the process may open, if that is bounded.
     pub(crate) open_files: Option<usize>,
-    /// Its environment.
+    /// Environment variables.
     pub(crate) variables: Vec<(String, String)>,
     /// Keys of `telemetry` that a test adds, each after a comma.
     pub(crate) telemetry: String,

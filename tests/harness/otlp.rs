@@ -39,21 +39,21 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 pub struct Span {
     /// The span's trace.
     pub trace_id: String,
-    /// Its own id.
+    /// The span's id.
     pub id: String,
-    /// Its parent's; empty for a root.
+    /// The parent's id; empty for a root.
     pub parent_id: String,
     /// The span's trace flags, and whether its parent is remote.
     pub flags: u32,
     /// The span's trace state.
     pub state: String,
-    /// Its name.
+    /// The span's name.
     pub name: String,
-    /// Its start and its end, in nanoseconds.
+    /// The start and end times, in nanoseconds.
     pub time: [u64; 2],
     /// Whether its status is an error.
     pub is_error: bool,
-    /// Its attributes, and those of its resource.
+    /// The span's attributes, and those of its resource.
     pub attributes: BTreeMap<String, String>,
 }
 
@@ -68,26 +68,26 @@ impl Span {
 /// How the receiver answers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Behaviour {
-    /// It takes everything.
+    /// Accepts everything.
     #[default]
     Accept,
-    /// With 503 or UNAVAILABLE, which may be retried.
+    /// Returns 503 or UNAVAILABLE, which may be retried.
     Unavailable,
-    /// With 400 or INVALID_ARGUMENT, which may not.
+    /// Returns 400 or INVALID_ARGUMENT, which may not.
     Invalid,
-    /// With 429 or RESOURCE_EXHAUSTED, and a request to pause for so many seconds.
+    /// Returns 429 or RESOURCE_EXHAUSTED, and a request to pause for so many seconds.
     Throttle(u64),
-    /// With a success that rejects one item, for the reason "over quota".
+    /// Returns a success that rejects one item, for the reason "over quota".
     RejectOne,
-    /// With a success whose body is larger than 4 MiB.
+    /// Returns a success whose body is larger than 4 MiB.
     Oversized,
-    /// With a 307 to the same path and a query, where it takes everything.
+    /// Returns a 307 to the same path and a query, where it takes everything.
     Redirect,
     /// Never.
     Hang,
 }
 
-/// What has arrived.
+/// The data received so far.
 #[derive(Clone, Debug, Default)]
 pub struct Received {
     /// The spans that were taken.
@@ -134,13 +134,13 @@ impl Receiver {
         Ok(Self { address, received, _task: task })
     }
 
-    /// Where it listens.
+    /// The receiver's address.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Sets how it answers from now on.
+    /// Sets how the receiver answers from now on.
     pub fn behave(&self, behaviour: Behaviour) {
         self.received.lock().behaviour = behaviour;
     }

@@ -23,9 +23,9 @@ pub enum Signal {
     Interrupt,
     /// SIGHUP: read your files again.
     Hangup,
-    /// SIGSTOP: suspends it.
+    /// SIGSTOP: suspends the process.
     Stop,
-    /// SIGCONT: resumes it.
+    /// SIGCONT: resumes the process.
     Continue,
 }
 
@@ -70,13 +70,13 @@ impl Process {
         self.child.id()
     }
 
-    /// What it wrote to standard output.
+    /// The captured standard output.
     #[must_use]
     pub fn stdout(&self) -> &CapturedLines {
         &self.stdout
     }
 
-    /// What it wrote to standard error.
+    /// The captured standard error.
     #[must_use]
     pub fn stderr(&self) -> &CapturedLines {
         &self.stderr

@@ -21,7 +21,7 @@ use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-/// For one call. An answer to hostile input that takes longer counts as a hang.
+/// The timeout for one call. An answer to hostile input that takes longer counts as a hang.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The largest response accepted.
@@ -124,7 +124,7 @@ impl RawGrpc {
         self.open_with(method, &[])
     }
 
-    /// The same with more headers.
+    /// Opens a call with more headers.
     ///
     /// # Errors
     /// When the call cannot be written as a request.

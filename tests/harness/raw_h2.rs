@@ -16,7 +16,7 @@ use tokio::task::JoinHandle;
 /// The start of every HTTP/2 connection.
 pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// For one write or the end of a connection; a peer that needs longer hangs.
+/// The timeout for one write or the end of a connection; a peer that needs longer hangs.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A frame type.
@@ -40,7 +40,7 @@ pub enum Kind {
     WindowUpdate,
     /// More of a header block.
     Continuation,
-    /// One that does not exist.
+    /// A frame type that HTTP/2 does not define.
     Other(u8),
 }
 

@@ -14,12 +14,12 @@ const DIR_VARIABLE: &str = "TOLLGATE_RELEASED";
 /// An earlier version.
 #[derive(Debug)]
 pub struct Version {
-    /// What its folder is called.
+    /// The name of the version's directory.
     pub name: String,
     dir: PathBuf,
 }
 
-/// All of them, in the order of their names.
+/// All released versions, sorted by name.
 ///
 /// # Errors
 /// When the variable names no folder that has one.
@@ -42,7 +42,7 @@ pub fn versions() -> anyhow::Result<Vec<Version>> {
 }
 
 impl Version {
-    /// Its binary.
+    /// The path of the version's binary.
     #[must_use]
     pub fn binary(&self) -> PathBuf {
         self.file("tollgate")

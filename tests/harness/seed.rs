@@ -10,7 +10,7 @@ pub struct Seed {
 }
 
 impl Seed {
-    /// From `TOLLGATE_SEED`, or new; printed, so that a failure can be repeated.
+    /// Reads `TOLLGATE_SEED` or picks a seed, and prints it, so that a failure can be repeated.
     ///
     /// # Errors
     /// When the variable is not a number.
@@ -24,7 +24,7 @@ impl Seed {
         Ok(Self { state })
     }
 
-    /// From a given number.
+    /// A fixed seed.
     #[must_use]
     pub fn new(state: u64) -> Self {
         Self { state }

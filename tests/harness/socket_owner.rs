@@ -27,7 +27,7 @@ const ANY: [u8; 4] = [0xff; 4];
 /// `nlmsghdr` and `inet_diag_req_v2`.
 const REQUEST_BYTES: u32 = 72;
 
-/// Where an answer has the kind of its message, and where `idiag_inode`.
+/// The offsets of the message type and of `idiag_inode` in a response.
 const KIND_AT: usize = 4;
 const INODE_AT: usize = 84;
 

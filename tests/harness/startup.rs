@@ -12,10 +12,10 @@ use serde_json::Value;
 use crate::process::Process;
 use crate::wait::{self, Probe};
 
-/// From the start of a process to its `ready`.
+/// The longest wait from the start of a process to its `ready`.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// From the answer to a call until its events are in the log.
+/// The longest wait from the answer to a call until its events are in the log.
 const EVENT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Where a node listens.
@@ -37,7 +37,7 @@ pub async fn ready(process: &mut Process) -> anyhow::Result<Addresses> {
     ready_on(process, None).await
 }
 
-/// The same; a decide listener on a Unix socket keeps the requested address.
+/// Waits until the node is ready. A decide listener on a Unix socket keeps the requested address.
 pub(crate) async fn ready_on(
     process: &mut Process,
     requested: Option<Addresses>,
@@ -66,7 +66,7 @@ pub fn all_events(process: &Process) -> Vec<Value> {
     lines.iter().filter_map(|line| serde_json::from_str(line).ok()).collect()
 }
 
-/// Those with this event.
+/// The log lines with this event.
 #[must_use]
 pub fn events(process: &Process, event: &str) -> Vec<Value> {
     let mut events = all_events(process);
@@ -74,8 +74,8 @@ pub fn events(process: &Process, event: &str) -> Vec<Value> {
     events
 }
 
-/// Those with this event, once there are at least `count`: they arrive after the answer to the call
-/// that caused them.
+/// The log lines with this event, once there are at least `count`: they arrive after the answer to
+/// the call that caused them.
 ///
 /// # Errors
 /// When there are fewer in time, with the end of the log.

@@ -20,13 +20,13 @@ use crate::held_port::HeldPort;
 use crate::tollgate::ADMIN_SOCKET_VARIABLE;
 use crate::wait::{self, Probe};
 
-/// What commands find beside Tollgate and what a shell has itself. Nothing here installs or builds.
+/// The programs on `PATH` besides Tollgate. None installs or builds anything.
 const TOOLS: [&str; 8] = ["cat", "cp", "curl", "date", "mkdir", "mktemp", "openssl", "tr"];
 
-/// For one command, on a busy machine.
+/// The timeout for one command, on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Of what each command printed, in a failure message.
+/// The lines of each command's output that a failure message shows.
 const TAIL_LINES: usize = 20;
 
 /// Kills all children when the test dies, and makes HTTP errors such as 401 fail.

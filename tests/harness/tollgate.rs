@@ -23,10 +23,10 @@ use crate::process::{Process, Signal};
 use crate::rls::RateLimitServiceClient;
 use crate::startup::{self, Addresses};
 
-/// From SIGTERM to the exit: above any drain that Tollgate's defaults allow.
+/// The longest wait from SIGTERM to the exit: above any drain that Tollgate's defaults allow.
 pub const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// For connecting, and for one call on the typed client.
+/// The timeout for connecting, and for one call on the typed client.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 const CONFIG_FILE: &str = "tollgate.yaml";
@@ -139,7 +139,7 @@ impl Tollgate {
         Ok(command)
     }
 
-    /// What `tollgate ARGUMENTS -o json` prints of it.
+    /// Runs `tollgate ARGUMENTS -o json` against this node.
     ///
     /// # Errors
     /// When that fails or is no JSON.
@@ -175,7 +175,8 @@ impl Tollgate {
         startup::all_events(&self.process)
     }
 
-    /// Its log events of this name, once there are at least `count`: see [`startup::wait_events`].
+    /// The node's log events of this name, once there are at least `count`: see
+    /// [`startup::wait_events`].
     ///
     /// # Errors
     /// When there are fewer in time.
@@ -222,7 +223,7 @@ impl Tollgate {
         Ok(())
     }
 
-    /// Stops it and starts it again.
+    /// Stops the node and starts it again.
     ///
     /// # Errors
     /// As of the two steps.

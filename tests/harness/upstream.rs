@@ -72,7 +72,7 @@ impl Upstream {
         Ok(Self { address, received, last_request, in_flight, behaviour, _accepting: accepting })
     }
 
-    /// Where it listens.
+    /// The upstream's address.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
@@ -99,7 +99,7 @@ impl Upstream {
         self.take_last_with_body().map(|(head, _)| head)
     }
 
-    /// The same with its body.
+    /// Takes the last request with its body.
     ///
     /// # Errors
     /// When none has arrived since.
@@ -130,7 +130,7 @@ impl Upstream {
     }
 }
 
-/// What a connection counts and notes.
+/// The record of received requests.
 #[derive(Clone)]
 struct RequestLog {
     arrived: Arc<AtomicU64>,

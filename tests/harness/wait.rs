@@ -15,9 +15,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 pub enum Probe<T> {
     /// The condition holds.
     Ready(T),
-    /// It does not hold yet; the text is the state seen instead.
+    /// The condition does not hold yet; the text is the state seen instead.
     NotYet(String),
-    /// It can no longer come to hold; the text says why.
+    /// The condition can no longer come to hold; the text says why.
     Never(String),
 }
 

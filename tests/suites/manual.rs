@@ -16,7 +16,7 @@ use self::blocks::{Block, Kind};
 use self::runner::{Dependencies, PageRunner};
 use crate::deploy::files::OPEN_LISTENER;
 
-/// What a fragment about `cluster` leaves out.
+/// The keys that a fragment about `cluster` leaves out.
 const CLUSTER: &str = "cluster:
   secret: ${file:cluster.secret}
   members: {a: {address: '127.0.0.1:1'}, b: {address: '127.0.0.1:2'}, c: {address: '127.0.0.1:3'}}

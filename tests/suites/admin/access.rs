@@ -16,10 +16,10 @@ const NODE: &str = "node.test";
 
 const TOKENS: &str = "tokens_file: tokens.json";
 
-/// For what follows by itself within a second or two.
+/// The timeout for changes that normally apply within two seconds.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// What the command line prints, as JSON.
+/// Runs a command and parses its JSON output.
 fn command(node: &Tollgate, arguments: &[&str]) -> anyhow::Result<Value> {
     let output = node.command_line()?.args(arguments).args(["-o", "json"]).output()?;
     let (stdout, stderr) = (output.stdout, String::from_utf8_lossy(&output.stderr).into_owned());

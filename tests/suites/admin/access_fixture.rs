@@ -40,7 +40,7 @@ pub(crate) const CALLERS: [(&str, Caller); 8] = [
     ("other local user", Caller::OtherUser),
 ];
 
-/// Its rows.
+/// The access table's rows.
 pub(crate) const LISTENERS: [(&str, Listener); 7] = [
     ("decide", Listener::Decide),
     ("decide, Unix socket", Listener::DecideSocket),
@@ -77,10 +77,10 @@ pub(crate) enum Listener {
 /// The cell for no access.
 const NOTHING: &str = "nothing";
 
-/// What a caller on another machine cannot try.
+/// The cell for a listener that a caller on another machine cannot try.
 const ELSEWHERE: &str = "-";
 
-/// The name of this test, for what it has to skip.
+/// The test's name, for reporting skips.
 const NAME: &str = "admin::access_table::access_is_as_the_table_says, other local user";
 
 /// A user that no process of a test belongs to.
@@ -89,7 +89,7 @@ const NOBODY: u32 = 65_534;
 /// Has a process of another user carry the bytes of a connection.
 const RELAY: &str = r#"exec 3<>"/dev/tcp/$0/$1" && { cat <&3 & exec cat >&3; }"#;
 
-/// As docs/identity.md has it; nothing of it opens a listener.
+/// The sections from docs/identity.md; none opens a listener.
 const SECTIONS: &str = "
 limits: {many: {by: [user], limit: 100000, window: 365d}}
 providers: {keys: {api_key: {}}}
@@ -137,7 +137,6 @@ impl Credentials {
     }
 }
 
-/// Where a listener is.
 enum Address {
     Tcp(SocketAddr),
     Socket(PathBuf),

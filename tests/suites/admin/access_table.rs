@@ -9,7 +9,7 @@ use crate::admin::access_fixture::{AccessFixture, CALLERS, LISTENERS};
 
 const PAGE: &str = include_str!("../../../docs/security.md");
 
-/// How the table begins.
+/// The start of the table's header row.
 const HEAD: &str = "| listener |";
 
 /// The texts of a row.

@@ -17,7 +17,7 @@ use tollgate_tests::wait::{self, Probe};
 
 const NODE: &str = "node.test";
 
-/// For what the node notices by itself, on a busy machine.
+/// The timeout for the node to notice a change, on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Long enough to connect and to ask, also on a busy machine.
@@ -28,7 +28,7 @@ const OPERATORS: &str = "{san: ops.test, role: operator}";
 /// One connection, however many requests it takes.
 struct AdminConnection {
     sender: Sender,
-    /// Ends when the node has closed it.
+    /// Ends when the node has closed the connection.
     driver: JoinSet<()>,
 }
 
@@ -88,7 +88,7 @@ impl AdminConnection {
         Ok(())
     }
 
-    /// Waits until the node has closed it.
+    /// Waits until the node has closed the connection.
     async fn wait_closed(&mut self) -> anyhow::Result<()> {
         let wait_closed = tokio::time::timeout(TIMEOUT, self.driver.join_next()).await;
         wait_closed.context("the connection lives on")?.context("it had ended before")??;

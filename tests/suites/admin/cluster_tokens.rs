@@ -10,7 +10,7 @@ use tollgate_tests::wait::{self, Probe};
 
 use crate::cluster::{LIMITS, SECTIONS};
 
-/// From a change on one node until every other one knows of it, on a busy machine.
+/// The longest wait from a change on one node until every other one knows of it, on a busy machine.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The admin listener's configuration, without and with a tokens file.

@@ -314,7 +314,7 @@ impl Node {
         Ok(RunOutput { code: output.status.code().context("a signal")?, stdout, stderr })
     }
 
-    /// What a person sees who calls this on a terminal of 60 columns and types `typed`.
+    /// Runs a command on a terminal of 60 columns, enters `typed`, and returns the output.
     fn on_terminal(&self, arguments: &str, typed: &str) -> anyhow::Result<String> {
         use std::io::Write as _;
         let program = binary::command()?;

@@ -69,7 +69,7 @@ async fn survives_ping_hpack_and_data_floods() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// For one answer and the end of its connection.
+/// The timeout for one answer and the end of its connection.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The response status for a raw request; `None` without a response.

@@ -350,7 +350,7 @@ impl Node {
         Ok(RunOutput { code: output.status.code(), stdout, stderr })
     }
 
-    /// The same, for what must succeed.
+    /// Runs a command that must succeed.
     fn ok(&self, arguments: &[&str]) -> anyhow::Result<String> {
         let result = self.run(arguments)?;
         ensure!(result.code == Some(0) && result.stderr.is_empty(), "{arguments:?}: {result:?}");

@@ -22,7 +22,7 @@ listeners:
 telemetry: {log_format: json}
 ";
 
-/// From SIGTERM to the exit of an idle node.
+/// The longest wait from SIGTERM to the exit of an idle node.
 const STOP_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
 
 fn mode(path: &Path) -> anyhow::Result<u32> {

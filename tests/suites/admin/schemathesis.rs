@@ -13,7 +13,7 @@ use tollgate_tests::http;
 use tollgate_tests::python;
 use tollgate_tests::tollgate::Tollgate;
 
-/// For one run; it takes a few seconds.
+/// The timeout for one run; it takes a few seconds.
 const RUN_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Requests for each operation in its random phase. Its other phase tries each bound of a schema.
@@ -50,11 +50,11 @@ checks.negative_data_rejection.expected-statuses = [200, 400, 401, 403, 404, 503
 /// A run of schemathesis against one listener.
 struct Run<'a> {
     python: &'a Path,
-    /// Which operations: those with this tag.
+    /// Selects the operations with this tag.
     tag: &'a str,
     address: SocketAddr,
     token: Option<&'a str>,
-    /// What is run.
+    /// The schemathesis phases to run.
     phases: &'a str,
 }
 

@@ -38,17 +38,17 @@ routes:
   - {id: open, match: {path: /free/*}, require: keys}
 ";
 
-/// For one answer, on a busy machine.
+/// The timeout for one answer, on a busy machine.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// From a change on one node until every other one knows of it, on a busy machine.
+/// The longest wait from a change on one node until every other one knows of it, on a busy machine.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn sections(authorization: &str) -> String {
     format!("{SECTIONS}authorization: {{api_keys: {{{PEPPERS}}}{authorization}}}\n")
 }
 
-/// What `tollgate keys create` prints.
+/// Creates a key with `tollgate keys create`.
 fn create(node: &Node, arguments: &[&str]) -> anyhow::Result<(String, String)> {
     issued(&node.run_json(&[&["keys", "create"], arguments].concat())?)
 }
@@ -59,7 +59,7 @@ fn issued(response: &Value) -> anyhow::Result<(String, String)> {
     Ok((id.to_owned(), response["key"].as_str().context("no key")?.to_owned()))
 }
 
-/// How many of so many requests reach the upstream; the others are refused by their limit.
+/// How many of `count` requests reach the upstream; the others are refused by their limit.
 async fn spend(envoy: &Envoy, key: &str, count: usize) -> anyhow::Result<usize> {
     let mut passed = 0;
     for _ in 0..count {

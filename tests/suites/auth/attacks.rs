@@ -54,7 +54,7 @@ pub(crate) fn denied_status(what: &str, response: &RawResponse) -> anyhow::Resul
     }
 }
 
-/// E8: a gRPC error would allow the request under Envoy's `failure_mode_allow`.
+/// A gRPC error would allow the request under Envoy's `failure_mode_allow`.
 #[tokio::test]
 async fn malformed_check_request_is_denied() -> anyhow::Result<()> {
     let node = node(&Issuer::new("k1")?)?.start().await?;
@@ -96,7 +96,7 @@ async fn malformed_check_request_is_denied() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// E18: any caller can learn what each token may do.
+/// Without the certificate check, any caller could learn what each token may do.
 #[tokio::test]
 async fn required_client_certificate_is_enforced() -> anyhow::Result<()> {
     let (ca, untrusted) = (TestCa::new()?, TestCa::new()?);
@@ -129,7 +129,7 @@ async fn required_client_certificate_is_enforced() -> anyhow::Result<()> {
 struct Credential {
     header: (&'static str, String),
     query: String,
-    /// What must not be read anywhere.
+    /// Strings that must appear in no output.
     secrets: Vec<String>,
 }
 

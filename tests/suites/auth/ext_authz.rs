@@ -15,7 +15,7 @@ use tollgate_tests::wait::{self, Probe};
 
 use crate::auth::fixture::{AuthzFixture, no_claims, single_header};
 
-/// For Envoy to notice that nobody answers.
+/// The timeout for Envoy to notice that nobody answers.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Ways to write a header that an upstream may take for `x-user-id`.
@@ -45,7 +45,6 @@ async fn upstream_gets_identity_without_credential() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// E2, E3.
 #[tokio::test]
 async fn forged_identity_headers_are_stripped() -> anyhow::Result<()> {
     let name = "auth::ext_authz::forged_identity_headers_are_stripped";
@@ -133,7 +132,7 @@ async fn denials_explain_and_never_forward() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// E5: Envoy forwards a path unchanged, so an ambiguous one is refused.
+/// Envoy forwards a path unchanged, so an ambiguous one is refused.
 #[tokio::test]
 async fn path_encodings_never_bypass_rules() -> anyhow::Result<()> {
     let name = "auth::ext_authz::path_encodings_never_bypass_rules";
@@ -192,7 +191,7 @@ async fn route_from_envoy_overrides_path() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// E18 from Envoy's side: the service is down, so its failure mode applies.
+/// The service is down, so its failure mode applies.
 #[tokio::test]
 async fn outage_applies_envoy_failure_mode() -> anyhow::Result<()> {
     let name = "auth::ext_authz::outage_applies_envoy_failure_mode";
@@ -215,7 +214,7 @@ async fn outage_applies_envoy_failure_mode() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// E8: an unreadable request is denied, so no failure mode applies.
+/// An unreadable request is denied, so no failure mode applies.
 #[tokio::test]
 async fn oversized_check_request_is_denied() -> anyhow::Result<()> {
     let name = "auth::ext_authz::oversized_check_request_is_denied";
@@ -233,7 +232,7 @@ async fn oversized_check_request_is_denied() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// E7, E8: non-UTF-8 bytes cause no error either.
+/// Non-UTF-8 bytes cause no error either.
 #[tokio::test]
 async fn binary_header_values_are_evaluated_normally() -> anyhow::Result<()> {
     let name = "auth::ext_authz::binary_header_values_are_evaluated_normally";
@@ -280,7 +279,7 @@ pub(crate) async fn raw_exchange(address: SocketAddr, request: &[u8]) -> anyhow:
     tokio::time::timeout(TIMEOUT, exchange).await?
 }
 
-/// E9: Envoy returns 503 if a header value contains a line feed.
+/// Envoy returns 503 if a header value contains a line feed.
 #[tokio::test]
 async fn claims_cannot_inject_headers() -> anyhow::Result<()> {
     let name = "auth::ext_authz::claims_cannot_inject_headers";
@@ -324,7 +323,6 @@ async fn envoy_authorizes_over_http() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// E16, E18.
 #[tokio::test]
 async fn forward_auth_requires_trusted_proxy() -> anyhow::Result<()> {
     let issuer = tollgate_tests::issuer::Issuer::new("k1")?;

@@ -14,7 +14,8 @@ use tollgate_tests::issuer::{AUDIENCE, ISSUER, Issuer};
 use tollgate_tests::tollgate::{Builder, Tollgate};
 use tollgate_tests::upstream::Upstream;
 
-/// For one answer. Far above what it takes: a busy machine must not look like a failed service.
+/// The timeout for one answer. Far above what it takes: a busy machine must not look like a failed
+/// service.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The routes of these tests.
@@ -39,7 +40,7 @@ pub(crate) fn node(issuer: &Issuer) -> anyhow::Result<Builder> {
     node_with(issuer, "", "")
 }
 
-/// The same with more routes, as items of their list, and more sections.
+/// An authorizing node with more routes, as items of their list, and more sections.
 pub(crate) fn node_with(issuer: &Issuer, routes: &str, more: &str) -> anyhow::Result<Builder> {
     let keys = issuer.keys()?.to_string();
     let sections = format!(
@@ -63,7 +64,7 @@ impl AuthzFixture {
         Self::start_with(envoy, "", "", arrange).await
     }
 
-    /// The same with more routes and more sections, as [`node_with`] takes them.
+    /// Starts the fixture with more routes and more sections, as [`node_with`] takes them.
     pub(crate) async fn start_with(
         envoy: &Path,
         routes: &str,

@@ -51,7 +51,7 @@ struct FrontProxy {
     forged: u16,
     /// The status for a credential in the query.
     in_query: u16,
-    /// Whether it leaves credentials where a provider says `forward: true`.
+    /// Whether the proxy leaves credentials where a provider says `forward: true`.
     forwards: bool,
 }
 
@@ -103,7 +103,7 @@ routes:
         self.send(front, &format!("GET {target} HTTP/1.1\r\nHost: {host}\r\n{lines}")).await
     }
 
-    /// The same for a raw head.
+    /// Sends a raw head. Returns the status, and the request that reached the upstream, if any.
     async fn send(&self, front: FrontProxy, head: &str) -> anyhow::Result<(u16, Option<Parts>)> {
         let request = format!("{head}Connection: close\r\n\r\n");
         let response = raw_exchange(front.address, request.as_bytes()).await?;
@@ -114,7 +114,7 @@ routes:
         Ok((status, received))
     }
 
-    /// The same for a request that has to arrive.
+    /// Sends a request that must reach the upstream.
     async fn expect_forwarded(
         &self,
         front: FrontProxy,
@@ -230,7 +230,7 @@ routes:
         Ok(())
     }
 
-    /// Its name has a reserved prefix.
+    /// This header's name has a reserved prefix.
     async fn check_x_auth_token(&self, front: FrontProxy) -> anyhow::Result<()> {
         let key = [("X-Auth-Token", &*self.key)];
         for (target, client, is_forwarded) in [
@@ -308,7 +308,7 @@ async fn the_edge_keeps_upstreams_safe() -> anyhow::Result<()> {
     fixture.check_all(front).await
 }
 
-/// Its recipe takes credentials away itself, whatever their provider says.
+/// The nginx recipe removes credentials itself, whatever their provider says.
 #[tokio::test]
 async fn nginx_keeps_upstreams_safe() -> anyhow::Result<()> {
     let name = "auth::identity_headers::nginx_keeps_upstreams_safe";

@@ -9,7 +9,7 @@ use tollgate_tests::issuer::{AUDIENCE, ISSUER, Issuer, KeyServer};
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::wait::{self, Probe};
 
-/// For a node to see what has changed. Keys are refetched after 10 s at the soonest.
+/// The timeout for a node to see what has changed. Keys are refetched after 10 s at the soonest.
 const TIMEOUT: Duration = Duration::from_secs(40);
 
 async fn node(server: &KeyServer) -> anyhow::Result<Tollgate> {

@@ -34,7 +34,6 @@ fn doc_example(part: &str, changes: &[(&str, &str)]) -> anyhow::Result<String> {
     Ok(text)
 }
 
-/// The same text, so many spaces further in.
 fn indented(text: &str, spaces: usize) -> String {
     text.lines().map(|line| format!("{:spaces$}{line}\n", "")).collect()
 }

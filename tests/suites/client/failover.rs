@@ -32,7 +32,7 @@ const LEADER_OUTAGE: Duration = Duration::from_secs(4);
 /// How long all nodes are down.
 const FULL_OUTAGE: Duration = Duration::from_secs(5);
 
-/// From when the nodes are ready again until no call may fail any more.
+/// The time after the nodes are ready again during which calls may still fail.
 const SETTLE_TIME: Duration = Duration::from_secs(1);
 
 /// Failures of a caller that are shown where there are too many.
@@ -42,7 +42,7 @@ const REPORTED_MAX: usize = 5;
 /// busy the machine is.
 static SERIAL: Mutex<()> = Mutex::const_new(());
 
-/// What happens to the nodes.
+/// A fault or restart of the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Event {
     LeaderKilled,

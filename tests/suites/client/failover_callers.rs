@@ -40,7 +40,7 @@ const BATCH: usize = 4;
 const RESERVED: u64 = 5;
 const NEEDED: u64 = 3;
 
-/// Far above what is waited for.
+/// Far longer than any expected wait.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A way to call.
@@ -85,7 +85,6 @@ pub(crate) struct Call {
     pub(crate) sent: Duration,
     /// Likewise.
     pub(crate) ended: Duration,
-    /// Why it failed, if it did.
     pub(crate) failure: Option<Failure>,
 }
 
@@ -94,9 +93,9 @@ pub(crate) struct Call {
 pub(crate) struct Failure {
     /// The reason code.
     pub(crate) reason: String,
-    /// Whether it may have counted something.
+    /// Whether the call may have counted something.
     pub(crate) executed: Executed,
-    /// Whether it outlasted its deadline.
+    /// Whether the call outlasted its deadline.
     pub(crate) is_hung: bool,
 }
 
@@ -111,14 +110,14 @@ impl Failure {
     }
 }
 
-/// What one caller saw.
+/// One caller's results.
 #[derive(Debug)]
 pub(crate) struct Record {
     pub(crate) kind: Kind,
     pub(crate) calls: Vec<Call>,
     /// Hits that were surely counted.
     pub(crate) charged: u64,
-    /// Hits that may have been counted beside them.
+    /// Further hits that may have been counted.
     pub(crate) in_doubt: u64,
 }
 
@@ -132,7 +131,7 @@ pub(crate) struct Callers {
 }
 
 impl Callers {
-    /// Starts them.
+    /// Starts callers of every kind.
     ///
     /// # Errors
     /// When an address is no endpoint.
@@ -160,7 +159,7 @@ impl Callers {
         Ok(Self { running, is_stopped, done, clock })
     }
 
-    /// What their clock shows.
+    /// The time on the callers' clock.
     pub(crate) fn now(&self) -> Duration {
         now(self.clock)
     }
@@ -200,7 +199,7 @@ fn now(clock: SystemClock) -> Duration {
 }
 
 struct Caller {
-    /// Its own among all callers.
+    /// Unique among the callers.
     number: usize,
     client: Client,
     clock: SystemClock,

@@ -16,16 +16,16 @@ use tollgate_tests::python;
 use tollgate_tests::skip::skip;
 use tollgate_tests::tollgate::Tollgate;
 
-/// What the example imports.
+/// The modules that the example imports.
 const MODULES: &str = "grpc, grpc_tools";
 
-/// For one program, building included: a Go toolchain compiles gRPC from source.
+/// The timeout for one program, building included: a Go toolchain compiles gRPC from source.
 const PROGRAM_TIMEOUT: Duration = Duration::from_secs(300);
 
 const LIMITS: &str =
     "limits: {demo: {by: [client], limit: 5, window: 365d, algorithm: sliding_window}}\n";
 
-/// What README shows, but for the wait, which is the window's.
+/// The output in the README, except for the wait, which depends on the window.
 const EXPECTED: [&str; 7] = [
     "check: allowed, 4 left",
     "check with a key: allowed, 3 left",
@@ -52,7 +52,7 @@ fn command(program: impl AsRef<OsStr>) -> Command {
     command
 }
 
-/// Runs to the end; what it wrote to standard output.
+/// Runs a command to completion and returns its standard output.
 async fn output(command: &mut Command) -> anyhow::Result<String> {
     let displayed = format!("{:?}", command.as_std());
     let output = tokio::time::timeout(PROGRAM_TIMEOUT, command.output()).await;

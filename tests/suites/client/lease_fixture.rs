@@ -1,4 +1,4 @@
-//! What the suites on leases share.
+//! Helpers for the suites on leases.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use tollgate_tests::wait::{self, Probe};
 
 use crate::cluster::LIMITS;
 
-/// For anything that takes a few renewals, on a busy machine.
+/// The timeout for anything that takes a few renewals, on a busy machine.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A cluster where everybody may lease, refund and reset, and its decide listeners.

@@ -15,7 +15,7 @@ use crate::cluster::callers::{Callers, node_client};
 use crate::cluster::faults::hits;
 use crate::cluster::{LIMITS, SECTIONS};
 
-/// From a process's start to its log line about the cluster.
+/// The longest wait from a process's start to its log line about the cluster.
 const LOG_TIMEOUT: Duration = Duration::from_secs(20);
 
 fn check() -> Check {

@@ -62,7 +62,7 @@ impl Callers {
         Self::with_timeout(cluster, name, each, TIMEOUT)
     }
 
-    /// The same, with this call timeout.
+    /// Creates callers with this call timeout.
     ///
     /// # Errors
     /// When an address is no endpoint.

@@ -7,7 +7,8 @@ use anyhow::Context as _;
 use tollgate_tests::cluster::Cluster;
 use tollgate_tests::wait::{self, Probe};
 
-/// Until each group was seen at the same entry on every node: leaders write some now and then.
+/// The timeout for seeing each group at the same entry on every node: leaders write some now and
+/// then.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// By group and entry: the hash, and the nodes that have it.

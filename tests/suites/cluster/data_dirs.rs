@@ -17,7 +17,7 @@ use crate::cluster::faults::hits;
 use crate::cluster::rejoin::durability_keys;
 use crate::cluster::{LIMITS, SECTIONS};
 
-/// From process start to the log line about its data.
+/// The longest wait from process start to the log line about its data.
 const LOG_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Counters in memory, records on disk.

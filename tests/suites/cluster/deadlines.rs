@@ -27,7 +27,7 @@ const LEADER: &str = "a";
 /// The one-second deadline plus a round trip on a busy machine.
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// From the silence of a leader until every other node knows the next one.
+/// The longest wait from the silence of a leader until every other node knows the next one.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Clients with a counter each, so that every group is used.

@@ -14,7 +14,7 @@ use tollgate_tests::wait::{self, Probe};
 use crate::cluster::bootstrap::wait_logged;
 use crate::cluster::{LIMITS, SECTIONS};
 
-/// From a fault to its report: several probe rounds plus the peer timeout.
+/// The longest wait from a fault to its report: several probe rounds plus the peer timeout.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How each configuration names the secret.

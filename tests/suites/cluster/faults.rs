@@ -16,7 +16,7 @@ use crate::cluster::{LIMITS, SECTIONS};
 /// Far above an election and the calls before and after it.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What happens to a leader under load.
+/// A fault of a leader under load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fault {
     Kill,

@@ -22,7 +22,7 @@ const TRANSFERS: usize = 5;
 /// Callers of all nodes together.
 const CALLERS: usize = 64;
 
-/// How long each of them waits in a soak, which has the machine for itself; beside other tests, as
+/// How long each caller waits in a soak, which has the machine for itself; beside other tests, as
 /// long as any caller.
 const DEADLINE: Duration = Duration::from_secs(1);
 
@@ -40,7 +40,7 @@ fn start_load(cluster: &Cluster, except: &str) -> anyhow::Result<BackgroundLoad>
     Ok(callers.in_background(|| Check::limit("orders").value("client", "everybody")))
 }
 
-/// How many were counted; an error if any had no answer.
+/// The number of counted calls; an error if any had no answer.
 async fn all_answered(load: BackgroundLoad, what: &str) -> anyhow::Result<usize> {
     let history: History = load.stop().await?;
     let [unknown, not_done] =

@@ -17,7 +17,7 @@ use crate::cluster::consistency::expect_equal_replicas;
 use crate::cluster::faults::hits;
 use crate::cluster::{LIMITS, SECTIONS};
 
-/// From a fault to its log line.
+/// The longest wait from a fault to its log line.
 const LOG_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Calls between two events.

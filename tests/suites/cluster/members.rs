@@ -16,7 +16,7 @@ use crate::cluster::faults::hits;
 use crate::cluster::rejoin::durability_keys;
 use crate::cluster::{LIMITS, SECTIONS};
 
-/// For lines that follow an answer.
+/// The timeout for lines that follow an answer.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn check() -> Check {

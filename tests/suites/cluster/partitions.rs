@@ -23,7 +23,7 @@ const LIMIT: usize = 2_000;
 /// Calls between two events.
 const CALLS: usize = 100;
 
-/// Until a node that was cut off has an answer again.
+/// The timeout for a node that was cut off to answer again.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Groups of counters.

@@ -24,7 +24,7 @@ const CALLS: usize = 100;
 /// How long a caller waits: longer than a busy machine takes for a batch.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// From a removal until its node knows of it, on a busy machine.
+/// The longest wait from a removal until its node knows of it, on a busy machine.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// This limit fails open in an outage, but not on a removed node. The pepper reuses an existing

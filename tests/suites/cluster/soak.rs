@@ -27,7 +27,7 @@ const NAME: &str = "cluster::soak::cluster_survives_seeded_faults";
 const SECONDS_VARIABLE: &str = "TOLLGATE_SOAK_SECONDS";
 const DURABILITY_VARIABLE: &str = "TOLLGATE_SOAK_DURABILITY";
 
-/// In the suites.
+/// The default duration, which the suites use.
 const SECONDS: u64 = 5;
 
 /// Hits of a round's key: some rounds meet it, some do not.
@@ -39,7 +39,7 @@ const FAULTS_MAX: usize = 3;
 /// Calls during a fault, at most.
 const CALLS_MAX: usize = 300;
 
-/// What happens to a node, for some calls.
+/// A node's fault, which lasts for some calls.
 #[derive(Clone, Copy, Debug)]
 enum Fault {
     Killed,
@@ -48,11 +48,11 @@ enum Fault {
     Isolated,
     OutboundCut,
     InboundCut,
-    /// Its wall clock is two years ahead.
+    /// The node's wall clock is two years ahead.
     ClockStep,
-    /// Its disk fails, and it is killed.
+    /// The node's disk fails, and the node is killed.
     Disk(Disk),
-    /// With all others.
+    /// All nodes are killed together.
     AllKilled,
 }
 
@@ -106,7 +106,7 @@ impl Soak {
         Ok(Self { cluster: Cluster::start_with_options(plan).await?, seed, faults })
     }
 
-    /// One round; says what happened in it.
+    /// Runs one round and describes it.
     async fn round(&mut self, round: usize) -> anyhow::Result<String> {
         // No round's name begins as another's does.
         let client = format!("round {round}.");

@@ -21,17 +21,16 @@ use tonic::metadata::BinaryMetadataValue;
 use crate::cluster::callers::Callers;
 use crate::cluster::{LIMITS, SECTIONS};
 
-/// For a change that nodes are to notice.
+/// The timeout for a change that nodes are to notice.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// What the certificates of all nodes here are for.
+/// The host in every node's certificate.
 const HOST: &str = "127.0.0.1";
 
 fn check() -> Check {
     Check::limit("shared").value("client", "everybody")
 }
 
-/// Where a node listens for its peers.
 pub(crate) fn peer_address(node: &Node) -> anyhow::Result<SocketAddr> {
     let listening = startup::events(node.process(), "listening");
     let peer = listening.iter().find(|event| event["listener"] == "peer").context("no listener")?;

@@ -27,7 +27,7 @@ use tonic_health::pb::health_client::HealthClient;
 
 const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// What lies in the folder of a process that is started without `--config`.
+/// The configuration in the working directory of a process that is started without `--config`.
 const LOCAL_CONFIG: &str = r#"
 node: {workers: 1, drain_notice: 0s}
 listeners:

@@ -240,7 +240,7 @@ async fn rewrite(tollgate: &Tollgate, file: &str, traffic: &Traffic) -> anyhow::
     Ok(())
 }
 
-/// What all callers share.
+/// The state that all callers share.
 #[derive(Clone)]
 struct Traffic {
     envoy: Arc<Envoy>,
@@ -248,7 +248,7 @@ struct Traffic {
     responses: Arc<AtomicUsize>,
 }
 
-/// What a caller got.
+/// Counts of one caller's responses.
 #[derive(Clone, Copy, Debug, Default)]
 struct Counts {
     admitted: usize,

@@ -25,7 +25,7 @@ use tollgate_tests::wait::{self, Probe};
 use crate::config::xds_node::{TIMEOUT, XdsNode, domain, text};
 use crate::config::xds_tls::Certificates;
 
-/// As Envoy Gateway 1.9 has them, but for paths and the server's address.
+/// The variables that Envoy Gateway 1.9 sets, except for paths and the server's address.
 const VARIABLES: [(&str, &str); 17] = [
     ("RUNTIME_ROOT", "/data"),
     ("RUNTIME_SUBDIRECTORY", "ratelimit"),
@@ -218,7 +218,7 @@ async fn through_envoy(name: &str, node: &XdsNode, certs: &Path) -> anyhow::Resu
     Ok(())
 }
 
-/// What the pod's Prometheus port shows.
+/// Scrapes the pod's Prometheus port.
 async fn scrape_metrics(node: &XdsNode) -> anyhow::Result<String> {
     let listening = events(&node.process, "listening");
     let page = listening.iter().find(|event| event["listener"] == "ratelimit_prometheus");

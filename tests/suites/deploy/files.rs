@@ -26,7 +26,7 @@ const INSTALLED: &str = "/usr/bin/tollgate";
 /// statistics, and time for others to take over.
 pub(crate) const SHUTDOWN_SECONDS: u64 = 25;
 
-/// What `tollgate check` says of a listener that every client of the network reaches.
+/// Part of `tollgate check`'s warning about a listener that every client of the network reaches.
 pub(crate) const OPEN_LISTENER: &str = "quota of any client";
 
 /// The text of a file of `deploy/`.
@@ -102,7 +102,7 @@ impl Image {
         Ok(Self { instructions: instructions.map(owned).collect() })
     }
 
-    /// What follows each instruction of this name.
+    /// The arguments of each instruction of this name.
     fn all(&self, name: &str) -> impl Iterator<Item = &str> {
         let named = self.instructions.iter().filter(move |(word, _)| word == name);
         named.map(|(_, rest)| rest.as_str())

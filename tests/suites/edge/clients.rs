@@ -15,17 +15,18 @@ use tollgate_tests::python;
 use tollgate_tests::tollgate::{STOP_TIMEOUT, Tollgate};
 use tollgate_tests::wait::{self, Probe};
 
-/// For a program's next line or its exit: starting Python and 16 MiB included, on a busy machine.
+/// The timeout for a program's next line or its exit: starting Python and 16 MiB included, on a
+/// busy machine.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The protocol under test.
 #[derive(Clone, Copy)]
 struct Protocol {
-    /// What Python imports for it.
+    /// The Python module that the programs need.
     module: &'static str,
-    /// How the names of its programs begin.
+    /// The prefix of the programs' file names.
     programs: &'static str,
-    /// What an upstream of it has beside its endpoints.
+    /// The upstream's keys besides `endpoints`.
     upstream: &'static str,
 }
 
@@ -38,7 +39,7 @@ struct Fixture {
     python: PathBuf,
     server: Process,
     node: Tollgate,
-    /// Of the client `acme` and its user `ann`.
+    /// The API key of the client `acme` and its user `ann`.
     key: String,
     /// The port of a dead upstream.
     _gone: HeldPort,
@@ -136,7 +137,7 @@ fn program(python: &Path, kind: Protocol, role: &str, args: &[&str]) -> anyhow::
     Process::start(&name, Command::new(python).arg("-u").arg(dir.join(&name)).args(args))
 }
 
-/// What a program has written, once there are as many lines.
+/// Waits until a program has written `lines` lines, and returns its output.
 async fn wait_lines(program: &mut Process, lines: usize) -> anyhow::Result<Vec<String>> {
     wait::until("a program's word", TIMEOUT, async || {
         let ended = program.exited();

@@ -28,7 +28,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// Clients that send continuously during a change.
 const CLIENTS: usize = 4;
 
-/// Answers that they must have had before it changes again.
+/// Responses that the clients must get between two changes.
 const RESPONSES: usize = 50;
 
 /// A year: a window that rolls over in the middle of a run admits twice.

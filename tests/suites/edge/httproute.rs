@@ -22,7 +22,7 @@ use tollgate_tests::wait::{self, Probe};
 
 use self::table::{Request, Table};
 
-/// For a request to reach its upstream, on a busy machine.
+/// The timeout for a request to reach its upstream, on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 struct Fixture {

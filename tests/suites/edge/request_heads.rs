@@ -20,7 +20,7 @@ use crate::edge::standalone::StandaloneEdge;
 /// Wait timeout, sized for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// What comes back until the connection ends.
+/// Sends `bytes` and reads until the connection closes.
 async fn exchange(edge: SocketAddr, bytes: &[u8]) -> anyhow::Result<String> {
     let mut stream = TcpStream::connect(edge).await?;
     stream.write_all(bytes).await?;

@@ -92,7 +92,7 @@ fn config_dir(node: SocketAddr, upstream: SocketAddr) -> anyhow::Result<TempDir>
     config_dir_with(node, &sections(upstream))
 }
 
-/// The same with these sections, of which `upstreams` is the last.
+/// An edge's configuration directory with these sections, of which `upstreams` is the last.
 pub(crate) fn config_dir_with(node: SocketAddr, sections: &str) -> anyhow::Result<TempDir> {
     let dir = tempfile::tempdir()?;
     let config = format!(

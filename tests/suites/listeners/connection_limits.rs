@@ -23,7 +23,7 @@ use tonic::transport::Endpoint;
 
 const OTHER_IP: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 
-/// So few that each listener has less than fifty connections.
+/// A file descriptor limit that leaves each listener fewer than fifty connections.
 const FILES: usize = 220;
 
 /// More than any listener has then.

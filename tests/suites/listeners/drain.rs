@@ -36,10 +36,10 @@ const CALLS_MAX: u32 = 1_000_000;
 /// Answers before the signal, so that it falls into steady traffic.
 const WARMUP_RESPONSES: u32 = 500;
 
-/// For one call: longer than this is a call without an answer.
+/// The timeout for one call: longer than this is a call without an answer.
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// From the signal to the first sign of it.
+/// The longest wait from the signal to the first sign of it.
 const NOTICE_TIMEOUT: Duration = Duration::from_secs(10);
 
 async fn start() -> anyhow::Result<Tollgate> {

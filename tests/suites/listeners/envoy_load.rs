@@ -14,13 +14,13 @@ const CALLERS: usize = 4;
 /// Bounds each caller's loop, far above what a test needs.
 const CALLS_MAX: usize = 100_000;
 
-/// For the answers that a test waits for.
+/// The timeout for the answers that a test waits for.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long Envoy waits for a decision: late is not failed.
 pub(crate) const DECISION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What the callers saw.
+/// Callers of an Envoy, and their results.
 pub(crate) struct Load<'a> {
     envoy: &'a Envoy,
     path: &'a str,

@@ -34,7 +34,7 @@ const REFUSALS: [Code; 6] = [
     Code::Unimplemented, // of a compression
 ];
 
-/// A node, and what is thrown at it.
+/// A node that receives hostile input.
 struct Target {
     honest: HonestCaller,
 }

@@ -16,7 +16,7 @@ use tollgate_tests::tollgate::Tollgate;
 
 use crate::listeners::attack_fixture::AttackFixture;
 
-/// What one attacking connection may make the node hold, with what a debug build needs to work.
+/// The memory that one attacking connection may cost, including a debug build's overhead.
 const GROWTH_MAX: u64 = 32 << 20;
 
 /// Frames of one flood, unless its connection is ended before.

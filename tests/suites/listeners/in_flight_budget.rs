@@ -20,9 +20,9 @@ use tonic::Code;
 
 use crate::listeners::attack_fixture::AttackFixture;
 
-/// What the node may hold for calls in flight: 256 that wait.
+/// A budget that fits 256 waiting calls.
 const SMALL: &str = "bounds: {in_flight_bytes_max: 4MiB}";
-/// That, and what a debug build needs for a thousand calls at work.
+/// That budget, plus a debug build's overhead for a thousand calls.
 const GROWTH_MAX: u64 = 48 << 20;
 
 /// Connections and calls of an attack: ten times what may wait.

@@ -17,7 +17,7 @@ const NODE: &str = "node.test";
 
 /// Below the number that the listener takes.
 const CONNECTIONS: usize = 900;
-/// What TLS has to keep of each until the rest comes, and what all of them may hold.
+/// The bytes that TLS buffers for each stalled handshake, and the bound for all of them.
 const HALF: usize = 60 << 10;
 const SMALL: &str = "bounds: {in_flight_bytes_max: 4MiB}";
 /// The four megabytes, and what a connection costs in a debug build. All that was sent is 53 MiB.

@@ -26,7 +26,7 @@ pub(super) struct Block {
     pub(super) kind: Kind,
 }
 
-/// What a block is for.
+/// A block's purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     /// `tollgate.yaml`, or a part that is valid by itself.

@@ -20,7 +20,7 @@ use super::blocks::{Block, Command, Kind};
 use super::ports::Ports;
 use crate::yaml;
 
-/// For a reload, on a busy machine.
+/// The timeout for a reload, on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Where a node listens if the page does not say it.
@@ -45,7 +45,7 @@ impl Dependencies {
 pub(super) struct PageRunner<'a> {
     deps: &'a Dependencies,
     config: Map<String, Value>,
-    /// What the page calls the file.
+    /// The file's name on the page.
     file: String,
     /// Ends with a new configuration, and when the page starts a node.
     session: Option<Session>,

@@ -27,7 +27,7 @@ const LIMITS: &str = "limits:\n  hundred: { by: [user], limit: 100, window: 365d
 const ALL: &str = "permissions: [refund, reset, inline_limits]";
 const CHECK: &str = "/tollgate.v1.Decisions/Check";
 
-/// For one answer of a stream.
+/// The timeout for one answer of a stream.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 type Client = DecisionsClient<Channel>;

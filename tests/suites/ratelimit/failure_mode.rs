@@ -1,4 +1,4 @@
-//! What clients of Envoy see while Tollgate is down: what Envoy's failure mode says, and no more.
+//! While Tollgate is down, Envoy's failure mode alone decides what its clients get.
 //!
 //! The traffic uses a key that is spent. So a 429 is a decision of the running node, a 500 is a
 //! refused request without a decision, and a 200 is either let through without one or admitted by a
@@ -30,7 +30,7 @@ const REQUESTS_MAX: usize = 200_000;
 /// Answers that a phase must see before the next one begins.
 const RESPONSES_PER_PHASE: usize = 25;
 
-/// For the answers of one phase.
+/// The timeout for the answers of one phase.
 const PHASE_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::test]
@@ -199,7 +199,7 @@ impl<'a> Traffic<'a> {
     }
 }
 
-/// What the traffic got, in order.
+/// The responses to the traffic, in order.
 struct Responses {
     all: Vec<Sample>,
     arrived: u64,

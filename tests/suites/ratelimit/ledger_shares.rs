@@ -11,7 +11,7 @@ use tollgate_tests::http;
 use tollgate_tests::issuer::{AUDIENCE, ISSUER, Issuer};
 use tollgate_tests::tollgate::Tollgate;
 
-/// What each client has paid for.
+/// Each client's quota.
 const PLAN: u32 = 5;
 
 /// Twice the counters that the ledger has room for.

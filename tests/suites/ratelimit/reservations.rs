@@ -23,7 +23,7 @@ limits:
 const ONE: Ipv4Addr = Ipv4Addr::LOCALHOST;
 const OTHER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 
-/// From what one node of a cluster did until all know it.
+/// The longest wait from what one node of a cluster did until all know it.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Calls the native API from an address of this machine.

@@ -10,11 +10,11 @@ use super::schema::{kinds, resolve_ref};
 /// Maximum nesting: some schemas are recursive.
 const DEPTH_MAX: usize = 12;
 
-/// What a program may rely on of one field.
+/// The properties of a field that a program may rely on.
 #[derive(Debug, Default)]
 struct Field {
     kinds: BTreeSet<String>,
-    /// In every answer, or at least in one of several forms of it.
+    /// Present in every answer, or at least in one of several forms of it.
     is_required: bool,
 }
 

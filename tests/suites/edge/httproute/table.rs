@@ -23,7 +23,7 @@ pub(super) struct Table {
     /// Keys of upstreams beside `endpoints`, where a table needs some.
     #[serde(default)]
     pub(super) upstreams: BTreeMap<String, Map<String, Value>>,
-    /// As they stand in `tollgate.yaml`.
+    /// The routes, as in `tollgate.yaml`.
     pub(super) routes: Vec<Value>,
     pub(super) requests: Vec<Request>,
 }
@@ -34,7 +34,7 @@ pub(super) struct Table {
 pub(super) struct Request {
     #[serde(default = "method")]
     pub(super) method: String,
-    /// With its query.
+    /// Includes the query.
     pub(super) path: String,
     #[serde(default = "host")]
     pub(super) host: String,
