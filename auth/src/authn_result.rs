@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use tollgate_core::error_code::ErrorCode;
+
 use crate::unavailable::Unavailable;
 use crate::{Identity, jwt};
 
@@ -18,24 +20,24 @@ pub enum AuthnResult {
     Unavailable(Unavailable),
 }
 
-/// Why a credential is invalid. The text is a reason code for logs and metrics, never client input.
+/// Why a credential is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CredentialError {
     /// Malformed or duplicated: the client must not resend it (400).
     #[error("{0}")]
-    Malformed(&'static str),
+    Malformed(ErrorCode),
     /// It is unknown, wrong, expired or revoked: the client must get another one (401).
     #[error("{0}")]
-    Refused(&'static str),
+    Refused(ErrorCode),
     /// An unknown, wrong or expired API key (401); possibly a guess.
     #[error("{0}")]
-    Key(&'static str),
+    Key(ErrorCode),
     /// An invalid JWT: the client must get another one (401).
     #[error("{0}")]
     Token(jwt::JwtError),
     /// Valid, but its owner is suspended (403).
     #[error("{0}")]
-    Suspended(&'static str),
+    Suspended(ErrorCode),
 }
 
 /// Whatever is wrong with a token, its owner needs another one: `invalid_token` is for malformed

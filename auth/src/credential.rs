@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use crate::reasons;
 use crate::{AuthRequest, CredentialError, cookies};
 
 /// Where in a request to look for a credential.
@@ -22,8 +23,7 @@ pub enum CredentialSource {
 }
 
 /// Multiple credentials are ambiguous: an upstream could pick any of them.
-// Error: The request has several credentials where only one is allowed.
-const MULTIPLE: CredentialError = CredentialError::Malformed("several_credentials");
+const MULTIPLE: CredentialError = CredentialError::Malformed(reasons::SEVERAL_CREDENTIALS);
 
 impl CredentialSource {
     /// `Authorization: Bearer` (RFC 6750 §2.1).
@@ -135,15 +135,14 @@ fn parse_header(value: &[u8]) -> Result<Cow<'_, str>, CredentialError> {
     match std::str::from_utf8(value) {
         Ok(text) if is_plain => Ok(text.into()),
         _ if value.contains(&b',') => Err(MULTIPLE),
-        // Error: The credential has a space, a control character or a non-ASCII character.
-        _ => Err(CredentialError::Malformed("unreadable_credential")),
+        _ => Err(CredentialError::Malformed(reasons::UNREADABLE_CREDENTIAL)),
     }
 }
 
 fn parse_query(value: &str) -> Result<Cow<'_, str>, CredentialError> {
     let decoded = percent_encoding::percent_decode_str(value).decode_utf8();
     let decoded = decoded.ok().filter(|text| text.bytes().all(|byte| byte.is_ascii_graphic()));
-    decoded.ok_or(CredentialError::Malformed("unreadable_credential"))
+    decoded.ok_or(CredentialError::Malformed(reasons::UNREADABLE_CREDENTIAL))
 }
 
 #[cfg(test)]

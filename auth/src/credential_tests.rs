@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::Headers;
+use crate::reasons;
 
 fn request<'a>(lines: &[(&'a str, &'a str)], is_merged: bool, target: &'a str) -> AuthRequest<'a> {
     let lines = lines.iter().map(|(name, value)| (*name, value.as_bytes())).collect();
@@ -95,7 +96,7 @@ fn cookie_name_must_be_unique() {
         ("xsid=abc; sids=1", Ok(None)),
         ("sid=abc; sid=def", Err(MULTIPLE)),
         ("sid=abc,sid=def", Err(MULTIPLE)),
-        ("sid=a b", Err(CredentialError::Malformed("unreadable_credential"))),
+        ("sid=a b", Err(CredentialError::Malformed(reasons::UNREADABLE_CREDENTIAL))),
     ] {
         let sid = sid.map(|sid| sid.map(str::to_owned));
         assert_eq!(extract(&source, &[("cookie", value)]), sid, "{value}");
@@ -113,7 +114,7 @@ fn parameter_is_decoded_and_unique() {
         ("/?%6bey=ab", Ok(Some("ab"))),
         ("/?key=a&key=b", Err(MULTIPLE)),
         ("/?key=a&%6Bey=b", Err(MULTIPLE)),
-        ("/?key=%ff", Err(CredentialError::Malformed("unreadable_credential"))),
+        ("/?key=%ff", Err(CredentialError::Malformed(reasons::UNREADABLE_CREDENTIAL))),
     ] {
         let found = source.find(&request(&[], false, target));
         assert_eq!(found, key.map(|key| key.map(Into::into)), "{target}");

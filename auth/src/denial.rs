@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use tollgate_core::error_code::ErrorCode;
+
 use crate::{CredentialError, Unavailable, jwt};
 
 /// A denial. The client gets a generic code and message that do not reveal the cause; `reason` is
@@ -22,31 +24,33 @@ pub struct Denial {
     pub challenges: Vec<Cow<'static, str>>,
 }
 
-/// Kinds of denial, each with a status and an error code.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum DenialKind {
-    /// The path or the credentials are ambiguous, or the proxy's check request is malformed.
-    Invalid,
-    /// The request has a header that only the proxy may set, or names one in `Connection`. The
-    /// message names the header.
-    Reserved,
-    /// The credential is missing or invalid. `WWW-Authenticate` is set if the route accepts JWTs
-    /// (RFC 6750).
-    Unauthenticated,
-    /// The route or its policy denies the request, or the API key is suspended or revoked.
-    Forbidden,
-    /// The credential lacks a required scope (RFC 6750 §3.1).
-    Scope,
-    /// No route matches.
-    NoRoute,
-    /// A limit is exhausted, or the address has sent too many invalid API keys. `Retry-After` has
-    /// the wait.
-    Limited,
-    /// A JWKS, the counter store or the nodes are unavailable. For counters, `on_unavailable` of
-    /// the limit and the route applies.
-    Unavailable,
-    /// Tollgate has a bug.
-    Internal,
+tollgate_core::declare_errors! {
+    /// Kinds of denial, each with a status and an error code.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum DenialKind {
+        /// The path or the credentials are ambiguous, or the proxy's check request is malformed.
+        Invalid = 400 "invalid_request",
+        /// The request has a header that only the proxy may set, or names one in `Connection`. The
+        /// message names the header.
+        Reserved = 400 "reserved_header",
+        /// The credential is missing or invalid. `WWW-Authenticate` is set if the route accepts
+        /// JWTs (RFC 6750).
+        Unauthenticated = 401 "unauthenticated",
+        /// The route or its policy denies the request, or the API key is suspended or revoked.
+        Forbidden = 403 "forbidden",
+        /// The credential lacks a required scope (RFC 6750 §3.1).
+        Scope = 403 "insufficient_scope",
+        /// No route matches.
+        NoRoute = 404 "no_route",
+        /// A limit is exhausted, or the address has sent too many invalid API keys. `Retry-After`
+        /// has the wait.
+        Limited = 429 "rate_limited",
+        /// A JWKS, the counter store or the nodes are unavailable. For counters, `on_unavailable`
+        /// of the limit and the route applies.
+        Unavailable = 503 "unavailable",
+        /// Tollgate has a bug.
+        Internal = 500 "internal",
+    }
 }
 
 impl DenialKind {
@@ -65,15 +69,7 @@ impl DenialKind {
 
     /// The HTTP status.
     pub const fn status(self) -> u16 {
-        match self {
-            Self::Invalid | Self::Reserved => 400,
-            Self::Unauthenticated => 401,
-            Self::Forbidden | Self::Scope => 403,
-            Self::NoRoute => 404,
-            Self::Limited => 429,
-            Self::Unavailable => 503,
-            Self::Internal => 500,
-        }
+        self.error_code().status()
     }
 
     /// The code of gRPC and of `google.rpc.Status`; never 0.
@@ -91,17 +87,7 @@ impl DenialKind {
 
     /// The machine-readable error code; part of the API.
     pub const fn code(self) -> &'static str {
-        match self {
-            Self::Invalid => "invalid_request",
-            Self::Reserved => "reserved_header",
-            Self::Unauthenticated => "unauthenticated",
-            Self::Forbidden => "forbidden",
-            Self::Scope => "insufficient_scope",
-            Self::NoRoute => "no_route",
-            Self::Limited => "rate_limited",
-            Self::Unavailable => "unavailable",
-            Self::Internal => "internal",
-        }
+        self.error_code().name()
     }
 
     /// The human-readable message.
@@ -122,10 +108,24 @@ impl DenialKind {
 
 impl Denial {
     /// A denial without challenges.
-    pub const fn new(kind: DenialKind, reason: &'static str) -> Self {
+    pub const fn new(reason: ErrorCode) -> Self {
+        let kind = match reason.status() {
+            400 => DenialKind::Invalid,
+            401 => DenialKind::Unauthenticated,
+            403 => DenialKind::Forbidden,
+            404 => DenialKind::NoRoute,
+            429 => DenialKind::Limited,
+            503 => DenialKind::Unavailable,
+            _ => DenialKind::Internal,
+        };
+        Self::with_kind(kind, reason)
+    }
+
+    /// A denial whose kind does not follow from the reason's status.
+    pub const fn with_kind(kind: DenialKind, reason: ErrorCode) -> Self {
         Self {
             kind,
-            reason,
+            reason: reason.name(),
             header: None,
             is_wrong_key: false,
             token: None,
@@ -148,23 +148,21 @@ impl Denial {
 impl From<CredentialError> for Denial {
     fn from(invalid: CredentialError) -> Self {
         match invalid {
-            CredentialError::Malformed(reason) => Self::new(DenialKind::Invalid, reason),
-            CredentialError::Refused(reason) => Self::new(DenialKind::Unauthenticated, reason),
-            CredentialError::Key(reason) => {
-                Self { is_wrong_key: true, ..Self::new(DenialKind::Unauthenticated, reason) }
-            }
+            CredentialError::Malformed(reason)
+            | CredentialError::Refused(reason)
+            | CredentialError::Suspended(reason) => Self::new(reason),
+            CredentialError::Key(reason) => Self { is_wrong_key: true, ..Self::new(reason) },
             CredentialError::Token(refused) => {
-                let denied = Self::new(DenialKind::Unauthenticated, refused.reason());
+                let denied = Self::new(refused.error_code());
                 Self { token: Some(refused), ..denied }
             }
-            CredentialError::Suspended(reason) => Self::new(DenialKind::Forbidden, reason),
         }
     }
 }
 
 impl From<Unavailable> for Denial {
     fn from(Unavailable(reason): Unavailable) -> Self {
-        Self::new(DenialKind::Unavailable, reason)
+        Self::new(reason)
     }
 }
 
@@ -176,13 +174,16 @@ mod tests {
     fn denials_have_json_and_error_status() {
         for kind in DenialKind::ALL {
             let body: serde_json::Value =
-                serde_json::from_str(&Denial::new(kind, "x").body()).unwrap();
+                serde_json::from_str(&Denial::with_kind(kind, crate::reasons::POLICY).body())
+                    .unwrap();
             assert_eq!(body["error"], kind.code());
             assert_eq!(body["message"], kind.message());
             assert!(kind.status() >= 400 && kind.grpc_code() != 0);
         }
-        let denied =
-            Denial { header: Some("x_user_id".into()), ..Denial::new(DenialKind::Reserved, "x") };
+        let denied = Denial {
+            header: Some("x_user_id".into()),
+            ..Denial::with_kind(DenialKind::Reserved, crate::reasons::POLICY)
+        };
         let body: serde_json::Value = serde_json::from_str(&denied.body()).unwrap();
         assert!(body["message"].as_str().unwrap().ends_with(": x_user_id"), "{body}");
     }

@@ -13,12 +13,14 @@ mod claim;
 mod cookies;
 mod credential;
 mod denial;
+pub mod events;
 mod identity;
 mod issuer;
 pub mod jwks;
 pub mod jwt;
 pub mod minted;
 mod policy;
+pub mod reasons;
 mod request;
 mod requirement;
 #[cfg(test)]
@@ -34,8 +36,8 @@ pub use self::api_key::{
 };
 pub use self::authn_result::{AuthnResult, CredentialError};
 pub use self::authorizer::{
-    Authorized, Authorizer, LimitAttribute, NO_CREDENTIALS, Provider, ProviderKind, ROUTE_KEY,
-    RouteAccess, RouteLimit, Rule, Tier, Verdict,
+    Authorized, Authorizer, LimitAttribute, Provider, ProviderKind, ROUTE_KEY, RouteAccess,
+    RouteLimit, Rule, Tier, Verdict,
 };
 pub use self::certificate::{
     CertificateSettings, CertificateSource, Certificates, Fingerprint, NamePart, TrustedNameError,

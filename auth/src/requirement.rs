@@ -13,6 +13,7 @@
 
 use std::sync::Arc;
 
+use crate::reasons;
 use crate::{AuthnResult, CredentialError, Identity, IdentityField};
 
 /// The authentication that a route requires. Providers are referenced by index.
@@ -80,7 +81,7 @@ fn any(each: impl Iterator<Item = AuthnOutcome>) -> AuthnOutcome {
     let (ambient, presented): (Vec<_>, Vec<_>) =
         each.filter(is_present).partition(|one| one.is_ambient);
     if presented.len() > 1 {
-        let result = AuthnResult::Invalid(CredentialError::Malformed("several_credentials"));
+        let result = AuthnResult::Invalid(CredentialError::Malformed(reasons::SEVERAL_CREDENTIALS));
         return AuthnOutcome { result, is_ambient: false };
     }
     // Among connection certificates, the first valid one wins.
@@ -161,8 +162,10 @@ mod tests {
         AuthnResult::Verified(Arc::new(Identity { user: Some(user.into()), ..Identity::default() }))
     }
 
-    const INVALID: AuthnResult = AuthnResult::Invalid(CredentialError::Refused("expired"));
-    const UNAVAILABLE: AuthnResult = AuthnResult::Unavailable(Unavailable("no_keys"));
+    const INVALID: AuthnResult =
+        AuthnResult::Invalid(CredentialError::Refused(reasons::EXPIRED_KEY));
+    const UNAVAILABLE: AuthnResult =
+        AuthnResult::Unavailable(Unavailable(reasons::KEYS_NOT_FETCHED));
 
     fn resolve(requirement: &Requirement, results: &[AuthnResult]) -> AuthnResult {
         requirement
@@ -197,7 +200,8 @@ mod tests {
         for results in
             [[verified("a"), verified("b")], [verified("a"), INVALID], [INVALID, UNAVAILABLE]]
         {
-            let several = AuthnResult::Invalid(CredentialError::Malformed("several_credentials"));
+            let several =
+                AuthnResult::Invalid(CredentialError::Malformed(reasons::SEVERAL_CREDENTIALS));
             assert_eq!(resolve(&either, &results), several);
         }
     }

@@ -13,6 +13,7 @@ pub mod command;
 pub mod decision;
 pub mod descriptor;
 mod entry;
+pub mod error_code;
 pub mod escape;
 pub mod hit_stats;
 pub mod idempotency;

@@ -3,10 +3,10 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use http::StatusCode;
 use tollgate_core::route::HostPattern;
 use tollgate_runtime::connections;
 
+use crate::codes;
 use crate::failure::EdgeError;
 use crate::proxies::TrustedProxies;
 
@@ -54,13 +54,7 @@ impl Downstream {
         let fits = |names: &[HostPattern]| names.iter().any(|name| name.matches(host));
         match &self.names {
             Some(CertificateHosts { presented, all }) if !fits(presented) && fits(all) => {
-                // Error: The connection's certificate is for another host. The client must open a
-                // new connection.
-                Err(EdgeError::new(
-                    StatusCode::MISDIRECTED_REQUEST,
-                    "misdirected",
-                    "this connection is for another host",
-                ))
+                Err(EdgeError::new(codes::MISDIRECTED, "this connection is for another host"))
             }
             _ => Ok(()),
         }

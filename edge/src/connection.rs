@@ -14,6 +14,7 @@ use crate::client::Downstream;
 use crate::connection_context::ConnectionContext;
 use crate::decide::Decide;
 use crate::detect::DetectStream;
+use crate::events::{self, log};
 use crate::exchange::Edge;
 use crate::framing::{InterimWriter, ReadTimeouts, ReadTimer};
 use crate::headers::forwarded::ForwardedInfo;
@@ -102,7 +103,7 @@ pub async fn serve<D: Decide>(
         (result, _) => result.map_err(|error| error.to_string()),
     };
     if let Err(error) = result {
-        tracing::debug!(event = "connection_failed", listener = "edge", error);
+        log!(events::CONNECTION_FAILED, listener = "edge", error);
     }
 }
 

@@ -4,16 +4,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::{HeaderMap, Response, StatusCode};
+use http::{HeaderMap, Response};
 use http_body::Body as _;
 use tollgate_core::traffic::Outcome;
 
 use crate::Service;
 use crate::access_record::AccessRecord;
+use crate::codes;
 use crate::decide::{Allowed, Decide};
 use crate::exchange::Edge;
 use crate::failure::{BODY_TOO_LONG, EdgeError};
-use crate::framing::{FramingError, InterimSender};
+use crate::framing::InterimSender;
 use crate::headers::{HeaderLines, hop_by_hop};
 use crate::request_context::RequestContext;
 use crate::response::ResponseBody;
@@ -187,60 +188,38 @@ fn route_outcome(result: &Result<Response<ResponseBody>, UpstreamError>) -> Outc
 
 impl From<UpstreamError> for EdgeError {
     fn from(error: UpstreamError) -> Self {
-        let (status, reason, message) = match error {
+        let (code, message) = match error {
             UpstreamError::Open(retry_after) => {
                 let seconds = retry_after.as_nanos().div_ceil(1_000_000_000).max(1);
                 let message = "the circuit breaker is open: the service failed too often";
                 return Self {
                     retry_after: Some(u64::try_from(seconds).unwrap_or(u64::MAX)),
-                    // Error: The circuit breaker of the route or of every endpoint is open.
-                    // `Retry-After` has the wait.
-                    ..Self::new(StatusCode::SERVICE_UNAVAILABLE, "breaker_open", message)
+                    ..Self::new(codes::BREAKER_OPEN, message)
                 };
             }
             UpstreamError::Busy => {
                 let message = "too many requests to the service are in flight";
-                return Self {
-                    retry_after: Some(1),
-                    // Error: The upstream has `requests_max` requests in flight. `Retry-After` is
-                    // 1.
-                    ..Self::new(StatusCode::SERVICE_UNAVAILABLE, "overflow", message)
-                };
+                return Self { retry_after: Some(1), ..Self::new(codes::OVERFLOW, message) };
             }
             UpstreamError::NoAddress => {
                 let message = "DNS has no address for the service";
-                // Error: None of the upstream's names exists in DNS. See the event
-                // `upstream_unknown`.
-                (StatusCode::SERVICE_UNAVAILABLE, "upstream_unknown", message)
+                (codes::UPSTREAM_UNKNOWN, message)
             }
-            // Error: No endpoint accepted a connection. See the event `upstream_failed`.
-            UpstreamError::Unreachable => (
-                StatusCode::BAD_GATEWAY,
-                "upstream_unreachable",
-                "the service takes no connections",
-            ),
+            UpstreamError::Unreachable => {
+                (codes::UPSTREAM_UNREACHABLE, "the service takes no connections")
+            }
             UpstreamError::Broken | UpstreamError::Rejected => {
-                // Error: The upstream closed the connection early or sent an invalid response.
-                (StatusCode::BAD_GATEWAY, "upstream_broken", "the service gave no answer")
+                (codes::UPSTREAM_BROKEN, "the service gave no answer")
             }
-            UpstreamError::Late => {
-                // Error: The upstream did not respond within `answer_timeout`, or a leg exceeded
-                // its `timeout`.
-                (StatusCode::GATEWAY_TIMEOUT, "upstream_late", "the service did not answer in time")
-            }
-            // Error: The upstream did not respond before the client's own deadline.
+            UpstreamError::Late => (codes::UPSTREAM_LATE, "the service did not answer in time"),
             UpstreamError::Deadline => (
-                StatusCode::GATEWAY_TIMEOUT,
-                "client_deadline",
+                codes::CLIENT_DEADLINE,
                 "the service did not answer in the time that the client allows",
             ),
-            UpstreamError::BodyTimeout => return FramingError::TIMEOUT.into(),
+            UpstreamError::BodyTimeout => return EdgeError::framing(codes::REQUEST_TIMEOUT),
             UpstreamError::BodyTooLong => return BODY_TOO_LONG,
-            UpstreamError::BodyAborted => {
-                // Error: The request body is incomplete or not valid HTTP.
-                (StatusCode::BAD_REQUEST, "body", "the request body is not valid HTTP")
-            }
+            UpstreamError::BodyAborted => (codes::BODY, "the request body is not valid HTTP"),
         };
-        Self::new(status, reason, message)
+        Self::new(code, message)
     }
 }

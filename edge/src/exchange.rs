@@ -12,10 +12,11 @@ use bytes::Bytes;
 use http::header::{HeaderName, HeaderValue, ORIGIN};
 use http::request::Parts;
 use http::uri::PathAndQuery;
-use http::{HeaderMap, Method, Request, Response, StatusCode, Version};
+use http::{HeaderMap, Method, Request, Response, Version};
 use http_body::Body as _;
 use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
+use tollgate_core::error_code::ErrorCode;
 use tollgate_core::path::normalize;
 use tollgate_core::route;
 use tollgate_core::time::Clock;
@@ -23,11 +24,12 @@ use tollgate_core::time::Clock;
 use crate::access_record::{AccessRecord, RequestObserver};
 use crate::buffer::BufferBudget;
 use crate::client::Downstream;
+use crate::codes;
 use crate::connection_context::ConnectionContext;
 use crate::cors::UpstreamHeaders;
 use crate::decide::{Allowed, Decide};
 use crate::failure::EdgeError;
-use crate::framing::{ActiveRequest, FramingError};
+use crate::framing::ActiveRequest;
 use crate::grpc::{grpc_status, is_grpc};
 use crate::headers::request_id::{IdGenerator, REQUEST_ID, is_valid_id};
 use crate::headers::{hop_by_hop, rate_limit};
@@ -39,10 +41,8 @@ use crate::route_table::{Route, RouteTable};
 use crate::routing::{self, RoutedRequest};
 use crate::upstream::{Upload, Upstreams};
 
-// Error: `Connection` names a header that is not hop-by-hop.
 const PROTECTED_HEADER: EdgeError = EdgeError::new(
-    StatusCode::BAD_REQUEST,
-    "connection_header",
+    codes::CONNECTION_HEADER,
     "Connection names a header that is not for the connection alone",
 );
 
@@ -142,7 +142,7 @@ impl<D: Decide> Edge<D> {
             None => validate_headers(&head.uri, &mut head.headers, conn.head_bytes_max),
         };
         let result = match refused {
-            Some(refused) => Err(refused.into()),
+            Some(refused) => Err(EdgeError::framing(refused)),
             None => {
                 let exchange = Exchange {
                     conn,
@@ -177,17 +177,13 @@ impl<D: Decide> Edge<D> {
     }
 
     /// Responds to an unparsable HTTP/2 request and reports it.
-    pub(crate) fn refuse(
-        &self,
-        refused: FramingError,
-        conn: &ConnectionContext,
-    ) -> Response<Bytes> {
+    pub(crate) fn refuse(&self, refused: ErrorCode, conn: &ConnectionContext) -> Response<Bytes> {
         let (wall, monotonic) = (self.clock.wall(), self.clock.monotonic());
         let (mut head, ()) = Request::new(()).into_parts();
         head.version = Version::HTTP_2;
         let id = self.ids.request_id(wall);
         let mut record = AccessRecord::new(&head, id.clone(), &conn.client, wall, monotonic);
-        let failure = EdgeError::from(refused);
+        let failure = EdgeError::framing(refused);
         (record.reason, record.status, record.is_complete) = (failure.reason, failure.status, true);
         record.refused_head = Some(Box::default());
         self.observer.on_complete(&record);
@@ -278,7 +274,7 @@ pub(crate) fn error_response(
     // The framing layer may have refused the body meanwhile.
     let refused = active.and_then(ActiveRequest::refused);
     let failure = match refused {
-        Some(refused) => EdgeError { headers: failure.headers, ..refused.into() },
+        Some(refused) => EdgeError { headers: failure.headers, ..EdgeError::framing(refused) },
         None => failure,
     };
     record.reason = failure.reason;

@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, RETRY_AFTER};
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
+use tollgate_core::error_code::ErrorCode;
 
-use crate::framing::FramingError;
+use crate::codes;
 use crate::grpc::{GRPC, GRPC_MESSAGE, GRPC_STATUS};
 
 /// An error that the edge answers with a local reply.
@@ -22,12 +23,19 @@ pub(crate) struct EdgeError {
 }
 
 impl EdgeError {
-    pub(crate) const fn new(
-        status: StatusCode,
-        reason: &'static str,
-        message: &'static str,
-    ) -> Self {
-        Self { status, reason, message, headers: None, retry_after: None }
+    pub(crate) const fn new(code: ErrorCode, message: &'static str) -> Self {
+        Self {
+            status: status(code),
+            reason: code.name(),
+            message,
+            headers: None,
+            retry_after: None,
+        }
+    }
+
+    /// The error for a request that the framing layer refuses.
+    pub(crate) const fn framing(code: ErrorCode) -> Self {
+        Self::new(code, "the request is not valid HTTP, or exceeds a bound")
     }
 
     pub(crate) fn headers_mut(&mut self) -> &mut HeaderMap {
@@ -65,33 +73,18 @@ impl EdgeError {
         let mut response = self.response(Bytes::new());
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(GRPC));
-        headers.insert(GRPC_STATUS, self.grpc_status().into());
+        headers.insert(GRPC_STATUS, codes::grpc_code(self.status.as_u16()).into());
         headers.insert(GRPC_MESSAGE, HeaderValue::from_static(self.reason));
         response
     }
+}
 
-    /// Follows gRPC's mapping of HTTP statuses where it applies.
-    fn grpc_status(&self) -> u16 {
-        match self.status.as_u16() {
-            404 | 405 => 12,
-            413 | 414 | 431 => 8,
-            502 | 503 => 14,
-            504 => 4,
-            _ => 13,
-        }
+pub(crate) const fn status(code: ErrorCode) -> StatusCode {
+    match StatusCode::from_u16(code.status()) {
+        Ok(status) => status,
+        Err(_) => StatusCode::INTERNAL_SERVER_ERROR,
     }
 }
 
-impl From<FramingError> for EdgeError {
-    fn from(FramingError { status, reason }: FramingError) -> Self {
-        let status = StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_REQUEST);
-        Self::new(status, reason, "the request is not valid HTTP, or exceeds a bound")
-    }
-}
-
-// Error: The request body exceeds the route's `body_bytes_max` or `request_body.bytes_max`.
-pub(crate) const BODY_TOO_LONG: EdgeError = EdgeError::new(
-    StatusCode::PAYLOAD_TOO_LARGE,
-    "body_too_long",
-    "the body is longer than its route allows",
-);
+pub(crate) const BODY_TOO_LONG: EdgeError =
+    EdgeError::new(codes::BODY_TOO_LONG, "the body is longer than its route allows");

@@ -25,6 +25,7 @@ use tollgate_runtime::time_slice::Owner;
 
 use crate::connection_context::ConnectionContext;
 use crate::decide::Decide;
+use crate::events::{self, log};
 use crate::exchange::Edge;
 use crate::framing::{Recipient, RefusalStream, StreamIds};
 use crate::response::ResponseBody;
@@ -183,8 +184,7 @@ impl WriteProgress {
             self.bytes.set(if self.pending.get() == 0 { usize::MAX } else { 0 });
             sleep(max).await;
             if self.bytes.get() < PROGRESS_MIN {
-                // Event: The edge closed an HTTP/2 connection whose client read too slowly.
-                tracing::debug!(event = "client_stalled", listener = "edge");
+                log!(events::CLIENT_STALLED, listener = "edge");
                 return;
             }
         }

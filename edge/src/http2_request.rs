@@ -11,8 +11,10 @@ use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
+use tollgate_core::error_code::ErrorCode;
 
-use crate::framing::{FramingError, HEADERS_MAX};
+use crate::codes;
+use crate::framing::HEADERS_MAX;
 
 /// What a header counts for beside its name and its value (RFC 9113 §6.5.2).
 const HEADER_BYTES: usize = 32;
@@ -27,7 +29,7 @@ pub(crate) fn validate_headers(
     uri: &Uri,
     headers: &mut HeaderMap,
     head_bytes_max: usize,
-) -> Option<FramingError> {
+) -> Option<ErrorCode> {
     let target = uri.path_and_query().map_or(0, |target| target.as_str().len());
     let (mut bytes, mut has_underscore) = (target, false);
     for (name, value) in &*headers {
@@ -35,7 +37,7 @@ pub(crate) fn validate_headers(
         has_underscore |= name.as_str().contains('_');
     }
     if target > head_bytes_max {
-        return Some(FramingError::TARGET);
+        return Some(codes::TARGET_TOO_LONG);
     }
     // RFC 9113 §8.2.3: split cookie fields must be joined for HTTP/1.
     let cookies: Vec<_> = headers.get_all(COOKIE).iter().map(HeaderValue::as_bytes).collect();
@@ -45,9 +47,9 @@ pub(crate) fn validate_headers(
         headers.insert(COOKIE, all);
     }
     if headers.len() > HEADERS_MAX || bytes > head_bytes_max {
-        return Some(FramingError::HEADERS);
+        return Some(codes::HEADERS_TOO_LARGE);
     }
-    has_underscore.then_some(FramingError::malformed("underscore"))
+    has_underscore.then_some(codes::UNDERSCORE)
 }
 
 /// Briefly drains unused HTTP/2 request bodies: some clients lose the response if their stream is

@@ -4,11 +4,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use http::header::{ALLOW, HOST};
-use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, Version};
+use http::{HeaderMap, HeaderValue, Method, Uri, Version};
 use tollgate_core::path::{NormalizedPath, PathError};
 use tollgate_core::route::Match;
 
 use crate::client::Downstream;
+use crate::codes;
 use crate::failure::EdgeError;
 use crate::header_value::value;
 use crate::proxies::ClientSource;
@@ -33,20 +34,14 @@ pub(crate) struct RequestContext<'a> {
     pub(crate) id: &'a HeaderValue,
 }
 
-// Error: The request's host is missing, invalid or repeated, or differs from the host in the
-// target.
 pub(crate) const NO_HOST: EdgeError =
-    EdgeError::new(StatusCode::BAD_REQUEST, "host", "the request names no host, or several");
+    EdgeError::new(codes::HOST, "the request names no host, or several");
 
-// Error: No route matches, or the route has no action for the edge, such as `upstream`.
-pub(crate) const NO_ROUTE: EdgeError =
-    EdgeError::new(StatusCode::NOT_FOUND, "no_route", "there is nothing here");
+pub(crate) const NO_ROUTE: EdgeError = EdgeError::new(codes::NO_ROUTE, "there is nothing here");
 
 pub(crate) fn method_not_allowed(allow: &str) -> EdgeError {
     let message = "the route has no such method";
-    // Error: The method is `CONNECT` or `TRACE`, or a route matches only with another method.
-    // `Allow` lists the methods.
-    let mut error = EdgeError::new(StatusCode::METHOD_NOT_ALLOWED, "method", message);
+    let mut error = EdgeError::new(codes::METHOD, message);
     error.headers_mut().insert(ALLOW, value(allow));
     error
 }
@@ -59,7 +54,7 @@ pub(crate) fn ambiguous_path(ambiguous: PathError) -> EdgeError {
         }
         _ => "the path can be read in several ways",
     };
-    EdgeError::new(StatusCode::BAD_REQUEST, ambiguous.reason(), message)
+    EdgeError::new(ambiguous.error_code(), message)
 }
 
 /// The request's authority. One in the target takes precedence over `Host` and must agree with it.

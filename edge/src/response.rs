@@ -7,20 +7,19 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use http::header::CONTENT_LENGTH;
-use http::{Method, Response, StatusCode, Version};
+use http::{Method, Response, Version};
 use http_body::{Body, Frame, SizeHint};
 use http_body_util::Full;
+use tollgate_core::path::PathError;
 use tollgate_core::time::Clock;
 
 use crate::access_record::{AccessRecord, RequestObserver};
-use crate::failure::EdgeError;
+use crate::codes;
+use crate::failure::{self, EdgeError};
 use crate::framing::ActiveRequest;
 use crate::grpc::grpc_status;
 use crate::headers::hop_by_hop;
 use crate::upstream::{BodyError, BreakerPermit, RouteCircuit, Upload, UpstreamBody, cause};
-
-/// The logged status of a request cancelled before its response, as in nginx.
-const CANCELLED: u16 = 499;
 
 /// A response body.
 pub(crate) struct ResponseBody {
@@ -179,10 +178,8 @@ impl Drop for RecordGuard {
     fn drop(&mut self) {
         let Self { record, upload, has_response, observer, clock } = self;
         if !*has_response {
-            record.status = StatusCode::from_u16(CANCELLED).unwrap_or(StatusCode::BAD_REQUEST);
-            // Error: The client or a shutdown closed the connection before the response. Appears
-            // only in the access log and metrics.
-            record.reason = "cancelled";
+            record.status = failure::status(codes::CANCELLED);
+            record.reason = codes::CANCELLED.name();
         }
         record.received = upload.as_ref().map_or(0, Upload::received);
         record.duration = clock.monotonic().since(record.started);
@@ -209,6 +206,6 @@ pub(crate) fn asterisk_form(method: &Method) -> Result<Response<ResponseBody>, E
     if method == Method::OPTIONS {
         Ok(ResponseBody::local(Response::new(Bytes::new())))
     } else {
-        Err(EdgeError::new(StatusCode::BAD_REQUEST, "not_a_path", "only OPTIONS asks for *"))
+        Err(EdgeError::new(PathError::NotAPath.error_code(), "only OPTIONS asks for *"))
     }
 }

@@ -3,7 +3,6 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use http::StatusCode;
 use percent_encoding::{
     AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode, utf8_percent_encode,
 };
@@ -11,6 +10,7 @@ use tollgate_core::path::{NormalizedPath, PathOptions, normalize};
 use tollgate_core::query::decode;
 use tollgate_core::route::PathPattern;
 
+use crate::codes;
 use crate::failure::EdgeError;
 use crate::parameter_name::{escape_semicolons, is_read_as};
 use crate::request_context::RequestContext;
@@ -179,13 +179,8 @@ pub(crate) fn rewrite_target(
 }
 
 /// The rewritten path must be unambiguous too.
-// Error: The rewritten path is ambiguous. The status is 502 if the offending value in a leg's path
-// did not come from the client.
-pub(crate) const AMBIGUOUS_TARGET: EdgeError = EdgeError::new(
-    StatusCode::BAD_REQUEST,
-    "target",
-    "what the route makes of the path can be read in several ways",
-);
+pub(crate) const AMBIGUOUS_TARGET: EdgeError =
+    EdgeError::new(codes::TARGET, "what the route makes of the path can be read in several ways");
 
 /// A query without these parameters in any spelling; `None` if nothing remains.
 fn strip_parameters(query: &str, stripped: &[String]) -> Option<String> {

@@ -11,11 +11,11 @@ use http::{HeaderMap, Method, Response, StatusCode};
 
 use crate::buffer::{BufferError, BufferedBody, Encoding, READ_TIMEOUT, decompress, gzip};
 use crate::caching;
+use crate::codes;
 use crate::decide::{Allowed, Decide};
 use crate::entity_tag;
 use crate::exchange::{Edge, Exchange, RequestParts, finalize_error};
 use crate::failure::EdgeError;
-use crate::framing::FramingError;
 use crate::grpc::is_grpc;
 use crate::response::ResponseBody;
 use crate::route_table::Forward;
@@ -106,9 +106,7 @@ impl<D: Decide> Edge<D> {
         }
         let Some(content_type) = json_request_type(&message.headers) else {
             let message = "the route takes bodies of JSON";
-            // Error: The route transforms the request body, whose `Content-Type` is not JSON
-            // or is ambiguous.
-            return Err(EdgeError::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "not_json", message));
+            return Err(EdgeError::new(codes::NOT_JSON, message));
         };
         let encoding = Encoding::from_headers(&message.headers);
         let encoding =
@@ -145,7 +143,7 @@ impl<D: Decide> Edge<D> {
             .error()
         {
             Some(failed) => failed.into(),
-            None if error == BufferError::Timeout => FramingError::TIMEOUT.into(),
+            None if error == BufferError::Timeout => EdgeError::framing(codes::REQUEST_TIMEOUT),
             None => TransformError::Buffer(error).to_request_error(),
         })
     }

@@ -52,7 +52,7 @@ pub(crate) fn view(result: &Result<RateLimitResponse, CallError>) -> View {
     };
     match result {
         Ok(response) => Ok((response.overall_code, response.statuses.iter().map(status).collect())),
-        Err(error) => Err(error.reason()),
+        Err(error) => Err(error.error_code().name()),
     }
 }
 

@@ -11,6 +11,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tollgate_core::time::{Clock, Monotonic};
 
+use crate::events::{self, log};
 use crate::snapshot::GroupRef;
 
 /// The pause before a failed write is repeated.
@@ -99,18 +100,13 @@ impl DiskHealth {
             "cannot write to the data directory; retrying until the disk is repaired or has space";
         match (result, operation) {
             (Err(error), DiskOperation::Sync) if was_healthy => {
-                // Event: Syncing a Raft log to disk failed. The node retries, and acknowledges no
-                // writes in this group meanwhile. Action: Repair the disk.
-                tracing::error!(event = "log_not_synced", group, %error, "{advice}");
+                log!(events::LOG_NOT_SYNCED, group, %error, "{advice}");
             }
             (Err(error), _) if was_healthy => {
-                // Event: Writing a Raft log failed. The node retries, and acknowledges no writes in
-                // this group meanwhile. Action: Free or repair the disk.
-                tracing::error!(event = "log_not_written", group, %error, "{advice}");
+                log!(events::LOG_NOT_WRITTEN, group, %error, "{advice}");
             }
             (Ok(()), _) if is_healthy && !was_healthy => {
-                // Event: Writes to a Raft log succeed again.
-                tracing::info!(event = "disk_recovered", group);
+                log!(events::DISK_RECOVERED, group);
             }
             _ => {}
         }

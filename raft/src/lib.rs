@@ -5,6 +5,7 @@ mod codec;
 mod disk_health;
 pub mod durable;
 mod election;
+pub mod events;
 mod executor;
 pub mod gateway;
 pub mod group;

@@ -15,6 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
 
+use crate::events::{self, log};
 use crate::log_throttle::LogThrottle;
 use crate::stream::{Peer, subscriber_prefix};
 
@@ -227,9 +228,7 @@ impl Connections {
         conn.start_drain();
         if let Some(number) = self.evicted.count() {
             let advice = "the listener is full, and this address holds more of it than others";
-            // Event: A full listener closed a connection of the busiest address.
-            // Action: Check `from`. Restrict `allow_from`, or raise `ulimit -Hn`.
-            tracing::warn!(event = "connection_evicted", number, from = %origin, "{advice}");
+            log!(events::CONNECTION_EVICTED, number, from = %origin, "{advice}");
         }
         self.has_capacity(listener)
     }

@@ -21,6 +21,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::connections::{Connection, Connections, EvictionPolicy};
 use crate::drain::DrainSignal;
+use crate::events::{self, log};
 use crate::log_throttle::LogThrottle;
 use crate::stream::{AsyncListener, Listener, Peer, StdStream, Stream};
 use crate::time_slice::{self, Owner};
@@ -176,9 +177,7 @@ impl Cores {
                 .name(format!("{}-{index}", options.name))
                 .spawn(move || {
                     if let Err(error) = runtime() {
-                        // Event: A worker thread failed to start its runtime. Action: Check
-                        // `error`. Raise `ulimit -Hn` or lower `node.workers`, then restart.
-                        tracing::error!(event = "core_failed", index, %error);
+                        log!(events::CORE_FAILED, index, %error);
                     }
                 })?;
             if ready_rx.recv().is_err() {
@@ -208,9 +207,7 @@ impl Cores {
         self.closing.cancel();
         for thread in self.threads {
             if thread.join().is_err() {
-                // Event: A listener's thread had panicked; logged at shutdown.
-                // Action: Report a bug with the panic message.
-                tracing::error!(event = "core_panicked");
+                log!(events::CORE_PANICKED);
             }
         }
     }
@@ -276,9 +273,7 @@ impl Acceptor {
                 // The peer went away, or file descriptors ran out: neither ends the listener.
                 Err(error) => {
                     if let Some(number) = self.failed.count() {
-                        // Event: Accepting a connection failed. The listener retries.
-                        // Action: If `error` reports too many open files, raise `ulimit -Hn`.
-                        tracing::warn!(event = "accept_failed", number, %error);
+                        log!(events::ACCEPT_FAILED, number, %error);
                     }
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                 }
@@ -328,9 +323,7 @@ impl Acceptor {
     /// Throttled, because refused clients can reconnect at once and would fill the log.
     fn refuse(&self, peer: Peer, reason: &str) {
         if let Some(number) = self.refused.count() {
-            // Event: A listener was full or busy, or another user connected to the admin socket.
-            // Action: Check `reason`. For a full listener, raise `ulimit -Hn` or add nodes.
-            tracing::warn!(event = "connection_refused", number, %peer, reason);
+            log!(events::CONNECTION_REFUSED, number, %peer, reason);
         }
     }
 }
@@ -378,7 +371,7 @@ async fn run_core(
     }
     connections.close();
     if tokio::time::timeout(drain_max, connections.wait()).await.is_err() {
-        tracing::warn!(event = "drain_cut_off", connections = connections.len());
+        log!(events::DRAIN_CUT_OFF, connections = connections.len());
     }
 }
 

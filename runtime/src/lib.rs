@@ -8,6 +8,8 @@ pub mod connections;
 pub mod cores;
 pub mod dns;
 pub mod drain;
+pub mod event;
+pub mod events;
 pub mod fair_queue;
 pub mod files;
 pub mod io_timeout;

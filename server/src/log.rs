@@ -69,11 +69,11 @@ mod tests {
     #[test]
     fn openraft_logs_only_group_failures() {
         let ((), lines) = capture_filtered(level_filter(LevelFilter::INFO), || {
-            tracing::error!(target: "openraft::raft::raft_inner", "raft stopped");
-            tracing::error!(target: "openraft::core::heartbeat::worker", "failed to send");
-            tracing::warn!(target: "openraft::core::raft_core", "a vote");
-            tracing::error!(target: "openraft::core::raft_core", "storage");
-            tracing::info!(event = "own");
+            tracing::event!(target: "openraft::raft::raft_inner", tracing::Level::ERROR, "raft stopped");
+            tracing::event!(target: "openraft::core::heartbeat::worker", tracing::Level::ERROR, "failed to send");
+            tracing::event!(target: "openraft::core::raft_core", tracing::Level::WARN, "a vote");
+            tracing::event!(target: "openraft::core::raft_core", tracing::Level::ERROR, "storage");
+            tracing::event!(tracing::Level::INFO, event = "own");
         });
         let mentions_storage = |line: &serde_json::Value| line.to_string().contains("storage");
         assert!(lines.len() == 2 && mentions_storage(&lines[0]), "{lines:?}");
@@ -92,7 +92,7 @@ mod tests {
         for environment in [None, Some("off"), Some("tollgate_server=error")] {
             let environment = environment.map(EnvFilter::new);
             let ((), lines) = capture_filtered(filter(LevelFilter::ERROR, environment), || {
-                tracing::warn!(event = "other");
+                tracing::event!(tracing::Level::WARN, event = "other");
                 audit::write(&refund);
             });
             assert_eq!(lines.len(), 1, "{lines:?}");

@@ -73,9 +73,9 @@ mod tests {
             ("debug,tollgate_server=warn", &["raft"]),
         ] {
             let ((), lines) = capture_filtered(super::parse(directives).unwrap(), || {
-                tracing::debug!(target: "tollgate_reload::watch", event = "reload");
-                tracing::debug!(target: "tollgate_listen::tls::cert_reload", event = "tls");
-                tracing::debug!(target: "tollgate_raft", event = "raft");
+                tracing::event!(target: "tollgate_reload::watch", tracing::Level::DEBUG, event = "reload");
+                tracing::event!(target: "tollgate_listen::tls::cert_reload", tracing::Level::DEBUG, event = "tls");
+                tracing::event!(target: "tollgate_raft", tracing::Level::DEBUG, event = "raft");
             });
             let events: Vec<_> = lines.iter().filter_map(|line| line["event"].as_str()).collect();
             assert_eq!(events, expected, "{directives}");

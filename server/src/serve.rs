@@ -15,6 +15,7 @@ use tollgate_registry::access::TokensFileError;
 use tollgate_reload::LoadedConfig;
 
 use crate::demo::Demo;
+use crate::events::{self, log};
 use crate::log;
 use crate::node::{self, Greeting};
 
@@ -166,9 +167,7 @@ fn serve_without_file(is_reference: bool) -> CliResult {
     let events = log::init(&config.telemetry);
     if let Some(why) = skip_reason {
         let then = "the variables decide; `--config` reads the file";
-        // Event: A `tollgate.yaml` exists but is ignored, and environment variables configure the
-        // node. Action: Pass `--config` to use the file.
-        tracing::warn!(event = "file_not_read", file = DEFAULT_CONFIG, why, "{then}");
+        log!(events::FILE_NOT_READ, file = DEFAULT_CONFIG, why, "{then}");
     }
     let loaded = match xds {
         Some(settings) => LoadedConfig::xds(config, settings, health),

@@ -65,8 +65,9 @@ const ALLOWED_DEPS: &[(&str, Allowed)] = &[
         "telemetry", "testing",
     ])),
     ("server", Only(&[
-        "admin", "admin-api", "cli", "cluster", "config", "core", "edge", "listen", "otlp", "edge-host",
-        "registry", "reload", "runtime", "service", "telemetry", "testing",
+        "admin", "admin-api", "auth", "cli", "cluster", "config", "core", "edge", "edge-host",
+        "listen", "otlp", "proto", "raft", "registry", "reload", "runtime", "service", "telemetry",
+        "testing",
     ])),
     ("tests", Any),
     ("benches", Any),

@@ -4,12 +4,11 @@ use anyhow::Result;
 
 use crate::process::{self, cargo};
 use crate::workspace::Workspace;
-use crate::{generated, grafana, reference};
+use crate::{generated, grafana};
 
 /// Formats last: what clippy and the generators write is not always formatted.
 pub(crate) fn run(workspace: &Workspace) -> Result<()> {
     grafana::write(&workspace.root)?;
-    reference::write(workspace)?;
     generated::code()?;
     let clippy = ["clippy", "--workspace", "--all-targets", "--fix"];
     process::run(cargo().args(clippy).args(["--allow-dirty", "--allow-staged"]))?;

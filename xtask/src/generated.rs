@@ -4,9 +4,9 @@
 
 use anyhow::Result;
 
+use crate::grafana;
 use crate::process::{self, cargo};
 use crate::workspace::Workspace;
-use crate::{grafana, reference};
 
 /// Makes the tests write instead of compare.
 const WRITE: &str = "TOLLGATE_WRITE_GENERATED";
@@ -14,7 +14,6 @@ const WRITE: &str = "TOLLGATE_WRITE_GENERATED";
 /// Writes all of them.
 pub(crate) fn all(workspace: &Workspace) -> Result<()> {
     grafana::write(&workspace.root)?;
-    reference::write(workspace)?;
     code()?;
     documents()
 }

@@ -18,7 +18,6 @@ mod help;
 mod install;
 mod notices;
 mod process;
-mod reference;
 mod released;
 mod setup;
 mod sim;

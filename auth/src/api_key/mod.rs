@@ -23,6 +23,7 @@ use tollgate_core::time::{Monotonic, Wall};
 pub use self::key::{ApiKey, CachedKey, KeySecret, KeyStatus, SECRETS_MAX};
 pub use self::pepper::{PEPPER_BYTES_MIN, PEPPERS_MAX, PepperId, Peppers, SecretHash};
 use crate::minted::MintedToken;
+use crate::reasons;
 use crate::{AuthnResult, CredentialError, Unavailable};
 
 /// Bytes of a key's text, at most. Those that are made here are shorter.
@@ -99,19 +100,15 @@ impl ApiKeys {
         let refused = |reason| AuthnResult::Invalid(CredentialError::Key(reason));
         let own = |result| KeyLookup { result, is_foreign: false };
         if text.len() > TEXT_BYTES_MAX {
-            // Error: The API key is too long.
-            return own(refused("long"));
+            return own(refused(reasons::KEY_TOO_LONG));
         }
         let minted = MintedToken::parse(text);
         if minted.is_none() && !self.store.has_imported() {
-            // Error: No API key matches, or its secret was rotated out. Check `tollgate keys list`.
-            return KeyLookup { result: refused("unknown_key"), is_foreign: true };
+            return KeyLookup { result: refused(reasons::UNKNOWN_KEY), is_foreign: true };
         }
         let started = self.store.now();
         if self.store.is_older_than(self.settings.staleness_max, started) {
-            // Error: The node's API keys are not loaded, or older than
-            // `authorization.max_staleness`. Check `tollgate cluster status`.
-            return own(AuthnResult::Unavailable(Unavailable("stale_keys")));
+            return own(AuthnResult::Unavailable(Unavailable(reasons::STALE_KEYS)));
         }
         let local = minted.and_then(|minted| self.verify_minted(minted, now));
         match local.or_else(|| self.verify_imported(text, now)) {
@@ -124,7 +121,7 @@ impl ApiKeys {
             }
             None => {
                 self.pad_refusal(started);
-                KeyLookup { result: refused("unknown_key"), is_foreign: minted.is_none() }
+                KeyLookup { result: refused(reasons::UNKNOWN_KEY), is_foreign: minted.is_none() }
             }
         }
     }
@@ -183,16 +180,11 @@ impl ApiKeys {
         let key = &entry.key;
         let refused = match key.status {
             KeyStatus::Revoked if self.settings.is_revoked_unknown => {
-                // Error: The API key is revoked, and `authorization.api_keys.revoked` is
-                // `unauthenticated`.
-                CredentialError::Key("revoked_key")
+                CredentialError::Key(reasons::REVOKED_KEY_UNAUTHENTICATED)
             }
-            // Error: The API key is revoked. Issue another with `tollgate keys create`.
-            KeyStatus::Revoked => CredentialError::Suspended("revoked_key"),
-            // Error: The API key is suspended. `tollgate keys resume` reactivates it.
-            KeyStatus::Suspended => CredentialError::Suspended("suspended_key"),
-            // Error: The API key has expired. `tollgate keys update` changes its expiry.
-            KeyStatus::Active if key.has_expired(now) => CredentialError::Key("expired_key"),
+            KeyStatus::Revoked => CredentialError::Suspended(reasons::REVOKED_KEY),
+            KeyStatus::Suspended => CredentialError::Suspended(reasons::SUSPENDED_KEY),
+            KeyStatus::Active if key.has_expired(now) => CredentialError::Key(reasons::EXPIRED_KEY),
             KeyStatus::Active => {
                 return AuthnResult::Verified(entry.identity(&self.settings.provider));
             }

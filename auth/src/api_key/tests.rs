@@ -4,8 +4,10 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use parking_lot::Mutex;
+use tollgate_core::error_code::ErrorCode;
 
 use super::*;
+use crate::reasons;
 use crate::{QuotaOverride, minted};
 
 /// Simulated cost of a clock read and of a key read, in nanoseconds.
@@ -93,11 +95,11 @@ impl Fixture {
     }
 }
 
-fn refused(reason: &'static str) -> AuthnResult {
+fn refused(reason: ErrorCode) -> AuthnResult {
     AuthnResult::Invalid(CredentialError::Key(reason))
 }
 
-fn suspended(reason: &'static str) -> AuthnResult {
+fn suspended(reason: ErrorCode) -> AuthnResult {
     AuthnResult::Invalid(CredentialError::Suspended(reason))
 }
 
@@ -128,7 +130,7 @@ fn refusal_takes_constant_time() {
     let wrong = with_another_secret(&fixture.add(|_| {}));
     let nanos = |text: &str| {
         let started = fixture.store.nanos.load(Relaxed);
-        assert_eq!(fixture.verify(text), refused("unknown_key"));
+        assert_eq!(fixture.verify(text), refused(reasons::UNKNOWN_KEY));
         fixture.store.nanos.load(Relaxed) - started
     };
     let (unknown, wrong) = (nanos(&unknown), nanos(&wrong));
@@ -148,7 +150,7 @@ fn wrong_secrets_get_identical_refusals() {
     let own = [&active, &revoked, &paused, &expired].map(|text| with_another_secret(text));
     let actual: Vec<_> =
         own.iter().chain([&unknown]).map(|text| fixture.keys.identify(text, NOW)).collect();
-    let expected = KeyLookup { result: refused("unknown_key"), is_foreign: false };
+    let expected = KeyLookup { result: refused(reasons::UNKNOWN_KEY), is_foreign: false };
     assert!(actual.iter().all(|lookup| *lookup == expected), "{actual:?}");
 }
 
@@ -159,13 +161,16 @@ fn only_owner_learns_key_status() {
     let paused = fixture.add(|key| key.status = KeyStatus::Suspended);
     let expiring = fixture.add(|key| key.expires = Some(NOW.plus(Duration::from_secs(1))));
     let expired = fixture.add(|key| key.expires = Some(NOW));
-    assert_eq!(fixture.verify(&revoked), suspended("revoked_key"));
-    assert_eq!(fixture.verify(&paused), suspended("suspended_key"));
-    assert_eq!(fixture.verify(&expired), refused("expired_key"));
+    assert_eq!(fixture.verify(&revoked), suspended(reasons::REVOKED_KEY));
+    assert_eq!(fixture.verify(&paused), suspended(reasons::SUSPENDED_KEY));
+    assert_eq!(fixture.verify(&expired), refused(reasons::EXPIRED_KEY));
     assert!(matches!(fixture.verify(&expiring), AuthnResult::Verified(_)));
     let settings = ApiKeySettings { is_revoked_unknown: true, ..fixture.keys.settings.clone() };
     let strict = ApiKeys::new(settings, Arc::clone(&fixture.store) as _);
-    assert_eq!(strict.identify(&revoked, NOW).result, refused("revoked_key"));
+    assert_eq!(
+        strict.identify(&revoked, NOW).result,
+        refused(reasons::REVOKED_KEY_UNAUTHENTICATED)
+    );
 }
 
 #[test]
@@ -185,7 +190,7 @@ fn both_secrets_work_during_rotation() {
     assert!(matches!(fixture.verify(&before), AuthnResult::Verified(_)));
     assert!(matches!(fixture.verify(&after), AuthnResult::Verified(_)));
     until(&mut fixture.store.keys.lock().get_mut(&id).unwrap().secrets[1], NOW);
-    assert_eq!(fixture.verify(&before), refused("unknown_key"), "its time is over");
+    assert_eq!(fixture.verify(&before), refused(reasons::UNKNOWN_KEY), "its time is over");
     assert!(matches!(fixture.verify(&after), AuthnResult::Verified(_)));
 }
 
@@ -200,8 +205,8 @@ fn imported_key_is_found_by_hash() {
     assert!(matches!(fixture.verify("sk-1234567890"), AuthnResult::Verified(_)));
     assert!(matches!(fixture.verify(&own), AuthnResult::Verified(_)));
     let other = fixture.keys.identify("sk-1234567891", NOW);
-    assert_eq!(other, KeyLookup { result: refused("unknown_key"), is_foreign: true });
-    assert_eq!(fixture.verify(&"k".repeat(TEXT_BYTES_MAX + 1)), refused("long"));
+    assert_eq!(other, KeyLookup { result: refused(reasons::UNKNOWN_KEY), is_foreign: true });
+    assert_eq!(fixture.verify(&"k".repeat(TEXT_BYTES_MAX + 1)), refused(reasons::KEY_TOO_LONG));
 }
 
 /// A3: a node that may have missed a revocation accepts no key.
@@ -217,7 +222,7 @@ fn stale_store_reports_unavailable() {
         *fixture.store.age.lock() = age;
         let actual = fixture.verify(&text);
         assert_eq!(matches!(actual, AuthnResult::Verified(_)), is_fresh, "{age:?}");
-        assert_eq!(actual == AuthnResult::Unavailable(Unavailable("stale_keys")), !is_fresh);
+        assert_eq!(actual == AuthnResult::Unavailable(Unavailable(reasons::STALE_KEYS)), !is_fresh);
     }
     let settings = ApiKeySettings { staleness_max: None, ..fixture.keys.settings.clone() };
     let lenient = ApiKeys::new(settings, Arc::clone(&fixture.store) as _);

@@ -34,6 +34,7 @@ pub use self::provider::{Provider, ProviderKind};
 pub use self::route_limit::{LimitAttribute, RouteLimit, Tier};
 pub use self::rule::{RouteAccess, Rule};
 use crate::denial::{Denial, DenialKind};
+use crate::reasons;
 use crate::{
     AuthRequest, AuthnResult, Carrier, CredentialError, Identity, NormalizedTarget, Policy,
     PolicyContext, PolicyResult, jwt,
@@ -41,11 +42,6 @@ use crate::{
 
 /// The context key with which a proxy names a request's route.
 pub const ROUTE_KEY: &str = "route";
-
-/// The denial reason when a required credential is missing.
-// Error: The request has no credential that the route accepts. Check the route's `require` and the
-// provider's `from`.
-pub const NO_CREDENTIALS: &str = "nothing_shown";
 
 /// Authorizes requests under one immutable configuration.
 #[derive(Default)]
@@ -79,8 +75,7 @@ pub struct Verdict<'a> {
 impl Verdict<'_> {
     #[inline]
     fn undecided() -> Self {
-        // Error: The evaluation ended without a result. Report a bug.
-        let outcome = Err(Denial::new(DenialKind::Internal, "not_judged"));
+        let outcome = Err(Denial::new(reasons::NOT_JUDGED));
         Self { route: None, identity: None, shadow: None, outcome }
     }
 }
@@ -171,8 +166,10 @@ impl Authorizer {
         verdict.identity = Some(Arc::clone(&identity));
         if !rule.scopes.iter().all(|scope| identity.scopes.contains(scope)) {
             let challenges = rule.scope_challenges();
-            // Error: The credential lacks one of the route's `scopes`.
-            return Err(Denial { challenges, ..Denial::new(DenialKind::Scope, "scope") });
+            return Err(Denial {
+                challenges,
+                ..Denial::with_kind(DenialKind::Scope, reasons::SCOPE)
+            });
         }
         let context = PolicyContext {
             request,
@@ -186,9 +183,8 @@ impl Authorizer {
         verdict.shadow = rule.shadow.as_ref().map(evaluate);
         match rule.allow.as_ref().map_or(PolicyResult::Allow, evaluate) {
             PolicyResult::Allow => {}
-            // Error: The route's `allow` policy evaluated to false.
-            PolicyResult::Deny => return Err(Denial::new(DenialKind::Forbidden, "policy")),
-            PolicyResult::Error(reason) => return Err(Denial::new(DenialKind::Forbidden, reason)),
+            PolicyResult::Deny => return Err(Denial::new(reasons::POLICY)),
+            PolicyResult::Error(reason) => return Err(Denial::new(reason)),
         }
         let first = rule.first.iter().find(|(_, policy)| evaluate(policy).is_allowed());
         let first = first.map(|(service, _)| service);
@@ -203,15 +199,12 @@ impl Authorizer {
         let path = normalize(request.target, self.tolerated).map_err(deny_ambiguous)?;
         if path.segments_changed {
             // The proxy would forward a different path from the one authorized.
-            // Error: The path has segments such as `..` or `//` that the proxy would forward. In
-            // Envoy, set `normalize_path` and `merge_slashes`.
-            return Err(Denial::new(DenialKind::Invalid, "not_canonical"));
+            return Err(Denial::new(reasons::NOT_CANONICAL));
         }
         let host = match request.host {
             // An HTTP/1.0 client sent no host, and the caller routed without one.
             "" if request.context.iter().any(|(key, _)| *key == ROUTE_KEY) => "".into(),
-            // Error: The request's host is missing or invalid.
-            host => route::normalize_host(host).ok_or(Denial::new(DenialKind::Invalid, "host"))?,
+            host => route::normalize_host(host).ok_or(Denial::new(reasons::HOST))?,
         };
         Ok((host, path))
     }
@@ -254,8 +247,7 @@ impl Authorizer {
     ) -> Result<Vec<AuthnAttempt<'a>>, Denial> {
         let resolve = |index: &usize| {
             let own = self.providers.get(*index);
-            // Error: The route refers to a provider that does not exist. Report a bug.
-            let own = own.ok_or(Denial::new(DenialKind::Internal, "no_provider"))?;
+            let own = own.ok_or(Denial::new(reasons::NO_PROVIDER))?;
             let is_newest = std::ptr::eq(self, newer);
             Ok(if is_newest { Ok(own) } else { newer.provider(&own.name).ok_or(own) })
         };
@@ -291,8 +283,7 @@ impl Authorizer {
         let mut named = request.context.iter().filter(|(key, _)| *key == ROUTE_KEY);
         let found = match named.next() {
             // An unknown id is an operator error; do not fall back to another route.
-            // Error: The proxy named a route ID that is not in `routes`.
-            Some((_, id)) => self.by_id.get(*id).ok_or("unknown_route"),
+            Some((_, id)) => self.by_id.get(*id).ok_or(reasons::UNKNOWN_ROUTE),
             None => {
                 let query = RouteRequest {
                     host,
@@ -304,11 +295,10 @@ impl Authorizer {
                 };
                 let found =
                     self.routes.find_unambiguous(&query, readings).map_err(deny_ambiguous)?;
-                // Error: No route matches the request. Test it with `tollgate explain --url`.
-                found.map(|(_, rule)| rule).ok_or("no_route")
+                found.map(|(_, rule)| rule).ok_or(reasons::NO_ROUTE)
             }
         };
-        found.map(|rule| &**rule).map_err(|reason| Denial::new(DenialKind::NoRoute, reason))
+        found.map(|rule| &**rule).map_err(Denial::new)
     }
 
     /// Returns the identity and the credential carriers to strip.
@@ -321,8 +311,7 @@ impl Authorizer {
     ) -> Result<(Arc<Identity>, Vec<Carrier<'a>>), Denial> {
         let (requirement, providers) = match &rule.access {
             RouteAccess::Public => return Ok((Arc::clone(&self.anonymous), Vec::new())),
-            // Error: The route has `require: deny`.
-            RouteAccess::Deny => return Err(Denial::new(DenialKind::Forbidden, "route")),
+            RouteAccess::Deny => return Err(Denial::new(reasons::ROUTE)),
             RouteAccess::Required { requirement, providers, .. } => (requirement, providers),
         };
         let results = self.run_providers(providers, newer, request, now).await?;
@@ -340,10 +329,9 @@ impl Authorizer {
                 };
                 Denial::from(CredentialError::Token(jwt::JwtError::UnusableClaim(claim)))
             }
-            AuthnResult::Missing => Denial {
-                challenges: rule.challenges(None),
-                ..Denial::new(DenialKind::Unauthenticated, NO_CREDENTIALS)
-            },
+            AuthnResult::Missing => {
+                Denial { challenges: rule.challenges(None), ..Denial::new(reasons::NO_CREDENTIALS) }
+            }
             AuthnResult::Invalid(invalid) => {
                 // Where a header may carry either, text without a token's form was meant as a key.
                 let is_no_token =
@@ -364,7 +352,7 @@ impl Authorizer {
 }
 
 fn deny_ambiguous(ambiguous: PathError) -> Denial {
-    Denial::new(DenialKind::Invalid, ambiguous.reason())
+    Denial::new(ambiguous.error_code())
 }
 
 /// Evaluates a policy for every way an upstream may interpret the path.

@@ -7,6 +7,7 @@ use tollgate_core::time::Wall;
 
 use crate::api_key::KeyLookup;
 use crate::jwt::{self, Token};
+use crate::reasons;
 use crate::{
     ApiKeys, AuthRequest, AuthnOutcome, AuthnResult, Carrier, Certificates, CredentialError,
     CredentialSource, Fingerprint, TrustedProxy,
@@ -69,9 +70,8 @@ impl<'a> AuthnAttempt<'a> {
     /// Refuses any presented credential, because the provider was removed.
     pub(super) fn into_refused(mut self) -> Self {
         if self.outcome.result != AuthnResult::Missing {
-            // Error: The request was routed by an earlier configuration, whose provider has since
-            // been removed.
-            self.outcome.result = AuthnResult::Invalid(CredentialError::Refused("provider_gone"));
+            self.outcome.result =
+                AuthnResult::Invalid(CredentialError::Refused(reasons::PROVIDER_GONE));
         }
         self
     }
@@ -180,7 +180,7 @@ fn find<'a>(
         if let Some(text) = source.find(request).map_err(AuthnResult::Invalid)? {
             if found.is_some() {
                 return Err(AuthnResult::Invalid(CredentialError::Malformed(
-                    "several_credentials",
+                    reasons::SEVERAL_CREDENTIALS,
                 )));
             }
             found = Some((text, source.carrier(request)));

@@ -12,6 +12,7 @@ use super::*;
 use crate::jwks::{KeySet, KeyStore};
 use crate::jwt::test_issuer::{NOW, SigningKey, at, claims, key_set, test_settings};
 use crate::jwt::{RevocationList, Settings};
+use crate::reasons;
 use crate::{Algorithm, CertificateSettings, Certificates, CredentialSource, Headers, Requirement};
 
 /// E15: the header is ignored from untrusted peers.
@@ -65,7 +66,7 @@ async fn providers_await_keys_concurrently() {
             _: &'a str,
         ) -> BoxFuture<'a, Result<Arc<KeySet>, crate::Unavailable>> {
             let wait = tokio::time::sleep(Duration::from_millis(80)); // tidy: virtual time
-            wait.map(|()| Err(crate::Unavailable("keys_not_refreshed"))).boxed()
+            wait.map(|()| Err(crate::Unavailable(reasons::KEYS_NOT_REFRESHED))).boxed()
         }
     }
 

@@ -179,7 +179,7 @@ fn invalid_credential_is_never_anonymous() {
     assert_eq!(fixture.status("/optional", &stranger), (401, "unknown_issuer"));
     assert_eq!(fixture.status("/optional", "Bearer nonsense"), (401, "form"));
     assert_eq!(fixture.status("/optional", "Bearer"), (200, ""));
-    assert_eq!(fixture.status("/corp", "Bearer"), (401, NO_CREDENTIALS));
+    assert_eq!(fixture.status("/corp", "Bearer"), (401, "nothing_shown"));
     assert_eq!(fixture.status("/optional", "Bearer a,Bearer b"), (400, "several_credentials"));
 }
 

@@ -18,6 +18,7 @@ pub use self::fingerprint::Fingerprint;
 use self::trusted_name::TrustedName;
 pub use self::trusted_name::TrustedNameError;
 pub use self::xfcc::{XfccElement, XfccKey};
+use crate::reasons;
 use crate::{AuthRequest, AuthnResult, CredentialError, Headers, Identity};
 
 /// Bytes of the name that a certificate is for: no SPIFFE ID is longer.
@@ -187,17 +188,14 @@ impl Certificates {
 
     fn identity_for(&self, name: &str) -> Result<Identity, CredentialError> {
         if name.len() > NAME_BYTES_MAX {
-            // Error: The client certificate's name is too long.
-            return Err(CredentialError::Malformed("certificate_name_too_long"));
+            return Err(CredentialError::Malformed(reasons::CERTIFICATE_NAME_TOO_LONG));
         }
         // Some libraries end a name at its NUL, others do not: `admin\0.example.com`.
         if name.bytes().any(|byte| byte.is_ascii_control()) {
-            // Error: The client certificate's name has a control character.
-            return Err(CredentialError::Malformed("certificate_name_control"));
+            return Err(CredentialError::Malformed(reasons::CERTIFICATE_NAME_CONTROL));
         }
         let rest = self.trusted.iter().find_map(|trusted| trusted.rest(name));
-        // Error: The client certificate's name matches nothing in the provider's `trust`.
-        let rest = rest.ok_or(CredentialError::Refused("certificate_not_trusted"))?;
+        let rest = rest.ok_or(CredentialError::Refused(reasons::CERTIFICATE_NOT_TRUSTED))?;
         let part = |part| match part {
             NamePart::Nothing => None,
             NamePart::Whole => Some(name.into()),
@@ -218,17 +216,14 @@ fn client_cert_header<'a>(headers: &Headers<'a>) -> Result<Option<&'a str>, Cred
     let mut lines = headers.all(CLIENT_CERT);
     let Some(line) = lines.next() else { return Ok(None) };
     if lines.next().is_some() {
-        // Error: The request has several `Client-Cert` headers.
-        return Err(CredentialError::Malformed("certificate_repeated"));
+        return Err(CredentialError::Malformed(reasons::CERTIFICATE_REPEATED));
     }
     Ok(Some(header_text(line)?).filter(|text| !matches!(text.trim(), "" | "::")))
 }
 
 fn header_text(line: &[u8]) -> Result<&str, CredentialError> {
     if line.len() > HEADER_BYTES_MAX {
-        // Error: The header with the client certificate is too long.
-        return Err(CredentialError::Malformed("certificate_too_long"));
+        return Err(CredentialError::Malformed(reasons::CERTIFICATE_TOO_LONG));
     }
-    // Error: The header with the client certificate is not UTF-8.
-    str::from_utf8(line).map_err(|_| CredentialError::Malformed("certificate_not_utf8"))
+    str::from_utf8(line).map_err(|_| CredentialError::Malformed(reasons::CERTIFICATE_NOT_UTF8))
 }

@@ -10,12 +10,12 @@ use std::borrow::Cow;
 use std::fmt;
 
 use crate::CredentialError;
+use crate::reasons;
 
 /// Maximum pairs in one element; more is malformed.
 const PAIRS_MAX: usize = 128;
 
-// Error: `X-Forwarded-Client-Cert` is malformed.
-const MALFORMED: CredentialError = CredentialError::Malformed("certificate_xfcc");
+const MALFORMED: CredentialError = CredentialError::Malformed(reasons::CERTIFICATE_XFCC);
 
 /// One proxy's description of its client's certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -6,109 +6,82 @@ use std::sync::Arc;
 
 use crate::UnusableClaim;
 
-/// Why a token is invalid. Displays as a reason code for logs and metrics; [`Self::detail`] has
-/// more for operators. Neither contains token data except claim names.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum JwtError {
-    /// The JWT exceeds 16 KiB.
-    TooLong,
-    /// The credential is not a JWT: it does not have three segments.
-    Malformed,
-    /// The JWT is encrypted (RFC 7516 §7.1), which is not supported.
-    Encrypted,
-    /// A segment of the JWT is not canonical base64url (RFC 7515 §2).
-    Encoding,
-    /// A segment of the JWT is not a JSON object.
-    Json,
-    /// A claim or header parameter of the JWT has the wrong type or is out of range.
-    Member(Arc<str>),
-    /// An object in the JWT has a duplicate member.
-    DuplicateMember,
-    /// The JWT's JSON is nested too deeply.
-    TooDeep,
-    /// The JWT has too many members or elements.
-    TooLarge,
-    /// The JWT's `alg` is not in `algorithms`.
-    Algorithm,
-    /// The JWT's header uses an unsupported extension, such as `crit`, `b64` or `zip`.
-    Extension,
-    /// The JWT's `typ` is not in `types`.
-    Type,
-    /// The JWT has no `typ`, and `require_type` is true.
-    Untyped,
-    /// A claim that the provider requires is missing or empty. See `require`.
-    Missing(Arc<str>),
-    /// The JWT's `iss` is missing or not a string.
-    Issuer,
-    /// The JWT's `iss` is not the `issuer` of any provider that the route accepts.
-    UnknownIssuer,
-    /// The JWT's tenant claim does not match its `iss` or is not in `tenants`.
-    Tenant(Arc<str>),
-    /// The JWT's `aud` has none of `audiences`.
-    Audience,
-    /// The JWT's `aud` is the client itself, as in an ID token. Send an access token, or list the
-    /// client in `audiences`.
-    IdToken,
-    /// The JWT's client is not in `clients`.
-    Client(&'static str),
-    /// `clients` is set, and the JWT has no `client_id`, `azp`, `cid` or `appid`.
-    NoClient,
-    /// The JWT's `exp` has passed by more than `leeway`.
-    Expired,
-    /// The JWT's `nbf` or `iat` is more than `leeway` in the future. Check the clocks.
-    NotYetValid,
-    /// The time from the JWT's `iat` to its `exp` exceeds `max_lifetime`.
-    Lifetime,
-    /// The JWT is revoked. See `tollgate revocations list` and `authorization.revoked`.
-    Revoked,
-    /// The provider's JWKS has no key for the JWT's `kid` and `alg`.
-    UnknownKey,
-    /// The JWT's signature does not match any key of the provider.
-    Signature,
-    /// The JWT's `cnf` has a binding that Tollgate cannot verify, such as DPoP's `jkt`. See
-    /// `token_binding`.
-    UnsupportedBinding,
-    /// The JWT is bound to a client certificate, and the request has none.
-    NoCertificate,
-    /// The JWT is bound to another client certificate than the request's.
-    OtherCertificate,
-    /// A limit of the route depends on a claim whose value is unusable, such as an object.
-    UnusableClaim(Arc<UnusableClaim>),
+tollgate_core::declare_errors! {
+    /// Why a token is invalid. Displays as a reason code for logs and metrics; [`Self::detail`] has
+    /// more for operators. Neither contains token data except claim names.
+    #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+    pub enum JwtError {
+        /// The JWT exceeds 16 KiB.
+        TooLong = 401 "long",
+        /// The credential is not a JWT: it does not have three segments.
+        Malformed = 401 "form",
+        /// The JWT is encrypted (RFC 7516 §7.1), which is not supported.
+        Encrypted = 401 "encrypted",
+        /// A segment of the JWT is not canonical base64url (RFC 7515 §2).
+        Encoding = 401 "encoding",
+        /// A segment of the JWT is not a JSON object.
+        Json = 401 "json",
+        /// A claim or header parameter of the JWT has the wrong type or is out of range.
+        Member(Arc<str>) = 401 "member",
+        /// An object in the JWT has a duplicate member.
+        DuplicateMember = 401 "repeated_member",
+        /// The JWT's JSON is nested too deeply.
+        TooDeep = 401 "deep",
+        /// The JWT has too many members or elements.
+        TooLarge = 401 "large",
+        /// The JWT's `alg` is not in `algorithms`.
+        Algorithm = 401 "algorithm",
+        /// The JWT's header uses an unsupported extension, such as `crit`, `b64` or `zip`.
+        Extension = 401 "extension",
+        /// The JWT's `typ` is not in `types`.
+        Type = 401 "type",
+        /// The JWT has no `typ`, and `require_type` is true.
+        Untyped = 401 "type",
+        /// A claim that the provider requires is missing or empty. See `require`.
+        Missing(Arc<str>) = 401 "missing_claim",
+        /// The JWT's `iss` is missing or not a string.
+        Issuer = 401 "issuer",
+        /// The JWT's `iss` is not the `issuer` of any provider that the route accepts.
+        UnknownIssuer = 401 "unknown_issuer",
+        /// The JWT's tenant claim does not match its `iss` or is not in `tenants`.
+        Tenant(Arc<str>) = 401 "tenant",
+        /// The JWT's `aud` has none of `audiences`.
+        Audience = 401 "audience",
+        /// The JWT's `aud` is the client itself, as in an ID token. Send an access token, or list
+        /// the client in `audiences`.
+        IdToken = 401 "audience",
+        /// The JWT's client is not in `clients`.
+        Client(&'static str) = 401 "client",
+        /// `clients` is set, and the JWT has no `client_id`, `azp`, `cid` or `appid`.
+        NoClient = 401 "missing_claim",
+        /// The JWT's `exp` has passed by more than `leeway`.
+        Expired = 401 "expired",
+        /// The JWT's `nbf` or `iat` is more than `leeway` in the future. Check the clocks.
+        NotYetValid = 401 "early",
+        /// The time from the JWT's `iat` to its `exp` exceeds `max_lifetime`.
+        Lifetime = 401 "lifetime",
+        /// The JWT is revoked. See `tollgate revocations list` and `authorization.revoked`.
+        Revoked = 401 "revoked",
+        /// The provider's JWKS has no key for the JWT's `kid` and `alg`.
+        UnknownKey = 401 "unknown_key",
+        /// The JWT's signature does not match any key of the provider.
+        Signature = 401 "signature",
+        /// The JWT's `cnf` has a binding that Tollgate cannot verify, such as DPoP's `jkt`. See
+        /// `token_binding`.
+        UnsupportedBinding = 401 "unsupported_binding",
+        /// The JWT is bound to a client certificate, and the request has none.
+        NoCertificate = 401 "binding_without_certificate",
+        /// The JWT is bound to another client certificate than the request's.
+        OtherCertificate = 401 "binding_mismatch",
+        /// A limit of the route depends on a claim whose value is unusable, such as an object.
+        UnusableClaim(Arc<UnusableClaim>) = 401 "unusable_claim",
+    }
 }
 
 impl JwtError {
     /// The reason code for logs and metrics.
     pub const fn reason(&self) -> &'static str {
-        match self {
-            Self::TooLong => "long",
-            Self::Malformed => "form",
-            Self::Encrypted => "encrypted",
-            Self::Encoding => "encoding",
-            Self::Json => "json",
-            Self::Member(_) => "member",
-            Self::DuplicateMember => "repeated_member",
-            Self::TooDeep => "deep",
-            Self::TooLarge => "large",
-            Self::Algorithm => "algorithm",
-            Self::Extension => "extension",
-            Self::Type | Self::Untyped => "type",
-            Self::Missing(_) | Self::NoClient => "missing_claim",
-            Self::Issuer => "issuer",
-            Self::UnknownIssuer => "unknown_issuer",
-            Self::Tenant(_) => "tenant",
-            Self::Audience | Self::IdToken => "audience",
-            Self::Client(_) => "client",
-            Self::Expired => "expired",
-            Self::NotYetValid => "early",
-            Self::Lifetime => "lifetime",
-            Self::Revoked => "revoked",
-            Self::UnknownKey => "unknown_key",
-            Self::Signature => "signature",
-            Self::UnsupportedBinding => "unsupported_binding",
-            Self::NoCertificate => "binding_without_certificate",
-            Self::OtherCertificate => "binding_mismatch",
-            Self::UnusableClaim(_) => "unusable_claim",
-        }
+        self.error_code().name()
     }
 
     /// Explains to operators which part of the token violates which setting.

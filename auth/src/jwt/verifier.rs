@@ -10,6 +10,7 @@ use super::jws::{Jws, Signer};
 use super::{JwtError, Revocations, Settings, Token, TokenCache, VerifiedToken, strict_json};
 use crate::Unavailable;
 use crate::jwks::KeyStore;
+use crate::reasons;
 
 /// Verifies the tokens of one issuer.
 ///
@@ -72,10 +73,7 @@ impl Verifier {
     pub async fn verify(&self, token: &Token<'_>, now: Wall) -> Verification {
         let is_strict = self.settings.is_revocation_strict;
         if self.revocations.is_cut_off() || is_strict && self.revocations.is_stale() {
-            // Error: The node may have missed revocations: it was removed, or exceeds
-            // `authorization.max_staleness` with `strict_revocation`. Check
-            // `tollgate cluster status`.
-            return Unavailable("stale_revocations").into();
+            return Unavailable(reasons::STALE_REVOCATIONS).into();
         }
         let cache_key = token.digest().map(|digest| CacheKey { provider: self.id, digest });
         if let Some(cache_key) = &cache_key

@@ -105,10 +105,16 @@ fn missing_keys_report_unavailable() {
     let idp = Idp::new(&[&EC]);
     let good = EC.token(&claims());
     assert!(idp.verify(&good).is_ok());
-    let keys = std::mem::replace(&mut *idp.keys.current.lock(), Err(Unavailable("stale")));
+    let keys = std::mem::replace(
+        &mut *idp.keys.current.lock(),
+        Err(Unavailable(crate::reasons::KEYS_TOO_OLD)),
+    );
     for token in [&good, &ED.token(&claims())] {
         let outcome = idp.verify_at(token, at(NOW));
-        assert!(matches!(outcome, Verification::Unavailable(Unavailable("stale"))), "{outcome:?}");
+        assert!(
+            matches!(outcome, Verification::Unavailable(Unavailable(crate::reasons::KEYS_TOO_OLD))),
+            "{outcome:?}"
+        );
     }
     let expired = EC.token(&with(&claims(), "exp", json!(1)));
     assert_eq!(idp.verify(&expired).unwrap_err(), JwtError::Expired, "no key changes that");

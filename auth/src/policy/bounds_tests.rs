@@ -8,6 +8,7 @@ use serde_json::json;
 
 use super::policy_tests::{compile_error, evaluate_with, request, sample_identity};
 use super::*;
+use crate::reasons;
 use crate::{AuthRequest, Identity};
 
 /// The stack size of a runtime worker.
@@ -91,10 +92,14 @@ fn costly_loops_are_aborted() {
         (
             "!claims.a.exists(a, claims.b.exists(b, a + b == 'x'))",
             1_000,
-            PolicyResult::Error("too_costly"),
+            PolicyResult::Error(reasons::POLICY_TOO_COSTLY),
         ),
-        ("!claims.a.exists(a, a == 'x')", 50_000, PolicyResult::Error("too_costly")),
-        ("claims.a.exists(a, a == 'group-0') || true", 50_000, PolicyResult::Error("too_costly")),
+        ("!claims.a.exists(a, a == 'x')", 50_000, PolicyResult::Error(reasons::POLICY_TOO_COSTLY)),
+        (
+            "claims.a.exists(a, a == 'group-0') || true",
+            50_000,
+            PolicyResult::Error(reasons::POLICY_TOO_COSTLY),
+        ),
     ] {
         let policy = Policy::compile(source).unwrap();
         assert_eq!(evaluate_with(&policy, &request(), &many(count)), expected, "{source} {count}");
@@ -103,7 +108,10 @@ fn costly_loops_are_aborted() {
     assert!(compile_error(nested).contains("more than 2 loops"));
     let growing = "[claims.a, claims.a].exists(a, [a + a, a + a].exists(b, (b + b).size() == 1))";
     let policy = Policy::compile(growing).unwrap();
-    assert_eq!(evaluate_with(&policy, &request(), &many(8_000)), PolicyResult::Error("too_costly"));
+    assert_eq!(
+        evaluate_with(&policy, &request(), &many(8_000)),
+        PolicyResult::Error(reasons::POLICY_TOO_COSTLY)
+    );
 }
 
 /// P1: time that is linear in the text, also for patterns that are exponential elsewhere.

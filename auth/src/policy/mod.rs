@@ -27,12 +27,14 @@ use std::sync::Arc;
 use cel::common::types::CelBool;
 use cel::common::value::Val;
 use cel::{ExecutionError, Value};
+use tollgate_core::error_code::ErrorCode;
 
 use self::binding::BoundExpr;
 use self::cel_env::CEL_ENV;
 pub use self::context::PolicyContext;
 pub use self::error::PolicyError;
 use self::variables::Variables;
+use crate::reasons;
 
 /// A compiled policy expression.
 pub struct Policy {
@@ -49,7 +51,7 @@ pub enum PolicyResult {
     Deny,
     /// Evaluation failed, which denies. The reason is for logs and metrics: `missing` (a variable,
     /// claim or element that is not there), `type`, `not_bool`, `too_costly`, or `failed`.
-    Error(&'static str),
+    Error(ErrorCode),
 }
 
 impl PolicyResult {
@@ -91,8 +93,7 @@ impl Policy {
             Ok(value) => match value.downcast_ref::<CelBool>() {
                 Some(allowed) if **allowed => PolicyResult::Allow,
                 Some(_) => PolicyResult::Deny,
-                // Error: The `allow` policy returned a value that is not a boolean.
-                None => PolicyResult::Error("not_bool"),
+                None => PolicyResult::Error(reasons::POLICY_NOT_BOOL),
             },
             Err(error) => PolicyResult::Error(error.reason()),
         })
@@ -127,14 +128,9 @@ impl fmt::Debug for Policy {
 
 /// Why evaluation failed.
 enum EvalError {
-    /// The `allow` policy read a claim, header or element that the request lacks. Test for it
-    /// first, for example with `has()`.
     Missing,
-    /// The `allow` policy applied an operation to values of the wrong type.
     Type(ExecutionError),
-    /// The `allow` policy exceeded its evaluation budget, for example on a long list.
     TooCostly,
-    /// The `allow` policy failed in another way, such as a division by zero.
     Failed,
 }
 
@@ -153,12 +149,12 @@ impl EvalError {
         }
     }
 
-    const fn reason(&self) -> &'static str {
+    const fn reason(&self) -> ErrorCode {
         match self {
-            Self::Missing => "missing",
-            Self::Type(_) => "type",
-            Self::TooCostly => "too_costly",
-            Self::Failed => "failed",
+            Self::Missing => reasons::POLICY_MISSING,
+            Self::Type(_) => reasons::POLICY_TYPE,
+            Self::TooCostly => reasons::POLICY_TOO_COSTLY,
+            Self::Failed => reasons::POLICY_FAILED,
         }
     }
 }

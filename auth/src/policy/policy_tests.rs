@@ -8,6 +8,7 @@ use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 
 use super::variables::ROOTS;
 use super::*;
+use crate::reasons;
 use crate::{AuthRequest, Headers, Identity};
 
 pub(super) fn request() -> AuthRequest<'static> {
@@ -89,7 +90,10 @@ fn claims_of_every_type_are_readable() {
     ] {
         assert_eq!(evaluate(source), PolicyResult::Allow, "{source}");
     }
-    assert_eq!(evaluate("!('banned' in identity.roles)"), PolicyResult::Error("missing"));
+    assert_eq!(
+        evaluate("!('banned' in identity.roles)"),
+        PolicyResult::Error(reasons::POLICY_MISSING)
+    );
 }
 
 #[test]
@@ -137,7 +141,10 @@ fn all_header_values_are_visible() {
         ("request.headers.accept[0] == 'text/html, text/plain'", PolicyResult::Allow),
         ("request.headers['x-bytes'][0].startsWith('a')", PolicyResult::Allow),
         ("request.headers.exists(name, name == 'x-role')", PolicyResult::Allow),
-        ("request.headers['x-absent'].exists(r, true)", PolicyResult::Error("missing")),
+        (
+            "request.headers['x-absent'].exists(r, true)",
+            PolicyResult::Error(reasons::POLICY_MISSING),
+        ),
     ] {
         assert_eq!(evaluate(source), expected, "{source}");
     }
@@ -166,7 +173,8 @@ fn evaluation_error_denies_request() {
         ("claims.nobody == 'x' || claims.sub == 'bob'", "missing"),
     ] {
         let result = evaluate(source);
-        assert_eq!(result, PolicyResult::Error(expected), "{source}");
+        let PolicyResult::Error(reason) = result else { panic!("{source}: {result:?}") };
+        assert_eq!(reason.name(), expected, "{source}");
         assert!(!result.is_allowed());
     }
     assert_eq!(evaluate("claims.nobody == 'x' || claims.sub == 'ann'"), PolicyResult::Allow);

@@ -22,6 +22,7 @@ pub use self::header_name::HeaderError;
 pub use self::injection::{HeaderSource, Injection};
 pub use self::reserved::ReservedHeaders;
 use self::reserved::{folded, spellings};
+use crate::events::{self, log};
 use crate::{Headers, Identity};
 
 /// Headers that one route sets.
@@ -145,11 +146,8 @@ impl HeaderPolicy {
     fn log_too_long(&self, header: &str, bytes: usize) {
         let bit = 1 << self.names().position(|name| name == header).unwrap_or_default();
         if self.logged.fetch_or(bit, Ordering::Relaxed) & bit == 0 {
-            // Event: An identity header was omitted because its value exceeds 4096 bytes. Logged
-            // once per route, header and configuration. Action: Shorten the claim, or set
-            // `forward: true` and read the JWT in the upstream.
-            tracing::warn!(
-                event = "identity_header_too_long",
+            log!(
+                events::IDENTITY_HEADER_TOO_LONG,
                 header,
                 bytes,
                 bytes_max = Self::VALUE_BYTES_MAX,

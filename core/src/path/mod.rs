@@ -51,52 +51,42 @@ pub struct NormalizedPath<'a> {
     tolerated: Option<PathOptions>,
 }
 
-/// Why a path is ambiguous.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PathError {
-    /// The request target does not start with `/`. Only `OPTIONS` may use `*`.
-    NotAPath,
-    /// The path has a `%` without two hexadecimal digits.
-    Encoding,
-    /// The path is encoded twice, as in `%252F`. `authorization.tolerate` can allow
-    /// `double_encoding`.
-    EncodedTwice,
-    /// The path has `%2F` or `%5C`. `authorization.tolerate` can allow `encoded_slash`.
-    EncodedSlash,
-    /// The path has a backslash, which some upstreams read as a slash.
-    Backslash,
-    /// The path has `;`. `authorization.tolerate` can allow `semicolon`.
-    Semicolon,
-    /// The request target has `#`.
-    Fragment,
-    /// The path has a control character or a raw space.
-    Control,
-    /// The path has a non-ASCII byte that is not percent-encoded.
-    Unencoded,
-    /// The path has `..` after an empty segment, which resolves differently if slashes are merged
-    /// first.
-    EmptySegment,
-    /// A tolerated path matches another route, or none, when decoded again or stripped of empty
-    /// segments.
-    OtherRoute,
+crate::declare_errors! {
+    /// Why a path is ambiguous.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum PathError {
+        /// The request target does not start with `/`. Only `OPTIONS` may use `*`.
+        NotAPath = 400 "not_a_path",
+        /// The path has a `%` without two hexadecimal digits.
+        Encoding = 400 "encoding",
+        /// The path is encoded twice, as in `%252F`. `authorization.tolerate` can allow
+        /// `double_encoding`.
+        EncodedTwice = 400 "encoded_twice",
+        /// The path has `%2F` or `%5C`. `authorization.tolerate` can allow `encoded_slash`.
+        EncodedSlash = 400 "encoded_slash",
+        /// The path has a backslash, which some upstreams read as a slash.
+        Backslash = 400 "backslash",
+        /// The path has `;`. `authorization.tolerate` can allow `semicolon`.
+        Semicolon = 400 "semicolon",
+        /// The request target has `#`.
+        Fragment = 400 "fragment",
+        /// The path has a control character or a raw space.
+        Control = 400 "control_character",
+        /// The path has a non-ASCII byte that is not percent-encoded.
+        Unencoded = 400 "not_ascii",
+        /// The path has `..` after an empty segment, which resolves differently if slashes are
+        /// merged first.
+        EmptySegment = 400 "empty_segment",
+        /// A tolerated path matches another route, or none, when decoded again or stripped of empty
+        /// segments.
+        OtherRoute = 400 "other_route",
+    }
 }
 
 impl PathError {
     /// The reason code for metrics and responses; part of the API.
     pub const fn reason(self) -> &'static str {
-        match self {
-            Self::NotAPath => "not_a_path",
-            Self::Encoding => "encoding",
-            Self::EncodedTwice => "encoded_twice",
-            Self::EncodedSlash => "encoded_slash",
-            Self::Backslash => "backslash",
-            Self::Semicolon => "semicolon",
-            Self::Fragment => "fragment",
-            Self::Control => "control_character",
-            Self::Unencoded => "not_ascii",
-            Self::EmptySegment => "empty_segment",
-            Self::OtherRoute => "other_route",
-        }
+        self.error_code().name()
     }
 }
 

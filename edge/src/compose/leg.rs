@@ -15,6 +15,7 @@ use super::target::RenderError;
 use crate::Service;
 use crate::access_record::LegRecord;
 use crate::buffer::{BufferError, BufferedBody, Encoding, decompress};
+use crate::codes;
 use crate::decide::Decide;
 use crate::dispatch::Dispatch;
 use crate::exchange::Edge;
@@ -30,17 +31,10 @@ use crate::upstream::{
     AttemptLog, Call, RequestHead, TimeoutSource, Upload, UpstreamError, is_much_shorter,
 };
 
-const TIMEOUT: EdgeError = EdgeError::new(
-    StatusCode::GATEWAY_TIMEOUT,
-    "upstream_late",
-    "a service did not answer in time",
-);
+const TIMEOUT: EdgeError = EdgeError::new(codes::UPSTREAM_LATE, "a service did not answer in time");
 
-// Error: A leg's upstream returned a status that is neither a success nor an error, such as a
-// redirect.
 const UNEXPECTED_STATUS: EdgeError = EdgeError::new(
-    StatusCode::BAD_GATEWAY,
-    "answer_status",
+    codes::ANSWER_STATUS,
     "a service answered with a status that is neither a success nor an error",
 );
 
@@ -83,7 +77,7 @@ impl<D> Drop for LegGuard<'_, D> {
             sample.count(&Ending {
                 time_to_headers: self.time_to_headers,
                 duration,
-                is_complete: self.reason != "cancelled",
+                is_complete: self.reason != codes::CANCELLED.name(),
                 is_broken: [UNEXPECTED_STATUS.reason, TIMEOUT.reason].contains(&self.reason),
                 grpc_status: None,
                 attempts: count,
@@ -115,7 +109,7 @@ impl<D: Decide> Edge<D> {
             leg,
             attempts: AttemptLog::new(state.trace.clone()),
             status: None,
-            reason: "cancelled",
+            reason: codes::CANCELLED.name(),
             breaker: None,
             service: &leg.forward.service,
             sample: None,

@@ -3,6 +3,8 @@
 use http::StatusCode;
 use tollgate_json::{BudgetError, Json, quote};
 
+use crate::codes;
+use crate::failure;
 use crate::route_table::{Composition, Leg};
 
 /// A leg's contribution to the page.
@@ -31,9 +33,8 @@ pub(crate) struct Page {
 }
 
 /// A response that cannot be inserted because another leg's array or scalar blocks its path.
-// Error: Another leg's array or scalar blocks this leg's `at`. Appears only in the composed
-// response's list of errors.
-const BLOCKED: LegFailure = LegFailure { status: StatusCode::BAD_GATEWAY, reason: "no_place" };
+const BLOCKED: LegFailure =
+    LegFailure { status: failure::status(codes::NO_PLACE), reason: codes::NO_PLACE.name() };
 
 /// The failure to report if every leg has failed: the first server error, or else the first client
 /// error.

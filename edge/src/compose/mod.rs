@@ -246,7 +246,8 @@ impl ComposeState<'_> {
     ) -> Result<(Response<ResponseBody>, bool), EdgeError> {
         let parts: Vec<_> = self.parts.iter().map(to_part).collect();
         if let Some(LegFailure { status, reason }) = total_failure(&parts) {
-            return Err(EdgeError::new(status, reason, "every upstream request has failed"));
+            let message = "every upstream request has failed";
+            return Err(EdgeError { status, reason, message, headers: None, retry_after: None });
         }
         let to_error = |to_error: TransformError| to_error.to_response_error();
         let merged =

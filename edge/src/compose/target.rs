@@ -4,6 +4,7 @@ use http::StatusCode;
 use percent_encoding::utf8_percent_encode;
 use tollgate_core::path::{PathOptions, normalize};
 
+use crate::codes;
 use crate::failure::EdgeError;
 use crate::leg_template::LegTarget;
 use crate::rewrite::{AMBIGUOUS_TARGET, ENCODED};
@@ -12,11 +13,8 @@ use crate::template::{Piece, TemplateVars, TextTemplate};
 /// The longest target that `http::Uri` holds.
 const TARGET_BYTES_MAX: usize = u16::MAX as usize - 1;
 
-// Error: A leg's request needs a value that the client did not send. A missing identity value gives
-// 403, an earlier leg's missing value 502.
 const MISSING_VALUE: EdgeError = EdgeError::new(
-    StatusCode::BAD_REQUEST,
-    "missing_value",
+    codes::MISSING_VALUE,
     "the upstream request cannot be built: a value is missing",
 );
 

@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::{Method, StatusCode};
+use http::Method;
 use proptest::prelude::*;
 use tokio::task::yield_now;
 use tollgate_core::route::PathPattern;
@@ -12,6 +12,7 @@ use tollgate_json::Pointer;
 
 use super::leg::LegOutcome;
 use super::*;
+use crate::codes;
 use crate::leg_template::LegTarget;
 use crate::transform::StatusMap;
 use crate::{BodyEdits, Forward, HeaderEdits, Service};
@@ -56,7 +57,8 @@ fn composed(legs: &[Leg], responses: &[(Option<String>, u8)]) -> Result<String, 
             for _ in 0..yields {
                 yield_now().await;
             }
-            let failed = || EdgeError::new(StatusCode::BAD_GATEWAY, "gone", "");
+            let failed =
+                || EdgeError { reason: "gone", ..EdgeError::new(codes::UPSTREAM_BROKEN, "") };
             let part =
                 |text: String| LegOutcome::Part(buffers.hold(text.into_bytes()).unwrap(), None);
             (at, response.map_or_else(|| LegOutcome::Failed(failed()), part))

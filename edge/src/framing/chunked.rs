@@ -2,7 +2,9 @@
 //!
 //! Lines must end in `\r\n`; extensions and trailers are bounded.
 
-use super::FramingError;
+use tollgate_core::error_code::ErrorCode;
+
+use crate::codes;
 
 /// Digits of a chunk's length, at most.
 const DIGITS_MAX: u32 = 15;
@@ -48,7 +50,7 @@ impl ChunkedParser {
 
     /// Returns how many bytes belong to the body: all, unless it ends or an invalid byte causes an
     /// error.
-    pub(crate) fn validate(&mut self, bytes: &[u8]) -> (usize, Result<(), FramingError>) {
+    pub(crate) fn validate(&mut self, bytes: &[u8]) -> (usize, Result<(), ErrorCode>) {
         let mut at = 0;
         while let Some(&byte) = bytes.get(at) {
             if self.state == State::Done {
@@ -73,7 +75,7 @@ impl ChunkedParser {
         (at, Ok(()))
     }
 
-    fn step(&mut self, byte: u8) -> Result<State, FramingError> {
+    fn step(&mut self, byte: u8) -> Result<State, ErrorCode> {
         match (self.state, byte) {
             (State::Size, b'0'..=b'9' | b'a'..=b'f' | b'A'..=b'F') if self.digits < DIGITS_MAX => {
                 let digit = char::from(byte).to_digit(16).unwrap_or_default();
@@ -106,8 +108,7 @@ impl ChunkedParser {
             }
             (State::TrailerEnd, b'\n') => Ok(State::TrailerStart),
             (State::LastEnd, b'\n') => Ok(State::Done),
-            // Error: The chunked encoding of the request body is invalid.
-            _ => Err(FramingError::malformed("chunk")),
+            _ => Err(codes::CHUNK),
         }
     }
 

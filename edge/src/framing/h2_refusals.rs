@@ -16,11 +16,12 @@ use std::task::{Context, Poll, ready};
 use bytes::{Bytes, BytesMut};
 use http::Response;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tollgate_core::error_code::ErrorCode;
 
-use super::FramingError;
 use super::h2_frames::{DATA, END_STREAM, HEADERS, RESET, SETTINGS, WINDOW, put_frame, put_head};
 use super::interim::poll_injected;
 use super::stream_ids::StreamIds;
+use crate::codes;
 
 /// Bytes of a frame's own head.
 const HEAD_BYTES: usize = 9;
@@ -84,7 +85,7 @@ impl FrameCursor {
     }
 }
 
-impl<S, F: FnMut(FramingError) -> Response<Bytes>> RefusalStream<S, F> {
+impl<S, F: FnMut(ErrorCode) -> Response<Bytes>> RefusalStream<S, F> {
     pub(crate) fn new(stream: S, ids: Rc<StreamIds>, refuse: F) -> Self {
         let inbound = FrameCursor { left: PREFACE_BYTES, ..FrameCursor::default() };
         let (outbound, injected) = (FrameCursor::default(), BytesMut::new());
@@ -131,7 +132,7 @@ impl<S, F: FnMut(FramingError) -> Response<Bytes>> RefusalStream<S, F> {
             if kind == HEADERS {
                 // The one answer that the library gives itself: headers far beyond their bound.
                 self.refused = stream;
-                (self.refuse)(FramingError::HEADERS);
+                (self.refuse)(codes::HEADERS_TOO_LARGE);
             } else if kind == RESET && bytes[at..].starts_with(&PROTOCOL_ERROR) {
                 return Some((at.checked_sub(HEAD_BYTES)?, stream));
             }
@@ -141,9 +142,7 @@ impl<S, F: FnMut(FramingError) -> Response<Bytes>> RefusalStream<S, F> {
 
     /// Injects the response to a malformed request.
     fn respond(&mut self, stream: u32) {
-        // Error: The HTTP/2 request is malformed. The response has no body if the client's
-        // flow-control window is closed.
-        let response = (self.refuse)(FramingError::malformed("malformed_head"));
+        let response = (self.refuse)(codes::MALFORMED_HEAD);
         self.refused = stream;
         let body = response.body();
         let fits = body.len() <= self.reserve as usize;
@@ -164,7 +163,7 @@ impl<S: AsyncWrite + Unpin, F> RefusalStream<S, F> {
 impl<S, F> AsyncRead for RefusalStream<S, F>
 where
     S: AsyncRead + Unpin,
-    F: FnMut(FramingError) -> Response<Bytes> + Unpin,
+    F: FnMut(ErrorCode) -> Response<Bytes> + Unpin,
 {
     fn poll_read(
         self: Pin<&mut Self>,
@@ -182,7 +181,7 @@ where
 impl<S, F> AsyncWrite for RefusalStream<S, F>
 where
     S: AsyncWrite + Unpin,
-    F: FnMut(FramingError) -> Response<Bytes> + Unpin,
+    F: FnMut(ErrorCode) -> Response<Bytes> + Unpin,
 {
     fn poll_write(
         self: Pin<&mut Self>,

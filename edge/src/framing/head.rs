@@ -7,9 +7,10 @@
 
 use http::Uri;
 use memchr::memchr;
+use tollgate_core::error_code::ErrorCode;
 use tollgate_core::route::normalize_host;
 
-use super::FramingError;
+use crate::codes;
 
 /// Bytes of a request's target, at most: hyper reads no longer one.
 const TARGET_BYTES_MAX: usize = u16::MAX as usize - 1;
@@ -36,13 +37,13 @@ pub(crate) enum Framing {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HeadError {
     /// It is refused.
-    Refused(FramingError),
+    Refused(ErrorCode),
     /// Its target has bytes that its client should have encoded; [`encode_target`] does.
     Unencoded,
 }
 
-impl From<FramingError> for HeadError {
-    fn from(refusal: FramingError) -> Self {
+impl From<ErrorCode> for HeadError {
+    fn from(refusal: ErrorCode) -> Self {
         Self::Refused(refusal)
     }
 }
@@ -73,8 +74,8 @@ pub(crate) fn find_end(bytes: &[u8], searched: usize) -> Option<usize> {
 }
 
 /// Why a head that has not ended within its bound is refused.
-pub(crate) fn too_long(partial: &[u8]) -> FramingError {
-    if partial.contains(&b'\n') { FramingError::HEADERS } else { FramingError::TARGET }
+pub(crate) fn too_long(partial: &[u8]) -> ErrorCode {
+    if partial.contains(&b'\n') { codes::HEADERS_TOO_LARGE } else { codes::TARGET_TOO_LONG }
 }
 
 /// Validates a complete head and returns the body framing.
@@ -83,8 +84,7 @@ pub(crate) fn too_long(partial: &[u8]) -> FramingError {
 /// [`HeadError`] if it can be read in more than one way, goes beyond a bound, or has to be encoded
 /// first.
 pub(crate) fn validate(head: &[u8]) -> Result<Framing, HeadError> {
-    // Error: A line of the request head does not end with CRLF.
-    let lines = head.strip_suffix(b"\r\n\r\n").ok_or(FramingError::malformed("line_end"))?;
+    let lines = head.strip_suffix(b"\r\n\r\n").ok_or(codes::LINE_END)?;
     let mut rest = lines;
     let first = next_line(&mut rest).unwrap_or_default();
     let is_http11 = validate_request_line(first)?;
@@ -92,23 +92,21 @@ pub(crate) fn validate(head: &[u8]) -> Result<Framing, HeadError> {
     while let Some(line) = next_line(&mut rest) {
         count += 1;
         if count > HEADERS_MAX {
-            return Err(FramingError::HEADERS.into());
+            return Err(codes::HEADERS_TOO_LARGE.into());
         }
         validate_header(line, &mut fields)?;
     }
     // HTTP/1.0 did not know it (RFC 9112 §3.2).
     let has_host = fields.hosts == 1 && !fields.has_empty_host;
     if !has_host && (is_http11 || fields.hosts > 1) {
-        return Err(FramingError::malformed("host").into());
+        return Err(codes::HOST.into());
     }
     match (fields.length, fields.codings) {
         (length, 0) => Ok(Framing::Length(length.unwrap_or(0))),
-        // Error: The request has both `Content-Length` and `Transfer-Encoding`.
-        (Some(_), _) => Err(FramingError::malformed("two_lengths").into()),
-        // Error: An HTTP/1.0 request has `Transfer-Encoding`.
-        (None, _) if !is_http11 => Err(FramingError::malformed("transfer_encoding").into()),
+        (Some(_), _) => Err(codes::TWO_LENGTHS.into()),
+        (None, _) if !is_http11 => Err(codes::TRANSFER_ENCODING.into()),
         (None, 1) if fields.is_chunked => Ok(Framing::Chunked),
-        (None, _) => Err(FramingError::CODING.into()),
+        (None, _) => Err(codes::UNSUPPORTED_CODING.into()),
     }
 }
 
@@ -152,8 +150,7 @@ fn next_line<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
 
 /// Validates the request line; returns whether it is HTTP/1.1.
 fn validate_request_line(line: &[u8]) -> Result<bool, HeadError> {
-    // Error: The request line is malformed.
-    let malformed = FramingError::malformed("request_line");
+    let malformed = codes::REQUEST_LINE;
     let mut parts = line.split(|byte| *byte == b' ');
     let (method, target, version) = (parts.next(), parts.next(), parts.next());
     let (Some(method), Some(target), Some(version), None) = (method, target, version, parts.next())
@@ -170,7 +167,7 @@ fn validate_request_line(line: &[u8]) -> Result<bool, HeadError> {
     match version {
         b"HTTP/1.1" => Ok(true),
         b"HTTP/1.0" => Ok(false),
-        _ if version.starts_with(b"HTTP/") => Err(FramingError::VERSION.into()),
+        _ if version.starts_with(b"HTTP/") => Err(codes::VERSION.into()),
         _ => Err(malformed.into()),
     }
 }
@@ -178,7 +175,7 @@ fn validate_request_line(line: &[u8]) -> Result<bool, HeadError> {
 /// Validates a target that is not a path or has uncommon bytes, by the same rules as hyper.
 #[cold]
 fn validate_unusual_target(method: &[u8], target: &[u8]) -> Result<(), HeadError> {
-    let malformed = FramingError::malformed("request_line");
+    let malformed = codes::REQUEST_LINE;
     let path_end = path_end(target);
     // Some take what stands behind a `#` for a part of the path, others leave it out. Beyond ASCII,
     // only a query has one reading: its bytes.
@@ -191,7 +188,7 @@ fn validate_unusual_target(method: &[u8], target: &[u8]) -> Result<(), HeadError
         return Err(malformed.into());
     }
     if target.len() > TARGET_BYTES_MAX {
-        return Err(FramingError::TARGET.into());
+        return Err(codes::TARGET_TOO_LONG.into());
     }
     if target.iter().enumerate().any(|(at, byte)| is_unencoded(*byte, at < path_end)) {
         return Err(HeadError::Unencoded);
@@ -218,16 +215,15 @@ const fn is_unencoded(byte: u8, is_in_path: bool) -> bool {
     }
 }
 
-fn validate_header(line: &[u8], fields: &mut FramingHeaders) -> Result<(), FramingError> {
+fn validate_header(line: &[u8], fields: &mut FramingHeaders) -> Result<(), ErrorCode> {
     // Others take `_` for `-`, and the header for one that only we may set.
     let end = line.iter().position(|byte| !TOKEN[usize::from(*byte)] || *byte == b'_');
     let (name, value) = match end.map(|end| line.split_at(end)) {
         Some((name, [b':', value @ ..])) if !name.is_empty() => (name, value),
-        _ => return Err(FramingError::malformed(name_error(line))),
+        _ => return Err(name_error(line)),
     };
     if !is_text(value) {
-        // Error: A header value has a control character.
-        return Err(FramingError::malformed("header_value"));
+        return Err(codes::HEADER_VALUE);
     }
     let value = value.trim_ascii();
     match name.len() {
@@ -236,16 +232,14 @@ fn validate_header(line: &[u8], fields: &mut FramingHeaders) -> Result<(), Frami
             fields.has_empty_host = value.is_empty();
             let is_host = str::from_utf8(value).is_ok_and(|value| normalize_host(value).is_some());
             let is_host = is_host || value.is_empty();
-            is_host.then_some(()).ok_or(FramingError::malformed("host"))
+            is_host.then_some(()).ok_or(codes::HOST)
         }
-        6 if name.eq_ignore_ascii_case(b"expect") => value
-            .eq_ignore_ascii_case(b"100-continue")
-            .then_some(())
-            .ok_or(FramingError::EXPECTATION),
+        6 if name.eq_ignore_ascii_case(b"expect") => {
+            value.eq_ignore_ascii_case(b"100-continue").then_some(()).ok_or(codes::EXPECTATION)
+        }
         14 if name.eq_ignore_ascii_case(b"content-length") => {
             let length = parse_length(value).filter(|_| fields.length.is_none());
-            // Error: `Content-Length` is repeated or is not a plain decimal number.
-            fields.length = Some(length.ok_or(FramingError::malformed("content_length"))?);
+            fields.length = Some(length.ok_or(codes::CONTENT_LENGTH)?);
             Ok(())
         }
         17 if name.eq_ignore_ascii_case(b"transfer-encoding") => {
@@ -253,7 +247,7 @@ fn validate_header(line: &[u8], fields: &mut FramingHeaders) -> Result<(), Frami
             fields.is_chunked = value.eq_ignore_ascii_case(b"chunked");
             Ok(())
         }
-        NAME_BYTES_MAX.. => Err(FramingError::HEADERS),
+        NAME_BYTES_MAX.. => Err(codes::HEADERS_TOO_LARGE),
         _ => Ok(()),
     }
 }
@@ -275,15 +269,12 @@ fn is_text(value: &[u8]) -> bool {
 }
 
 /// What is wrong with the name of a header.
-fn name_error(line: &[u8]) -> &'static str {
+fn name_error(line: &[u8]) -> ErrorCode {
     match line.split(|byte| *byte == b':').next() {
-        // Error: A header line has no colon.
-        Some(name) if name.len() == line.len() => "header",
-        // Error: A header name has an underscore, which some upstreams read as a hyphen.
-        Some(name) if is_token(name) => "underscore",
+        Some(name) if name.len() == line.len() => codes::HEADER,
+        Some(name) if is_token(name) => codes::UNDERSCORE,
         // Some parsers treat a leading space as line folding.
-        // Error: A header name is empty or has an invalid character, such as a leading space.
-        _ => "header_name",
+        _ => codes::HEADER_NAME,
     }
 }
 

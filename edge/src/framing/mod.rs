@@ -9,7 +9,6 @@
 //! after it is ever parsed as a request.
 
 mod chunked;
-mod error;
 mod h2_frames;
 mod h2_refusals;
 mod head;
@@ -27,9 +26,9 @@ use std::task::{Context, Poll, ready};
 
 use bytes::{Buf as _, BytesMut};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tollgate_core::error_code::ErrorCode;
 
 use self::chunked::ChunkedParser;
-pub(crate) use self::error::FramingError;
 pub(crate) use self::h2_refusals::RefusalStream;
 use self::head::{Framing, HeadError};
 pub(crate) use self::head::{HEADERS_MAX, find_end};
@@ -39,6 +38,7 @@ pub(crate) use self::state::{ActiveRequest, FramingState};
 pub(crate) use self::stream_ids::StreamIds;
 pub use self::timeouts::ReadTimeouts;
 pub(crate) use self::timeouts::{Phase, ReadTimer};
+use crate::codes;
 
 /// What hyper is given where a head was refused.
 const PLACEHOLDER: &[u8] = b"GET / HTTP/1.1\r\nhost: refused\r\nconnection: close\r\n\r\n";
@@ -180,7 +180,7 @@ impl<S> ValidatingStream<S> {
     }
 
     /// Stops reading after the validated bytes and gives hyper a substitute to respond to.
-    fn refuse(&mut self, refusal: FramingError) {
+    fn refuse(&mut self, refusal: ErrorCode) {
         let (substitute, head) = match &self.state {
             State::Chunks(chunks) => (chunks.poison(), None),
             _ => {
@@ -293,7 +293,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for ValidatingStream<S> {
                 this.timer.record_progress();
                 if !matches!(read, Ok(true)) && this.phase() == Some(Phase::Head) {
                     // A half-closed client can still read the response.
-                    this.refuse(FramingError::UNFINISHED);
+                    this.refuse(codes::UNFINISHED_HEAD);
                     continue;
                 }
                 if !read? || out.filled().len() > before {
@@ -306,9 +306,9 @@ impl<S: AsyncRead + Unpin> AsyncRead for ValidatingStream<S> {
                 return Poll::Pending;
             }
             match phase {
-                Some(Phase::Head) => this.refuse(FramingError::TIMEOUT),
+                Some(Phase::Head) => this.refuse(codes::REQUEST_TIMEOUT),
                 Some(Phase::Body) => {
-                    this.shared.refuse(FramingError::TIMEOUT, None);
+                    this.shared.refuse(codes::REQUEST_TIMEOUT, None);
                     return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
                 }
                 _ => return Poll::Ready(Ok(())),

@@ -3,9 +3,10 @@
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
+use tollgate_core::error_code::ErrorCode;
 use tollgate_runtime::connections::{Connection, RequestGuard};
 
-use super::{FramingError, RefusedHead};
+use super::RefusedHead;
 
 /// Per-connection state. Only one thread uses it; the atomics exist because hyper's upgrades
 /// require `Send`.
@@ -26,7 +27,7 @@ pub(crate) struct FramingState {
 struct Refusal {
     /// The request's sequence number.
     number: u64,
-    refused: FramingError,
+    refused: ErrorCode,
     /// The salvaged head; `None` if the head was valid.
     head: Option<Box<RefusedHead>>,
 }
@@ -50,7 +51,7 @@ impl FramingState {
     }
 
     /// Records the final refusal. Without a `head`, it applies to the last request's body.
-    pub(super) fn refuse(&self, refused: FramingError, head: Option<Box<RefusedHead>>) {
+    pub(super) fn refuse(&self, refused: ErrorCode, head: Option<Box<RefusedHead>>) {
         let heads = self.heads.load(Relaxed);
         let number = if head.is_some() { heads } else { heads.saturating_sub(1) };
         let _ = self.refused.set(Refusal { number, refused, head });
@@ -74,7 +75,7 @@ impl FramingState {
 
 impl ActiveRequest {
     /// Why this request was refused, as far as it was read.
-    pub(crate) fn refused(&self) -> Option<FramingError> {
+    pub(crate) fn refused(&self) -> Option<ErrorCode> {
         self.refusal().map(|refusal| refusal.refused)
     }
 

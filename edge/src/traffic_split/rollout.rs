@@ -13,6 +13,8 @@ use tollgate_core::traffic::{
     ClientId, EmergencyBrake, IntervalStats, Observation, RequestResult, Tally, Weight,
 };
 
+use crate::events::{self, log};
+
 /// The low bits of a packed directive: the weight and the early access flag.
 const EPOCH_SHIFT: u32 = 16;
 const FIRST: u64 = 1 << 15;
@@ -197,11 +199,8 @@ impl EdgeRollout {
         let is_served = self.directive().weight > Weight::NONE || self.directive().admits_first;
         if is_served && live.brake.lock().observe(now, &stats) {
             live.braked.store(epoch, Relaxed);
-            // Event: Half of the new version's latest requests failed or were abandoned, so this edge
-            // stopped sending it requests. Action: Check `tollgate canary status`, then fix the
-            // version or run `tollgate canary abort`.
-            tracing::warn!(
-                event = "rollout_brake",
+            log!(
+                events::ROLLOUT_BRAKE,
                 rollout = &*self.name,
                 requests_of_step = stats.canary.requests,
                 errors_of_step = stats.canary.errors,

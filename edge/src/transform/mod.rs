@@ -13,7 +13,7 @@ use std::sync::Arc;
 use http::header::{
     ACCEPT_ENCODING, ACCEPT_RANGES, CONTENT_ENCODING, CONTENT_LENGTH, HeaderMap, IF_RANGE, RANGE,
 };
-use http::{HeaderName, HeaderValue, StatusCode};
+use http::{HeaderName, HeaderValue};
 use tollgate_json::{EditError, Edits, Json, JsonError, quote, trim};
 
 pub use self::error_format::ErrorFormat;
@@ -23,6 +23,7 @@ pub use self::query::QueryEdits;
 pub(crate) use self::status_map::has_body;
 pub use self::status_map::{StatusMap, StatusMatch};
 use crate::buffer::{BufferError, BufferedBody};
+use crate::codes;
 use crate::failure::{BODY_TOO_LONG, EdgeError};
 use crate::headers::add_vary;
 use crate::template::{JsonTemplate, TemplateVars};
@@ -151,32 +152,23 @@ impl BodyEdits {
 impl TransformError {
     /// The client error for a failed request transform.
     pub(crate) fn to_request_error(self) -> EdgeError {
-        let (status, reason, message) = match self {
-            Self::Json => {
-                // Error: The route transforms the request body, which is invalid JSON or too
-                // complex.
-                (StatusCode::BAD_REQUEST, "json", "the body is no JSON, or has too much in it")
-            }
+        let (code, message) = match self {
+            Self::Json => (codes::JSON, "the body is no JSON, or has too much in it"),
             Self::Shape => {
                 let message = "the JSON body does not have the structure that this route expects";
-                // Error: The body has an array or scalar where `request_body` expects an object,
-                // or has `__proto__` or an invalid name in that object.
-                (StatusCode::BAD_REQUEST, "json_shape", message)
+                (codes::JSON_SHAPE, message)
             }
             Self::Buffer(BufferError::TooLong) => return BODY_TOO_LONG,
             Self::Buffer(BufferError::Full) => return overflow(),
-            // Error: The route transforms the request body, whose `Content-Encoding` is neither
-            // gzip nor deflate.
             Self::Buffer(BufferError::Encoding) => (
-                StatusCode::UNSUPPORTED_MEDIA_TYPE,
-                "encoding",
+                codes::ENCODING,
                 "the route takes bodies that are compressed with gzip, deflate or not at all",
             ),
             Self::Buffer(BufferError::Truncated | BufferError::Timeout) => {
-                (StatusCode::BAD_REQUEST, "body", "the request body is not valid HTTP")
+                (codes::BODY, "the request body is not valid HTTP")
             }
         };
-        EdgeError::new(status, reason, message)
+        EdgeError::new(code, message)
     }
 
     /// Whether the body's sender is at fault.
@@ -186,44 +178,33 @@ impl TransformError {
 
     /// The client error for a failed response transform.
     pub(crate) fn to_response_error(self) -> EdgeError {
-        let (status, reason, message) = match self {
-            // Error: The response to transform or compose is invalid JSON or too complex.
-            Self::Json | Self::Shape => (
-                StatusCode::BAD_GATEWAY,
-                "answer_not_json",
-                "the service's answer is no JSON, or has too much in it",
-            ),
+        let (code, message) = match self {
+            Self::Json | Self::Shape => {
+                (codes::ANSWER_NOT_JSON, "the service's answer is no JSON, or has too much in it")
+            }
             Self::Buffer(BufferError::TooLong) => {
                 let message = "the service's answer is longer than its route allows";
-                // Error: The response exceeds `response_body.bytes_max` or
-                // `compose.body_bytes_max`.
-                (StatusCode::BAD_GATEWAY, "answer_too_long", message)
+                (codes::ANSWER_TOO_LONG, message)
             }
             Self::Buffer(BufferError::Full) => return overflow(),
             Self::Buffer(BufferError::Encoding) => {
                 let message = "the service's answer is compressed in a way that is not known";
-                // Error: The response to transform or compose has an unsupported
-                // `Content-Encoding`.
-                (StatusCode::BAD_GATEWAY, "answer_encoding", message)
+                (codes::ANSWER_ENCODING, message)
             }
             Self::Buffer(BufferError::Truncated) => {
-                (StatusCode::BAD_GATEWAY, "upstream_broken", "the service broke off its answer")
+                (codes::UPSTREAM_BROKEN, "the service broke off its answer")
             }
             Self::Buffer(BufferError::Timeout) => {
-                (StatusCode::GATEWAY_TIMEOUT, "upstream_late", "the service did not answer in time")
+                (codes::UPSTREAM_LATE, "the service did not answer in time")
             }
         };
-        EdgeError::new(status, reason, message)
+        EdgeError::new(code, message)
     }
 }
 
 fn overflow() -> EdgeError {
     let message = "too much is buffered for other requests at the moment";
-    EdgeError {
-        retry_after: Some(1),
-        // Error: The edge's memory for buffered bodies is exhausted. `Retry-After` is 1.
-        ..EdgeError::new(StatusCode::SERVICE_UNAVAILABLE, "overflow", message)
-    }
+    EdgeError { retry_after: Some(1), ..EdgeError::new(codes::BUFFERS_FULL, message) }
 }
 
 /// Requests a complete response in an encoding that the edge can decode.

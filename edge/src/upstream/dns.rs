@@ -16,6 +16,7 @@ use tollgate_runtime::log_throttle::LogThrottle;
 
 use super::endpoint::EndpointAddr;
 use super::service::Service;
+use crate::events::{self, log};
 
 /// The pause between lookups of a name that has addresses.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
@@ -140,10 +141,7 @@ impl Target<'_> {
         let Some(number) = failures.count() else { return };
         let (endpoint, addresses) =
             (&**self.configured, self.endpoints().map_or(0, |all| all.len()));
-        // Event: An endpoint's DNS lookup failed, timed out or found no such name. `addresses`
-        // counts those that stay in use.
-        // Action: Check the name server and the upstream's `endpoints`.
-        tracing::warn!(event = "upstream_unknown", %endpoint, %error, addresses, number);
+        log!(events::UPSTREAM_UNKNOWN, %endpoint, %error, addresses, number);
     }
 }
 

@@ -13,6 +13,7 @@ use super::circuit_breaker::{CircuitBreaker, Transition};
 use super::latency::Latency;
 use super::request_kind::ServedKinds;
 use super::track_record::TrackRecord;
+use crate::events::{self, log};
 
 /// After a logged failure, further ones of that endpoint are only counted for this long.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
@@ -150,17 +151,13 @@ impl HasBreaker for Endpoint {
         match change {
             Transition::Opened { length, cause } => {
                 let (seconds, cause) = (length.as_secs_f64(), cause.description());
-                // Event: An endpoint's circuit breaker opened for `seconds`.
-                // Action: Check the endpoint; `upstream_failed` has the errors. The upstream's
-                // `breaker` sets the thresholds.
-                tracing::warn!(event = "upstream_out", service, endpoint, seconds, cause);
+                log!(events::UPSTREAM_OUT, service, endpoint, seconds, cause);
             }
             Transition::Closed => {
                 // Drop the failure penalty, or others would be preferred for long.
                 self.latency.reset();
                 self.track_record.reset();
-                // Event: An endpoint's circuit breaker closed.
-                tracing::info!(event = "upstream_back", service, endpoint);
+                log!(events::UPSTREAM_BACK, service, endpoint);
             }
         }
     }

@@ -18,6 +18,7 @@ use super::attempt_error::cause;
 use super::endpoint::Endpoint;
 use super::service::Service;
 use super::{jitter, outlier_detection, transport};
+use crate::events::{self, log};
 use crate::grpc::grpc_status;
 use crate::protocol::Protocol;
 
@@ -100,16 +101,7 @@ async fn run_checks(service: &Service, clock: &dyn Clock) {
                 let (service, endpoint) = (&*service.name, &*endpoint.addr.address);
                 // The failed check's status or connection error.
                 let got = response.err();
-                // Event: Health checks marked an endpoint as healthy or unhealthy. `got` is the
-                // failed check's result.
-                // Action: If `is_well` is false, check the endpoint and the upstream's `health`.
-                tracing::warn!(
-                    event = "upstream_health",
-                    service,
-                    endpoint,
-                    is_well = is_healthy,
-                    got
-                );
+                log!(events::UPSTREAM_HEALTH, service, endpoint, is_well = is_healthy, got);
             }
         }
         sleep(jitter::around(check.interval)).await;

@@ -17,6 +17,7 @@ use tollgate_core::time::Clock;
 use tollgate_core::traffic::{NodeCheck, NodeState};
 
 use super::{Node, Service, jitter, transport};
+use crate::events::{self, log};
 use crate::grpc::grpc_status;
 
 /// How often nodes are looked for that DNS or a reload has added.
@@ -82,9 +83,7 @@ impl Checker {
             }
             if std::mem::replace(&mut before, state) != state {
                 let (node, state) = (self.node.address(), state.name());
-                // Event: A node of an agent or a standalone edge changed its state. Calls go to the
-                // nearest nodes that are `serving`.
-                tracing::info!(event = "node_health", node, state, error);
+                log!(events::NODE_HEALTH, node, state, error);
             }
             sleep(jitter::around(pause)).await;
         }

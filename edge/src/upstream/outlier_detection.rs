@@ -4,6 +4,7 @@ use tokio::time::sleep;
 use tollgate_core::time::Clock;
 
 use super::service::Service;
+use crate::events::{self, log};
 
 /// Never ends, if the service has rules for it.
 pub(super) async fn run(service: &Service, clock: &dyn Clock) {
@@ -18,11 +19,8 @@ pub(super) async fn run(service: &Service, clock: &dyn Clock) {
             {
                 let (name, address) = (&*service.name, &*endpoint.addr.address);
                 let median_ms = sample.median.map(|median| median.as_millis() as u64);
-                // Event: An endpoint has more errors or higher latency than the others and is
-                // ejected. Action: Check the endpoint. The upstream's `breaker.outliers` sets the
-                // thresholds.
-                tracing::warn!(
-                    event = "upstream_outlier",
+                log!(
+                    events::UPSTREAM_OUTLIER,
                     service = name,
                     endpoint = address,
                     requests = sample.requests,

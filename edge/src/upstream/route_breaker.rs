@@ -8,6 +8,7 @@ use tollgate_core::traffic::{BreakerConfig, OpenError, State};
 use super::Upstreams;
 use super::breaker_permit::{BreakerPermit, HasBreaker};
 use super::circuit_breaker::{CircuitBreaker, Transition};
+use crate::events::{self, log};
 
 /// A circuit breaker of one service on one route.
 #[derive(Clone, Debug)]
@@ -81,12 +82,9 @@ impl HasBreaker for RouteCircuit {
         match change {
             Transition::Opened { length, cause } => {
                 let (seconds, cause) = (length.as_secs_f64(), cause.description());
-                // Event: A route's circuit breaker opened for `seconds`.
-                // Action: Check the upstream. The route's `breaker` sets the thresholds.
-                tracing::warn!(event = "breaker_open", %route, %service, seconds, cause);
+                log!(events::BREAKER_OPEN, %route, %service, seconds, cause);
             }
-            // Event: A route's circuit breaker closed.
-            Transition::Closed => tracing::info!(event = "breaker_closed", %route, %service),
+            Transition::Closed => log!(events::BREAKER_CLOSED, %route, %service),
         }
     }
 }

@@ -20,6 +20,7 @@ use super::load_balancer::Balance;
 use super::maglev;
 use super::node::NodeSettings;
 use super::retry_budget::SharedRetryBudget;
+use crate::events::{self, log};
 use crate::protocol::Protocol;
 
 /// The default idle connection timeout.
@@ -174,10 +175,7 @@ impl Service {
         let AttemptError { failed, cause, .. } = error;
         if let Some(others) = endpoint.failure_log.record(now) {
             let (service, endpoint) = (&*self.name, &*endpoint.addr.address);
-            // Event: A request to an endpoint failed. Logged at most every 10 s per endpoint;
-            // `others` counts the omitted failures.
-            // Action: Fix the `cause`. The access log has it for each request.
-            tracing::warn!(event = "upstream_failed", service, endpoint, ?failed, %cause, others);
+            log!(events::UPSTREAM_FAILED, service, endpoint, ?failed, %cause, others);
         }
     }
 

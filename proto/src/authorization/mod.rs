@@ -22,5 +22,5 @@ pub use envoy_types::pb::google::protobuf::value::Kind as ValueKind;
 pub use envoy_types::pb::google::protobuf::{BoolValue, Struct, Value};
 pub use envoy_types::pb::google::rpc::Status;
 
-pub use self::request::CheckRequestView;
+pub use self::request::{CheckRequestView, REASONS};
 pub use self::response::{CheckResponseView, HttpResponseView, TextPair};

@@ -1,8 +1,21 @@
 //! HOT PATH: the fields of a `CheckRequest` that a verdict depends on.
 
+use tollgate_core::error_code::ErrorCode;
+
 use super::ignored::{self, check_field};
 use super::{Address, CheckRequest, HttpAttributes};
 use crate::protobuf::{for_each_field, set_once, string_pair};
+
+tollgate_core::declare_errors! {
+    /// The denial reasons for an incomplete check request.
+    list REASONS {
+        /// Envoy's check request has no `attributes`.
+        NO_ATTRIBUTES = 400 "no_attributes",
+        /// Envoy's check request describes no HTTP request. Use the HTTP filter, not the network
+        /// filter.
+        NO_HTTP_REQUEST = 400 "no_http_request",
+    }
+}
 
 /// Entries of a map that is decoded in place, where finding duplicate keys takes quadratic time.
 /// Envoy allows 100 headers by default.
@@ -39,10 +52,10 @@ impl<'a> CheckRequestView<'a> {
     ///
     /// # Errors
     /// A reason code for a message without an HTTP request.
-    pub fn new(message: &'a CheckRequest) -> Result<Self, &'static str> {
-        let attributes = message.attributes.as_ref().ok_or("no_attributes")?;
+    pub fn new(message: &'a CheckRequest) -> Result<Self, ErrorCode> {
+        let attributes = message.attributes.as_ref().ok_or(NO_ATTRIBUTES)?;
         let http = attributes.request.as_ref().and_then(|request| request.http.as_ref());
-        let http = http.ok_or("no_http_request")?;
+        let http = http.ok_or(NO_HTTP_REQUEST)?;
         let source = attributes.source.as_ref();
         let address = source.and_then(|source| source.address.as_ref()?.address.as_ref());
         let context = attributes.context_extensions.iter();

@@ -35,10 +35,7 @@ pub(crate) enum BootstrapOutcome {
     /// A peer has newer state, so another node must bootstrap.
     Outdated,
     /// A peer refused.
-    Refused {
-        name: String,
-        reason: String,
-    },
+    Refused { name: String, reason: String },
 }
 
 /// Why a node did not answer.

@@ -12,6 +12,7 @@ use super::snapshots::SnapshotFiles;
 use super::write_queue::CloseReceiver;
 use super::writer::SEGMENT_BYTES;
 use super::{Durability, StorageOptions};
+use crate::events::{self, log};
 use crate::group::GroupId;
 use crate::machine::SharedState;
 use crate::meta::META_GROUP;
@@ -185,9 +186,7 @@ impl Inner {
             let _guard = snapshot_lock.lock().await;
             since = self.clock.monotonic();
             if let Err(error) = self.write_snapshot().await {
-                // Event: Writing a Raft snapshot failed. A running node retries.
-                // Action: Check the free space and permissions of the data directory.
-                tracing::error!(event = "snapshot_not_written", %error);
+                log!(events::SNAPSHOT_NOT_WRITTEN, %error);
                 tokio::time::sleep(RETRY_AFTER).await;
             }
         }

@@ -16,6 +16,7 @@ use super::queue::CallQueue;
 use super::stats::GatewayStats;
 use super::traits::GroupHandle;
 use super::{GatewayParts, proposer};
+use crate::events::{self, log};
 
 /// Interval for sweeping expired denials.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
@@ -81,9 +82,7 @@ impl GatewayTasks {
             tokio::select! {
                 Some(ended) = tasks.join_next() => {
                     let error = ended.err().map(|error| error.to_string());
-                    // Event: A task that submits decisions to the cluster ended unexpectedly.
-                    // Action: Restart the node and report a bug.
-                    tracing::error!(event = "gateway_ended", error, "a task of the gateway ended");
+                    log!(events::GATEWAY_ENDED, error, "a task of the gateway ended");
                     return;
                 }
                 _ = ticker.tick() => self.denials.sweep(self.clock.monotonic()),

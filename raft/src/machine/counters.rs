@@ -7,6 +7,8 @@ use tollgate_core::key::Key;
 use tollgate_core::replica::{Batch, CallResult, Replica};
 use tollgate_proto::log::{decode_batch, encode_replies};
 
+use crate::events::{self, log};
+
 /// Executes a batch and adds refunded or reset keys to `invalidated`. An undecodable batch is a
 /// no-op on every node and gets an empty response.
 pub(super) fn apply(
@@ -18,10 +20,8 @@ pub(super) fn apply(
     let batch = match decode_batch(data) {
         Ok(batch) => batch,
         Err(error) => {
-            // Event: A Raft log entry cannot be decoded and has no effect.
-            // Action: Compare the members' versions in `tollgate cluster status`, and report a bug.
-            tracing::error!(
-                event = "batch_unreadable",
+            log!(
+                events::BATCH_UNREADABLE,
                 %error,
                 "an entry of the log cannot be read; it changes nothing"
             );

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
+use crate::events::{self, log};
 use crate::types::NodeId;
 
 /// Consecutive failed rounds before logging: a node is briefly unreachable while it starts or
@@ -81,9 +82,7 @@ impl RefusalStats {
     pub(crate) fn count_non_member(&self, id: NodeId) {
         if let Some(number) = self.count(Refusal::NotMember) {
             let id = format!("{id:016x}");
-            // Event: This node rejected a call from a removed or replaced member.
-            // Action: Stop that process, or run `tollgate cluster add NAME` and restart it.
-            tracing::warn!(event = "peer_not_a_member", id, number, "refused: {NOT_A_MEMBER}");
+            log!(events::PEER_NOT_A_MEMBER, id, number, "refused: {NOT_A_MEMBER}");
         }
     }
 
@@ -99,18 +98,10 @@ impl RefusalStats {
         };
         match refusal {
             Refusal::OwnSecretRejected if rounds == 1 => {
-                // Event: A peer rejected this node's `cluster.secret`.
-                // Action: Set the same `cluster.secret` on all members.
-                tracing::warn!(
-                    event = "own_secret_refused",
-                    name,
-                    "{name} refuses this node: {reason}"
-                );
+                log!(events::OWN_SECRET_REFUSED, name, "{name} refuses this node: {reason}");
             }
             Refusal::NoResponse if rounds == ROUNDS_LOGGED => {
-                // Event: A peer did not respond to ten attempts in a row.
-                // Action: Check that it runs and is reachable at its address in `cluster.members`.
-                tracing::warn!(event = "peer_unanswered", name, "{name} does not answer: {reason}");
+                log!(events::PEER_UNANSWERED, name, "{name} does not answer: {reason}");
             }
             _ => {}
         }
@@ -123,8 +114,7 @@ impl RefusalStats {
             refusal == Refusal::OwnSecretRejected || rounds >= ROUNDS_LOGGED
         };
         if before.is_some_and(was_logged) {
-            // Event: A peer that was unreachable or rejected this node responds again.
-            tracing::info!(event = "peer_answers", name);
+            log!(events::PEER_ANSWERS, name);
         }
     }
 }

@@ -9,6 +9,7 @@ use tonic::metadata::{AsciiMetadataValue, BinaryMetadataValue, MetadataMap};
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
+use crate::events::{self, log};
 use crate::meta::{MEMBERS_MAX, is_valid_name};
 
 /// Bytes of a secret, at least: 128 bits are beyond guessing.
@@ -86,10 +87,8 @@ impl RejectedPeers {
         let mut logged = self.0.lock();
         if logged.len() < MEMBERS_MAX && logged.insert(name.to_owned()) {
             let who = if name.is_empty() { "somebody" } else { name };
-            // Event: A peer connected with a different `cluster.secret`.
-            // Action: If it belongs to this cluster, set the same `cluster.secret` on all members.
-            tracing::warn!(
-                event = "peer_secret_refused",
+            log!(
+                events::PEER_SECRET_REFUSED,
                 name,
                 "{who} connects to this node with another cluster.secret: if it belongs to this \
                  cluster, give all nodes the same one"

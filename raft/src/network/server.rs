@@ -30,6 +30,7 @@ use super::refusals::{NOT_A_MEMBER, RefusalStats};
 use super::secret::ClusterSecret;
 use super::transport::{ConnectionInfo, Incoming, bounded};
 use crate::codec::{self, MalformedError};
+use crate::events::{self, log};
 use crate::group::Group;
 use crate::meta::ClusterId;
 use crate::snapshot::{BlockingExecutor, GroupRef};
@@ -84,8 +85,7 @@ pub(crate) fn serve(
         .serve_with_incoming_shutdown(service, incoming, shutdown.cancelled_owned());
     Box::pin(async move {
         if let Err(error) = served.await {
-            // Event: The listener for peers failed. Action: Restart the node.
-            tracing::error!(event = "peer_listener_ended", %error);
+            log!(events::PEER_LISTENER_ENDED, %error);
         }
     })
 }
@@ -182,9 +182,7 @@ impl peer_server::Peer for PeerService {
                         Some((request, (None, requests)))
                     }
                     Err(malformed) => {
-                        // Event: A peer sent a malformed replication message. Action: Compare the
-                        // members' versions in `tollgate cluster status`, and report a bug.
-                        tracing::warn!(event = "peer_message_refused", %malformed, group = route.group);
+                        log!(events::PEER_MESSAGE_REFUSED, %malformed, group = route.group);
                         None
                     }
                 }

@@ -18,6 +18,7 @@ use tollgate_runtime::dns::{self, Name, OnNotFound};
 use tonic::transport::server::Connected;
 
 use super::refusals::{Refusal, RefusalStats};
+use crate::events::{self, log};
 
 /// Maximum inbound connections; each peer normally opens three.
 pub const CONNECTIONS_MAX: usize = 128;
@@ -183,10 +184,8 @@ pub(super) fn bounded(
                 })),
                 (Ok(_), None) => {
                     if let Some(number) = refusals.count(Refusal::Connections) {
-                        // Event: The listener for peers rejected a connection because it already
-                        // has 128. Action: Restrict `cluster.listen` to members with a firewall.
-                        tracing::warn!(
-                            event = "peer_connection_refused",
+                        log!(
+                            events::PEER_CONNECTION_REFUSED,
                             number,
                             "there are {CONNECTIONS_MAX} peer connections, which is the maximum"
                         );
@@ -194,9 +193,7 @@ pub(super) fn bounded(
                     None
                 }
                 (Err(error), _) => {
-                    // Event: Accepting a connection from a peer failed.
-                    // Action: Check `error`. If file descriptors ran out, raise `ulimit -Hn`.
-                    tracing::warn!(event = "peer_not_accepted", %error);
+                    log!(events::PEER_NOT_ACCEPTED, %error);
                     None
                 }
             };
@@ -218,10 +215,8 @@ impl PeerConnection {
             && let Some(refusals) = self.refusals.take()
             && let Some(number) = refusals.count(Refusal::AuthTimeout)
         {
-            // Event: A connection to `cluster.listen` did not present `cluster.secret` in time and
-            // was closed.
-            tracing::info!(
-                event = "peer_stranger_closed",
+            log!(
+                events::PEER_STRANGER_CLOSED,
                 number,
                 "a connection to cluster.listen did not present cluster.secret in time"
             );

@@ -16,6 +16,7 @@ use tollgate_proto::peer::{PeerAddress, PingRequest};
 use super::inner::NodeInner;
 use super::options::ADDRESS_BYTES_MAX;
 use super::ping::ping;
+use crate::events::{self, log};
 use crate::network::{Connections, Peer, Target};
 use crate::types::NodeId;
 
@@ -76,9 +77,7 @@ pub(super) async fn switch_address(node: &NodeInner, name: &str, peer: &Peer) {
             }
         }
     };
-    // Event: The node now reaches a peer at another address. `tollgate status` warns while that is
-    // not the address in `cluster.members`.
-    tracing::info!(event = "peer_address_changed", name, from = %current, to = %found.target);
+    log!(events::PEER_ADDRESS_CHANGED, name, from = %current, to = %found.target);
     peer.set_connections(found);
 }
 

@@ -12,6 +12,7 @@ use tonic::Status;
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
 use crate::bootstrap;
+use crate::events::{self, log};
 use crate::group::{Group, GroupId};
 use crate::meta::{
     ClusterId, ClusterSpec, LEVEL_OF_CHANGE_SENDERS, META_GROUP, MetaState, NO_INCARNATION,
@@ -257,8 +258,7 @@ async fn apply(
         }
     };
     group.propose(term, entry).await.map_err(|error| Status::unavailable(error.to_string()))?;
-    // Event: The leader committed an operator's change of the membership.
-    tracing::info!(event = "members_changed", change = ?change);
+    log!(events::MEMBERS_CHANGED, change = ?change);
     Ok(Ok(()))
 }
 

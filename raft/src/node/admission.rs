@@ -11,6 +11,7 @@ use tonic::Status;
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
 use crate::bootstrap;
+use crate::events::{self, log};
 use crate::group::ProposeError;
 use crate::meta::{ClusterId, ClusterSpec, Incarnation, LEVEL_MIN, MetaState, NO_INCARNATION};
 use crate::network::misrouted;
@@ -133,9 +134,7 @@ async fn assign_slot(
         return Ok(Err(format!("another process took the place of {name} meanwhile")));
     }
     report.admission.is_committed = true;
-    // Event: The leader admitted a restarted node in place of its previous process, or an invited
-    // node.
-    tracing::info!(event = "member_replaced", name, id = joiner.id, instead_of = previous);
+    log!(events::MEMBER_REPLACED, name, id = joiner.id, instead_of = previous);
     Ok(Ok(spec))
 }
 

@@ -16,6 +16,7 @@ use super::groups::RunningGroups;
 use super::inner::NodeInner;
 use crate::bootstrap;
 use crate::durable::{self, Durability, GroupStorage, NodeIdentity, SalvagedGroup};
+use crate::events::{self, log};
 use crate::group::{Group, GroupId};
 use crate::log::Retention;
 use crate::machine::{NoopWatcher, StateView};
@@ -119,9 +120,7 @@ impl NodeInner {
         }
         let running = RunningGroups::start(self, id, spec, None, storage).await?;
         self.state.lock().running = Some(Arc::clone(&running));
-        // Event: The node bootstrapped a new cluster from the data in `--recover-from`. Action:
-        // Start the other members with empty data directories. Omit the flag at the next start.
-        tracing::warn!(event = "cluster_recovered", %cluster, from = %at);
+        log!(events::CLUSTER_RECOVERED, %cluster, from = %at);
         Ok(running)
     }
 }

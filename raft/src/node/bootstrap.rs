@@ -21,6 +21,7 @@ use crate::bootstrap::{
     self, BootstrapAction, BootstrapOutcome, JoinOutcome, LocalNode, PeerInfo, next_action,
     survivors_of,
 };
+use crate::events::{self, log};
 use crate::meta::{ClusterId, ClusterSpec, Incarnation, LEVEL_MIN, MetaState};
 #[cfg(test)]
 use crate::sim::bugs;
@@ -139,18 +140,14 @@ async fn level_loop(node: &NodeInner) {
         if level > spec.level() && spec.members().iter().all(|member| responds(member.id)) {
             let raised = meta.propose(term, MetaState::raise_level_entry(level));
             if let Ok(Ok(_)) = tokio::time::timeout(PROPOSE_TIMEOUT, raised).await {
-                // Event: All members support a higher feature level, and the cluster now uses it.
-                // Older versions can no longer join.
-                tracing::info!(event = "feature_level_raised", level);
+                log!(events::FEATURE_LEVEL_RAISED, level);
             }
         }
     }
 }
 
 async fn abandon(node: &NodeInner, running: &RunningGroups) -> bool {
-    // Event: The node's cluster no longer exists or has replaced it. The node joins or bootstraps
-    // again. Action: None if `tollgate cluster status` soon lists it as a member.
-    tracing::warn!(event = "membership_given_up", cluster = %running.cluster);
+    log!(events::MEMBERSHIP_GIVEN_UP, cluster = %running.cluster);
     match node.abandon(running).await {
         Ok(()) => {
             let others = node.local().peers.into_keys();
@@ -159,9 +156,7 @@ async fn abandon(node: &NodeInner, running: &RunningGroups) -> bool {
             true
         }
         Err(error) => {
-            // Event: The node failed to discard its obsolete membership.
-            // Action: Check `error` and the data directory, then restart the node.
-            tracing::error!(event = "membership_not_given_up", %error);
+            log!(events::MEMBERSHIP_NOT_GIVEN_UP, %error);
             false
         }
     }
@@ -288,27 +283,20 @@ pub(super) fn set_phase(node: &NodeInner, phase: Phase) {
     match phase {
         Phase::Waiting { missing } => {
             let missing = missing.join(", ");
-            // Event: The node waits for the members in `missing` before it bootstraps or joins a
-            // cluster.
-            tracing::info!(event = "cluster_awaited", missing);
+            log!(events::CLUSTER_AWAITED, missing);
         }
-        // Event: The node found a running cluster and waits for a majority to admit it.
-        Phase::Joining { cluster, reported_by, .. } => tracing::info!(
-            event = "cluster_joining",
+        Phase::Joining { cluster, reported_by, .. } => log!(
+            events::CLUSTER_JOINING,
             %cluster,
-            "told_by" = reported_by,
+            told_by = reported_by,
             "node {name} waits for a majority of this cluster to admit it"
         ),
         Phase::Resuming { missing } if missing.is_empty() => {}
         Phase::Resuming { missing } => {
             let missing = missing.join(", ");
-            // Event: The node has stored cluster data and waits for the members in `missing`.
-            tracing::info!(event = "cluster_resuming", missing);
+            log!(events::CLUSTER_RESUMING, missing);
         }
-        // Event: The node cannot bootstrap or join its cluster, for example because another process
-        // has its name.
-        // Action: Fix the `reason`, usually in the section `cluster`, and start the node again.
-        Phase::Refused(reason) => tracing::error!(event = "cluster_refused", reason),
+        Phase::Refused(reason) => log!(events::CLUSTER_REFUSED, reason),
         Phase::Bootstrapped | Phase::Member | Phase::Removed(_) => {}
     }
 }

@@ -11,6 +11,7 @@ use tollgate_core::time::Monotonic;
 use tollgate_proto::peer as message;
 
 use crate::bootstrap::LocalNode;
+use crate::events::{self, log};
 use crate::meta::{MEMBERS_MAX, is_valid_name};
 
 /// How long after its last occurrence a conflict is displayed and not logged again.
@@ -43,10 +44,7 @@ impl IdentityConflicts {
         if let Some(earlier) = all.get_mut(&text) {
             *earlier = expiry;
         } else if all.len() < MEMBERS_MAX {
-            // Event: Another process uses this node's name, or a peer expects another member at
-            // this address.
-            // Action: Stop or rename the duplicate, or correct `cluster.members` on the peer.
-            tracing::warn!(event = "peer_complains", "{text}");
+            log!(events::PEER_COMPLAINS, "{text}");
             all.insert(text, expiry);
         }
     }

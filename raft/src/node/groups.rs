@@ -21,6 +21,7 @@ use crate::durable::{
     self, Durability, DurableLog, GroupStorage, Maintenance, OpenError, SnapshotThresholds,
 };
 use crate::election::run_timers;
+use crate::events::{self, log};
 use crate::group::{Group, GroupId};
 use crate::log::Retention;
 use crate::machine::{ClusterMembership, StateMachine, run_compaction};
@@ -245,9 +246,7 @@ impl RunningGroups {
         self.groups.iter().for_each(|group| group.disk.set_retrying(false));
         let stopped = join_all(self.groups.iter().map(|group| group.raft().shutdown()));
         if tokio::time::timeout(STOP_TIMEOUT, stopped).await.is_err() {
-            // Event: The Raft groups did not stop in time.
-            // Action: None. If it recurs, check the disk's latency.
-            tracing::warn!(event = "groups_not_stopped");
+            log!(events::GROUPS_NOT_STOPPED);
             return false;
         }
         let closed =
@@ -262,7 +261,7 @@ impl RunningGroups {
     pub(super) async fn compact(&self) {
         let Some(meta) = self.maintenance_tasks.first() else { return };
         if let Err(error) = meta.compact().await {
-            tracing::warn!(event = "snapshot_not_written", %error);
+            log!(events::SNAPSHOT_NOT_WRITTEN.minor(), %error);
         }
     }
 }

@@ -12,6 +12,7 @@ use openraft::EntryPayload;
 use super::inner::NodeInner;
 use crate::bootstrap::InheritedPosition;
 use crate::durable::{self, GroupStorage, OpenError, RecoveryError, SalvagedGroup};
+use crate::events::{self, log};
 use crate::group::Group;
 use crate::machine::StateView;
 use crate::meta::{ClusterSpec, META_GROUP, MetaState};
@@ -93,10 +94,8 @@ impl NodeInner {
         };
         let inherited = if is_aside { aside } else { current }.map(Arc::new);
         if let Some(InheritedState { position, meta }) = inherited.as_deref() {
-            // Event: The node found records of an earlier cluster, such as API keys, in its data
-            // directory.
-            tracing::info!(
-                event = "inherited_state_found",
+            log!(
+                events::INHERITED_STATE_FOUND,
                 origin = %position.origin,
                 last = %position.last,
                 records = meta.records().len(),
@@ -119,10 +118,7 @@ impl NodeInner {
             }
             // Treat it as a lost disk: a majority has everything acknowledged.
             Err(error) => {
-                // Event: The records of an earlier cluster are corrupt. The node treats them as
-                // lost. Action: Check the disk, and verify with `tollgate keys list` that the other
-                // members have the records.
-                tracing::error!(event = "inherited_state_unreadable", %error);
+                log!(events::INHERITED_STATE_UNREADABLE, %error);
                 Ok(None)
             }
         }

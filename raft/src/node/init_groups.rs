@@ -10,6 +10,7 @@ use super::groups::RunningGroups;
 use super::inner::NodeInner;
 use super::resume::is_replaced;
 use crate::bootstrap::{self, LocalNode, PeerInfo};
+use crate::events::{self, log};
 use crate::group::Group;
 use crate::meta::{META_GROUP, MetaState};
 
@@ -60,8 +61,7 @@ pub(super) async fn finish_bootstrap(
     }
     // A single node does not log about clusters.
     if node.options.peers.len() > 1 {
-        // Event: The members bootstrapped a new cluster.
-        tracing::info!(event = "cluster_bootstrapped", cluster = %running.cluster);
+        log!(events::CLUSTER_BOOTSTRAPPED, cluster = %running.cluster);
     }
     node.phase.send_replace(Phase::Member);
     true
@@ -85,8 +85,7 @@ pub(super) async fn finish_join(node: &Arc<NodeInner>, running: &RunningGroups) 
             }
         }
     }
-    // Event: The node joined a running cluster.
-    tracing::info!(event = "cluster_joined", cluster = %running.cluster);
+    log!(events::CLUSTER_JOINED, cluster = %running.cluster);
     node.phase.send_replace(Phase::Member);
     true
 }
@@ -153,8 +152,6 @@ pub(super) async fn init_counter_groups(running: &RunningGroups) {
 
 async fn initialize(running: &RunningGroups, group: &Group) {
     if let Err(error) = group.initialize(running.initial_members()).await {
-        // Event: A Raft group failed to initialize.
-        // Action: Check `error` and `tollgate cluster status`, then restart the node.
-        tracing::error!(event = "group_not_started", group = group.id(), %error);
+        log!(events::GROUP_NOT_STARTED, group = group.id(), %error);
     }
 }

@@ -20,6 +20,7 @@ use super::inspect::InspectHandler;
 use super::options::{NodeOptions, Random, StartError};
 use super::{ForwardHandler, Phase};
 use crate::bootstrap::LocalNode;
+use crate::events::{self, log};
 use crate::group::GroupId;
 use crate::machine::ApplyWatcher;
 use crate::meta::{ClusterId, ClusterSpec, Incarnation, META_GROUP};
@@ -190,16 +191,14 @@ impl NodeInner {
         let is_clean = running.stop().await;
         let Some(data_dir) = self.data_dir.clone() else { return };
         if !is_clean {
-            // Event: The node did not record a clean shutdown.
-            // Action: Check the disk. The next start recovers as after a crash.
-            tracing::warn!(event = "data_not_closed");
+            log!(events::DATA_NOT_CLOSED);
             return;
         }
         let (cluster, id, name) = (running.cluster, running.id, self.options.name.clone());
         if let Err(error) =
             self.executor.run(move || data_dir.write_identity(cluster, &name, id, true)).await
         {
-            tracing::warn!(event = "data_not_closed", %error);
+            log!(events::DATA_NOT_CLOSED, %error);
         }
         // Nothing is lost if the process is ended meanwhile.
         running.compact().await;

@@ -72,6 +72,7 @@ pub use self::inspect::{InspectHandler, Inspection};
 pub use self::options::{NodeOptions, NodeParts, Random, StartError, system_random};
 pub use self::record_writes::{WriteError, parse_write_reply};
 use crate::durable::Durability;
+use crate::events::{self, log};
 use crate::group::{Committed, Group, GroupId, ProposeError};
 use crate::meta::{ClusterSpec, META_GROUP, MetaState, RecordWrite, Records};
 use crate::network::{Forwarder, PeerPool, SecretInterceptor, serve};
@@ -362,8 +363,7 @@ impl Cluster {
         self.inner.stop().await;
         self.inner.tasks.close();
         if tokio::time::timeout(SHUTDOWN_TIMEOUT, self.inner.tasks.wait()).await.is_err() {
-            // Event: The cluster's tasks did not end in time at shutdown. Action: None.
-            tracing::warn!(event = "cluster_not_stopped");
+            log!(events::CLUSTER_NOT_STOPPED);
         }
     }
 }

@@ -11,6 +11,7 @@ use std::path::Path;
 use tollgate_runtime::private_fs::{DIR_MODE, OTHER_BITS};
 
 use super::data_dir::{GROUPS, LOST, UNBORN};
+use crate::events::{self, log};
 
 /// The entries of a dedicated data directory: the node's and the file system's.
 const OWN_FILES: [&str; 7] =
@@ -28,10 +29,8 @@ pub(super) fn restrict_permissions(dir: &Path) {
     let Some(mode) = world_accessible_mode(dir) else { return };
     let at = dir.display();
     if has_only_own(dir) && make_private(dir) {
-        // Event: The data directory was open to all users, so the node restricted it. `chmod 750`
-        // reopens it to its group.
-        tracing::info!(
-            event = "data_folder_closed",
+        log!(
+            events::DATA_FOLDER_CLOSED,
             folder = %at,
             "other users could enter it (mode {mode:04o}); chmod 750 lets its group in again"
         );
@@ -41,10 +40,8 @@ pub(super) fn restrict_permissions(dir: &Path) {
     let is_writable = mode & WRITABLE != 0 && mode & STICKY == 0;
     if !are_closed || is_writable {
         let what = if is_writable { "change" } else { "read" };
-        // Event: Other users can read or change the data directory.
-        // Action: Run `chmod 700` on the directory.
-        tracing::warn!(
-            event = "data_folder_open",
+        log!(
+            events::DATA_FOLDER_OPEN,
             folder = %at,
             "other users may {what} what this node keeps (mode {mode:04o}): chmod 700 {at}"
         );

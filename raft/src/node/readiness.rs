@@ -8,6 +8,7 @@ use openraft::Instant as _;
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
 use super::ping::{PING_INTERVAL, member_reports};
+use crate::events::{self, log};
 use crate::group::Group;
 use crate::types::Instant;
 
@@ -40,11 +41,8 @@ pub(super) async fn readiness_loop(node: &NodeInner) {
             .map(|error| format!("this node cannot write to its data directory: {error}"))
             .or(cut_off);
         match &reason {
-            // Event: The member cannot keep up with a leader that other members have, and fails its
-            // readiness checks. Action: Check `reason`, and repair the disk or the network.
-            Some(reason) if !was_unready => tracing::warn!(event = "member_unready", reason),
-            // Event: The member passes its readiness checks again.
-            None if was_unready => tracing::info!(event = "member_ready"),
+            Some(reason) if !was_unready => log!(events::MEMBER_UNREADY, reason),
+            None if was_unready => log!(events::MEMBER_READY),
             Some(_) | None => {}
         }
         *running.unready.lock() = reason;

@@ -12,6 +12,7 @@ use std::time::Duration;
 use openraft::ChangeMembers;
 
 use super::placement::{MoveReason, Placement};
+use crate::events::{self, log};
 use crate::group::Group;
 use crate::machine::ClusterMembership;
 use crate::meta::{ClusterSpec, Incarnation};
@@ -77,14 +78,7 @@ pub(super) async fn reconcile_loop(
                 planned = None;
                 if group.transfer_to(to, &factory).await.is_ok() {
                     let to = progress.voters.get(&to);
-                    // Event: This node handed a group to a better leader. `reason` is `DiskFault`,
-                    // `Unreachable`, `CutLink` or `Preference`.
-                    tracing::info!(
-                        event = "leadership_transferred",
-                        group = group.id(),
-                        to,
-                        ?reason
-                    );
+                    log!(events::LEADERSHIP_TRANSFERRED, group = group.id(), to, ?reason);
                 }
             }
         }
@@ -141,8 +135,7 @@ async fn execute(group: &Group, step: Step) {
         .map(drop)
     };
     if let Ok(Err(error)) = tokio::time::timeout(CHANGE_TIMEOUT, change).await {
-        // Event: A step of a group's membership change failed. The leader retries.
-        tracing::debug!(event = "members_not_changed", group = group.id(), %error);
+        log!(events::MEMBERS_NOT_CHANGED, group = group.id(), %error);
     }
 }
 

@@ -13,6 +13,7 @@ use super::inner::NodeInner;
 use super::resume::is_replaced;
 use super::step_down::transfer_all;
 use crate::bootstrap::PeerInfo;
+use crate::events::{self, log};
 
 /// Interval for checking this node's membership.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -61,9 +62,7 @@ pub(super) async fn wait_removed(node: &NodeInner) {
 /// until their memberships have changed.
 pub(super) async fn retire(node: &NodeInner) {
     let reason = node.removal_message();
-    // Event: The node was removed or replaced. It counts nothing and accepts no API keys or admin
-    // tokens. Action: To restore it, run `tollgate cluster add NAME` on a member, then restart it.
-    tracing::error!(event = "cluster_removed_this_node", "{reason}");
+    log!(events::CLUSTER_REMOVED_THIS_NODE, "{reason}");
     node.phase.send_replace(Phase::Removed(reason));
     let Some(running) = node.running() else { return };
     for group in &running.groups {

@@ -16,6 +16,7 @@ use super::init_groups::{init_counter_groups, is_cluster_gone};
 use super::inner::NodeInner;
 use crate::bootstrap::{self, LocalNode, PeerInfo, recover_time};
 use crate::durable::{Durability, GroupStorage, NodeIdentity, OpenError, RecoveryError};
+use crate::events::{self, log};
 use crate::group::GroupId;
 use crate::meta::{ClusterSpec, META_GROUP};
 #[cfg(test)]
@@ -67,15 +68,12 @@ impl NodeInner {
         let ResumableState { identity, spec, opened } = match resumable {
             Ok(resumable) => resumable,
             Err(why) if files.durability_of(GroupId::MAX) == Durability::Memory => {
-                // Event: The node cannot resume from its data directory and starts as a new member.
-                // The level is `info` with `durability: memory`.
-                // Action: None at the first start. Otherwise check `why`.
-                tracing::info!(event = "data_not_resumed", why);
+                log!(events::DATA_NOT_RESUMED.minor(), why);
                 return Ok(None);
             }
             Err(why) => {
-                tracing::warn!(
-                    event = "data_not_resumed",
+                log!(
+                    events::DATA_NOT_RESUMED,
                     why,
                     "this is a new node, which gets its counters from the others"
                 );
@@ -212,8 +210,7 @@ pub(super) async fn rejoin(node: &Arc<NodeInner>, running: &RunningGroups) -> Re
         tokio::join!(wait_for_leaders(node, running), init_counter_groups(running));
     if is_member {
         if node.options.peers.len() > 1 {
-            // Event: The node resumed its membership from its data directory.
-            tracing::info!(event = "cluster_resumed", cluster = %running.cluster);
+            log!(events::CLUSTER_RESUMED, cluster = %running.cluster);
         }
         node.phase.send_replace(Phase::Member);
     }
@@ -263,17 +260,14 @@ fn is_stale_copy(running: &RunningGroups, members: &[&PeerInfo]) -> bool {
         let Some((member, observed)) = observed.max_by_key(|(_, observed)| *observed) else { return false };
         let is_old = Some(observed) > last;
         if is_old {
-            // Event: The data directory lacks entries that this node had acknowledged. The node
-            // rejoins as a new member. Action: Never start a node from a copy of its directory.
-            // Restore backups with `--recover-from`.
-            tracing::error!(
-                event = "data_is_an_old_copy",
+            log!(
+                events::DATA_IS_AN_OLD_COPY,
                 group = group.id(),
                 last = last.map_or(0, |last| last.index),
                 had = observed.index,
                 term = last.map_or(0, |last| last.leader_id.term),
                 had_term = observed.leader_id.term,
-                "told_by" = member.name,
+                told_by = member.name,
                 "the data folder lacks what this node had: it is a new node, which gets its counters from \
                  the others. Never start a node from a copy of its folder"
             );
@@ -315,11 +309,8 @@ fn restore_time(running: &RunningGroups, members: &[&PeerInfo]) -> bool {
         }
     }
     if jumped >= JUMP_WARN_MIN {
-        // Event: All nodes were down, and the cluster's time advanced by `seconds` according to a
-        // majority's wall clocks.
-        // Action: If `seconds` does not match the outage, correct the machines' clocks.
-        tracing::warn!(
-            event = "time_jumped",
+        log!(
+            events::TIME_JUMPED,
             seconds = jumped.as_secs(),
             "all nodes were down: the wall clocks of a majority tell for how long"
         );

@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use super::groups::RunningGroups;
+use crate::events::{self, log};
 use crate::group::Group;
 use crate::transfer::TransferError;
 
@@ -16,9 +17,7 @@ pub(super) async fn transfer_all(running: &RunningGroups) {
     let transfers = join_all(running.groups.iter().map(|group| transfer_one(group, running)));
     let timeout = running.factory.peers.timing().timeout(TRANSFER_TIMEOUT);
     if tokio::time::timeout(timeout, transfers).await.is_err() {
-        // Event: The node did not transfer all of its leaderships in time.
-        // Action: None. The other members hold a leader election.
-        tracing::warn!(event = "leadership_not_transferred");
+        log!(events::LEADERSHIP_NOT_TRANSFERRED);
     }
 }
 

@@ -10,6 +10,7 @@ use tollgate_edge::{Node, Service};
 use super::api::Api;
 use super::endpoints::AdminOp;
 use super::error::ApiError;
+use crate::codes;
 
 impl Api {
     /// Refuses a call that an agent would apply to its empty ledger or its cache: a reset or a
@@ -24,8 +25,7 @@ impl Api {
         }
         let message = "this is an agent, which has no counters, API keys or cluster of its own: \
                        call the admin listener of a node";
-        // Error: The process is an agent, which has no counters, API keys or cluster. Call a node.
-        Err(ApiError::not_found("agent", message.to_owned()))
+        Err(ApiError::new(codes::AGENT, message.to_owned()))
     }
 
     /// The nodes of an agent; none in a node.

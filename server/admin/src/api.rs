@@ -31,6 +31,7 @@ use super::keys::parse_body;
 use super::query::Query;
 use super::status::{self, ListenerRegistry};
 use super::{explain, explain_request, limits, tokens, warnings};
+use crate::codes;
 
 /// The default page size.
 pub(super) const ROWS_DEFAULT: usize = 100;
@@ -284,8 +285,7 @@ impl Api {
                  reservations list --key {text}` shows them, and `release` frees them"
             ),
         };
-        // Error: The counter does not exist. It may have expired or been reset.
-        ApiError::not_found("no_counter", message)
+        ApiError::new(codes::NO_COUNTER, message)
     }
 
     async fn explain(&self, query: &str, body: &[u8]) -> Result<FullResponse, ApiError> {
@@ -339,9 +339,6 @@ fn json_no_store(created: &impl Serialize) -> FullResponse {
 fn json(body: &impl Serialize) -> FullResponse {
     match serde_json::to_vec(body) {
         Ok(body) => respond::json(StatusCode::OK, escape::serialized(&body).into_owned()),
-        Err(error) => {
-            let status = StatusCode::INTERNAL_SERVER_ERROR;
-            respond::error(status, "internal", &error.to_string())
-        }
+        Err(error) => respond::error(codes::INTERNAL, &error.to_string()),
     }
 }

@@ -14,6 +14,7 @@ use tollgate_service::decision_api::json::Object;
 
 use super::api::Api;
 use super::error::ApiError;
+use crate::codes;
 
 /// The cluster operations behind the admin API.
 pub trait ClusterAdmin: Send + Sync {
@@ -67,7 +68,7 @@ impl Api {
     fn require_cluster(&self) -> Result<&dyn ClusterAdmin, ApiError> {
         self.cluster.as_deref().ok_or_else(|| {
             let message = "this node is in no cluster: its configuration has no `cluster.members`";
-            ApiError::not_found("no_cluster", message.to_owned())
+            ApiError::new(codes::NO_CLUSTER, message.to_owned())
         })
     }
 
@@ -131,7 +132,7 @@ impl Api {
             let changed = audit::track(cluster.change(change), is_in_doubt, unknown).await;
             changed.map_err(|error| match error {
                 ChangeError::Refused(reason) => ApiError::conflict(reason),
-                ChangeError::NoResponse => ApiError::unavailable("no_leader", error.to_string()),
+                ChangeError::NoResponse => ApiError::new(codes::NOT_CONFIRMED, error.to_string()),
             })?;
             audit_change(audit::write, actor, &resource, &after);
         }

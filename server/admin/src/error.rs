@@ -1,50 +1,38 @@
 //! The admin API's error type and its conversions.
 
-use http::StatusCode;
+use tollgate_core::error_code::ErrorCode;
 use tollgate_service::decide::DecideError;
 use tollgate_service::decision_api::DecisionApiError;
-use tollgate_service::error::CallError;
 use tollgate_service::respond::{self, FullResponse};
-use tonic::Code;
+
+use crate::codes;
 
 /// An error response of the admin API.
 #[derive(Debug)]
 pub(crate) struct ApiError {
-    pub(super) status: StatusCode,
-    pub(super) reason: &'static str,
+    code: ErrorCode,
     pub(super) message: String,
 }
 
 impl ApiError {
+    pub(super) const fn new(code: ErrorCode, message: String) -> Self {
+        Self { code, message }
+    }
+
     pub(super) fn bad_request(message: String) -> Self {
-        // Error: A parameter or the body is invalid.
-        Self { status: StatusCode::BAD_REQUEST, reason: "bad_request", message }
-    }
-
-    pub(super) fn unavailable(reason: &'static str, message: String) -> Self {
-        Self { status: StatusCode::SERVICE_UNAVAILABLE, reason, message }
-    }
-
-    // Error `no_cluster`: The node is a single node, not a cluster member.
-    // Error `unknown_reservation`: No open reservation has this ID.
-    // Error `no_revocation`: No revocation has this ID. See `tollgate revocations list`.
-    // Error `no_rollout`: The configuration has no rollout with this name.
-    pub(super) fn not_found(reason: &'static str, message: String) -> Self {
-        Self { status: StatusCode::NOT_FOUND, reason, message }
+        Self::new(codes::BAD_REQUEST, message)
     }
 
     pub(super) fn conflict(message: String) -> Self {
-        // Error: The current state does not allow the change, as when resuming a revoked API key.
-        // The message has the cause.
-        Self { status: StatusCode::CONFLICT, reason: "conflict", message }
+        Self::new(codes::CONFLICT, message)
     }
 
     pub(super) fn forbidden(message: String) -> Self {
-        Self { status: StatusCode::FORBIDDEN, reason: "permission_denied", message }
+        Self::new(codes::PERMISSION_DENIED, message)
     }
 
     pub(super) fn to_response(&self) -> FullResponse {
-        respond::error(self.status, self.reason, &self.message)
+        respond::error(self.code, &self.message)
     }
 
     /// Prefixes the message with the offending field.
@@ -65,29 +53,19 @@ impl ApiError {
     }
 
     pub(super) fn internal(message: String) -> Self {
-        // Error: The node failed, for example to write a file. The message has the cause.
-        Self { status: StatusCode::INTERNAL_SERVER_ERROR, reason: "internal", message }
+        Self::new(codes::INTERNAL, message)
     }
 }
 
 /// The same over gRPC.
 impl From<ApiError> for DecisionApiError {
-    fn from(ApiError { status, reason, message }: ApiError) -> Self {
-        let code = match status {
-            StatusCode::BAD_REQUEST => Code::InvalidArgument,
-            StatusCode::FORBIDDEN => Code::PermissionDenied,
-            StatusCode::NOT_FOUND => Code::NotFound,
-            StatusCode::CONFLICT => Code::FailedPrecondition,
-            StatusCode::SERVICE_UNAVAILABLE => Code::Unavailable,
-            _ => Code::Internal,
-        };
-        Self::Admin { reason, code, message }
+    fn from(ApiError { code, message }: ApiError) -> Self {
+        Self::Admin { code, message }
     }
 }
 
 impl From<DecideError> for ApiError {
     fn from(error: DecideError) -> Self {
-        let status = CallError::Unavailable(error).http_status();
-        Self { status, reason: error.reason(), message: error.to_string() }
+        Self::new(error.error_code(), error.to_string())
     }
 }

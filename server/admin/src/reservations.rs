@@ -23,6 +23,7 @@ use super::counter_row;
 use super::counters::{ROWS_MAX, label_contains};
 use super::error::ApiError;
 use super::query::Query;
+use crate::codes;
 
 /// Reservations released concurrently, so that a cluster batches them.
 const RELEASE_BATCH: usize = 64;
@@ -223,7 +224,7 @@ impl Api {
         let open: BTreeSet<_> = rows.iter().map(|row| row.id.as_str()).collect();
         if let Some(missing) = ids.iter().find(|id| !open.contains(&*id.to_string())) {
             let message = format!("no reservation {missing} is open: it expired, or was settled");
-            return Err(ApiError::not_found("unknown_reservation", message));
+            return Err(ApiError::new(codes::UNKNOWN_RESERVATION, message));
         }
         Ok(rows)
     }

@@ -17,6 +17,7 @@ use super::error::ApiError;
 use super::keys::parse_body;
 use super::query::Query;
 use super::warnings;
+use crate::codes;
 
 /// Bytes of an issuer, a `jti` or a `sub`.
 const TEXT_BYTES_MAX: usize = 1_024;
@@ -140,7 +141,7 @@ impl Api {
         let revoked = revoked.ok_or_else(|| {
             let message =
                 format!("no revocation {id}; those of `authorization.revoked` stand there");
-            ApiError::not_found("no_revocation", message)
+            ApiError::new(codes::NO_REVOCATION, message)
         })?;
         if !dry_run {
             audit_revocation(audit::write, actor, action, &revoked);

@@ -15,6 +15,7 @@ use super::api::Api;
 use super::error::ApiError;
 use super::keys::parse_body;
 use super::query::Query;
+use crate::codes;
 
 /// Bytes of a reason.
 const REASON_BYTES_MAX: usize = 256;
@@ -100,7 +101,7 @@ impl From<ChangeError> for ApiError {
         let message = error.to_string();
         match error {
             ChangeError::NotWritten(error) => error.into(),
-            ChangeError::Unknown(_) => Self::not_found("no_rollout", message),
+            ChangeError::Unknown(_) => Self::new(codes::NO_ROLLOUT, message),
             _ => Self::conflict(message),
         }
     }

@@ -15,6 +15,7 @@ use tollgate_registry::access::PeerIdentity;
 use tollgate_runtime::drain::DrainSignal;
 use tollgate_runtime::stream::Peer;
 
+use crate::events::{self, log};
 use crate::listener::AdminConnections;
 
 /// Connections open at the same time: people and their scripts, each for a moment.
@@ -56,9 +57,7 @@ impl SocketServer {
         let thread =
             std::thread::Builder::new().name("admin-socket".to_owned()).spawn(move || {
                 if let Err(error) = run() {
-                    // Event: The admin socket stopped accepting connections.
-                    // Action: Restart the node. Until then, use `--endpoint`.
-                    tracing::error!(event = "admin_socket_failed", %error);
+                    log!(events::ADMIN_SOCKET_FAILED, %error);
                 }
             })?;
         Ok(Self { thread, free })
@@ -72,7 +71,7 @@ impl SocketServer {
     /// Waits for its end; call after the drain has started.
     pub fn join(self) {
         if self.thread.join().is_err() {
-            tracing::error!(event = "core_panicked");
+            log!(events::CORE_PANICKED);
         }
     }
 }
@@ -105,17 +104,17 @@ async fn accept(
         let stream = match accepted {
             Ok((stream, _)) => stream,
             Err(error) => {
-                tracing::warn!(event = "accept_failed", %error);
+                log!(events::ACCEPT_FAILED, %error);
                 tokio::time::sleep(ACCEPT_BACKOFF).await;
                 continue;
             }
         };
         let Some(uid) = admitted_uid(&stream, owner) else {
-            tracing::warn!(event = "connection_refused", reason = "another user");
+            log!(events::CONNECTION_REFUSED, reason = "another user");
             continue;
         };
         let Ok(permit) = Arc::clone(free).try_acquire_owned() else {
-            tracing::warn!(event = "connection_refused", reason = "connections_max");
+            log!(events::CONNECTION_REFUSED, reason = "connections_max");
             continue;
         };
         let connection = serve.serve(stream, Peer::Local, PeerIdentity::Socket { uid });
@@ -127,7 +126,7 @@ async fn accept(
     drop(listener);
     connections.close();
     if tokio::time::timeout(DRAIN_MAX, connections.wait()).await.is_err() {
-        tracing::warn!(event = "drain_cut_off", connections = connections.len());
+        log!(events::DRAIN_CUT_OFF, connections = connections.len());
     }
     Ok(())
 }

@@ -16,6 +16,8 @@ use tollgate_service::decision_api::json::Object;
 use tollgate_telemetry::time_format;
 
 use super::error::ApiError;
+use crate::codes;
+use crate::events::{self, log};
 
 /// The body of `POST /v1/tokens`.
 #[derive(Debug, Deserialize)]
@@ -130,10 +132,8 @@ pub(super) async fn revoke(
         after: &NOTHING,
     });
     access.publish_tokens().await.map_err(|error| {
-        // Error: The admin token is revoked on this node, but other members may accept it until
-        // they receive the revocation.
-        ApiError::unavailable(
-            "not_shared",
+        ApiError::new(
+            codes::NOT_SHARED,
             format!(
                 "the token {id} is revoked on this node, which keeps notifying the other members; \
                  until then they may take it: {error}"
@@ -174,19 +174,13 @@ impl From<TokenChangeError> for ApiError {
         let message = error.to_string();
         match error {
             TokenChangeError::Name | TokenChangeError::Ttl => Self::bad_request(message),
-            // Error: No admin token has this ID.
-            TokenChangeError::Unknown(_) => Self::not_found("no_token", message),
+            TokenChangeError::Unknown(_) => Self::new(codes::NO_TOKEN, message),
             TokenChangeError::Full | TokenChangeError::TooManyTombstones => {
-                // Error: The node stores the maximum number of admin tokens or of revoked admin
-                // tokens.
-                Self::unavailable("no_room", message)
+                Self::new(codes::TOKENS_FULL, message)
             }
-            TokenChangeError::Removed => Self::unavailable("removed", message),
+            TokenChangeError::Removed => Self::new(codes::REMOVED, message),
             TokenChangeError::File(_) | TokenChangeError::Random(_) => {
-                // Event: An admin token was not created or revoked, because of a file error or
-                // missing randomness.
-                // Action: Make `listeners.admin.tokens_file` writable, then repeat the command.
-                tracing::error!(event = "token_not_changed", error = message);
+                log!(events::TOKEN_NOT_CHANGED, error = message);
                 Self::internal(message)
             }
         }

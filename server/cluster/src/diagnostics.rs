@@ -10,6 +10,7 @@ use tollgate_raft::status::{ClusterStatus, MemberState};
 use tollgate_runtime::log_throttle::LogThrottle;
 
 use super::telemetry::record_refusals;
+use crate::events::{self, log};
 
 /// The progress of a joining node, for status requests meanwhile. Clones share it.
 #[derive(Clone, Default)]
@@ -49,8 +50,7 @@ impl WaitLog {
             *self = Self { message, throttle: LogThrottle::default() };
         }
         if self.throttle.count().is_some() {
-            // Event: The starting node is not a cluster member yet. The message has the cause.
-            tracing::info!(event = "cluster_waiting", "{}", self.message);
+            log!(events::CLUSTER_WAITING, "{}", self.message);
         }
     }
 }

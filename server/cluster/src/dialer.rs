@@ -20,6 +20,7 @@ use tollgate_runtime::log_throttle::LogThrottle;
 use tollgate_telemetry::metrics;
 
 use super::LISTENER;
+use crate::events::{self, log};
 
 /// The first byte of an alert of TLS (RFC 8446 §5.1). No answer of HTTP/2 begins with it: that
 /// would be a frame of more than a mebibyte.
@@ -86,9 +87,7 @@ impl HandshakeFailures {
         let number = self.by_address.lock().entry(address.to_owned()).or_default().count();
         if let Some(number) = number {
             let error = tls::describe_error(&error);
-            // Event: The TLS handshake with a peer failed. Action: Set `cluster.tls` on all members
-            // or none. Each certificate needs the same CA and the host of the member's address.
-            tracing::warn!(event = "peer_handshake_failed", address, number, error, "{ADVICE}");
+            log!(events::PEER_HANDSHAKE_FAILED, address, number, error, "{ADVICE}");
         }
         error
     }

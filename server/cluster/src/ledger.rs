@@ -30,6 +30,7 @@ use tollgate_telemetry::statistics::Totals;
 use super::diagnostics::quorum_loss;
 use super::inspect::Inspector;
 use super::{telemetry, view};
+use crate::events::{self, log};
 
 /// The cluster's counters, accessed through this node.
 pub struct ReplicatedLedger {
@@ -78,8 +79,7 @@ impl ReplicatedLedger {
         let led = || status.groups.iter().filter(|group| group.state == "leader");
         let before = self.led.swap(led().fold(0, |all, group| all | bit(group)), Ordering::Relaxed);
         for group in led().filter(|group| before & bit(group) == 0) {
-            // Event: This node became the leader of a Raft group.
-            tracing::info!(event = "leader_elected", group = group.id, term = group.term);
+            log!(events::LEADER_ELECTED, group = group.id, term = group.term);
         }
     }
 
@@ -88,18 +88,14 @@ impl ReplicatedLedger {
         let before = self.no_quorum_secs.load(Ordering::Relaxed);
         let Some(problem) = quorum_loss(status) else {
             if before >= NO_QUORUM_LOG_SECS {
-                // Event: The node reaches a majority of its cluster again.
-                tracing::info!(event = "cluster_majority_back");
+                log!(events::CLUSTER_MAJORITY_BACK);
             }
             return self.no_quorum_secs.store(0, Ordering::Relaxed);
         };
         let now = before.saturating_add(1);
         self.no_quorum_secs.store(now, Ordering::Relaxed);
         if now == NO_QUORUM_LOG_SECS {
-            // Event: The node has reached no majority for 2 s. Limits follow their
-            // `on_unavailable`. Action: Start or reconnect the missing members. If they are lost
-            // permanently, use `--recover-from`.
-            tracing::warn!(event = "cluster_majority_lost", "{problem}");
+            log!(events::CLUSTER_MAJORITY_LOST, "{problem}");
         }
     }
 

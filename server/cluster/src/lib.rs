@@ -6,6 +6,7 @@
 
 mod diagnostics;
 mod dialer;
+pub mod events;
 mod inspect;
 mod lazy_accept;
 mod ledger;
@@ -30,6 +31,7 @@ pub use self::diagnostics::JoinProgress;
 pub use self::ledger::ReplicatedLedger;
 use self::peers::PeerTransport;
 use self::thread::ClusterThread;
+use crate::events::log;
 
 /// What the listener is called in logs and metrics.
 const LISTENER: &str = "peer";
@@ -72,7 +74,7 @@ impl ClusterHandle {
         let listener = listener.with_context(|| format!("cluster.listen: {listen}"))?;
         listener.set_nonblocking(true)?;
         let address = listener.local_addr()?;
-        tracing::info!(event = "listening", listener = LISTENER, %address);
+        log!(events::LISTENING, listener = LISTENER, %address);
         telemetry::describe();
         let options = NodeOptions { recover_from, ..options(cluster, name, config)? };
         let peers = PeerTransport::new(listener, cluster, clock)?;

@@ -15,6 +15,7 @@ use tollgate_runtime::stream::{Peer, Stream};
 use super::LISTENER;
 use super::dialer::PeerDialer;
 use super::lazy_accept::LazyAccept;
+use crate::events::{self, log};
 
 // A handshake must not keep an unauthenticated connection open longer than Raft allows.
 const _: () = assert!(PEER_HANDSHAKE_MAX.as_nanos() <= AUTH_TIMEOUT.as_nanos());
@@ -39,9 +40,7 @@ impl PeerTransport {
         clock: &Arc<dyn Clock>,
     ) -> anyhow::Result<Self> {
         if let Some(warning) = cluster.warning() {
-            // Event: Members send their secret and counters over the network in plaintext.
-            // Action: Set `cluster.tls` on all members.
-            tracing::warn!(event = "peers_without_tls", "{warning}");
+            log!(events::PEERS_WITHOUT_TLS, "{warning}");
         }
         let Some(tls) = &cluster.tls else {
             return Ok(Self { listener, acceptor: TlsAcceptor::plaintext(), renewal: None });
@@ -74,9 +73,7 @@ impl PeerTransport {
 /// Never ends: a node whose certificate cannot be renewed goes on with the one that it has.
 async fn renew(renewal: Option<CertReloader>) {
     if let Err(error) = tls::renew(renewal.into_iter().collect()).await {
-        // Event: Certificate reloading for peers has stopped. The current certificate stays in use.
-        // Action: Restart the node before the certificate expires.
-        tracing::error!(event = "tls_not_renewed", listener = LISTENER, %error);
+        log!(events::TLS_NOT_RENEWED, listener = LISTENER, %error);
     }
     std::future::pending::<()>().await;
 }

@@ -21,6 +21,7 @@ use tollgate_registry::audit::{self, Action, AuditEvent};
 
 use super::diagnostics::{JoinProgress, WaitLog, problems};
 use super::{JoinError, PeerTransport, ReplicatedLedger};
+use crate::events::{self, log};
 
 /// How often a node logs that it waits for peers.
 const WAIT_LOG_INTERVAL: Duration = Duration::from_secs(5);
@@ -63,9 +64,7 @@ impl ClusterThread {
     pub(super) fn stop(self) {
         self.shutdown.cancel();
         if self.thread.join().is_err() {
-            // Event: The cluster's thread had panicked; logged at shutdown.
-            // Action: Report a bug with the panic message.
-            tracing::error!(event = "cluster_panicked");
+            log!(events::CLUSTER_PANICKED);
         }
     }
 }
@@ -159,10 +158,7 @@ fn start(
         let advice = "/proc/sys/kernel/random/boot_id cannot be read, so after a crash this node \
                       forgets its counters as if the machine had failed; systemd hides it with \
                       `ProcSubset=pid`";
-        // Event: The kernel's boot ID is unreadable, so with `durability: os` the node discards its
-        // counters after a crash. Action: Make `/proc/sys/kernel/random/boot_id` readable; under
-        // systemd, remove `ProcSubset=pid`.
-        tracing::warn!(event = "boot_id_unknown", "{advice}");
+        log!(events::BOOT_ID_UNKNOWN, "{advice}");
     }
     let parts = NodeParts {
         clock,

@@ -19,6 +19,8 @@ use tollgate_config::LogTarget;
 use tollgate_core::escape;
 use tollgate_telemetry::metrics;
 
+use crate::events::{self, log};
+
 /// How often buffers are flushed.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -139,9 +141,7 @@ impl Sink {
         });
         // Log a full disk once, not four times a second.
         if let (Err(error), false) = (&written, self.is_failing) {
-            // Event: Writing the access log failed, so lines are lost. Logged once per outage.
-            // Action: Check the free space and permissions of `listeners.edge.access_log`.
-            tracing::error!(event = "access_log_failed", %error);
+            log!(events::ACCESS_LOG_FAILED, %error);
         }
         if written.is_err() {
             let lines = buffers.iter().flatten().filter(|byte| **byte == b'\n').count();
@@ -176,9 +176,7 @@ fn append(path: &Path, max: Option<u32>) -> io::Result<File> {
         let narrowed = file.set_permissions(Permissions::from_mode(mode & max));
         if let Err(error) = narrowed {
             let path = path.display();
-            // Event: The edge cannot restrict the access log to `listeners.edge.access_log_mode`.
-            // Action: Run `chmod` on the file, or make Tollgate's user its owner.
-            tracing::warn!(event = "access_log_open", %path, %error, "its mode stays {mode:04o}");
+            log!(events::ACCESS_LOG_OPEN, %path, %error, "its mode stays {mode:04o}");
         }
     }
     Ok(file)

@@ -3,6 +3,7 @@
 
 mod access_log;
 mod decider;
+pub mod events;
 mod leg_metrics;
 mod local_decider;
 mod proxy_protocol;

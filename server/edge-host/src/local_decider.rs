@@ -6,9 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, COOKIE, HeaderName, WWW_AUTHENTICATE};
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
-use tollgate_auth::{
-    AuthRequest, Authorized, Denial, DenialKind, Headers, NormalizedTarget, ROUTE_KEY,
-};
+use tollgate_auth::reasons;
+use tollgate_auth::{AuthRequest, Authorized, Denial, Headers, NormalizedTarget, ROUTE_KEY};
 use tollgate_core::limit::headers as limit_headers;
 use tollgate_edge::{Allowed, Decide, DecisionRequest, RouteTable, Verdict};
 use tollgate_service::authorize::{AuthzResult, AuthzService, identity_values};
@@ -57,10 +56,9 @@ impl Decide for LocalDecider {
             request.trace.map(|trace| ParentSpan::sampled(trace.context, trace.state.clone()));
         let evaluation = self.0.check_with(&snapshot.0, &auth, parent, on_result);
         let panicked = || {
-            // Error: The evaluation panicked. Report a bug.
-            let denial = Denial::new(DenialKind::Internal, "panic");
+            let denial = Denial::new(reasons::PANIC);
             let response = denial_response(request, &denial, Vec::new());
-            Verdict::Denied { response, reason: "panic" }
+            Verdict::Denied { response, reason: denial.reason }
         };
         catch_panic_async(evaluation, panicked).await
     }

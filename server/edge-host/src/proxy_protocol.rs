@@ -10,6 +10,8 @@ use tokio::io::AsyncReadExt as _;
 use tokio::time::timeout;
 use tollgate_runtime::stream::{Peer, Stream};
 
+use crate::events::{self, log};
+
 /// Timeout for reading the header.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -36,9 +38,7 @@ pub(super) async fn read_source(
         |ip: IpAddr| trusted.iter().any(|network| network.contains(&ip.to_canonical()));
     let Peer::Address(address) = peer else { return Some(peer) };
     if !is_trusted(address.ip()) {
-        // Event: With `proxy_protocol`, the edge closed a connection from an address outside
-        // `trusted_proxies`.
-        tracing::debug!(event = "proxy_not_trusted", %peer);
+        log!(events::PROXY_NOT_TRUSTED, %peer);
         return None;
     }
     let header = timeout(HEADER_TIMEOUT, read_header(stream)).await.ok()??;

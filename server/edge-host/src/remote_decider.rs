@@ -7,7 +7,9 @@ use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderMap, RETRY_AFTER};
 use http::{HeaderName, HeaderValue, Response, StatusCode};
 use prost::Message as _;
-use tollgate_auth::{Denial, DenialKind, ROUTE_KEY};
+use tollgate_auth::reasons;
+use tollgate_auth::{Denial, ROUTE_KEY};
+use tollgate_core::error_code::ErrorCode;
 use tollgate_core::limit::headers::DEGRADED;
 use tollgate_core::time::Clock;
 use tollgate_edge::{Allowed, Decide, DecisionRequest, GrpcClient, GrpcError, Service, Verdict};
@@ -21,6 +23,7 @@ use tollgate_service::authorize::{
 use tollgate_telemetry::metrics;
 
 use super::local_decider::{Snapshot, auth_request, denial_response, to_allowed};
+use crate::events::{self, log};
 
 const PATH: &str = "/envoy.service.auth.v3.Authorization/Check";
 
@@ -72,20 +75,17 @@ impl Decide for RemoteDecider {
 
     async fn decide(&self, snapshot: &Snapshot, request: &DecisionRequest<'_>) -> Verdict {
         let Some(service) = &snapshot.decided_by else {
-            // Error: The standalone edge has no `listeners.edge.decided_by`.
-            return unavailable(request, "not_configured");
+            return unavailable(request, reasons::NOT_CONFIGURED);
         };
         match self.check(service, request).await {
             Ok(response) => verdict(request, response),
             Err(error) => {
                 metrics::count_undecided();
-                // Event: A standalone edge received no decision from its nodes for a request.
-                tracing::debug!(event = "undecided", %error);
+                log!(events::UNDECIDED, %error);
                 let authorizer = &snapshot.0.authorization.authorizer;
                 let passed = request.fails_open.then(|| authorizer.undecided(request.route));
                 let Some(allowed) = passed.flatten() else {
-                    // Error: No node responded to the standalone edge. Check `decided_by`.
-                    return unavailable(request, "undecided");
+                    return unavailable(request, reasons::UNDECIDED);
                 };
                 let degraded = HeaderName::try_from(DEGRADED).ok();
                 let degraded = degraded.map(|name| (name, HeaderValue::from_static("1")));
@@ -185,9 +185,7 @@ fn verdict(request: &DecisionRequest<'_>, response: CheckResponse) -> Verdict {
             }
             Verdict::Denied { response, reason: "denied" }
         }
-        // Error: The standalone edge cannot interpret the node's response. Check that `decided_by`
-        // names Tollgate nodes.
-        _ => unavailable(request, "unreadable"),
+        _ => unavailable(request, reasons::UNREADABLE_RESPONSE),
     }
 }
 
@@ -207,10 +205,10 @@ fn headers(all: Vec<HeaderValueOption>) -> impl Iterator<Item = (HeaderName, Hea
     })
 }
 
-fn unavailable(request: &DecisionRequest<'_>, reason: &'static str) -> Verdict {
-    let denial = Denial::new(DenialKind::Unavailable, reason);
+fn unavailable(request: &DecisionRequest<'_>, reason: ErrorCode) -> Verdict {
+    let denial = Denial::new(reason);
     let response = denial_response(request, &denial, vec![(RETRY_AFTER, 1.into())]);
-    Verdict::Denied { response, reason }
+    Verdict::Denied { response, reason: denial.reason }
 }
 
 #[cfg(test)]
@@ -238,7 +236,7 @@ mod tests {
             identity: &[],
             trace: None,
         };
-        match unavailable(&request, "undecided") {
+        match unavailable(&request, reasons::UNDECIDED) {
             Verdict::Denied { response, .. } => response,
             Verdict::Allowed(grant) => panic!("{grant:?}"),
         }

@@ -9,6 +9,8 @@ use tollgate_runtime::log_throttle::LogThrottle;
 use tollgate_runtime::stream::Peer;
 use tollgate_telemetry::metrics;
 
+use crate::events::{self, log};
+
 /// The networks of one listener.
 #[derive(Clone, Debug)]
 pub struct AllowFrom(Option<Arc<Networks>>);
@@ -51,9 +53,7 @@ impl AllowFrom {
         inner.refused.increment(1);
         if let Some(number) = inner.log_throttle.count() {
             let (listener, key) = (inner.listener, inner.key);
-            // Event: A listener rejected a connection from an address outside its `allow_from`.
-            // Action: If `peer` is legitimate, add it to `allow_from` and restart.
-            tracing::warn!(event = "peer_not_allowed", listener, number, %peer, "it is not in {key}");
+            log!(events::PEER_NOT_ALLOWED, listener, number, %peer, "it is not in {key}");
         }
         false
     }

@@ -15,6 +15,8 @@ use tollgate_runtime::log_throttle::LogThrottle;
 use tollgate_telemetry::metrics;
 use tonic::Status;
 
+use crate::events::{self, log};
+
 /// Uncounted bytes per body: the size of an ordinary message, which many clients send just before
 /// end-of-stream. A waiting call's fixed overhead covers them.
 const FREE_BODY_BYTES: usize = 4 * 1_024;
@@ -84,10 +86,7 @@ impl MemoryBudget {
         metrics::count_over_budget();
         if let Some(number) = self.0.log_throttle.count() {
             let held = self.used();
-            // Event: A call was rejected because calls in flight use their whole memory budget.
-            // Action: Raise `bounds.in_flight_bytes_max`, or find the caller that sends large or
-            // slow messages.
-            tracing::warn!(event = "no_room", number, held, "{BudgetError}");
+            log!(events::NO_ROOM, number, held, "{BudgetError}");
         }
         BudgetError
     }

@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use tollgate_runtime::drain::DrainSignal;
 
+use crate::events::{self, log};
+
 /// The grace period for a connection opened just before the drain, so that its first request is
 /// served. An earlier close would be silent.
 const NEW_CONNECTION_GRACE: Duration = Duration::from_millis(500);
@@ -69,9 +71,7 @@ pub async fn until_drained<C, E, L>(
             tokio::select! {
                 result = connection => result,
                 () = after(age.grace) => {
-                    // Event: A connection that was due to close, for example by
-                    // `max_connection_age`, exceeded its grace period.
-                    tracing::debug!(event = "connection_cut_off", listener, %peer, "its time is over");
+                    log!(events::CONNECTION_CUT_OFF, listener, %peer, "its time is over");
                     return;
                 }
             }
@@ -90,8 +90,7 @@ pub async fn until_drained<C, E, L>(
         }
     };
     if let Err(error) = result {
-        // Event: A client connection ended with an error.
-        tracing::debug!(event = "connection_failed", listener, %peer, %error);
+        log!(events::CONNECTION_FAILED, listener, %peer, %error);
     }
 }
 

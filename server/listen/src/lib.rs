@@ -4,6 +4,7 @@ pub mod allow_from;
 pub mod budget;
 pub mod call_peer;
 pub mod drain;
+pub mod events;
 pub mod secret_permissions;
 pub mod state;
 pub mod tls;

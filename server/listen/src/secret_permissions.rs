@@ -12,6 +12,8 @@ use std::path::{Path, PathBuf};
 use parking_lot::Mutex;
 use tollgate_runtime::private_fs::OTHER_BITS;
 
+use crate::events::{self, log};
+
 /// Others may write.
 const WRITABLE: u32 = 0o002;
 
@@ -42,9 +44,7 @@ pub fn flush_pending() {
 }
 
 fn warn(path: &Path, message: &str) {
-    // Event: Other users can access a file that holds a secret or a TLS key.
-    // Action: Run the `chmod` command in the message.
-    tracing::warn!(event = "secret_exposed", path = %path.display(), "{message}");
+    log!(events::SECRET_EXPOSED, path = %path.display(), "{message}");
 }
 
 /// Warnings of files that others can use.

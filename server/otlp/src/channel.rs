@@ -9,6 +9,7 @@ use tollgate_core::time::{Clock, Monotonic};
 use tollgate_telemetry::metrics::count_exports;
 
 use crate::client::Client;
+use crate::events::{self, log};
 use crate::response::{Accepted, ExportError};
 use crate::target::Target;
 
@@ -44,8 +45,7 @@ impl Channel {
         let signal = target.signal.name();
         [true, false].into_iter().for_each(|is_ok| count_exports(signal, is_ok, 0));
         let collector = target.uri.authority().map(ToString::to_string);
-        // Event: OTLP export of traces or metrics has started.
-        tracing::info!(event = "otlp_exporting", signal, collector, grpc = target.is_grpc);
+        log!(events::OTLP_EXPORTING, signal, collector, grpc = target.is_grpc);
         let (client, now) = (Client::new(target), clock.monotonic());
         Self {
             client,
@@ -98,20 +98,15 @@ impl Channel {
         let signal = self.client.target.signal.name();
         count_exports(signal, result.is_ok(), 1);
         match (result, std::mem::replace(&mut self.is_failing, result.is_err())) {
-            // Event: OTLP exports started to fail. Logged once per outage.
-            // Action: Check the collector and `OTEL_EXPORTER_OTLP_ENDPOINT`.
-            (Err(error), false) => tracing::warn!(event = "otlp_export_failed", signal, %error),
-            // Event: OTLP exports succeed again.
-            (Ok(_), true) => tracing::info!(event = "otlp_export_recovered", signal),
+            (Err(error), false) => log!(events::OTLP_EXPORT_FAILED, signal, %error),
+            (Ok(_), true) => log!(events::OTLP_EXPORT_RECOVERED, signal),
             _ => {}
         }
         if let Ok(Accepted { rejected, message }) = result
             && (*rejected > 0 || !message.is_empty())
             && self.is_news(message, now)
         {
-            // Event: The collector rejected some spans or data points, or sent a warning. Repeats
-            // are logged once a minute. Action: Follow the collector's `reason`.
-            tracing::warn!(event = "otlp_partial_success", signal, rejected, reason = message);
+            log!(events::OTLP_PARTIAL_SUCCESS, signal, rejected, reason = message);
         }
     }
 

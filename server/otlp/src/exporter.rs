@@ -14,6 +14,7 @@ use tollgate_telemetry::metrics::set_dropped;
 use tollgate_telemetry::trace::Tracer;
 
 use crate::channel::Channel;
+use crate::events::{self, log};
 use crate::metrics::{self, Period};
 use crate::settings::{MetricSettings, Settings, TraceSettings};
 use crate::target::Target;
@@ -49,9 +50,7 @@ impl Exporter {
     pub fn start(settings: Settings, sources: Sources) -> io::Result<Option<Self>> {
         let Settings { traces, metrics, resource, warnings } = settings;
         for warning in warnings {
-            // Event: An `OTEL_*` variable is invalid or unsupported and has no effect.
-            // Action: Correct or unset the variable in the message.
-            tracing::warn!(event = "otlp_variable_ignored", "{warning}");
+            log!(events::OTLP_VARIABLE_IGNORED, "{warning}");
         }
         if traces.is_none() && metrics.is_none() {
             return Ok(None);
@@ -73,9 +72,7 @@ impl Exporter {
     pub fn shutdown(self) {
         self.shutdown.cancel();
         if self.thread.join().is_err() {
-            // Event: The OTLP exporter's thread had panicked; logged at shutdown.
-            // Action: Report a bug with the panic message.
-            tracing::error!(event = "otlp_panicked");
+            log!(events::OTLP_PANICKED);
         }
     }
 }
@@ -95,9 +92,7 @@ impl Worker {
         };
         tokio::select! {
             _ = both => {}
-            // Event: The last OTLP export did not finish within 2 s at shutdown, so its data is
-            // lost. Action: None, unless it recurs: then check the collector.
-            () = timeout => tracing::warn!(event = "otlp_not_flushed", "the collector is too slow"),
+            () = timeout => log!(events::OTLP_NOT_FLUSHED, "the collector is too slow"),
         }
     }
 

@@ -7,6 +7,7 @@
 
 mod channel;
 mod client;
+pub mod events;
 mod exporter;
 mod exposition;
 mod metrics;

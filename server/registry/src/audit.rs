@@ -14,123 +14,80 @@ use tollgate_runtime::stream::Peer;
 use tollgate_telemetry::metrics;
 
 use crate::access::Actor;
+use crate::events::{self, log};
 
 /// The log directive that enables all audit events; their target is `audit`.
 pub const DIRECTIVE: &str = "audit=info";
 
-/// What was done.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Action {
-    /// A counter was reset. If unknown: Run `tollgate counters show RESOURCE`.
-    CounterReset,
-    /// Hits were refunded. If unknown: Run `tollgate counters show RESOURCE`. Repeat the refund
-    /// only with the first call's idempotency key.
-    Refund,
-    /// A reservation was released. If unknown: Run `tollgate reservations list`. Repeating the
-    /// command is safe.
-    ReservationReleased,
-    /// An admin token was created.
-    TokenCreated,
-    /// An admin token was revoked.
-    TokenRevoked,
-    /// Cluster membership or leadership changed, or a backup was written. If unknown: Run
-    /// `tollgate cluster status`, and look for `members_changed` in the leader's log.
-    ClusterChanged,
-    /// A restarted node replaced its previous process, or an invited node joined. The leader logs
-    /// it. If unknown: Run `tollgate cluster status`.
-    MemberAdmitted,
-    /// An API key was created. If unknown: Run `tollgate keys show RESOURCE`.
-    ApiKeyCreated,
-    /// An API key's attributes or status changed. If unknown: Run `tollgate keys show RESOURCE`.
-    ApiKeyChanged,
-    /// An API key got a new secret. If unknown: Run `tollgate keys show RESOURCE`.
-    ApiKeyRotated,
-    /// An API key was deleted. If unknown: Run `tollgate keys show RESOURCE`.
-    ApiKeyForgotten,
-    /// External API keys were imported. If unknown: Run `tollgate keys list --client CLIENT`.
-    /// Repeating the import is safe.
-    ApiKeysImported,
-    /// JWTs were revoked. If unknown: Run `tollgate revocations list`. Repeating the command is
-    /// safe.
-    TokensRevoked,
-    /// A revocation of JWTs was removed. If unknown: Run `tollgate revocations list`. Repeating the
-    /// command is safe.
-    TokensRestored,
-    /// A rollout's weight changed, or it was paused or ended. If unknown: Run
-    /// `tollgate canary status`.
-    RolloutChanged,
-    /// A dashboard link was created.
-    DashboardLinkCreated,
+macro_rules! declare_actions {
+    ($($(#[doc = $doc:literal])+ $variant:ident = $name:literal,)+) => {
+        /// A kind of administrative write.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Action {
+            $($(#[doc = $doc])+ $variant,)+
+        }
+
+        impl Action {
+            /// All actions.
+            pub const ALL: [Self; [$($name),+].len()] = [$(Self::$variant),+];
+
+            /// The action's name in logs and metrics.
+            pub const fn name(self) -> &'static str {
+                [$($name),+][self as usize]
+            }
+
+            /// The action's doc comment, for the reference.
+            pub const fn description(self) -> &'static str {
+                [$(concat!($($doc),+)),+][self as usize]
+            }
+        }
+    };
 }
 
-impl Action {
-    /// All actions.
-    pub const ALL: [Self; 16] = [
-        Self::CounterReset,
-        Self::Refund,
-        Self::ReservationReleased,
-        Self::TokenCreated,
-        Self::TokenRevoked,
-        Self::ClusterChanged,
-        Self::MemberAdmitted,
-        Self::ApiKeyCreated,
-        Self::ApiKeyChanged,
-        Self::ApiKeyRotated,
-        Self::ApiKeyForgotten,
-        Self::ApiKeysImported,
-        Self::TokensRevoked,
-        Self::TokensRestored,
-        Self::RolloutChanged,
-        Self::DashboardLinkCreated,
-    ];
-
-    /// Its name in logs and metrics.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::CounterReset => "counter_reset",
-            Self::Refund => "refund",
-            Self::ReservationReleased => "reservation_released",
-            Self::TokenCreated => "token_created",
-            Self::TokenRevoked => "token_revoked",
-            Self::ClusterChanged => "cluster_changed",
-            Self::MemberAdmitted => "member_admitted",
-            Self::ApiKeyCreated => "api_key_created",
-            Self::ApiKeyChanged => "api_key_changed",
-            Self::ApiKeyRotated => "api_key_rotated",
-            Self::ApiKeyForgotten => "api_key_forgotten",
-            Self::ApiKeysImported => "api_keys_imported",
-            Self::TokensRevoked => "tokens_revoked",
-            Self::TokensRestored => "tokens_restored",
-            Self::RolloutChanged => "rollout_changed",
-            Self::DashboardLinkCreated => "dashboard_link_created",
-        }
-    }
+declare_actions! {
+    /// A counter was reset. If unknown: Run `tollgate counters show RESOURCE`.
+    CounterReset = "counter_reset",
+    /// Hits were refunded. If unknown: Run `tollgate counters show RESOURCE`. Repeat the refund
+    /// only with the first call's idempotency key.
+    Refund = "refund",
+    /// A reservation was released. If unknown: Run `tollgate reservations list`. Repeating the
+    /// command is safe.
+    ReservationReleased = "reservation_released",
+    /// An admin token was created.
+    TokenCreated = "token_created",
+    /// An admin token was revoked.
+    TokenRevoked = "token_revoked",
+    /// Cluster membership or leadership changed, or a backup was written. If unknown: Run
+    /// `tollgate cluster status`, and look for `members_changed` in the leader's log.
+    ClusterChanged = "cluster_changed",
+    /// A restarted node replaced its previous process, or an invited node joined. The leader logs
+    /// it. If unknown: Run `tollgate cluster status`.
+    MemberAdmitted = "member_admitted",
+    /// An API key was created. If unknown: Run `tollgate keys show RESOURCE`.
+    ApiKeyCreated = "api_key_created",
+    /// An API key's attributes or status changed. If unknown: Run `tollgate keys show RESOURCE`.
+    ApiKeyChanged = "api_key_changed",
+    /// An API key got a new secret. If unknown: Run `tollgate keys show RESOURCE`.
+    ApiKeyRotated = "api_key_rotated",
+    /// An API key was deleted. If unknown: Run `tollgate keys show RESOURCE`.
+    ApiKeyForgotten = "api_key_forgotten",
+    /// External API keys were imported. If unknown: Run `tollgate keys list --client CLIENT`.
+    /// Repeating the import is safe.
+    ApiKeysImported = "api_keys_imported",
+    /// JWTs were revoked. If unknown: Run `tollgate revocations list`. Repeating the command is
+    /// safe.
+    TokensRevoked = "tokens_revoked",
+    /// A revocation of JWTs was removed. If unknown: Run `tollgate revocations list`. Repeating the
+    /// command is safe.
+    TokensRestored = "tokens_restored",
+    /// A rollout's weight changed, or it was paused or ended. If unknown: Run
+    /// `tollgate canary status`.
+    RolloutChanged = "rollout_changed",
+    /// A dashboard link was created.
+    DashboardLinkCreated = "dashboard_link_created",
 }
 
 /// One administrative write.
-///
-/// # Event `audit`
-///
-/// The node that receives an administrative write logs one `audit` event, regardless of
-/// `telemetry.log_level` and `RUST_LOG`. `tollgate_audit_events_total` counts them. Reads, dry runs
-/// and rejected calls log none.
-///
-/// - `action`: the kind of write, from the table below.
-/// - `outcome`: `done` or `unknown`.
-/// - `who`: `socket:UID`, `token:ID:NAME` or `certificate:NAME`. It is `dashboard:UID` for a
-///   session from that user's link, and `node:NAME` for a node's own action. It is `anybody` if the
-///   listener grants the permission to all callers.
-/// - `source`: the caller's address, or `unix` for a Unix socket.
-/// - `resource` and `label`: a counter's key and description, a reservation's ID and first counter,
-///   or the ID and name of an admin token or API key.
-/// - `before` and `after`: the old and the new value, with `-` for none and `?` for unknown hits. A
-///   counter has its hits, and an admin token its role, permissions and expiry. An API key has its
-///   status, client, tier, limits and any changed name. A rollout has its weight, phase and reason.
-///   An import has the number of keys per client, over several lines if needed.
-///
-/// The outcome is `unknown` if the cluster did not respond in time or the caller disconnected. The
-/// write may have been applied, or may still be; `resource` and `after` describe it. A node that is
-/// killed, or stopped by a second signal, logs nothing for its pending writes.
 pub struct AuditEvent<'a> {
     /// Who wrote.
     pub who: &'a Actor,
@@ -196,10 +153,9 @@ impl<F: FnOnce()> Drop for InDoubtGuard<F> {
 fn log(audit: &AuditEvent<'_>, outcome: &'static str) {
     let AuditEvent { who, action, target, label, before, after } = audit;
     metrics::count_audit_event(action.name());
-    // Event: An administrative write was made or may have been made. See its section below.
-    tracing::info!(
+    log!(
         target: "audit",
-        event = "audit",
+        events::AUDIT,
         action = action.name(),
         outcome,
         who = sanitize(who),

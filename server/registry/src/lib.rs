@@ -13,6 +13,7 @@ pub mod access;
 mod admin_tokens;
 pub mod audit;
 mod codec;
+pub mod events;
 mod index;
 mod key_cache;
 mod key_spec;
@@ -59,6 +60,7 @@ pub use self::rollouts::{RolloutRecord, RolloutsVersion};
 pub use self::single_node::SingleNode;
 pub use self::store::MemoryStore;
 use self::store::RecordStore;
+use crate::events::log;
 
 /// Interval between age updates.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -175,9 +177,7 @@ impl Registry {
             }
         };
         if tokio::time::timeout(SYNC_TIMEOUT, complete).await.is_err() {
-            // Event: The starting node has not received all records yet, and rejects API keys until
-            // it has. Action: If it persists, check `tollgate cluster status`.
-            tracing::warn!(event = "records_awaited", "API keys are refused until all are loaded");
+            log!(events::RECORDS_AWAITED, "API keys are refused until all are loaded");
         }
     }
 

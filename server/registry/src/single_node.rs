@@ -25,6 +25,7 @@ use tollgate_raft::node::{
 use tollgate_raft::snapshot::BlockingExecutor;
 
 use super::Registry;
+use crate::events::{self, log};
 
 /// What such a node is called in its folder.
 const NAME: &str = "alone";
@@ -101,9 +102,7 @@ impl SingleNode {
     pub fn shutdown(self) {
         self.cancel.cancel();
         if self.thread.join().is_err() {
-            // Event: The thread that stores a single node's records had panicked; logged at
-            // shutdown. Action: Report a bug with the panic message.
-            tracing::error!(event = "registry_panicked");
+            log!(events::REGISTRY_PANICKED);
         }
     }
 }
@@ -166,8 +165,7 @@ async fn wait_until_loaded(cluster: &Cluster) -> anyhow::Result<Phase> {
         match tokio::time::timeout(PROGRESS_INTERVAL, phases.wait_for(is_settled)).await {
             Ok(settled) => return Ok(settled?.clone()),
             Err(_) => {
-                // Event: A starting single node is still loading its records.
-                tracing::info!(event = "records_read", "the node's records are still loading");
+                log!(events::RECORDS_READ, "the node's records are still loading");
             }
         }
     }

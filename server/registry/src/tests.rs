@@ -7,7 +7,7 @@ use tollgate_auth::jwt::{RevocationKey as Token, Revocations as _};
 use tollgate_auth::minted::MintedToken;
 use tollgate_auth::{
     ApiKeySettings, ApiKeys, AuthnResult, CredentialError, KeyStatus, Peppers, QuotaOverride,
-    Unavailable,
+    Unavailable, reasons,
 };
 use tollgate_config::IssueSettings;
 use tollgate_core::time::{ManualClock, Wall};
@@ -57,12 +57,12 @@ fn key_is_valid_until_revoked() {
     let AuthnResult::Verified(identity) = verify(&registry, &text, NOW) else {
         panic!("it is right")
     };
-    assert_eq!(identity.client.as_deref(), Some("acme"));
+    assert_eq!(identity.client.as_deref(), Some(reasons::ACME));
     assert_eq!(identity.overrides, key.overrides);
     for (next, expected) in [
-        (KeyStatus::Suspended, Some("suspended_key")),
+        (KeyStatus::Suspended, Some(reasons::SUSPENDED_KEY)),
         (KeyStatus::Active, None),
-        (KeyStatus::Revoked, Some("revoked_key")),
+        (KeyStatus::Revoked, Some(reasons::REVOKED_KEY)),
     ] {
         status(&registry, &key.id, next).unwrap();
         let outcome = verify(&registry, &text, NOW);
@@ -76,7 +76,7 @@ fn key_is_valid_until_revoked() {
     let back = status(&registry, &key.id, KeyStatus::Active);
     assert!(matches!(back, Err(KeyError::Revoked(_))), "{back:?}");
     registry.delete_key(&key.id).block_on().unwrap();
-    let unknown = AuthnResult::Invalid(CredentialError::Key("unknown_key"));
+    let unknown = AuthnResult::Invalid(CredentialError::Key(reasons::UNKNOWN_KEY));
     assert_eq!(verify(&registry, &text, NOW), unknown);
     assert!(matches!(registry.delete_key(&key.id).block_on(), Err(KeyError::Unknown(_))));
     assert_eq!(registry.key_count(), 0);
@@ -133,7 +133,7 @@ fn imported_keys_deduplicate_and_rotate() {
         assert!(matches!(verify(&registry, &rotated.text, NOW), AuthnResult::Verified(_)));
     }
     let gone = verify(&registry, "sk-first-key", NOW);
-    assert_eq!(gone, AuthnResult::Invalid(CredentialError::Key("unknown_key")));
+    assert_eq!(gone, AuthnResult::Invalid(CredentialError::Key(reasons::UNKNOWN_KEY)));
     assert!(!registry.has_imported());
 }
 
@@ -224,7 +224,7 @@ fn corrupt_key_record_is_unknown() {
         precondition: tollgate_raft::meta::Precondition::Any,
     };
     registry.write(vec![write]).block_on().unwrap();
-    let unknown = AuthnResult::Invalid(CredentialError::Key("unknown_key"));
+    let unknown = AuthnResult::Invalid(CredentialError::Key(reasons::UNKNOWN_KEY));
     assert_eq!(verify(&registry, &text, NOW), unknown);
 }
 
@@ -232,7 +232,10 @@ fn corrupt_key_record_is_unknown() {
 fn registry_without_group_is_unavailable() {
     let none = Registry::none();
     let text = tollgate_auth::minted::mint("tg").unwrap();
-    assert_eq!(verify(&none, &text, NOW), AuthnResult::Unavailable(Unavailable("stale_keys")));
+    assert_eq!(
+        verify(&none, &text, NOW),
+        AuthnResult::Unavailable(Unavailable(reasons::STALE_KEYS))
+    );
     let created = none.create_key(&issuing(), key_spec("acme"), NOW).block_on();
     assert!(matches!(created, Err(KeyError::NotWritten(WriteError::NoResponse))));
 }
@@ -288,7 +291,7 @@ fn removed_node_accepts_no_keys() {
     removed.store(true, Ordering::Relaxed);
     assert_eq!(
         keys.identify(&text, NOW).result,
-        AuthnResult::Unavailable(Unavailable("stale_keys"))
+        AuthnResult::Unavailable(Unavailable(reasons::STALE_KEYS))
     );
 }
 

@@ -6,6 +6,7 @@
 //! configuration. Listeners, bounds, ledger and telemetry change only with a restart.
 
 mod content_hash;
+pub mod events;
 mod fingerprint;
 mod load;
 mod reloader;
@@ -34,6 +35,7 @@ use self::reloader::{ReloadContext, ReloadOutcome, Reloader};
 use self::schedule::{Action, Schedule};
 pub use self::status::{ConfigStatus, FailedLoad, ServerState, StatusSnapshot};
 use self::watch::{ChangeSignal, ConfigWatcher};
+use crate::events::log;
 
 impl Origin {
     /// Logs the result of the first load and returns the initial status.
@@ -135,9 +137,7 @@ impl Reload {
         if let Some(reload_loop) = self.reload_loop
             && let Err(error) = reload_loop.run().await
         {
-            // Event: Reloading has stopped. The active configuration stays in use.
-            // Action: Restart the process to apply changes.
-            tracing::error!(event = "reload_ended", %error, "the active configuration stays");
+            log!(events::RELOAD_ENDED, %error, "the active configuration stays");
         }
         std::future::pending::<()>().await;
     }

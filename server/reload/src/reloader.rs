@@ -14,6 +14,7 @@ use super::content_hash::ContentHash;
 use super::load::{self, EdgeConfigError, LoadError, LoadedConfig, Origin, Source};
 use super::status::ConfigStatus;
 use super::{restart_required, warnings};
+use crate::events::{self, log};
 
 /// Consecutive re-reads of invalid content that changes while being read, before it is refused: it
 /// is still being written.
@@ -201,9 +202,7 @@ impl Reloader {
         self.unstable_reads = 0;
         if self.refused.take().is_some() {
             self.node.status.recover();
-            // Event: After a rejected change, the files or the xDS server's resources are valid
-            // again.
-            tracing::info!(event = "config_recovered", "the files match the active configuration");
+            log!(events::CONFIG_RECOVERED, "the files match the active configuration");
         }
     }
 
@@ -212,9 +211,7 @@ impl Reloader {
         let keys = restart_required::keys(&self.node.config, new);
         if !keys.is_empty() && keys != self.warned {
             let keys = keys.join(", ");
-            // Event: A reload changed settings that apply only at startup. The other changes are
-            // active. Action: Restart the process to apply `keys`.
-            tracing::warn!(event = "reload_needs_restart", keys, "the rest is applied");
+            log!(events::RELOAD_NEEDS_RESTART, keys, "the rest is applied");
         }
         self.warned = keys;
         (!self.warned.is_empty()).then(|| {
@@ -229,8 +226,7 @@ impl Reloader {
 /// Logs a successful load.
 pub(super) fn log_loaded(content: ContentHash, domains: usize, limits: usize) {
     let hash = format!("{:016x}", content.hash());
-    // Event: A configuration became active.
-    tracing::info!(event = "config_loaded", hash, domains, limits);
+    log!(events::CONFIG_LOADED, hash, domains, limits);
 }
 
 /// Logs a refused load.
@@ -238,9 +234,7 @@ pub(super) fn log_rejected(issues: usize, report: &str, is_loaded: bool) {
     let first = report.lines().next().unwrap_or_default();
     let then =
         if is_loaded { "the old one stays" } else { "no call is answered until it is right" };
-    // Event: A new configuration is invalid. The previous one, if any, stays active.
-    // Action: Run `tollgate check` or `tollgate status` to list the errors, and fix them.
-    tracing::error!(event = "config_rejected", issues, first, "{then}");
+    log!(events::CONFIG_REJECTED, issues, first, "{then}");
 }
 
 #[cfg(test)]

@@ -17,6 +17,8 @@ use tokio::sync::Notify;
 use tollgate_config::ratelimit;
 use tollgate_core::time::{Clock, Monotonic};
 
+use crate::events::{self, log};
+
 /// Most directories watched; files in further ones are only polled.
 const DIRS_MAX: usize = 1_000;
 
@@ -83,9 +85,7 @@ impl ConfigWatcher {
         };
         if failure.is_some() && failure != self.failure {
             let error = failure.as_deref().unwrap_or_default();
-            // Event: Watching the configuration files failed. Tollgate polls them every 30 s
-            // instead. Action: Check `error` and the inotify limits. SIGHUP reloads at once.
-            tracing::warn!(event = "config_watch_failed", error, "polling every 30 s instead");
+            log!(events::CONFIG_WATCH_FAILED, error, "polling every 30 s instead");
         }
         self.failure = failure;
         self.scope = scope;

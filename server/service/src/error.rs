@@ -1,13 +1,13 @@
 //! Call errors, and their mapping to gRPC and HTTP.
 
-use http::StatusCode;
+use tollgate_core::error_code::ErrorCode;
 use tollgate_listen::budget::BudgetError;
 use tollgate_proto::ratelimit::RequestError;
-use tollgate_registry::access::{AccessError, AuthnError};
 use tollgate_telemetry::metrics::DecisionMetrics;
 use tollgate_telemetry::statistics::Statistics;
 use tonic::Status;
 
+use crate::codes;
 use crate::decide::DecideError;
 
 /// Why a call gets no decision.
@@ -28,13 +28,12 @@ pub enum CallError {
 }
 
 impl CallError {
-    /// A reason code for metrics and JSON bodies; part of the API.
-    pub fn reason(&self) -> &'static str {
+    /// The code for metrics and JSON bodies.
+    pub fn error_code(&self) -> ErrorCode {
         match self {
-            // Error: The request is malformed, exceeds a bound, or has no domain or no descriptors.
-            Self::Malformed(_) | Self::Refused(_) => "bad_request",
-            Self::OverBudget(_) => "no_room",
-            Self::Unavailable(unavailable) => unavailable.reason(),
+            Self::Malformed(_) | Self::Refused(_) => codes::RLS_BAD_REQUEST,
+            Self::OverBudget(_) => codes::RLS_NO_ROOM,
+            Self::Unavailable(unavailable) => unavailable.error_code(),
         }
     }
 
@@ -42,7 +41,7 @@ impl CallError {
     pub(crate) fn count_by_reason(&self, decisions: &DecisionMetrics) {
         // The budget counts its own refusals: most such calls never reach an adapter.
         if !matches!(self, Self::OverBudget(_)) {
-            decisions.count_failure(self.reason());
+            decisions.count_failure(self.error_code().name());
         }
     }
 
@@ -56,20 +55,6 @@ impl CallError {
                 statistics.count_service_error();
             }
             Self::Unavailable(_) => statistics.count_store_error(),
-        }
-    }
-
-    /// The HTTP status.
-    pub fn http_status(&self) -> StatusCode {
-        match self {
-            Self::Malformed(_) | Self::Refused(_) => StatusCode::BAD_REQUEST,
-            Self::Unavailable(DecideError::Access(error)) => match error {
-                AccessError::Unauthenticated(AuthnError::Stale) => StatusCode::SERVICE_UNAVAILABLE,
-                AccessError::Unauthenticated(_) => StatusCode::UNAUTHORIZED,
-                AccessError::Forbidden(_) => StatusCode::FORBIDDEN,
-            },
-            Self::Unavailable(DecideError::Internal) => StatusCode::INTERNAL_SERVER_ERROR,
-            Self::OverBudget(_) | Self::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
         }
     }
 }

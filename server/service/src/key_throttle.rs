@@ -18,6 +18,7 @@ use tollgate_config::authorization::InvalidKeyLimit;
 use tollgate_core::time::{Monotonic, saturating_nanos};
 use tollgate_runtime::log_throttle::LogThrottle;
 
+use crate::events::{self, log};
 use crate::origin::Origin;
 
 /// Of 8 bytes each.
@@ -84,10 +85,7 @@ impl KeyThrottle {
         let until = counted.err()?;
         if let Some(number) = self.warnings.count() {
             let address = source.map(tracing::field::display);
-            // Event: An address exceeded `authorization.api_keys.wrong_keys_max`. Its invalid API
-            // keys now get 429.
-            // Action: Fix the client's key, or block `address` if it is guessing keys.
-            tracing::warn!(event = "wrong_keys_slowed", number, address);
+            log!(events::WRONG_KEYS_SLOWED, number, address);
         }
         Some(Duration::from_nanos(until.saturating_add(step).saturating_sub(end)))
     }

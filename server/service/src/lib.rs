@@ -3,10 +3,12 @@
 pub mod agent;
 pub mod authorize;
 mod call_info;
+pub mod codes;
 pub mod decide;
 pub mod decision_api;
 pub mod edge_control;
 pub mod error;
+pub mod events;
 pub mod grpc;
 pub mod http;
 #[cfg(feature = "in-process")]

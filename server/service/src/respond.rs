@@ -5,7 +5,10 @@ use http::header::{ALLOW, CONTENT_TYPE};
 use http::{HeaderValue, Response, StatusCode};
 use http_body_util::Full;
 use tollgate_admin_api::openapi;
+use tollgate_core::error_code::ErrorCode;
 use tollgate_core::escape;
+
+use crate::codes;
 
 /// A response whose body is in memory.
 pub type FullResponse = Response<Full<Bytes>>;
@@ -27,29 +30,26 @@ pub fn json(status: StatusCode, body: impl Into<Bytes>) -> FullResponse {
 }
 
 /// The body of every error: a code that programs may match on, and a sentence for people.
-pub fn error(status: StatusCode, reason: &str, message: &str) -> FullResponse {
-    let body = serde_json::json!({ "error": reason, "message": message });
+pub fn error(code: ErrorCode, message: &str) -> FullResponse {
+    let body = serde_json::json!({ "error": code.name(), "message": message });
     // The message may quote the request.
-    json(status, escape::serialized(body.to_string().as_bytes()).into_owned())
+    json(codes::http_status(code), escape::serialized(body.to_string().as_bytes()).into_owned())
 }
 
 /// The call panicked.
 pub fn internal() -> FullResponse {
-    // Error: A handler panicked. Report a bug.
-    error(StatusCode::INTERNAL_SERVER_ERROR, "internal", "internal error")
+    error(codes::PANIC, "internal error")
 }
 
 /// No such path.
 pub fn not_found(paths: &str) -> FullResponse {
-    // Error: The listener does not serve this path.
-    error(StatusCode::NOT_FOUND, "not_found", &format!("this listener serves {paths}"))
+    error(codes::NOT_FOUND, &format!("this listener serves {paths}"))
 }
 
 /// The path exists, the method does not.
 pub fn method_not_allowed(allowed: &str) -> FullResponse {
     let message = format!("this path takes {allowed}");
-    // Error: The path does not support this method. `Allow` lists the methods.
-    let mut response = error(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", &message);
+    let mut response = error(codes::METHOD_NOT_ALLOWED, &message);
     response.headers_mut().extend(HeaderValue::from_str(allowed).ok().map(|all| (ALLOW, all)));
     response
 }

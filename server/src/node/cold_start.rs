@@ -5,6 +5,8 @@ use tollgate_core::limit::{Bound, ColdStartMode, Limit};
 use tollgate_service::decide::Decider;
 use tollgate_telemetry::metrics;
 
+use crate::events::{self, log};
+
 /// Reports the cold start once, on one node.
 #[derive(Debug, Default)]
 pub(super) struct ColdStartReporter(bool);
@@ -20,9 +22,7 @@ impl ColdStartReporter {
         metrics::count_cold_start();
         let active = decider.active();
         let limits_spent = active.limits.limits().filter(|(_, limit)| begins_spent(limit)).count();
-        // Event: The counter store started empty. `limits_spent` counts the limits that start
-        // exhausted because of their `cold_start`.
-        tracing::info!(event = "cold_start", limits_spent, "no counter is known from before");
+        log!(events::COLD_START, limits_spent, "no counter is known from before");
     }
 }
 

@@ -7,6 +7,8 @@
 use tokio::sync::oneshot;
 use tollgate_runtime::drain::Signals;
 
+use crate::events::{self, log};
+
 /// Exits the process on SIGINT or SIGTERM, until it is dropped or hands the signals on.
 #[derive(Debug)]
 pub(super) struct EarlyExit {
@@ -33,12 +35,7 @@ impl EarlyExit {
                 }
             });
             if let Some(signal) = signal {
-                // Event: A signal stopped the process during startup, before it served any request.
-                tracing::info!(
-                    event = "early_shutdown",
-                    signal = signal.name(),
-                    "no request was served"
-                );
+                log!(events::EARLY_SHUTDOWN, signal = signal.name(), "no request was served");
                 std::process::exit(0);
             }
         };

@@ -6,6 +6,8 @@
 
 use tollgate_runtime::files;
 
+use crate::events::{self, log};
+
 /// The most connections of the decide listener: proxies open a handful each.
 const DECIDE_MAX: usize = 10_000;
 
@@ -54,14 +56,10 @@ impl FdShares {
         let shares = Self::divide(files, runtimes, listeners);
         let Self { decide, http, admin, edge } = shares;
         if shares == Self::divide(usize::MAX, runtimes, listeners) {
-            // Event: The limit of open files was divided among the listeners. The fields are their
-            // connection limits.
-            tracing::info!(event = "files_shared", files, decide, http, admin, edge);
+            log!(events::FILES_SHARED, files, decide, http, admin, edge);
         } else {
             let advice = "raise the hard limit of open files (ulimit -Hn) for more connections";
-            // Event: The limit of open files reduces the listeners' connection limits.
-            // Action: Raise `ulimit -Hn`, or `LimitNOFILE` under systemd.
-            tracing::warn!(event = "files_scarce", files, decide, http, admin, edge, "{advice}");
+            log!(events::FILES_SCARCE, files, decide, http, admin, edge, "{advice}");
         }
         shares
     }

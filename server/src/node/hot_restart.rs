@@ -30,6 +30,8 @@ use tokio::io::AsyncReadExt as _;
 use tollgate_admin_api::socket::{self, AdminSocket, SocketError};
 use tollgate_runtime::drain::Drain;
 
+use crate::events::{self, log};
+
 /// The preamble sent with the sockets; another version may send others.
 const HELLO: &[u8] = b"tollgate edge 1\n";
 
@@ -110,16 +112,12 @@ impl InheritedSockets {
             Ok(stream) => stream,
             Err(error) => {
                 let path = path.display();
-                // Event: `--take-over` found no running edge, so this edge binds its own sockets.
-                // Action: None at the first start. Otherwise give both edges the same
-                // `TOLLGATE_ADMIN_SOCKET`.
-                tracing::warn!(event = "hot_restart_no_predecessor", %path, %error);
+                log!(events::HOT_RESTART_NO_PREDECESSOR, %path, %error);
                 return Ok(None);
             }
         };
         let sockets = Self::receive(stream, requested)?;
-        // Event: This edge received the sockets of the running edge.
-        tracing::info!(event = "hot_restart_started");
+        log!(events::HOT_RESTART_STARTED);
         Ok(Some(sockets))
     }
 
@@ -156,9 +154,7 @@ impl InheritedSockets {
         }
         if !self.edge.is_empty() {
             let addresses = join(self.edge.iter().filter_map(|socket| socket.local_addr().ok()));
-            // Event: The new configuration omits addresses of the running edge, which close when
-            // that edge exits. Action: If clients use them, add them to `listeners.edge.others`.
-            tracing::warn!(event = "hot_restart_addresses_dropped", addresses);
+            log!(events::HOT_RESTART_ADDRESSES_DROPPED, addresses);
         }
         found
     }
@@ -190,9 +186,7 @@ impl HotRestart {
             Ok(()) => {}
             Err(error) => {
                 let advice = "no other edge can take over from this one";
-                // Event: The socket for hot restarts failed, so no other edge can take over from
-                // this one. Action: Check `error` and the directory of the admin socket.
-                tracing::warn!(event = "hot_restart_unavailable", %error, "{advice}");
+                log!(events::HOT_RESTART_UNAVAILABLE, %error, "{advice}");
                 std::future::pending::<()>().await;
             }
         }
@@ -213,15 +207,11 @@ impl HotRestart {
                 accepted = inspection.accept() => (accepted?.0, true),
             };
             if socket::admitted_uid(&stream, owner).is_none() {
-                // Event: A process of another user tried to take over the sockets.
-                // Action: Run the new edge as the same user.
-                tracing::warn!(event = "hot_restart_refused", reason = "another user");
+                log!(events::HOT_RESTART_REFUSED, reason = "another user");
                 continue;
             }
             if let Err(error) = send(&stream, &self.sockets) {
-                // Event: A new edge failed to take over. This edge keeps serving.
-                // Action: Check the new edge's log, then repeat `tollgate edge --take-over`.
-                tracing::warn!(event = "hot_restart_failed", %error);
+                log!(events::HOT_RESTART_FAILED, %error);
                 continue;
             }
             if is_inspection {
@@ -232,7 +222,7 @@ impl HotRestart {
             if let Ok(Ok(READY)) = ack {
                 return Ok(());
             }
-            tracing::warn!(event = "hot_restart_failed", "the other process has not come up");
+            log!(events::HOT_RESTART_FAILED, "the other process has not come up");
         }
     }
 }

@@ -37,6 +37,7 @@ use super::telemetry::{Telemetry, TelemetryDeps};
 use super::tick::Ticker;
 use super::{Greeting, banner};
 use crate::demo::{Demo, DemoKeys};
+use crate::events::{self, log};
 
 /// Everything prepared at startup.
 pub(super) struct Startup {
@@ -147,8 +148,7 @@ async fn finish(
     shutdown.stop_admin();
     shutdown::join(signals, || operators.join()).await?;
     shutdown::wait(signals, telemetry.finish()).await?;
-    // Event: Shutdown is complete.
-    tracing::info!(event = "drained");
+    log!(events::DRAINED);
     Ok(())
 }
 
@@ -235,12 +235,10 @@ fn announce(state: &HealthState, addresses: &Addresses) {
         .zip(edge.iter().map(|edge| Some(edge.to_string())));
     for (listener, address) in all.into_iter().chain(edges) {
         address.into_iter().for_each(|address| {
-            // Event: A listener is bound to `address`.
-            tracing::info!(event = "listening", listener, %address);
+            log!(events::LISTENING, listener, %address);
         });
     }
-    // Event: Startup is complete, and the listeners accept connections.
-    tracing::info!(event = "ready", version = env!("CARGO_PKG_VERSION"));
+    log!(events::READY, version = env!("CARGO_PKG_VERSION"));
 }
 
 /// Prints the demo banner, if requested.

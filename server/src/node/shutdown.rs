@@ -16,6 +16,7 @@ use tollgate_service::grpc::Health;
 
 use super::acceptors::Acceptors;
 use super::hot_restart::HotRestart;
+use crate::events::{self, log};
 
 /// The exit status of a process that a second signal ended.
 const FORCED_EXIT_CODE: i32 = 130;
@@ -59,9 +60,7 @@ impl Shutdown {
             received = signals.next() => received,
             () = handed_over => {
                 let connections = acceptors.caller_connections();
-                // Event: A new edge has taken over. This edge finishes its requests in flight and
-                // exits.
-                tracing::info!(event = "hot_restart_done", connections, "finishing calls in flight");
+                log!(events::HOT_RESTART_DONE, connections, "finishing calls in flight");
                 self.handed_over.start();
                 self.callers.start();
                 return Ok(());
@@ -76,9 +75,7 @@ impl Shutdown {
         }
         let notice = if is_hurried { Duration::ZERO } else { notice };
         let (signal, notice_ms) = (received.name(), notice.as_millis());
-        // Event: Shutdown has begun. Health checks fail, while the listeners keep serving for
-        // `notice_ms`.
-        tracing::info!(event = "draining", signal, notice_ms, "health checks report draining");
+        log!(events::DRAINING, signal, notice_ms, "health checks report draining");
         self.announced.start();
         cluster.into_iter().for_each(ReplicatedLedger::start_draining);
         health.stop().await;
@@ -87,9 +84,7 @@ impl Shutdown {
             received = signals.next() => force_exit(received),
         }
         let connections = acceptors.caller_connections();
-        // Event: The listeners have stopped accepting connections and finish the requests in
-        // flight.
-        tracing::info!(event = "closing", connections, "finishing calls in flight");
+        log!(events::CLOSING, connections, "finishing calls in flight");
         self.callers.start();
         Ok(())
     }
@@ -116,8 +111,6 @@ pub(super) async fn wait(
 }
 
 fn force_exit(received: ShutdownSignal) -> ! {
-    // Event: Shutdown closed open connections because the drain timed out or a second signal
-    // arrived. Action: None, unless it recurs: then look for clients with long requests.
-    tracing::warn!(event = "drain_cut_off", signal = received.name(), "second signal");
+    log!(events::DRAIN_CUT_OFF, signal = received.name(), "second signal");
     std::process::exit(FORCED_EXIT_CODE)
 }

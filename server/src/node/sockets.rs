@@ -12,6 +12,7 @@ use tollgate_runtime::stream::Listener;
 use tollgate_runtime::unix::UnixSocket;
 
 use super::hot_restart::{self, HotRestart, InheritedSockets};
+use crate::events::{self, log};
 
 /// Who may connect to the decide listener's socket: its owner and the owner's group. A proxy in
 /// another container shares the group (`fsGroup`), not the user.
@@ -152,15 +153,13 @@ fn admin_socket(path: &Path, bound: Result<AdminSocket, SocketError>) -> Option<
     match bound.or_else(|refusal| AdminSocket::bind_abstract(path, refusal)) {
         Ok(socket) => {
             let address = socket.path().display();
-            tracing::info!(event = "listening", listener = "admin_socket", %address);
+            log!(events::LISTENING, listener = "admin_socket", %address);
             Some(socket)
         }
         Err(error) => {
             let advice = "the command line cannot reach this node; TOLLGATE_ADMIN_SOCKET names \
                           another path";
-            // Event: The admin socket cannot be bound, so local commands cannot reach this process
-            // through it. Action: Set `TOLLGATE_ADMIN_SOCKET` to a usable path and restart.
-            tracing::warn!(event = "admin_socket_unavailable", %error, "{advice}");
+            log!(events::ADMIN_SOCKET_UNAVAILABLE, %error, "{advice}");
             None
         }
     }

@@ -14,6 +14,7 @@ use anyhow::Context as _;
 use http::request::Parts;
 use http::{Method, StatusCode};
 use metrics_exporter_prometheus::PrometheusHandle;
+use tollgate_admin::codes;
 use tollgate_admin_api::socket::AdminSocket;
 use tollgate_admin_api::view::{ConfigView, LedgerView, ListenerView, Status};
 use tollgate_cluster::{ClusterHandle, JoinProgress};
@@ -30,6 +31,8 @@ use tollgate_runtime::stream::Listener;
 use tollgate_service::http::{Body, FullResponse, Handler, Http1Bounds, HttpServer};
 use tollgate_service::respond;
 use tollgate_telemetry::time_format;
+
+use crate::events::{self, log};
 
 /// Enough for probes and an operator.
 const OPTIONS: Options = Options {
@@ -110,9 +113,7 @@ impl StartupListener {
             runtime.block_on(both).map(|((), ())| ())
         };
         let accepting = std::thread::Builder::new().name("startup".to_owned()).spawn(accept)?;
-        // Event: The admin listener serves probes during startup. `/readyz` reports why the node is
-        // not ready.
-        tracing::info!(event = "alive", %address, "/readyz tells what the node waits for");
+        log!(events::ALIVE, %address, "/readyz tells what the node waits for");
         Ok(Self { closing, accepting, cores })
     }
 
@@ -120,9 +121,7 @@ impl StartupListener {
     pub(super) fn close(self) {
         self.closing.start();
         if !matches!(self.accepting.join(), Ok(Ok(()))) {
-            // Event: The admin listener that serves probes during startup ended with an error.
-            // Action: None if `tollgate status` works. Otherwise restart the node.
-            tracing::warn!(event = "startup_listener_not_closed");
+            log!(events::STARTUP_LISTENER_NOT_CLOSED);
         }
         self.cores.into_iter().for_each(Cores::join);
     }
@@ -209,10 +208,7 @@ impl StartupHandler {
         };
         match serde_json::to_vec(&status) {
             Ok(body) => respond::json(StatusCode::OK, body),
-            Err(error) => {
-                let status = StatusCode::INTERNAL_SERVER_ERROR;
-                respond::error(status, "internal", &error.to_string())
-            }
+            Err(error) => respond::error(codes::INTERNAL, &error.to_string()),
         }
     }
 }
@@ -237,8 +233,7 @@ impl Handler for StartupHandler {
             }
             _ => {
                 let reason = self.progress.problems().join("; ");
-                // Error: The node is still starting. The message has the cause.
-                respond::error(StatusCode::SERVICE_UNAVAILABLE, "not_ready", &reason)
+                respond::error(codes::NOT_READY, &reason)
             }
         }
     }

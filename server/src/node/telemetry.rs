@@ -23,6 +23,8 @@ use tollgate_telemetry::activity::EventQueue;
 use tollgate_telemetry::metrics::set_ledger_info;
 use tollgate_telemetry::statistics::statsd::Exporter;
 
+use crate::events::{self, log};
+
 /// Connections of scrapers.
 pub(super) const CONNECTIONS_MAX: usize = 100;
 
@@ -120,7 +122,7 @@ impl Telemetry {
                 };
                 let cores = Cores::start(options, move |_| BoxServe::new(serve.clone()))?;
                 let address = listener.local_addr()?;
-                tracing::info!(event = "listening", listener = LISTENER, %address);
+                log!(events::LISTENING, listener = LISTENER, %address);
                 Some(MetricsListener { listener, address, cores })
             }
             _ => None,

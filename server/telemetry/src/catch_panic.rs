@@ -5,6 +5,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use futures_util::{FutureExt as _, TryFutureExt as _};
 
+use crate::events::{self, log};
+
 /// Runs `handler`; a panic is logged, counted, and replaced by the result of `on_panic`.
 ///
 /// Shared state stays usable: shards are behind locks that do not poison, and a shard is changed by
@@ -23,9 +25,7 @@ pub fn catch_panic_async<T>(
 }
 
 fn report_panic<T>(on_panic: impl FnOnce() -> T) -> T {
-    // Event: A handler panicked. The call failed or was denied, and the process continues.
-    // Action: Report a bug with the panic message.
-    tracing::error!(event = "call_panicked");
+    log!(events::CALL_PANICKED);
     metrics::counter!(crate::metrics::PANICS).increment(1);
     on_panic()
 }

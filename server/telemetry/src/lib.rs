@@ -3,6 +3,7 @@
 
 pub mod activity;
 pub mod catch_panic;
+pub mod events;
 mod ledger;
 pub mod metrics;
 mod sampler;

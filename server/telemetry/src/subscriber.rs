@@ -98,7 +98,7 @@ mod tests {
         tracing::subscriber::with_default(subscriber, || {
             let error = io::Error::other(HOSTILE);
             let error: &dyn std::error::Error = &error;
-            tracing::warn!(event = "e", text = HOSTILE, shown = %HOSTILE, error, "see {HOSTILE}");
+            tracing::event!(tracing::Level::WARN, event = "e", text = HOSTILE, shown = %HOSTILE, error, "see {HOSTILE}");
         });
         let mut line = String::new();
         reader.read_to_string(&mut line).unwrap();

@@ -24,10 +24,7 @@ impl Page {
         head: [&str; N],
         rows: impl IntoIterator<Item = [String; N]>,
     ) {
-        let rows: String = rows.into_iter().map(|cells| row(&cells)).collect();
-        if !rows.is_empty() {
-            self.block(&format!("{}|{}\n{rows}", row(&head), "---|".repeat(N)));
-        }
+        self.block(&table(head, rows));
     }
 
     /// The whole page.
@@ -35,6 +32,15 @@ impl Page {
     pub fn text(&self) -> &str {
         &self.0
     }
+}
+
+/// A table; empty if it has no rows.
+pub fn table<const N: usize>(
+    head: [&str; N],
+    rows: impl IntoIterator<Item = [String; N]>,
+) -> String {
+    let rows: String = rows.into_iter().map(|cells| row(&cells)).collect();
+    if rows.is_empty() { rows } else { format!("{}|{}\n{rows}", row(&head), "---|".repeat(N)) }
 }
 
 /// Turns code spans that name a page under `docs/` into links. Help texts and the schema show them

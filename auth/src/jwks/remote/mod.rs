@@ -27,6 +27,7 @@ pub use self::telemetry::log_skipped_key;
 use super::fetch::{Fetch, FetchError};
 use super::jwk::KID_BYTES_MAX;
 use super::{Bounds, KeySet, KeyStore};
+use crate::reasons;
 use crate::{Issuer, Unavailable};
 
 /// Fetch settings of a source.
@@ -168,9 +169,7 @@ impl RemoteKeys {
     }
 
     async fn refetch_for_kid(&self, kid: &str) -> Result<Arc<KeySet>, Unavailable> {
-        // Error: The JWT's `kid` is unknown, and refetching the JWKS failed. See the event
-        // `auth_keys_not_fetched`.
-        const NOT_REFRESHED: Unavailable = Unavailable("keys_not_refreshed");
+        const NOT_REFRESHED: Unavailable = Unavailable(reasons::KEYS_NOT_REFRESHED);
 
         // Subscribe before reading the set, so that no later update is missed.
         let mut status_rx = self.status_rx.clone();
@@ -221,11 +220,8 @@ impl KeyStore for RemoteKeys {
     fn current(&self) -> Result<Arc<KeySet>, Unavailable> {
         match &*self.cached.load() {
             Some(cached) if clock::now() < cached.expires_at => Ok(Arc::clone(&cached.keys)),
-            // Error: JWKS fetches have failed for longer than `keys.stale`. See the event
-            // `auth_keys_not_fetched`.
-            Some(_) => Err(Unavailable("keys_too_old")),
-            // Error: No JWKS fetch has succeeded yet. Check the issuer and `keys.url`.
-            None => Err(Unavailable("keys_not_fetched")),
+            Some(_) => Err(Unavailable(reasons::KEYS_TOO_OLD)),
+            None => Err(Unavailable(reasons::KEYS_NOT_FETCHED)),
         }
     }
 

@@ -8,6 +8,7 @@ use tokio::time::sleep;
 use super::super::fetch::{FetchRequest, FetchResponse, Freshness};
 use super::super::testing::jwks;
 use super::*;
+use crate::reasons;
 
 const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(3600);
@@ -178,7 +179,7 @@ async fn keys_survive_day_long_outage() {
     advance(22 * HOUR).await;
     assert!(remote.current().unwrap().has_kid("a"));
     advance(2 * HOUR).await;
-    assert_eq!(remote.current().unwrap_err(), Unavailable("keys_too_old"));
+    assert_eq!(remote.current().unwrap_err(), Unavailable(reasons::KEYS_TOO_OLD));
     idp.serve(Some(jwks(&["b"])));
     advance(12 * SECOND).await;
     assert!(remote.current().unwrap().has_kid("b"), "without keys it is asked often");
@@ -239,7 +240,10 @@ async fn slow_source_delays_requests_briefly() {
     advance(11 * SECOND).await;
     idp.0.lock().delay = 10 * SECOND;
     let started = clock::now();
-    assert_eq!(remote.refresh_for_kid("b").await.unwrap_err(), Unavailable("keys_not_refreshed"));
+    assert_eq!(
+        remote.refresh_for_kid("b").await.unwrap_err(),
+        Unavailable(reasons::KEYS_NOT_REFRESHED)
+    );
     assert!(clock::now() - started <= Duration::from_millis(81));
     // After its timeout the fetch has failed, and is not repeated for each request.
     advance(6 * SECOND).await;

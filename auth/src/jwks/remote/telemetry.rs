@@ -7,6 +7,7 @@ use std::time::Duration;
 use metrics::{Counter, counter, gauge};
 
 use super::super::{FetchError, KeyError, KeySet, SkippedKey};
+use crate::events::{self, log};
 
 const FETCHES: &str = "tollgate_auth_keys_fetches_total";
 const SUCCESS: &str = "tollgate_auth_keys_last_fetch_success";
@@ -33,13 +34,10 @@ pub(super) fn record_change(
     LoggedKeys(logged): &mut LoggedKeys,
 ) {
     let (usable, left_out) = (keys.keys().len(), keys.skipped().len());
-    // Event: A provider's JWKS was loaded or has changed.
-    tracing::info!(event = "auth_keys_changed", %provider, usable, left_out);
+    log!(events::AUTH_KEYS_CHANGED, %provider, usable, left_out);
     if usable == 0 {
-        // Event: A fetched JWKS has no usable key, so all JWTs of the provider are rejected.
-        // Action: Check the issuer's keys, `keys.url` and the event `auth_key_left_out`.
-        tracing::warn!(
-            event = "auth_keys_withdrawn", %provider, left_out,
+        log!(
+            events::AUTH_KEYS_WITHDRAWN, %provider, left_out,
             "the JWKS has no usable key; all tokens of this provider are rejected"
         );
     }
@@ -57,17 +55,15 @@ pub(super) fn record_change(
 
 /// Logs a skipped key and the reason.
 pub fn log_skipped_key(provider: &str, SkippedKey { kid, reason }: &SkippedKey) {
-    // Event: A key of a JWKS is unusable and ignored. The other keys stay in use.
-    tracing::info!(
-        event = "auth_key_left_out", %provider, ?kid, %reason, "the other keys of the set are used"
+    log!(
+        events::AUTH_KEY_LEFT_OUT, %provider, ?kid, %reason, "the other keys of the set are used"
     );
 }
 
 /// Records a successful fetch after this many failures.
 pub(super) fn record_success(provider: &Arc<str>, failures: u32) {
     if failures > 0 {
-        // Event: A JWKS fetch succeeded after failures.
-        tracing::info!(event = "auth_keys_fetched_again", %provider, failures);
+        log!(events::AUTH_KEYS_FETCHED_AGAIN, %provider, failures);
     }
     count(provider, "ok", true);
 }
@@ -81,10 +77,8 @@ pub(super) fn record_failure(
 ) {
     if failures.is_power_of_two() {
         let retry_in_ms = wait.as_millis() as u64;
-        // Event: A JWKS fetch failed. The last valid keys stay in use for `keys.stale`. Action:
-        // Check the issuer and the provider's `keys.url`, `keys.ca` and `keys.private_networks`.
-        tracing::warn!(
-            event = "auth_keys_not_fetched", %provider, error = %failure, failures, retry_in_ms,
+        log!(
+            events::AUTH_KEYS_NOT_FETCHED, %provider, error = %failure, failures, retry_in_ms,
             "the last good keys stay as long as they may"
         );
     }

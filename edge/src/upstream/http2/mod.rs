@@ -29,6 +29,7 @@ use super::pool::{Reuse, SharedClock};
 use super::response_body::UpstreamBody;
 use super::transport::Transport;
 use super::{ReplayBody, UpstreamError};
+use crate::events::{self, log};
 use crate::framing::InterimSender;
 
 /// Requests on one connection before another one is opened: most servers take a hundred.
@@ -311,8 +312,7 @@ async fn handshake(transport: Transport) -> io::Result<(SendRequest<Bytes>, Rc<P
         };
         state.is_closed.set(true);
         if let Some(error) = error {
-            // Event: An HTTP/2 connection to an endpoint ended with an error.
-            tracing::debug!(event = "upstream_connection_failed", %error);
+            log!(events::UPSTREAM_CONNECTION_FAILED, %error);
         }
     });
     Ok((sender, peer))

@@ -30,6 +30,7 @@ use tonic::body::Body;
 use super::cursor::Cursor;
 use super::query::{ActivityQuery, Topic};
 use crate::api::Api;
+use crate::codes;
 use crate::error::ApiError;
 
 const EVENT_STREAM: &str = "text/event-stream";
@@ -108,8 +109,7 @@ impl Api {
         }
         let permit = Arc::clone(&self.feed.free).try_acquire_owned().map_err(|_| {
             let message = format!("this node streams to {STREAMS_MAX} readers, which is the most");
-            // Error: The node already serves 32 activity streams, its maximum.
-            ApiError::unavailable("too_many_streams", message)
+            ApiError::new(codes::TOO_MANY_STREAMS, message)
         })?;
         let (api, end) = (Arc::clone(self), self.decider.clock().monotonic().plus(STREAM_TIME));
         let subscriber =

@@ -26,6 +26,7 @@ use super::counters::ROWS_MAX;
 use super::error::ApiError;
 use super::query::Query;
 use super::warnings;
+use crate::codes;
 
 /// How long the previous secret stays valid after a rotation, by default.
 const OVERLAP_DEFAULT: Duration = Duration::from_secs(24 * 60 * 60);
@@ -320,8 +321,7 @@ impl From<KeyError> for ApiError {
     fn from(error: KeyError) -> Self {
         let message = error.to_string();
         match error {
-            // Error: No API key has this ID.
-            KeyError::Unknown(_) => Self::not_found("no_key", message),
+            KeyError::Unknown(_) => Self::new(codes::NO_KEY, message),
             KeyError::Revoked(_) | KeyError::Rotating(_) | KeyError::Busy | KeyError::NoPepper => {
                 Self::conflict(message)
             }
@@ -337,16 +337,11 @@ impl From<WriteError> for ApiError {
         match error {
             WriteError::TooLong => Self::bad_request(message),
             WriteError::Conflict { .. } | WriteError::LevelTooLow => Self::conflict(message),
-            // Error: The store of API keys, revocations and other records is full. Delete unused
-            // ones, for example with `tollgate keys forget`.
-            WriteError::Full => Self::unavailable("no_room", message),
-            // Error: The node cannot write to its data directory. Free or repair the disk.
-            WriteError::DiskFault => Self::unavailable("disk_fault", message),
-            WriteError::Removed => Self::unavailable("removed", message),
-            // Error: The cluster did not confirm a change of records or members in time. The change
-            // may still apply.
+            WriteError::Full => Self::new(codes::RECORDS_FULL, message),
+            WriteError::DiskFault => Self::new(codes::DISK_FAULT, message),
+            WriteError::Removed => Self::new(codes::REMOVED, message),
             WriteError::NoResponse | WriteError::WaitingForDisk => {
-                Self::unavailable("no_leader", message)
+                Self::new(codes::NOT_CONFIRMED, message)
             }
         }
     }

@@ -26,6 +26,7 @@ use tollgate_service::http::connection::Http1Bounds;
 use tollgate_service::http::detect_timeout::DetectTimeout;
 
 use super::connection_auth::ConnectionAuth;
+use crate::events::{self, log};
 use crate::listener::routes::{Admin, BodyLimits};
 
 /// Calls in flight on one HTTP/2 connection: operators and their dashboards have a few.
@@ -123,9 +124,7 @@ impl AdminConnections {
         async move {
             let revoked = async {
                 let reason = watched.revoked().await;
-                // Event: The admin listener closed a connection whose certificate expired, is no
-                // longer trusted or lost its role.
-                tracing::info!(event = "operator_disconnected", %peer, reason);
+                log!(events::OPERATOR_DISCONNECTED, %peer, reason);
             };
             let shutdown = CloseTriggers { draining, age: AGE, revoked };
             let connection = builder.serve_connection(stream, service);

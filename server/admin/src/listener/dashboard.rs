@@ -16,6 +16,7 @@ use tollgate_service::respond::{self, FullResponse};
 
 use super::browser;
 use super::refusal::refuse;
+use crate::codes;
 
 /// Where the dashboard is.
 pub(super) const ROOT: &str = "/dashboard/";
@@ -113,7 +114,7 @@ pub(super) fn sign_in(access: &AccessControl, head: &Parts, body: &Bytes) -> Ful
         // The parser's message could quote the secret.
         Err(_) => {
             let message = "a sign-in is {link} or {token}";
-            return respond::error(StatusCode::BAD_REQUEST, "bad_request", message);
+            return respond::error(codes::BAD_REQUEST, message);
         }
     };
     match signed_in {

@@ -1,9 +1,11 @@
 //! The HTTP responses to callers that are refused.
 
+use http::HeaderValue;
 use http::header::WWW_AUTHENTICATE;
-use http::{HeaderValue, StatusCode};
 use tollgate_registry::access::{AccessError, AuthnError};
 use tollgate_service::respond::{self, FullResponse};
+
+use crate::codes;
 
 /// The only supported authentication scheme (RFC 6750 §3).
 const BEARER: HeaderValue = HeaderValue::from_static("Bearer");
@@ -14,21 +16,13 @@ pub(super) fn refuse(refusal: &AccessError) -> FullResponse {
     match refusal {
         // Other credentials would not help.
         AccessError::Unauthenticated(AuthnError::Stale) => {
-            // Error: The node cannot check whether the admin token was revoked. Call another
-            // member, or use the admin socket.
-            respond::error(StatusCode::SERVICE_UNAVAILABLE, "stale_tokens", &message)
+            respond::error(codes::STALE_TOKENS, &message)
         }
         AccessError::Unauthenticated(_) => {
-            let mut response =
-                // Error: The credential is missing, invalid or expired.
-                respond::error(StatusCode::UNAUTHORIZED, "unauthenticated", &message);
+            let mut response = respond::error(codes::UNAUTHENTICATED, &message);
             response.headers_mut().insert(WWW_AUTHENTICATE, BEARER);
             response
         }
-        AccessError::Forbidden(_) => {
-            // Error: The caller lacks the required role or permission, or the listener rejects the
-            // request's host or origin.
-            respond::error(StatusCode::FORBIDDEN, "permission_denied", &message)
-        }
+        AccessError::Forbidden(_) => respond::error(codes::PERMISSION_DENIED, &message),
     }
 }

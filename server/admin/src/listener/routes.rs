@@ -23,6 +23,7 @@ use super::browser::{self, BrowserError};
 use super::connection_auth::ConnectionAuth;
 use super::dashboard;
 use super::refusal::refuse;
+use crate::codes;
 use crate::listener::grpc;
 use crate::{AdminOp, Api, Endpoint, EndpointMatch, MatchError, activity};
 
@@ -59,12 +60,11 @@ impl BodyLimits {
             return Ok(Bytes::new());
         }
         Body::new(incoming, self.budget, self.bounds).read().await.map_err(|error| {
-            let (status, reason) = match error {
-                // Error: Calls in flight have exhausted their memory budget.
-                BodyError::OverBudget(_) => (StatusCode::SERVICE_UNAVAILABLE, "no_room"),
-                _ => (StatusCode::BAD_REQUEST, "bad_request"),
+            let code = match error {
+                BodyError::OverBudget(_) => codes::NO_ROOM,
+                _ => codes::BAD_REQUEST,
             };
-            Box::new(respond::error(status, reason, &error.to_string()))
+            Box::new(respond::error(code, &error.to_string()))
         })
     }
 }
@@ -94,8 +94,7 @@ impl Admin {
         let path = head.uri.path();
         let response = if head.headers.len() > limits.bounds.headers_max {
             let message = format!("more than {} header fields", limits.bounds.headers_max);
-            // Error: The request has too many headers.
-            respond::error(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE, "bad_request", &message)
+            respond::error(codes::TOO_MANY_HEADERS, &message)
         } else if path == "/v1" || path.starts_with("/v1/") {
             return self.authenticate(head, incoming, auth, limits).await;
         } else if path.starts_with(dashboard::ROOT) {
@@ -147,7 +146,7 @@ impl Admin {
         auth: &ConnectionAuth,
     ) -> FullResponse {
         self.access.log_forbidden(who, auth.listener(), &error);
-        respond::error(StatusCode::FORBIDDEN, "permission_denied", &error.to_string())
+        respond::error(codes::PERMISSION_DENIED, &error.to_string())
     }
 
     async fn handle_dashboard(
@@ -231,7 +230,7 @@ impl Admin {
                 MatchError::Method(methods) => respond::method_not_allowed(&methods),
                 MatchError::Path(paths) => {
                     let message = format!("no {}; there are {paths}", head.uri.path());
-                    respond::error(StatusCode::NOT_FOUND, "not_found", &message)
+                    respond::error(codes::NOT_FOUND, &message)
                 }
             })?;
         let role = route.endpoint.role;

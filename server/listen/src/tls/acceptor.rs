@@ -28,6 +28,7 @@ use super::san::{self, San};
 use super::settings::{LoadedTls, Tls};
 use super::sni::Hosts;
 use crate::budget::MemoryBudget;
+use crate::events::{self, log};
 
 /// How long a handshake may take: a peer that is slower than this is no proxy.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -191,9 +192,7 @@ impl AcceptorState {
         self.failures.increment(1);
         if let Some(number) = self.failure_log.count() {
             let listener = self.listener;
-            // Event: A client's TLS handshake failed or timed out. Action: If `peer` is legitimate,
-            // check its CA, its certificate and the listener's `tls`.
-            tracing::warn!(event = "tls_handshake_failed", listener, number, %peer, error = failed);
+            log!(events::TLS_HANDSHAKE_FAILED, listener, number, %peer, error = failed);
         }
         None
     }

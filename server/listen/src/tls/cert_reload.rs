@@ -14,6 +14,7 @@ use tollgate_telemetry::metrics;
 use super::acceptor::{AcceptorState, Protocol};
 use super::cert_status::CertStatus;
 use super::settings::{LoadedTls, Tls};
+use crate::events::{self, log};
 
 /// How often the files are polled.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -70,8 +71,7 @@ impl CertReloader {
             if self.refused.take().is_some() {
                 metrics::tls_recovered(self.acceptor.listener);
                 self.status.recover();
-                // Event: The certificate files match the served certificate again.
-                tracing::info!(event = "tls_recovered", listener = self.acceptor.listener);
+                log!(events::TLS_RECOVERED, listener = self.acceptor.listener);
             }
             return;
         }
@@ -87,9 +87,7 @@ impl CertReloader {
             return;
         }
         let listener = self.acceptor.listener;
-        // Event: Changed certificate files are invalid. The previous certificate stays in use.
-        // Action: Fix the files; Tollgate rereads them every second.
-        tracing::error!(event = "tls_rejected", listener, %error, "the old certificate stays");
+        log!(events::TLS_REJECTED, listener, %error, "the old certificate stays");
         metrics::tls_rejected(listener);
         self.status.refuse(error.to_string());
         self.refused = Some(hash);
@@ -111,13 +109,10 @@ impl CertReloader {
         let now = i64::try_from(self.clock.wall().as_nanos() / NANOS_PER_SECOND);
         let seconds_left = not_after.saturating_sub(now.unwrap_or(i64::MAX));
         let days_left = seconds_left / DAY_SECONDS;
-        // Event: A listener loaded a certificate.
-        tracing::info!(event = "tls_loaded", listener, not_after, days_left);
+        log!(events::TLS_LOADED, listener, not_after, days_left);
         if seconds_left <= 0 {
             let advice = "the served certificate has expired: peers that verify it refuse it";
-            // Event: The served certificate has expired. Peers that verify it reject it.
-            // Action: Replace the certificate files; no restart is needed.
-            tracing::error!(event = "tls_expired", listener, not_after, days_left, "{advice}");
+            log!(events::TLS_EXPIRED, listener, not_after, days_left, "{advice}");
         }
     }
 }

@@ -91,63 +91,62 @@ impl fmt::Display for Actor {
     }
 }
 
-/// An authentication failure: 401 or UNAUTHENTICATED. Never reveals which token nearly matched.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum AuthnError {
-    /// The call has no credential.
-    #[error(
-        "credentials are needed: `Authorization: Bearer TOKEN` (`tollgate admin token create` on the node's machine makes one), a client certificate with a role, or the admin socket"
-    )]
-    Missing,
-    /// The call has no credential and needs a permission that the listener does not grant to all
-    /// callers.
-    #[error(
-        "this needs the permission `{0}`, and so `Authorization: Bearer TOKEN` of a token with it"
-    )]
-    MissingFor(Permission),
-    /// `Authorization` is not `Bearer` with a well-formed admin token.
-    #[error("`Authorization` must be `Bearer` and a whole token of this node")]
-    Malformed,
-    /// The admin token is wrong or revoked.
-    #[error("the token is wrong or has been revoked")]
-    Unknown,
-    /// The admin token has expired.
-    #[error("the token has expired; an admin makes another with `tollgate admin token create`")]
-    Expired,
-    /// The node is out of contact with its cluster and cannot check whether the admin token was
-    /// revoked. The status is 503.
-    #[error(
-        "this node was removed from its cluster, or has had no contact with the others for longer \
-         than `authorization.max_staleness`, so it cannot tell whether the token was revoked: ask \
-         another member, or use the admin socket on its machine"
-    )]
-    Stale,
-    /// The connection's certificate has expired, or its CA is no longer trusted.
-    #[error(
-        "the certificate of this connection has expired, or its CA is no longer trusted; reconnect with a valid one"
-    )]
-    CertificateExpired,
-    /// The dashboard link was already used or has expired.
-    #[error(
-        "this link has been opened before, or has expired: `tollgate dashboard` prints another"
-    )]
-    LinkUsed,
-    /// The dashboard session has ended.
-    #[error("this session has ended: sign in again")]
-    SessionEnded,
+tollgate_core::declare_errors! {
+    /// An authentication failure: 401 or UNAUTHENTICATED. Never reveals which token nearly matched.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+    pub enum AuthnError {
+        /// The call has no credential.
+        #[error(
+            "credentials are needed: `Authorization: Bearer TOKEN` (`tollgate admin token create` \
+             on the node's machine makes one), a client certificate with a role, or the admin \
+             socket"
+        )]
+        Missing = 401 "missing",
+        /// The call has no credential and needs a permission that the listener does not grant to
+        /// all callers.
+        #[error(
+            "this needs the permission `{0}`, and so `Authorization: Bearer TOKEN` of a token with \
+             it"
+        )]
+        MissingFor(Permission) = 401 "missing",
+        /// `Authorization` is not `Bearer` with a well-formed admin token.
+        #[error("`Authorization` must be `Bearer` and a whole token of this node")]
+        Malformed = 401 "malformed",
+        /// The admin token is wrong or revoked.
+        #[error("the token is wrong or has been revoked")]
+        Unknown = 401 "unknown",
+        /// The admin token has expired.
+        #[error("the token has expired; an admin makes another with `tollgate admin token create`")]
+        Expired = 401 "expired",
+        /// The node is out of contact with its cluster and cannot check whether the admin token was
+        /// revoked. The status is 503.
+        #[error(
+            "this node was removed from its cluster, or has had no contact with the others for \
+             longer than `authorization.max_staleness`, so it cannot tell whether the token was \
+             revoked: ask another member, or use the admin socket on its machine"
+        )]
+        Stale = 503 "stale",
+        /// The connection's certificate has expired, or its CA is no longer trusted.
+        #[error(
+            "the certificate of this connection has expired, or its CA is no longer trusted; \
+             reconnect with a valid one"
+        )]
+        CertificateExpired = 401 "certificate",
+        /// The dashboard link was already used or has expired.
+        #[error(
+            "this link has been opened before, or has expired: `tollgate dashboard` prints another"
+        )]
+        LinkUsed = 401 "unknown",
+        /// The dashboard session has ended.
+        #[error("this session has ended: sign in again")]
+        SessionEnded = 401 "unknown",
+    }
 }
 
 impl AuthnError {
     /// The reason code for the log.
     pub(super) const fn reason(self) -> &'static str {
-        match self {
-            Self::Missing | Self::MissingFor(_) => "missing",
-            Self::Malformed => "malformed",
-            Self::Unknown | Self::LinkUsed | Self::SessionEnded => "unknown",
-            Self::Expired => "expired",
-            Self::Stale => "stale",
-            Self::CertificateExpired => "certificate",
-        }
+        self.error_code().name()
     }
 }
 

@@ -26,22 +26,6 @@ const MINUTE: Duration = Duration::from_secs(60);
 const IPV6_PREFIX: u32 = 56;
 
 /// Counts refusals.
-///
-/// # Event `auth_failed`
-///
-/// A node logs `auth_failed` when it rejects a call to its own APIs with 401 or 403. The line never
-/// contains the credential. `tollgate_auth_failures_total` counts the 401 responses. Denials on
-/// your routes are `decision` events instead.
-///
-/// - `listener` and `source`: the listener that received the call, and the caller's address.
-/// - `reason`: `forbidden` for 403, or a value from the table below.
-/// - `who`: the caller that received 403, if it is known.
-/// - `number`: the rejected calls of this address in the last ten minutes.
-/// - `suppressed`: the rejected calls of all addresses that were not logged since the previous
-///   line.
-///
-/// The node logs the 1st, 2nd, 4th, 8th and so on of each address's rejected calls. An IPv6 /56
-/// network counts as one address. All addresses together get at most 100 lines per minute.
 #[derive(Default)]
 pub(super) struct DenialThrottle {
     seeds: RandomState,

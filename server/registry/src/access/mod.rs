@@ -45,6 +45,7 @@ use self::token_store::TokenStore;
 pub use self::token_store::{TTL_DEFAULT, TokenChangeError, TokenRecord, TokenSpec};
 use self::tokens_file::TokensFile;
 pub use self::tokens_file::TokensFileError;
+use crate::events::{self, log};
 
 /// The longest `Authorization` value that is parsed.
 const CREDENTIAL_BYTES_MAX: usize = 256;
@@ -125,10 +126,7 @@ impl AccessControl {
             if let Ok(Err(error)) = synced
                 && let Some(number) = throttle.count()
             {
-                // Event: The node failed to store the cluster's admin tokens in its file. It
-                // retries.
-                // Action: Check the free space and permissions of `listeners.admin.tokens_file`.
-                tracing::error!(event = "tokens_not_stored", number, %error);
+                log!(events::TOKENS_NOT_STORED, number, %error);
             }
             // Without a leader, the next round retries.
             let _ = self.publish_tokens().await;
@@ -157,8 +155,7 @@ impl AccessControl {
     pub fn replace_roles(&self, roles: &[CertificateRole]) {
         if **self.roles.load() != *roles {
             self.roles.store(Arc::new(roles.to_vec()));
-            // Event: A reload changed `listeners.admin.roles`.
-            tracing::info!(event = "certificate_roles_changed", roles = roles.len());
+            log!(events::CERTIFICATE_ROLES_CHANGED, roles = roles.len());
         }
     }
 
@@ -342,11 +339,8 @@ impl AccessControl {
         let source = call_peer::current();
         let logged = self.denials.count(source, self.clock.monotonic());
         let Some(DenialCounts { number, suppressed }) = logged else { return };
-        // Event: A call to one of Tollgate's own APIs was rejected with 401 or 403. See its section
-        // below.
-        // Action: If `source` is legitimate, check its credential with `tollgate admin token list`.
-        tracing::warn!(
-            event = "auth_failed",
+        log!(
+            events::AUTH_FAILED,
             listener,
             reason,
             source = source.map(tracing::field::display),

@@ -31,6 +31,7 @@ use super::protocol::{ResponseMeta, Step, Subscription, Verdict};
 use super::refused_domains::{RefusedDomains, log_refused, merge_reports};
 use super::wire::{RawCodec, Response, message};
 use crate::ConfigStatus;
+use crate::events::{self, log};
 
 /// Requests that wait to be sent. There is one for each response, so a server that reads none of
 /// them gets no further ones.
@@ -113,8 +114,7 @@ impl Client {
             let wait = self.machine.on_close(self.clock.monotonic(), random_fraction());
             let server = self.settings.target.to_string();
             let Some(error) = reason else {
-                // Event: The xDS client reconnects after SIGHUP.
-                tracing::info!(event = "xds_reconnecting", server, "asked to");
+                log!(events::XDS_RECONNECTING, server, "asked to");
                 continue;
             };
             self.log_disconnect(&server, &error, wait);
@@ -137,9 +137,7 @@ impl Client {
             true => "the active limits stay",
             false => "no call is answered until limits have come",
         };
-        // Event: The xDS stream failed or ended. The active limits stay in use, and the client
-        // retries. Action: If it persists, check `error` and the xDS server.
-        tracing::warn!(event = "xds_disconnected", server, number, error, retry_in_ms, "{then}");
+        log!(events::XDS_DISCONNECTED, server, number, error, retry_in_ms, "{then}");
     }
 
     /// One connection with one stream; gives why it ended.
@@ -153,8 +151,7 @@ impl Client {
     async fn run_stream(&mut self) -> Result<(), String> {
         let channel = connect(&self.settings).await?;
         let server = self.settings.target.to_string();
-        // Event: The node connected to its xDS server.
-        tracing::info!(event = "xds_connected", server, node_id = self.settings.node_id);
+        log!(events::XDS_CONNECTED, server, node_id = self.settings.node_id);
         self.status.connected(self.clock.wall());
         let mut grpc =
             Grpc::new(channel).max_decoding_message_size(self.settings.message_bytes_max);
@@ -215,9 +212,7 @@ impl Client {
         }
         let (server, node_id) = (self.settings.target.to_string(), &self.settings.node_id);
         let advice = "no content yet: does the server have one for this node id?";
-        // Event: The xDS server has sent nothing for 15 s after the subscription.
-        // Action: Check that it has a snapshot for `node_id`.
-        tracing::warn!(event = "xds_silent", server, node_id, "{advice}");
+        log!(events::XDS_SILENT, server, node_id, "{advice}");
         reply.await
     }
 
@@ -253,9 +248,7 @@ impl Client {
             metrics::count_xds_response(XdsResponse::UnknownType);
             if let Some(number) = self.foreign_log.count() {
                 let type_url = excerpt(&response.type_url);
-                // Event: The xDS server sent another resource type, which is ignored.
-                // Action: Configure it to send only rate-limit resources.
-                tracing::warn!(event = "xds_foreign_response", number, type_url);
+                log!(events::XDS_FOREIGN_RESPONSE, number, type_url);
             }
             return Ok(None);
         }
@@ -297,9 +290,7 @@ impl Client {
             Ok((next, built)) => self.apply(next, built),
             Err(error) => {
                 // A panic costs this content only.
-                // Event: Applying xDS resources panicked. The active limits stay in use.
-                // Action: Report a bug.
-                tracing::error!(event = "xds_build_failed", %error, "the active limits stay");
+                log!(events::XDS_BUILD_FAILED, %error, "the active limits stay");
                 let detail = "internal error".to_owned();
                 Verdict::Refused { detail }
             }
@@ -327,11 +318,9 @@ impl Client {
             Ok(digests) => {
                 self.status.set_hash(digests.hash());
                 self.digests = digests;
-                // Event: Domains that the xDS server no longer sends were removed after their grace
-                // period.
-                tracing::info!(event = "xds_domains_gone", domains, "the server did not name them");
+                log!(events::XDS_DOMAINS_GONE, domains, "the server did not name them");
             }
-            Err(error) => tracing::error!(event = "xds_build_failed", %error, "they stay"),
+            Err(error) => log!(events::XDS_BUILD_FAILED, %error, "they stay"),
         }
     }
 
@@ -349,7 +338,7 @@ impl Client {
             self.decider.replace(next);
             (self.digests, self.unavailable) = (digests, unavailable);
             self.status.accept(self.digests.hash(), self.clock.wall());
-            tracing::info!(event = "config_loaded", hash, domains, limits);
+            log!(events::CONFIG_LOADED, hash, domains, limits);
         }
         let Some(report) = merge_reports(&refused) else {
             metrics::count_xds_response(XdsResponse::Accepted);
@@ -369,7 +358,7 @@ impl Client {
         self.refusals.set(std::iter::empty());
         if self.status.snapshot().error.is_some() {
             self.status.recover();
-            tracing::info!(event = "config_recovered", "the server sent the active limits");
+            log!(events::CONFIG_RECOVERED, "the server sent the active limits");
         }
     }
 }

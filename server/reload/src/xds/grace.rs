@@ -14,6 +14,8 @@ use tollgate_core::time::Monotonic;
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::metrics;
 
+use crate::events::{self, log};
+
 /// How long after a stream's first response: more than a server needs to look at all its objects.
 pub(super) const GRACE: Duration = Duration::from_secs(30);
 
@@ -57,10 +59,7 @@ impl Grace {
             let (domains, first, for_s) = (self.missing.len(), truncate(first), GRACE.as_secs());
             metrics::count_xds_missing(domains);
             let then = "not in the first answer of the server; they keep their limits for a while";
-            // Event: The first response after a reconnect lacks active domains. They keep their
-            // limits for `for_s` seconds.
-            // Action: Restore them on the xDS server, unless you removed them on purpose.
-            tracing::warn!(event = "xds_domains_missing", domains, first, for_s, "{then}");
+            log!(events::XDS_DOMAINS_MISSING, domains, first, for_s, "{then}");
         }
     }
 

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use tollgate_config::{Issues, Report, truncate};
 use tollgate_telemetry::metrics;
 
+use crate::events::{self, log};
+
 /// Most domains with their own label; a server must not cause unbounded cardinality.
 const LABELLED_MAX: usize = 100;
 
@@ -52,14 +54,12 @@ pub(super) fn log_refused(refused: &[(String, Report)], is_loaded: bool) {
         let first = report.to_string();
         let first = truncate(first.lines().next().unwrap_or_default());
         let issues = report.issues().len() + report.omitted();
-        // Event: A domain from the xDS server is invalid, in whole or in part.
-        // Action: Run `tollgate status` to list the errors, and fix them on the server.
-        tracing::error!(event = "xds_domain_rejected", domain, issues, first);
+        log!(events::XDS_DOMAIN_REJECTED, domain, issues, first);
     }
     let then = if is_loaded {
         "what is refused changes nothing; the rest follows the server"
     } else {
         "calls in domains without a valid configuration are not answered"
     };
-    tracing::error!(event = "config_rejected", domains = refused.len(), "{then}");
+    log!(events::CONFIG_REJECTED, domains = refused.len(), "{then}");
 }

@@ -10,6 +10,7 @@ use tollgate_telemetry::metrics;
 use tonic::{Code, Status};
 
 use crate::decide::Decider;
+use crate::events::{self, log};
 use crate::ledger::{NodeClient, NodeConnection};
 
 /// On a fast network, a node that answers no sooner is left for the next one.
@@ -45,8 +46,7 @@ impl RecordFollower {
             nodes.node().into_iter().for_each(|node| node.health().set_failing(false));
             if std::mem::take(&mut self.failures) >= FAILURES_LOGGED {
                 nodes.set_problem(None);
-                // Event: The agent reaches a node again.
-                tracing::info!(event = "agent_connected");
+                log!(events::AGENT_CONNECTED);
             }
             return;
         };
@@ -61,10 +61,7 @@ impl RecordFollower {
                 _ => "leases end with their terms, then limits answer by on_unavailable",
             };
             nodes.set_problem(Some(format!("no node serves it ({}): {advice}", status.message())));
-            // Event: No node serves the agent. Once its leases expire, limits follow their
-            // `on_unavailable`.
-            // Action: Check `agent.nodes`, and that `agent.token` has the permission `agent`.
-            tracing::warn!(event = "agent_disconnected", error = status.message(), "{advice}");
+            log!(events::AGENT_DISCONNECTED, error = status.message(), "{advice}");
         }
     }
 

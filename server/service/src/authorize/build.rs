@@ -11,6 +11,7 @@ use tollgate_edge::Route;
 use tollgate_registry::Registry;
 
 use super::{Authorization, SharedAuthState};
+use crate::events::{self, log};
 
 /// Builds the state for `config`; keys come from `sources`.
 pub fn authorization(
@@ -19,9 +20,7 @@ pub fn authorization(
 ) -> Authorization {
     // This also covers requests evaluated under a previous configuration.
     if let Err(error) = sources.revoked.replace(config.revoked.clone()) {
-        // Event: The configuration lists too many revocations. The previous list stays active.
-        // Action: Shorten `authorization.revoked`.
-        tracing::error!(event = "revocations_refused", %error);
+        log!(events::REVOCATIONS_REFUSED, %error);
     }
     let (listed, registry) = (Arc::clone(&sources.revoked), Arc::clone(&sources.registry));
     let revoked: Arc<dyn Revocations> =
@@ -30,9 +29,7 @@ pub fn authorization(
     let authorizer = Authorizer::new(config.routes.clone(), providers, config.tolerated);
     let authorizer = authorizer.unwrap_or_else(|same| {
         // Configurations are validated beforehand; one that was not denies everything.
-        // Event: Conflicting routes passed validation, so all requests are denied.
-        // Action: Remove one of the routes in `same`, and report a bug.
-        tracing::error!(event = "routes_refused", ?same);
+        log!(events::ROUTES_REFUSED, ?same);
         Authorizer::default()
     });
     let (before, failed) = (config.before.clone(), config.failed.clone());

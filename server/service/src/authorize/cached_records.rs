@@ -1,6 +1,7 @@
 //! Authorization in an agent, which has only the API keys and revocations that it has fetched.
 
-use tollgate_auth::{AuthRequest, Authorizer, Denial, DenialKind, Verdict};
+use tollgate_auth::reasons;
+use tollgate_auth::{AuthRequest, Authorizer, Denial, Verdict};
 use tollgate_core::time::Monotonic;
 use tollgate_registry::RecordCache;
 
@@ -33,8 +34,6 @@ impl AuthzService {
                 None => break,
             }
         }
-        // Error: The agent could not fetch an API key or a revocation from its nodes. Check
-        // `tollgate status`.
-        early_denial(Denial::new(DenialKind::Unavailable, "no_node"))
+        early_denial(Denial::new(reasons::NO_NODE))
     }
 }

@@ -14,6 +14,7 @@ use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 
 use super::DecisionId;
 use super::limits::Headers;
+use crate::events::{self, log};
 use crate::origin::Origin;
 
 /// The most characters logged of an untrusted value.
@@ -32,25 +33,6 @@ const DENIALS_PER_ORIGIN: u64 = DENIALS_PER_SECOND / 2;
 const SLOTS: usize = 256;
 
 /// The decision logger of one API.
-///
-/// # Event `decision`
-///
-/// `authorization.log` selects the authorization decisions to log: `denied`, `all` or `none`.
-/// `denied` includes requests that `shadow_allow` would deny. It logs at most 100 lines per second,
-/// and 50 per address or IPv6 /64 network. Credentials and queries are never logged, and values
-/// from clients are cut at 256 characters.
-///
-/// - `id` and `api`: the decision's ID, and the API that received the request.
-/// - `result`: `allowed`, or the error code that the client received.
-/// - `reason`: the exact cause of a denial, as listed in the error reference.
-/// - `header`: the reserved header that caused the denial.
-/// - `detail`: the claim of a rejected JWT and the setting that it violates.
-/// - `shadow_denied`: whether the route's `shadow_allow` policy would deny the request.
-/// - `route`: the ID of the matched route.
-/// - `method`, `host`, `path` and `source`: the request and the client's address.
-/// - `provider`, `user`, `client` and `tier`: the authenticated identity.
-/// - `limits` and `left`: the `RateLimit-Policy` and `RateLimit` headers that the client received.
-/// - `suppressed`: the denials that were not logged since the previous line.
 #[derive(Clone, Debug)]
 pub(super) struct DecisionLogger {
     api: &'static str,
@@ -129,9 +111,8 @@ impl DecisionLogger {
         let token = denied.and_then(|denied| denied.token.as_ref());
         let path = request.target.split(PATH_DELIMITERS).next().unwrap_or_default();
         let identity = verdict.identity.as_deref();
-        // Event: A request was allowed or denied. See its section below.
-        tracing::info!(
-            event = "decision",
+        log!(
+            events::DECISION,
             %id,
             api = self.api,
             result,
@@ -182,7 +163,7 @@ fn truncate(text: &str) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use tollgate_auth::{Denial, DenialKind};
+    use tollgate_auth::{Denial, reasons};
     use tollgate_testing::logs::capture_logs;
 
     use super::*;
@@ -198,7 +179,7 @@ mod tests {
             source,
             ..AuthRequest::default()
         };
-        let verdict = early_denial(Denial::new(DenialKind::Unauthenticated, "unknown_key"));
+        let verdict = early_denial(Denial::new(reasons::UNKNOWN_KEY));
         let deny = |second: u64| {
             let now = Wall::from_nanos(second * NANOS_PER_SECOND);
             log.write(DecisionLog::Denied, now, log.next_id(), &request, &verdict, &Vec::new());

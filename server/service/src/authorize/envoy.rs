@@ -5,7 +5,9 @@
 
 use std::borrow::Cow;
 
+use tollgate_auth::reasons;
 use tollgate_auth::{AuthRequest, Denial, HeaderSource, Headers, Identity, Verdict};
+use tollgate_core::error_code::ErrorCode;
 use tollgate_edge::parse_address;
 use tollgate_proto::authorization::{
     CheckRequestView, CheckResponseView, HttpResponseView, TextPair,
@@ -21,15 +23,12 @@ const GRPC: &[u8] = b"application/grpc";
 ///
 /// # Errors
 /// A reason code for the malformed message.
-pub(crate) fn parse_request(
-    message: CheckRequestView<'_>,
-) -> Result<AuthRequest<'_>, &'static str> {
+pub(crate) fn parse_request(message: CheckRequestView<'_>) -> Result<AuthRequest<'_>, ErrorCode> {
     // Envoy lowercases names; any other spelling would hide a header from lookups.
     let has_uppercase =
         |name: &str| name.bytes().fold(false, |found, byte| found | byte.is_ascii_uppercase());
     if message.headers.iter().any(|(name, _)| has_uppercase(name)) {
-        // Error: Envoy's check request has a header name with upper-case letters.
-        return Err("header_name");
+        return Err(reasons::HEADER_NAME);
     }
     Ok(AuthRequest {
         method: message.method,

@@ -3,6 +3,7 @@
 use futures_util::FutureExt as _;
 use proptest::prelude::*;
 use prost::Message as _;
+use tollgate_auth::reasons;
 use tollgate_auth::{Authorizer, DenialKind, ROUTE_KEY};
 use tollgate_config::Config;
 use tollgate_core::time::Wall;
@@ -13,7 +14,7 @@ use tollgate_proto::authorization::{
 use super::*;
 use crate::authorize::DecisionId;
 
-fn parse(message: &CheckRequest) -> Result<AuthRequest<'_>, &'static str> {
+fn parse(message: &CheckRequest) -> Result<AuthRequest<'_>, ErrorCode> {
     parse_request(CheckRequestView::new(message)?)
 }
 
@@ -74,7 +75,7 @@ fn every_denial_is_one_for_envoy() {
         for content_type in ["application/grpc+proto", "application/json"] {
             let headers = Headers::merged(vec![("content-type", content_type.as_bytes())]);
             let request = AuthRequest { headers, ..AuthRequest::default() };
-            let denial = Denial::new(kind, "any");
+            let denial = Denial::with_kind(kind, reasons::POLICY);
             let http = deny(&request, &denial, std::iter::empty());
             let reply = CheckResponseView { http, metadata: Vec::new() }.to_message();
             assert_eq!(
@@ -109,12 +110,12 @@ fn message(http: HttpAttributes, context: &[(&str, &str)]) -> CheckRequest {
 
 #[test]
 fn malformed_message_gives_reason_code() {
-    assert_eq!(parse(&CheckRequest::default()).unwrap_err(), "no_attributes");
+    assert_eq!(parse(&CheckRequest::default()).unwrap_err().name(), "no_attributes");
     let empty = CheckRequest { attributes: Some(AttributeContext::default()) };
-    assert_eq!(parse(&empty).unwrap_err(), "no_http_request");
+    assert_eq!(parse(&empty).unwrap_err().name(), "no_http_request");
     let headers = [("X-User-Id".to_owned(), "x".to_owned())].into();
     let http = HttpAttributes { headers, ..HttpAttributes::default() };
-    assert_eq!(parse(&message(http, &[])).unwrap_err(), "header_name");
+    assert_eq!(parse(&message(http, &[])).unwrap_err().name(), "header_name");
 }
 
 #[test]

@@ -14,7 +14,9 @@ use std::net::IpAddr;
 use http::header::{COOKIE, WWW_AUTHENTICATE};
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, StatusCode};
+use tollgate_auth::reasons;
 use tollgate_auth::{AuthRequest, Authorized, Denial, Headers};
+use tollgate_core::error_code::ErrorCode;
 use tollgate_edge::parse_address;
 
 use super::AuthzResult;
@@ -59,10 +61,7 @@ impl ProxyKind {
     ///
     /// # Errors
     /// A reason code for the malformed request.
-    pub(crate) fn parse_request<'a>(
-        self,
-        head: &'a Parts,
-    ) -> Result<AuthRequest<'a>, &'static str> {
+    pub(crate) fn parse_request<'a>(self, head: &'a Parts) -> Result<AuthRequest<'a>, ErrorCode> {
         let lines = head.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
         let lines = lines.collect();
         // Envoy puts lines of one name together.
@@ -72,8 +71,7 @@ impl ProxyKind {
         if self == Self::Envoy {
             let target = head.uri.path_and_query().map_or("", |target| target.as_str());
             let target = target.strip_prefix("/auth/envoy").unwrap_or_default();
-            // Error: The proxy sent no `X-Forwarded-Host`, or no `Host` to `/auth/envoy`.
-            let host = header("host")?.ok_or("no_host")?;
+            let host = header("host")?.ok_or(reasons::NO_HOST)?;
             let method = head.method.as_str();
             return Ok(AuthRequest {
                 method,
@@ -85,12 +83,10 @@ impl ProxyKind {
             });
         }
         Ok(AuthRequest {
-            // Error: The proxy sent no `X-Forwarded-Method`.
-            method: header("x-forwarded-method")?.ok_or("no_method")?,
+            method: header("x-forwarded-method")?.ok_or(reasons::NO_METHOD)?,
             scheme: header("x-forwarded-proto")?.unwrap_or_default(),
-            host: header("x-forwarded-host")?.ok_or("no_host")?,
-            // Error: The proxy sent no `X-Forwarded-Uri`.
-            target: header("x-forwarded-uri")?.ok_or("no_uri")?,
+            host: header("x-forwarded-host")?.ok_or(reasons::NO_HOST)?,
+            target: header("x-forwarded-uri")?.ok_or(reasons::NO_URI)?,
             source: client_ip(&headers),
             headers,
             ..AuthRequest::default()
@@ -173,14 +169,12 @@ fn add_header(
 }
 
 /// A header that must appear at most once.
-fn single_header<'a>(headers: &Headers<'a>, name: &str) -> Result<Option<&'a str>, &'static str> {
+fn single_header<'a>(headers: &Headers<'a>, name: &str) -> Result<Option<&'a str>, ErrorCode> {
     let mut all = headers.all(name);
     let (first, second) = (all.next(), all.next());
-    // Error: A header in which the proxy describes the request is not UTF-8.
-    let text = first.map(std::str::from_utf8).transpose().map_err(|_| "unreadable_header")?;
-    // Error: A header in which the proxy describes the request appears twice. Make the proxy
-    // overwrite the client's value.
-    if second.is_some() { Err("header_twice") } else { Ok(text) }
+    let text =
+        first.map(std::str::from_utf8).transpose().map_err(|_| reasons::UNREADABLE_HEADER)?;
+    if second.is_some() { Err(reasons::HEADER_TWICE) } else { Ok(text) }
 }
 
 /// The proxy's direct client: each hop appends its predecessor.

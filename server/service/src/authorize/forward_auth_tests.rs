@@ -3,6 +3,7 @@
 use futures_util::FutureExt as _;
 use http::Request;
 use tollgate_auth::DenialKind;
+use tollgate_auth::reasons;
 use tollgate_config::Config;
 use tollgate_core::time::Wall;
 
@@ -70,10 +71,10 @@ fn missing_or_repeated_headers_are_refused() {
     ] {
         let without: Vec<_> = FORWARDED.into_iter().filter(|(one, _)| *one != name).collect();
         let parts = head("/auth/forward", &without);
-        assert_eq!(ProxyKind::Forward.parse_request(&parts).unwrap_err(), reason);
+        assert_eq!(ProxyKind::Forward.parse_request(&parts).unwrap_err().name(), reason);
         let twice = [&FORWARDED[..], &[(name, "x")]].concat();
         let parts = head("/auth/forward", &twice);
-        assert_eq!(ProxyKind::Forward.parse_request(&parts).unwrap_err(), "header_twice");
+        assert_eq!(ProxyKind::Forward.parse_request(&parts).unwrap_err().name(), "header_twice");
     }
 }
 
@@ -81,7 +82,7 @@ fn missing_or_repeated_headers_are_refused() {
 #[test]
 fn proxies_get_only_supported_statuses() {
     for kind in DenialKind::ALL {
-        let denied = Denial::new(kind, "any");
+        let denied = Denial::with_kind(kind, reasons::POLICY);
         let status = kind.status();
         assert_eq!(ProxyKind::Forward.refuse(&denied).status(), status);
         let response = ProxyKind::Nginx.refuse(&denied);

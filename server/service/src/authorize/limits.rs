@@ -6,9 +6,8 @@
 use std::time::Duration;
 
 use smallvec::SmallVec;
-use tollgate_auth::{
-    AuthRequest, Denial, DenialKind, Identity, NO_CREDENTIALS, RouteLimit, Verdict,
-};
+use tollgate_auth::reasons;
+use tollgate_auth::{AuthRequest, Denial, DenialKind, Identity, RouteLimit, Verdict};
 use tollgate_core::decision::{Code, Decision};
 use tollgate_core::descriptor::{Charge, Request};
 use tollgate_core::limit::{HeaderStyle, NAMED_DOMAIN, headers as names};
@@ -59,13 +58,11 @@ pub(super) enum LimitDenial {
 impl LimitDenial {
     pub(super) fn to_denial(self) -> Denial {
         match self {
-            // Error: A limit of the route or of `authorization.limits` is exhausted.
-            // `tollgate explain` names it, and `tollgate counters reset` clears its counter.
-            Self::Over(_) => Denial::new(DenialKind::Limited, "limit"),
-            // Error: Failed authentications have exhausted a limit in `authorization.failed_limits`.
-            // Valid credentials are rejected too.
-            Self::FailedBefore(_) => Denial::new(DenialKind::Limited, "failed_before"),
-            Self::Unavailable(error) => Denial::new(DenialKind::Unavailable, error.reason()),
+            Self::Over(_) => Denial::new(reasons::LIMIT),
+            Self::FailedBefore(_) => Denial::new(reasons::FAILED_BEFORE),
+            Self::Unavailable(error) => {
+                Denial::with_kind(DenialKind::Unavailable, error.error_code())
+            }
         }
     }
 }
@@ -175,8 +172,8 @@ impl<'a> RequestLimits<'a> {
             Err(denied) => {
                 *result = LimitResult::default();
                 let failed = &self.active.authorization.failed;
-                let is_failed =
-                    denied.kind == DenialKind::Unauthenticated && denied.reason != NO_CREDENTIALS;
+                let is_failed = denied.kind == DenialKind::Unauthenticated
+                    && denied.reason != reasons::NO_CREDENTIALS.name();
                 if is_failed && !failed.is_empty() {
                     self.charge_anonymous(failed, false, &mut LimitResult::default()).await;
                 }

@@ -27,6 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tollgate_auth::{AuthRequest, Denial, DenialKind, Verdict};
+use tollgate_core::error_code::ErrorCode;
 use tollgate_core::time::Monotonic;
 use tollgate_proto::limit_headers::Retry;
 use tollgate_registry::Registry;
@@ -250,9 +251,9 @@ impl AuthzService {
     }
 
     /// Counts and denies a malformed request.
-    pub(crate) fn deny_malformed(&self, reason: &'static str) -> Denial {
+    pub(crate) fn deny_malformed(&self, reason: ErrorCode) -> Denial {
         self.metrics.count_denied(DenialKind::Invalid);
-        Denial::new(DenialKind::Invalid, reason)
+        Denial::new(reason)
     }
 }
 

@@ -1,5 +1,6 @@
 //! Refuses requests with headers or credentials that a forward-auth proxy cannot strip.
 
+use tollgate_auth::reasons;
 use tollgate_auth::{AuthRequest, Authorized, Denial, DenialKind, Verdict};
 
 use super::{AuthzService, ProxyKind};
@@ -44,19 +45,16 @@ impl Passthrough {
     ) -> Verdict<'a> {
         let Ok(allowed) = &verdict.outcome else { return verdict };
         let denied = if self >= Self::Queries && allowed.stripped_parameters().next().is_some() {
-            // Error: The credential is in the query, which this proxy cannot strip. Send it in a
-            // header.
-            Denial::new(DenialKind::Invalid, "credential_in_query")
+            Denial::new(reasons::CREDENTIAL_IN_QUERY)
         } else if let Some(name) = self.forged(request, allowed) {
-            // Error: The client sent an identity header or another reserved header that this proxy
-            // cannot strip. See `listeners.http.forward_auth.reserved_headers`.
-            Denial { header: Some(name), ..Denial::new(DenialKind::Reserved, "reserved_header") }
+            Denial {
+                header: Some(name),
+                ..Denial::with_kind(DenialKind::Reserved, reasons::RESERVED_HEADER)
+            }
         } else if let Some(name) = self.removed(request, allowed) {
             Denial {
                 header: Some(name),
-                // Error: `Connection` names an identity header, so the proxy would remove
-                // Tollgate's value.
-                ..Denial::new(DenialKind::Reserved, "named_in_connection")
+                ..Denial::with_kind(DenialKind::Reserved, reasons::NAMED_IN_CONNECTION)
             }
         } else {
             return verdict;

@@ -8,10 +8,12 @@
 
 use std::sync::Arc;
 
-use tollgate_auth::{AuthRequest, Denial, DenialKind, ROUTE_KEY};
+use tollgate_auth::reasons;
+use tollgate_auth::{AuthRequest, Denial, ROUTE_KEY};
 use tollgate_config::authorization::OnRouteMismatch;
 
 use super::AuthzService;
+use crate::events::{self, log};
 use crate::snapshot::ActiveConfig;
 
 /// The context key for [`tollgate_edge::Route::hash`].
@@ -45,9 +47,7 @@ impl RouteVersion {
     /// The denial for an unknown version.
     pub(super) fn denial(&self) -> Option<Denial> {
         let is_refused = matches!(self, Self::Unknown);
-        // Error: The edge's version of the route is unknown, and `authorization.on_route_mismatch`
-        // is `refuse`. Deploy the same routes everywhere.
-        is_refused.then(|| Denial::new(DenialKind::Unavailable, "route_mismatch"))
+        is_refused.then(|| Denial::new(reasons::ROUTE_MISMATCH))
     }
 }
 
@@ -75,10 +75,7 @@ impl AuthzService {
         let mismatches = &self.decider.statistics().route_mismatches;
         if let Some(mismatch) = mismatches.count(edge, route, now) {
             let (edge, route) = (&*mismatch.edge, &*mismatch.route);
-            // Event: An edge used a route version that this node does not know. Logged at most
-            // every 10 minutes per edge and route. Action: Deploy the same routes to edges and
-            // nodes. `authorization.on_route_mismatch: refuse` rejects such requests.
-            tracing::warn!(event = "route_mismatch", edge, route, "another file's route: {action}");
+            log!(events::ROUTE_MISMATCH, edge, route, "another file's route: {action}");
         }
         if is_refused { RouteVersion::Unknown } else { RouteVersion::Newest }
     }

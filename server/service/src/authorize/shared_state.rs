@@ -18,6 +18,7 @@ use tollgate_edge::RouteTable;
 use tollgate_registry::Registry;
 use tollgate_runtime::clock::SystemClock;
 
+use crate::events::{self, log};
 use crate::key_throttle::KeyThrottle;
 
 /// How long a start or reload waits for keys; a JWT that arrives before them gets a retryable
@@ -152,11 +153,8 @@ impl SharedAuthState {
                     let has_tier = |key: &ApiKey| key.tier.as_ref() == Some(&tier);
                     let (keys, _) = registry.list_keys(None, 1, has_tier);
                     if let Some(key) = keys.first() {
-                        // Event: A reload removed a tier that API keys still use. `key` is one of
-                        // them. Action: Restore the tier in `tiers`, or move the keys with
-                        // `tollgate keys update`.
-                        tracing::warn!(
-                            event = "tier_removed", %tier, key = %key.id, client = %key.client,
+                        log!(
+                            events::TIER_REMOVED, %tier, key = %key.id, client = %key.client,
                             "API keys have a tier that is no longer configured"
                         );
                     }
@@ -201,12 +199,7 @@ impl SharedAuthState {
         sources.retain(|source| source.current().is_err());
         let all = join_all(sources.iter().map(|source| source.remote.first_attempt()));
         if tokio::time::timeout(WAIT_MAX, all).await.is_err() {
-            // Event: A JWKS was not fetched in time at startup. Its provider's JWTs are rejected
-            // until it is. Action: Check the issuer and the provider's `keys.url`.
-            tracing::warn!(
-                event = "keys_awaited",
-                "tokens are refused until their keys are loaded"
-            );
+            log!(events::KEYS_AWAITED, "tokens are refused until their keys are loaded");
         }
     }
 

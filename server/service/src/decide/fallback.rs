@@ -17,6 +17,7 @@ use tollgate_telemetry::metrics;
 
 use super::permissions::is_named_refund;
 use super::{ChargeResult, DecideError, Decider, is_atomic};
+use crate::events::{self, log};
 use crate::ledger::{LedgerError, LocalLedger};
 use crate::snapshot::ActiveConfig;
 
@@ -58,18 +59,14 @@ impl Fallback {
             Some(error) => {
                 self.failed_at.store(clock.monotonic().as_nanos(), Ordering::Relaxed);
                 if !self.is_unavailable.swap(true, Ordering::Relaxed) {
-                    // Event: The counter store became unavailable. Limits follow their
-                    // `on_unavailable`.
-                    // Action: Check `tollgate cluster status`, or `tollgate status` on an agent.
-                    tracing::warn!(event = "ledger_out_of_reach", reason = error.reason());
+                    log!(events::LEDGER_OUT_OF_REACH, reason = error.reason());
                 }
             }
             None if self.is_unavailable.load(Ordering::Relaxed) => {
                 let failed_at = Monotonic::from_nanos(self.failed_at.load(Ordering::Relaxed));
                 let is_steady = clock.monotonic().since(failed_at) >= RECOVERY_PERIOD;
                 if is_steady && self.is_unavailable.swap(false, Ordering::Relaxed) {
-                    // Event: The counter store is available again. Action: None.
-                    tracing::warn!(event = "ledger_in_reach");
+                    log!(events::LEDGER_IN_REACH);
                 }
             }
             None => {}

@@ -16,6 +16,7 @@ use tollgate_core::time::Monotonic;
 use tollgate_runtime::log_throttle::LogThrottle;
 
 use super::{CallOptions, Decider, ReserveError, ReserveResult};
+use crate::events::{self, log};
 use crate::origin::Origin;
 use crate::snapshot::ActiveConfig;
 
@@ -120,10 +121,7 @@ impl Decider {
         if let Err(error) = capacity {
             drop(admissions);
             if let Some(number) = origins.refusal_log.count() {
-                // Event: Callers without credentials at one address have too many open
-                // reservations. Action: Give the caller an admin token, or raise
-                // `ledger.anonymous_reservations_percent`.
-                tracing::warn!(event = "anonymous_reservation_refused", %origin, number, "{error}");
+                log!(events::ANONYMOUS_RESERVATION_REFUSED, %origin, number, "{error}");
             }
             return Err(error);
         }

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use http::StatusCode;
+use tollgate_core::error_code::ErrorCode;
 use tollgate_core::idempotency::RETENTION;
 use tollgate_listen::budget::BudgetError;
 use tollgate_proto::v1::{CheckError, FieldError, RequestError, duration, to_duration};
@@ -12,6 +13,7 @@ use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
+use crate::codes;
 use crate::decide::{DecideError, ReserveError, SettleError};
 
 /// The `ErrorInfo.domain` of these reasons.
@@ -41,10 +43,8 @@ pub enum DecisionApiError {
     /// An operator's call about keys or tokens is refused.
     #[error("{message}")]
     Admin {
-        /// Its reason code.
-        reason: &'static str,
-        /// Its code.
-        code: Code,
+        /// The declared code.
+        code: ErrorCode,
         /// What is wrong.
         message: String,
     },
@@ -100,55 +100,38 @@ pub enum DecisionApiError {
 impl DecisionApiError {
     /// The reason code for JSON bodies and metrics.
     pub fn reason(&self) -> &'static str {
-        match self {
-            // Error: The request is malformed or exceeds a bound. A batch needs 1 to 1,000 checks.
-            Self::Refused(RequestError::Malformed(_)) | Self::Unreadable { .. } => "bad_request",
-            // Error: The configuration has no limit with this name.
-            Self::Refused(RequestError::UnknownLimit(_)) => "unknown_limit",
-            Self::UnknownReservation => "unknown_reservation",
-            Self::NoCounter(_) => "no_counter",
-            Self::Admin { reason, .. } => reason,
-            // Error: The node is out of contact with its cluster and cannot check whether the admin
-            // token was revoked. Call another node.
-            Self::Unauthenticated(AuthnError::Stale) => "stale_tokens",
-            Self::Unauthenticated(_) => "unauthenticated",
-            Self::PermissionDenied(_) => "permission_denied",
-            Self::IdempotencyConflict => "idempotency_conflict",
-            Self::IdempotencyFull => "idempotency_full",
-            Self::ReservationsFull => "reservations_full",
-            Self::OriginFull => "address_full",
-            Self::DeadlineExceeded => "deadline_exceeded",
-            Self::Unavailable { error, .. } => error.reason(),
-            Self::OverBudget(_) => "no_room",
-            Self::StreamEnded => "stream_ended",
-            Self::Relayed { .. } => "relayed",
-            Self::Internal => "internal",
-        }
+        self.error_code().map_or("relayed", ErrorCode::name)
+    }
+
+    /// The declared code, or the node's error that an agent passes on.
+    fn error_code(&self) -> Result<ErrorCode, &CheckError> {
+        Ok(match self {
+            Self::Refused(RequestError::Malformed(_)) | Self::Unreadable { .. } => {
+                codes::BAD_REQUEST
+            }
+            Self::Refused(RequestError::UnknownLimit(_)) => codes::UNKNOWN_LIMIT,
+            Self::UnknownReservation => codes::UNKNOWN_RESERVATION,
+            Self::NoCounter(_) => codes::NO_COUNTER,
+            Self::Admin { code, .. } => *code,
+            Self::Unauthenticated(AuthnError::Stale) => codes::STALE_TOKENS,
+            Self::Unauthenticated(_) => codes::UNAUTHENTICATED,
+            Self::PermissionDenied(_) => codes::PERMISSION_DENIED,
+            Self::IdempotencyConflict => codes::IDEMPOTENCY_CONFLICT,
+            Self::IdempotencyFull => codes::IDEMPOTENCY_FULL,
+            Self::ReservationsFull => codes::RESERVATIONS_FULL,
+            Self::OriginFull => codes::ADDRESS_FULL,
+            Self::DeadlineExceeded => codes::DEADLINE_EXCEEDED,
+            Self::Unavailable { error, .. } => error.error_code(),
+            Self::OverBudget(_) => codes::NO_ROOM,
+            Self::StreamEnded => codes::STREAM_ENDED,
+            Self::Relayed { error, .. } => return Err(error),
+            Self::Internal => codes::INTERNAL,
+        })
     }
 
     /// The gRPC code.
     pub fn code(&self) -> Code {
-        match self {
-            Self::Refused(RequestError::Malformed(_)) | Self::Unreadable { .. } => {
-                Code::InvalidArgument
-            }
-            Self::Refused(RequestError::UnknownLimit(_))
-            | Self::UnknownReservation
-            | Self::NoCounter(_) => Code::NotFound,
-            Self::Admin { code, .. } => *code,
-            Self::Unauthenticated(AuthnError::Stale) => Code::Unavailable,
-            Self::Unauthenticated(_) => Code::Unauthenticated,
-            Self::PermissionDenied(_) => Code::PermissionDenied,
-            Self::IdempotencyConflict => Code::AlreadyExists,
-            Self::IdempotencyFull
-            | Self::ReservationsFull
-            | Self::OriginFull
-            | Self::OverBudget(_) => Code::ResourceExhausted,
-            Self::DeadlineExceeded => Code::DeadlineExceeded,
-            Self::Unavailable { .. } | Self::StreamEnded => Code::Unavailable,
-            Self::Relayed { error, .. } => Code::from_i32(error.code),
-            Self::Internal => Code::Internal,
-        }
+        self.error_code().map_or_else(|relayed| Code::from_i32(relayed.code), codes::grpc_code)
     }
 
     /// The HTTP status.

@@ -26,6 +26,7 @@ use super::node_stream::{EdgeIdentity, NodeStream, Opened};
 use crate::decide::Decider;
 use crate::edge_control::rollouts::{RolloutFollower, collect_reports};
 use crate::edge_control::upstream_status;
+use crate::events::{self, log};
 
 /// Delay before reopening a lost stream.
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
@@ -117,11 +118,8 @@ impl ControlClient {
                 self.records.detach();
                 metrics::set_attached(false);
                 if let Some(number) = has_rollouts.then(|| detach_log.count()).flatten() {
-                    // Event: A standalone edge has no control stream to a node, so its rollouts
-                    // keep their weights. Action: Check the nodes, and the edge's credential:
-                    // `listeners.edge.decided_by_token` or `cluster.secret`.
-                    tracing::warn!(
-                        event = "edge_detached",
+                    log!(
+                        events::EDGE_DETACHED,
                         number,
                         error = reason.message(),
                         "rollouts stay as they are here until a node answers"
@@ -195,12 +193,7 @@ impl ControlClient {
     fn on_attached(&mut self, node: &Node, records: Vec<RolloutRecord>) {
         self.receive(records);
         metrics::set_attached(true);
-        // Event: A standalone edge opened its control stream to a node. Both sides log it.
-        tracing::info!(
-            event = "edge_attached",
-            node = node.address(),
-            "receiving rollout state from a node"
-        );
+        log!(events::EDGE_ATTACHED, node = node.address(), "receiving rollout state from a node");
         self.reported = (Vec::new(), None);
     }
 

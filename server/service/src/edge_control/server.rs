@@ -25,6 +25,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::challenge;
 use crate::edge_control::attached_edges::{AttachedEdges, EdgeInfo, EdgeSlot};
+use crate::events::{self, log};
 
 /// Timeout for an edge's hello, and for its challenge response.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -201,7 +202,7 @@ impl Session {
         let slot = self.state.attached.add(info, Arc::clone(&self.state.clock));
         let slot =
             slot.ok_or_else(|| Status::resource_exhausted("this node has too many edges"))?;
-        tracing::info!(event = "edge_attached", edge = name, version);
+        log!(events::EDGE_ATTACHED, edge = name, version);
         let edge = format!("{instance:016x}").into();
         let now = self.state.clock.monotonic();
         self.state.check(None)?;

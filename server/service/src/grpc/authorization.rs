@@ -1,6 +1,8 @@
 //! `envoy.service.auth.v3.Authorization`: a thin adapter around [`AuthzService`].
 
-use tollgate_auth::{Denial, DenialKind};
+use tollgate_auth::Denial;
+use tollgate_auth::reasons;
+use tollgate_core::error_code::ErrorCode;
 use tollgate_proto::Encoder;
 use tollgate_proto::authorization::authorization_server::Authorization;
 use tollgate_proto::authorization::{
@@ -53,7 +55,7 @@ impl ExtAuthz {
 
     async fn respond<R>(
         &self,
-        message: Result<CheckRequestView<'_>, &'static str>,
+        message: Result<CheckRequestView<'_>, ErrorCode>,
         call: CallInfo,
         encode: impl FnOnce(&CheckResponseView<'_>) -> R,
     ) -> R {
@@ -67,7 +69,7 @@ impl ExtAuthz {
 }
 
 /// The verdict on a call that has panicked.
-pub(super) const PANIC_DENIAL: Denial = Denial::new(DenialKind::Internal, "panic");
+pub(super) const PANIC_DENIAL: Denial = Denial::new(reasons::PANIC);
 
 #[tonic::async_trait]
 impl Authorization for ExtAuthz {

@@ -7,7 +7,8 @@
 use bytes::Bytes;
 use http::{HeaderMap, Response};
 use http_body_util::{BodyExt as _, Full};
-use tollgate_auth::{Denial, DenialKind};
+use tollgate_auth::Denial;
+use tollgate_auth::reasons;
 use tollgate_proto::Encoder;
 use tollgate_telemetry::metrics;
 use tonic::body::Body;
@@ -37,13 +38,8 @@ pub(super) fn deny_on_error(response: Response<Body>) -> Response<Body> {
     let denied = match status {
         None | Some(Code::Ok) => return response,
         // The node is at fault: the same request may succeed later.
-        Some(Code::ResourceExhausted | Code::Unavailable) => {
-            // Error: Calls in flight have exhausted `bounds.in_flight_bytes_max`.
-            Denial::new(DenialKind::Unavailable, "no_room")
-        }
-        // Error: Envoy's check request is undecodable or exceeds `bounds.message_bytes_max`. Leave
-        // `with_request_body` unset.
-        Some(_) => Denial::new(DenialKind::Invalid, "unreadable"),
+        Some(Code::ResourceExhausted | Code::Unavailable) => Denial::new(reasons::NO_ROOM),
+        Some(_) => Denial::new(reasons::UNREADABLE_REQUEST),
     };
     metrics::count_unevaluated(denied.kind);
     let trailers = async { Some(Ok(frame::ok_trailers())) };

@@ -8,7 +8,8 @@ use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode};
 use ipnet::IpNet;
 use tollgate_admin_api::openapi;
-use tollgate_auth::{Denial, DenialKind, network_contains};
+use tollgate_auth::reasons;
+use tollgate_auth::{Denial, network_contains};
 use tollgate_listen::call_peer;
 use tollgate_listen::state::HealthState;
 use tollgate_proto::json;
@@ -23,6 +24,7 @@ use super::DecisionApiHttp;
 use super::connection::{Body, BodyError, Handler, HttpServer};
 use crate::authorize::{HttpAuthz, ProxyKind};
 use crate::call_info::CallInfo;
+use crate::codes;
 use crate::error::CallError;
 use crate::grpc::RateLimit;
 use crate::respond::{self, FullResponse};
@@ -125,10 +127,7 @@ impl DecideHttp {
             let access = self.native.access();
             let log = || access.log_forbidden(None, "http", &message);
             call_peer::sync_scope(head.extensions.get().copied(), log);
-            // Error: The caller of a forward-auth path is not in
-            // `listeners.http.forward_auth.proxies`, or an agent's
-            // `agent.http.forward_auth.proxies`.
-            return respond::error(StatusCode::FORBIDDEN, "not_a_proxy", message);
+            return respond::error(codes::NOT_A_PROXY, message);
         }
         let authorize = self.authorize.for_proxy(form);
         let response = async {
@@ -141,8 +140,7 @@ impl DecideHttp {
                 Err(reason) => form.refuse(&authorize.deny_malformed(reason)),
             }
         };
-        catch_panic_async(response, || form.refuse(&Denial::new(DenialKind::Internal, "panic")))
-            .await
+        catch_panic_async(response, || form.refuse(&Denial::new(reasons::PANIC))).await
     }
 
     fn healthcheck(&self) -> FullResponse {
@@ -174,7 +172,7 @@ async fn with_peer(head: &Parts, response: impl Future<Output = FullResponse>) -
 }
 
 fn refuse(error: &CallError) -> FullResponse {
-    let mut response = respond::error(error.http_status(), error.reason(), &error.to_string());
+    let mut response = respond::error(error.error_code(), &error.to_string());
     if response.status() == StatusCode::UNAUTHORIZED {
         response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
     }

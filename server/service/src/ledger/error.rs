@@ -1,30 +1,31 @@
 //! Why a decision could not be made, on either kind of ledger.
 
 use tollgate_core::command::CommandError;
+use tollgate_core::error_code::ErrorCode;
 use tollgate_core::store::StoreFullError;
 use tollgate_registry::access::{AccessError, AuthnError};
 use tonic::Code;
 
 use super::LedgerError;
+use crate::codes;
 
 /// A decision could not be made; the caller's failure mode applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecideError {
-    /// The counter store is full and cannot evict a counter. Raise `ledger.keys_max` or
-    /// `ledger.bytes_max`.
+    /// The counter store is full and cannot evict a counter.
     #[error("the ledger is full: raise ledger.keys_max or ledger.bytes_max")]
     LedgerFull,
-    /// The node has not loaded a valid configuration yet. Check `tollgate status`.
+    /// The node has not loaded a valid configuration yet.
     // The message is that of envoyproxy/ratelimit.
     #[error("no rate limit configuration loaded")]
     NotLoaded,
     /// The queue of calls to the cluster is full, or the call timed out in it.
     #[error("too many calls are waiting for the cluster")]
     Overloaded,
-    /// The cluster has no reachable leader. Check `tollgate cluster status`.
+    /// The cluster has no reachable leader.
     #[error("the cluster has no leader")]
     NoLeader,
-    /// The agent reaches no node that serves it. Check `agent.nodes` and `agent.token`.
+    /// The agent reaches no node that serves it.
     #[error("the agent reaches no node")]
     NoNode,
     /// The deadline passed before the call was sent to the cluster.
@@ -62,7 +63,7 @@ impl DecideError {
 
     /// Whether something may have been executed, as far as the error alone can tell.
     pub fn may_be_executed(self) -> bool {
-        matches!(self, Self::TimedOut | Self::Internal)
+        codes::may_be_executed(self.error_code())
     }
 
     /// The status of a failed call to Envoy's rate limit service.
@@ -70,31 +71,33 @@ impl DecideError {
         match self {
             // This is what clients of the reference service see.
             Self::NotLoaded => Code::Unknown,
-            Self::Internal => Code::Internal,
-            Self::Access(AccessError::Unauthenticated(AuthnError::Stale)) => Code::Unavailable,
-            Self::Access(AccessError::Unauthenticated(_)) => Code::Unauthenticated,
-            Self::Access(AccessError::Forbidden(_)) => Code::PermissionDenied,
-            _ => Code::Unavailable,
+            other => codes::grpc_code(other.error_code()),
         }
     }
 
     /// A reason code for metrics and JSON bodies; part of the API.
     pub fn reason(self) -> &'static str {
+        self.error_code().name()
+    }
+
+    /// The declared code.
+    pub fn error_code(self) -> ErrorCode {
         match self {
-            Self::LedgerFull => "ledger_full",
-            Self::NotLoaded => "not_loaded",
-            Self::Overloaded => "overloaded",
-            // Clients of earlier versions know that this reason is an outage.
-            Self::NoLeader | Self::NoNode => "no_leader",
-            Self::NotSent => "deadline_exceeded",
-            Self::Removed => "removed",
-            Self::TimedOut => "timed_out",
-            Self::Conflict => "idempotency_conflict",
-            Self::IdempotencyFull => "idempotency_full",
-            Self::Access(AccessError::Unauthenticated(AuthnError::Stale)) => "stale_tokens",
-            Self::Access(AccessError::Unauthenticated(_)) => "unauthenticated",
-            Self::Access(AccessError::Forbidden(_)) => "permission_denied",
-            Self::Internal => "internal",
+            Self::LedgerFull => codes::LEDGER_FULL,
+            Self::NotLoaded => codes::NOT_LOADED,
+            Self::Overloaded => codes::OVERLOADED,
+            Self::NoLeader => codes::NO_LEADER,
+            // Clients of earlier versions know that its name, `no_leader`, is an outage.
+            Self::NoNode => codes::NO_NODE,
+            Self::NotSent => codes::NOT_SENT,
+            Self::Removed => codes::REMOVED,
+            Self::TimedOut => codes::TIMED_OUT,
+            Self::Conflict => codes::IDEMPOTENCY_CONFLICT,
+            Self::IdempotencyFull => codes::IDEMPOTENCY_FULL,
+            Self::Access(AccessError::Unauthenticated(AuthnError::Stale)) => codes::STALE_TOKENS,
+            Self::Access(AccessError::Unauthenticated(_)) => codes::UNAUTHENTICATED,
+            Self::Access(AccessError::Forbidden(_)) => codes::PERMISSION_DENIED,
+            Self::Internal => codes::BAD_REPLY,
         }
     }
 }

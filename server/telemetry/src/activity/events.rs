@@ -146,10 +146,16 @@ mod tests {
     #[test]
     fn named_lines_are_kept_as_text() {
         let queue = capture(|| {
-            tracing::warn!(event = "breaker_open", service = "a\u{1b}b", tries = 3, "it failed");
-            tracing::info!(event = "decision", result = "denied");
-            tracing::debug!(event = "detail");
-            tracing::error!("a library's line");
+            tracing::event!(
+                tracing::Level::WARN,
+                event = "breaker_open",
+                service = "a\u{1b}b",
+                tries = 3,
+                "it failed"
+            );
+            tracing::event!(tracing::Level::INFO, event = "decision", result = "denied");
+            tracing::event!(tracing::Level::DEBUG, event = "detail");
+            tracing::event!(tracing::Level::ERROR, "a library's line");
         });
         let lines: Vec<_> = queue.drain().map(|event| (event.name, event.text)).collect();
         let text = "it failed service=a\u{fffd}b tries=3";
@@ -159,7 +165,9 @@ mod tests {
     #[test]
     fn floods_are_bounded_and_counted() {
         let long = "x".repeat(5_000);
-        let queue = capture(|| (0..300).for_each(|_| tracing::info!(event = "flood", long)));
+        let queue = capture(|| {
+            (0..300).for_each(|_| tracing::event!(tracing::Level::INFO, event = "flood", long))
+        });
         assert_eq!(queue.dropped(), 300 - QUEUE_MAX as u64);
         assert!(queue.drain().all(|event| event.text.len() == TEXT_BYTES_MAX));
     }

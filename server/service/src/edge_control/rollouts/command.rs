@@ -8,6 +8,8 @@ use tollgate_edge::EdgeRollout;
 use tollgate_raft::node::WriteError;
 use tollgate_registry::{Ownership, Registry, RolloutRecord};
 
+use crate::events::{self, log};
+
 /// Attempts at a change that loses to a concurrent write. After a start, each node writes once.
 const ATTEMPTS_MAX: usize = 12;
 
@@ -172,8 +174,7 @@ async fn prune(registry: &Registry, configured: &[tollgate_config::Rollout]) {
     if !gone.is_empty()
         && let Err(error) = registry.delete_rollouts(&gone).await
     {
-        // Event: Deleting the records of old rollouts failed.
-        tracing::debug!(event = "rollouts_not_forgotten", %error);
+        log!(events::ROLLOUTS_NOT_FORGOTTEN, %error);
     }
 }
 

@@ -19,6 +19,7 @@ use super::follow::{RolloutFollower, collect_reports};
 use super::reconcile::reconcile;
 use crate::decide::Decider;
 use crate::edge_control::attached_edges::AttachedEdges;
+use crate::events::{self, log};
 
 /// How often records are polled: an abort reaches all nodes within this plus the cluster's
 /// heartbeat.
@@ -304,19 +305,16 @@ fn log_verdict(rollout: &RolloutRecord, verdict: &Verdict, reason: &str, held_fo
     if !dry_run {
         metrics::count_verdict(name, verdict_name(verdict));
     }
-    // Event: The controller evaluated a rollout's step. With `dry_run`, the weight does not change.
-    tracing::info!(
-        event = "rollout_verdict",
+    log!(
+        events::ROLLOUT_VERDICT,
         rollout = name,
         verdict = verdict_name(verdict),
         dry_run,
         "{reason}"
     );
     if *verdict == Verdict::RollBack(Concern::Deadline) && !dry_run {
-        // Event: A rollout's step did not advance within its `deadline`, so the rollout was rolled
-        // back. Action: Fix the cause that `tollgate canary status` prints, then start it again.
-        tracing::warn!(
-            event = "rollout_deadline_exceeded",
+        log!(
+            events::ROLLOUT_DEADLINE_EXCEEDED,
             rollout = name,
             held_seconds = held_for.as_secs(),
             "{reason}"

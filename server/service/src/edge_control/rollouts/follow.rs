@@ -9,6 +9,7 @@ use tollgate_edge::{Directive, EdgeRollout, RouteTable};
 use tollgate_registry::{EdgeReport, Ownership, Registry, RolloutRecord};
 
 use crate::decide::Decider;
+use crate::events::{self, log};
 
 /// The record of a rollout, if that is about the same services.
 fn find_record<'a>(
@@ -49,11 +50,8 @@ impl RolloutFollower {
         let missing: Vec<_> = records.iter().filter(is_missing).collect();
         for RolloutRecord { name, from, to, .. } in &missing {
             if !self.missing.contains(name) {
-                // Event: A running rollout is not in this process's configuration, so it sends the
-                // new version no requests.
-                // Action: Deploy the same `rollouts` to all nodes and edges.
-                tracing::warn!(
-                    event = "rollout_missing",
+                log!(
+                    events::ROLLOUT_MISSING,
                     rollout = &**name,
                     %from,
                     %to,

@@ -10,6 +10,7 @@ use tollgate_registry::{Ownership, Registry, RolloutRecord, audit};
 
 use super::controller::audit_change;
 use crate::decide::Decider;
+use crate::events::{self, log};
 
 /// Notes which rollouts this node has or has removed, and resets those that it has added again. A
 /// write that loses to another one is left to the next call.
@@ -49,10 +50,8 @@ async fn reset(
     next.owners.is_reset = true;
     if registry.write_rollout(&next).await? {
         audit_change(audit::write, &Actor::Node { name: Arc::clone(node) }, Some(record), &next);
-        // Event: A rollout was removed and added again, or all endpoints of its new version were
-        // replaced. It has not begun. Action: Run `tollgate canary start` when the version is ready.
-        tracing::info!(
-            event = "rollout_reset",
+        log!(
+            events::ROLLOUT_RESET,
             rollout = &*record.name,
             "{}: the old version gets all requests until `tollgate canary start`",
             next.reason

@@ -14,6 +14,7 @@ use super::Statsd;
 use super::deltas::{Delta, DeltaTracker};
 use super::lines::LineFormatter;
 use super::transport::{SendError, Transport, chunk_bytes_max};
+use crate::events::{self, log};
 use crate::metrics::{count_statsd_flush, init_statsd};
 use crate::statistics::LoadCounts;
 use crate::statistics::{LimitStats, Statistics};
@@ -103,20 +104,16 @@ impl Exporter {
         let Statsd { host, port, .. } = &self.settings;
         match flushed {
             Ok(()) if self.failures > 0 => {
-                // Event: StatsD flushes succeed again.
-                tracing::info!(event = "statsd_reached", host, port);
+                log!(events::STATSD_REACHED, host, port);
                 self.failures = 0;
             }
             Ok(()) => {}
             Err(error) => {
                 let advice = "what is not sent is added to the next flush";
                 if self.failures == 0 && self.settings.is_explicit {
-                    // Event: A StatsD flush failed; its counts join the next flush. The level is
-                    // `info` if StatsD is only on by default.
-                    // Action: Check `telemetry.statsd.host` and `telemetry.statsd.port`.
-                    tracing::warn!(event = "statsd_unreachable", host, port, %error, "{advice}");
+                    log!(events::STATSD_UNREACHABLE, host, port, %error, "{advice}");
                 } else if self.failures == 0 {
-                    tracing::info!(event = "statsd_unreachable", host, port, %error, "{advice}");
+                    log!(events::STATSD_UNREACHABLE.minor(), host, port, %error, "{advice}");
                 }
                 self.failures = self.failures.saturating_add(1);
             }

@@ -1,0 +1,141 @@
+//! The reasons of denials, except those of `JwtError`, `PathError` and the ledger.
+
+use tollgate_core::declare_errors;
+
+declare_errors! {
+    /// All of these reasons.
+    pub list ALL {
+        /// The client certificate's name has a control character.
+        CERTIFICATE_NAME_CONTROL = 400 "certificate_name_control",
+        /// The client certificate's name is too long.
+        CERTIFICATE_NAME_TOO_LONG = 400 "certificate_name_too_long",
+        /// `Client-Cert` is not base64 between colons (RFC 9440).
+        CERTIFICATE_NOT_BASE64 = 400 "certificate_not_base64",
+        /// The header with the client certificate is not UTF-8.
+        CERTIFICATE_NOT_UTF8 = 400 "certificate_not_utf8",
+        /// `Client-Cert` is not a valid X.509 certificate.
+        CERTIFICATE_NOT_X509 = 400 "certificate_not_x509",
+        /// The request has several `Client-Cert` headers.
+        CERTIFICATE_REPEATED = 400 "certificate_repeated",
+        /// The header with the client certificate is too long.
+        CERTIFICATE_TOO_LONG = 400 "certificate_too_long",
+        /// `X-Forwarded-Client-Cert` is malformed.
+        CERTIFICATE_XFCC = 400 "certificate_xfcc",
+        /// The credential is in the query, which this proxy cannot strip. Send it in a header.
+        CREDENTIAL_IN_QUERY = 400 "credential_in_query",
+        /// Envoy's check request has a header name with upper-case letters.
+        HEADER_NAME = 400 "header_name",
+        /// A header in which the proxy describes the request appears twice. Make the proxy
+        /// overwrite the client's value.
+        HEADER_TWICE = 400 "header_twice",
+        /// The request's host is missing or invalid.
+        HOST = 400 "host",
+        /// `Connection` names an identity header, so the proxy would remove Tollgate's value.
+        NAMED_IN_CONNECTION = 400 "named_in_connection",
+        /// The proxy sent no `X-Forwarded-Host`, or no `Host` to `/auth/envoy`.
+        NO_HOST = 400 "no_host",
+        /// The proxy sent no `X-Forwarded-Method`.
+        NO_METHOD = 400 "no_method",
+        /// The proxy sent no `X-Forwarded-Uri`.
+        NO_URI = 400 "no_uri",
+        /// The path has segments such as `..` or `//` that the proxy would forward. In Envoy, set
+        /// `normalize_path` and `merge_slashes`.
+        NOT_CANONICAL = 400 "not_canonical",
+        /// The client sent an identity header or another reserved header that this proxy cannot
+        /// strip. See `listeners.http.forward_auth.reserved_headers`.
+        RESERVED_HEADER = 400 "reserved_header",
+        /// The request has several credentials where only one is allowed.
+        SEVERAL_CREDENTIALS = 400 "several_credentials",
+        /// Envoy's check request is undecodable or exceeds `bounds.message_bytes_max`. Leave
+        /// `with_request_body` unset.
+        UNREADABLE_REQUEST = 400 "unreadable",
+        /// The credential has a space, a control character or a non-ASCII character.
+        UNREADABLE_CREDENTIAL = 400 "unreadable_credential",
+        /// A header in which the proxy describes the request is not UTF-8.
+        UNREADABLE_HEADER = 400 "unreadable_header",
+        /// The client certificate's name matches nothing in the provider's `trust`.
+        CERTIFICATE_NOT_TRUSTED = 401 "certificate_not_trusted",
+        /// The client certificate has no URI or DNS subject alternative name.
+        CERTIFICATE_WITHOUT_NAME = 401 "certificate_without_name",
+        /// The API key has expired. `tollgate keys update` changes its expiry.
+        EXPIRED_KEY = 401 "expired_key",
+        /// The API key is too long.
+        KEY_TOO_LONG = 401 "long",
+        /// The request has no credential that the route accepts. Check the route's `require` and
+        /// the provider's `from`.
+        NO_CREDENTIALS = 401 "nothing_shown",
+        /// The request was routed by an earlier configuration, whose provider has since been
+        /// removed.
+        PROVIDER_GONE = 401 "provider_gone",
+        /// The API key is revoked, and `authorization.api_keys.revoked` is `unauthenticated`.
+        REVOKED_KEY_UNAUTHENTICATED = 401 "revoked_key",
+        /// No API key matches, or its secret was rotated out. Check `tollgate keys list`.
+        UNKNOWN_KEY = 401 "unknown_key",
+        /// The `allow` policy failed in another way, such as a division by zero.
+        POLICY_FAILED = 403 "failed",
+        /// The `allow` policy read a claim, header or element that the request lacks. Test for it
+        /// first, for example with `has()`.
+        POLICY_MISSING = 403 "missing",
+        /// The `allow` policy returned a value that is not a boolean.
+        POLICY_NOT_BOOL = 403 "not_bool",
+        /// The route's `allow` policy evaluated to false.
+        POLICY = 403 "policy",
+        /// The API key is revoked. Issue another with `tollgate keys create`.
+        REVOKED_KEY = 403 "revoked_key",
+        /// The route has `require: deny`.
+        ROUTE = 403 "route",
+        /// The credential lacks one of the route's `scopes`.
+        SCOPE = 403 "scope",
+        /// The API key is suspended. `tollgate keys resume` reactivates it.
+        SUSPENDED_KEY = 403 "suspended_key",
+        /// The `allow` policy exceeded its evaluation budget, for example on a long list.
+        POLICY_TOO_COSTLY = 403 "too_costly",
+        /// The `allow` policy applied an operation to values of the wrong type.
+        POLICY_TYPE = 403 "type",
+        /// No route matches the request. Test it with `tollgate explain --url`.
+        NO_ROUTE = 404 "no_route",
+        /// The proxy named a route ID that is not in `routes`.
+        UNKNOWN_ROUTE = 404 "unknown_route",
+        /// Failed authentications have exhausted a limit in `authorization.failed_limits`. Valid
+        /// credentials are rejected too.
+        FAILED_BEFORE = 429 "failed_before",
+        /// A limit of the route or of `authorization.limits` is exhausted. `tollgate explain` names
+        /// it, and `tollgate counters reset` clears its counter.
+        LIMIT = 429 "limit",
+        /// The route refers to a provider that does not exist. Report a bug.
+        NO_PROVIDER = 500 "no_provider",
+        /// The evaluation ended without a result. Report a bug.
+        NOT_JUDGED = 500 "not_judged",
+        /// The evaluation panicked. Report a bug.
+        PANIC = 500 "panic",
+        /// No JWKS fetch has succeeded yet. Check the issuer and `keys.url`.
+        KEYS_NOT_FETCHED = 503 "keys_not_fetched",
+        /// The JWT's `kid` is unknown, and refetching the JWKS failed. See the event
+        /// `auth_keys_not_fetched`.
+        KEYS_NOT_REFRESHED = 503 "keys_not_refreshed",
+        /// JWKS fetches have failed for longer than `keys.stale`. See the event
+        /// `auth_keys_not_fetched`.
+        KEYS_TOO_OLD = 503 "keys_too_old",
+        /// The agent could not fetch an API key or a revocation from its nodes. Check `tollgate
+        /// status`.
+        NO_NODE = 503 "no_node",
+        /// Calls in flight have exhausted `bounds.in_flight_bytes_max`.
+        NO_ROOM = 503 "no_room",
+        /// The standalone edge has no `listeners.edge.decided_by`.
+        NOT_CONFIGURED = 503 "not_configured",
+        /// The edge's version of the route is unknown, and `authorization.on_route_mismatch` is
+        /// `refuse`. Deploy the same routes everywhere.
+        ROUTE_MISMATCH = 503 "route_mismatch",
+        /// The node's API keys are not loaded, or older than `authorization.max_staleness`. Check
+        /// `tollgate cluster status`.
+        STALE_KEYS = 503 "stale_keys",
+        /// The node may have missed revocations: it was removed, or exceeds
+        /// `authorization.max_staleness` with `strict_revocation`. Check `tollgate cluster status`.
+        STALE_REVOCATIONS = 503 "stale_revocations",
+        /// No node responded to the standalone edge. Check `decided_by`.
+        UNDECIDED = 503 "undecided",
+        /// The standalone edge cannot interpret the node's response. Check that `decided_by` names
+        /// Tollgate nodes.
+        UNREADABLE_RESPONSE = 503 "unreadable",
+    }
+}

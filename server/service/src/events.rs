@@ -1,0 +1,88 @@
+//! The log events of this crate.
+
+pub(crate) use tollgate_runtime::log;
+
+tollgate_runtime::declare_events! {
+    Limits {
+        /// The agent reaches a node again.
+        pub(crate) AGENT_CONNECTED = INFO "agent_connected" [],
+        /// No node serves the agent. Once its leases expire, limits follow their `on_unavailable`.
+        /// Action: Check `agent.nodes`, and that `agent.token` has the permission `agent`.
+        pub(crate) AGENT_DISCONNECTED = WARN "agent_disconnected" [error],
+        /// Callers without credentials at one address have too many open reservations. Action: Give
+        /// the caller an admin token, or raise `ledger.anonymous_reservations_percent`.
+        pub(crate) ANONYMOUS_RESERVATION_REFUSED = WARN "anonymous_reservation_refused"
+            [origin, number],
+        /// The counter store is available again. Action: None.
+        pub(crate) LEDGER_IN_REACH = WARN "ledger_in_reach" [],
+        /// The counter store became unavailable. Limits follow their `on_unavailable`. Action:
+        /// Check `tollgate cluster status`, or `tollgate status` on an agent.
+        pub(crate) LEDGER_OUT_OF_REACH = WARN "ledger_out_of_reach" [reason],
+    }
+    Authorization {
+        /// A request was allowed or denied. See its section below.
+        ///
+        /// `authorization.log` selects the authorization decisions to log: `denied`, `all` or
+        /// `none`. `denied` includes requests that `shadow_allow` would deny. It logs at most 100
+        /// lines per second, and 50 per address or IPv6 /64 network. Credentials and queries are
+        /// never logged, and values from clients are cut at 256 characters.
+        ///
+        /// - `id` and `api`: the decision's ID, and the API that received the request.
+        /// - `result`: `allowed`, or the error code that the client received.
+        /// - `reason`: the exact cause of a denial, as listed in the error reference.
+        /// - `header`: the reserved header that caused the denial.
+        /// - `detail`: the claim of a rejected JWT and the setting that it violates.
+        /// - `shadow_denied`: whether the route's `shadow_allow` policy would deny the request.
+        /// - `route`: the ID of the matched route.
+        /// - `method`, `host`, `path` and `source`: the request and the client's address.
+        /// - `provider`, `user`, `client` and `tier`: the authenticated identity.
+        /// - `limits` and `left`: the `RateLimit-Policy` and `RateLimit` headers that the client
+        ///   received.
+        /// - `suppressed`: the denials that were not logged since the previous line.
+        pub(crate) DECISION = INFO "decision"
+            [id, api, result, reason, header, detail, shadow_denied, route, method, host, path,
+             source, suppressed, provider, user, client, tier, limits, left],
+        /// A JWKS was not fetched in time at startup. Its provider's JWTs are rejected until it is.
+        /// Action: Check the issuer and the provider's `keys.url`.
+        pub(crate) KEYS_AWAITED = WARN "keys_awaited" [],
+        /// The configuration lists too many revocations. The previous list stays active. Action:
+        /// Shorten `authorization.revoked`.
+        pub(crate) REVOCATIONS_REFUSED = ERROR "revocations_refused" [error],
+        /// An edge used a route version that this node does not know. Logged at most every 10
+        /// minutes per edge and route. Action: Deploy the same routes to edges and nodes.
+        /// `authorization.on_route_mismatch: refuse` rejects such requests.
+        pub(crate) ROUTE_MISMATCH = WARN "route_mismatch" [edge, route],
+        /// Conflicting routes passed validation, so all requests are denied. Action: Remove one of
+        /// the routes in `same`, and report a bug.
+        pub(crate) ROUTES_REFUSED = ERROR "routes_refused" [same],
+        /// A reload removed a tier that API keys still use. `key` is one of them. Action: Restore
+        /// the tier in `tiers`, or move the keys with `tollgate keys update`.
+        pub(crate) TIER_REMOVED = WARN "tier_removed" [tier, key, client],
+        /// An address exceeded `authorization.api_keys.wrong_keys_max`. Its invalid API keys now
+        /// get 429. Action: Fix the client's key, or block `address` if it is guessing keys.
+        pub(crate) WRONG_KEYS_SLOWED = WARN "wrong_keys_slowed" [number, address],
+    }
+    Edge {
+        /// A standalone edge opened its control stream to a node. Both sides log it.
+        pub(crate) EDGE_ATTACHED = INFO "edge_attached" [node, edge, version],
+        /// A standalone edge has no control stream to a node, so its rollouts keep their weights.
+        /// Action: Check the nodes, and the edge's credential: `listeners.edge.decided_by_token` or
+        /// `cluster.secret`.
+        pub(crate) EDGE_DETACHED = WARN "edge_detached" [number, error],
+        /// A rollout's step did not advance within its `deadline`, so the rollout was rolled back.
+        /// Action: Fix the cause that `tollgate canary status` prints, then start it again.
+        pub(crate) ROLLOUT_DEADLINE_EXCEEDED = WARN "rollout_deadline_exceeded"
+            [rollout, held_seconds],
+        /// A running rollout is not in this process's configuration, so it sends the new version no
+        /// requests. Action: Deploy the same `rollouts` to all nodes and edges.
+        pub(crate) ROLLOUT_MISSING = WARN "rollout_missing" [rollout, from, to],
+        /// A rollout was removed and added again, or all endpoints of its new version were
+        /// replaced. It has not begun. Action: Run `tollgate canary start` when the version is
+        /// ready.
+        pub(crate) ROLLOUT_RESET = INFO "rollout_reset" [rollout],
+        /// The controller evaluated a rollout's step. With `dry_run`, the weight does not change.
+        pub(crate) ROLLOUT_VERDICT = INFO "rollout_verdict" [rollout, verdict, dry_run],
+        /// Deleting the records of old rollouts failed.
+        pub(crate) ROLLOUTS_NOT_FORGOTTEN = DEBUG "rollouts_not_forgotten" [error],
+    }
+}
