@@ -5,22 +5,64 @@ mod client;
 mod cluster;
 mod edge;
 mod failover;
+mod floor;
 mod lease;
 mod ledger;
+mod load;
 mod neighbours;
 mod peers;
 mod rls;
 mod start;
 
-use clap::Parser;
+use std::net::SocketAddr;
 
-/// The allocator of `tollgate`, because some drivers run its code in this process.
+use clap::{Parser, Subcommand};
+
+use crate::load::report::Report;
+use crate::load::runner;
+
+/// The allocator of `tollgate`, because the floor stands in for it and some drivers run its code.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Measures Tollgate beside a floor or a peer. `cargo xtask bench NAME` builds and runs a driver.
 #[derive(Debug, Parser)]
 #[command(name = "bench")]
+struct Arguments {
+    #[command(flatten)]
+    options: runner::Options,
+    #[command(subcommand)]
+    role: Role,
+}
+
+/// A driver, or one of the child processes that drivers start.
+#[derive(Debug, Subcommand)]
+enum Role {
+    #[command(flatten)]
+    Driver(Driver),
+    Floor(floor::Arguments),
+    #[command(hide = true)]
+    Origin {
+        address: SocketAddr,
+    },
+    #[command(hide = true)]
+    BareHyper {
+        address: SocketAddr,
+        upstream: SocketAddr,
+    },
+    #[command(hide = true)]
+    Greedy {
+        listeners: Vec<SocketAddr>,
+    },
+    #[command(hide = true)]
+    LedgerCase {
+        case: ledger::Case,
+        keys: u32,
+        flood: u32,
+    },
+}
+
+#[derive(Debug, Subcommand)]
 enum Driver {
     Rls(rls::Arguments),
     Authz(authz::Arguments),
@@ -36,17 +78,35 @@ enum Driver {
 }
 
 fn main() -> anyhow::Result<()> {
-    match &Driver::parse() {
-        Driver::Rls(arguments) => rls::run(arguments),
-        Driver::Authz(arguments) => authz::run(arguments),
-        Driver::Ledger(arguments) => ledger::run(arguments),
-        Driver::Client(arguments) => client::run(arguments),
-        Driver::Cluster(arguments) => cluster::run(arguments),
-        Driver::Lease(arguments) => lease::run(arguments),
-        Driver::Failover(arguments) => failover::run(arguments),
-        Driver::Edge(arguments) => edge::run(arguments),
-        Driver::Peers(arguments) => peers::run(arguments),
-        Driver::Neighbours(arguments) => neighbours::run(arguments),
-        Driver::Start(arguments) => start::run(arguments),
+    let Arguments { options, role } = Arguments::parse();
+    // One thread: a driver is one core's load on any machine.
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    match role {
+        Role::Driver(driver) => {
+            runtime.block_on(runner::run(&options, async |report| measure(&driver, report).await))
+        }
+        Role::Floor(arguments) => floor::run(&arguments),
+        Role::Origin { address } => runtime.block_on(edge::origin::serve(address)),
+        Role::BareHyper { address, upstream } => {
+            runtime.block_on(edge::bare_hyper::serve(address, upstream))
+        }
+        Role::Greedy { listeners } => runtime.block_on(neighbours::run_greedy(&listeners)),
+        Role::LedgerCase { case, keys, flood } => ledger::run_case(case, keys, flood),
+    }
+}
+
+async fn measure(driver: &Driver, report: &mut Report) -> anyhow::Result<()> {
+    match driver {
+        Driver::Rls(arguments) => rls::measure(arguments, report).await,
+        Driver::Authz(arguments) => authz::measure(arguments, report).await,
+        Driver::Ledger(arguments) => ledger::measure(arguments, report),
+        Driver::Client(arguments) => client::measure(arguments, report).await,
+        Driver::Cluster(arguments) => cluster::measure(arguments, report).await,
+        Driver::Lease(arguments) => lease::measure(arguments, report).await,
+        Driver::Failover(arguments) => failover::measure(arguments, report).await,
+        Driver::Edge(arguments) => edge::measure(arguments, report).await,
+        Driver::Peers(arguments) => peers::measure(arguments, report).await,
+        Driver::Neighbours(arguments) => neighbours::measure(arguments, report).await,
+        Driver::Start(arguments) => start::measure(arguments, report).await,
     }
 }

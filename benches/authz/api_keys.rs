@@ -1,21 +1,23 @@
 //! API key costs: memory, disk writes, and whether refusal timing leaks anything.
 
 use std::sync::Arc;
-use std::{fmt, fs};
 
 use anyhow::Context as _;
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
-use serde::Serialize;
 use tollgate_auth::minted::{MintedToken, mint, mint_with_id};
 use tollgate_auth::{ApiKeySettings, ApiKeys};
-use tollgate_benches::clock::Stopwatch;
 use tollgate_config::IssueSettings;
 use tollgate_core::time::Clock;
 use tollgate_registry::{KeySpec, Registry, SingleNode};
 use tollgate_runtime::clock::SystemClock;
 
-/// Its name for `--case`.
+use crate::load::clock::Stopwatch;
+use crate::load::report::{Report, Summary};
+use crate::load::runner::mean_nanos;
+use crate::load::usage;
+
+/// The name for `--case`.
 pub(crate) const NAME: &str = "keys";
 
 /// Keys created and deleted on disk.
@@ -27,30 +29,15 @@ const CONCURRENCY: usize = 100;
 /// Refusals of each kind that are timed.
 const TIMED: usize = 100_000;
 
-/// The measured result.
-#[derive(Debug, Serialize)]
-pub(crate) struct ApiKeyResult {
-    kept: u32,
-    /// Of the process's memory: the group's state and the index.
-    bytes_per_key: f64,
-    nanos_per_look_up: f64,
-    /// On a disk, synced, so many at once.
-    created_per_second: f64,
-    forgotten_per_second: f64,
-    at_once: usize,
-    /// Compares refusal times for an unknown ID and for a wrong secret. Below 4.5 they are
-    /// indistinguishable at this sample size.
-    welch_t: f64,
-    /// By how many nanoseconds their means differ.
-    apart_nanos: f64,
-}
+/// Below this value of Welch's t, two refusal times are indistinguishable at this sample size.
+const WELCH_T_MAX: f64 = 4.5;
 
 /// Measures with this many stored keys.
-pub(crate) fn measure(count: u32) -> anyhow::Result<ApiKeyResult> {
+pub(crate) fn measure(count: u32, report: &mut Report) -> anyhow::Result<()> {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::start());
     let registry = Registry::in_memory(Arc::clone(&clock));
     let issuing = IssueSettings::default();
-    let before = rss_bytes()?;
+    let before = usage::resident_bytes(std::process::id())?;
     let mut texts = Vec::new();
     for number in 0..count {
         let options = key_options(number);
@@ -60,7 +47,7 @@ pub(crate) fn measure(count: u32) -> anyhow::Result<ApiKeyResult> {
             texts.push(issued.text);
         }
     }
-    let grown = rss_bytes()?.saturating_sub(before);
+    let grown = usage::resident_bytes(std::process::id())?.saturating_sub(before);
     let settings = ApiKeySettings {
         provider: "keys".into(),
         peppers: Arc::clone(&issuing.peppers),
@@ -68,26 +55,27 @@ pub(crate) fn measure(count: u32) -> anyhow::Result<ApiKeyResult> {
         is_revoked_unknown: false,
     };
     let keys = ApiKeys::new(settings, registry);
-    let stopwatch = Stopwatch::start();
-    for text in &texts {
-        std::hint::black_box(keys.identify(text, clock.wall()));
-    }
-    let nanos_per_look_up = stopwatch.elapsed().as_secs_f64() * 1e9 / texts.len().max(1) as f64;
+    let lookup_nanos = mean_nanos(texts.iter(), |text| keys.identify(text, clock.wall()));
     // A runtime of its own needs a thread of its own.
     let written = std::thread::scope(|scope| scope.spawn(|| write_rates(&clock)).join());
-    let (created_per_second, forgotten_per_second) =
+    let (created_per_second, deleted_per_second) =
         written.map_err(|_| anyhow::anyhow!("the thread that writes keys panicked"))??;
     let (welch_t, apart_nanos) = timing_leak(&keys, &texts, &*clock)?;
-    Ok(ApiKeyResult {
-        kept: count,
-        bytes_per_key: grown as f64 / f64::from(count.max(1)),
-        nanos_per_look_up,
-        created_per_second,
-        forgotten_per_second,
-        at_once: CONCURRENCY,
-        welch_t,
-        apart_nanos,
-    })
+    report
+        .row("API keys in memory", &[])
+        .median("keys", count.into())
+        .median("B/key", grown as f64 / f64::from(count.max(1)))
+        .median("ns/lookup", lookup_nanos);
+    report
+        .row("API keys on disk", &[])
+        .median("at once", CONCURRENCY as f64)
+        .median("created/s", created_per_second)
+        .median("deleted/s", deleted_per_second);
+    report
+        .row("refusals of a wrong secret and of an unknown ID", &[])
+        .median("ns apart", apart_nanos)
+        .add("Welch's t", welch_t, Summary::AtMost(WELCH_T_MAX));
+    Ok(())
 }
 
 fn key_options(number: u32) -> KeySpec {
@@ -114,14 +102,14 @@ fn write_rates(clock: &Arc<dyn Clock>) -> anyhow::Result<(f64, f64)> {
     let created = stopwatch.elapsed();
     let stopwatch = Stopwatch::start();
     for ids in ids.chunks(CONCURRENCY) {
-        let forgotten = ids.iter().map(|id| registry.delete_key(id));
-        for forgotten in runtime.block_on(join_all(forgotten)) {
-            forgotten?;
+        let deleted = ids.iter().map(|id| registry.delete_key(id));
+        for deleted in runtime.block_on(join_all(deleted)) {
+            deleted?;
         }
     }
-    let forgotten = stopwatch.elapsed();
+    let deleted = stopwatch.elapsed();
     node.shutdown();
-    Ok((WRITTEN as f64 / created.as_secs_f64(), WRITTEN as f64 / forgotten.as_secs_f64()))
+    Ok((WRITTEN as f64 / created.as_secs_f64(), WRITTEN as f64 / deleted.as_secs_f64()))
 }
 
 /// Welch's t and the difference of mean refusal times, alternating existing and unknown IDs.
@@ -169,33 +157,5 @@ impl Moments {
 
     fn variance(&self) -> f64 {
         self.squares / (self.count - 1.0)
-    }
-}
-
-/// Bytes of memory that the process has.
-fn rss_bytes() -> anyhow::Result<u64> {
-    let status = fs::read_to_string("/proc/self/status")?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("no VmRSS")?;
-    let kilobytes: u64 = line.trim().trim_end_matches(" kB").trim().parse()?;
-    Ok(kilobytes << 10)
-}
-
-impl fmt::Display for ApiKeyResult {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { kept, bytes_per_key, nanos_per_look_up, at_once, .. } = self;
-        writeln!(
-            out,
-            "{kept} API keys: {bytes_per_key:.0} bytes each, found in {nanos_per_look_up:.0} ns"
-        )?;
-        let (created, forgotten) = (self.created_per_second, self.forgotten_per_second);
-        writeln!(
-            out,
-            "on a disk, {at_once} at once: {created:.0} made and {forgotten:.0} forgotten a second"
-        )?;
-        let (t, apart) = (self.welch_t, self.apart_nanos);
-        writeln!(
-            out,
-            "a wrong secret beside an unknown ID, {TIMED} refusals: {apart:.2} ns apart, t = {t:.1} (goal < 4.5)"
-        )
     }
 }

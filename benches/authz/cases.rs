@@ -16,16 +16,15 @@ use tollgate_tests::issuer::{AUDIENCE, ISSUER, Issuer};
 /// One kind of request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Case {
-    /// Its name in the report.
     pub(crate) name: &'static str,
     /// The request path, which selects the route.
     path: &'static str,
     credential: Credential,
-    /// What Tollgate must answer: a denial counts as over the limit.
+    /// The required answer: a denial counts as over the limit.
     pub(crate) expected: Code,
-    /// How often a decision allocates in process, as `allocations_test.rs` counts it.
+    /// Allocations per decision, which `allocations_tests.rs` checks.
     pub(crate) allocations: u64,
-    /// What it may take in process, in nanoseconds.
+    /// The goal for a decision in process.
     pub(crate) goal_nanos: Option<f64>,
 }
 
@@ -176,7 +175,7 @@ fn bearer(token: &str) -> (&'static str, String) {
     ("authorization", format!("Bearer {token}"))
 }
 
-/// What Envoy sends for an HTTP/1.1 request when its filter sets only one context extension.
+/// Envoy's message for an HTTP/1.1 request when its filter sets only one context extension.
 fn request(path: &str, credential: Option<(&'static str, String)>) -> CheckRequest {
     let host = "api.example.com";
     let headers = [

@@ -8,10 +8,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, ensure};
 use futures_util::FutureExt as _;
 use prost::Message as _;
-use serde::Serialize;
 use tokio::runtime::Handle;
-use tollgate_benches::clock::Stopwatch;
-use tollgate_benches::method::code_of;
 use tollgate_config::{Config, IssueSettings, ResponseOptions};
 use tollgate_core::key::KeySecret;
 use tollgate_core::store;
@@ -29,28 +26,18 @@ use tollgate_telemetry::trace::{TraceOptions, TraceSampler};
 use tollgate_tests::issuer::Issuer;
 
 use super::cases::{self, Case};
+use crate::load::method::code_of;
+use crate::load::report::{Report, Summary};
+use crate::load::runner::fastest_nanos;
 
-/// Its name for `--case`.
+/// The name for `--case`.
 pub(crate) const NAME: &str = "in-process";
-
-/// Readings of each case.
-const ROUNDS: usize = 1_000;
 
 /// Calls of a reading: about a millisecond, so that many of them meet no interruption.
 const CALLS: u32 = 200;
 
 /// Room for a response, as a node reserves it.
 const RESPONSE_BYTES: usize = 2_048;
-
-/// The result of one case.
-#[derive(Debug, Serialize)]
-pub(crate) struct InProcessResult {
-    pub(crate) case: &'static str,
-    /// Of the quickest reading.
-    pub(crate) nanos_per_decision: f64,
-    pub(crate) goal_nanos: Option<f64>,
-    pub(crate) allocations_per_decision: u64,
-}
 
 /// A node's ext_authz service, without the node.
 pub(crate) struct AuthzFixture {
@@ -129,22 +116,15 @@ pub(crate) fn measure(
     case: &Case,
     service: &AuthzFixture,
     issuer: &Issuer,
-) -> anyhow::Result<InProcessResult> {
+    report: &mut Report,
+) -> anyhow::Result<()> {
     let message = case.request(issuer, service.key())?.encode_to_vec();
     let response = service.response(&message)?;
     ensure!(code_of(&response) == case.expected, "{}: {response:?}", case.name);
-    let mut least = f64::INFINITY;
-    for _ in 0..ROUNDS {
-        let stopwatch = Stopwatch::start();
-        for _ in 0..CALLS {
-            black_box(service.check(black_box(&message)));
-        }
-        least = least.min(stopwatch.elapsed().as_secs_f64() * 1e9 / f64::from(CALLS));
-    }
-    Ok(InProcessResult {
-        case: case.name,
-        nanos_per_decision: least,
-        goal_nanos: case.goal_nanos,
-        allocations_per_decision: case.allocations,
-    })
+    let nanos = fastest_nanos(CALLS, || service.check(black_box(&message)));
+    report
+        .row(NAME, &[("case", case.name)])
+        .add("ns/decision", nanos, case.goal_nanos.map_or(Summary::Median, Summary::AtMost))
+        .median("allocations/decision", case.allocations as f64);
+    Ok(())
 }

@@ -1,103 +1,94 @@
 //! `bench authz`: the cost of an authorization, relative to a no-op server.
 //!
-//! All servers run as child processes on loopback, in one run, interleaved. It prints a table, or
-//! with `--json` one object on standard output and the table on standard error. It does not keep
-//! results and does not say whether they are good.
+//! All servers run as child processes on loopback, in one run, interleaved.
 
 mod api_keys;
 mod cases;
 mod cold_jwt;
 mod in_process;
-mod report;
-mod rounds;
-mod servers;
 
-use std::num::NonZeroU64;
-use std::path::PathBuf;
-use std::time::Duration;
-
+use anyhow::ensure;
 use clap::Parser;
 use clap::builder::PossibleValuesParser;
+use prost::Message as _;
 use tokio::runtime::Handle;
-use tollgate_benches::machine::Machine;
-use tollgate_benches::{run, settings};
+use tollgate_proto::authorization::{CheckResponse, HttpResponse, OkHttpResponse, Status};
 use tollgate_tests::issuer::Issuer;
 
 use self::cases::{CASES, Case, LIMITED_CASES, sections};
 use self::in_process::AuthzFixture;
-use self::report::Report;
-use self::servers::Launcher;
+use crate::floor;
+use crate::load::method::{CHECK, code_of};
+use crate::load::node::{DECIDE, NodeSpec};
+use crate::load::report::Report;
+use crate::load::runner::is_selected;
+use crate::load::workload::{Settings, Side, Workload};
 
 /// Measures ext_authz decisions of Tollgate beside the answers of a server that decides nothing.
 ///
-/// `floor` answers leave and nothing else, `writer` what Tollgate answers: between them lies what it
-/// costs to write headers and metadata, and above them what it costs to decide.
+/// `floor` returns a minimal allow, and `writer` returns Tollgate's response. Their difference is
+/// the cost of encoding headers and metadata; Tollgate's cost above `writer` is that of deciding.
 #[derive(Debug, Parser)]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    extent: settings::Options,
-    /// Print one JSON object; the table goes to standard error.
-    #[arg(long)]
-    json: bool,
+    settings: Settings,
     /// Only this case; may be repeated.
     #[arg(long = "case", value_name = "NAME", value_parser = PossibleValuesParser::new(names()))]
     cases: Vec<String>,
     /// API keys that are kept at once, to know what one takes.
     #[arg(long, default_value = "1000000", value_name = "COUNT")]
     keys: u32,
-    /// Tollgate; default: the one built beside this program.
-    #[arg(long, value_name = "PATH")]
-    server_bin: Option<PathBuf>,
-    /// The server that decides nothing; default: the one built beside this program.
-    #[arg(long, value_name = "PATH")]
-    floor_bin: Option<PathBuf>,
-    /// Seconds after which the whole run fails.
-    #[arg(long, default_value = "900", value_name = "SECONDS")]
-    timeout: NonZeroU64,
 }
 
-// One thread: the driver is one core's load, whatever the machine.
-#[tokio::main(flavor = "current_thread")]
-pub(crate) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
-    let time_max = Duration::from_secs(arguments.timeout.get());
-    run::run(measure(arguments), time_max, arguments.json).await
-}
-
-async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {
-    // Read first: afterwards the load average includes this run itself.
-    let machine = Machine::read();
-    let extent = arguments.extent.settings();
+pub(crate) async fn measure(arguments: &Arguments, report: &mut Report) -> anyhow::Result<()> {
+    let Arguments { settings, cases, keys } = arguments;
+    report.note(settings.describe());
+    report.note("goal over gRPC: at most 1.3 times the floor's CPU");
     let issuer = Issuer::rsa("bench")?;
-    let (floor, tollgate) = (arguments.floor_bin.as_deref(), arguments.server_bin.as_deref());
-    let launcher = Launcher::new(floor, tollgate, extent.workers, &sections(&issuer)?)?;
-    let mut rows = Vec::new();
-    for case in CASES.iter().filter(|case| arguments.is_selected(case.name)) {
-        rows.extend(rounds::measure(case, &issuer, &launcher, &extent).await?);
+    for case in CASES.iter().filter(|case| is_selected(cases, case.name)) {
+        settings.compare(case.name, &sides(case, &issuer, settings).await?, report).await?;
     }
     // As in a node, whose counters are real ones.
     tollgate_telemetry::metrics::install();
     let service = AuthzFixture::new(&issuer, Handle::current())?;
-    let all = CASES.iter().filter(|_| arguments.is_selected(in_process::NAME));
-    let is_selected =
-        |case: &&Case| arguments.is_selected(in_process::NAME) || arguments.is_selected(case.name);
-    let in_process = all.chain(LIMITED_CASES.iter().filter(is_selected));
-    let in_process = in_process.map(|case| in_process::measure(case, &service, &issuer));
-    let in_process = in_process.collect::<anyhow::Result<_>>()?;
-    let cold = arguments
-        .is_selected(cold_jwt::NAME)
-        .then(|| cold_jwt::measure(&service, &issuer))
-        .transpose()?;
-    let keys = arguments
-        .is_selected(api_keys::NAME)
-        .then(|| api_keys::measure(arguments.keys))
-        .transpose()?;
-    Ok(Report { machine, extent, rows, in_process, cold, keys })
+    let has_all = is_selected(cases, in_process::NAME);
+    let limited = LIMITED_CASES.iter().filter(|case| has_all || is_selected(cases, case.name));
+    for case in CASES.iter().filter(|_| has_all).chain(limited) {
+        in_process::measure(case, &service, &issuer, report)?;
+    }
+    if is_selected(cases, cold_jwt::NAME) {
+        cold_jwt::measure(&service, &issuer, report)?;
+    }
+    if is_selected(cases, api_keys::NAME) {
+        api_keys::measure(*keys, report)?;
+    }
+    Ok(())
 }
 
-impl Arguments {
-    fn is_selected(&self, case: &str) -> bool {
-        self.cases.is_empty() || self.cases.iter().any(|selected| selected == case)
-    }
+/// Starts the three servers for one case.
+async fn sides(case: &Case, issuer: &Issuer, settings: &Settings) -> anyhow::Result<[Side; 3]> {
+    let workload = Workload::new(CHECK, [case.request(issuer, "")?], case.expected);
+    let node = NodeSpec::new(settings.workers, DECIDE, &sections(issuer)?);
+    let tollgate = node.start(&settings.binary.path)?;
+    let response: CheckResponse = workload.response(&tollgate).await?;
+    ensure!(code_of(&response) == case.expected, "{}: {response:?}", case.name);
+    let floor = |response: &CheckResponse| {
+        // The floor reads the file before it is ready.
+        let file = tempfile::NamedTempFile::new()?;
+        std::fs::write(&file, response.encode_to_vec())?;
+        floor::start(settings.workers, Some(file.path()))
+    };
+    // The shortest response that Envoy treats as an allow.
+    let allow = CheckResponse {
+        status: Some(Status::default()),
+        http_response: Some(HttpResponse::OkResponse(OkHttpResponse::default())),
+        dynamic_metadata: None,
+    };
+    Ok([
+        Side { name: "floor", server: floor(&allow)?, workload: workload.allowed() },
+        Side { name: "writer", server: floor(&response)?, workload: workload.clone() },
+        Side { name: "tollgate", server: tollgate, workload },
+    ])
 }
 
 fn names() -> impl Iterator<Item = &'static str> {

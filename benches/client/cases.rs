@@ -3,16 +3,14 @@
 use std::net::SocketAddr;
 
 use anyhow::{Context as _, ensure};
-use envoy_types::pb::envoy::extensions::common::ratelimit::v3::{
-    RateLimitDescriptor, rate_limit_descriptor::Entry,
-};
 use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_service_client::RateLimitServiceClient;
 use envoy_types::pb::envoy::service::ratelimit::v3::{RateLimitRequest, rate_limit_response::Code};
-use tollgate_benches::client::client;
 use tollgate_client::{Check, Client, Decide as _, Decision, Transport};
+use tollgate_tests::rls;
 use tonic::transport::{Channel, Endpoint};
 
 use super::KEYS;
+use crate::load::client::client;
 
 /// The limit under test; it is never reached.
 pub(crate) const LIMIT: &str = "bench";
@@ -133,12 +131,5 @@ fn check(number: u64) -> Check {
 }
 
 fn request(number: u64) -> RateLimitRequest {
-    let entry = |key: &str, value: String| Entry { key: key.to_owned(), value };
-    let entries = vec![entry("limit", LIMIT.to_owned()), entry("client", key(number))];
-    let descriptor = RateLimitDescriptor { entries, ..Default::default() };
-    RateLimitRequest {
-        domain: "tollgate".to_owned(),
-        descriptors: vec![descriptor],
-        ..Default::default()
-    }
+    rls::request("tollgate", &[("limit", LIMIT), ("client", &key(number))])
 }

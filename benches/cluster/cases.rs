@@ -5,11 +5,11 @@
 
 use std::sync::Arc;
 
-use envoy_types::pb::envoy::extensions::common::ratelimit::v3::RateLimitDescriptor;
-use envoy_types::pb::envoy::extensions::common::ratelimit::v3::rate_limit_descriptor::Entry;
 use envoy_types::pb::envoy::service::ratelimit::v3::RateLimitRequest;
-use tollgate_benches::bodies::Bodies;
 use tollgate_client::{Check, Descriptor};
+use tollgate_tests::rls;
+
+use crate::load::bodies::Bodies;
 
 /// The limits of all nodes. The great numbers are never reached; `flood` is of the case of this
 /// name.
@@ -42,7 +42,7 @@ pub(crate) enum Api {
     Stream,
 }
 
-/// What a case sends.
+/// The requests of a case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Workload {
     /// One limit, the client's, or four: client, route, address, and one for all.
@@ -124,14 +124,11 @@ fn all_limits(number: usize, tenants: &[String]) -> Vec<DescriptorSpec> {
 }
 
 fn message(specs: &[DescriptorSpec]) -> RateLimitRequest {
-    let entry = |key: &str, value: &str| Entry { key: key.to_owned(), value: value.to_owned() };
     let descriptor = |(limit, values): &DescriptorSpec| {
-        let values = values.iter().map(|(key, value)| entry(key, value));
-        let entries = std::iter::once(entry(LIMIT, limit)).chain(values).collect();
-        RateLimitDescriptor { entries, ..RateLimitDescriptor::default() }
+        let values = values.iter().map(|(key, value)| (*key, value.as_str()));
+        rls::descriptor(&std::iter::once((LIMIT, *limit)).chain(values).collect::<Vec<_>>())
     };
-    let descriptors = specs.iter().map(descriptor).collect();
-    RateLimitRequest { domain: DOMAIN.to_owned(), descriptors, hits_addend: 0 }
+    rls::requests(DOMAIN, specs.iter().map(descriptor).collect())
 }
 
 fn check(specs: &[DescriptorSpec]) -> Check {

@@ -2,18 +2,17 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::Code;
-use tollgate_benches::callers::{self, Caller, Pace};
-use tollgate_benches::client::client;
-use tollgate_benches::drive::{ConnectionPool, LoadError, Shape};
-use tollgate_benches::method::RLS;
-use tollgate_benches::outcome::Outcome;
-use tollgate_benches::picker::{Order, Picker};
 use tollgate_client::{Check, Client, Decide as _, Error, Transport};
 
 use super::cases::{Api, Requests};
+use crate::load::callers::{self, Caller, Pace, RUN_TIME_MAX};
+use crate::load::client::client;
+use crate::load::drive::{ConnectionPool, Shape};
+use crate::load::method::RLS;
+use crate::load::outcome::Outcome;
+use crate::load::picker::{Order, Picker};
 
 /// Connections to each node for calls of the rate-limit protocol, and as many streams, each with a
 /// connection of its own. A node takes 256 checks of a stream at once.
@@ -25,22 +24,19 @@ const CALLS: usize = 192;
 /// Checks in flight over all streams.
 const CHECKS: usize = 960;
 
-/// A longer run means that a server is not responding.
-const RUN_TIME_MAX: Duration = Duration::from_secs(120);
-
 /// All connections to one node.
 #[derive(Debug)]
 pub(crate) struct NodeClient {
-    pub(crate) fleet: ConnectionPool,
+    pub(crate) pool: ConnectionPool,
     streams: Vec<Client>,
 }
 
 impl NodeClient {
     pub(crate) async fn open(address: SocketAddr) -> anyhow::Result<Self> {
         let shape = Shape { connections: CONNECTIONS, streams: CALLS / CONNECTIONS };
-        let fleet = ConnectionPool::connect(address, RLS, shape).await?;
+        let pool = ConnectionPool::connect(address, RLS, shape).await?;
         let streams = (0..CONNECTIONS).map(|_| client(address, Transport::Stream));
-        Ok(Self { fleet, streams: streams.collect::<Result<_, _>>()? })
+        Ok(Self { pool, streams: streams.collect::<Result<_, _>>()? })
     }
 }
 
@@ -58,13 +54,13 @@ pub(crate) async fn run(
     shares: &[Share<'_>],
     pace: Pace,
     seed: u64,
-) -> Result<Outcome, LoadError> {
+) -> anyhow::Result<Outcome> {
     let numbered = shares.iter().zip(seed.wrapping_shl(8)..);
     match api {
         Api::Rls => {
             let each = CALLS / shares.len().max(1);
             let callers = numbered.flat_map(|(share, seed)| {
-                share.node.fleet.callers(&requests.bodies, share.order, seed, each)
+                share.node.pool.callers(&requests.bodies, share.order, seed, each)
             });
             callers::run(callers, pace, RUN_TIME_MAX).await
         }

@@ -1,56 +1,48 @@
 //! A flood of one client that is over its limit, at all nodes at once: its denials must cost the
 //! cluster next to nothing.
 
-use std::time::Duration;
-
 use anyhow::{Context as _, bail};
-use tollgate_benches::callers::{Pace, RunLength};
-use tollgate_benches::outcome::Outcome;
-use tollgate_benches::picker::Order;
 
+use super::bench::Bench;
 use super::cases::{Api, Requests};
 use super::clients::{self, Share};
 use super::measurement::{delta, entries};
-use super::rounds::Bench;
 use super::status::ClusterViews;
+use crate::load::callers::{Pace, RunLength};
+use crate::load::outcome::Outcome;
+use crate::load::picker::Order;
+use crate::load::report::{Report, Summary};
 
-/// Its name for `--case`.
+/// The name for `--case`.
 pub(crate) const NAME: &str = "flood";
 
-/// What the limit allows; as in `cases.rs`.
+/// The limit `flood` of `cases.rs`.
 const LIMIT: u64 = 1_000;
 
 /// Calls of each flood, as multiples of the limit.
 pub(crate) const TIMES: [u64; 2] = [10, 100];
 
-/// The result of one flood.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct FloodResult {
-    /// As a multiple of the limit.
-    pub(crate) times: u64,
-    pub(crate) allowed: u64,
-    pub(crate) denied: u64,
-    /// Entries that the logs grew by while the limit was spent.
-    pub(crate) entries_spending: f64,
-    /// And afterwards, when all was denied.
-    pub(crate) entries_denying: f64,
-    /// The time of the denials.
-    pub(crate) took: Duration,
-}
-
 /// Floods once, with a key that was never used: as many calls as the limit allows, then the others.
-pub(crate) async fn run(bench: &Bench, round: u32, times: u64) -> anyhow::Result<FloodResult> {
+pub(crate) async fn run(
+    bench: &Bench,
+    round: u32,
+    times: u64,
+    report: &mut Report,
+) -> anyhow::Result<()> {
     let requests = Requests::single(NAME, NAME, format!("{times}-{round}"));
     let (spending, entries_spending) = send(bench, &requests, LIMIT).await?;
     let (denying, entries_denying) = send(bench, &requests, LIMIT * (times - 1)).await?;
-    Ok(FloodResult {
-        times,
-        allowed: spending.ok + denying.ok,
-        denied: spending.over + denying.over,
-        entries_spending,
-        entries_denying,
-        took: denying.elapsed,
-    })
+    let denied = (spending.over + denying.over) as f64;
+    let entries = entries_denying * 100.0 / denied.max(1.0);
+    report
+        .row(NAME, &[("requests", &(LIMIT * times).to_string())])
+        .median("allowed", (spending.ok + denying.ok) as f64)
+        .median("denied", denied)
+        .range("denials/s", denied / denying.elapsed.as_secs_f64())
+        .median("entries to spend the limit", entries_spending)
+        .add("entries/100 denials", entries, Summary::AtMost(1.0))
+        .add("in the worst round", entries, Summary::Max);
+    Ok(())
 }
 
 /// Makes so many calls at all nodes; how many entries the logs grew by meanwhile.

@@ -10,7 +10,7 @@ use tokio::net::UnixStream;
 use tollgate_admin_api::view::{ClusterView, GatewayView, GroupView};
 use tollgate_tests::http::send_over;
 
-use super::nodes::Node;
+use crate::load::process::ServerProcess;
 
 /// Groups of counters; group 0 has none.
 pub(crate) const GROUPS: usize = 3;
@@ -21,7 +21,7 @@ pub(crate) struct ClusterViews(Vec<ClusterView>);
 
 impl ClusterViews {
     /// Queries all nodes.
-    pub(crate) async fn fetch(nodes: &[Node]) -> anyhow::Result<Self> {
+    pub(crate) async fn fetch(nodes: &[ServerProcess]) -> anyhow::Result<Self> {
         let all = try_join_all(nodes.iter().map(view)).await;
         Ok(Self(all.context("what the nodes say of the cluster")?))
     }
@@ -53,10 +53,10 @@ impl ClusterViews {
     }
 }
 
-async fn view(node: &Node) -> anyhow::Result<ClusterView> {
-    let stream = UnixStream::connect(&node.socket).await.context("the admin socket")?;
+async fn view(node: &ServerProcess) -> anyhow::Result<ClusterView> {
+    let stream = UnixStream::connect(node.admin_socket()).await.context("the admin socket")?;
     let (path, nothing) = ("/v1/cluster", bytes::Bytes::new());
-    let host = node.process.address();
+    let host = node.address();
     let response = send_over(stream, host, Method::GET, path, &[], nothing).await?;
     ensure!(response.status.is_success(), "{path} answers {}", response.status);
     Ok(serde_json::from_slice(&response.body)?)

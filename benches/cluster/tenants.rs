@@ -11,8 +11,8 @@ use tollgate_tests::wait::{self, Probe};
 
 use super::cases::{Requests, Workload};
 use super::clients::NodeClient;
-use super::nodes::Node;
 use super::status::{ClusterViews, GROUPS};
+use crate::load::process::ServerProcess;
 
 /// Tenants in each group.
 const TENANTS_EACH: usize = 8;
@@ -24,7 +24,10 @@ const NAMES_MAX: usize = 200;
 const TIME_MAX: Duration = Duration::from_secs(5);
 
 /// The clients of the n-th tenant are in group `1 + n % GROUPS`.
-pub(crate) async fn find(nodes: &[Node], client: &NodeClient) -> anyhow::Result<Vec<String>> {
+pub(crate) async fn find(
+    nodes: &[ServerProcess],
+    client: &NodeClient,
+) -> anyhow::Result<Vec<String>> {
     let mut found = [const { Vec::new() }; GROUPS];
     let mut before = keys(nodes).await?;
     for number in 0..NAMES_MAX {
@@ -36,7 +39,7 @@ pub(crate) async fn find(nodes: &[Node], client: &NodeClient) -> anyhow::Result<
         let one_client = Workload { has_four_limits: false, is_hot: true };
         let requests = Requests::new(one_client, std::slice::from_ref(&tenant));
         let response: RateLimitResponse =
-            client.fleet.call_once(requests.bodies.first(), TIME_MAX).await?;
+            client.pool.call_once(requests.bodies.first(), TIME_MAX).await?;
         ensure!(response.statuses.len() == 1, "{response:?}");
         let (group, after) =
             wait::until("a key more", TIME_MAX, async || match keys(nodes).await {
@@ -54,6 +57,6 @@ pub(crate) async fn find(nodes: &[Node], client: &NodeClient) -> anyhow::Result<
 }
 
 /// Key counts per group; the leader's count includes all completed calls.
-async fn keys(nodes: &[Node]) -> anyhow::Result<[u64; GROUPS]> {
+async fn keys(nodes: &[ServerProcess]) -> anyhow::Result<[u64; GROUPS]> {
     Ok(ClusterViews::fetch(nodes).await?.per_group(|group| group.keys))
 }

@@ -3,24 +3,16 @@
 use std::io::ErrorKind;
 
 use anyhow::ensure;
-use serde::Serialize;
 use tokio::net::TcpStream;
 use tollgate_runtime::files;
 
 use super::load;
 use super::servers::Case;
+use crate::load::report::Report;
+use crate::load::usage;
 
 /// Edge clients get three tenths of Tollgate's file limit, less this reserve.
 const FILES_RESERVED: usize = 200;
-
-/// A proxy's memory with idle connections.
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) struct IdleMemory {
-    /// Total resident memory.
-    pub(crate) resident_mib: f64,
-    /// The growth per connection.
-    pub(crate) kib_per_connection: f64,
-}
 
 /// Raises the open-file limit, also for later children, and returns how many of the requested
 /// connections every proxy can hold.
@@ -28,19 +20,23 @@ pub(crate) fn feasible_count(requested: usize) -> usize {
     requested.min((files::raise() / 10 * 3).saturating_sub(FILES_RESERVED))
 }
 
-/// Opens so many, each for one request, and reads the proxy's memory before and after.
-pub(crate) async fn measure(case: &Case, count: usize) -> anyhow::Result<IdleMemory> {
-    let before = case.resident_mib()?;
+/// Opens connections, each for one request, and reads the proxy's memory before and after.
+pub(crate) async fn measure(case: &Case, count: usize, report: &mut Report) -> anyhow::Result<()> {
+    let before = usage::resident_mib(&case.pids)?;
     let mut streams = Vec::with_capacity(count);
     for _ in 0..count {
         streams.push(load::connect(case).await?);
     }
-    let resident_mib = case.resident_mib()?;
+    let resident_mib = usage::resident_mib(&case.pids)?;
     // A proxy that closed them would look better than it is.
     let closed = streams.iter().filter(|stream| is_closed(stream)).count();
     ensure!(closed == 0, "{}: {closed} of {count} idle connections did not stay", case.name);
-    let kib_per_connection = (resident_mib - before) * 1024.0 / count as f64;
-    Ok(IdleMemory { resident_mib, kib_per_connection })
+    report
+        .row("idle connections", &[("proxy", case.name)])
+        .median("connections", count as f64)
+        .median("KiB/connection", (resident_mib - before) * 1024.0 / count as f64)
+        .median("RSS MiB", resident_mib);
+    Ok(())
 }
 
 fn is_closed(stream: &TcpStream) -> bool {

@@ -1,50 +1,26 @@
 //! The load driver: each connection sends requests in sequence and checks every response.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::Code;
-use serde::Serialize;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tollgate_benches::callers::{self, Caller, Pace, RunLength};
-use tollgate_benches::measurement::{RUN_TIME_MAX, Sample, check};
 
 use super::origin::BODY_BYTES;
 use super::servers::Case;
+use crate::load::callers::{self, Caller, Pace, RUN_TIME_MAX};
+use crate::load::measurement::Sample;
 
-/// The load's concurrency and duration.
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) struct Load {
-    pub(crate) connections: usize,
-    pub(crate) length: Duration,
-}
-
-impl Load {
-    /// Measures a proxy with as many requests as it answers.
-    pub(crate) async fn saturate(&self, case: &Case) -> anyhow::Result<Sample> {
-        self.run(case, Pace::ClosedLoop(RunLength::Time(self.length))).await
+pub(crate) async fn measure(case: &Case, connections: usize, pace: Pace) -> anyhow::Result<Sample> {
+    // Connect and check the first responses before measuring.
+    let (shared, mut clients) = (Arc::new(case.clone()), Vec::new());
+    for _ in 0..connections {
+        let (stream, case) = (connect(case).await?, Arc::clone(&shared));
+        clients.push(HttpCaller { stream, case, buffer: Vec::new() });
     }
-
-    /// Measures a proxy at half the rate of a saturated run.
-    pub(crate) async fn halve(&self, case: &Case, saturated: &Sample) -> anyhow::Result<Sample> {
-        self.run(case, saturated.half_load(self.length)).await
-    }
-
-    async fn run(&self, case: &Case, pace: Pace) -> anyhow::Result<Sample> {
-        // Connect and check the first responses before measuring.
-        let (shared, mut clients) = (Arc::new(case.clone()), Vec::new());
-        for _ in 0..self.connections {
-            let (stream, case) = (connect(case).await?, Arc::clone(&shared));
-            clients.push(HttpCaller { stream, case, buffer: Vec::new() });
-        }
-        let before = case.cpu_time()?;
-        let outcome = callers::run(clients, pace, RUN_TIME_MAX).await?;
-        let cpu = case.cpu_time()?.saturating_sub(before);
-        check(&outcome, Code::Ok).context(case.name)?;
-        Ok(Sample::new(&outcome, cpu, case.resident_bytes()?))
-    }
+    let run = callers::run(clients, pace, RUN_TIME_MAX);
+    Sample::measure(&case.pids, Code::Ok, run).await.context(case.name)
 }
 
 /// A client that keeps its connection.

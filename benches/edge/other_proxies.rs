@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use tollgate_benches::program::Program;
 use tollgate_tests::envoy_authz::ExtAuthz;
 use tollgate_tests::envoy_bootstrap::Bootstrap;
 use tollgate_tests::envoy_route::{Route, request_header};
 use tollgate_tests::proxy::{Kind, file};
+
+use crate::load::program::Program;
 
 /// How long Envoy waits for a decision. A request that passes without one would cost less than it
 /// should.

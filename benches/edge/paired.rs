@@ -1,22 +1,14 @@
 //! The same requests, sent to the edges of two binaries of Tollgate in front of the same upstream.
 
-use std::env;
-use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::Duration;
-
-use tempfile::TempDir;
-use tollgate_benches::measurement::Sample;
-use tollgate_benches::node;
-use tollgate_benches::pair::{self, Report};
-use tollgate_benches::process::ServerProcess;
 use tollgate_tests::issuer::Issuer;
-use tollgate_tests::proxy::file;
 
-use super::Arguments;
-use super::load::{self, Load};
-use super::nodes::NodeLauncher;
 use super::servers::{Case, Scenario, origin, scenarios};
+use super::{Arguments, Options, load, nodes};
+use crate::load::callers::{Pace, RunLength};
+use crate::load::measurement::Sample;
+use crate::load::pair::{self, Pair};
+use crate::load::process::ServerProcess;
+use crate::load::report::Report;
 
 /// Requests before anything is counted.
 const WARM_UP: u64 = 2_000;
@@ -24,52 +16,37 @@ const WARM_UP: u64 = 2_000;
 /// One scenario, run by many clients or by one.
 struct EdgeWorkload<'a> {
     scenario: Scenario,
-    load: Load,
-    config: &'a Path,
+    options: &'a Options,
 }
 
 /// Measures both binaries in every scenario.
-pub(crate) async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {
-    let own: PathBuf = env::current_exe()?;
-    let upstream = origin(&own).await?;
+pub(crate) async fn measure(arguments: &Arguments, report: &mut Report) -> anyhow::Result<()> {
+    let options = &arguments.options;
+    let upstream = origin().await?;
     let issuer = Issuer::rsa("bench")?;
-    let nodes = NodeLauncher::new(arguments.options.server_bin.as_deref(), &issuer)?;
-    let dir = TempDir::with_prefix("tollgate-bench-")?;
-    let text = nodes.edge_config(([127, 0, 0, 1], 0).into(), upstream.address(), "");
-    let config = PathBuf::from(file(&dir, "tollgate.yaml", &text)?);
-    let length = Duration::try_from_secs_f64(arguments.options.seconds)?;
-    let load = Load { connections: arguments.options.connections, length };
-    let loads =
-        scenarios(&issuer)?.map(|scenario| EdgeWorkload { scenario, load, config: &config });
-    pair::measure(&loads, nodes.binary(), arguments.options.rounds, &arguments.pair).await
-}
-
-impl EdgeWorkload<'_> {
-    fn case(&self, server: &ServerProcess) -> Case {
-        Case::at(server.address(), server.pid(), &self.scenario)
+    let node = nodes::edge(&issuer, upstream.address(), "")?;
+    let pair = Pair::new(&options.binary.path, node, &arguments.pair, report)?;
+    for scenario in scenarios(&issuer)? {
+        pair.measure(&EdgeWorkload { scenario, options }, options.rounds, report).await?;
     }
+    Ok(())
 }
 
 impl pair::Load for EdgeWorkload<'_> {
-    const LISTENER: &'static str = "edge";
-
     fn name(&self) -> String {
         self.scenario.name.to_owned()
     }
 
-    fn command(&self, binary: &Path) -> Command {
-        node::command(binary, self.config)
-    }
-
     async fn warm_up(&self, server: &ServerProcess) -> anyhow::Result<()> {
-        load::send_sequential(&self.case(server), WARM_UP).await
+        load::send_sequential(&Case::for_node(server, &self.scenario), WARM_UP).await
     }
 
     async fn read(&self, server: &ServerProcess, _round: u32) -> anyhow::Result<Sample> {
-        self.load.saturate(&self.case(server)).await
+        let pace = Pace::ClosedLoop(RunLength::Time(self.options.seconds));
+        load::measure(&Case::for_node(server, &self.scenario), self.options.connections, pace).await
     }
 
     async fn send_sequential(&self, server: &ServerProcess, requests: u64) -> anyhow::Result<()> {
-        load::send_sequential(&self.case(server), requests).await
+        load::send_sequential(&Case::for_node(server, &self.scenario), requests).await
     }
 }

@@ -1,21 +1,19 @@
 //! The upstream and the proxies in front of it, each with one worker.
 
-use std::collections::BTreeMap;
 use std::env;
-use std::io;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::path::Path;
 
-use anyhow::Context as _;
 use serde_json::json;
 use tempfile::TempDir;
-use tollgate_benches::{program, usage};
 use tollgate_tests::issuer::{self, Issuer};
 use tollgate_tests::proxy::Proxy;
 
-use super::nodes::{DecisionNode, NodeLauncher};
+use super::nodes;
 use super::other_proxies::{self, OtherProxy, ProxySetup};
+use crate::load::process::ServerProcess;
+use crate::load::program;
+use crate::load::report::Report;
 
 /// Longer than any run, and not longer than a token may live.
 const TOKEN_SECONDS: u64 = 12 * 60 * 60;
@@ -51,7 +49,7 @@ const VIA_ENVOY: &str = "envoy that asks tollgate";
 pub(crate) struct Case {
     pub(crate) name: &'static str,
     pub(crate) address: SocketAddr,
-    /// Whose CPU time and memory count.
+    /// The processes whose CPU time and memory count.
     pub(crate) pids: Vec<u32>,
     pub(crate) request: Vec<u8>,
     pub(crate) status: u16,
@@ -60,33 +58,23 @@ pub(crate) struct Case {
 }
 
 impl Case {
-    fn for_proxy(name: &'static str, proxy: &Proxy, request: &[u8], status: u16) -> Self {
-        Self::at(
-            proxy.address(),
-            proxy.pid(),
-            &Scenario { name, request: request.to_vec(), status },
-        )
+    /// A request that another proxy forwards.
+    fn for_proxy(name: &'static str, proxy: &Proxy, request: &[u8]) -> Self {
+        let (address, pids) = (proxy.address(), vec![proxy.pid()]);
+        Self {
+            name,
+            address,
+            pids,
+            request: request.into(),
+            status: 200,
+            compare_with: Some(PLAIN),
+        }
     }
 
-    /// A scenario against the process at this address.
-    pub(crate) fn at(address: SocketAddr, pid: u32, scenario: &Scenario) -> Self {
+    pub(crate) fn for_node(node: &ServerProcess, scenario: &Scenario) -> Self {
         let Scenario { name, request, status } = scenario.clone();
-        Self { name, address, pids: vec![pid], request, status, compare_with: None }
-    }
-
-    /// What its processes have used since they began.
-    pub(crate) fn cpu_time(&self) -> io::Result<Duration> {
-        self.pids.iter().map(|pid| usage::cpu_time(*pid)).sum()
-    }
-
-    /// What its processes keep in memory.
-    pub(crate) fn resident_bytes(&self) -> io::Result<u64> {
-        self.pids.iter().map(|pid| usage::resident_bytes(*pid)).sum()
-    }
-
-    /// The same in MiB.
-    pub(crate) fn resident_mib(&self) -> io::Result<f64> {
-        Ok(self.resident_bytes()? as f64 / f64::from(1 << 20))
+        let (address, pids) = (node.address(), vec![node.pid()]);
+        Self { name, address, pids, request, status, compare_with: None }
     }
 }
 
@@ -114,105 +102,69 @@ pub(crate) fn scenarios(issuer: &Issuer) -> anyhow::Result<[Scenario; 4]> {
     ])
 }
 
-/// Starts the upstream: this program, which knows by its arguments that it is one.
-pub(crate) async fn origin(own: &Path) -> anyhow::Result<Proxy> {
-    Proxy::start(own, |_, at| Ok(vec!["edge".into(), "--origin".into(), at.to_string()])).await
+/// Starts this program as the upstream.
+pub(crate) async fn origin() -> anyhow::Result<Proxy> {
+    Proxy::start(&env::current_exe()?, |_, at| Ok(vec!["origin".into(), at.to_string()])).await
 }
 
 /// All running processes; killed on drop.
 pub(crate) struct Fleet {
     pub(crate) cases: Vec<Case>,
-    /// The third-party proxies' versions.
-    pub(crate) versions: BTreeMap<&'static str, String>,
-    /// Those that this machine lacks, each with where it was looked for.
-    pub(crate) skipped: Vec<String>,
-    running: Vec<Proxy>,
-    decision_nodes: Vec<DecisionNode>,
+    _proxies: Vec<Proxy>,
+    _nodes: Vec<ServerProcess>,
 }
 
-/// Starts all of it, with this Tollgate or the one built beside this program. `open` is how many
-/// connections a proxy may have at once.
-pub(crate) async fn start(tollgate: Option<&Path>, open: usize) -> anyhow::Result<Fleet> {
-    let own = env::current_exe().context("the path of this program")?;
-    let origin = origin(&own).await?;
+/// Starts every proxy that this machine has, and notes their versions and the missing ones.
+pub(crate) async fn start(
+    binary: &Path,
+    connections_max: usize,
+    report: &mut Report,
+) -> anyhow::Result<Fleet> {
+    let origin = origin().await?;
     let upstream = origin.address();
     let prepare = |_: &TempDir, at: SocketAddr| {
-        Ok(vec!["edge".into(), "--bare".to_owned(), at.to_string(), upstream.to_string()])
+        Ok(vec!["bare-hyper".into(), at.to_string(), upstream.to_string()])
     };
-    let bare = Proxy::start(&own, prepare).await?;
+    let bare = Proxy::start(&env::current_exe()?, prepare).await?;
     let issuer = Issuer::rsa("bench")?;
-    let nodes = NodeLauncher::new(tollgate, &issuer)?;
-    let tollgate = nodes.edge(upstream, "", COMPOSED_ROUTE).await?;
-    let logging = nodes.edge(upstream, "access.log", "").await?;
-    let scenarios = scenarios(&issuer)?;
-    let [forwarded, decided, unknown, spent] =
-        scenarios.each_ref().map(|one| Case::at(tollgate.address(), tollgate.pid(), one));
-    let [forwarding, deciding, ..] = scenarios.map(|one| one.request);
-    let cases = vec![
-        Case::for_proxy("upstream alone", &origin, &forwarding, 200),
-        forwarded,
-        decided,
-        Case::for_proxy("tollgate: the same, logged", &logging, &deciding, 200),
-        unknown,
-        spent,
-        Case::for_proxy(COMPOSED, &tollgate, &request("/composed", ""), 200),
-        Case { compare_with: Some(PLAIN), ..Case::for_proxy(HYPER, &bare, &forwarding, 200) },
+    let mut composing = nodes::edge(&issuer, upstream, "")?;
+    composing.config.push_str(COMPOSED_ROUTE);
+    let tollgate = composing.start(binary)?;
+    let logging = nodes::edge(&issuer, upstream, "access.log")?.start(binary)?;
+    let [plain, deciding, unknown, spent] = &scenarios(&issuer)?;
+    let composed = Scenario { name: COMPOSED, request: request("/composed", ""), status: 200 };
+    let mut cases = vec![
+        Case { compare_with: None, ..Case::for_proxy("upstream alone", &origin, &plain.request) },
+        Case::for_node(&tollgate, plain),
+        Case::for_node(&tollgate, deciding),
+        Case { name: "tollgate: the same, logged", ..Case::for_node(&logging, deciding) },
+        Case::for_node(&tollgate, unknown),
+        Case::for_node(&tollgate, spent),
+        Case::for_node(&tollgate, &composed),
+        Case::for_proxy(HYPER, &bare, &plain.request),
     ];
-    let mut fleet = Fleet {
-        cases,
-        versions: BTreeMap::new(),
-        skipped: Vec::new(),
-        running: vec![origin, bare, tollgate, logging],
-        decision_nodes: Vec::new(),
-    };
-    fleet.add_other_proxies(ProxySetup { upstream, connections_max: open }, &forwarding).await?;
-    fleet.add_envoy_with_tollgate(&nodes, upstream, &deciding).await?;
-    Ok(fleet)
-}
-
-impl Fleet {
-    fn or_skip(&mut self, name: &str, program: Result<PathBuf, String>) -> Option<PathBuf> {
-        program.map_err(|why| self.skipped.push(format!("{name}: {why}"))).ok()
+    let (mut proxies, mut nodes) = (vec![origin, bare], vec![tollgate, logging]);
+    let setup = ProxySetup { upstream, connections_max };
+    for OtherProxy { name, program, version, prepare } in other_proxies::all() {
+        let Some(program) = program::or_skip(name, program, report) else { continue };
+        report.note(format!("{name} {}", program::version(&program, version)));
+        let proxy = Proxy::start(&program, |dir, at| prepare(dir, at, setup)).await?;
+        cases.push(Case::for_proxy(name, &proxy, &plain.request));
+        proxies.push(proxy);
     }
-
-    /// Other people's proxies, which only forward.
-    async fn add_other_proxies(&mut self, setup: ProxySetup, request: &[u8]) -> anyhow::Result<()> {
-        for OtherProxy { name, program, version, prepare } in other_proxies::all() {
-            let Some(program) = self.or_skip(name, program) else { continue };
-            self.versions.insert(name, program::version(&program, version));
-            let peer = Proxy::start(&program, |dir, at| prepare(dir, at, setup)).await?;
-            self.cases.push(Case {
-                compare_with: Some(PLAIN),
-                ..Case::for_proxy(name, &peer, request, 200)
-            });
-            self.running.push(peer);
-        }
-        Ok(())
-    }
-
-    /// Adds an Envoy that calls its own node; the cost of both counts.
-    async fn add_envoy_with_tollgate(
-        &mut self,
-        nodes: &NodeLauncher,
-        upstream: SocketAddr,
-        request: &[u8],
-    ) -> anyhow::Result<()> {
-        let Some(program) = self.or_skip(VIA_ENVOY, other_proxies::envoy_program()) else {
-            return Ok(());
-        };
-        let node = nodes.decision_node()?;
-        let decide = node.address();
+    if let Some(program) = program::or_skip(VIA_ENVOY, other_proxies::envoy_program(), report) {
+        let node = nodes::decision_node(&issuer)?.start(binary)?;
         let prepare = |dir: &TempDir, at: SocketAddr| {
-            other_proxies::envoy_with_tollgate(dir, at, upstream, decide)
+            other_proxies::envoy_with_tollgate(dir, at, upstream, node.address())
         };
         let envoy = Proxy::start(&program, prepare).await?;
         let pids = vec![envoy.pid(), node.pid()];
-        let case = Case::for_proxy(VIA_ENVOY, &envoy, request, 200);
-        self.cases.push(Case { pids, compare_with: Some(DECIDING), ..case });
-        self.running.push(envoy);
-        self.decision_nodes.push(node);
-        Ok(())
+        let case = Case::for_proxy(VIA_ENVOY, &envoy, &deciding.request);
+        cases.push(Case { pids, compare_with: Some(DECIDING), ..case });
+        proxies.push(envoy);
+        nodes.push(node);
     }
+    Ok(Fleet { cases, _proxies: proxies, _nodes: nodes })
 }
 
 /// A request as browsers and clients send it.

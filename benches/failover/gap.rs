@@ -1,14 +1,17 @@
 //! Measures the longest gap between responses during a cluster event.
 
+use std::num::NonZeroU32;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use serde::Serialize;
 use tokio::task::JoinSet;
-use tollgate_benches::clock::Stopwatch;
 use tollgate_client::{Check, Client, Decide as _};
 use tollgate_tests::cluster::{Cluster, NAMES};
+
+use crate::load::clock::Stopwatch;
+use crate::load::report::Report;
+use crate::load::runner;
 
 /// Callers of each node that stays.
 const CALLERS: usize = 4;
@@ -20,15 +23,11 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const BEFORE: Duration = Duration::from_millis(100);
 const AFTER: Duration = Duration::from_millis(1_500);
 
-/// What happens.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
+/// An event in the group that counts the calls.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Event {
-    /// Its leader is killed.
     LeaderKilled,
-    /// An operator has another member lead it.
     Transferred,
-    /// A node that leads nothing of it is killed.
     FollowerKilled,
 }
 
@@ -44,19 +43,7 @@ impl Event {
     }
 }
 
-/// The gaps for one event, in milliseconds.
-#[derive(Debug, Serialize)]
-pub(crate) struct Gaps {
-    pub(crate) event: Event,
-    pub(crate) rounds: u32,
-    pub(crate) p50: f64,
-    pub(crate) p99: f64,
-    pub(crate) max: f64,
-    /// Calls that got no decision at all.
-    pub(crate) failed: usize,
-}
-
-/// When calls were answered, and how many were not.
+/// The times of responses, and the number of calls without one.
 #[derive(Debug, Default)]
 struct CallLog {
     responses: Vec<Duration>,
@@ -67,10 +54,11 @@ struct CallLog {
 pub(crate) async fn measure(
     cluster: &mut Cluster,
     event: Event,
-    rounds: u32,
-) -> anyhow::Result<Gaps> {
+    rounds: NonZeroU32,
+    report: &mut Report,
+) -> anyhow::Result<()> {
     let (mut gaps, mut failed) = (Vec::new(), 0);
-    for _ in 0..rounds {
+    for _ in runner::rounds(event.description(), rounds) {
         let group = group_of_calls(cluster).await?;
         let leader = name(&cluster.leader(group, "").await?)?;
         let other = NAMES.into_iter().find(|name| *name != leader).context("no other")?;
@@ -102,7 +90,13 @@ pub(crate) async fn measure(
     }
     gaps.sort_unstable();
     let at = |part: f64| millis(gaps[((gaps.len() - 1) as f64 * part).round() as usize]);
-    Ok(Gaps { event, rounds, p50: at(0.5), p99: at(0.99), max: at(1.0), failed })
+    report
+        .row("time without decisions", &[("event", event.description())])
+        .median("p50 ms", at(0.5))
+        .median("p99 ms", at(0.99))
+        .median("max ms", at(1.0))
+        .median("failed calls", failed as f64);
+    Ok(())
 }
 
 fn millis(time: Duration) -> f64 {

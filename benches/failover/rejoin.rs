@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use serde::Serialize;
-use tollgate_benches::clock::Stopwatch;
 use tollgate_client::{Check, Client, Decide as _};
 use tollgate_tests::cluster::Cluster;
+
+use crate::load::clock::Stopwatch;
+use crate::load::report::Report;
 
 /// How often a node comes back, for each number of keys.
 const ROUNDS: usize = 5;
@@ -17,17 +18,12 @@ const BATCH: u64 = 1_000;
 /// For a batch of new keys.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Seconds from the start of the process until it was ready.
-#[derive(Debug, Serialize)]
-pub(crate) struct RejoinTimes {
-    pub(crate) keys: u64,
-    pub(crate) rounds: usize,
-    pub(crate) median: f64,
-    pub(crate) max: f64,
-}
-
 /// Fills the cluster with keys, then repeatedly kills and restarts a node.
-pub(crate) async fn measure(cluster: &mut Cluster, keys: u64) -> anyhow::Result<RejoinTimes> {
+pub(crate) async fn measure(
+    cluster: &mut Cluster,
+    keys: u64,
+    report: &mut Report,
+) -> anyhow::Result<()> {
     let node = cluster.nodes().first().context("no node")?;
     let endpoint = format!("http://{}", node.addresses().decide);
     let client = Client::builder().endpoint(endpoint).timeout(TIMEOUT).build()?;
@@ -38,14 +34,12 @@ pub(crate) async fn measure(cluster: &mut Cluster, keys: u64) -> anyhow::Result<
             let _ = decision?;
         }
     }
-    let mut times = Vec::new();
+    let row = report.row("a killed node comes back", &[("keys", &keys.to_string())]);
     for _ in 0..ROUNDS {
         cluster.kill("c")?;
         let started = Stopwatch::start();
         cluster.start_again("c").await?;
-        times.push(started.elapsed());
+        row.range("seconds until ready", started.elapsed().as_secs_f64());
     }
-    times.sort_unstable();
-    let seconds = |at: usize| times[at].as_secs_f64();
-    Ok(RejoinTimes { keys, rounds: ROUNDS, median: seconds(ROUNDS / 2), max: seconds(ROUNDS - 1) })
+    Ok(())
 }

@@ -4,7 +4,6 @@
 //! It does not drain: the bench kills it.
 
 use std::convert::Infallible;
-use std::io::Write;
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
 use std::time::Duration;
@@ -71,7 +70,7 @@ where
     }
 }
 
-/// Binds, says where, and serves for as long as the process lives.
+/// Binds, prints the address, and serves for as long as the process lives.
 pub(crate) fn serve<S>(address: SocketAddr, workers: NonZeroUsize, service: S) -> anyhow::Result<()>
 where
     S: Clone + Send + Sync + 'static,
@@ -94,13 +93,6 @@ where
     };
     let cores = Cores::start(options, make).context("starting the cores")?;
     let acceptor = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    announce(bound)?;
+    eprintln!("listening {bound}");
     acceptor.block_on(cores.acceptor().accept(listener.into(), drain.watch())).context("accepting")
-}
-
-/// The one line the bench waits for.
-fn announce(address: SocketAddr) -> anyhow::Result<()> {
-    let mut stdout = std::io::stdout().lock();
-    writeln!(stdout, "listening {address}")?;
-    stdout.flush().context("announcing the address")
 }

@@ -7,13 +7,12 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use governor::{Quota, RateLimiter};
-use tollgate_benches::clock::Stopwatch;
-use tollgate_benches::measurement::rotation;
-use tollgate_benches::spread::Spread;
-use tollgate_benches::usage;
 use tollgate_client::{Check, Client, Decide as _, TryCheck};
 
-use super::report::InProcessRow;
+use crate::load::clock::Stopwatch;
+use crate::load::report::Report;
+use crate::load::runner::{self, in_turn};
+use crate::load::usage;
 
 /// Decisions between two readings of the clock.
 const BATCH: u64 = 1_024;
@@ -46,17 +45,16 @@ async fn sample(
 
 pub(super) async fn measure(
     nodes: &[SocketAddr],
-    rounds: u32,
+    rounds: NonZeroU32,
     length: Duration,
-) -> anyhow::Result<Vec<InProcessRow>> {
+    report: &mut Report,
+) -> anyhow::Result<()> {
     let builder = Client::builder().leases("bench");
     let client =
         nodes.iter().fold(builder, |all, node| all.endpoint(format!("http://{node}"))).build()?;
     let quota = Quota::per_second(NonZeroU32::new(1_000_000_000).unwrap_or(NonZeroU32::MAX));
     let (direct, keyed) = (RateLimiter::direct(quota), RateLimiter::dashmap(quota));
-    let mut samples = SIDES.map(|_| Vec::new());
-    for round in 0..rounds {
-        eprintln!("in process: round {} of {rounds}", round + 1);
+    for round in runner::rounds("in process", rounds) {
         let user = format!("user-{round}");
         let check = Check::limit("leased").value("user", &user);
         let whole = async || Ok(client.check(black_box(&check)).await?.allowed());
@@ -66,20 +64,17 @@ pub(super) async fn measure(
             // Boxed, as a hot loop would keep it out of line.
             TryCheck::Undecided => Box::pin(whole()).await,
         };
-        for side in rotation(round, SIDES.len()) {
-            samples[side].push(match side {
-                0 => sample(length, async || Ok(direct.check().is_ok())).await?,
-                1 => sample(length, async || Ok(keyed.check_key(black_box(&user)).is_ok())).await?,
-                2 => sample(length, &tried).await?,
-                _ => sample(length, &whole).await?,
-            });
+        let samples = in_turn(round, &[0, 1, 2, 3], async |side| match side {
+            0 => sample(length, async || Ok(direct.check().is_ok())).await,
+            1 => sample(length, async || Ok(keyed.check_key(black_box(&user)).is_ok())).await,
+            2 => sample(length, &tried).await,
+            _ => sample(length, &whole).await,
+        });
+        for (name, (nanos, rate)) in SIDES.into_iter().zip(samples.await?) {
+            let row = report.row("one thread", &[("limiter", name)]);
+            row.range("CPU ns/decision", nanos).range("millions/s", rate);
         }
     }
     client.shutdown().await;
-    let row = |(name, samples): (&'static str, Vec<(f64, f64)>)| InProcessRow {
-        name,
-        cpu_ns: Spread::from_values(samples.iter().map(|(ns, _)| *ns)),
-        millions_per_second: Spread::from_values(samples.iter().map(|(_, rate)| *rate)),
-    };
-    Ok(SIDES.into_iter().zip(samples).map(row).collect())
+    Ok(())
 }

@@ -5,10 +5,10 @@ use tollgate_core::key::Key;
 use tollgate_core::limit::Algorithm;
 use tollgate_core::store::Bounds;
 
+use super::CaseStats;
 use super::cases::{Charger, measure, name};
-use super::report::CaseStats;
 
-/// What has to be remembered of a fixed window and its key, without any bound or order of eviction.
+/// The state of a fixed window and its key, without any bound or order of eviction.
 struct Counter {
     _expires_at: u64,
     hits: u32,
@@ -19,7 +19,7 @@ struct Counter {
 pub(crate) fn run(keys: u32) -> anyhow::Result<CaseStats> {
     let names = Charger::new(Algorithm::FixedWindow, Bounds { keys_max: 1, bytes_max: 1 });
     let map: DashMap<Key, Counter> = DashMap::new();
-    let stats = measure("Dashmap", keys, |number| {
+    let stats = measure(keys, |number| {
         let name = name(number);
         let fresh = || Counter {
             _expires_at: u64::MAX,

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use tollgate_benches::usage;
 use tollgate_core::descriptor::{Charge, Entry};
 use tollgate_core::key::{DomainTag, Key, KeySecret};
 use tollgate_core::limit::{Algorithm, Quota, Unit};
@@ -11,8 +10,8 @@ use tollgate_core::store::Bounds;
 use tollgate_core::time::{LogTime, Now, Wall};
 use tollgate_service::ledger::LocalLedger;
 
-use super::Case;
-use super::report::CaseStats;
+use super::{Case, CaseStats};
+use crate::load::usage;
 
 /// A quiet moment of a window.
 const NOW: Now = Now {
@@ -77,14 +76,14 @@ pub(crate) fn run(case: Case, keys: u32) -> anyhow::Result<CaseStats> {
     let tag = DomainTag(1);
     let mut charger = None;
     let make = || Charger::new(algorithm, Bounds { keys_max, bytes_max: usize::MAX });
-    let stats = measure(&format!("{case:?}"), keys, |number| {
+    let stats = measure(keys, |number| {
         charger.get_or_insert_with(make).hit("bench", tag, &name(number));
     })?;
     let held = charger.map_or(0, |charger| charger.ledger.totals().keys);
     Ok(CaseStats { keys: held, ..stats })
 }
 
-/// What naming a user and hashing its key costs alone; a part of every charge here.
+/// The cost of naming a user and hashing its key, which is part of every charge here.
 pub(crate) fn naming_nanos(keys: u32) -> anyhow::Result<f64> {
     let charger = Charger::new(Algorithm::FixedWindow, Bounds { keys_max: 1, bytes_max: 1 });
     let this = std::process::id();
@@ -97,11 +96,7 @@ pub(crate) fn naming_nanos(keys: u32) -> anyhow::Result<f64> {
 }
 
 /// Charges every key once, and then again in scattered order. The cost of naming is taken off.
-pub(crate) fn measure(
-    case: &str,
-    keys: u32,
-    mut hit: impl FnMut(u32),
-) -> anyhow::Result<CaseStats> {
+pub(crate) fn measure(keys: u32, mut hit: impl FnMut(u32)) -> anyhow::Result<CaseStats> {
     let this = std::process::id();
     let naming = naming_nanos(keys)?;
     let before = usage::resident_bytes(this)?;
@@ -113,7 +108,6 @@ pub(crate) fn measure(
     let later = usage::cpu_time(this)?;
     let each = |spent: Duration| spent.as_nanos() as f64 / f64::from(keys) - naming;
     Ok(CaseStats {
-        case: case.to_owned(),
         keys: keys as usize,
         text_bytes: ("bench".len() + "user".len() + name(0).len() + 2) as f64,
         bytes: after.saturating_sub(before) as f64 / f64::from(keys),

@@ -1,12 +1,12 @@
 //! One domain floods a full ledger with keys that never come again; another is quiet.
 
-use tollgate_benches::usage;
 use tollgate_core::key::DomainTag;
 use tollgate_core::limit::Algorithm;
 use tollgate_core::store::Bounds;
 
+use super::CaseStats;
 use super::cases::{Charger, measure, name};
-use super::report::CaseStats;
+use crate::load::usage::{self, mib};
 
 /// Keys of the quiet domain, one hit each before the flood.
 const QUIET_KEYS: u32 = 1_000;
@@ -19,7 +19,7 @@ pub(crate) fn run(bound: u32, keys: u32) -> anyhow::Result<CaseStats> {
         charger.hit("quiet", quiet, &name(number));
     }
     let mut at_bound = None;
-    let stats = measure("Flood", keys, |number| {
+    let stats = measure(keys, |number| {
         charger.hit("bench", loud, &name(number));
         if number == bound + bound / 10 {
             at_bound = usage::resident_bytes(std::process::id()).ok();
@@ -30,7 +30,6 @@ pub(crate) fn run(bound: u32, keys: u32) -> anyhow::Result<CaseStats> {
         .filter(|number| charger.ledger.bucket(charger.key("quiet", &name(*number))).is_some())
         .count();
     let totals = charger.ledger.totals();
-    let mib = |bytes: u64| bytes as f64 / f64::from(1 << 20);
     let notes = vec![
         format!(
             "resident {:.1} MiB when the bound was reached, {:.1} MiB after {} keys",

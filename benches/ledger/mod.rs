@@ -7,14 +7,14 @@
 mod baseline;
 mod cases;
 mod flood;
-mod report;
 
 use std::process::Command;
 
-use anyhow::{Context as _, bail};
+use anyhow::ensure;
 use clap::{Parser, ValueEnum};
+use serde::{Deserialize, Serialize};
 
-use self::report::CaseStats;
+use crate::load::report::Report;
 
 /// Measures the local ledger: bytes and nanoseconds a key, and a flood against its bound.
 #[derive(Debug, Parser)]
@@ -25,16 +25,10 @@ pub(crate) struct Arguments {
     /// Random keys of the flood, against a bound of --keys
     #[arg(long, default_value_t = 10_000_000)]
     flood: u32,
-    /// Print one JSON object instead of the table
-    #[arg(long)]
-    json: bool,
-    /// Run one case in this process and print its figures
-    #[arg(long, hide = true)]
-    case: Option<Case>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Case {
+pub(crate) enum Case {
     /// Fixed windows in the ledger.
     FixedWindow,
     /// Token buckets in the ledger.
@@ -47,35 +41,53 @@ enum Case {
     Flood,
 }
 
-const CASES: [Case; 5] =
-    [Case::FixedWindow, Case::TokenBucket, Case::SlidingWindow, Case::Dashmap, Case::Flood];
-
-pub(crate) fn run(args: &Arguments) -> anyhow::Result<()> {
-    if let Some(case) = args.case {
-        let stats = match case {
-            Case::Dashmap => baseline::run(args.keys)?,
-            Case::Flood => flood::run(args.keys, args.flood)?,
-            case => cases::run(case, args.keys)?,
-        };
-        println!("{}", serde_json::to_string(&stats)?);
-        return Ok(());
-    }
-    let all = CASES.map(|case| child(case, args));
-    let all = all.into_iter().collect::<anyhow::Result<Vec<_>>>()?;
-    report::print(&all, args.json)
+/// The figures that a case's process prints.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct CaseStats {
+    /// Keys that are held at the end.
+    keys: usize,
+    /// Bytes of the keys' printable texts, on average.
+    text_bytes: f64,
+    /// Growth of resident memory per key.
+    bytes: f64,
+    /// CPU of the first charge of a key, which makes its bucket.
+    first_nanos: f64,
+    /// CPU of a later charge, keys in random order.
+    later_nanos: f64,
+    notes: Vec<String>,
 }
 
-/// Runs one case in a process of its own.
-fn child(case: Case, args: &Arguments) -> anyhow::Result<CaseStats> {
-    let name = case.to_possible_value().map(|value| value.get_name().to_owned());
-    let name = name.context("every case has a name")?;
-    eprintln!("{name} …");
-    let output = Command::new(std::env::current_exe()?)
-        .args(["ledger", "--case", &name])
-        .args(["--keys", &args.keys.to_string(), "--flood", &args.flood.to_string()])
-        .output()?;
-    if !output.status.success() {
-        bail!("{name}: {}", String::from_utf8_lossy(&output.stderr));
+pub(crate) fn measure(arguments: &Arguments, report: &mut Report) -> anyhow::Result<()> {
+    for case in Case::value_variants().iter().filter_map(Case::to_possible_value) {
+        let name = case.get_name();
+        eprintln!("{name} …");
+        let output = Command::new(std::env::current_exe()?)
+            .args(["ledger-case", name, &arguments.keys.to_string(), &arguments.flood.to_string()])
+            .output()?;
+        ensure!(output.status.success(), "{name}: {}", String::from_utf8_lossy(&output.stderr));
+        let stats: CaseStats = serde_json::from_slice(&output.stdout)?;
+        report
+            .row("local ledger", &[("case", name)])
+            .median("keys", stats.keys as f64)
+            .median("B/key", stats.bytes)
+            .median("text B/key", stats.text_bytes)
+            .median("without text", stats.bytes - stats.text_bytes)
+            .median("first ns", stats.first_nanos)
+            .median("later ns", stats.later_nanos);
+        for note in stats.notes {
+            report.note(format!("{name}: {note}"));
+        }
     }
-    Ok(serde_json::from_slice(&output.stdout)?)
+    Ok(())
+}
+
+/// Runs one case in this process, and prints its figures.
+pub(crate) fn run_case(case: Case, keys: u32, flood: u32) -> anyhow::Result<()> {
+    let stats = match case {
+        Case::Dashmap => baseline::run(keys)?,
+        Case::Flood => flood::run(keys, flood)?,
+        case => cases::run(case, keys)?,
+    };
+    println!("{}", serde_json::to_string(&stats)?);
+    Ok(())
 }

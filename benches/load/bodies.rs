@@ -10,23 +10,22 @@ pub(crate) const PREFIX_BYTES: usize = 5;
 
 /// The bodies of one case: one, or many to pick from.
 #[derive(Clone, Debug)]
-pub struct Bodies {
+pub(crate) struct Bodies {
     framed: Vec<Bytes>,
 }
 
 impl Bodies {
     /// Encodes each message as one uncompressed gRPC frame.
-    pub fn encode<M: Message>(messages: impl IntoIterator<Item = M>) -> Self {
+    pub(crate) fn encode<M: Message>(messages: impl IntoIterator<Item = M>) -> Self {
         Self { framed: messages.into_iter().map(|message| frame(&message)).collect() }
     }
 
     /// The first body, for a single call; an empty frame if there are none.
-    pub fn first(&self) -> Bytes {
+    pub(crate) fn first(&self) -> Bytes {
         self.framed.first().cloned().unwrap_or_default()
     }
 
-    /// How many there are.
-    pub fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         self.framed.len() as u64
     }
 

@@ -13,14 +13,13 @@ use http::{Method, Request, StatusCode, Uri, Version};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
-use crate::drive::LoadError;
-use crate::response::{CallError, RESPONSE_BYTES_MAX, check_status};
+use super::response::{CallError, RESPONSE_BYTES_MAX, check_status};
 
 /// Window of a stream and of a connection: all answers in flight fit, so that the driver's flow
 /// control never slows a server down.
 const WINDOW_BYTES: u32 = 1 << 20;
 
-/// The head that every call of a fleet repeats.
+/// The head that every call of a pool repeats.
 pub(crate) fn request(address: SocketAddr, path: &str) -> Result<Request<()>, http::Error> {
     let uri = Uri::builder()
         .scheme("http")
@@ -40,17 +39,15 @@ pub(crate) fn request(address: SocketAddr, path: &str) -> Result<Request<()>, ht
 pub(crate) async fn connect(
     address: SocketAddr,
     connections: &mut JoinSet<()>,
-) -> Result<SendRequest<Bytes>, LoadError> {
-    let failed = |source| LoadError::Connect { address, source };
-    let stream = TcpStream::connect(address).await.map_err(failed)?;
-    stream.set_nodelay(true).map_err(failed)?;
+) -> anyhow::Result<SendRequest<Bytes>> {
+    let stream = TcpStream::connect(address).await?;
+    stream.set_nodelay(true)?;
     let (sender, connection) = Builder::new()
         .initial_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES)
         .enable_push(false)
         .handshake(stream)
-        .await
-        .map_err(|source| LoadError::Handshake { address, source })?;
+        .await?;
     connections.spawn(async move {
         // The connection's calls report its error.
         let _ = connection.await;

@@ -11,13 +11,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use anyhow::Context as _;
 use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::Code;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-use crate::clock::Stopwatch;
-use crate::drive::{LoadError, with_timeout};
-use crate::outcome::{Outcome, Tally};
+use super::clock::Stopwatch;
+use super::outcome::{Outcome, Tally};
 
 /// The most calls of a run that ends by time: minutes at any rate that one thread reaches, so that
 /// what is kept of each call stays bounded.
@@ -26,8 +26,11 @@ const CALLS_MAX: u64 = 50_000_000;
 /// The timer's own resolution: calls of an open run are due together, so many times a second.
 const TICK: Duration = Duration::from_millis(1);
 
+/// A longer run means that the server is not responding.
+pub(crate) const RUN_TIME_MAX: Duration = Duration::from_secs(120);
+
 /// A client with one call in flight.
-pub trait Caller: Send + 'static {
+pub(crate) trait Caller: Send + 'static {
     /// Why a call has no valid response.
     type Error: Display;
 
@@ -35,39 +38,27 @@ pub trait Caller: Send + 'static {
     fn call(&mut self, number: u64) -> impl Future<Output = Result<Code, Self::Error>> + Send;
 }
 
-/// How long a run goes on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RunLength {
-    /// This many calls.
+pub(crate) enum RunLength {
     Calls(u64),
     /// Calls are begun for this long.
     Time(Duration),
 }
 
-/// When the next call is made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Pace {
-    /// When the caller's last one is answered.
+pub(crate) enum Pace {
+    /// A caller makes its next call when its last one is answered.
     ClosedLoop(RunLength),
-    /// So many a second for this long, whether or not earlier ones are answered.
-    OpenLoop {
-        /// Calls a second.
-        per_second: u64,
-        /// For how long.
-        time: Duration,
-    },
+    /// Calls are due at a fixed rate, whether or not earlier ones are answered.
+    OpenLoop { per_second: u64, time: Duration },
 }
 
-/// Has all of them call until the run is over; fails after `time_max`.
-///
-/// # Errors
-/// [`LoadError`] if it is not over in time or a caller ends abnormally. A call that fails is
-/// counted.
-pub async fn run<C: Caller>(
+/// Runs the callers to the end, or fails after `time_max`. A call that fails is only counted.
+pub(crate) async fn run<C: Caller>(
     callers: impl IntoIterator<Item = C>,
     pace: Pace,
     time_max: Duration,
-) -> Result<Outcome, LoadError> {
+) -> anyhow::Result<Outcome> {
     let scheduler = Arc::new(Scheduler::new(pace));
     let mut tasks = JoinSet::new();
     let stopwatch = Stopwatch::start();
@@ -84,6 +75,15 @@ pub async fn run<C: Caller>(
     })
     .await?;
     Ok(total.into_outcome(took)?)
+}
+
+pub(super) async fn with_timeout<T>(
+    time_max: Duration,
+    work: impl Future<Output = anyhow::Result<T>>,
+) -> anyhow::Result<T> {
+    tokio::time::timeout(time_max, work)
+        .await
+        .with_context(|| format!("not done after {time_max:?}"))?
 }
 
 async fn call<C: Caller>(mut caller: C, scheduler: Arc<Scheduler>) -> Tally {

@@ -9,10 +9,7 @@ use tollgate_client::{Client, Error, Transport};
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A client of the node at this address; it connects when it is first used.
-///
-/// # Errors
-/// If the client rejects the address.
-pub fn client(address: SocketAddr, transport: Transport) -> Result<Client, Error> {
+pub(crate) fn client(address: SocketAddr, transport: Transport) -> Result<Client, Error> {
     let builder = Client::builder().endpoint(format!("http://{address}"));
     builder.transport(transport).timeout(TIMEOUT).build()
 }

@@ -9,17 +9,15 @@ use tollgate_runtime::clock::SystemClock;
 
 /// A point in time to measure from.
 #[derive(Clone, Copy, Debug)]
-pub struct Stopwatch(SystemClock);
+pub(crate) struct Stopwatch(SystemClock);
 
 impl Stopwatch {
-    /// Starts now.
-    pub fn start() -> Self {
+    pub(crate) fn start() -> Self {
         // The clock's monotonic reading counts from here.
         Self(SystemClock::start())
     }
 
-    /// Time since the start.
-    pub fn elapsed(self) -> Duration {
+    pub(crate) fn elapsed(self) -> Duration {
         Duration::from_nanos(self.0.monotonic().as_nanos())
     }
 }

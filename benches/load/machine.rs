@@ -10,28 +10,25 @@ use serde::Serialize;
 
 /// The machine, the toolchain and the build.
 #[derive(Clone, Debug, Serialize)]
-pub struct Machine {
-    /// The processor's name.
-    pub cpu: String,
+pub(crate) struct Machine {
+    cpu: String,
     /// Cores this process may use.
-    pub cores: usize,
-    /// The kernel's release.
-    pub kernel: String,
+    cores: usize,
+    kernel: String,
     /// The compiler found now, which is the one that built this unless it was changed since.
-    pub rustc: String,
+    rustc: String,
     /// The version of this package.
-    pub version: &'static str,
+    version: &'static str,
     /// The commit checked out in the working directory.
-    pub commit: String,
+    commit: String,
     /// The load average of the last minute: above zero at the start, others were at work.
-    pub load_average: f64,
+    load_average: f64,
     /// Whether the driver was built for speed; the servers are built beside it.
-    pub profile: &'static str,
+    profile: &'static str,
 }
 
 impl Machine {
-    /// Reads all of it now.
-    pub fn read() -> Self {
+    pub(crate) fn read() -> Self {
         Self {
             cpu: cpu_model(&fs::read_to_string("/proc/cpuinfo").unwrap_or_default()),
             cores: std::thread::available_parallelism().map_or(0, usize::from),

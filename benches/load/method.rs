@@ -5,30 +5,28 @@ use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::Code;
 use prost::{DecodeError, Message};
 use tollgate_proto::authorization::{CheckResponse, HttpResponse};
 
-/// A call.
 #[derive(Clone, Copy, Debug)]
-pub struct Method {
-    /// Its path.
-    pub path: &'static str,
+pub(crate) struct Method {
+    pub(crate) path: &'static str,
     /// Reads an answer's message.
-    pub code: fn(&[u8]) -> Result<Code, DecodeError>,
+    pub(crate) code: fn(&[u8]) -> Result<Code, DecodeError>,
 }
 
 /// Envoy's rate-limit call.
-pub const RLS: Method = Method {
+pub(crate) const RLS: Method = Method {
     path: "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit",
     code: |message| Ok(RateLimitResponse::decode(message)?.overall_code()),
 };
 
 /// Envoy's external authorization.
-pub const CHECK: Method = Method {
+pub(crate) const CHECK: Method = Method {
     path: "/envoy.service.auth.v3.Authorization/Check",
     code: |message| Ok(code_of(&CheckResponse::decode(message)?)),
 };
 
 /// Classifies a response as Envoy would: an allow is OK, a denial is over the limit, and an
 /// inconsistent one is unknown.
-pub fn code_of(response: &CheckResponse) -> Code {
+pub(crate) fn code_of(response: &CheckResponse) -> Code {
     let is_ok = response.status.as_ref().is_some_and(|status| status.code == 0);
     match &response.http_response {
         Some(HttpResponse::OkResponse(_)) if is_ok => Code::Ok,

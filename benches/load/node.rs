@@ -1,60 +1,80 @@
 //! Tollgate as a child process with an empty environment, so that no variable of the shell changes
-//! what is measured. Where it listens is read from its JSON log.
+//! what is measured. Its address is read from its JSON log.
 
 use std::net::SocketAddr;
-use std::path::Path;
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
+use std::{env, fs};
 
 use serde::Deserialize;
+use tempfile::TempDir;
 
-use crate::process::{AnnounceStream, ServerProcess, StartError};
+use super::process::{START_TIME_MAX, ServerProcess};
 
-/// Starting takes milliseconds; a server that needs longer than this is broken.
-pub const START_TIME_MAX: Duration = Duration::from_secs(10);
+/// The decide listener on a free port.
+pub(crate) const DECIDE: &str = "decide: {address: '127.0.0.1:0'}";
 
-/// Starts the binary by this configuration, which has it log JSON; the address is that of the
-/// decide listener.
-///
-/// # Errors
-/// [`StartError`] if it is not there in time.
-pub fn start(binary: &Path, config: &Path) -> Result<ServerProcess, StartError> {
-    launch(command(binary, config))
+#[derive(Debug, clap::Args)]
+pub(crate) struct Binary {
+    /// The Tollgate binary to measure.
+    #[arg(long = "server-bin", default_value_os_t = built_beside())]
+    pub(crate) path: PathBuf,
 }
 
-/// What starts a node by this configuration; arguments may be added.
-pub fn command(binary: &Path, config: &Path) -> Command {
-    let mut command = Command::new(binary);
-    command.env_clear().args(["serve", "-c"]).arg(config);
-    command
+fn built_beside() -> PathBuf {
+    env::current_exe().unwrap_or_default().with_file_name("tollgate")
 }
 
-/// Starts a node and waits until it is ready.
-///
-/// # Errors
-/// [`StartError`] if it is not there in time.
-pub fn launch(command: Command) -> Result<ServerProcess, StartError> {
-    launch_for(command, "decide", START_TIME_MAX)
+/// Everything that is needed to start a node, except for the binary.
+#[derive(Clone, Debug)]
+pub(crate) struct NodeSpec {
+    /// The arguments before `--config`.
+    pub(crate) arguments: Vec<&'static str>,
+    pub(crate) config: String,
+    /// The names and texts of files beside the configuration.
+    pub(crate) files: &'static [(&'static str, &'static str)],
+    /// The listener under load.
+    pub(crate) listener: &'static str,
 }
 
-/// The same with the address of another listener, and as much time as it takes.
-///
-/// # Errors
-/// [`StartError`] if it is not there in time.
-pub fn launch_for(
-    command: Command,
-    listener: &'static str,
-    time_max: Duration,
-) -> Result<ServerProcess, StartError> {
-    let mut startup = StartupLog { listener, address: None };
-    let ready = move |line: &str| startup.read(line);
-    ServerProcess::start(command, AnnounceStream::Stderr, time_max, ready)
+impl NodeSpec {
+    /// A node with these sections, and these listeners in addition to `http` and `admin`.
+    pub(crate) fn new(workers: NonZeroUsize, listeners: &str, sections: &str) -> Self {
+        let config = format!(
+            "node: {{workers: {workers}, drain_notice: 0s}}
+listeners: {{{listeners}, http: {{address: '127.0.0.1:0'}}, admin: {{address: '127.0.0.1:0'}}}}
+telemetry: {{log_format: json}}
+{sections}"
+        );
+        Self { arguments: vec!["serve"], config, files: &[], listener: "decide" }
+    }
+
+    /// Starts a node in a directory of its own, and waits until it is ready.
+    pub(crate) fn start(&self, binary: &Path) -> anyhow::Result<ServerProcess> {
+        let mut command = Command::new(binary);
+        command.env_clear();
+        self.start_with(command)
+    }
+
+    /// Like [`Self::start`], with a command line that ends in the binary.
+    pub(crate) fn start_with(&self, mut command: Command) -> anyhow::Result<ServerProcess> {
+        let dir = TempDir::with_prefix("tollgate-bench-")?;
+        let config = dir.path().join("tollgate.yaml");
+        fs::write(&config, &self.config)?;
+        for (name, text) in self.files {
+            fs::write(dir.path().join(name), text)?;
+        }
+        command.args(&self.arguments).arg("--config").arg(config);
+        let mut startup = StartupLog { listener: self.listener, address: None };
+        ServerProcess::start(command, dir, START_TIME_MAX, |line| startup.read(line))
+    }
 }
 
 /// Follows Tollgate's log until it is ready.
 #[derive(Debug)]
 struct StartupLog {
-    /// The one whose address is wanted.
+    /// The listener whose address is wanted.
     listener: &'static str,
     address: Option<SocketAddr>,
 }

@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::time::Duration;
 
+use anyhow::{bail, ensure};
 use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::Code;
 use hdrhistogram::{CreationError, Histogram};
 
@@ -15,38 +16,55 @@ const LATENCY_NANOS_MAX: u64 = 60_000_000_000;
 /// Three digits: a percentile is read to 0.1 %, far below its spread between rounds.
 const LATENCY_DIGITS: u8 = 3;
 
-/// What a run saw.
 #[derive(Clone, Debug)]
-pub struct Outcome {
+pub(crate) struct Outcome {
     /// Answers with overall code OK.
-    pub ok: u64,
+    pub(crate) ok: u64,
     /// Answers with overall code OVER_LIMIT.
-    pub over: u64,
+    pub(crate) over: u64,
     /// Answers with any other code.
-    pub other: u64,
+    pub(crate) other: u64,
     /// Calls without a good answer.
-    pub failed: u64,
+    pub(crate) failed: u64,
     /// The first failure's error.
-    pub first_failure: Option<String>,
+    pub(crate) first_failure: Option<String>,
     /// From the first call to the last answer.
-    pub elapsed: Duration,
+    pub(crate) elapsed: Duration,
     /// Nanoseconds per answered call.
-    pub latency: Histogram<u64>,
+    pub(crate) latency: Histogram<u64>,
 }
 
 impl Outcome {
     /// Answered calls.
-    pub fn completed(&self) -> u64 {
+    pub(crate) fn completed(&self) -> u64 {
         self.ok + self.over + self.other
     }
 
+    /// Fails unless every call got the expected answer.
+    pub(crate) fn check(&self, expected: Code) -> anyhow::Result<()> {
+        if let Some(failure) = &self.first_failure {
+            bail!("{} calls failed, the first of them: {failure}", self.failed);
+        }
+        let unexpected = match expected {
+            Code::Ok => self.over + self.other,
+            Code::OverLimit => self.ok + self.other,
+            Code::Unknown => self.ok + self.over,
+        };
+        ensure!(unexpected == 0, "{unexpected} answers were not {expected:?}");
+        Ok(())
+    }
+
+    pub(crate) fn latency_ms(&self, quantile: f64) -> f64 {
+        self.latency.value_at_quantile(quantile) as f64 / 1e6
+    }
+
     /// Answered calls per second.
-    pub fn per_second(&self) -> f64 {
+    pub(crate) fn per_second(&self) -> f64 {
         self.completed() as f64 / self.elapsed.as_secs_f64()
     }
 }
 
-/// What one caller saw. Latencies are kept as they come and put into the histogram after the
+/// One caller's results. Latencies are kept as they come and put into the histogram after the
 /// run: a histogram a caller would be larger, one for all would need a lock.
 #[derive(Default)]
 pub(crate) struct Tally {

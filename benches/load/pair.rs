@@ -4,164 +4,132 @@
 //! measured twice per round, in ABBA order, so that machine drift affects both. Differences are
 //! taken within a round.
 
-mod difference;
-mod instructions;
-mod report;
-
+use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use tempfile::TempDir;
-use tollgate_tests::tollgate::ADMIN_SOCKET_VARIABLE;
 
-use crate::machine::Machine;
-use crate::measurement::Sample;
-use crate::node;
-use crate::process::ServerProcess;
+use super::measurement::Sample;
+use super::node::NodeSpec;
+use super::process::ServerProcess;
+use super::report::Report;
+use super::{instructions, runner};
 
-pub use report::{Report, Row};
-
-/// Under callgrind, on a busy machine.
-const START_TIME_MAX: Duration = Duration::from_secs(60);
-
-/// A driver's arguments that have it compare two binaries.
 #[derive(Clone, Debug, clap::Args)]
 #[group(id = "pair")]
-pub struct Options {
-    /// Another binary of Tollgate: both are asked the same in turn, and every figure is printed for both, with the
-    /// difference.
+pub(crate) struct Options {
+    /// Another Tollgate binary: both get the same load in turn, and their figures are compared.
     #[arg(long, value_name = "PATH")]
-    pub against: Option<PathBuf>,
-    /// With `--against`: count the instructions of a request with callgrind, and measure nothing else.
+    pub(crate) against: Option<PathBuf>,
+    /// With `--against`: only count the instructions of a request, with callgrind.
     #[arg(long, requires = "against")]
-    pub instructions: bool,
+    pub(crate) instructions: bool,
     /// With `--instructions`: keep callgrind's profiles in this folder, for `callgrind_annotate`.
     #[arg(long, requires = "instructions", value_name = "FOLDER")]
     profiles: Option<PathBuf>,
 }
 
 /// The workload for both binaries.
-pub trait Load {
-    /// The listener under load.
-    const LISTENER: &'static str;
-
-    /// Its name in the report.
+pub(crate) trait Load {
+    /// The label in the report.
     fn name(&self) -> String;
 
-    /// What starts this binary, with a log of JSON lines.
-    fn command(&self, binary: &Path) -> Command;
-
     /// Sends every request once, so that buckets and connections exist before measuring.
-    fn warm_up(&self, server: &ServerProcess) -> impl Future<Output = anyhow::Result<()>>;
+    async fn warm_up(&self, server: &ServerProcess) -> anyhow::Result<()>;
 
     /// One reading under full load.
-    fn read(
-        &self,
-        server: &ServerProcess,
-        round: u32,
-    ) -> impl Future<Output = anyhow::Result<Sample>>;
+    async fn read(&self, server: &ServerProcess, round: u32) -> anyhow::Result<Sample>;
 
     /// Sends requests one at a time, because queue depth changes the cost per request.
-    fn send_sequential(
-        &self,
-        server: &ServerProcess,
-        requests: u64,
-    ) -> impl Future<Output = anyhow::Result<()>>;
+    async fn send_sequential(&self, server: &ServerProcess, requests: u64) -> anyhow::Result<()>;
 }
 
-/// The two binaries.
-#[derive(Clone, Copy)]
-pub(crate) struct Pair<'a> {
-    this: &'a Path,
-    against: &'a Path,
-}
+pub(crate) const TITLE: &str = "differences within a round, with their 95 % confidence intervals";
+
+/// Instruction counts hardly vary, so three rounds suffice.
+const COUNTS: NonZeroU32 = NonZeroU32::MIN.saturating_add(2);
 
 type Metric = fn(&Sample) -> f64;
 
-/// A sample's metrics and their labels.
 const METRICS: [(&str, Metric); 5] = [
-    ("CPU µs/request", |sample| sample.cpu_us_per_decision),
-    ("requests/s", |sample| sample.requests_per_second),
+    ("CPU µs/request", |sample| sample.cpu_us),
+    ("requests/s", |sample| sample.per_second),
     ("p50 µs", |sample| sample.p50_us),
     ("p99 µs", |sample| sample.p99_us),
-    ("MiB resident", |sample| sample.rss_bytes as f64 / f64::from(1 << 20)),
+    ("MiB resident", |sample| sample.rss_mib),
 ];
 
-/// Puts `this` and the binary that `options` name under each load, and measures time or
-/// instructions.
-///
-/// # Errors
-/// If a binary does not start, or a request is not answered as it should be.
-pub async fn measure<L: Load>(
-    loads: &[L],
-    this: &Path,
-    rounds: u32,
-    options: &Options,
-) -> anyhow::Result<Report> {
-    let against = options.against.as_deref().context("nothing to compare with")?;
-    let pair = Pair { this, against };
-    for binary in [this, against] {
-        ensure!(binary.is_file(), "there is no binary at {}", binary.display());
-    }
-    // Read first: afterwards the load average includes this run itself.
-    let machine = Machine::read();
-    let mut rows = Vec::new();
-    for load in loads {
-        if options.instructions {
-            rows.push(instructions::count(load, pair, options.profiles.as_deref()).await?);
-        } else {
-            rows.extend(read(load, pair, rounds).await?);
+/// Two binaries with the same configuration.
+pub(crate) struct Pair<'a> {
+    this: &'a Path,
+    against: &'a Path,
+    node: NodeSpec,
+    options: &'a Options,
+}
+
+impl<'a> Pair<'a> {
+    pub(crate) fn new(
+        this: &'a Path,
+        node: NodeSpec,
+        options: &'a Options,
+        report: &mut Report,
+    ) -> anyhow::Result<Self> {
+        let against = options.against.as_deref().context("nothing to compare with")?;
+        for (side, binary) in [("this", this), ("against", against)] {
+            ensure!(binary.is_file(), "there is no binary at {}", binary.display());
+            report.note(format!("{side}: {}", binary.display()));
         }
+        Ok(Self { this, against, node, options })
     }
-    Ok(Report::new(machine, [this, against].map(|path| path.display().to_string()), rows))
-}
 
-async fn read<L: Load>(load: &L, pair: Pair<'_>, rounds: u32) -> anyhow::Result<Vec<Row>> {
-    let name = load.name();
-    let mut samples = Vec::new();
-    for round in 0..rounds {
-        eprintln!("{name}: round {} of {rounds}", round + 1);
-        samples.push(read_round(load, pair, round).await.with_context(|| name.clone())?);
+    /// Puts both under the load, and measures time or instructions.
+    pub(crate) async fn measure(
+        &self,
+        load: &impl Load,
+        rounds: NonZeroU32,
+        report: &mut Report,
+    ) -> anyhow::Result<()> {
+        let name = load.name();
+        let mut record = |figure, this, against| {
+            report.row(TITLE, &[("load", &name), ("figure", figure)]).compare(this, against);
+        };
+        if self.options.instructions {
+            for _ in runner::rounds(&name, COUNTS) {
+                let this = self.count(load, "this", self.this).await?;
+                let against = self.count(load, "against", self.against).await?;
+                record("instructions/request", this, against);
+            }
+            return Ok(());
+        }
+        for round in runner::rounds(&name, rounds) {
+            let samples = self.read(load, round).await.with_context(|| name.clone())?;
+            for (figure, of) in METRICS {
+                let [this, against] = samples.map(|two| of(&two[0]).midpoint(of(&two[1])));
+                record(figure, this, against);
+            }
+        }
+        Ok(())
     }
-    let rows = METRICS.into_iter().map(|(figure, of)| {
-        let mean = |two: &[Sample; 2]| two.iter().map(of).sum::<f64>() / 2.0;
-        let values: Vec<_> =
-            samples.iter().map(|[this, other]| [mean(this), mean(other)]).collect();
-        Row::from_rounds(&name, figure, &values)
-    });
-    Ok(rows.collect())
-}
 
-/// Two readings of each binary.
-async fn read_round<L: Load>(
-    load: &L,
-    pair: Pair<'_>,
-    round: u32,
-) -> anyhow::Result<[[Sample; 2]; 2]> {
-    let dirs = [tempfile::tempdir()?, tempfile::tempdir()?];
-    let start = |binary, dir| start(L::LISTENER, load.command(binary), dir);
-    let servers = [start(pair.this, &dirs[0])?, start(pair.against, &dirs[1])?];
-    let mut samples = [[Sample::default(); 2]; 2];
-    for server in &servers {
-        load.warm_up(server).await?;
+    async fn count(&self, load: &impl Load, side: &str, binary: &Path) -> anyhow::Result<f64> {
+        let name = load.name().replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
+        let path = self.options.profiles.as_ref().map(|dir| dir.join(format!("{side}-{name}.out")));
+        let send = async |server: &ServerProcess, count| load.send_sequential(server, count).await;
+        instructions::count(&self.node, binary, send, path.as_deref()).await
     }
-    // Alternate which binary goes first and last.
-    let outer = round as usize % 2;
-    for (side, turn) in [(outer, 0), (1 - outer, 0), (1 - outer, 1), (outer, 1)] {
-        samples[side][turn] = load.read(&servers[side], round).await?;
-    }
-    Ok(samples)
-}
 
-/// Starts a node whose admin socket is in a folder of its own: two would contend for the usual
-/// place.
-fn start(
-    listener: &'static str,
-    mut command: Command,
-    dir: &TempDir,
-) -> anyhow::Result<ServerProcess> {
-    command.env(ADMIN_SOCKET_VARIABLE, dir.path().join("admin.sock"));
-    Ok(node::launch_for(command, listener, START_TIME_MAX)?)
+    /// Two readings of each binary.
+    async fn read(&self, load: &impl Load, round: u32) -> anyhow::Result<[[Sample; 2]; 2]> {
+        let servers = [self.node.start(self.this)?, self.node.start(self.against)?];
+        let mut samples = [[Sample::default(); 2]; 2];
+        for server in &servers {
+            load.warm_up(server).await?;
+        }
+        // Alternate which binary goes first and last.
+        let outer = round as usize % 2;
+        for (side, turn) in [(outer, 0), (1 - outer, 0), (1 - outer, 1), (outer, 1)] {
+            samples[side][turn] = load.read(&servers[side], round).await?;
+        }
+        Ok(samples)
+    }
 }

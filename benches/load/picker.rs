@@ -1,15 +1,14 @@
 //! Chooses the next request to send.
 
-/// Which request comes next.
+/// The order in which requests are sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Order {
+pub(crate) enum Order {
     /// Each call draws one, uniformly.
     Random,
     /// One after another, from the first, round and round.
     RoundRobin,
     /// Each call draws one of those at `first`, `first + step`, `first + 2 * step` and so on.
     RandomStride {
-        /// The first index.
         first: u64,
         /// From one to the next; at least 1.
         step: u64,
@@ -18,20 +17,19 @@ pub enum Order {
 
 /// One caller's request sequence; the same for a given seed on every target.
 #[derive(Clone, Debug)]
-pub struct Picker {
+pub(crate) struct Picker {
     order: Order,
     /// The state of SplitMix64.
     state: u64,
 }
 
 impl Picker {
-    /// Starts a sequence.
-    pub fn new(order: Order, seed: u64) -> Self {
+    pub(crate) fn new(order: Order, seed: u64) -> Self {
         Self { order, state: seed }
     }
 
     /// The index, among `count` requests, for this call number; 0 if there are none.
-    pub fn next(&mut self, call: u64, count: u64) -> u64 {
+    pub(crate) fn next(&mut self, call: u64, count: u64) -> u64 {
         match self.order {
             Order::RoundRobin => call.checked_rem(count).unwrap_or_default(),
             Order::Random => self.below(count),

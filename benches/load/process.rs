@@ -7,14 +7,17 @@
 use std::collections::VecDeque;
 use std::io::{self, BufRead, BufReader, Read};
 use std::net::SocketAddr;
-use std::process::{Child, Command, Stdio};
+use std::path::PathBuf;
+use std::process::{Child, ChildStderr, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::thread;
 use std::time::Duration;
 
-use thiserror::Error;
+use anyhow::{Context as _, bail};
+use tempfile::TempDir;
+use tollgate_tests::tollgate::ADMIN_SOCKET_VARIABLE;
 
-use crate::clock::Stopwatch;
+use super::clock::Stopwatch;
 
 /// A longer line is taken in pieces: no announcement is that long.
 const LINE_BYTES_MAX: u64 = 64 * 1024;
@@ -25,102 +28,57 @@ const LINES_QUEUED_MAX: usize = 64;
 /// How many of a server's last lines an error repeats.
 const TAIL_LINES_MAX: usize = 10;
 
-/// Why a server did not start.
-#[derive(Debug, Error)]
-pub enum StartError {
-    /// The program did not start.
-    #[error("starting {program}: {source}")]
-    Spawn {
-        /// The program.
-        program: String,
-        /// What the system says.
-        source: io::Error,
-    },
-    /// The program ended or closed its output before it was ready.
-    #[error("{program} ended before it was ready; its last lines:\n{lines}")]
-    Exited {
-        /// The program.
-        program: String,
-        /// The last lines it wrote.
-        lines: String,
-    },
-    /// The program was not ready in time.
-    #[error("{program} was not ready after {bound:?}; its last lines:\n{lines}")]
-    TimedOut {
-        /// The program.
-        program: String,
-        /// The time it was given.
-        bound: Duration,
-        /// The last lines it wrote.
-        lines: String,
-    },
-}
+/// Enough for a start under callgrind on a busy machine.
+pub(crate) const START_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// Where a server announces its address. The other stream is thrown away.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AnnounceStream {
-    /// On its standard output.
-    Stdout,
-    /// On its standard error.
-    Stderr,
-}
+const ADMIN_SOCKET: &str = "admin.sock";
 
 /// A running server; dropping it kills it.
 #[derive(Debug)]
-pub struct ServerProcess {
+pub(crate) struct ServerProcess {
     child: KilledOnDrop,
     address: SocketAddr,
+    dir: TempDir,
+    /// The time from the start of the process until it was ready.
+    pub(crate) startup: Duration,
 }
 
 impl ServerProcess {
-    /// Starts `command` and reads its lines until `ready` finds the address in them.
-    pub fn start(
+    /// Starts `command` and reads its standard error until `ready` finds the address in a line.
+    /// The admin socket is in `dir`, so that servers do not contend for the default one.
+    pub(crate) fn start(
         mut command: Command,
-        announces: AnnounceStream,
+        dir: TempDir,
         time_max: Duration,
         ready: impl FnMut(&str) -> Option<SocketAddr>,
-    ) -> Result<Self, StartError> {
-        let program = command.get_program().to_string_lossy().into_owned();
-        let failed = |source| StartError::Spawn { program: program.clone(), source };
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        match announces {
-            AnnounceStream::Stdout => command.stdout(Stdio::piped()),
-            AnnounceStream::Stderr => command.stderr(Stdio::piped()),
-        };
-        let mut child = KilledOnDrop(command.spawn().map_err(failed)?);
-        let lines = child.lines().map_err(failed)?;
-        let address =
-            wait(&lines, time_max, ready).map_err(|failure| failure.into_error(program))?;
-        Ok(Self { child, address })
+    ) -> anyhow::Result<Self> {
+        let starting = format!("starting {}", command.get_program().display());
+        command.env(ADMIN_SOCKET_VARIABLE, dir.path().join(ADMIN_SOCKET));
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
+        let stopwatch = Stopwatch::start();
+        let mut child = KilledOnDrop(command.spawn().context(starting.clone())?);
+        let stderr = child.0.stderr.take().context("no standard error")?;
+        let (sender, lines) = sync_channel(LINES_QUEUED_MAX);
+        thread::spawn(move || read_lines(BufReader::new(stderr), &sender));
+        let address = wait(&lines, time_max, ready).context(starting)?;
+        Ok(Self { child, address, dir, startup: stopwatch.elapsed() })
     }
 
-    /// Its process id.
-    pub fn pid(&self) -> u32 {
+    pub(crate) fn pid(&self) -> u32 {
         self.child.0.id()
     }
 
-    /// Where it listens.
-    pub fn address(&self) -> SocketAddr {
+    pub(crate) fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    pub(crate) fn admin_socket(&self) -> PathBuf {
+        self.dir.path().join(ADMIN_SOCKET)
     }
 }
 
 #[derive(Debug)]
 struct KilledOnDrop(Child);
-
-impl KilledOnDrop {
-    /// The lines of whichever stream is piped, read by a thread that ends with the stream.
-    fn lines(&mut self) -> io::Result<Receiver<String>> {
-        let (sender, receiver) = sync_channel(LINES_QUEUED_MAX);
-        let stdout = self.0.stdout.take().map(|stream| Box::new(stream) as Box<dyn Read + Send>);
-        let stderr = self.0.stderr.take().map(|stream| Box::new(stream) as Box<dyn Read + Send>);
-        if let Some(stream) = stdout.or(stderr) {
-            let reading = thread::Builder::new().name("server-lines".to_owned());
-            reading.spawn(move || read_lines(BufReader::new(stream), &sender))?;
-        }
-        Ok(receiver)
-    }
-}
 
 impl Drop for KilledOnDrop {
     fn drop(&mut self) {
@@ -132,7 +90,7 @@ impl Drop for KilledOnDrop {
 
 /// Passes lines on until nobody wants them, then empties the stream so that the server never
 /// waits for a full pipe.
-fn read_lines(mut stream: BufReader<Box<dyn Read + Send>>, lines: &SyncSender<String>) {
+fn read_lines(mut stream: BufReader<ChildStderr>, lines: &SyncSender<String>) {
     let mut line = Vec::new();
     loop {
         line.clear();
@@ -148,30 +106,14 @@ fn read_lines(mut stream: BufReader<Box<dyn Read + Send>>, lines: &SyncSender<St
     let _ = io::copy(&mut stream, &mut io::sink());
 }
 
-/// A wait that ended without an address.
-struct WaitFailure {
-    timeout: Option<Duration>,
-    lines: VecDeque<String>,
-}
-
-impl WaitFailure {
-    fn into_error(self, program: String) -> StartError {
-        let lines = Vec::from(self.lines).join("\n");
-        match self.timeout {
-            Some(bound) => StartError::TimedOut { program, bound, lines },
-            None => StartError::Exited { program, lines },
-        }
-    }
-}
-
 fn wait(
     lines: &Receiver<String>,
     time_max: Duration,
     mut ready: impl FnMut(&str) -> Option<SocketAddr>,
-) -> Result<SocketAddr, WaitFailure> {
+) -> anyhow::Result<SocketAddr> {
     let stopwatch = Stopwatch::start();
     let mut last = VecDeque::with_capacity(TAIL_LINES_MAX);
-    loop {
+    let problem = loop {
         match lines.recv_timeout(time_max.saturating_sub(stopwatch.elapsed())) {
             Ok(line) => {
                 if let Some(address) = ready(&line) {
@@ -182,14 +124,11 @@ fn wait(
                 }
                 last.push_back(line);
             }
-            Err(RecvTimeoutError::Timeout) => {
-                return Err(WaitFailure { timeout: Some(time_max), lines: last });
-            }
-            Err(RecvTimeoutError::Disconnected) => {
-                return Err(WaitFailure { timeout: None, lines: last });
-            }
+            Err(RecvTimeoutError::Timeout) => break format!("was not ready after {time_max:?}"),
+            Err(RecvTimeoutError::Disconnected) => break "ended before it was ready".to_owned(),
         }
-    }
+    };
+    bail!("it {problem}; its last lines:\n{}", Vec::from(last).join("\n"))
 }
 
 #[cfg(test)]
@@ -198,47 +137,35 @@ mod tests {
 
     const TIME_MAX: Duration = Duration::from_secs(10);
 
-    fn shell(script: &str) -> Command {
+    fn start(script: &str, time_max: Duration) -> anyhow::Result<ServerProcess> {
         let mut command = Command::new("sh");
-        command.args(["-c", script]);
-        command
-    }
-
-    fn parse(line: &str) -> Option<SocketAddr> {
-        line.strip_prefix("listening ")?.parse().ok()
+        command.args(["-c", &format!("exec >&2; {script}")]);
+        let ready = |line: &str| line.strip_prefix("listening ")?.parse().ok();
+        ServerProcess::start(command, tempfile::tempdir()?, time_max, ready)
     }
 
     #[test]
     fn reads_address_and_kills_on_drop() {
-        for (redirect, announces) in [("", AnnounceStream::Stdout), (">&2", AnnounceStream::Stderr)]
-        {
-            let script = format!(
-                "echo hello {redirect}; echo listening 127.0.0.1:7 {redirect}; exec tail -f /dev/null"
-            );
-            let server = ServerProcess::start(shell(&script), announces, TIME_MAX, parse).unwrap();
-            assert_eq!(server.address(), "127.0.0.1:7".parse().unwrap());
-            let process = std::path::PathBuf::from(format!("/proc/{}", server.pid()));
-            assert!(process.exists());
-            drop(server);
-            assert!(!process.exists());
-        }
+        let script = "echo hello; echo listening 127.0.0.1:7; exec tail -f /dev/null";
+        let server = start(script, TIME_MAX).unwrap();
+        assert_eq!(server.address(), "127.0.0.1:7".parse().unwrap());
+        let process = PathBuf::from(format!("/proc/{}", server.pid()));
+        assert!(process.exists());
+        drop(server);
+        assert!(!process.exists());
     }
 
     #[test]
     fn early_exit_reports_last_lines() {
         let script = "for i in 1 2 3 4 5 6 7 8 9 10 11 12; do echo line $i; done";
-        let started = ServerProcess::start(shell(script), AnnounceStream::Stdout, TIME_MAX, parse)
-            .unwrap_err();
-        let message = started.to_string();
+        let message = format!("{:#}", start(script, TIME_MAX).unwrap_err());
         assert!(message.contains("line 12") && message.contains("line 3\n"), "{message}");
         assert!(!message.contains("line 2\n"), "{message}");
     }
 
     #[test]
     fn unready_server_times_out() {
-        let time_max = Duration::from_millis(50);
-        let silent = shell("exec tail -f /dev/null");
-        let started = ServerProcess::start(silent, AnnounceStream::Stdout, time_max, parse);
-        assert!(matches!(started, Err(StartError::TimedOut { .. })), "{started:?}");
+        let error = start("exec tail -f /dev/null", Duration::from_millis(50)).unwrap_err();
+        assert!(format!("{error:#}").contains("was not ready after 50ms"), "{error:#}");
     }
 }

@@ -4,21 +4,21 @@ use std::env;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use super::report::Report;
+
 /// Another project's program.
 #[derive(Clone, Copy, Debug)]
-pub struct Program {
-    /// Its usual file name.
-    pub name: &'static str,
+pub(crate) struct Program {
+    /// The file name on `PATH`.
+    pub(crate) name: &'static str,
     /// The environment variable that may name its path.
-    pub variable: &'static str,
+    pub(crate) variable: &'static str,
 }
 
 impl Program {
-    /// The file that the variable names, else the one on `PATH`, else `fallback`.
-    ///
-    /// # Errors
-    /// A sentence that says where it was looked for.
-    pub fn find(&self, fallback: Option<PathBuf>) -> Result<PathBuf, String> {
+    /// The file that the variable names, else the one on `PATH`, else `fallback`. The error
+    /// says where the program was looked for.
+    pub(crate) fn find(&self, fallback: Option<PathBuf>) -> Result<PathBuf, String> {
         let Self { name, variable } = self;
         if let Some(named) = env::var_os(variable).filter(|path| !path.is_empty()) {
             // Peers run in a folder of their own.
@@ -32,15 +32,24 @@ impl Program {
     }
 }
 
+/// Notes that the peer `name` is skipped, if its program was not found.
+pub(crate) fn or_skip(
+    name: &str,
+    found: Result<PathBuf, String>,
+    report: &mut Report,
+) -> Option<PathBuf> {
+    found.map_err(|why| report.note(format!("skipped {name}: {why}"))).ok()
+}
+
 /// Extracts the version from what a program prints for this argument.
-pub fn version(program: &Path, argument: &str) -> String {
+pub(crate) fn version(program: &Path, argument: &str) -> String {
     let output = Command::new(program).arg(argument).output();
     let output = output.map(|output| [output.stdout, output.stderr].concat()).unwrap_or_default();
     first_version(&String::from_utf8_lossy(&output)).unwrap_or("unknown").to_owned()
 }
 
 /// The version of the module that a Go program was built from, for one that cannot print it.
-pub fn go_module_version(program: &Path) -> String {
+pub(crate) fn go_module_version(program: &Path) -> String {
     let binary = std::fs::read(program).unwrap_or_default();
     let mut lines = binary.split(|byte| *byte == b'\n');
     let module = lines.find_map(|line| str::from_utf8(line.strip_prefix(b"mod\t")?).ok());

@@ -7,38 +7,23 @@ use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
 use thiserror::Error;
 
-use crate::bodies::PREFIX_BYTES;
+use super::bodies::PREFIX_BYTES;
 
 /// Why a call has no valid response.
 #[derive(Debug, Error)]
-pub enum CallError {
-    /// The connection or the stream failed.
+pub(crate) enum CallError {
     #[error("HTTP/2: {0}")]
     Http2(#[from] h2::Error),
-    /// The server answered with another HTTP status than 200.
     #[error("HTTP status {0}")]
     Http(StatusCode),
-    /// The call ended without a `grpc-status`.
     #[error("the answer has no grpc-status")]
     NoStatus,
-    /// The server refused the call.
     #[error("grpc-status {status}: {message}")]
-    Refused {
-        /// The status as sent.
-        status: String,
-        /// The message as sent, percent-encoded.
-        message: String,
-    },
-    /// The answer is larger than any answer to a proxy can be.
+    Refused { status: String, message: String },
     #[error("an answer of more than {RESPONSE_BYTES_MAX} bytes")]
     TooLong,
-    /// The answer is not exactly one uncompressed gRPC message.
     #[error("the answer's {bytes} bytes are not one uncompressed gRPC message")]
-    Framing {
-        /// How many bytes came.
-        bytes: usize,
-    },
-    /// The message does not decode.
+    Framing { bytes: usize },
     #[error("the answer does not decode: {0}")]
     Decode(#[from] prost::DecodeError),
 }

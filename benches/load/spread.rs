@@ -1,23 +1,19 @@
 //! A statistic over the rounds of a run.
 
-use std::fmt;
-
 use serde::Serialize;
 
 /// Median, minimum and maximum.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub struct Spread {
-    /// Of an even number of values it is the mean of the middle two.
-    pub median: f64,
-    /// The least.
-    pub min: f64,
-    /// The greatest.
-    pub max: f64,
+pub(crate) struct Spread {
+    /// The mean of the middle two, if the number of values is even.
+    pub(crate) median: f64,
+    pub(crate) min: f64,
+    pub(crate) max: f64,
 }
 
 impl Spread {
     /// All zeros if there are no values.
-    pub fn from_values(values: impl Iterator<Item = f64>) -> Self {
+    pub(crate) fn from_values(values: impl Iterator<Item = f64>) -> Self {
         let mut sorted: Vec<f64> = values.map(rounded).collect();
         sorted.sort_by(f64::total_cmp);
         let at = |index: usize| sorted.get(index).copied().unwrap_or_default();
@@ -33,12 +29,6 @@ impl Spread {
 /// To a thousandth, below which these figures say nothing.
 fn rounded(value: f64) -> f64 {
     (value * 1_000.0).round() / 1_000.0
-}
-
-impl fmt::Display for Spread {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{:.2} ({:.2}-{:.2})", self.median, self.min, self.max)
-    }
 }
 
 #[cfg(test)]

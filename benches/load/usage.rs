@@ -1,4 +1,4 @@
-//! What a server process has used: CPU time and resident memory, read from `/proc`.
+//! A process's CPU time and resident memory, read from `/proc`.
 //!
 //! Linux only. Only the process itself is read, not its children.
 
@@ -16,25 +16,45 @@ const TICKS_PER_SECOND: u64 = 100;
 /// The scheduler's own account (`schedstat`) is exact to the nanosecond but forgets threads that
 /// have ended; the process's account (`stat`) keeps them but is rounded down to ticks. Both are
 /// lower bounds, so the larger one is nearer to the truth.
-pub fn cpu_time(pid: u32) -> io::Result<Duration> {
+pub(crate) fn cpu_time(pid: u32) -> io::Result<Duration> {
     let process = Path::new("/proc").join(pid.to_string());
     let ticks = ticks(&fs::read_to_string(process.join("stat"))?)?;
     let whole = Duration::from_millis(ticks.saturating_mul(1000 / TICKS_PER_SECOND));
     Ok(whole.max(threads_time(&process)?))
 }
 
-/// Resident memory in bytes.
-pub fn resident_bytes(pid: u32) -> io::Result<u64> {
+/// Awaits `work`, and also returns the CPU seconds that each process used meanwhile.
+pub(crate) async fn cpu_during<T>(
+    pids: &[u32],
+    work: impl Future<Output = anyhow::Result<T>>,
+) -> anyhow::Result<(T, Vec<f64>)> {
+    let read = || pids.iter().map(|pid| cpu_time(*pid)).collect::<io::Result<Vec<_>>>();
+    let before = read()?;
+    let result = work.await?;
+    let used = read()?.into_iter().zip(before).map(|(after, before)| after.saturating_sub(before));
+    Ok((result, used.map(|time| time.as_secs_f64()).collect()))
+}
+
+pub(crate) fn mib(bytes: u64) -> f64 {
+    bytes as f64 / f64::from(1 << 20)
+}
+
+/// The resident memory of these processes together.
+pub(crate) fn resident_mib(pids: &[u32]) -> io::Result<f64> {
+    pids.iter().map(|pid| resident_bytes(*pid).map(mib)).sum()
+}
+
+pub(crate) fn resident_bytes(pid: u32) -> io::Result<u64> {
     bytes_of(pid, "VmRSS")
 }
 
 /// The most resident memory that there ever was, in bytes.
-pub fn peak_bytes(pid: u32) -> io::Result<u64> {
+pub(crate) fn peak_bytes(pid: u32) -> io::Result<u64> {
     bytes_of(pid, "VmHWM")
 }
 
 /// Resident bytes that no file backs, so that processes of one binary do not share them.
-pub fn private_bytes(pid: u32) -> io::Result<u64> {
+pub(crate) fn private_bytes(pid: u32) -> io::Result<u64> {
     bytes_of(pid, "RssAnon")
 }
 
@@ -50,7 +70,7 @@ fn bytes_of(pid: u32, figure: &str) -> io::Result<u64> {
 }
 
 /// The live threads whose name begins with `prefix`, by name, each with its time on a CPU.
-pub fn threads(pid: u32, prefix: &str) -> io::Result<Vec<(String, Duration)>> {
+pub(crate) fn threads(pid: u32, prefix: &str) -> io::Result<Vec<(String, Duration)>> {
     let mut threads = Vec::new();
     for task in fs::read_dir(Path::new("/proc").join(pid.to_string()).join("task"))? {
         let task = task?.path();

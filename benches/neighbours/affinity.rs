@@ -3,11 +3,7 @@
 use std::process::Command;
 use std::{fmt, fs};
 
-use serde::Serialize;
-
-/// Where they run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum CpuAffinity {
     /// The node's worker has this core, its other threads and the callers the others.
     Apart { node: usize, callers: String },

@@ -3,14 +3,15 @@
 use std::time::Duration;
 
 use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::Code;
-use tollgate_benches::callers::{self, Caller, Pace};
-use tollgate_benches::outcome::Outcome;
 use tollgate_tests::rls::{RateLimitServiceClient, request};
 use tollgate_tests::tollgate::Tollgate;
 use tonic::Status;
 use tonic::transport::Channel;
 
-/// Its rate limit.
+use crate::load::callers::{self, Caller, Pace};
+use crate::load::outcome::Outcome;
+
+/// A limit that the caller never reaches.
 pub(crate) const LIMITS: &str = "
 domain: honest
 descriptors:
@@ -42,5 +43,5 @@ pub(crate) async fn run(
 ) -> anyhow::Result<Outcome> {
     let client = node.rls().await?;
     let callers = (0..CALLERS).map(|_| HonestCaller(client.clone()));
-    Ok(callers::run(callers, Pace::OpenLoop { per_second, time }, time + LATE_MAX).await?)
+    callers::run(callers, Pace::OpenLoop { per_second, time }, time + LATE_MAX).await
 }

@@ -8,7 +8,7 @@
 
 mod affinity;
 mod honest;
-mod report;
+mod reading;
 
 use std::net::SocketAddr;
 use std::process::Command;
@@ -16,19 +16,18 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use clap::Parser;
-use tokio::signal::unix::{SignalKind, signal};
-use tollgate_benches::machine::Machine;
-use tollgate_benches::usage::cpu_time;
 use tollgate_tests::greedy_client::{self, GreedyClient, Intensity, Listeners};
 use tollgate_tests::process::Process;
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::wait::{self, Probe};
 
 use self::affinity::CpuAffinity;
-use self::report::{CpuShares, Reading, Report};
+use self::reading::Reading;
+use crate::load::process::START_TIME_MAX;
+use crate::load::report::{Report, Row};
+use crate::load::usage;
 
-/// A run that takes so much longer than its readings has gone wrong.
-const EXTRA_TIME_MAX: Duration = Duration::from_secs(120);
+const TITLE: &str = "the honest caller";
 
 /// The greedy caller's connections: active ones per activity, and idle ones per listener. The
 /// latter are more than a client opens by accident, and fewer than the file limit.
@@ -46,74 +45,49 @@ pub(crate) struct Arguments {
     /// Calls of the honest caller a second.
     #[arg(long, default_value = "200", value_parser = clap::value_parser!(u64).range(1..=10_000))]
     rate: u64,
-    /// Print one JSON object; the table goes to standard error.
-    #[arg(long)]
-    json: bool,
-    /// Be the greedy caller of the listeners decide, http, admin and edge until ended.
-    #[arg(long, hide = true, num_args = 4)]
-    greedy: Option<Vec<SocketAddr>>,
 }
 
-#[tokio::main(flavor = "current_thread")]
-pub(crate) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
-    let mut terminated = signal(SignalKind::terminate())?;
-    if let Some(listeners) = &arguments.greedy {
-        return run_greedy(listeners).await;
-    }
-    let time_max = Duration::from_secs(2 * arguments.seconds) + EXTRA_TIME_MAX;
-    // Whichever comes first, leaving here ends the node and the greedy caller.
-    let report = tokio::select! {
-        report = measure(arguments) => report?,
-        () = tokio::time::sleep(time_max) => bail!("not done after {time_max:?}"),
-        _ = tokio::signal::ctrl_c() => bail!("interrupted"),
-        _ = terminated.recv() => bail!("terminated"),
-    };
-    if arguments.json {
-        eprint!("{report}");
-        println!("{}", serde_json::to_string(&report)?);
-    } else {
-        print!("{report}");
-    }
-    report.check()
-}
-
-async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {
-    if cfg!(debug_assertions) {
-        eprintln!("a debug build: good for trying this out, not for figures");
-    }
-    // Read first: afterwards the load average includes this run itself.
-    let machine = Machine::read();
+pub(crate) async fn measure(arguments: &Arguments, report: &mut Report) -> anyhow::Result<()> {
     let node = Tollgate::builder().workers(1).edge("").limits("honest.yaml", honest::LIMITS);
     let mut node = node.sections(greedy_client::SECTION).start().await?;
-    let places = CpuAffinity::assign(node.process().pid());
+    let mut pids = vec![node.process().pid(), std::process::id()];
+    report.note(CpuAffinity::assign(pids[0]).to_string());
     let time = Duration::from_secs(arguments.seconds);
     // Connections, buckets and caches are there before anything counts.
     honest::run(&node, arguments.rate, Duration::from_secs(1)).await?;
     eprintln!("alone, {time:?}");
-    let alone = sample(&mut node, None, arguments.rate, time).await?;
+    let row = report.row(TITLE, &[("case", "alone")]);
+    let alone = sample(&node, &pids, arguments.rate, time, row).await?;
     let mut greedy = spawn_greedy(&node).await?;
     eprintln!("beside a greedy caller, {time:?}");
-    let beside = sample(&mut node, Some(greedy.pid()), arguments.rate, time).await?;
+    pids.push(greedy.pid());
+    let row = report.row(TITLE, &[("case", "beside a greedy one")]);
+    let beside = sample(&node, &pids, arguments.rate, time, row).await?;
     ensure!(greedy.exited()?.is_none(), "the greedy caller ended\n{}", greedy.log_tail());
-    let responses = greedy.stdout().last(1).concat();
-    Ok(Report { machine, places, alone, beside, greedy: responses })
+    report.note(format!("the greedy caller was answered: {}", greedy.stdout().last(1).concat()));
+    let [p50, p99] = reading::ratios(&alone, &beside);
+    report.row("beside a greedy one ÷ alone", &[]).median("p50", p50).median("p99", p99);
+    reading::check(&alone, &beside)
 }
 
+/// `pids` are those of the node, this process and the greedy caller, if it runs.
 async fn sample(
-    node: &mut Tollgate,
-    greedy: Option<u32>,
+    node: &Tollgate,
+    pids: &[u32],
     rate: u64,
     time: Duration,
+    row: &mut Row,
 ) -> anyhow::Result<Reading> {
-    let pid = node.process().pid();
-    let used = || -> anyhow::Result<[Duration; 3]> {
-        let greedy = greedy.map(cpu_time).transpose()?.unwrap_or_default();
-        Ok([cpu_time(pid)?, cpu_time(std::process::id())?, greedy])
-    };
-    let before = used()?;
-    let outcome = honest::run(node, rate, time).await?;
-    let cpu = CpuShares::between(before, used()?, outcome.elapsed);
-    Ok(Reading::new(&outcome, cpu))
+    let (outcome, cpu) = usage::cpu_during(pids, honest::run(node, rate, time)).await?;
+    let failed = outcome.failed + outcome.over + outcome.other;
+    let [p50_ms, p99_ms, max_ms] = [0.5, 0.99, 1.0].map(|quantile| outcome.latency_ms(quantile));
+    row.median("calls", (outcome.ok + failed) as f64).median("failed", failed as f64);
+    row.median("p50 ms", p50_ms).median("p99 ms", p99_ms).median("max ms", max_ms);
+    let shares = reading::cpu_shares(&cpu, outcome.elapsed);
+    for (heading, share) in ["node cores", "honest cores", "greedy cores"].iter().zip(shares) {
+        row.median(heading, share);
+    }
+    Ok(Reading { failed, first_failure: outcome.first_failure, p50_ms, p99_ms })
 }
 
 /// Starts the greedy caller as a lower-priority process.
@@ -122,11 +96,11 @@ async fn spawn_greedy(node: &Tollgate) -> anyhow::Result<Process> {
     let listeners = [node.decide_addr(), node.http_addr(), node.admin_addr(), node.edge_addr()?];
     let mut command = Command::new("nice");
     // The lowest priority, whatever this process has.
-    command.args(["-n", "39"]).arg(built).args(["neighbours", "--greedy"]);
+    command.args(["-n", "39"]).arg(built).arg("greedy");
     command.args(listeners.map(|listener| listener.to_string()));
     let greedy = Process::start("the greedy caller", &mut command)?;
     // It is running once it reports responses.
-    wait::until("a greedy caller", EXTRA_TIME_MAX, async || {
+    wait::until("a greedy caller", START_TIME_MAX, async || {
         if greedy.stdout().all().is_empty() {
             Probe::NotYet(greedy.log_tail())
         } else {
@@ -137,8 +111,9 @@ async fn spawn_greedy(node: &Tollgate) -> anyhow::Result<Process> {
     Ok(greedy)
 }
 
-async fn run_greedy(listeners: &[SocketAddr]) -> anyhow::Result<()> {
-    let [decide, http, admin, edge] = *listeners else { bail!("--greedy takes four listeners") };
+/// Loads the listeners decide, http, admin and edge until the process is killed.
+pub(crate) async fn run_greedy(listeners: &[SocketAddr]) -> anyhow::Result<()> {
+    let [decide, http, admin, edge] = *listeners else { bail!("`greedy` takes four listeners") };
     let greedy = GreedyClient::start(Listeners { decide, http, admin, edge }, GREEDY_LOAD)?;
     let mut pace = tokio::time::interval(REPORT_EVERY);
     pace.tick().await;

@@ -3,13 +3,12 @@
 //!
 //! The messages have only the fields that the bench uses.
 
-use envoy_types::pb::envoy::extensions::common::ratelimit::v3::RateLimitDescriptor;
-use envoy_types::pb::envoy::extensions::common::ratelimit::v3::rate_limit_descriptor::Entry;
-use envoy_types::pb::envoy::service::ratelimit::v3::RateLimitRequest;
 use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::Code;
 use prost::Message;
-use tollgate_benches::bodies::Bodies;
-use tollgate_benches::method::Method;
+use tollgate_tests::rls;
+
+use crate::load::bodies::Bodies;
+use crate::load::method::Method;
 
 /// The clients.
 pub(super) const KEYS: u32 = 100_000;
@@ -48,20 +47,13 @@ pub(super) const RLS: Method = Method {
         let is_counted = response.statuses.first().is_some_and(|one| one.current_limit.is_some());
         Ok(if is_counted { response.overall_code() } else { Code::Unknown })
     },
-    ..tollgate_benches::method::RLS
+    ..crate::load::method::RLS
 };
 
 pub(super) fn rls_requests() -> Bodies {
-    let entry = |key: &str, value: String| Entry { key: key.to_owned(), value };
-    Bodies::encode(clients().map(|client| {
-        let entries = vec![entry("limit", "hourly".to_owned()), entry("client", client)];
-        let descriptor = RateLimitDescriptor { entries, ..RateLimitDescriptor::default() };
-        RateLimitRequest {
-            domain: "tollgate".to_owned(),
-            descriptors: vec![descriptor],
-            hits_addend: 0,
-        }
-    }))
+    let request =
+        |name: String| rls::request("tollgate", &[("limit", "hourly"), ("client", &name)]);
+    Bodies::encode(clients().map(request))
 }
 
 #[derive(Message)]

@@ -2,10 +2,9 @@
 //!
 //! Each has its default number of threads, keeps its counters in memory, and logs only errors.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,14 +12,15 @@ use std::time::Duration;
 use anyhow::Context as _;
 use tempfile::TempDir;
 use tokio::net::TcpStream;
-use tollgate_benches::bodies::Bodies;
-use tollgate_benches::method::Method;
-use tollgate_benches::program::{self, Program};
 use tollgate_tests::held_port::HeldPort;
 use tollgate_tests::process::Process;
 use tollgate_tests::wait::{self, Probe};
 
 use super::messages::{self, KEYS};
+use crate::load::bodies::Bodies;
+use crate::load::method::Method;
+use crate::load::program::{self, Program};
+use crate::load::report::Report;
 
 const RATELIMIT: Program = Program { name: "ratelimit", variable: "TOLLGATE_RATELIMIT" };
 const REDIS: Program = Program { name: "redis-server", variable: "TOLLGATE_REDIS" };
@@ -30,12 +30,12 @@ const GUBERNATOR: Program = Program { name: "gubernator", variable: "TOLLGATE_GU
 
 const START_TIME_MAX: Duration = Duration::from_secs(30);
 
-/// A service, and what it is asked.
+/// A service, and its requests.
 pub(super) struct Target {
     pub(super) name: &'static str,
     /// Calls are spread over these.
     pub(super) addresses: Vec<SocketAddr>,
-    /// Whose CPU time and memory count.
+    /// The processes whose CPU time and memory count.
     pub(super) pids: Vec<u32>,
     pub(super) method: Method,
     pub(super) bodies: Arc<Bodies>,
@@ -44,35 +44,33 @@ pub(super) struct Target {
 /// The peers that are there, running; killed on drop.
 pub(super) struct Peers {
     pub(super) targets: Vec<Target>,
-    pub(super) versions: BTreeMap<&'static str, String>,
-    /// Those that this machine lacks, each with where it was looked for.
-    pub(super) skipped: Vec<String>,
     processes: Vec<Process>,
     dir: TempDir,
 }
 
 impl Peers {
-    pub(super) async fn start() -> anyhow::Result<Self> {
-        let (targets, versions, skipped, processes) = Default::default();
+    /// Starts every peer that this machine has, and notes their versions and the missing ones.
+    pub(super) async fn start(report: &mut Report) -> anyhow::Result<Self> {
         let dir = TempDir::with_prefix("tollgate-bench-")?;
-        let mut peers = Self { targets, versions, skipped, processes, dir };
+        let mut peers = Self { targets: Vec::new(), processes: Vec::new(), dir };
         let name = "ratelimit + Redis";
-        if let [Some(ratelimit), Some(redis)] = [RATELIMIT, REDIS].map(|it| peers.find(name, it)) {
+        let found = [RATELIMIT, REDIS].map(|one| program::or_skip(name, one.find(None), report));
+        if let [Some(ratelimit), Some(redis)] = found {
+            report.note(format!("ratelimit {}", program::go_module_version(&ratelimit)));
+            report.note(format!("Redis {}", program::version(&redis, "--version")));
             peers.start_ratelimit(name, &ratelimit, &redis).await?;
         }
         let name = "throttlecrab";
-        if let Some(program) = peers.find(name, THROTTLECRAB) {
+        if let Some(program) = program::or_skip(name, THROTTLECRAB.find(None), report) {
+            report.note(format!("throttlecrab {}", program::version(&program, "--version")));
             peers.start_throttlecrab(name, &program).await?;
         }
         let name = "Gubernator, 1 node";
-        if let Some(program) = peers.find(name, GUBERNATOR) {
+        if let Some(program) = program::or_skip(name, GUBERNATOR.find(None), report) {
+            report.note(format!("Gubernator {}", program::go_module_version(&program)));
             peers.start_gubernator(name, &program).await?;
         }
         Ok(peers)
-    }
-
-    fn find(&mut self, name: &str, program: Program) -> Option<PathBuf> {
-        program.find(None).map_err(|why| self.skipped.push(format!("{name}: {why}"))).ok()
     }
 
     async fn start_ratelimit(
@@ -81,8 +79,6 @@ impl Peers {
         ratelimit: &Path,
         redis: &Path,
     ) -> anyhow::Result<()> {
-        self.versions.insert("ratelimit", program::go_module_version(ratelimit));
-        self.versions.insert("Redis", program::version(redis, "--version"));
         let [store, grpc, http, debug] = free_addresses()?;
         let mut command = self.command(redis);
         command.args(["--bind", "127.0.0.1", "--port", &store.port().to_string(), "--save", ""]);
@@ -114,7 +110,6 @@ impl Peers {
         name: &'static str,
         binary: &Path,
     ) -> anyhow::Result<()> {
-        self.versions.insert("throttlecrab", program::version(binary, "--version"));
         let [grpc] = free_addresses()?;
         let mut command = self.command(binary);
         command.args(["--grpc", "--grpc-host", "127.0.0.1", "--log-level", "error"]);
@@ -127,7 +122,6 @@ impl Peers {
     }
 
     async fn start_gubernator(&mut self, name: &'static str, binary: &Path) -> anyhow::Result<()> {
-        self.versions.insert("Gubernator", program::go_module_version(binary));
         let [grpc, http, gossip] = free_addresses()?;
         let mut command = self.command(binary);
         for (variable, address) in [

@@ -1,4 +1,4 @@
-//! How evenly the cores of one Tollgate are loaded, by the number of connections.
+//! The balance of load between a node's cores, by the number of connections.
 //!
 //! The driver takes a core for itself and gives every connection the same number of calls in
 //! flight; what is read is the time that each core's thread was on a CPU.
@@ -7,83 +7,47 @@ use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use anyhow::Context;
-use serde::Serialize;
-use tollgate_benches::drive::Shape;
-use tollgate_benches::measurement::check;
-use tollgate_benches::settings::BenchSettings;
-use tollgate_benches::spread::Spread;
-use tollgate_benches::usage;
 
-use super::cases::Case;
-use super::servers::Launcher;
+use super::cases::{self, Case, NAMES};
+use crate::load::report::Report;
+use crate::load::runner::rounds;
+use crate::load::usage;
+use crate::load::workload::Settings;
 
-/// Its name for `--case`.
+/// The name for `--case`.
 pub(crate) const NAME: &str = "core-load";
 
 /// Names of the threads that serve, as the runtime gives them.
 const CORE: &str = "core-";
 
-/// The load of the cores in one shape.
-#[derive(Debug, Serialize)]
-pub(crate) struct Balance {
-    pub(crate) cores: usize,
-    pub(crate) connections: usize,
-    pub(crate) streams: usize,
-    /// CPU time of the busiest core, divided by the mean over the cores.
-    pub(crate) max_to_mean: Spread,
-}
+/// Balance needs at least two cores.
+const CORES_MIN: NonZeroUsize = NonZeroUsize::MIN.saturating_add(1);
 
 /// Measures every shape on a fresh server, because leftover connections would skew the next
 /// measurement.
-pub(crate) async fn measure(
-    case: &Case,
-    launcher: &Launcher,
-    cores: NonZeroUsize,
-    extent: &BenchSettings,
-) -> anyhow::Result<Vec<Balance>> {
-    let mut balances = Vec::new();
-    for shape in &extent.shapes {
-        let mut rounds = Vec::new();
-        for round in 0..extent.rounds {
-            eprintln!("{NAME}: {} connections, round {}", shape.connections, round + 1);
-            let read = read(case, launcher, cores, *shape, round, extent).await;
-            rounds.push(read.with_context(|| format!("{NAME}: {shape:?}"))?);
+pub(crate) async fn measure(settings: &Settings, report: &mut Report) -> anyhow::Result<()> {
+    let workload = Case::named(NAMES[0]).context("no case")?.workload;
+    let cores = std::thread::available_parallelism()?.max(CORES_MIN);
+    for round in rounds(NAME, settings.rounds) {
+        for shape in settings.shapes() {
+            let server = cases::node(cores).start(&settings.binary.path)?;
+            let pool = workload.warm_up(&server, shape, round).await?;
+            let before = usage::threads(server.pid(), CORE)?;
+            pool.run(&workload.random(settings.length(), round)).await?.check(workload.expected)?;
+            let threads = usage::threads(server.pid(), CORE)?.into_iter().zip(before);
+            let mut spent: Vec<_> =
+                threads.map(|((_, after), (_, before))| after.saturating_sub(before)).collect();
+            // The other listeners' cores have the same names and nothing to do.
+            spent.sort_unstable_by(|a, b| b.cmp(a));
+            spent.truncate(cores.get());
+            let row = report.row(NAME, &[("shape", &shape.to_string())]);
+            row.median("cores", cores.get() as f64).range("busiest ÷ mean", max_to_mean(&spent));
         }
-        balances.push(Balance {
-            cores: cores.get(),
-            connections: shape.connections,
-            streams: shape.streams,
-            max_to_mean: Spread::from_values(rounds.into_iter()),
-        });
     }
-    Ok(balances)
+    Ok(())
 }
 
-async fn read(
-    case: &Case,
-    launcher: &Launcher,
-    cores: NonZeroUsize,
-    shape: Shape,
-    round: u32,
-    extent: &BenchSettings,
-) -> anyhow::Result<f64> {
-    let server = launcher.start_tollgate()?;
-    let reading = case.reading(shape, round, extent.length);
-    let (pool, work) = reading.warm_up(&server, case.expected).await?;
-    let before = usage::threads(server.pid(), CORE)?;
-    check(&pool.run(&work).await?, case.expected)?;
-    let after = usage::threads(server.pid(), CORE)?;
-    let spent = |((_, after), (_, before)): (&Thread, &Thread)| after.saturating_sub(*before);
-    let mut spent: Vec<Duration> = after.iter().zip(&before).map(spent).collect();
-    // The other listeners' cores have the same names and nothing to do.
-    spent.sort_unstable_by(|a, b| b.cmp(a));
-    spent.truncate(cores.get());
-    Ok(max_to_mean(&spent))
-}
-
-type Thread = (String, Duration);
-
-/// One if all are equal; as many as there are if one does everything.
+/// Ranges from 1, if all cores are equally busy, to their number, if one does everything.
 fn max_to_mean(spent: &[Duration]) -> f64 {
     let most = spent.iter().max().map_or(0.0, Duration::as_secs_f64);
     let sum: f64 = spent.iter().map(Duration::as_secs_f64).sum();

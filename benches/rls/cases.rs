@@ -2,17 +2,20 @@
 //!
 //! The limits they match are in `limits.yaml` beside this file.
 
+use std::num::NonZeroUsize;
 use std::ops::Range;
-use std::sync::Arc;
 
-use envoy_types::pb::envoy::extensions::common::ratelimit::v3::RateLimitDescriptor;
-use envoy_types::pb::envoy::extensions::common::ratelimit::v3::rate_limit_descriptor::Entry;
+use anyhow::{Context as _, ensure};
 use envoy_types::pb::envoy::service::ratelimit::v3::RateLimitRequest;
 use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::Code;
-use tollgate_benches::bodies::Bodies;
-use tollgate_benches::drive::{RunLength, Shape};
-use tollgate_benches::measurement::Measurement;
-use tollgate_benches::method::RLS;
+use tollgate_proto::rls::RateLimitResponse;
+use tollgate_tests::rls;
+
+use crate::load::drive::Shape;
+use crate::load::method::RLS;
+use crate::load::node::{DECIDE, NodeSpec};
+use crate::load::process::ServerProcess;
+use crate::load::workload::Workload;
 
 /// The limits for the cases' domain.
 pub(crate) const LIMITS: &str = include_str!("limits.yaml");
@@ -31,30 +34,38 @@ pub(crate) const NAMES: [&str; 7] = [
 const DOMAIN: &str = "bench";
 const MANY_KEYS: u32 = 100_000;
 
+/// A node with the cases' limits. It has room for twice the keys of any case, so none is evicted.
+pub(crate) fn node(workers: NonZeroUsize) -> NodeSpec {
+    let sections = "ledger: {keys_max: 2000000}\nratelimit_files: [limits.yaml]\n";
+    NodeSpec { files: &[("limits.yaml", LIMITS)], ..NodeSpec::new(workers, DECIDE, sections) }
+}
+
 /// One kind of request.
 #[derive(Clone, Debug)]
 pub(crate) struct Case {
-    /// Its name in the report.
     pub(crate) name: &'static str,
-    /// The requests, one or many to draw from.
-    pub(crate) bodies: Arc<Bodies>,
+    pub(crate) workload: Workload,
     /// Number of statuses in a response.
-    pub(crate) descriptors: usize,
-    /// What Tollgate must answer. The floor answers OK to everything.
-    pub(crate) expected: Code,
+    descriptors: usize,
 }
 
 impl Case {
-    /// The case of that name.
     pub(crate) fn named(name: &'static str) -> Option<Self> {
         let (requests, expected) = requests(name)?;
         let descriptors = requests.first().map_or(0, |request| request.descriptors.len());
-        Some(Self { name, bodies: Arc::new(Bodies::encode(requests)), descriptors, expected })
+        Some(Self { name, workload: Workload::new(RLS, requests, expected), descriptors })
     }
 
-    /// One measurement of it.
-    pub(crate) fn reading(&self, shape: Shape, round: u32, length: RunLength) -> Measurement {
-        Measurement { method: RLS, bodies: Arc::clone(&self.bodies), shape, length, round }
+    /// Checks one full response, then sends every request once, so that all buckets exist.
+    pub(crate) async fn prefill(
+        &self,
+        workload: &Workload,
+        server: &ServerProcess,
+    ) -> anyhow::Result<()> {
+        let response: RateLimitResponse = workload.response(server).await.context(self.name)?;
+        ensure!(response.statuses.len() == self.descriptors, "{}: {response:?}", self.name);
+        let pool = workload.connect(server, Shape::PROXY).await?;
+        workload.send(&pool, workload.bodies.count()).await.context(self.name)
     }
 }
 
@@ -85,7 +96,7 @@ fn many(key: &str) -> Vec<RateLimitRequest> {
     addresses(key, 0..MANY_KEYS)
 }
 
-/// What a proxy sends that limits the route, the client, the endpoint and the tenant at once.
+/// The request of a proxy that limits the route, the client, the endpoint and the tenant at once.
 fn four_descriptors() -> RateLimitRequest {
     request([
         &[("generic_key", "orders")],
@@ -101,17 +112,7 @@ fn nested() -> RateLimitRequest {
 
 /// A request of some descriptors, each a list of keys and values.
 fn request<const N: usize>(descriptors: [&[(&str, &str)]; N]) -> RateLimitRequest {
-    let entry =
-        |&(key, value): &(&str, &str)| Entry { key: key.to_owned(), value: value.to_owned() };
-    let descriptor = |entries: &[(&str, &str)]| RateLimitDescriptor {
-        entries: entries.iter().map(entry).collect(),
-        ..RateLimitDescriptor::default()
-    };
-    RateLimitRequest {
-        domain: DOMAIN.to_owned(),
-        descriptors: descriptors.into_iter().map(descriptor).collect(),
-        hits_addend: 0,
-    }
+    rls::requests(DOMAIN, descriptors.map(rls::descriptor).into())
 }
 
 #[cfg(test)]
@@ -123,7 +124,7 @@ mod tests {
         for name in NAMES {
             let case = Case::named(name).unwrap();
             assert!(case.descriptors > 0, "{name} asks for something");
-            assert!(case.bodies.first().len() > 5, "{name} has a body");
+            assert!(case.workload.bodies.first().len() > 5, "{name} has a body");
         }
     }
 
@@ -132,6 +133,14 @@ mod tests {
         let requests = many("key");
         let values = requests.iter().map(|request| &request.descriptors[0].entries[0].value);
         assert_eq!(values.collect::<std::collections::HashSet<_>>().len(), 100_000);
+    }
+
+    #[test]
+    fn config_sets_workers_and_limits() {
+        let NodeSpec { config, files, .. } = node(NonZeroUsize::new(3).unwrap());
+        let start = "node: {workers: 3, drain_notice: 0s}\nlisteners: {decide: {";
+        assert!(config.starts_with(start), "{config}");
+        assert!(config.contains(&format!("\nratelimit_files: [{}]\n", files[0].0)), "{config}");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! What open dashboards cost a node at 1,000 decisions a second.
+//! The cost of open dashboards to a node at 1,000 decisions a second.
 //!
 //! Two nodes get that load at the same time, so that the machine's noise affects both. One of them
 //! streams to the dashboards, which sign in and reconnect as browsers do. All CPU time of each
@@ -15,20 +15,19 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tollgate_benches::callers::{self, Pace};
-use tollgate_benches::drive::{ConnectionPool, Order, RunLength, Shape};
-use tollgate_benches::machine::Machine;
-use tollgate_benches::measurement::{RUN_TIME_MAX, check};
-use tollgate_benches::method::RLS;
-use tollgate_benches::pair::{Report, Row};
-use tollgate_benches::process::ServerProcess;
-use tollgate_benches::{node, usage};
 use tollgate_tests::http;
 use tollgate_tests::tollgate::ADMIN_SOCKET_VARIABLE;
 
 use super::Arguments;
-use super::cases::{Case, NAMES};
-use super::servers::Launcher;
+use super::cases::{self, Case};
+use crate::load::callers::{self, Pace, RUN_TIME_MAX, RunLength};
+use crate::load::drive::Shape;
+use crate::load::measurement::Sample;
+use crate::load::pair::TITLE;
+use crate::load::picker::Order;
+use crate::load::process::ServerProcess;
+use crate::load::report::Report;
+use crate::load::runner::rounds;
 
 const PER_SECOND: u64 = 1_000;
 
@@ -41,7 +40,7 @@ const WARM_UP: Duration = Duration::from_millis(1_500);
 /// A shorter reading would not have two refreshes of each page.
 const READING_MIN: Duration = Duration::from_secs(4);
 
-/// What the pages Overview, Live, Counters, Limits and Cluster request. No two share an answer.
+/// The queries of the pages Overview, Live, Counters, Limits and Cluster. No two share an answer.
 const PAGES: [&str; 5] = [
     "show=traffic,top,counters&rows=20&keys=5",
     "show=decisions&rows=20",
@@ -51,44 +50,36 @@ const PAGES: [&str; 5] = [
 ];
 
 /// Compares a node with this many dashboards to one without any.
-pub(crate) async fn measure(arguments: &Arguments, dashboards: usize) -> anyhow::Result<Report> {
-    let (machine, extent) = (Machine::read(), arguments.extent.settings());
-    let launcher = Launcher::new(None, arguments.server_bin.as_deref(), arguments.extent.workers)?;
-    let binaries =
-        [launcher.tollgate(), arguments.pair.against.as_deref().unwrap_or(launcher.tollgate())];
-    let time = match extent.length {
+pub(crate) async fn measure(
+    arguments: &Arguments,
+    dashboards: usize,
+    report: &mut Report,
+) -> anyhow::Result<()> {
+    let settings = &arguments.settings;
+    let binary = &settings.binary.path;
+    let other = arguments.pair.against.as_ref().unwrap_or(binary);
+    report.note(format!("this: {} with {dashboards} dashboards", binary.display()));
+    report.note(format!("against: {} with none; {PER_SECOND} decisions a second", other.display()));
+    let time = match settings.length() {
         RunLength::Time(time) => time.max(READING_MIN),
         RunLength::Calls(calls) => {
             Duration::from_millis(calls * 1_000 / PER_SECOND).max(READING_MIN)
         }
     };
-    let mut rows = Vec::new();
-    for case in NAMES.into_iter().filter(|name| arguments.is_selected(name)).filter_map(Case::named)
-    {
-        let mut rounds = Vec::new();
-        for round in 0..extent.rounds {
-            eprintln!("{}: round {} of {}", case.name, round + 1, extent.rounds);
-            let dirs = [tempfile::tempdir()?, tempfile::tempdir()?];
-            let sockets = dirs.each_ref().map(|dir| dir.path().join("admin.sock"));
-            let start = |side: usize| {
-                let mut command = launcher.command(binaries[side]);
-                command.env(ADMIN_SOCKET_VARIABLE, &sockets[side]);
-                node::launch(command)
-            };
-            let servers = [start(0)?, start(1)?];
-            let (_open, events) = open_dashboards(binaries[0], &sockets[0], dashboards).await?;
+    let node = cases::node(settings.workers);
+    for case in arguments.grpc_cases() {
+        for _ in rounds(case.name, settings.rounds) {
+            let (this, against) = (&node.start(binary)?, &node.start(other)?);
+            let (_open, events) = open_dashboards(binary, &this.admin_socket(), dashboards).await?;
             // The server that is called first in each millisecond wakes a core for both.
-            let [this, against] = &servers;
             let forward = read(&case, [this, against], time).await?;
             let backward = read(&case, [against, this], time).await?;
-            rounds.push([forward[0].midpoint(backward[1]), forward[1].midpoint(backward[0])]);
             ensure!(*events.borrow() >= 2 * dashboards, "the dashboards got too few events");
+            let row = report.row(TITLE, &[("load", case.name), ("figure", "CPU µs/request")]);
+            row.compare(forward[0].midpoint(backward[1]), forward[1].midpoint(backward[0]));
         }
-        rows.push(Row::from_rounds(case.name, "CPU µs/request", &rounds));
     }
-    let [this, against] = binaries.map(Path::display);
-    let this = format!("{this} with {dashboards} dashboards, at {PER_SECOND} decisions a second");
-    Ok(Report::new(machine, [this, format!("{against} with none")], rows))
+    Ok(())
 }
 
 /// The CPU time of a decision at each server, in microseconds.
@@ -98,18 +89,15 @@ async fn read(
     time: Duration,
 ) -> anyhow::Result<[f64; 2]> {
     let cost = async |server: &ServerProcess| {
-        let pool = ConnectionPool::connect(server.address(), RLS, SHAPE).await?;
+        let pool = case.workload.connect(server, SHAPE).await?;
         let run = |time, seed| {
-            let all =
-                pool.callers(&case.bodies, Order::Random, seed, SHAPE.connections * SHAPE.streams);
+            let count = SHAPE.connections * SHAPE.streams;
+            let all = pool.callers(&case.workload.bodies, Order::Random, seed, count);
             callers::run(all, Pace::OpenLoop { per_second: PER_SECOND, time }, time + RUN_TIME_MAX)
         };
         run(WARM_UP, 0).await?;
-        let before = usage::cpu_time(server.pid())?;
-        let outcome = run(time, 1).await?;
-        let cpu = usage::cpu_time(server.pid())?.saturating_sub(before);
-        check(&outcome, case.expected)?;
-        anyhow::Ok(cpu.as_secs_f64() * 1e6 / outcome.completed() as f64)
+        let sample = Sample::measure(&[server.pid()], case.workload.expected, run(time, 1)).await?;
+        anyhow::Ok(sample.cpu_us)
     };
     tokio::try_join!(cost(servers[0]), cost(servers[1])).map(Into::into)
 }

@@ -10,8 +10,6 @@ use std::sync::Arc;
 use anyhow::{Context, ensure};
 use futures_util::FutureExt as _;
 use prost::Message;
-use serde::Serialize;
-use tollgate_benches::clock::Stopwatch;
 use tollgate_config::{Config, ResponseOptions};
 use tollgate_core::key::KeySecret;
 use tollgate_core::store;
@@ -25,15 +23,13 @@ use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::activity::{Api, EventQueue};
 
 use super::cases::{LIMITS, requests};
+use crate::load::runner::fastest_nanos;
 
-/// Its `--case` name.
+/// The name for `--case`.
 pub(crate) const NAME: &str = "in-process";
 
-/// Measurements per case.
-const ROUNDS: usize = 1_000;
-
 /// Calls per measurement: under a millisecond, so that many run uninterrupted.
-const CALLS: usize = 500;
+const CALLS: u32 = 500;
 
 /// Room for a response, as a node reserves it.
 const RESPONSE_BYTES: usize = 128;
@@ -47,16 +43,8 @@ const BOUNDS: Bounds = Bounds {
     value_bytes_max: 10_000,
 };
 
-/// The result for one case.
-#[derive(Debug, Serialize)]
-pub(crate) struct InProcess {
-    pub(crate) case: &'static str,
-    /// From the fastest measurement.
-    pub(crate) nanos_per_decision: f64,
-}
-
-/// Measures one case.
-pub(crate) fn measure(case: &'static str) -> anyhow::Result<InProcess> {
+/// Nanoseconds per decision.
+pub(crate) fn measure(case: &'static str) -> anyhow::Result<f64> {
     let service = service(decider()?);
     let (messages, expected) = requests(case).with_context(|| format!("no case {case}"))?;
     let messages: Vec<_> = messages.iter().map(Message::encode_to_vec).collect();
@@ -66,15 +54,7 @@ pub(crate) fn measure(case: &'static str) -> anyhow::Result<InProcess> {
         ensure!(response.overall_code() == expected, "{case}: {response:?}");
     }
     let mut messages = messages.iter().cycle();
-    let mut least = f64::INFINITY;
-    for _ in 0..ROUNDS {
-        let stopwatch = Stopwatch::start();
-        for message in messages.by_ref().take(CALLS) {
-            black_box(call(&service, black_box(message), CallInfo::default()));
-        }
-        least = least.min(stopwatch.elapsed().as_secs_f64() * 1e9 / CALLS as f64);
-    }
-    Ok(InProcess { case, nanos_per_decision: least })
+    Ok(fastest_nanos(CALLS, || call(&service, black_box(messages.next()?), CallInfo::default())))
 }
 
 /// The encoded response, unless the call fails. It never waits on a single node.

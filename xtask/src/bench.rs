@@ -28,10 +28,10 @@ const DRIVERS: [&str; 11] = [
     "start",
 ];
 
-/// Those that can compare two binaries of Tollgate.
+/// The drivers that can compare two binaries of Tollgate.
 const PAIRED: [&str; 2] = ["rls", "edge"];
 
-/// The argument that has them do it.
+/// The argument that names the other binary.
 const AGAINST: &str = "--against";
 
 /// Runs the driver that the first argument names with the arguments after it.
@@ -51,9 +51,9 @@ pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
         return Ok(usage(&problem));
     }
     // Built alone, so that it has the features of an installed binary and not those of the drivers.
-    for package in ["tollgate-server", "tollgate-benches"] {
-        process::run(cargo().args(["build", "--release", "--locked", "--package", package]))?;
-    }
+    let build = ["build", "--release", "--locked", "--package"];
+    process::run(cargo().args(build).arg("tollgate-server"))?;
+    process::run(cargo().args(build).args(["tollgate-benches", "--features", "drivers"]))?;
     let mut driver = Command::new(binary(workspace, "release", "bench"));
     driver.arg(name).args(args).env("TOLLGATE_BIN", binary(workspace, "release", "tollgate"));
     if name == "edge" || name == "peers" {

@@ -1,29 +1,48 @@
 //! The driver against the floor: a real server process, real connections.
 
+use std::env;
 use std::net::TcpListener;
-use std::path::Path;
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
+use clap::Parser as _;
 use envoy_types::pb::envoy::extensions::common::ratelimit::v3::RateLimitDescriptor;
 use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::Code;
 use envoy_types::pb::envoy::service::ratelimit::v3::{RateLimitRequest, RateLimitResponse};
 use prost::Message as _;
-use tollgate_benches::bodies::Bodies;
-use tollgate_benches::drive::{ConnectionPool, LoadError, Order, RunLength, RunSpec, Shape};
-use tollgate_benches::floor;
-use tollgate_benches::method::{CHECK, Method, RLS, code_of};
-use tollgate_benches::process::{ServerProcess, StartError};
-use tollgate_benches::usage;
+use tokio::time::error::Elapsed;
 use tollgate_proto::authorization::{
     CheckRequest, CheckResponse, DeniedHttpResponse, HttpResponse, Status,
 };
 
+use crate::floor;
+use crate::load::bodies::Bodies;
+use crate::load::callers::RunLength;
+use crate::load::drive::{ConnectionPool, RunSpec, Shape};
+use crate::load::method::{CHECK, Method, RLS, code_of};
+use crate::load::picker::Order;
+use crate::load::process::ServerProcess;
+use crate::load::usage;
+
 const TIME_MAX: Duration = Duration::from_secs(20);
 const SHAPE: Shape = Shape { connections: 3, streams: 5 };
 
-fn floor(workers: usize) -> Result<ServerProcess, StartError> {
-    floor::start(Path::new(env!("CARGO_BIN_EXE_floor-rls")), workers, None)
+/// Holds the floor's one argument in a child process.
+const FLOOR_VARIABLE: &str = "TOLLGATE_TEST_FLOOR";
+
+/// Starts this test program as the floor, because a test run does not build `bench`.
+fn floor(argument: &str) -> anyhow::Result<ServerProcess> {
+    let mut command = Command::new(env::current_exe()?);
+    command.args(["--nocapture", "child_process_serves_the_floor"]).env(FLOOR_VARIABLE, argument);
+    floor::launch(command)
+}
+
+#[test]
+fn child_process_serves_the_floor() {
+    if let Ok(argument) = env::var(FLOOR_VARIABLE) {
+        floor::run(&floor::Arguments::parse_from(["floor", &argument])).unwrap();
+    }
 }
 
 fn work(calls: u64, time_max: Duration) -> RunSpec {
@@ -38,7 +57,7 @@ fn work(calls: u64, time_max: Duration) -> RunSpec {
 
 #[tokio::test]
 async fn any_worker_count_serves_all_calls() {
-    for workers in [1, 2] {
+    for workers in ["--workers=1", "--workers=2"] {
         let server = floor(workers).unwrap();
         let pool = ConnectionPool::connect(server.address(), RLS, SHAPE).await.unwrap();
         let work = work(2_000, TIME_MAX);
@@ -58,7 +77,7 @@ async fn any_worker_count_serves_all_calls() {
 
 #[tokio::test]
 async fn timed_run_counts_its_calls() {
-    let server = floor(1).unwrap();
+    let server = floor("--workers=1").unwrap();
     let pool = ConnectionPool::connect(server.address(), RLS, SHAPE).await.unwrap();
     let work = RunSpec { length: RunLength::Time(Duration::from_millis(50)), ..work(0, TIME_MAX) };
     let outcome = pool.run(&work).await.unwrap();
@@ -68,7 +87,7 @@ async fn timed_run_counts_its_calls() {
 
 #[tokio::test]
 async fn cpu_time_is_read_per_thread() {
-    let server = floor(2).unwrap();
+    let server = floor("--workers=2").unwrap();
     let pool = ConnectionPool::connect(server.address(), RLS, SHAPE).await.unwrap();
     let cores = || usage::threads(server.pid(), "core-").unwrap();
     // A thread has its name once it runs.
@@ -82,7 +101,7 @@ async fn cpu_time_is_read_per_thread() {
 
 #[tokio::test]
 async fn refused_calls_fail_with_a_reason() {
-    let server = floor(1).unwrap();
+    let server = floor("--workers=1").unwrap();
     let pool =
         ConnectionPool::connect(server.address(), Method { path: "/no.Such/Method", ..RLS }, SHAPE)
             .await
@@ -94,7 +113,7 @@ async fn refused_calls_fail_with_a_reason() {
 
 #[tokio::test]
 async fn server_exit_fails_remaining_calls() {
-    let server = floor(1).unwrap();
+    let server = floor("--workers=1").unwrap();
     let pool = ConnectionPool::connect(server.address(), RLS, SHAPE).await.unwrap();
     assert_eq!(pool.run(&work(100, TIME_MAX)).await.unwrap().ok, 100);
     drop(server);
@@ -107,7 +126,7 @@ async fn silent_server_hits_the_deadline() {
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let pool = ConnectionPool::connect(silent.local_addr().unwrap(), RLS, SHAPE).await.unwrap();
     let ran = pool.run(&work(100, Duration::from_millis(100))).await;
-    assert!(matches!(ran, Err(LoadError::Deadline { .. })), "{ran:?}");
+    assert!(ran.as_ref().is_err_and(anyhow::Error::is::<Elapsed>), "{ran:?}");
 }
 
 #[tokio::test]
@@ -117,8 +136,7 @@ async fn floor_returns_fixed_authz_response() {
     let expected = CheckResponse { status, http_response: Some(denied), dynamic_metadata: None };
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), expected.encode_to_vec()).unwrap();
-    let floor = Path::new(env!("CARGO_BIN_EXE_floor-rls"));
-    let server = floor::start(floor, 1, Some(file.path())).unwrap();
+    let server = floor(&format!("--answer={}", file.path().display())).unwrap();
 
     let pool = ConnectionPool::connect(server.address(), CHECK, SHAPE).await.unwrap();
     let bodies = Arc::new(Bodies::encode([CheckRequest::default()]));

@@ -1,15 +1,10 @@
 //! Allocations per authorization decision, which do not depend on the machine.
 
-#[allow(dead_code, reason = "the bench uses the rest")]
-mod cases;
-#[allow(dead_code, reason = "the bench uses the rest")]
-mod in_process;
-
 use prost::Message as _;
 use tollgate_tests::issuer::Issuer;
 
-use self::cases::{CASES, LIMITED_CASES};
-use self::in_process::AuthzFixture;
+use super::cases::{CASES, LIMITED_CASES};
+use super::in_process::AuthzFixture;
 
 #[test]
 fn decision_allocations_match_the_baseline() {

@@ -1,10 +1,10 @@
-//! How much two binaries differ, over the rounds of a run.
+//! The difference between two binaries, over the rounds of a run.
 
 use std::fmt;
 
 use serde::Serialize;
 
-use crate::spread::Spread;
+use super::spread::Spread;
 
 /// The probability that the true median lies beyond each end of the interval.
 const TAIL_MAX: f64 = 0.025;
@@ -20,10 +20,9 @@ pub(crate) struct Difference {
 }
 
 impl Difference {
-    /// Of the figures of each round: this build's, and the other's.
-    pub(crate) fn from_rounds(rounds: &[[f64; 2]]) -> Self {
-        let mut percent: Vec<_> =
-            rounds.iter().map(|[this, against]| (this / against - 1.0) * 100.0).collect();
+    /// Summarizes the difference of each round.
+    pub(crate) fn new(percent: &[f64]) -> Self {
+        let mut percent = percent.to_vec();
         percent.sort_by(f64::total_cmp);
         let outside = trim_count(percent.len());
         let at = |index: usize| percent.get(index).copied().unwrap_or_default();
@@ -60,14 +59,6 @@ impl fmt::Display for Difference {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn difference_is_taken_per_round() {
-        // The machine is twice as slow in every second round, for both.
-        let rounds = [[102.0, 100.0], [204.0, 200.0], [101.0, 100.0], [206.0, 200.0]];
-        let difference = Difference::from_rounds(&rounds).to_string();
-        assert_eq!(difference, "+2.00 % (+1.00 to +3.00)");
-    }
 
     #[test]
     fn interval_matches_the_sign_test_table() {

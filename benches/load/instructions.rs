@@ -9,9 +9,8 @@ use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 
-use super::report::Row;
-use super::{Load, Pair, start};
-use crate::process::ServerProcess;
+use super::node::NodeSpec;
+use super::process::ServerProcess;
 
 /// Requests before the count: afterwards nothing is done for the first time.
 const WARM_UP: u64 = 500;
@@ -19,41 +18,23 @@ const WARM_UP: u64 = 500;
 /// Requests that are counted. What is done once a second is a small part of them.
 const REQUESTS: u64 = 2_000;
 
-/// Counts of each binary.
-const ROUNDS: u32 = 3;
-
-/// Counts both under one load.
-pub(crate) async fn count<L: Load>(
-    load: &L,
-    pair: Pair<'_>,
-    profiles: Option<&Path>,
-) -> anyhow::Result<Row> {
-    let name = load.name();
-    let save_path =
-        |side: &str| profiles.map(|dir| dir.join(format!("{side}-{}.out", file_safe(&name))));
-    let (this_path, against_path) = (save_path("this"), save_path("against"));
-    let mut rounds = Vec::new();
-    for round in 0..ROUNDS {
-        eprintln!("{name}: count {} of {ROUNDS}", round + 1);
-        let this = count_one(load, pair.this, this_path.as_deref()).await?;
-        rounds.push([this, count_one(load, pair.against, against_path.as_deref()).await?]);
-    }
-    Ok(Row::from_rounds(&name, "instructions/request", &rounds))
-}
-
-/// Instructions of a request to this binary. The profile is kept where `save_path` says.
-async fn count_one<L: Load>(
-    load: &L,
+/// The instructions of one of the requests that `send` makes. Keeps the profile at `save_path`.
+pub(super) async fn count(
+    node: &NodeSpec,
     binary: &Path,
+    send: impl AsyncFn(&ServerProcess, u64) -> anyhow::Result<()>,
     save_path: Option<&Path>,
 ) -> anyhow::Result<f64> {
     let dir = tempfile::tempdir()?;
     let profile = dir.path().join("callgrind.out");
-    let server = start(L::LISTENER, under_callgrind(&load.command(binary), &profile), &dir);
+    let mut callgrind = valgrind_tool("valgrind");
+    callgrind.arg("--tool=callgrind");
+    callgrind.arg(format!("--callgrind-out-file={}", profile.display())).arg(binary);
+    let server = node.start_with(callgrind);
     let server = server.context("valgrind has to be on PATH: apt-get install valgrind")?;
-    load.send_sequential(&server, WARM_UP).await?;
+    send(&server, WARM_UP).await?;
     control(&server, "zero")?;
-    load.send_sequential(&server, REQUESTS).await?;
+    send(&server, REQUESTS).await?;
     control(&server, "dump")?;
     // The first requested profile; the one at the end would have no number.
     let text =
@@ -62,15 +43,6 @@ async fn count_one<L: Load>(
         fs::write(save_path, &text).with_context(|| save_path.display().to_string())?;
     }
     Ok(total(&text)? as f64 / REQUESTS as f64)
-}
-
-/// The same command, run by callgrind.
-fn under_callgrind(command: &Command, profile: &Path) -> Command {
-    let mut callgrind = valgrind_tool("valgrind");
-    callgrind.arg("--tool=callgrind");
-    callgrind.arg(format!("--callgrind-out-file={}", profile.display()));
-    callgrind.arg(command.get_program()).args(command.get_args());
-    callgrind
 }
 
 /// Sends a command to callgrind and waits for it.
@@ -95,12 +67,6 @@ fn total(profile: &str) -> anyhow::Result<u64> {
     let sum = counts.sum::<anyhow::Result<u64>>()?;
     ensure!(sum > 0, "callgrind counted nothing");
     Ok(sum)
-}
-
-/// A load's name as a part of a file's.
-fn file_safe(load: &str) -> String {
-    let sanitize = |letter: char| if letter.is_ascii_alphanumeric() { letter } else { '-' };
-    load.chars().map(sanitize).collect()
 }
 
 #[cfg(test)]

@@ -1,18 +1,13 @@
 //! Allocations per decision on an existing bucket, which do not depend on the machine.
 
-#[allow(dead_code, reason = "the bench uses the rest")]
-#[path = "cases.rs"]
-mod cases;
-#[allow(dead_code, reason = "the bench uses the rest")]
-#[path = "in_process.rs"]
-mod in_process;
-
 use std::sync::Arc;
 
 use prost::Message as _;
 use tollgate_core::trace::{TRACEPARENT, TraceContext};
 use tollgate_service::CallInfo;
 use tollgate_telemetry::trace::{ContextSource, TraceOptions, TraceSampler};
+
+use super::{cases, in_process};
 
 /// Entries, decoded and resolved descriptors, items, operations, outcomes, statuses, the response.
 const BASE: u64 = 8;
