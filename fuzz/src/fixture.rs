@@ -61,7 +61,7 @@ impl Fixture {
         Self { rate_limit: RateLimit::new(Arc::clone(&decider), bounds(), Api::Rls), decider }
     }
 
-    /// One with every feature.
+    /// A fixture with every feature.
     pub(crate) fn rich(setup: Setup) -> Self {
         let options = ResponseOptions { dynamic_metadata: true, ..ResponseOptions::default() };
         Self::new(&RICH, options, setup)
@@ -78,7 +78,7 @@ impl Fixture {
     }
 }
 
-/// What one message may hold, by default.
+/// The default bounds of a message.
 pub(crate) fn bounds() -> Bounds {
     BARE.bounds.request_bounds()
 }

@@ -22,7 +22,7 @@ pub(crate) enum Sender {
     Proxy,
 }
 
-/// What follows a head.
+/// The framing of a message's body.
 enum Framing {
     Length(usize),
     Chunks,

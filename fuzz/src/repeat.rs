@@ -19,7 +19,7 @@ pub(crate) type View = Result<(i32, Vec<Status>), &'static str>;
 /// A status's code, limit, and what is left of it.
 type Status = (i32, Option<(u32, i32, String)>, u32);
 
-/// What identifies a bucket from outside: the entries, and the limit that the caller supplied.
+/// A bucket's identity from outside: the entries, and the limit that the caller supplied.
 type BucketId = (Vec<(String, String)>, Option<(u32, i32)>);
 
 /// Calls both fixtures several times. Panics if their responses differ, are malformed, or admit

@@ -4,7 +4,7 @@ use std::str;
 
 use tollgate_auth::XfccElement;
 
-/// What the nearest proxy adds.
+/// The element that the nearest proxy adds.
 const OURS: &str =
     r#"By=spiffe://prod/gateway;Hash=00;Subject="CN=a,O=\"x\"";URI=spiffe://prod/billing"#;
 

@@ -54,6 +54,7 @@ pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
     for target in &options.targets {
         let fuzzer = FuzzTarget { dir: &dir, target, binary: binary(workspace, target) };
         let scratch = workspace.target.join("fuzz-corpus").join(target);
+        corpus::unpack(&fuzzer.corpus(), &scratch)?;
         if fuzzer.fuzz(&scratch, options.minutes).is_err() {
             broken.push(target.as_str());
         }
@@ -80,9 +81,13 @@ impl FuzzTarget<'_> {
         self.dir.join(kind).join(self.target)
     }
 
-    /// The folders of what is checked in, those that exist.
+    fn corpus(&self) -> PathBuf {
+        self.inputs("corpus").with_extension("txt")
+    }
+
+    /// The folders of seeds and regressions, if they exist.
     fn checked_in(&self) -> Vec<PathBuf> {
-        let all = ["seeds", "corpus", "regressions"].map(|kind| self.inputs(kind));
+        let all = ["seeds", "regressions"].map(|kind| self.inputs(kind));
         all.into_iter().filter(|dir| dir.is_dir()).collect()
     }
 
@@ -99,9 +104,8 @@ impl FuzzTarget<'_> {
     /// Runs for so many minutes; new inputs go to `scratch`, those that break to the regressions.
     fn fuzz(&self, scratch: &Path, minutes: u64) -> Result<()> {
         let regressions = self.inputs("regressions");
-        for dir in [scratch, &regressions] {
-            fs::create_dir_all(dir).with_context(|| format!("cannot make {}", dir.display()))?;
-        }
+        fs::create_dir_all(&regressions)
+            .with_context(|| format!("cannot make {}", regressions.display()))?;
         let mut command = self.command();
         command
             .arg(format!("-max_total_time={}", minutes * 60))
