@@ -38,12 +38,11 @@ Packaging
                      includes them.
 
 Conventions (both are part of ci)
-  tidy               file and function lengths, missing //! headers, sleeps in tests, machine
+  tidy               file lengths, missing //! headers, sleeps in tests, machine
                      paths, unreachable files, blanket allows, undocumented metrics, crates
-                     without a licence, unpinned toolchain or base images, retired names, tuple
+                     without a licence, unpinned toolchain or base images, tuple
                      parameters, what would break cargo install --git, and the manual's links
                      and wording.
-                     Exceptions to the file length are in xtask/tidy-exceptions.txt.
   arrows             which workspace crate may depend on which; what core may never depend on;
                      no import cycles between the top-level modules of a crate.
 

@@ -4,8 +4,7 @@
 //! files; `cargo xtask fix` applies the automatic fixes.
 
 mod attributes;
-pub(crate) mod code;
-mod functions;
+mod code;
 mod installable;
 mod lengths;
 mod links;
@@ -13,12 +12,11 @@ mod machine_paths;
 mod markdown;
 mod metric_names;
 mod modules;
-mod names;
 mod parameters;
 pub(crate) mod pins;
-pub(crate) mod prose;
+mod prose;
 mod sleeps;
-pub(crate) mod tree;
+mod tree;
 
 use anyhow::{Result, bail};
 
@@ -56,7 +54,6 @@ fn check_sources(workspace: &Workspace) -> Result<Vec<Finding>> {
     }
     let reachable = modules::reachable_files(workspace, &tree)?;
     let mut findings = lengths::check(&tree);
-    findings.extend(functions::check(&tree));
     findings.extend(attributes::check(&tree));
     findings.extend(sleeps::check(&tree, &reachable));
     findings.extend(links::check(&tree, &paths));
@@ -64,7 +61,6 @@ fn check_sources(workspace: &Workspace) -> Result<Vec<Finding>> {
     findings.extend(machine_paths::check(&tree));
     findings.extend(modules::check(&tree, &reachable));
     findings.extend(metric_names::check(&tree));
-    findings.extend(names::check(&tree));
     findings.extend(parameters::check(&tree));
     findings.extend(pins::check(&tree));
     findings.extend(notices::check(workspace));

@@ -26,13 +26,9 @@ pub(crate) struct Code {
     /// Paths in `include_str!` and `include_bytes!`.
     pub(crate) included_data: Vec<Located>,
     pub(crate) attributes: Vec<Attribute>,
-    pub(crate) functions: Vec<Function>,
     pub(crate) modules: Vec<Module>,
-    /// Names of declared structs, enums, traits and type aliases.
-    pub(crate) types: Vec<Located>,
     /// Tuple patterns in parameters outside trait implementations, each with its function's name.
     pub(crate) tuple_parameters: Vec<Located>,
-    deprecated_lines: Vec<RangeInclusive<usize>>,
     test_lines: Vec<RangeInclusive<usize>>,
 }
 
@@ -48,15 +44,6 @@ pub(crate) struct Attribute {
     pub(crate) is_inner: bool,
     /// The text between the brackets, without whitespace and literals.
     pub(crate) content: String,
-}
-
-/// A function with a body.
-pub(crate) struct Function {
-    pub(crate) name: String,
-    /// The line of the `fn` keyword.
-    pub(crate) line: usize,
-    /// The number of lines from there to the closing brace.
-    pub(crate) length: usize,
 }
 
 /// A `mod name;` declaration.
@@ -83,12 +70,6 @@ impl Code {
         Ok(())
     }
 
-    /// Whether the line belongs to a `#[deprecated]` item, or to an `#[expect(deprecated)]` item
-    /// that re-exports or tests one.
-    pub(crate) fn is_deprecated(&self, line: usize) -> bool {
-        self.deprecated_lines.iter().any(|lines| lines.contains(&line))
-    }
-
     /// Whether the line is compiled only under `cfg(test)`.
     pub(crate) fn is_test(&self, line: usize) -> bool {
         self.test_lines.iter().any(|lines| lines.contains(&line))
@@ -98,13 +79,6 @@ impl Code {
 impl Located {
     fn new(text: &impl ToString, span: Span) -> Self {
         Self { text: text.to_string(), line: span.start().line }
-    }
-}
-
-impl Function {
-    fn new(name: &syn::Ident, keyword: Span, body: Span) -> Self {
-        let line = keyword.start().line;
-        Self { name: name.to_string(), line, length: body.end().line - line + 1 }
     }
 }
 
@@ -132,7 +106,7 @@ mod tests {
     #[test]
     fn raw_identifiers_are_not_keywords() {
         let code = Code::new("m! { r#fn a() {} r#mod b; }");
-        assert!(code.functions.is_empty() && code.modules.is_empty());
+        assert!(code.modules.is_empty());
     }
 
     #[test]

@@ -9,7 +9,7 @@ use super::markdown::Markdown;
 use super::tree::Tree;
 
 /// Files whose paths are test data.
-const EXEMPT: [&str; 3] = ["xtask/src/tidy/", "xtask/src/reference/", "fuzz/"];
+const EXEMPT: [&str; 2] = ["xtask/src/tidy/", "fuzz/"];
 
 /// Reports links to missing files or headings. `paths` lists every file, binary ones too.
 pub(crate) fn check(tree: &Tree, paths: &[String]) -> Vec<Finding> {

@@ -5,7 +5,7 @@ use super::Finding;
 use super::markdown::Markdown;
 use super::tree::Tree;
 
-pub(crate) const CELL_WORDS_MAX: usize = 25;
+const CELL_WORDS_MAX: usize = 25;
 const SENTENCE_WORDS_MAX: usize = 35;
 
 /// Each group of vague words, with the advice for it.

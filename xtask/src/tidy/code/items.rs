@@ -1,4 +1,4 @@
-//! The part of the index that needs the syntax tree: functions, modules and attribute scopes.
+//! The part of the index that needs the syntax tree: parameters, modules and attribute scopes.
 
 use std::ops::RangeInclusive;
 
@@ -7,7 +7,7 @@ use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
 use syn::{Expr, ExprLit, FnArg, ImplItem, Lit, Pat};
 
-use super::{Code, Function, Located, Module, tokens};
+use super::{Code, Located, Module, tokens};
 
 pub(super) fn index(file: &syn::File, code: &mut Code) {
     Indexer { code, scope: file, modules: Vec::new() }.visit_file(file);
@@ -35,11 +35,6 @@ impl Indexer<'_> {
                 self.code.tuple_parameters.push(Located::new(&signature.ident, parameter.span()));
             }
         }
-    }
-
-    fn add_function(&mut self, signature: &syn::Signature, body: &syn::Block) {
-        let body = body.brace_token.span.join();
-        self.code.functions.push(Function::new(&signature.ident, signature.fn_token.span, body));
     }
 }
 
@@ -70,16 +65,12 @@ impl<'a> Visit<'a> for Indexer<'a> {
     }
 
     fn visit_attribute(&mut self, attribute: &'a syn::Attribute) {
-        if is_deprecation(attribute) {
-            self.code.deprecated_lines.push(self.scope_lines());
-        }
         if is_test_only(attribute) {
             self.code.test_lines.push(self.scope_lines());
         }
     }
 
     fn visit_item_fn(&mut self, function: &'a syn::ItemFn) {
-        self.add_function(&function.sig, &function.block);
         self.add_tuple_parameters(&function.sig);
         visit::visit_item_fn(self, function);
     }
@@ -95,15 +86,7 @@ impl<'a> Visit<'a> for Indexer<'a> {
         visit::visit_item_impl(self, block);
     }
 
-    fn visit_impl_item_fn(&mut self, function: &'a syn::ImplItemFn) {
-        self.add_function(&function.sig, &function.block);
-        visit::visit_impl_item_fn(self, function);
-    }
-
     fn visit_trait_item_fn(&mut self, function: &'a syn::TraitItemFn) {
-        if let Some(body) = &function.default {
-            self.add_function(&function.sig, body);
-        }
         self.add_tuple_parameters(&function.sig);
         visit::visit_trait_item_fn(self, function);
     }
@@ -124,12 +107,9 @@ impl<'a> Visit<'a> for Indexer<'a> {
     }
 
     fn visit_macro(&mut self, call: &'a syn::Macro) {
-        match call.parse_body::<syn::File>() {
-            Ok(items) => {
-                let modules = self.modules.clone();
-                Indexer { code: self.code, scope: &items, modules }.visit_file(&items);
-            }
-            Err(_) => tokens::index_functions(call.tokens.clone(), self.code),
+        if let Ok(items) = call.parse_body::<syn::File>() {
+            let modules = self.modules.clone();
+            Indexer { code: self.code, scope: &items, modules }.visit_file(&items);
         }
     }
 }
@@ -143,21 +123,11 @@ fn is_tuple(pattern: &Pat) -> bool {
     }
 }
 
-fn is_deprecation(attribute: &syn::Attribute) -> bool {
-    let expected_lints = arguments(attribute, "expect").unwrap_or_default();
-    attribute.path().is_ident("deprecated")
-        || expected_lints.split(',').any(|lint| lint == "deprecated")
-}
-
 /// Matches `cfg(test)` and `cfg(all(test, …))`, but not `cfg(not(test))` or `cfg(any(test, …))`.
 fn is_test_only(attribute: &syn::Attribute) -> bool {
-    arguments(attribute, "cfg").is_some_and(|cfg| cfg == "test" || cfg.starts_with("all(test,"))
-}
-
-/// The arguments of `#[name(…)]`.
-fn arguments(attribute: &syn::Attribute, name: &str) -> Option<String> {
-    let syn::Meta::List(list) = &attribute.meta else { return None };
-    list.path.is_ident(name).then(|| tokens::compact(list.tokens.clone()))
+    let syn::Meta::List(list) = &attribute.meta else { return false };
+    let cfg = list.path.is_ident("cfg").then(|| tokens::compact(list.tokens.clone()));
+    cfg.is_some_and(|cfg| cfg == "test" || cfg.starts_with("all(test,"))
 }
 
 fn path_attribute(attribute: &syn::Attribute) -> Option<String> {

@@ -4,21 +4,14 @@ use proc_macro2::TokenTree::{self, Group, Ident, Literal, Punct};
 use proc_macro2::{Delimiter, TokenStream};
 use syn::Lit;
 
-use super::{Attribute, Code, Function, Located};
+use super::{Attribute, Code, Located};
 
-/// Records identifiers, type declarations, calls, strings, includes and attributes.
+/// Records identifiers, calls, strings, includes and attributes.
 pub(super) fn index(stream: TokenStream, code: &mut Code) {
     let tokens: Vec<_> = stream.into_iter().collect();
     for (position, token) in tokens.iter().enumerate() {
         match token {
-            Ident(name) => {
-                code.identifiers.push(Located::new(name, name.span()));
-                if let [.., Ident(keyword)] = &tokens[..position]
-                    && ["struct", "enum", "trait", "type"].iter().any(|kind| keyword == kind)
-                {
-                    code.types.push(Located::new(name, name.span()));
-                }
-            }
+            Ident(name) => code.identifiers.push(Located::new(name, name.span())),
             Literal(_) => code.strings.extend(string(token)),
             Group(group) => index_group(group, &tokens[..position], code),
             Punct(_) => {}
@@ -53,27 +46,6 @@ fn index_group(group: &proc_macro2::Group, preceding: &[TokenTree], code: &mut C
         _ => {}
     }
     index(group.stream(), code);
-}
-
-/// Records the functions in a macro body that is not valid Rust, such as that of `proptest!`.
-pub(super) fn index_functions(stream: TokenStream, code: &mut Code) {
-    // Without the `$`, `fn $name` looks like any other function.
-    let tokens: Vec<_> = stream.into_iter().filter(|token| !is_punct(token, '$')).collect();
-    for position in 0..tokens.len() {
-        match &tokens[position..] {
-            [Group(group), ..] => index_functions(group.stream(), code),
-            [Ident(keyword), Ident(name), rest @ ..] if keyword == "fn" => {
-                let mut rest = rest.iter().take_while(|token| !is_punct(token, ';'));
-                code.functions.extend(rest.find_map(|token| match token {
-                    Group(body) if body.delimiter() == Delimiter::Brace => {
-                        Some(Function::new(name, keyword.span(), body.span()))
-                    }
-                    _ => None,
-                }));
-            }
-            _ => {}
-        }
-    }
 }
 
 /// Prints tokens without whitespace and literals, with every group in parentheses.
