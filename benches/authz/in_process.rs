@@ -104,7 +104,7 @@ impl AuthzFixture {
         Some(response)
     }
 
-    /// The same, decoded.
+    /// The decoded response.
     pub(crate) fn response(&self, message: &[u8]) -> anyhow::Result<CheckResponse> {
         let response = self.check(message).context("the call waits or was declined")?;
         Ok(CheckResponse::decode(&*response)?)

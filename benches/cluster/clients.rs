@@ -73,7 +73,7 @@ pub(crate) async fn run(
 }
 
 impl Share<'_> {
-    /// So many callers, spread evenly over the streams.
+    /// Makes `count` callers, spread evenly over the streams.
     fn streamers(
         &self,
         requests: &Requests,

@@ -46,7 +46,7 @@ pub(crate) async fn connect(case: &Case) -> anyhow::Result<TcpStream> {
     Ok(stream)
 }
 
-/// So many requests, one after the other on one connection.
+/// Sends requests one after the other on one connection.
 pub(crate) async fn send_sequential(case: &Case, requests: u64) -> anyhow::Result<()> {
     let (mut stream, mut buffer) = (connect(case).await?, Vec::new());
     for _ in 0..requests {

@@ -32,16 +32,16 @@ type Prepare = fn(&TempDir, SocketAddr, ProxySetup) -> anyhow::Result<Vec<String
 /// A third-party proxy.
 pub(crate) struct OtherProxy {
     pub(crate) name: &'static str,
-    /// Where it is, or why it is skipped.
+    /// The binary's path, or the reason to skip this proxy.
     pub(crate) program: Result<PathBuf, String>,
-    /// The argument with which it says its version.
+    /// The argument that prints the version.
     pub(crate) version: &'static str,
     pub(crate) prepare: Prepare,
 }
 
 const ENVOY: Program = Program { name: "envoy", variable: "TOLLGATE_ENVOY" };
 
-/// All of them. nginx and HAProxy come from the distribution: the nginx that the tests install is
+/// nginx and HAProxy come from the distribution: the nginx that the tests install is
 /// built for size, and needs nearly twice the CPU time.
 pub(crate) fn all() -> [OtherProxy; 5] {
     let own = env::current_exe().ok();

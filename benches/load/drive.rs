@@ -112,7 +112,7 @@ impl ConnectionPool {
         callers::run(callers, Pace::ClosedLoop(work.length), work.time_max).await
     }
 
-    /// So many callers, spread evenly over the connections.
+    /// Makes `count` callers, spread evenly over the connections.
     pub(crate) fn callers(
         &self,
         bodies: &Arc<Bodies>,

@@ -23,7 +23,7 @@ pub(super) fn tollgate_limits() -> String {
     format!("limits:\n  hourly: {{by: [client], rate: {LIMIT}/h, algorithm: fixed_window}}\n")
 }
 
-/// The same for envoyproxy/ratelimit, which then gets the very same messages.
+/// The limit for envoyproxy/ratelimit, which then gets the very same messages.
 pub(super) fn ratelimit_limits() -> String {
     format!(
         "domain: tollgate
