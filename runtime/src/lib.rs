@@ -1,9 +1,10 @@
 //! Process infrastructure without decision logic: the real clock, TCP and Unix listeners, name
-//! resolution, the open-file limit, one current-thread runtime per core, cross-core wake-ups, time
-//! slicing, and drain.
+//! resolution, outbound connections, backoff, the open-file limit, one current-thread runtime per
+//! core, cross-core wake-ups, time slicing, and drain.
 
 pub mod boxed;
 pub mod clock;
+pub mod connect;
 pub mod connections;
 pub mod cores;
 pub mod dns;
@@ -13,7 +14,6 @@ pub mod events;
 pub mod fair_queue;
 pub mod files;
 pub mod io_timeout;
-pub mod keepalive;
 pub mod listen;
 pub mod log_throttle;
 mod owner;

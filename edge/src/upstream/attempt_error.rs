@@ -3,6 +3,8 @@
 use std::error::Error;
 use std::io;
 
+use tollgate_runtime::connect::error_chain;
+
 use super::UpstreamError;
 
 /// Characters of a cause that go into logs.
@@ -63,16 +65,5 @@ impl AttemptError {
 
 /// An error's source chain, each part once: `connection error: invalid peer certificate: …`.
 pub(crate) fn cause(error: &dyn Error) -> Box<str> {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(error) = source {
-        let inner = error.to_string();
-        if !text.contains(&inner) {
-            text.extend([": ", &inner]);
-        }
-        source = error.source();
-    }
-    let end = text.char_indices().nth(CAUSE_MAX).map_or(text.len(), |(end, _)| end);
-    text.truncate(end);
-    text.into()
+    error_chain(error).chars().take(CAUSE_MAX).collect()
 }

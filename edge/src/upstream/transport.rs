@@ -2,15 +2,13 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
 
 use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_util::either::Either;
-use tollgate_runtime::dns;
-use tollgate_runtime::keepalive::configure;
+use tollgate_runtime::connect;
+use tollgate_runtime::dns::{self, Name, OnNotFound};
 
 use super::endpoint::EndpointAddr;
 use super::service::UpstreamTls;
@@ -32,20 +30,16 @@ pub(super) async fn open(addr: &EndpointAddr, tls: Option<&UpstreamTls>) -> io::
         return server.accept().await;
     }
     let stream = match addr.address.parse::<SocketAddr>() {
-        Ok(address) => TcpStream::connect(address).await?,
+        Ok(address) => connect::to_addresses(&[address]).await?,
         // Discovery has no address for the name yet. Boxed, because that is rare.
         Err(_) => {
             let (host, port) = dns::split_host_port(&addr.address)?;
-            Box::pin(dns::connect(host, port)).await?
+            Box::pin(connect::to_name(&Name::shared(host), port, OnNotFound::Forget)).await?
         }
     };
-    configure(&stream)?;
     let Some(tls) = tls else { return Ok(Either::Left(stream)) };
-    let name = match &tls.name {
-        Some(name) => name.clone(),
-        None => ServerName::try_from(addr.host().to_owned()).map_err(io::Error::other)?,
-    };
-    let secured = TlsConnector::from(Arc::clone(&tls.config)).connect(name, stream).await?;
+    let name = tls.name.as_ref().map_or_else(|| addr.host().into(), ServerName::to_str);
+    let secured = connect::start_tls(&tls.config, &name, stream).await?;
     #[cfg(test)]
     let secured = Either::Left(secured);
     Ok(Either::Right(Box::new(secured)))

@@ -6,22 +6,13 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use tokio::net::TcpStream;
 use tokio::time::sleep;
 
 /// How long an attempt runs before the next one starts beside it (RFC 8305 §8).
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
-/// Returns the first connection that one of `addresses` accepts. The caller sets the timeout.
-///
-/// # Errors
-/// The last error, if every attempt fails.
-pub async fn connect_any(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
-    race(addresses, TcpStream::connect).await
-}
-
 /// Starts `connect` for each address in turn, and returns the first success.
-pub(super) async fn race<T, F: Future<Output = io::Result<T>>>(
+pub(crate) async fn race<T, F: Future<Output = io::Result<T>>>(
     addresses: &[SocketAddr],
     connect: impl Fn(SocketAddr) -> F,
 ) -> io::Result<T> {

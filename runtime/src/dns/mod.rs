@@ -1,4 +1,4 @@
-//! Name resolution and TCP connections for every client in the process.
+//! Name resolution for every client in the process.
 //!
 //! The system's resolver answers, so `/etc/hosts`, search domains and `nsswitch.conf` apply. This
 //! module adds what that resolver lacks: it keeps the last answer for outages (RFC 8767), and tries
@@ -10,19 +10,9 @@ mod system;
 
 use std::io;
 
-use tokio::net::TcpStream;
-
-pub use self::happy_eyeballs::connect_any;
+pub(crate) use self::happy_eyeballs::race;
 pub use self::name::{Name, OnNotFound};
 pub use self::system::LookupError;
-
-/// Connects to a host name or an IP address. The caller sets the timeout.
-///
-/// # Errors
-/// As [`Name::connect`].
-pub async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
-    Name::shared(host).connect(port, OnNotFound::Forget).await
-}
 
 /// Splits `HOST:PORT`, and removes the brackets of an IPv6 address.
 ///

@@ -13,11 +13,9 @@ use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::pki_types::ServerName;
-use tokio_util::either::Either;
 use tokio_util::task::AbortOnDropHandle;
 use tollgate_core::time::Clock;
+use tollgate_runtime::connect::Connector;
 
 use crate::response::{Accepted, BoxError, CollectorResponse, ExportError, RESPONSE_BYTES_MAX};
 use crate::target::Target;
@@ -135,18 +133,15 @@ impl Connection {
 async fn connect(target: &Target) -> Result<Connection, BoxError> {
     let host = target.uri.host().unwrap_or_default().trim_matches(['[', ']']);
     let port = target.uri.port_u16().unwrap_or(if target.is_tls() { 443 } else { 80 });
-    let tcp = tollgate_runtime::dns::connect(host, port).await?;
-    tcp.set_nodelay(true)?;
-    let stream = if target.is_tls() {
+    let mut connector = Connector::default();
+    if target.is_tls() {
         let mut config = Arc::unwrap_or_clone(target.tls.load()?);
         if !target.is_grpc {
             config.alpn_protocols = vec![b"http/1.1".to_vec()];
         }
-        let name = ServerName::try_from(host.to_owned())?;
-        Either::Right(Box::new(TlsConnector::from(Arc::new(config)).connect(name, tcp).await?))
-    } else {
-        Either::Left(tcp)
-    };
+        connector.tls = Some(Arc::new(config));
+    }
+    let stream = connector.connect(host, port).await?;
     // A connection's error shows in the call that it fails.
     let (sender, task) = if target.is_grpc {
         let (sender, task) = http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await?;

@@ -7,8 +7,8 @@ use http_body_util::{BodyExt as _, Empty, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::task::AbortOnDropHandle;
+use tollgate_runtime::connect::BoxIo;
 
 use super::{FetchError, FetchRequest, FetchResponse, Freshness};
 
@@ -16,11 +16,6 @@ use super::{FetchError, FetchRequest, FetchResponse, Freshness};
 const HEAD_BYTES_MAX: usize = 32 * 1024;
 /// A longer entity tag is not kept: it would be sent with each request.
 const ETAG_BYTES_MAX: usize = 256;
-
-/// A byte stream, with or without TLS.
-pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 /// Marks requests as absolute-form, for a forward proxy (RFC 9112 §3.2.2).
 #[derive(Clone, Debug)]
@@ -39,7 +34,7 @@ pub(super) struct Connection {
 impl Connection {
     /// Performs the HTTP/1.1 handshake.
     pub(super) async fn new(
-        stream: impl Stream + 'static,
+        stream: BoxIo,
         proxied: Option<ForwardProxy>,
     ) -> Result<Self, FetchError> {
         let (sender, connection) = http1::Builder::new()

@@ -11,13 +11,11 @@ use futures_util::future::{BoxFuture, Either, select};
 use http::Uri;
 use parking_lot::Mutex;
 use rustls::ClientConfig;
-use rustls::pki_types::ServerName;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
-use tollgate_runtime::dns::{self, Name};
+use tollgate_runtime::connect::{self, AddressPolicy, BoxIo, ConnectError};
+use tollgate_runtime::dns::Name;
 
-use super::connection::{Connection, ForwardProxy, Stream};
+use super::connection::{Connection, ForwardProxy};
 use super::proxy::{Proxies, ProxyVar, authority};
 use super::public_address::is_public;
 use super::{Fetch, FetchError, FetchRequest, FetchResponse, tunnel};
@@ -87,7 +85,7 @@ impl Resolve for SystemResolver {
 
 /// Fetches over HTTP/1.1. Connections are kept for as long as their servers keep them.
 pub struct HttpFetcher {
-    tls: TlsConnector,
+    tls: Arc<ClientConfig>,
     policy: FetchPolicy,
     resolver: Box<dyn Resolve>,
     proxies: Proxies,
@@ -128,7 +126,7 @@ impl HttpFetcher {
         let mut tls = tls.clone();
         tls.alpn_protocols = vec![b"http/1.1".to_vec()];
         Self {
-            tls: Arc::new(tls).into(),
+            tls: Arc::new(tls),
             policy,
             resolver: Box::new(resolver),
             proxies: Proxies::default(),
@@ -203,20 +201,14 @@ impl HttpFetcher {
 
     async fn open(&self, origin: &Origin) -> Result<Connection, FetchError> {
         let Origin { is_tls, host, port } = origin;
-        let (stream, proxied) = match self.proxies.find(*is_tls, host, *port) {
+        let (mut stream, proxied) = match self.proxies.find(*is_tls, host, *port) {
             Some(named) => self.connect_via_proxy(origin, named).await?,
-            None => {
-                let addresses = self.addresses(host, *port).await?;
-                (Box::new(self.connect(&addresses).await?) as Box<dyn Stream>, None)
-            }
+            None => (self.connect(&self.addresses(host, *port).await?).await?, None),
         };
-        if !is_tls {
-            return Connection::new(stream, proxied).await;
+        if *is_tls {
+            stream = Box::new(connect::start_tls(&self.tls, host, stream).await?);
         }
-        let name = ServerName::try_from(host.to_string()).map_err(|_| {
-            FetchError::Url("the URL's host is no name that a certificate can have")
-        })?;
-        Connection::new(self.tls.connect(name, stream).await.map_err(FetchError::Tls)?, None).await
+        Connection::new(stream, proxied).await
     }
 
     /// A stream to a server by way of a proxy: through a tunnel, or one that the proxy reads if
@@ -225,7 +217,7 @@ impl HttpFetcher {
         &self,
         origin: &Origin,
         ProxyVar { variable, proxy }: &ProxyVar,
-    ) -> Result<(Box<dyn Stream>, Option<ForwardProxy>), FetchError> {
+    ) -> Result<(BoxIo, Option<ForwardProxy>), FetchError> {
         let proxy = proxy.as_ref();
         let proxy =
             proxy.map_err(|reason| FetchError::Proxy { variable, reason: (*reason).to_owned() })?;
@@ -237,13 +229,16 @@ impl HttpFetcher {
         // The proxy's own address is not checked; it is usually private.
         let addresses = self.resolver.resolve(&proxy.host, proxy.port).await;
         let addresses = addresses.map_err(|error| failed(FetchError::Dns(error).to_string()))?;
-        let stream = self.connect(&addresses).await.map_err(|error| failed(error.to_string()))?;
-        let mut stream: Box<dyn Stream> = Box::new(stream);
+        let mut stream =
+            self.connect(&addresses).await.map_err(|error| failed(error.to_string()))?;
         if proxy.is_tls {
-            let name = ServerName::try_from(proxy.host.to_string());
-            let name = name.map_err(|_| failed("no certificate can have its name".to_owned()))?;
-            let tls = self.tls.connect(name, stream).await;
-            stream = Box::new(tls.map_err(|error| failed(FetchError::Tls(error).to_string()))?);
+            stream = match connect::start_tls(&self.tls, &proxy.host, stream).await {
+                Ok(secured) => Box::new(secured),
+                Err(ConnectError::ServerName(_)) => {
+                    return Err(failed("no certificate can have its name".to_owned()));
+                }
+                Err(error) => return Err(failed(FetchError::from(error).to_string())),
+            };
         }
         if !origin.is_tls {
             let credentials = proxy.credentials.clone();
@@ -255,12 +250,10 @@ impl HttpFetcher {
     }
 
     /// Connects to exactly the validated addresses; resolving again could return others.
-    async fn connect(&self, addresses: &[SocketAddr]) -> Result<TcpStream, FetchError> {
-        let connected =
-            timeout(self.hedge_delay * HEDGE_DIVISOR, dns::connect_any(addresses)).await;
-        connected
-            .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
-            .map_err(FetchError::Connect)
+    async fn connect(&self, addresses: &[SocketAddr]) -> Result<BoxIo, FetchError> {
+        let tcp = timeout(self.hedge_delay * HEDGE_DIVISOR, connect::to_addresses(addresses)).await;
+        let tcp = tcp.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+        Ok(Box::new(tcp.map_err(FetchError::Connect)?))
     }
 
     /// The addresses of a host that may be connected to; one at least.
@@ -269,14 +262,15 @@ impl HttpFetcher {
         host: &str,
         port: u16,
     ) -> Result<Vec<SocketAddr>, FetchError> {
-        let mut addresses = self.resolver.resolve(host, port).await.map_err(FetchError::Dns)?;
-        let Some(first) = addresses.first().map(SocketAddr::ip) else {
+        let addresses = self.resolver.resolve(host, port).await.map_err(FetchError::Dns)?;
+        if addresses.is_empty() {
             return Err(FetchError::Dns(io::ErrorKind::NotFound.into()));
-        };
-        if !self.policy.private_networks {
-            addresses.retain(|address| is_public(address.ip()));
         }
-        if addresses.is_empty() { Err(FetchError::Address(first)) } else { Ok(addresses) }
+        let policy = match self.policy.private_networks {
+            true => AddressPolicy::Any,
+            false => AddressPolicy::Only(is_public),
+        };
+        Ok(policy.filter(addresses)?)
     }
 }
 

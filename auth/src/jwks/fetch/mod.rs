@@ -17,6 +17,7 @@ use std::net::IpAddr;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::Uri;
+use tollgate_runtime::connect::ConnectError;
 
 pub use self::freshness::Freshness;
 pub use self::http_fetcher::{FetchPolicy, HttpFetcher, Resolve, SystemResolver};
@@ -109,6 +110,19 @@ pub enum FetchError {
     /// The fetched key set is unusable.
     #[error(transparent)]
     Keys(#[from] KeySetError),
+}
+
+impl From<ConnectError> for FetchError {
+    fn from(error: ConnectError) -> Self {
+        match error {
+            ConnectError::Forbidden(address) => Self::Address(address.ip()),
+            ConnectError::Tcp(error) => Self::Connect(error),
+            ConnectError::ServerName(_) => {
+                Self::Url("the URL's host is no name that a certificate can have")
+            }
+            ConnectError::Tls(error) => Self::Tls(error),
+        }
+    }
 }
 
 impl FetchError {

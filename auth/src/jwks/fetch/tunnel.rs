@@ -2,8 +2,7 @@
 
 use http::HeaderValue;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-
-use super::connection::Stream;
+use tollgate_runtime::connect::Io;
 
 /// Maximum size of the proxy's response head.
 const HEAD_BYTES_MAX: usize = 16 * 1024;
@@ -14,7 +13,7 @@ const HEAD_BYTES_MAX: usize = 16 * 1024;
 /// # Errors
 /// A description of the proxy's failure.
 pub(super) async fn open(
-    stream: &mut impl Stream,
+    stream: &mut impl Io,
     authority: &str,
     credentials: Option<&HeaderValue>,
 ) -> Result<(), String> {

@@ -11,13 +11,10 @@ use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
-use rustls::pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpStream, UnixStream};
-use tokio_rustls::TlsConnector;
+use tokio::net::UnixStream;
 use tollgate_admin_api::socket;
 use tollgate_listen::tls;
-use tollgate_runtime::dns::{self, Name};
+use tollgate_runtime::connect::{AddressPolicy, BoxIo, ConnectError, Connector};
 
 use super::connection::ConnectionConfig;
 use super::endpoint::Endpoint;
@@ -71,22 +68,27 @@ pub(super) async fn exchange(
     response.map_err(|_| TransportError::Timeout(EXCHANGE_MAX))?
 }
 
-trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
-
-async fn connect(config: &ConnectionConfig) -> Result<Box<dyn Stream>, TransportError> {
+async fn connect(config: &ConnectionConfig) -> Result<BoxIo, TransportError> {
     let (host, port) = match &config.endpoint {
         Endpoint::Socket(path) => return Ok(Box::new(connect_unix(path).await?)),
         Endpoint::Tcp { host, port, .. } => (host.as_str(), *port),
     };
-    let stream = connect_tcp(host, port, config.token.is_some() && config.tls.is_none()).await?;
-    let Some(tls) = &config.tls else { return Ok(Box::new(stream)) };
-    let name = ServerName::try_from(host.to_owned()).map_err(|_| {
-        TransportError::Handshake(format!("{host} is no name that a certificate has"))
-    })?;
-    let stream = TlsConnector::from(tls.clone()).connect(name, stream).await;
-    Ok(Box::new(stream.map_err(|error| classify(&error))?))
+    let policy = match (&config.token, &config.tls) {
+        // A token in cleartext must not leave this machine.
+        (Some(_), None) => AddressPolicy::Only(|ip| ip.to_canonical().is_loopback()),
+        _ => AddressPolicy::Any,
+    };
+    let connector = Connector { policy, tls: config.tls.clone(), server_name: None };
+    connector.connect(host, port).await.map_err(|error| match error {
+        ConnectError::Forbidden(address) => {
+            TransportError::Connect(io::Error::other(format!("{address} is not this machine")))
+        }
+        ConnectError::Tcp(error) => TransportError::Connect(error),
+        ConnectError::ServerName(_) => {
+            TransportError::Handshake(format!("{host} is no name that a certificate has"))
+        }
+        ConnectError::Tls(error) => classify(&error),
+    })
 }
 
 /// Connects to the socket at `path`, or to the abstract one of a node that can write no file.
@@ -103,24 +105,6 @@ async fn connect_unix(path: &Path) -> Result<UnixStream, TransportError> {
         }
         Err(_) => Err(failure),
     }
-}
-
-/// Connects to the first address that accepts; `loopback_only` skips remote ones.
-async fn connect_tcp(
-    host: &str,
-    port: u16,
-    loopback_only: bool,
-) -> Result<TcpStream, TransportError> {
-    let found = Name::shared(host).resolve(port).await;
-    let found = found.map_err(|error| TransportError::Connect(error.into()))?;
-    let (allowed, remote): (Vec<_>, Vec<_>) = found
-        .into_iter()
-        .partition(|address| !loopback_only || address.ip().to_canonical().is_loopback());
-    if let ([], [address, ..]) = (&*allowed, &*remote) {
-        let error = io::Error::other(format!("{address} is not this machine"));
-        return Err(TransportError::Connect(error));
-    }
-    dns::connect_any(&allowed).await.map_err(TransportError::Connect)
 }
 
 fn request(
@@ -142,7 +126,7 @@ fn request(
 }
 
 async fn send(
-    stream: Box<dyn Stream>,
+    stream: BoxIo,
     request: Request<Full<Bytes>>,
 ) -> Result<(StatusCode, Bytes), TransportError> {
     let handshake = http1::handshake(TokioIo::new(stream)).await;
