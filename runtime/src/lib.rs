@@ -2,6 +2,7 @@
 //! resolution, outbound connections, backoff, the open-file limit, one current-thread runtime per
 //! core, cross-core wake-ups, time slicing, and drain.
 
+pub mod backoff;
 pub mod boxed;
 pub mod clock;
 pub mod connect;

@@ -13,11 +13,12 @@ use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::time::{sleep, timeout};
 use tollgate_core::time::Clock;
+use tollgate_runtime::backoff;
 
 use super::attempt_error::cause;
 use super::endpoint::Endpoint;
 use super::service::Service;
-use super::{jitter, outlier_detection, transport};
+use super::{outlier_detection, transport};
 use crate::events::{self, log};
 use crate::grpc::grpc_status;
 use crate::protocol::Protocol;
@@ -104,7 +105,7 @@ async fn run_checks(service: &Service, clock: &dyn Clock) {
                 log!(events::UPSTREAM_HEALTH, service, endpoint, is_well = is_healthy, got);
             }
         }
-        sleep(jitter::around(check.interval)).await;
+        sleep(backoff::around(check.interval)).await;
     }
 }
 

@@ -20,7 +20,6 @@ mod health_check;
 mod http1;
 mod http2;
 mod in_flight;
-mod jitter;
 mod latency;
 mod load_balancer;
 mod maglev;

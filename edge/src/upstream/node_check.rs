@@ -15,8 +15,9 @@ use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 use tollgate_core::time::Clock;
 use tollgate_core::traffic::{NodeCheck, NodeState};
+use tollgate_runtime::backoff;
 
-use super::{Node, Service, jitter, transport};
+use super::{Node, Service, transport};
 use crate::events::{self, log};
 use crate::grpc::grpc_status;
 
@@ -85,7 +86,7 @@ impl Checker {
                 let (node, state) = (self.node.address(), state.name());
                 log!(events::NODE_HEALTH, node, state, error);
             }
-            sleep(jitter::around(pause)).await;
+            sleep(backoff::around(pause)).await;
         }
     }
 

@@ -10,6 +10,7 @@ use http_body::Body;
 use tokio::time::sleep;
 use tollgate_core::time::Monotonic;
 use tollgate_core::traffic::Outcome;
+use tollgate_runtime::backoff::{Backoff, jitter};
 
 use super::attempt_error::{AttemptError, Delivery};
 use super::attempt_log::AttemptLog;
@@ -20,8 +21,7 @@ use super::in_flight::InFlightGuard;
 use super::load_balancer::{Balance, Pick, PickContext, PickError};
 use super::timeouts::Deadlines;
 use super::{
-    Attempt, Call, RequestHead, Reuse, Upload, UpstreamBody, UpstreamError, Upstreams, jitter,
-    maglev,
+    Attempt, Call, RequestHead, Reuse, Upload, UpstreamBody, UpstreamError, Upstreams, maglev,
 };
 
 /// An attempt that got no response.
@@ -34,6 +34,10 @@ const UNPROCESSED_MAX: u32 = 10;
 /// A client idle this long when the upstream gives up was too slow; a full-speed sender's packets
 /// arrive closer together.
 const SLOW_CLIENT: Duration = Duration::from_millis(100);
+
+/// Counted in attempts, so the first retry waits for at most 25 ms.
+const BACKOFF: Backoff =
+    Backoff { first: Duration::from_micros(12_500), max: Duration::from_millis(200) };
 
 /// The retry state of one request.
 struct RetryState {
@@ -208,7 +212,7 @@ impl Upstreams {
             match next {
                 RetryAction::Stop => return Err(state.failures.last),
                 RetryAction::Retry => {}
-                RetryAction::Backoff => sleep(jitter::backoff(attempts.count)).await,
+                RetryAction::Backoff => sleep(retry_delay(attempts.count)).await,
             }
             started = self.clock.monotonic();
         }
@@ -314,5 +318,25 @@ impl Upstreams {
     pub(crate) fn next_random(&self) -> u64 {
         self.counter.set(self.counter.get().wrapping_add(1));
         maglev::hash(&self.counter.get().to_ne_bytes())
+    }
+}
+
+/// The delay after this many attempts, with full jitter.
+fn retry_delay(attempts: u32) -> Duration {
+    jitter(BACKOFF.delay(attempts), 0.0..1.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::HashSet;
+
+    use super::*;
+
+    #[test]
+    fn simultaneous_backoffs_fill_their_range() {
+        for (attempts, max) in [(1, 25), (2, 50), (4, 200), (10, 200)] {
+            let millis = (0..10_000).map(|_| retry_delay(attempts).as_millis());
+            assert_eq!(millis.collect::<HashSet<_>>(), (0..max).collect(), "{attempts} attempts");
+        }
     }
 }

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tollgate_core::time::{Clock, Monotonic};
+use tollgate_runtime::backoff::Backoff;
 
-/// Time between two dials of one connection, at least.
-pub(super) const BACKOFF_MIN: Duration = Duration::from_millis(50);
-
-/// Maximum backoff, which bounds how late a peer's return is noticed.
-pub(super) const BACKOFF_MAX: Duration = Duration::from_millis(250);
+/// The time between two dials of one connection. The maximum bounds how late a peer's return is
+/// noticed. There is no jitter, so that a simulation depends only on its seed.
+pub(super) const BACKOFF: Backoff =
+    Backoff { first: Duration::from_millis(50), max: Duration::from_millis(250) };
 
 /// Dial counters for all of a node's connections.
 #[derive(Debug, Default)]
@@ -34,7 +34,6 @@ pub(super) struct DialBackoff {
 #[derive(Default)]
 struct State {
     not_before: Monotonic,
-    wait: Duration,
     /// Dials since the last success.
     attempts: u32,
 }
@@ -52,17 +51,15 @@ impl DialBackoff {
         if now < state.not_before {
             return Err(io::Error::new(io::ErrorKind::HostUnreachable, "dialed a moment ago"));
         }
-        state.wait = (state.wait * 2).clamp(BACKOFF_MIN, BACKOFF_MAX);
         self.stats.dialed.fetch_add(1, Ordering::Relaxed);
-        state.not_before = now.plus(state.wait);
+        state.not_before = now.plus(BACKOFF.delay(state.attempts));
         state.attempts = state.attempts.wrapping_add(1);
         Ok(state.attempts)
     }
 
     /// Resets the backoff after a successful dial.
     pub(super) fn reset(&self) {
-        let mut state = self.state.lock();
-        (state.wait, state.attempts) = (Duration::ZERO, 0);
+        self.state.lock().attempts = 0;
     }
 }
 
@@ -89,14 +86,14 @@ mod tests {
         let clock = Arc::new(ManualClock::starting_at(Wall::default()));
         let backoff = DialBackoff::new(clock.clone(), Arc::default());
         for _ in 0..10 {
-            clock.advance(BACKOFF_MAX);
+            clock.advance(BACKOFF.max);
             backoff.try_acquire().unwrap();
         }
         backoff.reset();
-        clock.advance(BACKOFF_MAX);
+        clock.advance(BACKOFF.max);
         backoff.try_acquire().unwrap();
         backoff.try_acquire().unwrap_err();
-        clock.advance(BACKOFF_MIN);
+        clock.advance(BACKOFF.first);
         backoff.try_acquire().unwrap();
     }
 }

@@ -20,7 +20,7 @@ use tollgate_proto::peer::beat_response::Kind as ResponseKind;
 use tollgate_proto::peer::snapshot_request::Part;
 
 use super::append_stream::{RESPONSE_TIMEOUT, open_append_stream};
-use super::backoff::{BACKOFF_MAX, BACKOFF_MIN};
+use super::backoff::BACKOFF;
 use super::convert;
 use super::heartbeat_stream::HeartbeatStream;
 use super::log_probe::LogProbe;
@@ -253,8 +253,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     }
 
     fn backoff(&self) -> Option<Backoff> {
-        let longer = |wait: &std::time::Duration| Some((*wait * 2).min(BACKOFF_MAX));
-        Some(Backoff::new(std::iter::successors(Some(BACKOFF_MIN), longer)))
+        Some(Backoff::new((0..=u32::MAX).map(|retries| BACKOFF.delay(retries))))
     }
 }
 

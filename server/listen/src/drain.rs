@@ -5,6 +5,7 @@ use std::future::{Future, Pending, pending};
 use std::pin::{Pin, pin};
 use std::time::Duration;
 
+use tollgate_runtime::backoff;
 use tollgate_runtime::drain::DrainSignal;
 
 use crate::events::{self, log};
@@ -66,7 +67,8 @@ pub async fn until_drained<C, E, L>(
     let grace = pin!(tokio::time::sleep(NEW_CONNECTION_GRACE));
     let result = tokio::select! {
         result = connection.as_mut() => result,
-        () = either(after(age.max.map(jittered)), revoked) => {
+        // Jitter keeps connections that were opened together from ending together.
+        () = either(after(age.max.map(backoff::around)), revoked) => {
             shut_down(connection.as_mut());
             tokio::select! {
                 result = connection => result,
@@ -133,26 +135,5 @@ async fn after(time: Option<Duration>) {
     match time {
         Some(time) => tokio::time::sleep(time).await,
         None => pending().await,
-    }
-}
-
-/// Adds ±10% jitter, so that connections that were opened together do not end together.
-fn jittered(age: Duration) -> Duration {
-    // A failing RNG is harmless: the ages are merely equal.
-    let random = getrandom::u32().unwrap_or(u32::MAX / 2);
-    age.mul_f64(0.9 + 0.2 * f64::from(random) / f64::from(u32::MAX))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn age_jitter_is_within_ten_percent() {
-        let age = Duration::from_secs(1_000);
-        let all: Vec<_> = (0..100).map(|_| jittered(age)).collect();
-        let (least, most) = (Duration::from_secs(900), Duration::from_secs(1_100));
-        assert!(all.iter().all(|one| (least..=most).contains(one)), "{all:?}");
-        assert!(all.iter().any(|one| *one != all[0]));
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tollgate_core::time::{Clock, Monotonic};
+use tollgate_runtime::backoff::{Backoff, jitter};
 use tollgate_telemetry::metrics::count_exports;
 
 use crate::client::Client;
@@ -16,9 +17,8 @@ use crate::target::Target;
 /// Attempts for one message. Their pauses add up to about 24 s.
 const ATTEMPTS_MAX: u32 = 8;
 
-/// The mean pause before the first retry, which doubles up to the maximum.
-const BACKOFF_MIN: Duration = Duration::from_millis(250);
-const BACKOFF_MAX: Duration = Duration::from_secs(8);
+/// The mean pause before a retry.
+const BACKOFF: Backoff = Backoff { first: Duration::from_millis(250), max: Duration::from_secs(8) };
 
 /// The longest pause that a collector can request, so that one wrong header does not end the export.
 const THROTTLE_MAX: Duration = Duration::from_secs(15 * 60);
@@ -82,7 +82,7 @@ impl Channel {
             let Some(requested) = error.retry_after() else { return Err(error) };
             // Jitter keeps the throttled nodes from returning all at once.
             let requested = requested.min(THROTTLE_MAX);
-            self.throttled_until = now.plus(requested + jitter(requested / 20));
+            self.throttled_until = now.plus(jitter(requested, 1.0..1.05));
             let pause = backoff(attempt);
             attempt += 1;
             if is_last || attempt == ATTEMPTS_MAX || pause >= *budget {
@@ -124,13 +124,7 @@ impl Channel {
 
 /// The pause after the failure of attempt number `attempt`: exponential, give or take a quarter.
 fn backoff(attempt: u32) -> Duration {
-    let mean = (BACKOFF_MIN * 2_u32.pow(attempt)).min(BACKOFF_MAX);
-    mean * 3 / 4 + jitter(mean / 2)
-}
-
-/// A random duration up to `max`.
-fn jitter(max: Duration) -> Duration {
-    max.mul_f64(f64::from(getrandom::u32().unwrap_or_default()) / f64::from(u32::MAX))
+    jitter(BACKOFF.delay(attempt), 0.75..1.25)
 }
 
 #[cfg(test)]

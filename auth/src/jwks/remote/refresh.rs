@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 use aws_lc_rs::digest::{SHA256, digest};
-use aws_lc_rs::rand;
 use http::Uri;
 use serde::Deserialize;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tollgate_runtime::backoff::{Backoff, around};
 
 use super::super::fetch::{Fetch, FetchError, FetchRequest, FetchResponse, Freshness};
 use super::super::{KeyOrigin, KeySet};
@@ -174,7 +174,7 @@ impl RefreshTask {
     fn refresh_delay(&mut self, fresh_for: Duration) -> Duration {
         telemetry::record_success(&self.settings.provider, self.failures);
         self.failures = 0;
-        fresh_for.mul_f64(0.8 * jitter()).max(self.settings.min_refetch)
+        around(fresh_for.mul_f64(0.8)).max(self.settings.min_refetch)
     }
 
     /// Exponential backoff, capped at `refresh`, or at `min_refetch` while there are no keys.
@@ -184,21 +184,11 @@ impl RefreshTask {
         let has_keys = cached
             .as_ref()
             .is_some_and(|last| clock::now() < last.expires_at && !last.keys.keys().is_empty());
-        let (first, longest) =
+        let (first, max) =
             if has_keys { (min_refetch, refresh) } else { (FIRST_RETRY, min_refetch) };
-        let doubled = first.saturating_mul(1 << self.failures.min(16)).min(longest);
-        let wait = doubled.mul_f64(jitter()).max(first);
+        let wait = around(Backoff { first, max }.delay(self.failures)).max(first);
         self.failures = self.failures.saturating_add(1);
         telemetry::record_failure(&self.settings.provider, error, self.failures, wait);
         wait
-    }
-}
-
-/// From 0.9 to 1.1.
-fn jitter() -> f64 {
-    let mut byte = [0];
-    match rand::fill(&mut byte) {
-        Ok(()) => 0.9 + 0.2 * f64::from(byte[0]) / 255.0,
-        Err(_) => 1.0,
     }
 }
