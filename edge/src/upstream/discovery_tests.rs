@@ -3,6 +3,8 @@
 use std::sync::mpsc;
 
 use parking_lot::Mutex;
+use tokio::time::timeout;
+use tollgate_runtime::dns::LookupError;
 
 use super::*;
 
