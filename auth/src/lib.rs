@@ -14,6 +14,7 @@ mod cookies;
 mod credential;
 mod denial;
 pub mod events;
+mod http;
 mod identity;
 mod issuer;
 pub mod jwks;

@@ -4,6 +4,7 @@
 //! public key never serves as a secret, nor a secret as a public key.
 
 mod fetch;
+mod freshness;
 mod jwk;
 mod key;
 mod material;
@@ -17,12 +18,11 @@ mod source;
 #[cfg(test)]
 pub(crate) mod testing;
 
-pub use self::fetch::{
-    Fetch, FetchError, FetchPolicy, FetchRequest, FetchResponse, Freshness, HttpFetcher, Proxies,
-    Resolve, SystemResolver,
-};
+pub use self::fetch::{Fetch, FetchRequest, FetchResponse};
+pub use self::freshness::Freshness;
 pub use self::key::{Key, Thumbprint};
 pub use self::material::KeyError;
 pub use self::remote::{JwksLocation, RefreshTask, RemoteKeys, Settings, log_skipped_key};
 pub use self::set::{Bounds, Candidates, KeyOrigin, KeySet, KeySetError, SkippedKey};
 pub use self::source::{KeyStore, StaticKeys};
+pub use crate::http::{FetchError, FetchPolicy, HttpFetcher, Proxies};

@@ -24,9 +24,8 @@ use tokio::time::{Instant, timeout};
 use self::negative_cache::NegativeCache;
 pub use self::refresh::RefreshTask;
 pub use self::telemetry::log_skipped_key;
-use super::fetch::{Fetch, FetchError};
 use super::jwk::KID_BYTES_MAX;
-use super::{Bounds, KeySet, KeyStore};
+use super::{Bounds, Fetch, FetchError, KeySet, KeyStore};
 use crate::reasons;
 use crate::{Issuer, Unavailable};
 

@@ -11,8 +11,8 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tollgate_runtime::backoff::{Backoff, around};
 
-use super::super::fetch::{Fetch, FetchError, FetchRequest, FetchResponse, Freshness};
-use super::super::{KeyOrigin, KeySet};
+use super::super::fetch::{Fetch, FetchRequest, FetchResponse, RefreshError};
+use super::super::{FetchError, Freshness, KeyOrigin, KeySet};
 use super::{CachedKeys, FetchStatus, JwksLocation, Settings, clock, telemetry};
 use crate::Issuer;
 
@@ -61,7 +61,7 @@ impl RefreshTask {
         loop {
             let started = clock::now();
             let fetched = timeout(self.settings.timeout, self.fetch(is_urgent)).await;
-            let result = match fetched.unwrap_or(Err(FetchError::Timeout)) {
+            let result = match fetched.unwrap_or(Err(RefreshError::Timeout)) {
                 Ok((url, response)) => self.publish(started, url, response),
                 Err(error) => Err(error),
             };
@@ -87,7 +87,7 @@ impl RefreshTask {
     }
 
     /// Fetches the set. Skips discovery if a request is waiting.
-    async fn fetch(&self, is_urgent: bool) -> Result<(Uri, FetchResponse), FetchError> {
+    async fn fetch(&self, is_urgent: bool) -> Result<(Uri, FetchResponse), RefreshError> {
         let url = match (&self.settings.source, &self.document) {
             (JwksLocation::Url(url), _) => url.clone(),
             (JwksLocation::Issuer { .. }, Some(document)) if is_urgent => document.url.clone(),
@@ -104,7 +104,7 @@ impl RefreshTask {
 
     /// Discovers the JWKS URL. The document must name the configured issuer or cover all tenants,
     /// or one issuer could supply another's keys (OpenID Connect Discovery 1.0 §4.3).
-    async fn discover(&self, issuer: &Issuer, discovery: &Uri) -> Result<Uri, FetchError> {
+    async fn discover(&self, issuer: &Issuer, discovery: &Uri) -> Result<Uri, RefreshError> {
         #[derive(Deserialize)]
         struct Metadata {
             issuer: String,
@@ -114,16 +114,17 @@ impl RefreshTask {
         let request =
             FetchRequest { url: discovery, etag: None, bytes_max: self.settings.bounds.bytes };
         let body = self.fetch.get(request).await?.body.unwrap_or_default();
-        let metadata: Metadata = serde_json::from_slice(&body)
-            .map_err(|_| FetchError::Discovery("is no JSON object with `issuer` and `jwks_uri`"))?;
+        let metadata: Metadata = serde_json::from_slice(&body).map_err(|_| {
+            RefreshError::Discovery("is no JSON object with `issuer` and `jwks_uri`")
+        })?;
         if !issuer.is_covered_by(&Issuer::new(&metadata.issuer)) {
             let found = metadata.issuer.chars().take(ISSUER_CHARS_MAX).collect::<String>().into();
-            return Err(FetchError::IssuerMismatch { found, expected: issuer.as_str().into() });
+            return Err(RefreshError::IssuerMismatch { found, expected: issuer.as_str().into() });
         }
         metadata
             .jwks_uri
             .parse()
-            .map_err(|_| FetchError::Discovery("has a `jwks_uri` that is no URL"))
+            .map_err(|_| RefreshError::Discovery("has a `jwks_uri` that is no URL"))
     }
 
     /// Publishes a valid response; returns how long it is fresh.
@@ -132,7 +133,7 @@ impl RefreshTask {
         started: Instant,
         url: Uri,
         response: FetchResponse,
-    ) -> Result<Duration, FetchError> {
+    ) -> Result<Duration, RefreshError> {
         let FetchResponse { body, etag, freshness } = response;
         let digest = body.as_ref().map(|body| Box::from(digest(&SHA256, body).as_ref()));
         let is_unchanged =
@@ -142,7 +143,7 @@ impl RefreshTask {
             (Some(last), _) if self.document.as_ref().is_some_and(is_unchanged) => {
                 Arc::clone(&last.keys)
             }
-            (_, None) => return Err(FetchError::Status(304)),
+            (_, None) => return Err(FetchError::Status(304).into()),
             (_, Some(body)) => {
                 let keys = KeySet::parse_within(&body, KeyOrigin::Fetched, self.settings.bounds)?;
                 telemetry::record_change(&self.settings.provider, &keys, &mut self.logged);
@@ -178,7 +179,7 @@ impl RefreshTask {
     }
 
     /// Exponential backoff, capped at `refresh`, or at `min_refetch` while there are no keys.
-    fn retry_delay(&mut self, error: &FetchError) -> Duration {
+    fn retry_delay(&mut self, error: &RefreshError) -> Duration {
         let Settings { refresh, min_refetch, .. } = self.settings;
         let cached = self.cached.load();
         let has_keys = cached

@@ -5,8 +5,8 @@ use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
-use super::super::fetch::{FetchRequest, FetchResponse, Freshness};
 use super::super::testing::jwks;
+use super::super::{FetchRequest, FetchResponse, Freshness};
 use super::*;
 use crate::reasons;
 

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use metrics::{Counter, counter, gauge};
 
-use super::super::{FetchError, KeyError, KeySet, SkippedKey};
+use super::super::fetch::RefreshError;
+use super::super::{KeyError, KeySet, SkippedKey};
 use crate::events::{self, log};
 
 const FETCHES: &str = "tollgate_auth_keys_fetches_total";
@@ -71,7 +72,7 @@ pub(super) fn record_success(provider: &Arc<str>, failures: u32) {
 /// Records a failed fetch. Consecutive failures are logged ever more rarely.
 pub(super) fn record_failure(
     provider: &Arc<str>,
-    failure: &FetchError,
+    failure: &RefreshError,
     failures: u32,
     wait: Duration,
 ) {

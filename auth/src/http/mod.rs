@@ -1,10 +1,11 @@
-//! Fetching of JWKS and discovery documents.
+//! The HTTP client for identity providers, whose URLs and responses are not trusted.
+//!
+//! It restricts destinations, uses the environment's proxies, and bounds each response.
 
 mod connection;
-mod freshness;
-mod http_fetcher;
+mod fetcher;
 #[cfg(test)]
-mod http_fetcher_tests;
+mod fetcher_tests;
 mod proxy;
 #[cfg(test)]
 mod proxy_tests;
@@ -14,48 +15,12 @@ mod tunnel;
 use std::io;
 use std::net::IpAddr;
 
-use bytes::Bytes;
-use futures_util::future::BoxFuture;
-use http::Uri;
 use tollgate_runtime::connect::ConnectError;
 
-pub use self::freshness::Freshness;
-pub use self::http_fetcher::{FetchPolicy, HttpFetcher, Resolve, SystemResolver};
+pub use self::fetcher::{FetchPolicy, HttpFetcher};
 pub use self::proxy::Proxies;
-use super::KeySetError;
 
-/// Fetches documents. A trait so that tests can count calls and fake responses.
-pub trait Fetch: Send + Sync {
-    /// Fetches one document, once. The caller applies the timeout.
-    fn get<'a>(
-        &'a self,
-        request: FetchRequest<'a>,
-    ) -> BoxFuture<'a, Result<FetchResponse, FetchError>>;
-}
-
-/// A request for a document.
-#[derive(Clone, Copy, Debug)]
-pub struct FetchRequest<'a> {
-    /// Where it is.
-    pub url: &'a Uri,
-    /// The entity tag of the cached document (RFC 9110 §13.1.2).
-    pub etag: Option<&'a str>,
-    /// Maximum body size.
-    pub bytes_max: usize,
-}
-
-/// The response to a fetch.
-#[derive(Clone, Debug)]
-pub struct FetchResponse {
-    /// The document; `None` if it is still the one of [`FetchRequest::etag`].
-    pub body: Option<Bytes>,
-    /// Its entity tag.
-    pub etag: Option<Box<str>>,
-    /// The response's cache headers.
-    pub freshness: Freshness,
-}
-
-/// Why fetching a key set failed.
+/// Why a request got no usable response.
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
     /// The URL is not permitted.
@@ -93,23 +58,12 @@ pub enum FetchError {
     /// Unrequested compression, which could be a decompression bomb.
     #[error("the document is compressed")]
     Encoded,
-    /// The overall timeout elapsed.
-    #[error("it took too long")]
-    Timeout,
-    /// The discovery document is invalid.
-    #[error("the issuer's configuration {0}")]
-    Discovery(&'static str),
-    /// The discovery document names another issuer.
-    #[error("the issuer's configuration is of {found:?}, and `issuer` is {expected:?}")]
-    IssuerMismatch {
-        /// The issuer in the document.
-        found: Box<str>,
-        /// As it is configured.
-        expected: Box<str>,
-    },
-    /// The fetched key set is unusable.
-    #[error(transparent)]
-    Keys(#[from] KeySetError),
+}
+
+impl From<http::Error> for FetchError {
+    fn from(_: http::Error) -> Self {
+        Self::Url("the URL cannot be sent")
+    }
 }
 
 impl From<ConnectError> for FetchError {
@@ -139,9 +93,6 @@ impl FetchError {
             Self::Status(_) => "status",
             Self::TooLarge(_) => "large",
             Self::Encoded => "encoded",
-            Self::Timeout => "late",
-            Self::Discovery(_) | Self::IssuerMismatch { .. } => "discovery",
-            Self::Keys(_) => "keys",
         }
     }
 }

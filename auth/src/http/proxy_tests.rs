@@ -8,8 +8,9 @@ use tokio::io::{AsyncWriteExt as _, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-use super::http_fetcher_tests::{FakeResolver, Server, client_config, head, ok};
+use super::fetcher_tests::{FakeResolver, Server, client_config, head, ok};
 use super::*;
+use crate::jwks::{Fetch as _, FetchRequest};
 
 /// Variables of an environment.
 fn proxies(set: &[(&str, &str)]) -> Proxies {

@@ -1,4 +1,4 @@
-//! Fetches documents from external servers over HTTP, without following redirects.
+//! Sends requests to external servers, without following redirects.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -6,9 +6,10 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, Either, select};
-use http::Uri;
+use http::{Request, Response, Uri};
 use parking_lot::Mutex;
 use rustls::ClientConfig;
 use tokio::time::timeout;
@@ -18,7 +19,7 @@ use tollgate_runtime::dns::Name;
 use super::connection::{Connection, ForwardProxy};
 use super::proxy::{Proxies, ProxyVar, authority};
 use super::public_address::is_public;
-use super::{Fetch, FetchError, FetchRequest, FetchResponse, tunnel};
+use super::{FetchError, tunnel};
 
 /// Minimum wait for a pooled connection before a new one is tried beside it.
 const HEDGE_DELAY_MIN: Duration = Duration::from_millis(500);
@@ -60,7 +61,7 @@ impl FetchPolicy {
 }
 
 /// A DNS resolver.
-pub trait Resolve: Send + Sync {
+pub(super) trait Resolve: Send + Sync {
     /// The addresses of a name, or the one that `host` is.
     fn resolve<'a>(
         &'a self,
@@ -70,8 +71,7 @@ pub trait Resolve: Send + Sync {
 }
 
 /// The operating system's resolver, with the last known addresses during an outage.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct SystemResolver;
+struct SystemResolver;
 
 impl Resolve for SystemResolver {
     fn resolve<'a>(
@@ -118,7 +118,7 @@ impl HttpFetcher {
     }
 
     /// Likewise, with a resolver of your own.
-    pub fn with_resolver(
+    pub(super) fn with_resolver(
         tls: &ClientConfig,
         policy: FetchPolicy,
         resolver: impl Resolve + 'static,
@@ -145,46 +145,47 @@ impl HttpFetcher {
         Self { hedge_delay: (timeout / HEDGE_DIVISOR).max(HEDGE_DELAY_MIN), ..self }
     }
 
-    async fn fetch(&self, request: FetchRequest<'_>) -> Result<FetchResponse, FetchError> {
-        self.policy.permits(request.url)?;
-        let origin = Origin::from_url(request.url);
+    /// Sends a request to its absolute URL, and reads at most `bytes_max` of the response's body.
+    /// Only 200 is a success, and 304 for a conditional request. The caller applies the timeout.
+    ///
+    /// The request must be safe to repeat: it is resent if a pooled connection fails or stalls.
+    pub(crate) async fn send(
+        &self,
+        request: &Request<Bytes>,
+        bytes_max: usize,
+    ) -> Result<Response<Bytes>, FetchError> {
+        self.policy.permits(request.uri())?;
+        let origin = Origin::from_url(request.uri());
+        let fresh =
+            async { self.send_on(&origin, self.open(&origin).await?, request, bytes_max).await };
         let Some(conn) = self.take_pooled(&origin) else {
-            return self.fetch_fresh(&origin, request).await;
+            return fresh.await;
         };
-        let mut pooled = pin!(self.fetch_on(&origin, conn, request));
+        let mut pooled = pin!(self.send_on(&origin, conn, request, bytes_max));
         match timeout(self.hedge_delay, pooled.as_mut()).await {
             // The server just closed the pooled connection.
-            Ok(Err(FetchError::Http(_))) => return self.fetch_fresh(&origin, request).await,
+            Ok(Err(FetchError::Http(_))) => return fresh.await,
             Ok(response) => return response,
             Err(_) => {}
         }
         // The server is slow or a middlebox dropped the connection. Hedge with a new connection:
         // the first good response wins, and a failure of the new one does not end the wait.
-        match select(pooled, pin!(self.fetch_fresh(&origin, request))).await {
+        match select(pooled, pin!(fresh)).await {
             Either::Left((Err(FetchError::Http(_)), fresh)) => fresh.await,
             Either::Right((Err(_), pooled)) => pooled.await,
             Either::Left((response, _)) | Either::Right((response, _)) => response,
         }
     }
 
-    /// One request over a new connection.
-    async fn fetch_fresh(
-        &self,
-        origin: &Origin,
-        request: FetchRequest<'_>,
-    ) -> Result<FetchResponse, FetchError> {
-        let conn = self.open(origin).await?;
-        self.fetch_on(origin, conn, request).await
-    }
-
     /// Sends one request and pools the connection if the response was fully read.
-    async fn fetch_on(
+    async fn send_on(
         &self,
         origin: &Origin,
         mut conn: Connection,
-        request: FetchRequest<'_>,
-    ) -> Result<FetchResponse, FetchError> {
-        let response = conn.get(request).await?;
+        request: &Request<Bytes>,
+        bytes_max: usize,
+    ) -> Result<Response<Bytes>, FetchError> {
+        let response = conn.send(request, bytes_max).await?;
         let mut pooled = self.pooled.lock();
         pooled.truncate(POOLED_MAX - 1);
         pooled.insert(0, (origin.clone(), conn));
@@ -274,15 +275,6 @@ impl HttpFetcher {
     }
 }
 
-impl Fetch for HttpFetcher {
-    fn get<'a>(
-        &'a self,
-        request: FetchRequest<'a>,
-    ) -> BoxFuture<'a, Result<FetchResponse, FetchError>> {
-        self.fetch(request).boxed()
-    }
-}
-
 /// Refuses private address literals. Only the proxy resolves names, so those are its
 /// responsibility.
 fn refuse_private(host: &str) -> Result<(), FetchError> {
@@ -305,8 +297,9 @@ mod tests {
     use tokio::io::AsyncWriteExt as _;
     use tokio::net::TcpListener;
 
-    use super::super::http_fetcher_tests::{FakeResolver, client_config, head, ok};
+    use super::super::fetcher_tests::{FakeResolver, client_config, head, ok};
     use super::*;
+    use crate::jwks::{Fetch as _, FetchRequest};
 
     /// Responds once, then again only after a failed request on another connection.
     async fn respond_late(listener: TcpListener, is_busy: bool) {

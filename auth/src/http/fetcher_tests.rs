@@ -18,9 +18,12 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
+use super::fetcher::Resolve;
 use super::*;
 use crate::jwks::testing::jwks;
-use crate::jwks::{JwksLocation, KeyStore as _, RemoteKeys, Settings};
+use crate::jwks::{
+    Fetch as _, FetchRequest, FetchResponse, JwksLocation, KeyStore as _, RemoteKeys, Settings,
+};
 
 /// A local server that always sends the same response and keeps connections open.
 pub(super) struct Server {
@@ -181,6 +184,30 @@ async fn fetch_verifies_the_server_certificate() {
 
     let server = Server::start("HTTP/1.1 304 Not Modified\r\n\r\n", true).await;
     assert_eq!(server.get("https://idp.test/keys").await.unwrap().body, None);
+}
+
+#[tokio::test]
+async fn request_keeps_method_headers_and_body() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let resolver = FakeResolver::always(listener.local_addr().unwrap());
+    let policy = FetchPolicy { private_networks: true, insecure_http: true };
+    let fetcher = HttpFetcher::with_resolver(&client_config(None), policy, resolver);
+    let request = http::Request::post("http://idp.test/introspect").header("x-a", "b");
+    let request = request.body("token=t".into()).unwrap();
+    let server = async {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        let mut received = String::new();
+        while !received.ends_with("\r\n\r\ntoken=t") {
+            received.push(stream.read_u8().await.unwrap().into());
+        }
+        stream.write_all(ok("", "{}").as_bytes()).await.unwrap();
+        received
+    };
+    let both = futures_util::future::join(fetcher.send(&request, 2), server);
+    let (response, received) = tokio::time::timeout(Duration::from_secs(30), both).await.unwrap();
+    assert_eq!(response.unwrap().body(), "{}");
+    assert!(received.starts_with("POST /introspect HTTP/1.1\r\nhost: idp.test\r\n"), "{received}");
+    assert!(received.contains("x-a: b\r\n") && received.contains("content-length: 7\r\n"));
 }
 
 #[tokio::test]
