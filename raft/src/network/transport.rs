@@ -10,10 +10,12 @@ use std::{fmt, io};
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Sleep;
+use tollgate_runtime::connect;
+pub use tollgate_runtime::connect::{BoxIo, Io};
 use tollgate_runtime::dns::{self, Name, OnNotFound};
 use tonic::transport::server::Connected;
 
@@ -32,14 +34,6 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// Wait after an error of the listener that another connection cannot help (no descriptors).
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-
-/// A bidirectional byte stream.
-pub trait Io: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Io for T {}
-
-/// A connection.
-pub type BoxIo = Box<dyn Io>;
 
 /// A stream of inbound connections.
 pub type Incoming = BoxStream<'static, io::Result<Accepted>>;
@@ -119,14 +113,14 @@ pub fn incoming_with(
 async fn connect(target: &Target) -> io::Result<TcpStream> {
     let (host, port) = dns::split_host_port(&target.address)?;
     if let Some(ip) = target.ip {
-        return TcpStream::connect((ip, port)).await.map(with_nodelay);
+        return connect::to_addresses(&[(ip, port).into()]).await;
     }
     let name = Name::shared(host);
     if name.addresses(port, OnNotFound::Keep).is_err() {
         drop(tokio::time::timeout(LOOKUP_TIMEOUT, name.lookup()).await);
         name.addresses(port, OnNotFound::Keep)?;
     }
-    name.connect(port, OnNotFound::Keep).await.map(with_nodelay)
+    connect::to_name(&name, port, OnNotFound::Keep).await
 }
 
 async fn accept(listener: &TcpListener) -> io::Result<(TcpStream, SocketAddr)> {
@@ -142,7 +136,7 @@ fn with_nodelay(stream: TcpStream) -> TcpStream {
 
 /// An accepted connection: counted, and closed unless it authenticates.
 pub(super) struct PeerConnection {
-    io: BoxIo,
+    stream: BoxIo,
     info: ConnectionInfo,
     /// Cleared on authentication.
     auth_deadline: Option<Pin<Box<Sleep>>>,
@@ -176,7 +170,7 @@ pub(super) fn bounded(
             let permit = Arc::clone(&permits).try_acquire_owned().ok();
             let accepted = match (accepted, permit) {
                 (Ok(Accepted { io, source }), Some(permit)) => Some(Ok(PeerConnection {
-                    io,
+                    stream: io,
                     info: ConnectionInfo { source, is_authenticated: Arc::default() },
                     auth_deadline: Some(Box::pin(tokio::time::sleep(AUTH_TIMEOUT))),
                     refusals: Some(Arc::clone(&refusals)),
@@ -242,39 +236,11 @@ impl AsyncRead for PeerConnection {
         if let Poll::Ready(error) = self.poll_auth_timeout(cx) {
             return Poll::Ready(Err(error));
         }
-        Pin::new(&mut self.io).poll_read(cx, buf)
+        Pin::new(&mut self.stream).poll_read(cx, buf)
     }
 }
 
-impl AsyncWrite for PeerConnection {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.io).poll_write(cx, buf)
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.io).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.io).poll_shutdown(cx)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bufs: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.io).poll_write_vectored(cx, bufs)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.io.is_write_vectored()
-    }
-}
+tollgate_runtime::write_through!([] PeerConnection);
 
 #[cfg(test)]
 mod tests {

@@ -143,7 +143,7 @@ impl Name {
     ///
     /// # Errors
     /// `NotFound` if the name has no address, or else why no address accepted a connection.
-    pub async fn connect(
+    pub(crate) async fn connect(
         self: &Arc<Self>,
         port: u16,
         on_not_found: OnNotFound,

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::MissedTickBehavior;
+use tollgate_runtime::backoff::Backoff;
 use tollgate_runtime::dns::Name;
 
 use super::Statsd;
@@ -91,10 +92,9 @@ impl Exporter {
 
     /// Exponential backoff: one tick, doubled per consecutive failure.
     fn ticks_to_wait(&self) -> u32 {
-        let pause =
-            self.settings.flush_interval.saturating_mul(2_u32.saturating_pow(self.failures));
-        let most = BACKOFF_MAX.max(self.settings.flush_interval);
-        let ticks = pause.min(most).as_nanos() / self.settings.flush_interval.as_nanos().max(1);
+        let first = self.settings.flush_interval;
+        let pause = Backoff { first, max: BACKOFF_MAX.max(first) }.delay(self.failures);
+        let ticks = pause.as_nanos() / first.as_nanos().max(1);
         u32::try_from(ticks).unwrap_or(u32::MAX).max(1)
     }
 

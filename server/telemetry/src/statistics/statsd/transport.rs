@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
+use tollgate_runtime::connect;
 use tollgate_runtime::dns::{Name, OnNotFound};
 
 use super::{Protocol, Statsd};
@@ -63,7 +64,7 @@ impl Transport {
         let opening = async {
             Ok(match settings.protocol {
                 Protocol::StatsdTcp => {
-                    Self::Tcp(name.connect(settings.port, OnNotFound::Forget).await?)
+                    Self::Tcp(connect::to_name(name, settings.port, OnNotFound::Forget).await?)
                 }
                 Protocol::StatsdUdp | Protocol::Dogstatsd => {
                     let addresses = name.resolve(settings.port).await?;
