@@ -12,11 +12,11 @@ use std::task::{Context, Poll, ready};
 use ::metrics::Counter;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use rustls::pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, ReadBuf};
 use tollgate_listen::tls::{self, TlsAcceptor};
 use tollgate_raft::network::{BoxIo, Dial, Target, TcpDial};
 use tollgate_runtime::log_throttle::LogThrottle;
+use tollgate_runtime::{connect, dns};
 use tollgate_telemetry::metrics;
 
 use super::LISTENER;
@@ -48,29 +48,23 @@ impl PeerDialer {
 
 impl Dial for PeerDialer {
     fn dial(&self, target: Target) -> BoxFuture<'static, io::Result<BoxIo>> {
-        let (connector, failures) = (self.acceptor.connector(), Arc::clone(&self.failures));
+        let (config, failures) = (self.acceptor.client_config(), Arc::clone(&self.failures));
         Box::pin(async move {
             let address = target.address.clone();
             let stream = TcpDial.dial(target).await?;
-            let io = match connector {
+            let stream = match config {
                 None => stream,
-                Some(connector) => {
-                    let handshake = async { connector.connect(host(&address)?, stream).await };
+                Some(config) => {
+                    let (host, _) = dns::split_host_port(&address)?;
+                    let handshake = connect::start_tls(&config, host, stream).await;
                     let handshake =
-                        handshake.await.map_err(|error| failures.report(&address, error));
+                        handshake.map_err(|error| failures.report(&address, error.into()));
                     Box::new(handshake?) as BoxIo
                 }
             };
-            Ok(Box::new(PeerStream { io, pending: Some((address, failures)) }) as BoxIo)
+            Ok(Box::new(PeerStream { stream, pending: Some((address, failures)) }) as BoxIo)
         })
     }
-}
-
-/// The name that the peer's certificate must have.
-fn host(address: &str) -> io::Result<ServerName<'static>> {
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-    let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
-    ServerName::try_from(host).map_err(io::Error::other)
 }
 
 /// Peers whose last handshake failed.
@@ -99,7 +93,7 @@ impl HandshakeFailures {
 
 /// A peer connection whose first response is inspected.
 struct PeerStream {
-    io: BoxIo,
+    stream: BoxIo,
     /// Set until the first read.
     pending: Option<(String, Arc<HandshakeFailures>)>,
 }
@@ -132,38 +126,10 @@ impl AsyncRead for PeerStream {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
-        let read = ready!(Pin::new(&mut self.io).poll_read(cx, buffer));
+        let read = ready!(Pin::new(&mut self.stream).poll_read(cx, buffer));
         let first = buffer.filled().get(before).copied();
         Poll::Ready(self.check_first_read(read, first))
     }
 }
 
-impl AsyncWrite for PeerStream {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.io).poll_write(cx, bytes)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        parts: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.io).poll_write_vectored(cx, parts)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.io.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.io).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.io).poll_shutdown(cx)
-    }
-}
+tollgate_runtime::write_through!([] PeerStream);

@@ -12,7 +12,6 @@ use ::metrics::Counter;
 use arc_swap::ArcSwap;
 use rustls::{DEFAULT_VERSIONS, SupportedProtocolVersion, version};
 use tokio::io::{AsyncBufRead as _, AsyncRead, AsyncWrite, ReadBuf};
-use tokio_rustls::TlsConnector;
 use tokio_rustls::server::TlsStream;
 use tollgate_core::time::Clock;
 use tollgate_runtime::log_throttle::LogThrottle;
@@ -131,9 +130,9 @@ impl TlsAcceptor {
     }
 
     /// A connector to other nodes that presents the current certificate; `None` for plaintext.
-    pub fn connector(&self) -> Option<TlsConnector> {
+    pub fn client_config(&self) -> Option<Arc<rustls::ClientConfig>> {
         let current = self.0.as_ref()?.current.load();
-        current.client_config.clone().map(TlsConnector::from)
+        current.client_config.clone()
     }
 
     /// Accepts a connection; `None` if the handshake fails.
