@@ -9,9 +9,9 @@ use http::{HeaderMap, HeaderName, HeaderValue, Response};
 use tollgate_core::name_set::NameSet;
 use tollgate_core::path::NormalizedPath;
 
-use crate::RouteTable;
 use crate::request_trace::RequestTrace;
 use crate::upstream::Caller;
+use crate::{Route, RouteTable};
 
 /// Decides about requests. A clone is another handle to the same.
 pub trait Decide: 'static {
@@ -34,12 +34,8 @@ pub trait Decide: 'static {
 /// A client request with its path normalized.
 #[derive(Clone, Copy, Debug)]
 pub struct DecisionRequest<'a> {
-    /// The route that it is on.
-    pub route: &'a str,
-    /// [`Route::hash`](crate::Route::hash) of that route.
-    pub route_hash: &'a str,
-    /// Whether the route allows the request when no node is reachable.
-    pub fails_open: bool,
+    /// The matched route, from the snapshot that decides the request.
+    pub route: &'a Route,
     /// The method, verbatim.
     pub method: &'a str,
     /// `http` or `https_redirect`.
@@ -60,8 +56,6 @@ pub struct DecisionRequest<'a> {
     pub principal: Option<&'a str>,
     /// The SHA-256 fingerprint of that certificate, in hexadecimal.
     pub certificate: Option<&'a str>,
-    /// Identity attributes that the route needs, such as `identity.user` and `claims.org.id`.
-    pub identity: &'a [Arc<str>],
     /// Its trace, if it is sampled. `headers` then name the edge's span as the parent.
     pub trace: Option<&'a RequestTrace>,
 }
@@ -101,7 +95,7 @@ pub struct Allowed {
     pub client: Option<Arc<str>>,
     /// The service version to which it gets early access, if the route has several.
     pub first: Option<Arc<str>>,
-    /// The available values of [`DecisionRequest::identity`].
+    /// The available values of [`Route::identity`].
     pub identity: Vec<(Arc<str>, Box<str>)>,
 }
 

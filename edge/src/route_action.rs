@@ -129,9 +129,7 @@ impl<D: Decide> Edge<D> {
             (None, None) => Cow::Borrowed(path),
         };
         let request = DecisionRequest {
-            route: &ctx.route.id,
-            route_hash: &ctx.route.hash,
-            fails_open: ctx.route.fails_open,
+            route: ctx.route,
             method: ctx.method.as_str(),
             scheme: ctx.downstream.scheme(),
             host: ctx.host,
@@ -142,7 +140,6 @@ impl<D: Decide> Edge<D> {
             client: ctx.client,
             principal: ctx.downstream.principal.as_deref(),
             certificate: ctx.downstream.certificate.as_deref(),
-            identity: &ctx.route.identity,
             trace,
         };
         self.decide.decide(snapshot, &request).await

@@ -77,7 +77,7 @@ pub(super) fn auth_request<'a>(request: &DecisionRequest<'a>) -> AuthRequest<'a>
         source: request.client,
         principal: request.principal,
         certificate: request.certificate,
-        context: vec![(ROUTE_KEY, request.route)],
+        context: vec![(ROUTE_KEY, &*request.route.id)],
         normalized: Some(NormalizedTarget { host: request.normalized_host, path: request.path }),
     }
 }
@@ -134,7 +134,7 @@ pub(super) fn to_allowed(
         user: allowed.identity().user.as_deref().map(Arc::from),
         client: allowed.identity().client.as_deref().map(Arc::from),
         first: allowed.first().cloned(),
-        identity: identity_values(request.identity.iter().cloned(), allowed.identity())
+        identity: identity_values(request.route.identity.iter().cloned(), allowed.identity())
             .map(|(name, value)| (name, value.into()))
             .collect(),
     }
@@ -212,9 +212,7 @@ mod tests {
         ] {
             assert_eq!(actions(&snapshot), [Some(action.to_owned())]);
             let request = DecisionRequest {
-                route: "r",
-                route_hash: "",
-                fails_open: false,
+                route: snapshot.routes.iter().next().unwrap().1,
                 method: "GET",
                 scheme: "http",
                 host: "a",
@@ -225,7 +223,6 @@ mod tests {
                 client: None,
                 principal: None,
                 certificate: None,
-                identity: &[],
                 trace: None,
             };
             let verdict = edge.decide(&snapshot, &request).now_or_never().unwrap();

@@ -83,7 +83,8 @@ impl Decide for RemoteDecider {
                 metrics::count_undecided();
                 log!(events::UNDECIDED, %error);
                 let authorizer = &snapshot.0.authorization.authorizer;
-                let passed = request.fails_open.then(|| authorizer.undecided(request.route));
+                let passed =
+                    request.route.fails_open.then(|| authorizer.undecided(&request.route.id));
                 let Some(allowed) = passed.flatten() else {
                     return unavailable(request, reasons::UNDECIDED);
                 };
@@ -125,10 +126,10 @@ fn check_request(request: &DecisionRequest<'_>, name: &str) -> CheckRequest {
         ..wire::Peer::default()
     };
     let context =
-        [(ROUTE_KEY, request.route), (ROUTE_HASH_KEY, request.route_hash), (EDGE_KEY, name)];
+        [(ROUTE_KEY, &*request.route.id), (ROUTE_HASH_KEY, &*request.route.hash), (EDGE_KEY, name)];
     let mut context = HashMap::from(context.map(|(key, value)| (key.to_owned(), value.to_owned())));
-    if !request.identity.is_empty() {
-        let names = request.identity.iter().map(|name| &**name);
+    if !request.route.identity.is_empty() {
+        let names = request.route.identity.iter().map(|name| &**name);
         let (apart, listed): (Vec<_>, Vec<_>) = names.partition(|name| name.contains(','));
         context.insert(IDENTITY_KEY.to_owned(), listed.join(","));
         context.extend(apart.iter().map(|name| (format!("{IDENTITY_KEY}:{name}"), String::new())));
@@ -148,7 +149,7 @@ fn verdict(request: &DecisionRequest<'_>, response: CheckResponse) -> Verdict {
     let metadata = |name: &str| metadata_text(&response, name);
     let [user, client, first] =
         ["user", "client", FIRST_KEY].map(|name| metadata(name).map(Arc::<str>::from));
-    let identity = request.identity.iter();
+    let identity = request.route.identity.iter();
     let identity = identity.filter_map(|name| Some((Arc::clone(name), metadata(name)?.into())));
     let identity = identity.collect();
     // A token can be valid and name neither a user nor a client.
@@ -220,9 +221,7 @@ mod tests {
     fn response_for(kind: &'static str) -> Response<Bytes> {
         let headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static(kind))]);
         let request = DecisionRequest {
-            route: "any",
-            route_hash: "",
-            fails_open: false,
+            route: &tollgate_edge::Route::default(),
             method: "POST",
             scheme: "http",
             host: "a",
@@ -233,7 +232,6 @@ mod tests {
             client: None,
             principal: None,
             certificate: None,
-            identity: &[],
             trace: None,
         };
         match unavailable(&request, reasons::UNDECIDED) {
