@@ -144,7 +144,7 @@ impl AccessRecord {
         result: &Result<Response<T>, UpstreamError>,
         deadline: Option<Duration>,
     ) {
-        if let Err(UpstreamError::Open(_)) = result {
+        if let Err(UpstreamError::BreakerOpen(_)) = result {
             self.breaker = Some(State::Open);
         }
         self.sample.iter_mut().for_each(|sample| sample.classify(result, deadline));

@@ -38,7 +38,7 @@ pub struct DecisionRequest<'a> {
     pub route: &'a Route,
     /// The method, verbatim.
     pub method: &'a str,
-    /// `http` or `https_redirect`.
+    /// `http` or `https`.
     pub scheme: &'a str,
     /// The requested host, maybe with a port. Empty, if a client of HTTP/1.0 named none.
     pub host: &'a str,

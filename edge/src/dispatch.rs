@@ -110,7 +110,7 @@ impl<D: Decide> Edge<D> {
     ) -> Result<Response<ResponseBody>, UpstreamError> {
         let Some(breaker) = forward.breaker_for(call.service) else { return future.await };
         let permit = self.upstreams.admit(breaker);
-        let permit = permit.map_err(|open| UpstreamError::Open(open.retry_after))?;
+        let permit = permit.map_err(|open| UpstreamError::BreakerOpen(open.retry_after))?;
         let mut admitted = Admitted { permit: None, call, upload };
         let result = admitted.permit.insert(permit).wait(future, upload, call.may_last()).await;
         let has_waited_out = matches!(result, Err(UpstreamError::Deadline));
@@ -179,7 +179,7 @@ fn route_outcome(result: &Result<Response<ResponseBody>, UpstreamError>) -> Outc
     match result {
         Ok(response) if response.extensions().get::<NotCounted>().is_some() => Outcome::Unknown,
         Ok(response) => outcome(response.status(), response.headers()),
-        Err(UpstreamError::Unreachable | UpstreamError::Broken | UpstreamError::Late) => {
+        Err(UpstreamError::Unreachable | UpstreamError::Broken | UpstreamError::Timeout) => {
             Outcome::Failure { retry_after: None }
         }
         Err(_) => Outcome::Unknown,
@@ -189,7 +189,7 @@ fn route_outcome(result: &Result<Response<ResponseBody>, UpstreamError>) -> Outc
 impl From<UpstreamError> for EdgeError {
     fn from(error: UpstreamError) -> Self {
         let (code, message) = match error {
-            UpstreamError::Open(retry_after) => {
+            UpstreamError::BreakerOpen(retry_after) => {
                 let seconds = retry_after.as_nanos().div_ceil(1_000_000_000).max(1);
                 let message = "the circuit breaker is open: the service failed too often";
                 return Self {
@@ -197,7 +197,7 @@ impl From<UpstreamError> for EdgeError {
                     ..Self::new(codes::BREAKER_OPEN, message)
                 };
             }
-            UpstreamError::Busy => {
+            UpstreamError::Overflow => {
                 let message = "too many requests to the service are in flight";
                 return Self { retry_after: Some(1), ..Self::new(codes::OVERFLOW, message) };
             }
@@ -211,7 +211,7 @@ impl From<UpstreamError> for EdgeError {
             UpstreamError::Broken | UpstreamError::Rejected => {
                 (codes::UPSTREAM_BROKEN, "the service gave no answer")
             }
-            UpstreamError::Late => (codes::UPSTREAM_LATE, "the service did not answer in time"),
+            UpstreamError::Timeout => (codes::UPSTREAM_LATE, "the service did not answer in time"),
             UpstreamError::Deadline => (
                 codes::CLIENT_DEADLINE,
                 "the service did not answer in the time that the client allows",

@@ -1,4 +1,4 @@
-//! Redirects cleartext requests to `https_redirect`.
+//! Redirects cleartext requests to `https`.
 
 use bytes::Bytes;
 use http::{Response, StatusCode};
@@ -14,7 +14,7 @@ const ACME_PREFIX: &str = "/.well-known/acme-challenge/";
 const HTTP_PORT: u16 = 80;
 
 impl HttpsRedirect {
-    /// The redirect for a request, unless a trusted proxy says that it came over `https_redirect`.
+    /// The redirect for a request, unless a trusted proxy says that it came over `https`.
     /// `route` is its matching route.
     pub(crate) fn response(
         &self,

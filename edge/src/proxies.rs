@@ -48,7 +48,7 @@ pub(crate) enum ClientSource {
 pub(crate) struct Element {
     /// The proxy's client; `None` if `unknown` or obfuscated.
     pub(crate) client: Option<IpAddr>,
-    /// `http` or `https_redirect`.
+    /// `http` or `https`.
     pub(crate) proto: Option<String>,
     /// The requested host.
     pub(crate) host: Option<String>,

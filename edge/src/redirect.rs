@@ -17,7 +17,7 @@ use crate::request_context::RequestContext;
 pub struct Redirect {
     /// 301, 302, 303, 307 or 308.
     pub status: StatusCode,
-    /// `http` or `https_redirect`.
+    /// `http` or `https`.
     pub scheme: Option<Box<str>>,
     /// Without a port.
     pub host: Option<Box<str>>,

@@ -169,7 +169,8 @@ impl<D: Decide> Edge<D> {
         let mut response = match result {
             Ok(response) => response,
             Err(failed) => {
-                guard.breaker = matches!(failed, UpstreamError::Open(_)).then_some(State::Open);
+                guard.breaker =
+                    matches!(failed, UpstreamError::BreakerOpen(_)).then_some(State::Open);
                 let is_timeout = failed == UpstreamError::Deadline;
                 return LegOutcome::Failed(if is_timeout { TIMEOUT } else { failed.into() });
             }

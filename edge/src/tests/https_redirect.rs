@@ -1,4 +1,4 @@
-//! Tests redirects from cleartext listeners to `https_redirect`.
+//! Tests redirects from cleartext listeners to `https`.
 
 use std::sync::Arc;
 
@@ -71,7 +71,7 @@ fn invalid_host_or_path_never_redirects() {
     assert_eq!(location(&response), Some("https://shop/evil.test/"));
 }
 
-/// A TLS-terminating load balancer sends both schemes here; redirecting `https_redirect` requests
+/// A TLS-terminating load balancer sends both schemes here; redirecting `https` requests
 /// would loop.
 #[test]
 fn trusted_https_request_is_served() {

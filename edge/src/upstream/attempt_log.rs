@@ -68,13 +68,13 @@ impl AttemptLog {
 const fn error_type(error: UpstreamError) -> &'static str {
     match error {
         UpstreamError::NoAddress | UpstreamError::Unreachable => "connect_failure",
-        UpstreamError::Late | UpstreamError::Deadline => "timeout",
+        UpstreamError::Timeout | UpstreamError::Deadline => "timeout",
         UpstreamError::BodyTimeout | UpstreamError::BodyTooLong | UpstreamError::BodyAborted => {
             "request_body"
         }
         UpstreamError::Broken
         | UpstreamError::Rejected
-        | UpstreamError::Open(_)
-        | UpstreamError::Busy => "reset",
+        | UpstreamError::BreakerOpen(_)
+        | UpstreamError::Overflow => "reset",
     }
 }

@@ -112,7 +112,7 @@ impl Finished<'_> {
         }
         match error.failed {
             UpstreamError::Deadline => self.abandon(deadlines),
-            UpstreamError::Late if call.has_short_timeout() && !deadlines.has_time_left(now) => {
+            UpstreamError::Timeout if call.has_short_timeout() && !deadlines.has_time_left(now) => {
                 self.abandon(deadlines);
             }
             UpstreamError::Broken if self.is_rejection(error) => {

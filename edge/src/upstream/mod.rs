@@ -102,9 +102,9 @@ pub(crate) struct RequestHead {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum UpstreamError {
     /// The circuit breaker is open, for this much longer.
-    Open(Duration),
+    BreakerOpen(Duration),
     /// The concurrency limit is reached.
-    Busy,
+    Overflow,
     /// DNS says that none of the service's names has an address.
     NoAddress,
     /// No endpoint takes connections.
@@ -114,7 +114,7 @@ pub(crate) enum UpstreamError {
     /// The endpoint gave no response to a request in a protocol that it may not speak.
     Rejected,
     /// The response timed out.
-    Late,
+    Timeout,
     /// The client's deadline expired.
     Deadline,
     /// The client's own body is longer than it may be.
@@ -130,12 +130,12 @@ impl UpstreamError {
     pub(crate) const fn is_upstream_fault(self) -> bool {
         matches!(
             self,
-            Self::Open(_)
-                | Self::Busy
+            Self::BreakerOpen(_)
+                | Self::Overflow
                 | Self::NoAddress
                 | Self::Unreachable
                 | Self::Broken
-                | Self::Late
+                | Self::Timeout
         )
     }
 }
@@ -245,7 +245,7 @@ async fn connect(
         Ok(Err(error)) => Err(AttemptError::unconnected(UpstreamError::Unreachable, &error)),
         Err(_) => {
             let error = io::Error::new(io::ErrorKind::TimedOut, "no connection in time");
-            Err(AttemptError::unconnected(UpstreamError::Late, &error))
+            Err(AttemptError::unconnected(UpstreamError::Timeout, &error))
         }
     }
 }

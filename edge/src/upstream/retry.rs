@@ -161,7 +161,7 @@ impl Upstreams {
         let service = call.service;
         let mut started = self.clock.monotonic();
         service.live().budget.deposit();
-        let mut slot = service.acquire_slot().map_err(|_| UpstreamError::Busy)?;
+        let mut slot = service.acquire_slot().map_err(|_| UpstreamError::Overflow)?;
         let mut state = RetryState::new(call, head, started);
         loop {
             let pick = self.choose(call, head, &state.failures, attempts, started)?;
@@ -302,7 +302,9 @@ impl Upstreams {
         let (has_fallback, tried) = (call.has_fallback, &*failures.endpoints);
         let ctx = PickContext { now, random: self.next_random(), key, has_fallback, tried };
         let pick = call.service.choose(&ctx).map_err(|error| match error {
-            PickError::Open(open) if attempts.count == 0 => UpstreamError::Open(open.retry_after),
+            PickError::Open(open) if attempts.count == 0 => {
+                UpstreamError::BreakerOpen(open.retry_after)
+            }
             _ if attempts.count == 0 && call.service.members().endpoints.is_empty() => {
                 UpstreamError::NoAddress
             }

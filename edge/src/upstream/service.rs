@@ -1,5 +1,6 @@
 //! An upstream service: its settings, its endpoints and their runtime state.
 
+use std::fmt::Debug;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU32, AtomicU64};
 use std::sync::{Arc, OnceLock};
@@ -17,9 +18,9 @@ use super::concurrency_limit::ConcurrencySlot;
 use super::endpoint::{Endpoint, EndpointAddr};
 use super::health_check::HealthCheck;
 use super::load_balancer::Balance;
-use super::maglev;
 use super::node::NodeSettings;
 use super::retry_budget::SharedRetryBudget;
+use super::{UpstreamError, maglev};
 use crate::events::{self, log};
 use crate::protocol::Protocol;
 
@@ -175,6 +176,9 @@ impl Service {
         let AttemptError { failed, cause, .. } = error;
         if let Some(others) = endpoint.failure_log.record(now) {
             let (service, endpoint) = (&*self.name, &*endpoint.addr.address);
+            // The event was released with this name for a timeout.
+            let failed: &dyn Debug =
+                if *failed == UpstreamError::Timeout { &format_args!("Late") } else { failed };
             log!(events::UPSTREAM_FAILED, service, endpoint, ?failed, %cause, others);
         }
     }

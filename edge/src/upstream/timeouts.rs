@@ -64,7 +64,7 @@ impl Deadlines {
     /// Awaits one attempt within its deadlines.
     ///
     /// # Errors
-    /// [`UpstreamError::Late`], or [`UpstreamError::Deadline`] if the client's own time was
+    /// [`UpstreamError::Timeout`], or [`UpstreamError::Deadline`] if the client's own time was
     /// shorter.
     pub(super) async fn wait<T>(
         &mut self,
@@ -95,7 +95,7 @@ impl Deadlines {
             (None, None) => return Ok(future.await),
             (Some(server), Some(client)) if client < server => (client, UpstreamError::Deadline),
             (None, Some(client)) => (client, UpstreamError::Deadline),
-            (Some(server), _) => (server, UpstreamError::Late),
+            (Some(server), _) => (server, UpstreamError::Timeout),
         };
         timeout(max, future).await.map_err(|_| error)
     }
@@ -126,7 +126,7 @@ impl Deadlines {
             }
             // An idle client is handled by its own connection's timeout.
             if upload.received() == received && upload.idle_time(now).is_none() {
-                return Err(UpstreamError::Late);
+                return Err(UpstreamError::Timeout);
             }
         }
     }

@@ -248,7 +248,7 @@ impl Http1Connection {
         };
         let is_late = matches!(&error, Http1Error::Io(io) if io.kind() == io::ErrorKind::TimedOut);
         Poll::Ready(Err(AttemptError {
-            failed: if is_late { UpstreamError::Late } else { UpstreamError::Broken },
+            failed: if is_late { UpstreamError::Timeout } else { UpstreamError::Broken },
             delivery: if self.encoder.has_written() {
                 Delivery::Unknown
             } else {

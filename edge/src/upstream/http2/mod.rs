@@ -271,7 +271,7 @@ fn is_graceful_goaway(error: &h2::Error) -> bool {
 /// Distinguishes an I/O timeout from a closed connection.
 fn classify_error(error: &StreamError) -> UpstreamError {
     match error.h2().and_then(h2::Error::get_io).map(io::Error::kind) {
-        Some(io::ErrorKind::TimedOut) => UpstreamError::Late,
+        Some(io::ErrorKind::TimedOut) => UpstreamError::Timeout,
         _ => UpstreamError::Broken,
     }
 }
