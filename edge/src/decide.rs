@@ -28,7 +28,7 @@ pub trait Decide: 'static {
         &self,
         snapshot: &Self::Snapshot,
         request: &DecisionRequest<'_>,
-    ) -> impl Future<Output = Verdict>;
+    ) -> impl Future<Output = EdgeVerdict>;
 }
 
 /// A client request with its path normalized.
@@ -62,7 +62,7 @@ pub struct DecisionRequest<'a> {
 
 /// The decision on a request.
 #[derive(Debug)]
-pub enum Verdict {
+pub enum EdgeVerdict {
     /// The request is allowed.
     Allowed(Allowed),
     /// The request is denied.

@@ -65,7 +65,7 @@ pub use self::client::{CertificateHosts, Downstream, HttpsRedirect};
 pub use self::compose::{LEGS_MAX, Preview};
 pub use self::connection::{Settings, serve};
 pub use self::cors::Cors;
-pub use self::decide::{Allowed, Decide, DecisionRequest, Verdict};
+pub use self::decide::{Allowed, Decide, DecisionRequest, EdgeVerdict};
 pub use self::exchange::Edge;
 pub use self::framing::{ReadTimeouts, RefusedHead};
 pub use self::headers::edits::HeaderEdits;

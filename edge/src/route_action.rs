@@ -6,7 +6,7 @@ use http::header::{CONTENT_LENGTH, ORIGIN};
 use http::{HeaderMap, Response};
 
 use crate::cors::{Cors, UpstreamHeaders};
-use crate::decide::{Decide, DecisionRequest, Verdict};
+use crate::decide::{Decide, DecisionRequest, EdgeVerdict};
 use crate::entity_tag;
 use crate::exchange::{Edge, Exchange, RequestParts, error_response, finalize, finalize_response};
 use crate::failure::{BODY_TOO_LONG, EdgeError};
@@ -77,13 +77,13 @@ impl<D: Decide> Edge<D> {
         let verdict = self.decide(ctx, &parts.headers, exchange.snapshot, trace).await;
         if let Some(trace) = trace {
             let allowed =
-                if let Verdict::Allowed(allowed) = &verdict { Some(allowed) } else { None };
+                if let EdgeVerdict::Allowed(allowed) = &verdict { Some(allowed) } else { None };
             let identity = allowed.into_iter().flat_map(|allowed| &allowed.identity);
             trace.set_decision(allowed.is_some(), identity.map(|(_, value)| &**value));
         }
         let allowed = match verdict {
-            Verdict::Allowed(allowed) => allowed,
-            Verdict::Denied { mut response, reason } => {
+            EdgeVerdict::Allowed(allowed) => allowed,
+            EdgeVerdict::Denied { mut response, reason } => {
                 rate_limit::edit_denial(response.headers_mut(), &ctx.route.response_headers);
                 exchange.record.reason = reason;
                 exchange.record.status = response.status();
@@ -121,7 +121,7 @@ impl<D: Decide> Edge<D> {
         headers: &HeaderMap,
         snapshot: &D::Snapshot,
         trace: Option<&RequestTrace>,
-    ) -> Verdict {
+    ) -> EdgeVerdict {
         let path = &*ctx.path.path;
         let target = match (ctx.unchanged_target, ctx.path.query) {
             (Some(target), _) => Cow::Borrowed(target.as_str()),

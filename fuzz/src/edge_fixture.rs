@@ -16,8 +16,8 @@ use tokio::time::timeout;
 use tollgate_core::route::{Match, PathPattern, Routes};
 use tollgate_core::time::{ManualClock, Wall};
 use tollgate_edge::{
-    Action, Allowed, Decide, DecisionRequest, Downstream, Edge, Forward, Protocol, Route,
-    RouteTable, Service, Settings, Verdict, serve,
+    Action, Allowed, Decide, DecisionRequest, Downstream, Edge, EdgeVerdict, Forward, Protocol,
+    Route, RouteTable, Service, Settings, serve,
 };
 use tollgate_runtime::drain::Drain;
 
@@ -102,8 +102,12 @@ impl Decide for AllowAll {
         Arc::clone(&self.0)
     }
 
-    async fn decide(&self, _snapshot: &Arc<RouteTable>, _request: &DecisionRequest<'_>) -> Verdict {
-        Verdict::Allowed(Allowed::default())
+    async fn decide(
+        &self,
+        _snapshot: &Arc<RouteTable>,
+        _request: &DecisionRequest<'_>,
+    ) -> EdgeVerdict {
+        EdgeVerdict::Allowed(Allowed::default())
     }
 }
 

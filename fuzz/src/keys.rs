@@ -1,7 +1,7 @@
 //! Fuzzes JWT verification keys: a fetched or configured set, a PEM file, a secret.
 
 use tollgate_auth::Algorithm;
-use tollgate_auth::jwks::{Bounds, KeyOrigin, KeySet, KeySetError};
+use tollgate_auth::jwks::{KeyOrigin, KeySet, KeySetBounds, KeySetError};
 
 /// Maximum length of an error message, which may include a key's name.
 const ERROR_BYTES_MAX: usize = 4_096;
@@ -40,7 +40,7 @@ fn assert_set(read: Result<KeySet, KeySetError>) {
             return;
         }
     };
-    assert!(set.keys().len() <= Bounds::default().keys, "{set:?}");
+    assert!(set.keys().len() <= KeySetBounds::default().keys, "{set:?}");
     for algorithm in Algorithm::ALL {
         assert!(set.find(None, algorithm).count() <= CANDIDATES_MAX);
         for key in set.find(None, algorithm) {

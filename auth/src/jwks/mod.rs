@@ -23,6 +23,6 @@ pub use self::freshness::Freshness;
 pub use self::key::{Key, Thumbprint};
 pub use self::material::KeyError;
 pub use self::remote::{JwksLocation, RefreshTask, RemoteKeys, Settings, log_skipped_key};
-pub use self::set::{Bounds, Candidates, KeyOrigin, KeySet, KeySetError, SkippedKey};
+pub use self::set::{Candidates, KeyOrigin, KeySet, KeySetBounds, KeySetError, SkippedKey};
 pub use self::source::{KeyStore, StaticKeys};
 pub use crate::http::{FetchError, FetchPolicy, HttpFetcher, Proxies};

@@ -24,14 +24,14 @@ pub enum KeyOrigin {
 
 /// Size bounds of a key set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Bounds {
+pub struct KeySetBounds {
     /// Its text, in bytes.
     pub bytes: usize,
     /// Number of keys, including skipped ones.
     pub keys: usize,
 }
 
-impl Default for Bounds {
+impl Default for KeySetBounds {
     fn default() -> Self {
         Self { bytes: 256 * 1024, keys: 100 }
     }
@@ -79,14 +79,14 @@ pub struct KeySet {
 impl KeySet {
     /// Reads a JWK Set (RFC 7517 §5) within the usual bounds.
     pub fn parse(json: &[u8], origin: KeyOrigin) -> Result<Self, KeySetError> {
-        Self::parse_within(json, origin, Bounds::default())
+        Self::parse_within(json, origin, KeySetBounds::default())
     }
 
     /// Reads a JWK Set within bounds of your own.
     pub fn parse_within(
         json: &[u8],
         origin: KeyOrigin,
-        bounds: Bounds,
+        bounds: KeySetBounds,
     ) -> Result<Self, KeySetError> {
         #[derive(Deserialize)]
         struct Members {
@@ -123,7 +123,7 @@ impl KeySet {
     /// Reads public keys and certificates from a local PEM file. They are without names, so each is
     /// tried for a token: there are eight at most.
     pub fn from_pem(text: &[u8]) -> Result<Self, KeySetError> {
-        check_size(text, Bounds::default().bytes)?;
+        check_size(text, KeySetBounds::default().bytes)?;
         let mut keys = Vec::new();
         for (index, key) in pem::keys(text).enumerate() {
             if index == CANDIDATES_MAX {
@@ -142,7 +142,7 @@ impl KeySet {
     ///
     /// A public key in its place is refused: everybody knows it, and could sign with it.
     pub fn from_secret(content: &[u8]) -> Result<Self, KeySetError> {
-        check_size(content, Bounds::default().bytes)?;
+        check_size(content, KeySetBounds::default().bytes)?;
         let secret = content.strip_suffix(b"\n").unwrap_or(content);
         let secret = secret.strip_suffix(b"\r").unwrap_or(secret);
         if secret.windows(10).any(|part| part == b"-----BEGIN") || secret.starts_with(b"{") {

@@ -40,14 +40,18 @@ impl Decide for AllowAll {
         Arc::clone(&self.0)
     }
 
-    async fn decide(&self, _snapshot: &Arc<RouteTable>, request: &DecisionRequest<'_>) -> Verdict {
+    async fn decide(
+        &self,
+        _snapshot: &Arc<RouteTable>,
+        request: &DecisionRequest<'_>,
+    ) -> EdgeVerdict {
         if request.target.starts_with("/denied") {
             let mut response = Response::new(Bytes::from("{}"));
             *response.status_mut() = http::StatusCode::TOO_MANY_REQUESTS;
-            return Verdict::Denied { response, reason: "limit" };
+            return EdgeVerdict::Denied { response, reason: "limit" };
         }
         let client = request.client.map(|client| client.to_string()).unwrap_or_default();
-        Verdict::Allowed(Allowed {
+        EdgeVerdict::Allowed(Allowed {
             reserved: Arc::new(NameSet::new(["x-secret"])),
             remove: vec!["x-hidden".parse().unwrap()],
             set: vec![("x-user-id".parse().unwrap(), HeaderValue::from_str(&client).unwrap())],

@@ -1,6 +1,6 @@
 //! The edge's decider, local or remote.
 
-use tollgate_edge::{Decide, DecisionRequest, Verdict};
+use tollgate_edge::{Decide, DecisionRequest, EdgeVerdict};
 
 use super::local_decider::{LocalDecider, Snapshot};
 use super::remote_decider::RemoteDecider;
@@ -21,7 +21,7 @@ impl Decide for EdgeDecider {
         }
     }
 
-    async fn decide(&self, snapshot: &Snapshot, request: &DecisionRequest<'_>) -> Verdict {
+    async fn decide(&self, snapshot: &Snapshot, request: &DecisionRequest<'_>) -> EdgeVerdict {
         match self {
             Self::Local(local) => local.decide(snapshot, request).await,
             // Boxed, so that a locally decided request has no room for a gRPC call in its future.

@@ -9,7 +9,7 @@ use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use tollgate_auth::reasons;
 use tollgate_auth::{AuthRequest, Authorized, Denial, Headers, NormalizedTarget, ROUTE_KEY};
 use tollgate_core::limit::headers as limit_headers;
-use tollgate_edge::{Allowed, Decide, DecisionRequest, RouteTable, Verdict};
+use tollgate_edge::{Allowed, Decide, DecisionRequest, EdgeVerdict, RouteTable};
 use tollgate_service::authorize::{AuthzResult, AuthzService, identity_values};
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::catch_panic::catch_panic_async;
@@ -44,7 +44,7 @@ impl Decide for LocalDecider {
         Snapshot(self.0.snapshot())
     }
 
-    async fn decide(&self, snapshot: &Snapshot, request: &DecisionRequest<'_>) -> Verdict {
+    async fn decide(&self, snapshot: &Snapshot, request: &DecisionRequest<'_>) -> EdgeVerdict {
         let auth = auth_request(request);
         let on_result = |result: AuthzResult<'_>| {
             if let (Some(trace), Some(tightest)) = (request.trace, &result.tightest) {
@@ -58,7 +58,7 @@ impl Decide for LocalDecider {
         let panicked = || {
             let denial = Denial::new(reasons::PANIC);
             let response = denial_response(request, &denial, Vec::new());
-            Verdict::Denied { response, reason: denial.reason }
+            EdgeVerdict::Denied { response, reason: denial.reason }
         };
         catch_panic_async(evaluation, panicked).await
     }
@@ -86,18 +86,18 @@ fn verdict(
     request: &DecisionRequest<'_>,
     auth: &AuthRequest<'_>,
     result: AuthzResult<'_>,
-) -> Verdict {
+) -> EdgeVerdict {
     let mut limit_headers = Vec::with_capacity(result.headers.len());
     limit_headers.extend(result.headers.into_iter().filter_map(|(name, value)| {
         Some((limit_header_name(name)?, HeaderValue::try_from(value).ok()?))
     }));
     match &result.verdict.outcome {
         Ok(allowed) => {
-            Verdict::Allowed(Allowed { limit_headers, ..to_allowed(request, auth, allowed) })
+            EdgeVerdict::Allowed(Allowed { limit_headers, ..to_allowed(request, auth, allowed) })
         }
         Err(denied) => {
             let response = denial_response(request, denied, limit_headers);
-            Verdict::Denied { response, reason: denied.reason }
+            EdgeVerdict::Denied { response, reason: denied.reason }
         }
     }
 }
@@ -226,7 +226,7 @@ mod tests {
                 trace: None,
             };
             let verdict = edge.decide(&snapshot, &request).now_or_never().unwrap();
-            assert_eq!(matches!(verdict, Verdict::Allowed(_)), is_allowed, "{verdict:?}");
+            assert_eq!(matches!(verdict, EdgeVerdict::Allowed(_)), is_allowed, "{verdict:?}");
         }
     }
 }

@@ -12,7 +12,9 @@ use tollgate_auth::{Denial, ROUTE_KEY};
 use tollgate_core::error_code::ErrorCode;
 use tollgate_core::limit::headers::DEGRADED;
 use tollgate_core::time::Clock;
-use tollgate_edge::{Allowed, Decide, DecisionRequest, GrpcClient, GrpcError, Service, Verdict};
+use tollgate_edge::{
+    Allowed, Decide, DecisionRequest, EdgeVerdict, GrpcClient, GrpcError, Service,
+};
 use tollgate_proto::authorization::{
     self as wire, Address, AttributeContext, CheckRequest, CheckResponse, HeaderValueOption,
     HttpAttributes, HttpResponse, ValueKind,
@@ -73,7 +75,7 @@ impl Decide for RemoteDecider {
         Snapshot(self.local.snapshot())
     }
 
-    async fn decide(&self, snapshot: &Snapshot, request: &DecisionRequest<'_>) -> Verdict {
+    async fn decide(&self, snapshot: &Snapshot, request: &DecisionRequest<'_>) -> EdgeVerdict {
         let Some(service) = &snapshot.decided_by else {
             return unavailable(request, reasons::NOT_CONFIGURED);
         };
@@ -92,7 +94,10 @@ impl Decide for RemoteDecider {
                 let degraded = degraded.map(|name| (name, HeaderValue::from_static("1")));
                 // Identity headers from the client are still stripped.
                 let grant = to_allowed(request, &auth_request(request), &allowed);
-                Verdict::Allowed(Allowed { limit_headers: degraded.into_iter().collect(), ..grant })
+                EdgeVerdict::Allowed(Allowed {
+                    limit_headers: degraded.into_iter().collect(),
+                    ..grant
+                })
             }
         }
     }
@@ -144,7 +149,7 @@ fn check_request(request: &DecisionRequest<'_>, name: &str) -> CheckRequest {
 }
 
 /// Converts a response. Only status zero with an `ok_response` allows the request.
-fn verdict(request: &DecisionRequest<'_>, response: CheckResponse) -> Verdict {
+fn verdict(request: &DecisionRequest<'_>, response: CheckResponse) -> EdgeVerdict {
     let code = response.status.as_ref().map(|status| status.code);
     let metadata = |name: &str| metadata_text(&response, name);
     let [user, client, first] =
@@ -157,7 +162,7 @@ fn verdict(request: &DecisionRequest<'_>, response: CheckResponse) -> Verdict {
         || client.is_some()
         || metadata("provider").is_some_and(|it| it != "anonymous");
     match response.http_response {
-        Some(HttpResponse::OkResponse(ok)) if code == Some(0) => Verdict::Allowed(Allowed {
+        Some(HttpResponse::OkResponse(ok)) if code == Some(0) => EdgeVerdict::Allowed(Allowed {
             reserved: Arc::default(),
             remove: ok.headers_to_remove.iter().filter_map(|name| name.parse().ok()).collect(),
             set: headers(ok.headers).collect(),
@@ -184,7 +189,7 @@ fn verdict(request: &DecisionRequest<'_>, response: CheckResponse) -> Verdict {
             } else {
                 *response.status_mut() = status.unwrap_or(StatusCode::FORBIDDEN);
             }
-            Verdict::Denied { response, reason: "denied" }
+            EdgeVerdict::Denied { response, reason: "denied" }
         }
         _ => unavailable(request, reasons::UNREADABLE_RESPONSE),
     }
@@ -206,10 +211,10 @@ fn headers(all: Vec<HeaderValueOption>) -> impl Iterator<Item = (HeaderName, Hea
     })
 }
 
-fn unavailable(request: &DecisionRequest<'_>, reason: ErrorCode) -> Verdict {
+fn unavailable(request: &DecisionRequest<'_>, reason: ErrorCode) -> EdgeVerdict {
     let denial = Denial::new(reason);
     let response = denial_response(request, &denial, vec![(RETRY_AFTER, 1.into())]);
-    Verdict::Denied { response, reason: denial.reason }
+    EdgeVerdict::Denied { response, reason: denial.reason }
 }
 
 #[cfg(test)]
@@ -235,8 +240,8 @@ mod tests {
             trace: None,
         };
         match unavailable(&request, reasons::UNDECIDED) {
-            Verdict::Denied { response, .. } => response,
-            Verdict::Allowed(grant) => panic!("{grant:?}"),
+            EdgeVerdict::Denied { response, .. } => response,
+            EdgeVerdict::Allowed(grant) => panic!("{grant:?}"),
         }
     }
 

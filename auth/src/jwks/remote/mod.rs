@@ -25,7 +25,7 @@ use self::negative_cache::NegativeCache;
 pub use self::refresh::RefreshTask;
 pub use self::telemetry::log_skipped_key;
 use super::jwk::KID_BYTES_MAX;
-use super::{Bounds, Fetch, FetchError, KeySet, KeyStore};
+use super::{Fetch, FetchError, KeySet, KeySetBounds, KeyStore};
 use crate::reasons;
 use crate::{Issuer, Unavailable};
 
@@ -43,7 +43,7 @@ pub struct Settings {
     /// How long a stale set is used while refreshes fail; 0 to 30 days.
     pub stale_if_error: Duration,
     /// Size bounds of a set; 1 KiB to 4 MiB, 1 to 1 000 keys.
-    pub bounds: Bounds,
+    pub bounds: KeySetBounds,
     /// How long a request waits for an unknown key; 0 to 1 s.
     pub wait: Duration,
     /// Overall fetch timeout; 100 ms to 30 s.
@@ -59,7 +59,7 @@ impl Settings {
             refresh: Duration::from_secs(5 * 60),
             min_refetch: Duration::from_secs(10),
             stale_if_error: Duration::from_secs(24 * 60 * 60),
-            bounds: Bounds::default(),
+            bounds: KeySetBounds::default(),
             wait: Duration::from_millis(80),
             timeout: Duration::from_secs(5),
         }
