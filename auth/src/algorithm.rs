@@ -30,7 +30,7 @@ pub enum Algorithm {
 }
 
 impl Algorithm {
-    /// All of them.
+    /// Every supported algorithm.
     pub const ALL: [Self; 12] = [
         Self::Hs256,
         Self::Hs384,
@@ -54,7 +54,7 @@ impl Algorithm {
         }
     }
 
-    /// Its name in headers and in the configuration.
+    /// The algorithm's name in headers and in the configuration.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Hs256 => "HS256",

@@ -26,7 +26,7 @@ pub enum CredentialError {
     /// Malformed or duplicated: the client must not resend it (400).
     #[error("{0}")]
     Malformed(ErrorCode),
-    /// It is unknown, wrong, expired or revoked: the client must get another one (401).
+    /// The credential is unknown, wrong, expired or revoked: the client must get another one (401).
     #[error("{0}")]
     Refused(ErrorCode),
     /// An unknown, wrong or expired API key (401); possibly a guess.

@@ -85,7 +85,7 @@ impl CredentialSource {
     }
 }
 
-/// What carries a credential.
+/// The header, cookie or query parameter that carries a credential.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Carrier<'a> {
     /// A header, in lower case.

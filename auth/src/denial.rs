@@ -10,7 +10,7 @@ use crate::{CredentialError, Unavailable, jwt};
 /// for logs and metrics.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Denial {
-    /// What kind it is.
+    /// The kind, which determines the status.
     pub kind: DenialKind,
     /// The cause as a short code; never contains client input.
     pub reason: &'static str,
@@ -54,7 +54,7 @@ tollgate_core::declare_errors! {
 }
 
 impl DenialKind {
-    /// All of them.
+    /// Every kind.
     pub const ALL: [Self; 9] = [
         Self::Invalid,
         Self::Reserved,

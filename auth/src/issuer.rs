@@ -11,7 +11,7 @@ const TENANT_BYTES_MAX: usize = 256;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Issuer {
     text: Box<str>,
-    /// Where the braces begin and end.
+    /// The offsets of the tenant placeholder's braces.
     tenant: Option<(usize, usize)>,
 }
 
@@ -21,12 +21,12 @@ impl Issuer {
         Self { text: text.into(), tenant: placeholder(text) }
     }
 
-    /// As it is written.
+    /// The issuer, verbatim.
     pub fn as_str(&self) -> &str {
         &self.text
     }
 
-    /// Whether it stands for many tenants.
+    /// Whether the issuer has a tenant placeholder.
     pub const fn has_tenants(&self) -> bool {
         self.tenant.is_some()
     }

@@ -25,9 +25,9 @@ const DIGITS: &[u8; 62] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnop
 pub struct MintedToken<'a> {
     /// Identifies the credential type to people and scanners.
     pub prefix: &'a str,
-    /// Its public name.
+    /// The token's public ID.
     pub id: &'a str,
-    /// What only its owner has.
+    /// The secret part, which only the token's owner has.
     pub secret: &'a str,
 }
 

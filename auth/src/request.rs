@@ -18,7 +18,7 @@ pub struct AuthRequest<'a> {
     pub host: &'a str,
     /// The path, and the query behind a `?`. Neither is decoded.
     pub target: &'a str,
-    /// Its headers.
+    /// The request's headers.
     pub headers: Headers<'a>,
     /// The peer address of the proxy's connection.
     pub source: Option<IpAddr>,

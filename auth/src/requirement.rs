@@ -21,10 +21,10 @@ use crate::{AuthnResult, CredentialError, Identity, IdentityField};
 pub enum Requirement {
     /// A credential that this provider accepts.
     Provider(usize),
-    /// One of these.
+    /// At least one requirement must be met.
     Any(Vec<Requirement>),
-    /// All of these. The first supplies the identity; the others fill in a missing user, email,
-    /// client and claims.
+    /// Every requirement must be met. The first supplies the identity; the others fill in a missing
+    /// user, email, client and claims.
     All(Vec<Requirement>),
     /// The inner requirement, or this identity if no credential is presented.
     Optional(Box<Requirement>, Arc<Identity>),

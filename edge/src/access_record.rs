@@ -41,18 +41,17 @@ impl RequestObserver for () {
 /// One request. Client input is stored raw; the logger must escape it.
 #[derive(Clone, Debug)]
 pub struct AccessRecord {
-    /// When it arrived.
+    /// When the request arrived.
     pub received_at: Wall,
     /// The request ID.
     pub id: HeaderValue,
-    /// Its method.
+    /// The request's method.
     pub method: Method,
     /// The request URI. Its query may contain credentials.
     pub uri: Uri,
     /// The HTTP version.
     pub version: Version,
-    /// What could be read of its head, if that was refused: then `method` and `uri` are
-    /// meaningless.
+    /// The readable part of a refused head. If set, `method` and `uri` are meaningless.
     pub refused_head: Option<Box<RefusedHead>>,
     /// The `Host` header, if any.
     pub host: Option<HeaderValue>,
@@ -64,7 +63,7 @@ pub struct AccessRecord {
     pub client: Option<IpAddr>,
     /// The authenticated user or client.
     pub subject: Option<Arc<str>>,
-    /// The route that it was on.
+    /// The matched route.
     pub route: Option<Arc<str>>,
     /// The upstream service.
     pub service: Option<Arc<str>>,
@@ -94,9 +93,9 @@ pub struct AccessRecord {
     pub breaker: Option<State>,
     /// The results of its legs, in completion order.
     pub legs: Vec<LegRecord>,
-    /// Its trace, if it is sampled.
+    /// The request's trace, if it is sampled.
     pub trace: Option<Arc<RequestTrace>>,
-    /// When it arrived, on the clock of its attempts.
+    /// When the request arrived, on the clock of its attempts.
     pub started: Monotonic,
     /// Whether an endpoint may have processed it.
     pub(crate) reached_upstream: bool,
@@ -220,7 +219,7 @@ pub struct LegRecord {
     pub attempts: u32,
     /// The response status, if any.
     pub status: Option<StatusCode>,
-    /// Why it is missing from the response; otherwise empty.
+    /// Why the leg is missing from the response; otherwise empty.
     pub reason: &'static str,
     /// Why the last failed attempt got no response, in readable form.
     pub cause: Option<Box<str>>,

@@ -13,17 +13,17 @@ use crate::proxies::TrustedProxies;
 /// The downstream peer and its connection properties.
 #[derive(Clone, Debug, Default)]
 pub struct Downstream {
-    /// Its address; nothing for a Unix socket.
+    /// The peer's address; `None` for a Unix socket.
     pub peer: Option<IpAddr>,
-    /// Whether it speaks TLS.
+    /// Whether the connection uses TLS.
     pub is_secure: bool,
-    /// The port that it connected to.
+    /// The port that the client connected to.
     pub port: u16,
     /// The principal of its verified client certificate, if any.
     pub principal: Option<Arc<str>>,
     /// The SHA-256 fingerprint of that certificate, in hexadecimal.
     pub certificate: Option<Arc<str>>,
-    /// The hosts that it may request; `None` means all.
+    /// The hosts that the client may request; `None` means all.
     pub names: Option<CertificateHosts>,
     /// Proxies whose requests say whom they come from, on the address that it connected to;
     /// nothing: those of the [`RouteTable`](crate::RouteTable).
@@ -37,9 +37,9 @@ pub struct Downstream {
 /// The hosts covered by a listener with several certificates.
 #[derive(Clone, Debug)]
 pub struct CertificateHosts {
-    /// Those of the certificate presented to this client.
+    /// The hosts of the certificate presented to this client.
     pub presented: Arc<[HostPattern]>,
-    /// All of them.
+    /// The hosts of all of the listener's certificates.
     pub all: Arc<[HostPattern]>,
 }
 
@@ -63,7 +63,7 @@ impl Downstream {
 
 pub(crate) const HTTPS_PORT: u16 = 443;
 
-/// Which port clients are sent to.
+/// A listener's redirect from HTTP to HTTPS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HttpsRedirect {
     /// A fixed port for all clients, if configured.

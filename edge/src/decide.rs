@@ -46,17 +46,17 @@ pub struct DecisionRequest<'a> {
     pub normalized_host: &'a str,
     /// Path and query.
     pub target: &'a str,
-    /// The same, parsed.
+    /// `target`, parsed.
     pub path: &'a NormalizedPath<'a>,
     /// Without hop-by-hop headers.
     pub headers: &'a HeaderMap,
     /// The client address, resolved through trusted proxies.
     pub client: Option<IpAddr>,
-    /// Whom the client's certificate belongs to.
+    /// The identity in the client's certificate.
     pub principal: Option<&'a str>,
     /// The SHA-256 fingerprint of that certificate, in hexadecimal.
     pub certificate: Option<&'a str>,
-    /// Its trace, if it is sampled. `headers` then name the edge's span as the parent.
+    /// The request's trace, if it is sampled. `headers` then name the edge's span as the parent.
     pub trace: Option<&'a RequestTrace>,
 }
 

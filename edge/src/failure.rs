@@ -14,7 +14,7 @@ pub(crate) struct EdgeError {
     pub(crate) status: StatusCode,
     /// A word for programs.
     pub(crate) reason: &'static str,
-    /// For people.
+    /// The human-readable description.
     pub(crate) message: &'static str,
     /// Further headers of the response.
     pub(crate) headers: Option<Box<HeaderMap>>,

@@ -16,7 +16,7 @@ use tollgate_core::error_code::ErrorCode;
 use crate::codes;
 use crate::framing::HEADERS_MAX;
 
-/// What a header counts for beside its name and its value (RFC 9113 §6.5.2).
+/// The overhead of a header, beside its name and value (RFC 9113 §6.5.2).
 const HEADER_BYTES: usize = 32;
 
 /// Bounds on discarding an unused body, in bytes and time.

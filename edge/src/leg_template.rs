@@ -40,7 +40,7 @@ impl fmt::Display for LegTargetError {
     }
 }
 
-/// As it was written.
+/// Displays the target as configured.
 impl fmt::Display for LegTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
@@ -98,7 +98,7 @@ impl LegTarget {
         self.parts().flat_map(TextTemplate::identity)
     }
 
-    /// Whether it inserts a value that identifies the caller.
+    /// Whether the target inserts a value that identifies the caller.
     pub(crate) fn is_personal(&self) -> bool {
         self.parts().any(TextTemplate::is_personal)
     }

@@ -9,9 +9,9 @@ use ipnet::IpNet;
 /// Proxies in front of the edge that are trusted to report the client address.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TrustedProxies {
-    /// Where they are.
+    /// The proxies' networks.
     pub trusted: Vec<IpNet>,
-    /// Where they say it.
+    /// The header in which the proxies report the client's address.
     pub client_from: ClientFrom,
 }
 
@@ -36,14 +36,14 @@ pub(crate) enum ClientSource {
     XForwardedFor,
     /// A trusted proxy, in `Forwarded`.
     Forwarded {
-        /// What it says.
+        /// The proxy's element of `Forwarded`.
         element: Element,
-        /// Whether it writes no header `X-Forwarded-…`.
+        /// Whether the proxy writes no `X-Forwarded-*` header.
         is_exclusive: bool,
     },
 }
 
-/// What one proxy says of the request that it got.
+/// One proxy's element of `Forwarded` (RFC 7239 §4).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Element {
     /// The proxy's client; `None` if `unknown` or obfuscated.

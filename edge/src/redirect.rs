@@ -30,9 +30,9 @@ pub struct Redirect {
 /// A fixed response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DirectResponse {
-    /// Its status.
+    /// The response's status.
     pub status: StatusCode,
-    /// Its body: JSON, if it looks like that, or text.
+    /// The body, sent as JSON if it looks like JSON, and otherwise as text.
     pub body: Bytes,
 }
 

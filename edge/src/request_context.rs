@@ -19,7 +19,7 @@ use crate::proxies::ClientSource;
 pub(crate) struct RequestContext<'a> {
     pub(crate) method: &'a Method,
     pub(crate) path: &'a NormalizedPath<'a>,
-    /// As it was spelled, maybe with a port. Empty, if a client of HTTP/1.0 named none.
+    /// The host as received, maybe with a port. Empty if an HTTP/1.0 client sent none.
     pub(crate) host: &'a str,
     /// The host as a header value.
     pub(crate) authority: &'a HeaderValue,

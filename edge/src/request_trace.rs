@@ -1,4 +1,4 @@
-//! What a sampled request collects for its spans. A request that is not sampled has none of this.
+//! Collects the span data of a sampled request. Other requests have none of this.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ pub struct RequestTrace {
     collected: Mutex<CollectedSpans>,
 }
 
-/// What happened during a request.
+/// The span data of one request.
 #[derive(Clone, Debug, Default)]
 pub struct CollectedSpans {
     /// Whether the client used TLS, to the edge or to a trusted proxy.
@@ -34,11 +34,11 @@ pub struct CollectedSpans {
     pub route_pattern: Option<String>,
     /// The caller's identity values, which templates may put into upstream paths.
     pub identities: Vec<String>,
-    /// Whether it was allowed; `None` if it never got a decision.
+    /// Whether the request was allowed; `None` if it never got a decision.
     pub is_allowed: Option<bool>,
     /// The limit that denied it, or that has the least left.
     pub limit: Option<Box<str>>,
-    /// Its attempts, also those of legs and fallbacks. Retry bounds limit their number.
+    /// The request's attempts, also those of legs and fallbacks. Retry bounds limit their number.
     pub attempts: Vec<AttemptSpan>,
 }
 
@@ -61,13 +61,13 @@ pub struct AttemptSpan {
     pub protocol: Protocol,
     /// Earlier attempts of the same call.
     pub resend_count: u32,
-    /// When it started.
+    /// When the attempt started.
     pub started: Monotonic,
     /// When it got a response head or failed, and which; `None` if it was cancelled.
     pub ended: Option<(Monotonic, Result<StatusCode, &'static str>)>,
 }
 
-/// Where an attempt goes, and when.
+/// An attempt's destination and start time.
 pub(crate) struct AttemptStart<'a> {
     pub(crate) service: &'a Arc<str>,
     pub(crate) endpoint: &'a Arc<str>,

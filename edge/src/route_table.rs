@@ -69,7 +69,7 @@ impl RouteTable {
 /// One route.
 #[derive(Clone, Debug, Default)]
 pub struct Route {
-    /// Its name.
+    /// The route's name.
     pub id: Arc<str>,
     /// A digest of its configuration, for a remote decider; empty if there is none.
     pub hash: Arc<str>,
@@ -81,7 +81,7 @@ pub struct Route {
     pub response_headers: HeaderEdits,
     /// Whether requests pass when no node is reachable.
     pub fails_open: bool,
-    /// Its CORS policy; `None` leaves CORS to the upstream.
+    /// The CORS policy; `None` leaves CORS to the upstream.
     pub cors: Option<Cors>,
     /// The format of all its errors; `None` leaves them unchanged.
     pub errors: Option<Box<ErrorFormat>>,
@@ -145,7 +145,7 @@ impl Action {
         }
     }
 
-    /// Where it sends requests: one place, or one for each leg.
+    /// The action's destinations: one, or one for each leg.
     pub fn forwards(&self) -> impl Iterator<Item = &Forward> {
         let (forward, legs) = match self {
             Self::Forward(forward) => (Some(forward), &[][..]),
@@ -167,7 +167,7 @@ impl Action {
     }
 }
 
-/// Where requests of a route go.
+/// A route's upstream, and how requests are forwarded to it.
 #[derive(Clone, Debug)]
 pub struct Forward {
     /// The upstream service; with several versions, the first.
@@ -239,7 +239,7 @@ pub enum Fallback {
 }
 
 impl Fallback {
-    /// Whether it is this service, which has failed.
+    /// Whether the fallback is the service that has just failed.
     pub(crate) fn is(&self, failed: &Arc<Service>) -> bool {
         matches!(self, Self::Service(service) if Arc::ptr_eq(service, failed))
     }
@@ -266,7 +266,7 @@ pub struct Composition {
     pub legs: Box<[Leg]>,
     /// How long all of them may take.
     pub timeout: Duration,
-    /// Where the page lists failed legs, if anywhere.
+    /// Where the merged response lists failed legs, if anywhere.
     pub errors: Option<Pointer>,
     /// Bytes of a request's body, at most, where a leg sends it on.
     pub body_bytes_max: u64,
@@ -275,21 +275,21 @@ pub struct Composition {
 /// A request for one service.
 #[derive(Clone, Debug)]
 pub struct Leg {
-    /// Its name.
+    /// The leg's name.
     pub name: Arc<str>,
-    /// Who answers it.
+    /// The leg's upstream.
     pub forward: Forward,
-    /// How it asks.
+    /// The request's method.
     pub method: Method,
-    /// What it asks for.
+    /// The request's path and query.
     pub target: LegTarget,
     /// Whether the client gets an error if it fails.
     pub is_required: bool,
     /// The JSON used if the leg is skipped, or is optional and fails.
     pub default: Box<str>,
-    /// Where its response goes in the page.
+    /// The leg's position in the merged response.
     pub at: Pointer,
-    /// How long it may take.
+    /// The leg's timeout.
     pub timeout: Duration,
     /// Changes to the headers of its request, beside those of the route.
     pub request_headers: HeaderEdits,
@@ -300,7 +300,7 @@ pub struct Leg {
 }
 
 impl Composition {
-    /// For people, whom it asks.
+    /// Lists the legs and their services.
     pub(crate) fn describe(&self) -> String {
         let leg = |leg: &Leg| {
             let optional = if leg.is_required { "" } else { ", optional" };

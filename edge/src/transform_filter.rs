@@ -30,7 +30,7 @@ use crate::upstream::Upload;
 /// Bytes of an error's own body that are looked at.
 const BODY_MAX: u64 = 64 << 10;
 
-/// How long they are waited for.
+/// The timeout for reading an error's body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl<D: Decide> Edge<D> {

@@ -47,7 +47,7 @@ const UNUSED: u32 = 1 << 31;
 pub enum EvictionPolicy {
     /// Connections that nobody has used for seconds.
     Idle,
-    /// Those first, and if there are none, any other: probes and operators always get in.
+    /// Idle connections first, and then any other, so that probes and operators always get in.
     Any,
 }
 
@@ -286,7 +286,7 @@ struct Usage {
     was_used: bool,
 }
 
-/// Which of these connections is closed for a newcomer, if one may be.
+/// Chooses the connection to evict for a new one, if the policy permits any.
 fn longest_idle<T>(all: impl Iterator<Item = (T, Usage)>, eviction: EvictionPolicy) -> Option<T> {
     let is_evictable = |usage: &Usage| match eviction {
         EvictionPolicy::Idle => !usage.is_busy && usage.idle >= IDLE_MIN,
@@ -363,7 +363,7 @@ impl Connection {
         }
     }
 
-    /// Whether it was evicted without ever having had a request.
+    /// Whether the connection was evicted without ever having had a request.
     pub(crate) fn is_evicted_unused(&self) -> bool {
         let Some(conn) = &self.0 else { return false };
         let Usage { is_busy, was_used, .. } = conn.usage(0);

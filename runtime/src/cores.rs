@@ -52,7 +52,7 @@ pub struct Options {
     pub drain_max: Duration,
 }
 
-/// What a core does with each connection of a listener. One is made on every core.
+/// Serves a listener's connections. Each core has its own instance.
 pub trait Serve: 'static {
     /// Serves the connection until it closes, marking its use in the tracker. Returns soon after
     /// the tracker signals a drain.
@@ -214,7 +214,7 @@ impl Cores {
 }
 
 impl Acceptor {
-    /// One for each listener.
+    /// Creates one acceptor for each listener.
     fn per_listener(all: &Arc<Connections>, cores: &Arc<[CoreHandle]>) -> Vec<Arc<Self>> {
         let build = |listener| Self {
             cores: Arc::clone(cores),

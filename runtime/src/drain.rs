@@ -59,7 +59,7 @@ pub struct DrainSignal {
 }
 
 impl DrainSignal {
-    /// Whether it has started.
+    /// Whether the drain has started.
     pub fn has_started(&self) -> bool {
         self.token.is_cancelled()
     }

@@ -33,7 +33,7 @@ struct QueuedItem<T> {
     item: T,
 }
 
-/// What an owner has waiting.
+/// An owner's queued work.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Backlog {
     /// The last round in which it has a position.
@@ -107,7 +107,7 @@ impl<T> FairQueue<T> {
         self.waiting.iter().map(|(position, waiting)| (*position, &waiting.item))
     }
 
-    /// What an owner has waiting.
+    /// The work that `owner` has queued.
     pub fn backlog(&self, owner: Owner) -> Backlog {
         self.owners.get(&owner).copied().unwrap_or_default()
     }

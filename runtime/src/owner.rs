@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 thread_local! {
-    /// Whose work is done now.
+    /// The owner of the work that this thread is running.
     static OWNER: Cell<Owner> = const { Cell::new(Owner(0)) };
 }
 

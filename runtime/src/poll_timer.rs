@@ -22,7 +22,7 @@ impl PollTimer {
         Self { timer: Box::pin(sleep(time)), waker: None }
     }
 
-    /// Whether it has fired. If not, registers the task's waker.
+    /// Whether the timer has fired. If not, registers the task's waker.
     pub fn poll_elapsed(&mut self, cx: &mut Context<'_>) -> bool {
         let is_registered = self.waker.as_ref().is_some_and(|waker| waker.will_wake(cx.waker()));
         if is_registered && !self.timer.is_elapsed() {
@@ -74,7 +74,7 @@ mod tests {
         });
     }
 
-    /// As in the task of a flooded connection.
+    /// The task of a flooded connection exhausts its budget.
     #[tokio::test(start_paused = true)]
     async fn fires_despite_exhausted_task_budget() {
         let mut alarm = PollTimer::after(SHORT);

@@ -25,7 +25,7 @@ impl From<TcpListener> for Listener {
 }
 
 impl Listener {
-    /// Where it listens, with the port that the system chose.
+    /// The bound address, with the port that the system chose.
     ///
     /// # Errors
     /// If the local address is unavailable.
@@ -37,7 +37,7 @@ impl Listener {
     }
 }
 
-/// Who is at the other end, for logs.
+/// A connection's remote end, for logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Peer {
     /// An address.

@@ -28,7 +28,7 @@ thread_local! {
 /// Tasks waiting for a time slice.
 #[derive(Debug, Default)]
 struct RunQueue {
-    /// Their wakers.
+    /// The wakers of the waiting tasks.
     waiting: FairQueue<Option<Waker>>,
     /// The scheduler's waker while the queue is empty.
     scheduler: Option<Waker>,

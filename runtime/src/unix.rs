@@ -120,7 +120,7 @@ impl UnixSocket {
         Ok(Self { listener, path: self.path.clone(), file: self.file.clone() })
     }
 
-    /// Its path; an abstract one is shown with `@` before its name.
+    /// The socket's path; an abstract one is shown with `@` before its name.
     pub fn path(&self) -> &Path {
         &self.path
     }

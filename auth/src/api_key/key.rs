@@ -15,13 +15,13 @@ pub const SECRETS_MAX: usize = 2;
 /// An API key issued to a client.
 #[derive(Clone, Debug, Default)]
 pub struct ApiKey {
-    /// Its public name: ten digits of base 62.
+    /// The key's public ID: ten digits of base 62.
     pub id: Box<str>,
-    /// What operators call it; may be empty.
+    /// A label for operators; may be empty.
     pub name: Box<str>,
     /// The application or customer that it is for. Keys of one client share its limits.
     pub client: Box<str>,
-    /// The user, if it belongs to one.
+    /// The user that owns the key, if any.
     pub user: Option<Box<str>>,
     /// The tier that selects the client's quotas.
     pub tier: Option<Box<str>>,
@@ -35,7 +35,7 @@ pub struct ApiKey {
     pub status: KeyStatus,
     /// The newest first, at most [`SECRETS_MAX`].
     pub secrets: Vec<KeySecret>,
-    /// When it was made.
+    /// The creation time.
     pub created: Wall,
     /// Expiry time; `None` means never.
     pub expires: Option<Wall>,
@@ -67,17 +67,17 @@ pub struct KeySecret {
     pub hash: SecretHash,
     /// Imported, and therefore looked up by hash.
     pub is_imported: bool,
-    /// When it was added.
+    /// When the secret was added.
     pub created: Wall,
     /// Expiry time; `None` means as long as the key.
     pub until: Option<Wall>,
 }
 
 impl KeyStatus {
-    /// All of them.
+    /// Every status.
     pub const ALL: [Self; 3] = [Self::Active, Self::Suspended, Self::Revoked];
 
-    /// Its name, in the API and in logs.
+    /// The name in the API and in logs.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Active => "active",

@@ -63,7 +63,7 @@ impl fmt::Debug for SecretHash {
 }
 
 impl Peppers {
-    /// Those of a configuration, the newest first; there may be none.
+    /// Takes the configured peppers, newest first; there may be none.
     pub fn new(peppers: &[Vec<u8>]) -> Self {
         let named = peppers.iter().map(|pepper| {
             let key = hmac::Key::new(hmac::HMAC_SHA256, pepper);

@@ -103,7 +103,7 @@ fn suspended(reason: ErrorCode) -> AuthnResult {
     AuthnResult::Invalid(CredentialError::Suspended(reason))
 }
 
-/// The same text with another secret, whose check is right.
+/// Replaces a key's secret, and corrects its checksum.
 fn with_another_secret(text: &str) -> String {
     minted::mint_with_id("tg", MintedToken::parse(text).unwrap().id).unwrap()
 }

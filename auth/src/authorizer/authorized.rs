@@ -20,7 +20,7 @@ pub struct Authorized<'a> {
 }
 
 impl<'a> Authorized<'a> {
-    /// The limits that it is to be charged against.
+    /// The limits to charge.
     pub fn limits(&self) -> &'a [RouteLimit] {
         &self.rule.limits
     }
@@ -35,7 +35,7 @@ impl<'a> Authorized<'a> {
         self.first
     }
 
-    /// Who it comes from.
+    /// The caller's identity.
     pub fn identity(&self) -> &Arc<Identity> {
         &self.identity
     }

@@ -64,7 +64,7 @@ const CARRIERS: [&str; 3] = ["authorization", "cookie", "x-api-key"];
 pub struct Verdict<'a> {
     /// The matched route, if any.
     pub route: Option<&'a Arc<str>>,
-    /// Who it comes from, if that is known.
+    /// The caller's identity, if known.
     pub identity: Option<Arc<Identity>>,
     /// The shadow policy's result, if any, for logs and metrics.
     pub shadow: Option<PolicyResult>,

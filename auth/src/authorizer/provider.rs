@@ -15,9 +15,9 @@ use crate::{
 
 /// An authentication provider.
 pub struct Provider {
-    /// Its name in the configuration.
+    /// The provider's name in the configuration.
     pub name: Arc<str>,
-    /// Its kind and settings.
+    /// The provider's kind and settings.
     pub kind: ProviderKind,
 }
 
@@ -26,7 +26,7 @@ pub struct Provider {
 pub enum ProviderKind {
     /// By JWT.
     Token {
-        /// Where to look for it.
+        /// The credential's possible locations in a request.
         sources: Vec<CredentialSource>,
         /// Whether the upstream gets it, too.
         is_forwarded: bool,
@@ -35,7 +35,7 @@ pub enum ProviderKind {
     },
     /// By API key.
     ApiKey {
-        /// Where to look for it.
+        /// The credential's possible locations in a request.
         sources: Vec<CredentialSource>,
         /// Whether the upstream gets it, too.
         is_forwarded: bool,
@@ -54,13 +54,12 @@ pub enum ProviderKind {
 /// One provider's attempt to authenticate a request.
 pub(super) struct AuthnAttempt<'a> {
     pub(super) outcome: AuthnOutcome,
-    /// The credential that it looked at.
+    /// The credential that the provider examined.
     credential: Option<Cow<'a, str>>,
     /// The credential is not meant for this provider.
     is_foreign: bool,
-    /// It is invalid as an API key, even if another provider's result prevails.
+    /// The credential is invalid as an API key, even if another provider's result prevails.
     pub(super) is_wrong_key: bool,
-    /// What carried the credential.
     carrier: Option<Carrier<'a>>,
     /// Whether the upstream gets that, too.
     is_forwarded: bool,

@@ -30,16 +30,16 @@ pub struct RouteLimit {
     pub tiers: Box<[Tier]>,
     /// The default quota; `None` if unlimited.
     pub quota: Option<Quota>,
-    /// Whether it only counts, and never denies.
+    /// Whether the limit only counts, and never denies.
     pub is_shadow: bool,
 }
 
 /// A limit's quota for one tier.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Tier {
-    /// Its name.
+    /// The tier's name.
     pub name: Box<str>,
-    /// Its quota, with the limit's window and algorithm.
+    /// The tier's quota, with the limit's window and algorithm.
     pub quota: Quota,
 }
 
@@ -65,7 +65,7 @@ pub enum LimitAttribute {
 }
 
 impl LimitAttribute {
-    /// All of them, by the keys that limits name them with.
+    /// Every attribute, with its key in a limit's `by`.
     pub const ALL: [(&'static str, Self); 8] = [
         ("ip", Self::Ip),
         ("user", Self::User),
@@ -82,7 +82,7 @@ impl LimitAttribute {
         Self::ALL.into_iter().find(|(name, _)| *name == key).map(|(_, attribute)| attribute)
     }
 
-    /// Whether it is available before authentication.
+    /// Whether the attribute is available before authentication.
     pub const fn is_pre_auth(self) -> bool {
         matches!(self, Self::Ip | Self::Host | Self::Method)
     }
@@ -163,7 +163,7 @@ fn ip(source: Option<IpAddr>) -> Cow<'static, str> {
 }
 
 impl RouteLimit {
-    /// The values that it counts by, in the order of its keys.
+    /// The values that the limit counts by, in the order of its keys.
     pub fn values<'a>(
         &self,
         request: &AuthRequest<'a>,

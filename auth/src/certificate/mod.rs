@@ -40,9 +40,9 @@ pub struct CertificateSettings {
     /// Trusted names, matched exactly: a URI, a DNS name, or a subject as Envoy writes it. A URI
     /// that ends in `/` stands for all below it: `spiffe://prod/` is a trust domain. At least one.
     pub trusted: Vec<String>,
-    /// What of the name is the identity's user; by default all of it.
+    /// The part of the name that becomes the user; by default the whole name.
     pub user: NamePart,
-    /// What of the name is the identity's client; by default nothing.
+    /// The part of the name that becomes the client; by default none.
     pub client: NamePart,
     /// The tier of all clients of this provider.
     pub tier: Option<Box<str>>,
@@ -85,9 +85,9 @@ pub enum CertificateSource {
 /// A part of the name that a certificate is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NamePart {
-    /// Nothing of it.
+    /// No part of the name.
     Nothing,
-    /// All of it.
+    /// The whole name.
     Whole,
     /// The part after the trusted prefix: `ns/a/sa/b` of `spiffe://prod/ns/a/sa/b`. All of it if
     /// the name itself is trusted.
@@ -120,7 +120,7 @@ impl Certificates {
         self.header().is_some()
     }
 
-    /// That header.
+    /// The header that carries the certificate, if the source is a header.
     pub fn header(&self) -> Option<&'static str> {
         match self.settings.source {
             CertificateSource::Principal => None,

@@ -23,7 +23,7 @@ pub struct XfccElement<'a> {
     pairs: Vec<(XfccKey, Cow<'a, str>)>,
 }
 
-/// What a value is.
+/// A key in an element of `x-forwarded-client-cert`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum XfccKey {
     /// The URI of the proxy's own certificate.
@@ -32,13 +32,13 @@ pub enum XfccKey {
     Hash,
     /// The client's certificate: PEM, percent-encoded.
     Cert,
-    /// The same with its chain.
+    /// The client's certificate with its chain.
     Chain,
-    /// Its subject (RFC 2253).
+    /// The certificate's subject (RFC 2253).
     Subject,
-    /// One of its URIs.
+    /// A URI SAN.
     Uri,
-    /// One of its DNS names.
+    /// A DNS SAN.
     Dns,
 }
 

@@ -12,7 +12,7 @@ use tollgate_runtime::connect::BoxIo;
 
 use super::FetchError;
 
-/// What is read of a response before its body.
+/// Maximum size of a response head.
 const HEAD_BYTES_MAX: usize = 32 * 1024;
 
 /// Marks requests as absolute-form, for a forward proxy (RFC 9112 §3.2.2).

@@ -97,7 +97,7 @@ pub struct HttpFetcher {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Origin {
     is_tls: bool,
-    /// Of an IPv6 address, without brackets.
+    /// An IPv6 address has no brackets.
     host: Box<str>,
     port: u16,
 }
@@ -117,7 +117,7 @@ impl HttpFetcher {
         Self::with_resolver(tls, policy, SystemResolver)
     }
 
-    /// Likewise, with a resolver of your own.
+    /// Like [`Self::new`], with another resolver.
     pub(super) fn with_resolver(
         tls: &ClientConfig,
         policy: FetchPolicy,
@@ -135,7 +135,7 @@ impl HttpFetcher {
         }
     }
 
-    /// The same, through proxies.
+    /// Sends requests through these proxies.
     pub fn with_proxies(self, proxies: Proxies) -> Self {
         Self { proxies, ..self }
     }

@@ -33,7 +33,7 @@ pub(super) struct ProxyVar {
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Proxy {
     pub(super) is_tls: bool,
-    /// Of an IPv6 address, without brackets.
+    /// An IPv6 address has no brackets.
     pub(super) host: Box<str>,
     pub(super) port: u16,
     /// The value of `Proxy-Authorization`.

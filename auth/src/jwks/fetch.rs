@@ -23,7 +23,7 @@ pub trait Fetch: Send + Sync {
 /// A request for a document.
 #[derive(Clone, Copy, Debug)]
 pub struct FetchRequest<'a> {
-    /// Where it is.
+    /// The document's URL.
     pub url: &'a Uri,
     /// The entity tag of the cached document (RFC 9110 §13.1.2).
     pub etag: Option<&'a str>,
@@ -36,7 +36,7 @@ pub struct FetchRequest<'a> {
 pub struct FetchResponse {
     /// The document; `None` if it is still the one of [`FetchRequest::etag`].
     pub body: Option<Bytes>,
-    /// Its entity tag.
+    /// The document's entity tag.
     pub etag: Option<Box<str>>,
     /// The response's cache headers.
     pub freshness: Freshness,
@@ -58,7 +58,7 @@ pub(super) enum RefreshError {
     IssuerMismatch {
         /// The issuer in the document.
         found: Box<str>,
-        /// As it is configured.
+        /// The configured issuer.
         expected: Box<str>,
     },
     /// The fetched key set is unusable.

@@ -59,7 +59,6 @@ impl<'a> Jwk<'a> {
         Ok(Key::new(kid, algorithm, &self.material(family)?)?.with_issuer(issuer))
     }
 
-    /// Whether it is a secret.
     pub(super) fn is_secret(&self) -> bool {
         self.member("kty").is_some_and(|family| family == "oct")
     }

@@ -23,7 +23,7 @@ pub struct Key {
     issuer: Option<Issuer>,
 }
 
-/// What checks a signature of one algorithm.
+/// A key that verifies the signatures of one algorithm.
 pub(super) enum VerifyingKey {
     Mac(Box<hmac::Key>),
     Signature(ParsedPublicKey),
@@ -41,12 +41,12 @@ impl Key {
         Ok(Self { kid, family, thumbprint, verifiers, issuer: None })
     }
 
-    /// The same key, published for this issuer.
+    /// Sets the issuer for which the key is published.
     pub(super) fn with_issuer(self, issuer: Option<Issuer>) -> Self {
         Self { issuer, ..self }
     }
 
-    /// Its name, if it has one.
+    /// The key ID, if any.
     pub fn kid(&self) -> Option<&str> {
         self.kid.as_deref()
     }
@@ -66,7 +66,7 @@ impl Key {
         }
     }
 
-    /// Whether it checks signatures of this algorithm at all.
+    /// Whether the key verifies signatures of this algorithm.
     pub fn supports(&self, algorithm: Algorithm) -> bool {
         self.verifier(algorithm).is_some()
     }
@@ -93,7 +93,7 @@ impl Key {
 }
 
 impl fmt::Debug for Key {
-    /// Its name and family; never its bytes.
+    /// Shows the key's ID and family, never its bytes.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { kid, family, .. } = self;
         f.debug_struct("Key").field("kid", kid).field("family", family).finish_non_exhaustive()

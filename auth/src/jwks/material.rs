@@ -24,10 +24,10 @@ pub enum KeyError {
     /// A curve that no algorithm here uses.
     #[error("its curve (`crv`) is not P-256, P-384 or Ed25519")]
     Curve,
-    /// It is for encryption, or for signing only.
+    /// The key is for encryption, or for signing only.
     #[error("it is not for checking signatures (`use`, `key_ops`)")]
     Purpose,
-    /// Its `alg` is unknown, or not one of its type, curve and size.
+    /// The key's `alg` is unknown, or does not fit its type, curve and size.
     #[error("its algorithm (`alg`) is unknown or does not fit its type and size")]
     Algorithm,
     /// Too weak to trust, with the reason.
@@ -76,7 +76,7 @@ pub(super) enum KeyMaterial {
     Rsa { n: Vec<u8>, e: Vec<u8> },
     /// A point of P-256 as SEC 1 has it, not compressed.
     P256(Vec<u8>),
-    /// Likewise, of P-384.
+    /// A point of P-384, encoded as for P-256.
     P384(Vec<u8>),
     /// An Ed25519 public key.
     Ed25519([u8; 32]),

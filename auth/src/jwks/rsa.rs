@@ -77,7 +77,7 @@ fn validate(n: &[u8], e: &[u8]) -> Result<(), KeyError> {
 /// Whether a modulus has the ROCA fingerprint of a smart card library (CVE-2017-15361): its
 /// remainder by each small prime is a power of 65537. Of others, one in many millions is.
 fn has_roca_fingerprint(n: &[u8]) -> bool {
-    /// Those that divide the generator's constant for keys of every size.
+    /// The primes that divide the generator's constant for keys of every size.
     const PRIMES: [u32; 38] = [
         3, 5, 7, 11, 13, 17, 19, 23, 29, 31, 37, 41, 43, 47, 53, 59, 61, 67, 71, 73, 79, 83, 89,
         97, 101, 103, 107, 109, 113, 127, 131, 137, 139, 149, 151, 157, 163, 167,

@@ -25,7 +25,7 @@ pub enum KeyOrigin {
 /// Size bounds of a key set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeySetBounds {
-    /// Its text, in bytes.
+    /// The document's maximum size.
     pub bytes: usize,
     /// Number of keys, including skipped ones.
     pub keys: usize,
@@ -62,9 +62,9 @@ pub enum KeySetError {
 /// An unusable key that was skipped.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct SkippedKey {
-    /// Its `kid`, if valid.
+    /// The key's `kid`, if valid.
     pub kid: Option<Box<str>>,
-    /// What is wrong with it.
+    /// Why the key is unusable.
     pub reason: KeyError,
 }
 

@@ -10,7 +10,7 @@ use crate::Unavailable;
 
 /// The source of one provider's keys.
 pub trait KeyStore: Send + Sync {
-    /// The set as it is now. Takes no lock and waits for nothing.
+    /// The current key set. Takes no lock and never waits.
     fn current(&self) -> Result<Arc<KeySet>, Unavailable>;
 
     /// The set, refreshed if necessary because a token names a key that [`Self::current`] lacks.

@@ -26,7 +26,7 @@ pub(super) struct Signer {
     pub(super) kid: Option<Box<str>>,
     /// The key's thumbprint.
     pub(super) key: Thumbprint,
-    /// For whom it signed.
+    /// The issuer or tenant for which the key signed.
     owner: Owner<Box<str>>,
 }
 
@@ -35,7 +35,7 @@ pub(super) struct Signer {
 enum Owner<T> {
     /// One tenant of the issuer.
     Tenant(T),
-    /// The issuer itself: it has no tenants, or is that of one.
+    /// An issuer without tenants, or the issuer of a single tenant.
     Issuer(T),
 }
 

@@ -14,13 +14,13 @@ pub const REVOCATIONS_MAX: usize = 100_000;
 /// The claims that revocations match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RevocationKey<'a> {
-    /// Its `iss`.
+    /// The token's `iss`.
     pub issuer: &'a str,
-    /// Its `jti`.
+    /// The token's `jti`.
     pub id: Option<&'a str>,
-    /// Its `sub`.
+    /// The token's `sub`.
     pub user: Option<&'a str>,
-    /// Its `iat`.
+    /// The token's `iat`.
     pub at: Option<Wall>,
 }
 
@@ -45,16 +45,16 @@ pub trait Revocations: Send + Sync {
 pub enum Revocation {
     /// One token.
     Token {
-        /// Its `iss`.
+        /// The token's `iss`.
         issuer: Box<str>,
-        /// Its `jti`.
+        /// The token's `jti`.
         id: Box<str>,
     },
     /// All of a user's tokens issued before a time, or without `iat`.
     User {
-        /// Their `iss`.
+        /// The tokens' `iss`.
         issuer: Box<str>,
-        /// Their `sub`.
+        /// The tokens' `sub`.
         user: Box<str>,
         /// The earliest valid `iat`.
         issued_before: Wall,
@@ -65,7 +65,7 @@ pub enum Revocation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{count} revocations are more than {REVOCATIONS_MAX}")]
 pub struct RevocationLimitError {
-    /// Its length.
+    /// The number of revocations.
     pub count: usize,
 }
 

@@ -9,7 +9,7 @@ use crate::{Algorithm, Issuer};
 /// Settings of a JWT provider, validated by the caller. Empty settings accept nothing.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Settings {
-    /// Its name in the configuration.
+    /// The provider's name in the configuration.
     pub name: Arc<str>,
     /// The expected `iss`.
     pub issuer: Issuer,

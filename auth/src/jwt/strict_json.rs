@@ -18,11 +18,11 @@ use crate::Claims;
 /// Maximum nesting depth; each level uses stack.
 const DEPTH_MAX: usize = 32;
 
-/// What a document may take in memory: with its text, less than 64 KiB.
+/// A parsed document's maximum memory: with its text, less than 64 KiB.
 const BYTES_MAX: usize = 48 * 1024;
 
-/// What the parts of a document take, about: an object is a B-tree whose smallest node has room for
-/// eleven members, and half of it is empty; a list begins with room for four, and doubles.
+/// The approximate memory of a document's parts. An object is a half-empty B-tree whose smallest
+/// node has room for eleven members; a list begins with room for four, and doubles.
 const OBJECT_BYTES: usize = 640;
 const MEMBER_BYTES: usize = 136;
 const LIST_BYTES: usize = 96;

@@ -46,37 +46,37 @@ impl VerifiedToken {
         }
     }
 
-    /// Its identity.
+    /// The identity that the token proves.
     pub fn identity(&self) -> &Arc<Identity> {
         &self.identity
     }
 
-    /// Its `iss`.
+    /// The token's `iss`.
     pub fn issuer(&self) -> &str {
         &self.registered.issuer
     }
 
-    /// Its `sub`.
+    /// The token's `sub`.
     pub fn subject(&self) -> Option<&str> {
         self.registered.subject.as_deref()
     }
 
-    /// Its `jti`: what to log of a token, and what to revoke it by.
+    /// The token's `jti`, which identifies it in logs and revocations.
     pub fn id(&self) -> Option<&str> {
         self.registered.id.as_deref()
     }
 
-    /// Its `iat`.
+    /// The token's `iat`.
     pub fn issued_at(&self) -> Option<Wall> {
         self.registered.validity.issued_at
     }
 
-    /// Its `exp`, without leeway.
+    /// The token's `exp`, without leeway.
     pub fn expires_at(&self) -> Option<Wall> {
         self.registered.validity.expires_at
     }
 
-    /// Its `kid`.
+    /// The token's `kid`.
     pub fn kid(&self) -> Option<&str> {
         self.signer.kid.as_deref()
     }
@@ -86,8 +86,8 @@ impl VerifiedToken {
         self.registered.revocation_key()
     }
 
-    /// The same with the identity's user, if that is not `sub`. Operators see that name in logs and
-    /// counters, and revoke by it.
+    /// The revocation key with the identity's user, if that is not `sub`. Operators see that name
+    /// in logs and counters, and revoke by it.
     pub(super) fn other_revocation_key(&self) -> Option<RevocationKey<'_>> {
         let user = self.identity.user.as_deref();
         self.has_other_user.then(|| RevocationKey { user, id: None, ..self.revocation_key() })

@@ -29,11 +29,12 @@ pub struct Verifier {
 pub enum Verification {
     /// The token is valid.
     Verified(Arc<VerifiedToken>),
-    /// It names another issuer. If no provider accepts it, it is invalid rather than missing.
+    /// The token names another issuer. If no provider accepts it, it is invalid rather than
+    /// missing.
     Foreign,
-    /// It is invalid, and names this issuer or none.
+    /// The token is invalid, and names this issuer or none.
     Refused(JwtError),
-    /// Its key is unknown and cannot be fetched now.
+    /// The token's key is unknown and cannot be fetched now.
     Unavailable(Unavailable),
 }
 
@@ -61,7 +62,7 @@ impl Verifier {
         Self { settings, keys, revocations, cache, id }
     }
 
-    /// Its settings.
+    /// The provider's settings.
     pub fn settings(&self) -> &Settings {
         &self.settings
     }

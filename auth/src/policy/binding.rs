@@ -37,7 +37,7 @@ pub(super) struct BoundExpr {
 /// Which entries of a table an expression can see.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Selection {
-    /// Those of these names.
+    /// Only the entries with these names.
     Named(Vec<Box<str>>),
     /// All: it iterates over them or uses a computed name.
     All,

@@ -1,4 +1,4 @@
-//! What policies cost, and that no text or request makes them cost more (P1).
+//! Tests that no expression or request makes a policy exceed its cost bounds (P1).
 
 use std::sync::Arc;
 use std::thread;

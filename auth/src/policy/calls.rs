@@ -158,7 +158,7 @@ impl Binder<'_> {
     }
 }
 
-/// Whether it is a name that a macro puts in.
+/// Whether the node is a variable that a macro introduced.
 fn is_macro_var(node: &IdedExpr) -> bool {
     matches!(&node.expr, Expr::Ident(name) if name.starts_with('@'))
 }

@@ -9,14 +9,14 @@ use crate::{AuthRequest, Identity};
 pub struct PolicyContext<'a> {
     /// The request. Of its `target`, policies see the query.
     pub request: &'a AuthRequest<'a>,
-    /// Its normalized host, as used for routing.
+    /// The request's normalized host, as used for routing.
     pub host: &'a str,
-    /// Its normalized path, so that no other encoding bypasses a policy.
+    /// The request's normalized path, so that no other encoding bypasses a policy.
     pub path: &'a str,
-    /// Who it comes from.
+    /// The caller's identity.
     pub identity: &'a Identity,
     /// The route's id.
     pub route: &'a str,
-    /// When it arrived.
+    /// When the request arrived.
     pub now: Wall,
 }

@@ -45,9 +45,9 @@ pub struct Policy {
 /// The result of evaluating a policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PolicyResult {
-    /// It is true.
+    /// The expression is true.
     Allow,
-    /// It is false.
+    /// The expression is false.
     Deny,
     /// Evaluation failed, which denies. The reason is for logs and metrics: `missing` (a variable,
     /// claim or element that is not there), `type`, `not_bool`, `too_costly`, or `failed`.
@@ -82,7 +82,7 @@ impl Policy {
         })
     }
 
-    /// What was compiled.
+    /// The expression's source text.
     pub fn source(&self) -> &str {
         &self.source
     }

@@ -18,7 +18,7 @@ enum SampleResult {
     Bool,
     /// Something else, by its type.
     Other(String),
-    /// It failed in a way that has nothing to do with the sample.
+    /// The policy failed for a reason that does not depend on the sample.
     AlwaysFails(String),
     /// Another request may have what this one lacks.
     Inconclusive,
@@ -73,7 +73,7 @@ fn anonymous() -> Identity {
     Identity::anonymous(None)
 }
 
-/// Somebody with a token. Only claims whose types no issuer may choose (RFC 7519 §4.1).
+/// A token's identity, with only the claims whose types are fixed (RFC 7519 §4.1).
 fn token() -> Identity {
     let claims = json!({"iss": "https://example.com", "sub": "u", "exp": 1_800_000_060});
     Identity {

@@ -8,7 +8,7 @@ use std::borrow::Cow;
 
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
-/// What is encoded beside everything that is not ASCII.
+/// The ASCII characters to encode. All non-ASCII characters are encoded too.
 const ENCODED: &AsciiSet = &CONTROLS.add(b'%');
 
 /// In lists, the separator is encoded too.

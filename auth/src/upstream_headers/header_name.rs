@@ -34,13 +34,13 @@ pub enum HeaderError {
         "`{0}` is no name of a header: letters, digits and `-`, at most {NAME_BYTES_MAX}, as in `x-user-id`"
     )]
     Name(String),
-    /// It belongs to the connection or to the proxy.
+    /// The header belongs to the connection or to the proxy.
     #[error("`{0}` is the proxy's own and cannot be set or reserved here")]
     Proxy(String),
-    /// It would replace the client's credentials.
+    /// The header would replace the client's credentials.
     #[error("`{0}` replaces the client's credentials: it must be allowed explicitly")]
     Authorization(String),
-    /// It would have too many spellings.
+    /// The name would have too many spellings.
     #[error("`{0}` has more than {max} of `-` and `_`", max = super::reserved::DASHES_MAX)]
     Dashes(String),
     /// A wildcard that is too broad or not at the end.

@@ -41,7 +41,7 @@ pub struct HeaderPolicy {
     logged: Arc<AtomicU32>,
 }
 
-/// What a proxy is to do with a request's headers. All names are in lower case.
+/// The changes that a proxy must make to a request's headers. All names are in lower case.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HeaderMutations<'a> {
     /// Headers to set, replacing existing values. Values are bytes 0x20 to 0x7E.
@@ -102,7 +102,7 @@ impl HeaderPolicy {
         &self.all_spellings
     }
 
-    /// The headers that it injects when they have a value.
+    /// The headers that the policy injects when they have a value.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.injections.iter().map(Injection::name)
     }

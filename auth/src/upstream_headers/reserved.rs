@@ -31,7 +31,7 @@ impl Default for ReservedHeaders {
 }
 
 impl ReservedHeaders {
-    /// What is reserved where nothing is configured.
+    /// The headers that are reserved by default.
     pub const DEFAULT: [&'static str; 6] =
         ["x-user-id", "x-user-email", "x-user-role", "x-client-id", "x-client-tier", "x-auth-*"];
 
@@ -55,7 +55,7 @@ impl ReservedHeaders {
         Ok(reserved)
     }
 
-    /// The same names, and these.
+    /// Returns a copy that also reserves `names`.
     ///
     /// # Errors
     /// [`HeaderError`], with the first name that cannot be reserved.
@@ -65,8 +65,8 @@ impl ReservedHeaders {
         Ok(more)
     }
 
-    /// The same names, but a wildcard covers none of these headers, which are in lower case:
-    /// clients send credentials in them. Exact names stay reserved.
+    /// Exempts these lower-case names from wildcards, because clients send credentials in them.
+    /// Exact names stay reserved.
     #[must_use]
     pub fn except<'a>(mut self, names: impl IntoIterator<Item = &'a str>) -> Self {
         self.exempt.extend(names.into_iter().map(Into::into));

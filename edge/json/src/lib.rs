@@ -108,19 +108,19 @@ impl<'a> Json<'a> {
         Self { root: Node::Text(text.into()), budget }
     }
 
-    /// Whether it is `null`.
+    /// Whether the value is `null`.
     pub fn is_null(&self) -> bool {
         self.root.is_null()
     }
 
-    /// Whether it is an object.
+    /// Whether the value is an object.
     pub fn is_object(&self) -> bool {
         self.root.is_object()
     }
 
-    /// What a pointer leads to, as text: a string without its quotes, a number or boolean as it
-    /// stands, of a list all elements with commas between; of an empty list, an empty text.
-    /// Nothing, if there is none, or one of them is `null`, an object or a list.
+    /// The value at a pointer, as text: a string without quotes, a number or boolean verbatim, or a
+    /// list's elements joined by commas. `None` if the value is missing, `null` or an object, or if
+    /// an element is `null`, an object or a list.
     ///
     /// # Errors
     /// [`BudgetError`].

@@ -67,7 +67,7 @@ impl<'a> Node<'a> {
         matches!(self, Self::Text(text) if text.starts_with(with))
     }
 
-    /// Its members, if it is an object.
+    /// The members, if the node is an object.
     pub(super) fn members(
         &mut self,
         budget: &mut NodeBudget,
@@ -89,7 +89,7 @@ impl<'a> Node<'a> {
         Ok(if let Self::Object(members) = self { Some(members) } else { None })
     }
 
-    /// Its elements, if it is a list.
+    /// The elements, if the node is a list.
     pub(super) fn elements(
         &mut self,
         budget: &mut NodeBudget,
@@ -131,7 +131,7 @@ impl<'a> Node<'a> {
         }
     }
 
-    /// As text, if it is a string, a number or a boolean.
+    /// The text of a string, a number or a boolean.
     pub(super) fn scalar(&self) -> Option<Cow<'_, str>> {
         match self {
             Self::Text(text) if text.starts_with('"') => Some(unquote(text)),

@@ -14,7 +14,7 @@ pub(super) enum Token {
     Name(Box<str>),
     /// Like `Name`, and also the members whose names differ only in letter case.
     AnyCase(Box<str>),
-    /// All of them.
+    /// Every member or element.
     Wildcard,
 }
 
@@ -24,10 +24,10 @@ const TOKENS_MAX: usize = 16;
 /// Why a pointer is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PointerError {
-    /// It does not begin with `/`, or has two of them in a row, or one at its end.
+    /// The pointer lacks its leading `/`, or has a doubled or trailing one.
     #[error("expected a JSON pointer as `/user/name`; `/` is the whole value")]
     Malformed,
-    /// It is too long.
+    /// The pointer is too long.
     #[error("a pointer has at most {TOKENS_MAX} parts")]
     TooLong,
 }
@@ -48,7 +48,7 @@ impl Pointer {
         }
     }
 
-    /// One with these names, of which none may be empty; `*` is all of them.
+    /// Builds a pointer from non-empty names; `*` is the wildcard.
     ///
     /// # Errors
     /// [`PointerError`].
@@ -62,12 +62,12 @@ impl Pointer {
         if tokens.len() > TOKENS_MAX { Err(PointerError::TooLong) } else { Ok(Self(tokens)) }
     }
 
-    /// Whether it is the whole value.
+    /// Whether the pointer selects the whole value.
     pub fn is_root(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Whether it leads to one place at most.
+    /// Whether the pointer selects at most one value.
     pub fn is_single(&self) -> bool {
         !self.0.contains(&Token::Wildcard)
     }

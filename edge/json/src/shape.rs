@@ -12,9 +12,9 @@ use super::{BudgetError, EditError};
 /// The way an edit accesses the member at the end of its paths.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Access {
-    /// It changes a member that exists, so a number in the way hides nothing.
+    /// The edit changes a member that exists, so a number in the way hides nothing.
     Existing,
-    /// It creates the member, so nothing may be in the way.
+    /// The edit creates the member, so nothing may be in the way.
     Create,
 }
 

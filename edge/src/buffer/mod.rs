@@ -44,11 +44,11 @@ pub(crate) struct BufferedBody {
 /// Why a body was not read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BufferError {
-    /// It is longer than it may be.
+    /// The body exceeds its size limit.
     TooLong,
-    /// It was cut short.
+    /// The body was cut short.
     Truncated,
-    /// It did not come in time.
+    /// The body timed out.
     Timeout,
     /// The core holds too much already.
     Full,

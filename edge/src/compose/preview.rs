@@ -23,9 +23,9 @@ pub struct Preview<'a> {
     pub host: &'a str,
     /// Path and query.
     pub target: &'a str,
-    /// Whom it would come from.
+    /// The client's address.
     pub client: Option<IpAddr>,
-    /// What is known of [`Route::identity`].
+    /// The available values of [`Route::identity`].
     pub identity: &'a [(Arc<str>, Box<str>)],
 }
 

@@ -24,10 +24,10 @@ pub(crate) const HEADERS_MAX: usize = 100;
 /// Maximum `Content-Length`; hyper counts no further.
 const LENGTH_MAX: u64 = i64::MAX as u64;
 
-/// What follows a head.
+/// How the body after a head is delimited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Framing {
-    /// So many bytes; often none.
+    /// A body of this length, which may be zero.
     Length(u64),
     /// Chunks.
     Chunked,
@@ -36,9 +36,8 @@ pub(crate) enum Framing {
 /// Why a head cannot pass unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HeadError {
-    /// It is refused.
     Refused(ErrorCode),
-    /// Its target has bytes that its client should have encoded; [`encode_target`] does.
+    /// The request target has bytes that its client should have encoded; [`encode_target`] does.
     Unencoded,
 }
 
@@ -201,7 +200,7 @@ fn validate_unusual_target(method: &[u8], target: &[u8]) -> Result<(), HeadError
     if is_supported { Ok(()) } else { Err(malformed.into()) }
 }
 
-/// Where the query of a target begins, or its end.
+/// The offset of a target's query, or else the target's length.
 fn path_end(target: &[u8]) -> usize {
     memchr(b'?', target).unwrap_or(target.len())
 }

@@ -40,7 +40,7 @@ pub use self::timeouts::ReadTimeouts;
 pub(crate) use self::timeouts::{Phase, ReadTimer};
 use crate::codes;
 
-/// What hyper is given where a head was refused.
+/// The head that hyper receives in place of a refused one.
 const PLACEHOLDER: &[u8] = b"GET / HTTP/1.1\r\nhost: refused\r\nconnection: close\r\n\r\n";
 
 /// The placeholder for `HEAD`, whose client would take a body for the next response.

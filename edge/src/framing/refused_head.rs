@@ -21,9 +21,9 @@ static RETAINED: [HeaderName; 4] =
 /// escape them.
 #[derive(Clone, Debug, Default)]
 pub struct RefusedHead {
-    /// Its method; empty, if there was none.
+    /// The method; empty if there was none.
     pub method: Box<str>,
-    /// Its path; empty, if there was none. Its query may have credentials, and is left out.
+    /// The path; empty if there was none. The query may have credentials, and is left out.
     pub path: Box<str>,
     pub(crate) version: Version,
     pub(crate) headers: HeaderMap,

@@ -79,7 +79,7 @@ impl ActiveRequest {
         self.refusal().map(|refusal| refusal.refused)
     }
 
-    /// What was read of this request's head, if that was refused.
+    /// The readable part of this request's head, if that was refused.
     pub(crate) fn refused_head(&self) -> Option<&RefusedHead> {
         self.refusal()?.head.as_deref()
     }

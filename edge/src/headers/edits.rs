@@ -33,13 +33,13 @@ impl HeaderEdits {
             && self.add.is_empty()
     }
 
-    /// The headers that it gives a value.
+    /// The headers that these edits give a value.
     pub(crate) fn written(&self) -> impl Iterator<Item = &HeaderName> {
         let values = self.set.iter().chain(&self.add).map(|(name, _)| name);
         values.chain(self.rename.iter().map(|(_, to)| to))
     }
 
-    /// Whether it inserts a value that identifies the caller.
+    /// Whether an edit inserts a value that identifies the caller.
     pub(crate) fn is_personal(&self) -> bool {
         self.set.iter().chain(&self.add).any(|(_, value)| value.is_personal())
     }

@@ -7,7 +7,7 @@ use tollgate_core::name_set::NameSet;
 
 use super::remove_if;
 
-/// Those that no hop passes on, whatever `Connection` says.
+/// The headers that no hop forwards, whatever `Connection` says.
 static HOP_BY_HOP: LazyLock<NameSet> = LazyLock::new(|| {
     NameSet::new([
         "connection",

@@ -15,7 +15,7 @@ const URL_ATTRIBUTES: [&str; 6] = ["href", "src", "action", "formaction", "data"
 /// How values are written into a template's fixed text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Escape {
-    /// As they are, into a string that is then quoted as JSON.
+    /// Values are inserted verbatim into a string that is then quoted as JSON.
     Json,
     /// HTML or XML content, or a quoted attribute value.
     Markup,

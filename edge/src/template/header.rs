@@ -21,7 +21,7 @@ pub struct HeaderTemplate(Form);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Form {
-    /// The same for every request.
+    /// A value without variables.
     Fixed(HeaderValue),
     Dynamic(TextTemplate),
     Sensitive(SensitiveTemplate),
@@ -70,7 +70,7 @@ impl HeaderTemplate {
         })
     }
 
-    /// Whether it inserts a value that identifies the caller.
+    /// Whether the template inserts a value that identifies the caller.
     pub(crate) fn is_personal(&self) -> bool {
         match &self.0 {
             Form::Fixed(_) => false,

@@ -16,7 +16,7 @@ pub struct JsonTemplate(Form);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Form {
-    /// The same for every request.
+    /// A value without variables.
     Fixed(Box<str>),
     Dynamic(TextTemplate),
     List(Vec<Self>),
@@ -41,12 +41,12 @@ impl JsonTemplate {
         self.0.strings().into_iter().flat_map(TextTemplate::identity).cloned().collect()
     }
 
-    /// Whether it inserts a value that identifies the caller.
+    /// Whether the template inserts a value that identifies the caller.
     pub(crate) fn is_personal(&self) -> bool {
         self.0.strings().into_iter().any(TextTemplate::is_personal)
     }
 
-    /// Whether it inserts text that a client or an upstream chooses.
+    /// Whether the template inserts text that a client or an upstream chooses.
     pub fn has_foreign_text(&self) -> bool {
         self.0.strings().into_iter().flat_map(TextTemplate::pieces).any(is_foreign_text)
     }
@@ -63,8 +63,8 @@ impl JsonTemplate {
         Json::from_serialized(self.text(vars, Escape::Json))
     }
 
-    /// The same as text. In a format other than JSON, a template that is one string is the
-    /// document itself and has no quotes.
+    /// Renders the template as text. In a format other than JSON, a template that is one string is
+    /// the document itself and has no quotes.
     pub(crate) fn text(&self, vars: &TemplateVars<'_>, escape: Escape) -> String {
         match &self.0 {
             Form::Dynamic(template) if escape != Escape::Json => {

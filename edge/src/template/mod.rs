@@ -190,9 +190,9 @@ pub(crate) struct ErrorVars {
     pub(crate) status: StatusCode,
     /// The machine-readable code.
     pub(crate) error: String,
-    /// For people.
+    /// The human-readable description.
     pub(crate) message: String,
-    /// As it came, if that is JSON.
+    /// The original body, if it is JSON.
     pub(crate) body: String,
 }
 
@@ -211,7 +211,7 @@ impl<'a> TemplateVars<'a> {
     }
 }
 
-/// Its name, as it stands in braces.
+/// Displays a variable's name as it is written in braces.
 impl fmt::Display for Piece {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -336,7 +336,7 @@ impl TextTemplate {
         &self.0
     }
 
-    /// Whether it inserts a value that identifies the caller.
+    /// Whether the template inserts a value that identifies the caller.
     pub(crate) fn is_personal(&self) -> bool {
         self.0.iter().any(|it| matches!(it, Piece::Identity(_) | Piece::Builtin(Builtin::ClientIp)))
     }

@@ -18,7 +18,7 @@ const POOLED: usize = 12;
 /// Servers of one service, each of which answers with the first line that it has read.
 #[derive(Clone)]
 struct EagerUpstream {
-    /// Those lines.
+    /// The lines received so far.
     received: Arc<Mutex<Vec<String>>>,
     /// Makes every response a 503.
     are_down: Arc<AtomicBool>,

@@ -28,7 +28,6 @@ impl EchoUpstream {
         (this, address)
     }
 
-    /// What has arrived until now.
     pub(super) fn received(&self) -> Vec<String> {
         self.received.lock().clone()
     }

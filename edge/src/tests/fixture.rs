@@ -154,7 +154,7 @@ impl Fixture {
         Self::build(None, Settings::default(), client, table)
     }
 
-    /// The same with other routes.
+    /// Like `with_downstream`, with other routes.
     pub(super) fn with_downstream_routes(
         client: Downstream,
         routes: impl FnOnce(&Arc<Service>) -> Vec<(Match, Route)>,

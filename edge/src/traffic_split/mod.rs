@@ -43,16 +43,16 @@ pub enum SplitMode {
     },
 }
 
-/// Whom a request comes from, as far as its version depends on it.
+/// The attributes of a request that choose its service version.
 #[derive(Clone, Copy)]
 pub struct Sender<'a> {
     /// The authenticated user, if any.
     pub user: Option<&'a str>,
     /// The application or customer that it acts for.
     pub client: Option<&'a str>,
-    /// Its address.
+    /// The client's address.
     pub address: Option<IpAddr>,
-    /// Its headers.
+    /// The request's headers.
     pub headers: &'a dyn HeaderLookup,
     /// The service version to which it gets early access.
     pub first: Option<&'a str>,
@@ -61,9 +61,9 @@ pub struct Sender<'a> {
 /// The version that a request gets.
 #[derive(Clone, Copy, Debug)]
 pub struct VersionChoice<'a> {
-    /// Its service.
+    /// The chosen service.
     pub service: &'a Arc<Service>,
-    /// Whether it was chosen by early access.
+    /// Whether the version was chosen by early access.
     pub is_first: bool,
     /// The rollout, and whether this is the new version.
     pub rollout: Option<(&'a EdgeRollout, bool)>,

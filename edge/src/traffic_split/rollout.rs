@@ -50,7 +50,7 @@ impl Directive {
 /// A rollout. Clones share state, as does the next configuration's after [`Self::inherit`].
 #[derive(Clone, Debug)]
 pub struct EdgeRollout {
-    /// Its name.
+    /// The rollout's name.
     pub name: Arc<str>,
     /// The stable service.
     pub from: Arc<str>,

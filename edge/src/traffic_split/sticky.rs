@@ -27,7 +27,7 @@ pub enum Sticky {
 }
 
 impl Sticky {
-    /// What a request's version depends on.
+    /// The key that determines a request's version.
     pub(super) fn key<'a>(&self, sender: &Sender<'a>, random: u64) -> Cow<'a, [u8]> {
         if *self == Self::Nothing {
             return Cow::Owned(random.to_be_bytes().to_vec());

@@ -26,7 +26,7 @@ fn directive(epoch: u64, percent: f64) -> Directive {
 const ANONYMOUS: Sender<'_> =
     Sender { user: None, client: None, address: None, headers: &(), first: None };
 
-/// Who of a thousand users gets the new version.
+/// The users, out of a thousand, who get the canary.
 fn canaries(versions: &Versions) -> Vec<usize> {
     let is_canary = |user: &usize| {
         let user = user.to_string();

@@ -2,7 +2,7 @@
 
 use super::{BodyEdits, QueryEdits};
 
-/// Which parts of something are changed in which way.
+/// Describes each kind of edit with the names that it affects.
 fn join_edits(all: impl IntoIterator<Item = (&'static str, Vec<String>)>) -> String {
     let all = all.into_iter().filter(|(_, paths)| !paths.is_empty());
     let all = all.map(|(verb, paths)| format!("{verb} {}", paths.join(", ")));

@@ -49,7 +49,7 @@ pub struct Transform {
 /// Changes to bodies of JSON.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BodyEdits {
-    /// What is changed.
+    /// The edits to apply.
     pub edits: Edits<JsonTemplate>,
     /// Bytes of a body, at most, before it is changed and after.
     pub bytes_max: u64,
@@ -90,7 +90,7 @@ impl BodyEdits {
         self.edits.set.iter().flat_map(|(_, value)| value.identity())
     }
 
-    /// Whether it inserts a value that identifies the caller.
+    /// Whether an edit inserts a value that identifies the caller.
     pub(crate) fn is_personal(&self) -> bool {
         self.edits.set.iter().any(|(_, value)| value.is_personal())
     }

@@ -35,7 +35,7 @@ impl QueryEdits {
         self.set.iter().chain(&self.add).flat_map(|(_, value)| value.identity())
     }
 
-    /// Whether it inserts a value that identifies the caller.
+    /// Whether an edit inserts a value that identifies the caller.
     pub(crate) fn is_personal(&self) -> bool {
         self.set.iter().chain(&self.add).any(|(_, value)| value.is_personal())
     }

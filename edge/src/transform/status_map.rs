@@ -7,7 +7,7 @@ use http::{Response, StatusCode};
 use super::strip_body_headers;
 use crate::response::ResponseBody;
 
-/// What statuses of an upstream become.
+/// Maps an upstream's statuses to those that the client receives.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StatusMap(Vec<(StatusMatch, StatusCode)>);
 
@@ -64,7 +64,6 @@ impl StatusMap {
         self.0.iter().map(one).collect::<Vec<_>>().join(", ")
     }
 
-    /// What a status becomes.
     pub(crate) fn map(&self, status: StatusCode) -> StatusCode {
         self.0.iter().find(|(pattern, _)| pattern.matches(status)).map_or(status, |(_, to)| *to)
     }

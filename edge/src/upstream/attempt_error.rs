@@ -52,7 +52,6 @@ impl AttemptError {
         Self { failed, delivery: Delivery::Unconnected, is_reset: false, cause: cause(error) }
     }
 
-    /// Nothing came in time.
     pub(super) fn timeout(failed: UpstreamError) -> Self {
         Self {
             failed,

@@ -1,4 +1,4 @@
-//! What the attempts of one call leave behind, for the access log and for its trace.
+//! Records the attempts of one call, for the access log and the trace.
 
 use std::sync::Arc;
 

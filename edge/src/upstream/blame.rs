@@ -30,7 +30,7 @@ pub(super) struct Finished<'a> {
     pub(super) call: &'a Call<'a>,
     pub(super) head: &'a RequestHead,
     pub(super) guard: &'a mut InFlightGuard,
-    /// When it finished.
+    /// When the attempt finished.
     pub(super) now: Monotonic,
 }
 

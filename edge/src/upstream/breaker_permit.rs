@@ -20,7 +20,6 @@ const PATIENCE_MIN: Duration = Duration::from_millis(900);
 
 /// Something protected by a circuit breaker.
 pub(crate) trait HasBreaker {
-    /// Its breaker.
     fn breaker(&self) -> &CircuitBreaker;
 
     /// Called when the breaker opens or closes.

@@ -34,14 +34,12 @@ pub(crate) struct CircuitBreaker {
 /// A state transition to report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Transition {
-    /// It opened.
     Opened {
-        /// For so long.
+        /// How long the breaker stays open.
         length: Duration,
         /// Why.
         cause: Cause,
     },
-    /// It closed.
     Closed,
 }
 

@@ -40,7 +40,6 @@ pub(super) struct Endpoint {
     pub(super) served: ServedKinds,
     /// When a lasting request last broke off and counted.
     broke_at: AtomicU64,
-    /// Its circuit breaker.
     pub(super) breaker: CircuitBreaker,
     /// Whether health checks mark it down.
     pub(super) is_down: AtomicBool,
@@ -94,7 +93,7 @@ impl Endpoint {
         }
     }
 
-    /// Whether it is neither down nor ejected.
+    /// Whether the endpoint is neither down nor ejected.
     pub(super) fn is_healthy(&self, now: Monotonic) -> bool {
         !self.is_down.load(Relaxed) && !self.breaker.is_open(now)
     }

@@ -38,7 +38,7 @@ pub enum GrpcError {
 }
 
 impl GrpcClient {
-    /// One that has no connection yet.
+    /// Creates a client, which connects on first use.
     pub fn new(clock: Arc<dyn Clock>) -> Self {
         Self(Upstreams::new(clock))
     }

@@ -47,7 +47,7 @@ pub struct HealthCheck {
     pub headers: HeaderMap,
     /// How often.
     pub interval: Duration,
-    /// How long it may take.
+    /// The timeout of one check.
     pub timeout: Duration,
 }
 

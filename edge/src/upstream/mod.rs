@@ -184,7 +184,7 @@ impl RequestHead {
 struct Attempt<'a> {
     service: &'a Service,
     endpoint: &'a Arc<Endpoint>,
-    /// Which connections it may go over.
+    /// Which connections the attempt may go over.
     reuse: Reuse,
     /// Whether the response timeout is off.
     no_timeout: bool,

@@ -125,8 +125,7 @@ async fn sweep(pools: Weak<Pools>) {
 }
 
 impl Pool {
-    /// One that can take a request now; those that their server has closed, or may close soon, are
-    /// dropped.
+    /// Takes a usable connection, and drops those that their server has closed or may close soon.
     pub(super) fn take(&self, now: Monotonic) -> Option<Box<Http1Connection>> {
         loop {
             let mut conn = self.http1.borrow_mut().pop()?;

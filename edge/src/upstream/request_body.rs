@@ -36,7 +36,7 @@ struct Source {
     is_replayable: bool,
     /// Whether the last of it was handed to a connection.
     is_sent: bool,
-    /// Why it ended before that.
+    /// Why the body ended early.
     error: Option<UpstreamError>,
     timer: Option<IdleTimer>,
     /// The task waiting for the end of the body.
@@ -125,17 +125,17 @@ impl Upload {
         self.0.as_ref().is_none_or(|source| source.borrow().is_replayable)
     }
 
-    /// Whether all of it was sent once.
+    /// Whether the whole body was sent once.
     pub(super) fn is_sent(&self) -> bool {
         self.0.as_ref().is_none_or(|source| source.borrow().is_sent)
     }
 
-    /// Whether all of it was sent, or no more will be.
+    /// Whether the whole body was sent, or no more will be.
     pub(super) fn has_ended(&self) -> bool {
         self.0.as_ref().is_none_or(|source| source.borrow().has_ended())
     }
 
-    /// The same; the task is woken then.
+    /// Polls until [`Self::has_ended`] holds.
     pub(super) fn poll_end(&self, cx: &Context<'_>) -> Poll<()> {
         let Some(source) = &self.0 else { return Poll::Ready(()) };
         let mut source = source.borrow_mut();

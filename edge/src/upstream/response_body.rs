@@ -29,7 +29,7 @@ pub(crate) struct UpstreamBody {
     source: Source,
     /// Counts as in flight at its endpoint until the last of it was read.
     in_flight: Option<InFlightGuard>,
-    /// The same for the route's breaker.
+    /// Counts at the route's breaker until the whole body was read.
     permit: Option<Box<BreakerPermit<RouteCircuit>>>,
 }
 
@@ -40,7 +40,7 @@ enum Source {
     Http1(Box<Http1Connection>, Rc<Pool>),
     /// An HTTP/2 stream, or a connection on which the request is still being sent.
     Stream(Box<dyn StreamBody>),
-    /// All of it was read, and the connection is released.
+    /// The whole body was read, and the connection is released.
     Done,
 }
 

@@ -38,12 +38,12 @@ impl RouteBreaker {
         Self { rules, key: BreakerKey { route, service }, live: Arc::default() }
     }
 
-    /// Its route.
+    /// The route's name.
     pub fn route(&self) -> &str {
         &self.key.route
     }
 
-    /// Its service.
+    /// The service's name.
     pub fn service(&self) -> &str {
         &self.key.service
     }
@@ -66,7 +66,7 @@ impl RouteBreaker {
         self.live.get_or_init(|| Arc::new(live()))
     }
 
-    /// Its current state, and how often it has opened.
+    /// The breaker's current state, and how often it has opened.
     pub fn state(&self, now: Monotonic) -> (State, u64) {
         (self.live().breaker.state(now), self.live().breaker.openings())
     }

@@ -39,7 +39,7 @@ pub(super) const EJECTION: BreakerConfig = BreakerConfig {
 /// A set of interchangeable endpoints (an Envoy cluster).
 #[derive(Clone, Debug)]
 pub struct Service {
-    /// Its name.
+    /// The service's name.
     pub name: Arc<str>,
     /// `HOST:PORT` of each; of a name, every address is one.
     pub endpoints: Box<[Arc<str>]>,
@@ -55,7 +55,7 @@ pub struct Service {
     pub connect_timeout: Duration,
     /// Timeout from the end of the request to the response head, across all attempts.
     pub response_timeout: Duration,
-    /// The same per attempt, if bounded.
+    /// The response timeout of each attempt, if bounded.
     pub attempt_timeout: Option<Duration>,
     /// Maximum retries per request.
     pub retries_max: u32,
@@ -99,11 +99,11 @@ pub(super) struct ServiceState {
 /// An endpoint's current status.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndpointStatus {
-    /// Where it is.
+    /// The endpoint's `HOST:PORT`.
     pub address: Arc<str>,
     /// Whether health checks mark it down.
     pub is_down: bool,
-    /// Its circuit breaker's state.
+    /// The circuit breaker's state.
     pub breaker: State,
     /// How often its breaker has opened.
     pub openings: u64,
@@ -153,7 +153,7 @@ impl Service {
         });
     }
 
-    /// Its servers.
+    /// The status of each endpoint.
     pub fn endpoint_statuses(&self, now: Monotonic) -> Vec<EndpointStatus> {
         let status = |endpoint: &Arc<Endpoint>| EndpointStatus {
             address: Arc::clone(&endpoint.addr.address),

@@ -36,9 +36,9 @@ pub(crate) struct UpgradedStream {
 
 /// The upstream's response to an upgrade request.
 pub(crate) enum UpgradeResponse {
-    /// It switched protocols.
+    /// The upstream switched protocols.
     Accepted(Response<()>, UpgradedStream),
-    /// It sent an ordinary response.
+    /// The upstream sent an ordinary response.
     Declined(Response<UpstreamBody>),
 }
 

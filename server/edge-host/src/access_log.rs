@@ -110,10 +110,10 @@ impl CoreBuffer {
     }
 }
 
-/// Where lines go.
+/// The access log's destination.
 struct Sink {
     to: LogTarget,
-    /// Nothing for standard output.
+    /// `None` for standard output.
     file: Option<File>,
     is_failing: bool,
 }

@@ -77,7 +77,7 @@ impl LegMetrics {
     }
 }
 
-/// What a version of a rollout is called.
+/// The label of a rollout's version.
 pub(super) const fn version_name(is_canary: bool) -> &'static str {
     if is_canary { "canary" } else { "stable" }
 }

@@ -45,7 +45,7 @@ pub enum DecidedBy {
     Nodes,
 }
 
-/// What each of its addresses is called in the log, metrics and the status, in their order.
+/// The names of the edge's addresses in the log, metrics and the status, in order.
 pub const LISTENER_NAMES: [&str; 16] = [
     "edge", "edge_2", "edge_3", "edge_4", "edge_5", "edge_6", "edge_7", "edge_8", "edge_9",
     "edge_10", "edge_11", "edge_12", "edge_13", "edge_14", "edge_15", "edge_16",
@@ -54,7 +54,7 @@ pub const LISTENER_NAMES: [&str; 16] = [
 /// One address that the edge listens on.
 #[derive(Clone)]
 pub struct EdgeListener {
-    /// Where clients connect.
+    /// The listening address.
     pub address: SocketAddr,
     /// Terminates TLS, if configured.
     pub tls: TlsAcceptor,
@@ -126,12 +126,12 @@ impl EdgeServer {
     }
 }
 
-/// What this host is called; empty where the system has no such file.
+/// This host's name; empty if the system has no file for it.
 pub fn host_name() -> Arc<str> {
     std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim_end().into()
 }
 
-/// What is needed to serve connections on one address.
+/// The state that the connections to one address share.
 #[derive(Clone)]
 struct ListenerState {
     tls: TlsAcceptor,

@@ -25,7 +25,7 @@ const LINE_MAX: usize = 107;
 /// Bytes of a header of version 2, at most: addresses, and extensions that nobody here reads.
 const HEADER_MAX: usize = 2_048;
 
-/// What version 2 begins with.
+/// The first bytes of a version 2 header.
 const SIGNATURE: &[u8] = b"\r\n\r\n\0\r\nQUIT\n";
 
 /// The connection's original source. `None` if the peer is untrusted or sends no valid header.

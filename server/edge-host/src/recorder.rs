@@ -59,7 +59,7 @@ struct LogEntry<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     endpoint: Option<&'a str>,
     tries: u32,
-    /// The rollout that it was a part of, and which version got it.
+    /// The request's rollout; `version` names the version that served it.
     #[serde(skip_serializing_if = "Option::is_none")]
     rollout: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]

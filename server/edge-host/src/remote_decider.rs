@@ -42,7 +42,7 @@ pub(super) struct RemoteDecider {
 }
 
 impl RemoteDecider {
-    /// One for a core.
+    /// Creates one core's decider.
     pub(super) fn new(local: AuthzService, clock: Arc<dyn Clock>, name: Arc<str>) -> Self {
         Self { local, caller: GrpcClient::new(clock), name }
     }

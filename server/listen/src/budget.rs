@@ -147,7 +147,7 @@ struct GrpcFraming {
     prefix: Prefix,
     /// Bytes of the current message that have not arrived.
     left: usize,
-    /// It carries many messages, each of which is gone when the next one begins.
+    /// Whether the body carries many messages, each of which is freed when the next begins.
     is_stream: bool,
 }
 

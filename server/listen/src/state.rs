@@ -32,7 +32,7 @@ impl HealthState {
         self.ready.store(true, Ordering::Release);
     }
 
-    /// Whether it is ready.
+    /// Whether the process is ready.
     pub fn is_ready(&self) -> bool {
         self.ready.load(Ordering::Acquire)
     }
@@ -67,7 +67,7 @@ impl HealthState {
         self.out_of_sync.load(Ordering::Acquire)
     }
 
-    /// Whether it takes no new work.
+    /// Whether the process takes no new work.
     pub fn is_draining(&self) -> bool {
         self.draining.has_started()
     }

@@ -23,7 +23,7 @@ use crate::{resource, traces};
 /// How long a shutdown waits for the collector.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What is exported.
+/// The sources of the exported spans and metrics.
 pub struct Sources {
     /// Has the spans. The exporter enables it.
     pub tracer: Arc<Tracer>,

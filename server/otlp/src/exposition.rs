@@ -13,7 +13,7 @@ pub(crate) struct Family<'a> {
 /// One line.
 #[derive(Debug, PartialEq)]
 pub(crate) struct Sample<'a> {
-    /// What follows the family's name: `_bucket`, `_sum`, `_count` or nothing.
+    /// The text after the family's name: `_bucket`, `_sum`, `_count` or nothing.
     pub(crate) suffix: &'a str,
     pub(crate) labels: Vec<(&'a str, String)>,
     pub(crate) value: &'a str,

@@ -1,4 +1,4 @@
-//! What is exported, by OpenTelemetry's variables and those of envoyproxy/ratelimit.
+//! Export settings, from OpenTelemetry's variables and those of envoyproxy/ratelimit.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -28,7 +28,7 @@ const QUEUE_MAX: usize = 100_000;
 /// Spans in a message, so that it stays below gRPC's usual 4 MiB.
 const BATCH_MAX: usize = 2_048;
 
-/// What is exported, and where.
+/// The signals to export, and their collectors.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Settings {
     pub(crate) traces: Option<TraceSettings>,

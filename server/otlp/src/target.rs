@@ -1,4 +1,4 @@
-//! Where one signal goes, by the variables `OTEL_EXPORTER_OTLP_*`.
+//! One signal's collector, from the variables `OTEL_EXPORTER_OTLP_*`.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 /// Headers of an export.
 const HEADERS_MAX: usize = 64;
 
-/// What is exported.
+/// A kind of telemetry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Signal {
     Traces,
@@ -63,7 +63,7 @@ pub(crate) struct Target {
     pub(crate) headers: HeaderMap,
     pub(crate) timeout: Duration,
     pub(crate) is_gzip: bool,
-    /// For the scheme `https`.
+    /// Used if the scheme is `https`.
     pub(crate) tls: ClientTls,
 }
 

@@ -34,7 +34,7 @@ use crate::{Issuer, Unavailable};
 pub struct Settings {
     /// The provider's name in the configuration, for logs and metrics.
     pub provider: Arc<str>,
-    /// Where to fetch from.
+    /// The key set's location.
     pub source: JwksLocation,
     /// Refresh interval, unless the response is fresh for less; 10 s to 24 h.
     pub refresh: Duration,
@@ -66,7 +66,7 @@ impl Settings {
     }
 }
 
-/// Where a set of keys is.
+/// The location of a remote key set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum JwksLocation {
     /// A JWKS URL.
@@ -120,14 +120,14 @@ impl JwksLocation {
 /// The last good key set.
 struct CachedKeys {
     keys: Arc<KeySet>,
-    /// When it becomes too stale to trust.
+    /// When the keys become too stale to trust.
     expires_at: Instant,
 }
 
 /// The outcome of the last fetch.
 #[derive(Clone, Copy, Default)]
 struct FetchStatus {
-    /// When it started; `None` until the first has finished.
+    /// The start of the last finished fetch, if any.
     started: Option<Instant>,
     is_ok: bool,
 }

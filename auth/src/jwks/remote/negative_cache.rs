@@ -6,7 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// For how long a name stays unknown unless a new set has it.
+/// How long a key ID stays unknown, unless a new set has it.
 const TTL: Duration = Duration::from_secs(30);
 /// Bounds the cache, since anybody can invent key IDs.
 const NAMES_MAX: usize = 1000;

@@ -33,7 +33,7 @@ pub(super) fn any_pointer() -> impl Strategy<Value = Pointer> {
     prop::collection::vec(any_name(), 0..4).prop_map(|names| Pointer::from_names(names).unwrap())
 }
 
-/// One that may lead to several.
+/// Pointers that may select several values.
 fn any_pointers() -> impl Strategy<Value = Vec<Pointer>> {
     let token = prop_oneof![3 => any_name(), 1 => Just("*".to_owned())];
     let pointer =

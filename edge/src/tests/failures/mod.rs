@@ -24,15 +24,15 @@ const PROTOCOLS: [Protocol; 2] = [Protocol::Http1, Protocol::Http2];
 /// What a client does wrong.
 #[derive(Clone, Copy, Debug)]
 enum ClientFault {
-    /// Its deadline is shorter than the response time.
+    /// The client's deadline is shorter than the response time.
     Deadline,
-    /// It disconnects while awaiting the response.
+    /// The client disconnects while awaiting the response.
     Cancels,
-    /// It disconnects during the upload.
+    /// The client disconnects during the upload.
     Aborts,
-    /// Its body is longer than the edge allows.
+    /// The client's body is longer than the edge allows.
     TooLong,
-    /// It sends so slowly that the server gives up.
+    /// The client sends so slowly that the server gives up.
     Slow,
 }
 

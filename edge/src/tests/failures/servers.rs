@@ -81,7 +81,7 @@ pub(super) enum BodyEnd {
     Stall,
     /// The sender aborts.
     Abort,
-    /// The same, now that all before it is sent.
+    /// The abort, once all earlier parts are sent.
     Gone,
 }
 

@@ -6,7 +6,7 @@ use super::wire::*;
 /// Huffman's code (RFC 7541, appendix B) of `x-test`, with what fills its last byte.
 pub(super) const X_TEST: &str = "1111001 010110 01001 00101 01000 01001 1111111";
 
-/// The same of `test`, without.
+/// The Huffman code of `test`, without padding.
 pub(super) const TEST: &str = "01001 00101 01000 01001";
 
 /// `user-agent` in the static table.

@@ -20,7 +20,7 @@ pub(super) enum Expect {
     SomeOrClosed(Predicate),
     /// A close, or a connection error with one of these codes.
     ConnectionError(&'static [u32]),
-    /// The same, or its stream alone has failed.
+    /// Like `ConnectionError`, or an error of the stream alone.
     StreamError(&'static [u32]),
     /// The connection ends.
     Closed,
@@ -44,7 +44,7 @@ fn is_pong(frame: &Frame) -> bool {
 pub(super) struct Case {
     /// The h2spec ID: part, section, number.
     pub(super) section: &'static str,
-    /// What has to hold.
+    /// The rule under test.
     rule: &'static str,
     has_handshake: bool,
     sent: Vec<u8>,

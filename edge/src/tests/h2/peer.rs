@@ -35,12 +35,12 @@ impl Frame {
         self.flags & ACK != 0
     }
 
-    /// Whether nothing follows it on its stream.
+    /// Whether the frame ends its stream.
     pub(super) fn is_last(&self) -> bool {
         [DATA, HEADERS].contains(&self.kind) && self.flags & END_STREAM != 0
     }
 
-    /// Why it ends a stream or the connection, if it does.
+    /// The error code, if the frame ends a stream or the connection.
     pub(super) fn code(&self) -> Option<u32> {
         let code = match self.kind {
             RESET => self.payload.first_chunk(),
@@ -105,7 +105,7 @@ impl Peer {
         }
     }
 
-    /// How long it waits for a frame.
+    /// Sets the timeout for reading a frame.
     pub(super) fn set_timeout(&mut self, max: Duration) {
         self.stream.set_read_timeout(Some(max)).unwrap();
     }

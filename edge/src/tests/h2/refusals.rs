@@ -9,7 +9,7 @@ fn request_to(path: &str) -> Vec<u8> {
     fields(&[(":method", "GET"), (":scheme", "http"), (":path", path), (":authority", "shop")])
 }
 
-/// What comes on a stream until it is over.
+/// Reads a stream's frames until it ends.
 fn all(peer: &mut Peer, stream: u32) -> Vec<Frame> {
     let mut frames = Vec::new();
     loop {

@@ -52,7 +52,7 @@ pub(super) fn connections_and_frames() -> Vec<Case> {
     ]
 }
 
-/// What may not come on a stream that has not begun, or whose request is whole.
+/// Frames that are invalid on an idle or half-closed stream.
 pub(super) fn before_and_after_a_request() -> Vec<Case> {
     vec![
         case("http2/5.1/1", "no body comes before a head")
@@ -82,7 +82,7 @@ pub(super) fn before_and_after_a_request() -> Vec<Case> {
     ]
 }
 
-/// What may not come on a stream that is over.
+/// Frames that are invalid on a closed stream.
 pub(super) fn after_the_end() -> Vec<Case> {
     let open = || headers(1, END_HEADERS, &request("GET", &[]));
     vec![

@@ -43,7 +43,6 @@ pub(super) const LIST_SIZE: u16 = 0x6;
 /// The client preface.
 pub(crate) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// What pings carry here.
 pub(super) const PING_PAYLOAD: [u8; 8] = *b"tollgate";
 
 /// The frame size that every peer must accept.
@@ -79,7 +78,7 @@ pub(super) fn data(stream: u32, flags: u8, payload: &[u8]) -> Vec<u8> {
     frame(DATA, flags, stream, payload)
 }
 
-/// What stands in a frame that has padding.
+/// The payload of a padded frame.
 pub(super) fn padded(length: u8, payload: &[u8]) -> Vec<u8> {
     [&[length], payload, &vec![0; usize::from(length)]].concat()
 }

@@ -58,11 +58,11 @@ pub struct ResponseDecoder {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Head,
-    /// So many bytes of the body remain; never zero.
+    /// The body's remaining bytes; never zero.
     Length(u64),
     UntilClose,
     ChunkSize,
-    /// So many bytes of a chunk remain; never zero.
+    /// The chunk's remaining bytes; never zero.
     ChunkData(u64),
     ChunkEnd,
     Trailers,

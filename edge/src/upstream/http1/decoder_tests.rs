@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// What a decoder made of a connection's bytes.
+/// A decoder's output for one connection.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Received {
     interim: Vec<u16>,
@@ -41,7 +41,7 @@ fn decode_with(
     Ok(Received { is_reusable: decoder.is_reusable(), surplus, ..received })
 }
 
-/// The same, byte by byte and at once, which must agree.
+/// Decodes `text` byte by byte and at once; the results must agree.
 fn decode(text: &str) -> Result<Received, ResponseError> {
     let [bytewise, whole] = [1, usize::MAX]
         .map(|piece| decode_with(ResponseDecoder::new(false), text.as_bytes(), piece));

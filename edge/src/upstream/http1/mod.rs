@@ -102,7 +102,7 @@ impl Http1Connection {
         })
     }
 
-    /// Whether it has served a request before.
+    /// Whether the connection has served a request before.
     pub(super) const fn was_reused(&self) -> bool {
         self.was_reused
     }
@@ -215,7 +215,7 @@ impl Http1Connection {
         self.decoder.is_done()
     }
 
-    /// What remains of the response's body.
+    /// The remaining size of the response's body.
     pub(super) fn size_hint(&self) -> SizeHint {
         self.decoder.remaining().map_or_else(SizeHint::default, SizeHint::with_exact)
     }

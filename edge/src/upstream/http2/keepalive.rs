@@ -24,7 +24,7 @@ const PING_TIMEOUT: Duration = Duration::from_secs(20);
 pub(super) struct Keepalive {
     /// The number of response heads received.
     responses: Cell<u64>,
-    /// That number at the last ping.
+    /// The value of `responses` at the last ping.
     pinged_at: Cell<Option<u64>>,
     probe: Notify,
     is_suspect: Cell<bool>,

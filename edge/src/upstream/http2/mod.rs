@@ -71,7 +71,7 @@ pub(super) struct Http2Pool {
 struct Http2Connection {
     sender: SendRequest<Bytes>,
     peer: Rc<PeerState>,
-    /// Its sequence number on this core.
+    /// The connection's sequence number on this core.
     number: u64,
     has_request: Cell<bool>,
     /// When the last request on it was over.

@@ -20,7 +20,7 @@ const CA_CERT: &str = "TOLLGATE_CA_CERT";
 const CLIENT_CERT: &str = "TOLLGATE_CLIENT_CERT";
 const CLIENT_KEY: &str = "TOLLGATE_CLIENT_KEY";
 
-/// What the admin API speaks.
+/// The admin API's protocol.
 const ALPN_HTTP1: &[u8] = b"http/1.1";
 
 /// Selects the node. A flag overrides its variable, and an empty variable counts as unset.

@@ -17,9 +17,7 @@ pub(super) enum Endpoint {
     Tcp {
         /// A name or an address, without brackets.
         host: String,
-        /// Its port.
         port: u16,
-        /// Whether it uses TLS.
         is_tls: bool,
     },
 }

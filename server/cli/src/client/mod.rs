@@ -80,7 +80,7 @@ impl AdminClient {
         self.output.print(response, names, table)
     }
 
-    /// The same without breaking lines at the terminal's width.
+    /// Prints a response without breaking lines at the terminal's width.
     pub(super) fn print_unwrapped<T: DeserializeOwned>(
         &self,
         response: &JsonOutput,

@@ -19,7 +19,7 @@ use tollgate_runtime::connect::{AddressPolicy, BoxIo, ConnectError, Connector};
 use super::connection::ConnectionConfig;
 use super::endpoint::Endpoint;
 
-/// For the whole exchange. A scan of millions of counters takes a second or two.
+/// The timeout of the whole exchange. A scan of millions of counters takes a second or two.
 pub(super) const EXCHANGE_MAX: Duration = Duration::from_secs(30);
 
 /// The connect timeout, handshake included, so that a black-holed host fails quickly.
@@ -47,7 +47,7 @@ pub(super) enum TransportError {
     NotAdmitted(String),
     /// Another user owns the socket.
     ForeignSocket,
-    /// It took too long.
+    /// This timeout expired.
     Timeout(Duration),
     /// The response was truncated or invalid.
     Aborted(String),

@@ -52,7 +52,7 @@ pub enum Protocol {
 }
 
 impl Protocol {
-    /// Its ALPN names, preferred first.
+    /// The protocol's ALPN names, preferred first.
     pub(super) const fn alpn_names(self) -> &'static [&'static [u8]] {
         match self {
             Self::H2 | Self::Cluster => &[b"h2"],
@@ -129,7 +129,7 @@ impl TlsAcceptor {
         Ok((Self(Some(state)), renewal))
     }
 
-    /// A connector to other nodes that presents the current certificate; `None` for plaintext.
+    /// The settings for dialing other nodes with the current certificate; `None` for plaintext.
     pub fn client_config(&self) -> Option<Arc<rustls::ClientConfig>> {
         let current = self.0.as_ref()?.current.load();
         current.client_config.clone()

@@ -53,12 +53,12 @@ impl CertReloader {
         new
     }
 
-    /// Whose certificate it is.
+    /// The name of the listener that presents the certificate.
     pub fn listener(&self) -> &'static str {
         self.acceptor.listener
     }
 
-    /// What operators see of the certificate.
+    /// The certificate's status, for operators.
     pub fn status(&self) -> CertStatus {
         self.status.clone()
     }

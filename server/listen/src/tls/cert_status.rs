@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 #[derive(Clone, Debug)]
 pub struct CertStatus(Arc<Mutex<CertSnapshot>>);
 
-/// That state at one moment.
+/// A certificate's status at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertSnapshot {
     /// When the served one expires, in seconds since the UNIX epoch.

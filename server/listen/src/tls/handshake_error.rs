@@ -46,7 +46,7 @@ pub fn certificate_alert(error: &rustls::Error) -> Option<Alert> {
     is_about_us.then_some(*alert)
 }
 
-/// What went wrong in a handshake.
+/// Describes why a handshake failed.
 pub fn describe_error(error: &io::Error) -> String {
     use rustls::Error;
     match find_tls_error(error) {

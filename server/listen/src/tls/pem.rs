@@ -24,7 +24,7 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 pub struct KeyPairFiles {
     /// The certificate chain, leaf first.
     pub cert: PathBuf,
-    /// Its key: PKCS#1, PKCS#8 or SEC1.
+    /// The private key: PKCS#1, PKCS#8 or SEC1.
     pub key: PathBuf,
 }
 
@@ -37,7 +37,7 @@ pub(crate) type Identity = Arc<CertifiedKey>;
 pub struct PemError {
     /// The file.
     pub path: PathBuf,
-    /// What is wrong with it.
+    /// The problem with the file.
     pub(crate) message: String,
 }
 

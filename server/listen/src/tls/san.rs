@@ -66,7 +66,7 @@ impl San {
         }
     }
 
-    /// Whether it stands for many names.
+    /// Whether the name has a wildcard.
     pub fn is_wildcard(&self) -> bool {
         matches!(self, Self::Dns(name) if name.starts_with('*'))
     }

@@ -44,9 +44,9 @@ pub struct ClientCertPolicy {
 /// How clients without a certificate are treated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientAuth {
-    /// They are let in and counted.
+    /// Such clients are admitted and counted.
     Request,
-    /// They are refused.
+    /// Such clients are refused.
     Require,
 }
 

@@ -37,7 +37,7 @@ impl TestCerts {
         self.issue_for(file, name, both.to_vec());
     }
 
-    /// The same for these purposes alone.
+    /// Issues a certificate for only these purposes.
     pub fn issue_for(&self, file: &str, name: &str, purposes: Vec<ExtendedKeyUsagePurpose>) {
         let mut params = CertificateParams::new([name.to_owned()]).unwrap();
         params.extended_key_usages = purposes;
