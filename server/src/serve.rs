@@ -69,7 +69,13 @@ fn serve(file: &Path, node: Option<String>, recover_from: Option<PathBuf>) -> Cl
         Ok(loaded) => LoadedConfig { recover_from, ..loaded },
         Err(error) => return Err(CliError::new(Cause::Usage, error.to_string(), SERVE_NEXT)),
     };
-    run(loaded, check_command)
+    if !loaded.config.uses_xds {
+        return run(loaded, check_command);
+    }
+    match environment::xds_for_file(value) {
+        Ok(settings) => run(loaded.with_xds(settings), check_command),
+        Err(report) => Err(refuse(&report, check_command)),
+    }
 }
 
 fn edge(file: &Path, takes_over: bool) -> CliResult {

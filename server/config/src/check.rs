@@ -18,8 +18,8 @@ use super::exposure::{Remedy, SERVES_NOBODY, nodes_without_tls};
 use super::ratelimit::{self, LoadedFiles, Options};
 use super::report::{Issue, Issues, Report};
 use super::{
-    Cluster, Component, Config, Document, InspectHost, Listeners, document, foreign_formats,
-    preflight, validate,
+    Cluster, Component, Config, Document, InspectHost, Listeners, document, environment,
+    foreign_formats, preflight, validate,
 };
 
 /// What a file turned out to be.
@@ -134,6 +134,9 @@ fn check_one(
     let mut loaded = config.read_files()?;
     loaded.notes.extend(check_references(&document, &config)?);
     loaded.notes.extend(preflight::warnings(&document, &config));
+    if config.uses_xds {
+        loaded.notes.extend(environment::xds_warnings(|name| std::env::var(name).ok()));
+    }
     loaded.notes.extend(inspect_host(&config).into_iter().map(|problem| problem.locate(&document)));
     loaded.notes.extend(config.listeners.warning().map(|warning| {
         let trail = KeyPath::Root;

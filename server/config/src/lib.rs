@@ -98,6 +98,8 @@ pub struct Config {
     pub ratelimit_files: Vec<PathBuf>,
     /// Files of one domain make one tree.
     pub merge_domains: bool,
+    /// Whether the file asks for further domains from an xDS server.
+    pub uses_xds: bool,
     /// Rate limit response settings.
     pub responses: ResponseOptions,
     /// Authentication providers, routes and policies.

@@ -20,12 +20,12 @@ pub mod xds;
 use std::sync::Arc;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tollgate_config::{Config, ratelimit};
+use tollgate_config::{Config, Domains, ratelimit};
 use tollgate_core::time::Clock;
 use tollgate_registry::access::AccessControl;
 use tollgate_service::authorize::SharedAuthState;
 use tollgate_service::decide::Decider;
-use tollgate_telemetry::metrics;
+use tollgate_service::snapshot::Publisher;
 
 use self::fingerprint::FileFingerprints;
 pub(crate) use self::load::Source;
@@ -38,32 +38,39 @@ use self::watch::{ChangeSignal, ConfigWatcher};
 use crate::events::log;
 
 impl Origin {
+    /// Creates the process's publisher, and publishes the files that were loaded at startup.
+    pub fn start_publisher(
+        &self,
+        decider: &Decider,
+        config: &Config,
+        domains: Domains,
+        sources: &SharedAuthState,
+    ) -> Arc<Publisher> {
+        let publisher = Publisher::new(Arc::clone(decider.config()), self.xds.is_some());
+        if self.is_loaded() {
+            publisher.publish(reloader::update(config, domains, sources));
+        }
+        Arc::new(publisher)
+    }
+
     /// Logs the result of the first load and returns the initial status.
-    fn report_load(&self, decider: &Decider, clock: &dyn Clock) -> ConfigStatus {
-        let source = self.source.to_string();
+    fn report_load(&self, publisher: &Publisher, clock: &dyn Clock) -> ConfigStatus {
+        let status = ConfigStatus::unloaded(self.to_string());
         if let Some(report) = &self.failure {
             let (issues, text) = (report.issues().len() + report.omitted(), report.to_string());
             reloader::log_rejected(issues, &text, false);
-            metrics::config_rejected();
-            return ConfigStatus::unloaded(source, &text, clock.wall());
+            status.reject(&text, clock.wall());
+        } else if self.has_files() {
+            status.report_published(publisher, self.content.hash(), clock.wall());
         }
-        if let Source::Xds(_) = self.source {
-            return ConfigStatus::waiting(source);
-        }
-        let active = decider.active();
-        let (domains, limits) = (active.limits.domains().len(), active.limits.limit_count());
-        reloader::log_loaded(self.content, domains, limits);
-        let now = clock.wall();
-        metrics::config_accepted(now);
-        ConfigStatus::new(source, self.content.hash(), now)
+        status
     }
 }
 
-/// Syncs the active configuration with its files; a no-op if there are none.
+/// Keeps the active configuration in step with its files and its xDS server.
 pub struct Reload {
     status: ConfigStatus,
     reload_loop: Option<ReloadLoop>,
-    /// Replaces the reload loop when limits come over xDS.
     client: Option<(xds::Client, Signal)>,
 }
 
@@ -83,28 +90,23 @@ impl Reload {
         origin: Origin,
         config: &Config,
         process: Process,
-        decider: &Arc<Decider>,
+        publisher: &Arc<Publisher>,
         access: &Arc<AccessControl>,
         sources: Arc<SharedAuthState>,
         clock: Arc<dyn Clock>,
     ) -> std::io::Result<Self> {
-        let status = origin.report_load(decider, &*clock);
+        let status = origin.report_load(publisher, &*clock);
         status.set_warnings(process.log_warnings(config, &origin.warnings));
-        if origin.source == Source::Embedded {
-            return Ok(Self { status, reload_loop: None, client: None });
+        let mut client = None;
+        if let Some(settings) = origin.xds.clone() {
+            let options = ratelimit::Options { merge_domains: config.merge_domains };
+            let xds = xds::Client::new(settings, options, publisher, &clock, status.add_xds());
+            client = Some((xds, signal(SignalKind::hangup())?));
+        }
+        if origin.source == Source::Embedded || !origin.has_files() {
+            return Ok(Self { status, reload_loop: None, client });
         }
         let hangup = signal(SignalKind::hangup())?;
-        if let Source::Xds(settings) = origin.source {
-            let client = xds::Client::new(xds::ClientParams {
-                settings: *settings,
-                options: ratelimit::Options { merge_domains: config.merge_domains },
-                answers: config.responses.clone(),
-                decider: Arc::clone(decider),
-                clock,
-                status: status.clone(),
-            });
-            return Ok(Self { status, reload_loop: None, client: Some((client, hangup)) });
-        }
         let changes = Arc::<ChangeSignal>::default();
         let watch = ConfigWatcher::new(Arc::clone(&changes), Arc::clone(&clock));
         let reloader = Reloader::new(ReloadContext {
@@ -113,7 +115,7 @@ impl Reload {
             content: (origin.is_stable && origin.is_loaded()).then_some(origin.content),
             refused: origin.failure.map(|report| (origin.content, report.to_string())),
             source: origin.source,
-            decider: Arc::clone(decider),
+            publisher: Arc::clone(publisher),
             access: Arc::clone(access),
             sources,
             clock: Arc::clone(&clock),
@@ -121,7 +123,7 @@ impl Reload {
         });
         let worker = ReloadWorker { reloader, watch, fingerprints: FileFingerprints::default() };
         let reload_loop = Some(ReloadLoop { worker, changes, clock, hangup });
-        Ok(Self { status, reload_loop, client: None })
+        Ok(Self { status, reload_loop, client })
     }
 
     /// The shared configuration status.
@@ -131,14 +133,19 @@ impl Reload {
 
     /// Reloads for as long as it is polled; never ends.
     pub async fn run(self) {
-        if let Some((client, hangup)) = self.client {
-            client.run(hangup).await;
-        }
-        if let Some(reload_loop) = self.reload_loop
-            && let Err(error) = reload_loop.run().await
-        {
-            log!(events::RELOAD_ENDED, %error, "the active configuration stays");
-        }
+        let xds = async {
+            if let Some((client, hangup)) = self.client {
+                client.run(hangup).await;
+            }
+        };
+        let files = async {
+            if let Some(reload_loop) = self.reload_loop
+                && let Err(error) = reload_loop.run().await
+            {
+                log!(events::RELOAD_ENDED, %error, "the active configuration stays");
+            }
+        };
+        tokio::join!(xds, files);
         std::future::pending::<()>().await;
     }
 }

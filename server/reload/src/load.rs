@@ -95,8 +95,6 @@ pub(crate) enum Source {
     Environment,
     /// A file, as it was named.
     File(PathBuf),
-    /// The environment, with limits from an xDS server.
-    Xds(Box<xds::Settings>),
 }
 
 impl Source {
@@ -104,7 +102,7 @@ impl Source {
     pub(super) fn file(&self) -> Option<&Path> {
         match self {
             Self::File(file) => Some(file),
-            Self::Embedded | Self::Environment | Self::Xds(_) => None,
+            Self::Embedded | Self::Environment => None,
         }
     }
 }
@@ -115,7 +113,6 @@ impl fmt::Display for Source {
             Self::Embedded => f.write_str("embedded defaults"),
             Self::Environment => f.write_str("environment"),
             Self::File(file) => file.display().fmt(f),
-            Self::Xds(settings) => write!(f, "xds {}", settings.target),
         }
     }
 }
@@ -123,8 +120,9 @@ impl fmt::Display for Source {
 /// Where a configuration came from.
 #[derive(Clone, Debug)]
 pub struct Origin {
-    /// What was read.
     pub(super) source: Source,
+    /// The xDS server that supplies further domains.
+    pub(super) xds: Option<xds::Settings>,
     /// Hash of the files.
     pub(super) content: ContentHash,
     /// Whether the hash was the same before and after reading.
@@ -137,14 +135,18 @@ pub struct Origin {
 
 impl fmt::Display for Origin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.source.fmt(f)
+        match &self.xds {
+            None => self.source.fmt(f),
+            Some(xds) if self.has_files() => write!(f, "{} and xds {}", self.source, xds.target),
+            Some(xds) => write!(f, "xds {}", xds.target),
+        }
     }
 }
 
 impl Origin {
     /// Stable content without errors or warnings.
     const fn new(source: Source, content: ContentHash) -> Self {
-        Self { source, content, is_stable: true, failure: None, warnings: Vec::new() }
+        Self { source, xds: None, content, is_stable: true, failure: None, warnings: Vec::new() }
     }
 
     /// Whether there may be routes, now or after a reload: the environment defines none.
@@ -152,9 +154,14 @@ impl Origin {
         matches!(self.source, Source::Embedded | Source::File(_))
     }
 
-    /// Whether valid limits were loaded.
-    pub fn is_loaded(&self) -> bool {
-        self.failure.is_none() && !matches!(self.source, Source::Xds(_))
+    /// False if the environment selects xDS instead of rate-limit files.
+    pub(super) fn has_files(&self) -> bool {
+        self.source != Source::Environment || self.xds.is_none()
+    }
+
+    /// Whether valid files were loaded.
+    pub(super) fn is_loaded(&self) -> bool {
+        self.failure.is_none() && self.has_files()
     }
 }
 
@@ -227,8 +234,14 @@ impl LoadedConfig {
 
     /// Wraps a `config` built from the environment, before the first xDS response.
     pub fn xds(config: Config, settings: xds::Settings, health: HealthPolicy) -> Self {
-        let origin = Origin::new(Source::Xds(Box::new(settings)), ContentHash::default());
-        Self { health, ..Self::new(config, Vec::new(), origin) }
+        let origin = Origin::new(Source::Environment, ContentHash::default());
+        Self { health, ..Self::new(config, Vec::new(), origin).with_xds(settings) }
+    }
+
+    /// Adds the domains of an xDS server. Health checks fail until they arrive.
+    pub fn with_xds(mut self, settings: xds::Settings) -> Self {
+        self.origin.xds = Some(settings);
+        Self { health: HealthPolicy::OnceLoaded, ..self }
     }
 }
 
@@ -255,7 +268,7 @@ pub fn load(file: &Path) -> Result<LoadedConfig, Report> {
 pub(super) fn read(source: &Source, config: &Config) -> Result<LoadedConfig, LoadError> {
     match source {
         Source::File(file) => read_file(file),
-        Source::Environment | Source::Embedded | Source::Xds(_) => read_listed(config),
+        Source::Environment | Source::Embedded => read_listed(config),
     }
 }
 

@@ -1,14 +1,13 @@
-//! Re-reads the files and swaps the active configuration, or changes nothing.
+//! Re-reads the files and publishes their content, or changes nothing.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use tollgate_config::{Component, Config, Issue, Report};
+use tollgate_config::{Component, Config, Domains, Issue, Report};
 use tollgate_core::time::Clock;
 use tollgate_registry::access::AccessControl;
 use tollgate_service::authorize::{SharedAuthState, authorization};
-use tollgate_service::decide::Decider;
-use tollgate_service::snapshot::ActiveConfig;
+use tollgate_service::snapshot::{FileConfig, Publisher, Update};
 
 use super::content_hash::ContentHash;
 use super::load::{self, EdgeConfigError, LoadError, LoadedConfig, Origin, Source};
@@ -85,8 +84,7 @@ pub(super) struct ReloadContext {
     pub(super) content: Option<ContentHash>,
     /// Hash and errors of its files at startup, if they were refused.
     pub(super) refused: Option<(ContentHash, String)>,
-    /// Holds the active configuration.
-    pub(super) decider: Arc<Decider>,
+    pub(super) publisher: Arc<Publisher>,
     /// Maps operators to roles.
     pub(super) access: Arc<AccessControl>,
     /// Keys that are fetched.
@@ -159,21 +157,17 @@ impl Reloader {
         self.active = is_stable.then_some(content);
         self.unstable_reads = 0;
         if is_new {
-            let authorization = authorization(&config.authorization, &self.node.sources);
+            let update = update(&config, domains, &self.node.sources);
             // Wait for keys, so valid tokens are not briefly refused.
             self.node.sources.wait_blocking();
-            let active =
-                ActiveConfig::new(domains, config.responses.clone(), self.node.decider.secret())
-                    .with_authorization(Arc::new(authorization));
-            let (domains, limits) = (active.limits.domains().len(), active.limits.limit_count());
-            self.node.decider.replace(active);
+            self.node.publisher.publish(update);
             self.node.access.replace_roles(&config.listeners.admin_roles);
             self.refused = None;
             let mut warnings = self.node.process.log_warnings(&config, &warnings);
             warnings.extend(self.warn_of_restart(&config));
             self.node.status.set_warnings(warnings);
-            self.node.status.accept(content.hash(), self.node.clock.wall());
-            log_loaded(content, domains, limits);
+            let now = self.node.clock.wall();
+            self.node.status.report_published(&self.node.publisher, content.hash(), now);
         } else {
             self.recover();
         }
@@ -191,7 +185,9 @@ impl Reloader {
         let refused = (content, report.to_string());
         if self.refused.as_ref() != Some(&refused) {
             self.node.status.reject(&refused.1, self.node.clock.wall());
-            log_rejected(issues, &refused.1, self.node.decider.active().is_loaded());
+            // A process does not start with an invalid configuration file.
+            let has_previous = self.file().is_some() || self.node.publisher.active().is_loaded();
+            log_rejected(issues, &refused.1, has_previous);
             self.refused = Some(refused);
         }
         ReloadOutcome::Stable
@@ -223,10 +219,10 @@ impl Reloader {
     }
 }
 
-/// Logs a successful load.
-pub(super) fn log_loaded(content: ContentHash, domains: usize, limits: usize) {
-    let hash = format!("{:016x}", content.hash());
-    log!(events::CONFIG_LOADED, hash, domains, limits);
+/// Builds the publisher's update from loaded files, and starts fetching their providers' keys.
+pub(super) fn update(config: &Config, domains: Domains, sources: &SharedAuthState) -> Update {
+    let authorization = Arc::new(authorization(&config.authorization, sources));
+    Update::Files(FileConfig { domains, responses: config.responses.clone(), authorization })
 }
 
 /// Logs a refused load.

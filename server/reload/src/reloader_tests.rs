@@ -6,6 +6,8 @@ use std::time::Duration;
 use tollgate_core::key::KeySecret;
 use tollgate_core::store::Bounds;
 use tollgate_core::time::{ManualClock, Wall};
+use tollgate_service::decide::Decider;
+use tollgate_service::snapshot::ActiveConfig;
 
 use super::*;
 use crate::StatusSnapshot;
@@ -34,9 +36,11 @@ impl Fixture {
         fs::write(&file, "ratelimit_files: [limits]").unwrap();
         let LoadedConfig { config, domains, origin, .. } = load::load(&file).unwrap();
         let clock = Arc::new(ManualClock::starting_at(Wall::from_nanos(1_000)));
-        let active = ActiveConfig::new(domains, config.responses.clone(), &SECRET);
+        let active = ActiveConfig::unloaded(config.responses.clone(), &SECRET);
         let bounds = Bounds { keys_max: 1_000, bytes_max: 1 << 20 };
         let decider = Arc::new(Decider::new(active, SECRET, bounds, Arc::clone(&clock) as _));
+        let publisher =
+            origin.start_publisher(&decider, &config, domains, &SharedAuthState::none());
         let access = Arc::new(AccessControl::empty(Arc::clone(&clock) as _));
         let status = ConfigStatus::new("tollgate.yaml", origin.content.hash(), clock.wall());
         let reloader = Reloader::new(ReloadContext {
@@ -45,7 +49,7 @@ impl Fixture {
             process: Process { components: &[Component::Authorizer], warnings: Vec::new() },
             content: origin.is_stable.then_some(origin.content),
             refused: None,
-            decider: Arc::clone(&decider),
+            publisher,
             access: Arc::clone(&access),
             sources: SharedAuthState::none(),
             clock: Arc::clone(&clock) as _,
@@ -223,14 +227,16 @@ fn recovers_from_failed_first_load() {
     let origin = loaded.origin;
     assert!(!origin.is_loaded() && loaded.domains.is_empty());
     fixture.decider.replace(ActiveConfig::unloaded(config.responses.clone(), &SECRET));
-    fixture.status = origin.report_load(&fixture.decider, &*fixture.clock);
+    let publisher =
+        origin.start_publisher(&fixture.decider, &config, loaded.domains, &SharedAuthState::none());
+    fixture.status = origin.report_load(&publisher, &*fixture.clock);
     fixture.reloader = Reloader::new(ReloadContext {
         config,
         process: Process { components: &[Component::Authorizer], warnings: Vec::new() },
         content: None,
         refused: origin.failure.map(|report| (origin.content, report.to_string())),
         source: origin.source,
-        decider: Arc::clone(&fixture.decider),
+        publisher,
         access: Arc::clone(&fixture.access),
         sources: SharedAuthState::none(),
         clock: Arc::clone(&fixture.clock) as _,

@@ -52,6 +52,7 @@ pub(super) fn keys(started: &Config, new: &Config) -> Vec<&'static str> {
         "ledger.reservations_max": ledger.reservations_max,
         "ledger.anonymous_reservations_percent": ledger.anonymous.percent,
         "ledger.anonymous_hold_max": ledger.anonymous.hold_max,
+        "ratelimit.xds": uses_xds,
         "telemetry.log_format": telemetry.log_format,
         "telemetry.log_level": telemetry.log_level,
         "telemetry.statsd": telemetry.statsd,
@@ -59,6 +60,10 @@ pub(super) fn keys(started: &Config, new: &Config) -> Vec<&'static str> {
     );
     let values = values.into_iter().chain(cluster_values(started, new));
     let mut keys: Vec<_> = values.filter(|(_, differs)| *differs).map(|(key, _)| key).collect();
+    // The xDS client does not keep its resources, so it cannot merge them again.
+    if started.uses_xds && started.merge_domains != new.merge_domains {
+        keys.push("ratelimit.merge_domains");
+    }
     // A section with a key that the list above lacks is named as a whole.
     for (section, differs) in sections(started, new) {
         let is_named = |key: &&str| key.split('.').next() == Some(section);
@@ -156,6 +161,13 @@ telemetry: {log_format: json}",
         let started = cluster(&[1, 2, 3]);
         assert_eq!(keys(&started, &cluster(&[1, 2, 3, 4, 5])), [""; 0]);
         assert_eq!(keys(&started, &cluster(&[1, 2, 9])), ["cluster.members"]);
+    }
+
+    #[test]
+    fn xds_settings_need_a_restart() {
+        let merging = config("ratelimit: {xds: true, merge_domains: true}");
+        assert_eq!(keys(&config(""), &merging), ["ratelimit.xds"]);
+        assert_eq!(keys(&config("ratelimit: {xds: true}"), &merging), ["ratelimit.merge_domains"]);
     }
 
     #[test]

@@ -1,14 +1,18 @@
 //! Configuration status: what is active, since when, and the last load error.
 //!
-//! One writer, many readers; mirrored in the metrics. It does not hold the configuration itself.
+//! Files and xDS report separately, so that a load from one does not clear the other's error.
 //! A load is counted after its status is stored, so a reader that saw the count sees the status.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 use tollgate_core::time::Wall;
+use tollgate_service::snapshot::Publisher;
 use tollgate_telemetry::metrics;
 use tollgate_telemetry::statistics::LoadCounts;
+
+use crate::events::{self, log};
 
 /// Bytes of a report that are kept: a person reads the first lines, the log of `tollgate check` has
 /// the rest.
@@ -17,19 +21,46 @@ const REPORT_BYTES_MAX: usize = 16 * 1024;
 /// The state of the configuration, shared; clones see the same.
 #[derive(Clone, Debug)]
 pub struct ConfigStatus {
-    shared: Arc<ArcSwap<StatusSnapshot>>,
+    state: Arc<Mutex<State>>,
+    /// The source whose loads this handle records.
+    source: SourceKind,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum SourceKind {
+    Files,
+    Xds,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    name: String,
+    sources: BTreeMap<SourceKind, SourceState>,
+    warnings: Vec<String>,
+    /// The warning about domains that both sources define.
+    overlap: Option<String>,
+    server: Option<ServerState>,
+}
+
+#[derive(Debug, Default)]
+struct SourceState {
+    hash: u64,
+    loaded_at: Option<Wall>,
+    loads_ok: u64,
+    loads_failed: u64,
+    error: Option<FailedLoad>,
 }
 
 /// The state of the configuration at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StatusSnapshot {
     /// Where the configuration comes from: the path as it was given, `environment`,
-    /// `xds HOST:PORT`, or `embedded defaults`.
+    /// `xds HOST:PORT`, `PATH and xds HOST:PORT`, or `embedded defaults`.
     pub source: String,
     /// Hash of the active content: the same bytes in files of the same names have the same hash, on
     /// every node.
     pub hash: u64,
-    /// When that content was applied; `None` before the first successful load.
+    /// When that content was applied; `None` until every source has loaded.
     pub loaded_at: Option<Wall>,
     /// Successful loads, including the first.
     pub loads_ok: u64,
@@ -71,127 +102,136 @@ impl StatusSnapshot {
 }
 
 impl ConfigStatus {
-    /// The state after the first load.
+    /// The state after the first load of files.
     pub fn new(source: impl Into<String>, hash: u64, loaded_at: Wall) -> Self {
-        metrics::set_config_hash(hash);
-        let first = StatusSnapshot {
-            source: source.into(),
-            hash,
-            loaded_at: Some(loaded_at),
-            loads_ok: 1,
-            loads_failed: 0,
-            error: None,
-            warnings: Vec::new(),
-            server: None,
-        };
-        Self { shared: Arc::new(ArcSwap::from_pointee(first)) }
+        let status = Self::unloaded(source.into());
+        status.accept(hash, loaded_at);
+        status
     }
 
-    /// The state after a first load that failed.
-    pub(super) fn unloaded(source: String, report: &str, at: Wall) -> Self {
-        let first = StatusSnapshot {
-            source,
-            hash: 0,
-            loaded_at: None,
-            loads_ok: 0,
-            loads_failed: 1,
-            error: Some(FailedLoad { at, report: truncate(report) }),
-            warnings: Vec::new(),
-            server: None,
-        };
-        Self { shared: Arc::new(ArcSwap::from_pointee(first)) }
+    /// The state before any load. This handle records the loads of files.
+    pub(crate) fn unloaded(name: String) -> Self {
+        let state = Arc::new(Mutex::new(State { name, ..State::default() }));
+        Self { state, source: SourceKind::Files }
     }
 
-    /// The state before the first xDS response.
-    pub(super) fn waiting(source: String) -> Self {
+    /// Adds an xDS server that has not responded yet, and returns the handle for its loads.
+    pub(crate) fn add_xds(&self) -> Self {
         metrics::init_config();
-        let first = StatusSnapshot {
-            source,
-            hash: 0,
-            loaded_at: None,
-            loads_ok: 0,
-            loads_failed: 0,
-            error: None,
-            warnings: Vec::new(),
-            server: Some(ServerState::default()),
-        };
-        Self { shared: Arc::new(ArcSwap::from_pointee(first)) }
+        let mut state = self.state.lock();
+        state.server = Some(ServerState::default());
+        state.sources.insert(SourceKind::Xds, SourceState::default());
+        Self { source: SourceKind::Xds, ..self.clone() }
     }
 
-    /// The state now; costs no lock and no copy.
+    /// The current state of all sources together.
     pub fn snapshot(&self) -> Arc<StatusSnapshot> {
-        self.shared.load_full()
+        Arc::new(self.state.lock().snapshot())
     }
 
-    /// Records a successful load.
-    pub(crate) fn accept(&self, hash: u64, at: Wall) {
-        let before = self.snapshot();
-        self.shared.store(Arc::new(StatusSnapshot {
-            hash,
-            loaded_at: Some(at),
-            loads_ok: before.loads_ok + 1,
-            error: None,
-            ..StatusSnapshot::clone(&before)
-        }));
-        metrics::set_config_hash(hash);
+    /// Records and logs a load that `publisher` has activated.
+    pub(crate) fn report_published(&self, publisher: &Publisher, hash: u64, at: Wall) {
+        self.warn_of_overlap(publisher);
+        self.accept(hash, at);
+        let (active, hash) = (publisher.active(), format!("{:016x}", self.snapshot().hash));
+        let (domains, limits) = (active.limits.domains().len(), active.limits.limit_count());
+        log!(events::CONFIG_LOADED, hash, domains, limits);
+    }
+
+    fn accept(&self, hash: u64, at: Wall) {
+        self.update(|source| {
+            (source.hash, source.loaded_at, source.error) = (hash, Some(at), None);
+            source.loads_ok += 1;
+        });
         metrics::config_accepted(at);
     }
 
-    /// Replaces the warnings.
-    pub(crate) fn set_warnings(&self, warnings: Vec<String>) {
-        let before = self.snapshot();
-        self.shared.store(Arc::new(StatusSnapshot { warnings, ..StatusSnapshot::clone(&before) }));
-    }
-
-    /// Updates the active hash without counting a load.
-    pub(crate) fn set_hash(&self, hash: u64) {
-        metrics::set_config_hash(hash);
-        let before = self.snapshot();
-        self.shared.store(Arc::new(StatusSnapshot { hash, ..StatusSnapshot::clone(&before) }));
+    /// Records a change that `publisher` has activated, without counting a load.
+    pub(crate) fn amend(&self, publisher: &Publisher, hash: u64) {
+        self.warn_of_overlap(publisher);
+        self.update(|source| source.hash = hash);
     }
 
     /// Records a failed load.
     pub(crate) fn reject(&self, report: &str, at: Wall) {
-        let before = self.snapshot();
-        self.shared.store(Arc::new(StatusSnapshot {
-            loads_failed: before.loads_failed + 1,
-            error: Some(FailedLoad { at, report: truncate(report) }),
-            ..StatusSnapshot::clone(&before)
-        }));
+        self.update(|source| {
+            source.error = Some(FailedLoad { at, report: truncate(report) });
+            source.loads_failed += 1;
+        });
         metrics::config_rejected();
     }
 
-    /// Clears the error: the files match the active configuration again.
-    pub(crate) fn recover(&self) {
-        metrics::config_recovered();
-        let before = self.snapshot();
-        let after = StatusSnapshot { error: None, ..StatusSnapshot::clone(&before) };
-        self.shared.store(Arc::new(after));
+    /// Clears this source's error, and returns whether it had one.
+    pub(crate) fn recover(&self) -> bool {
+        self.update(|source| source.error.take().is_some())
     }
 
-    /// There is a connection to the server.
+    /// Replaces the warnings of the files and of the process.
+    pub(crate) fn set_warnings(&self, warnings: Vec<String>) {
+        self.state.lock().warnings = warnings;
+    }
+
+    /// Records a connection to the xDS server.
     pub(crate) fn connected(&self, at: Wall) {
         metrics::set_xds_connected(true);
-        self.set_server(ServerState { is_connected: true, since: Some(at), failure: None });
+        self.state.lock().server =
+            Some(ServerState { is_connected: true, since: Some(at), failure: None });
     }
 
-    /// There is no connection to the server, or none any more. The time of the first of several
-    /// failures in a row stays.
+    /// Records a failed or lost connection. Consecutive failures keep the time of the first.
     pub(crate) fn disconnected(&self, failure: &str, at: Wall) {
         metrics::set_xds_connected(false);
-        let before = self.snapshot();
-        let since = match &before.server {
-            Some(ServerState { is_connected: false, since: Some(since), .. }) => *since,
-            _ => at,
-        };
+        let mut state = self.state.lock();
+        let earlier = state.server.take().filter(|server| !server.is_connected);
+        let since = earlier.and_then(|server| server.since).or(Some(at));
         let failure = Some(truncate(failure));
-        self.set_server(ServerState { is_connected: false, since: Some(since), failure });
+        state.server = Some(ServerState { is_connected: false, since, failure });
     }
 
-    fn set_server(&self, server: ServerState) {
-        let before = self.snapshot();
-        let after = StatusSnapshot { server: Some(server), ..StatusSnapshot::clone(&before) };
-        self.shared.store(Arc::new(after));
+    /// Changes this source's state and the gauges that mirror it.
+    fn update<T>(&self, change: impl FnOnce(&mut SourceState) -> T) -> T {
+        let mut state = self.state.lock();
+        let result = change(state.sources.entry(self.source).or_default());
+        let StatusSnapshot { hash, loaded_at, error, .. } = state.snapshot();
+        if loaded_at.is_some() {
+            metrics::set_config_hash(hash);
+        }
+        metrics::set_config_success(loaded_at.is_some() && error.is_none());
+        result
+    }
+
+    fn warn_of_overlap(&self, publisher: &Publisher) {
+        // Lock first, so that the slower of two sources cannot record an older snapshot.
+        let mut state = self.state.lock();
+        let names = Vec::from_iter(publisher.active().overridden_domains.iter().cloned());
+        let warning = (!names.is_empty()).then(|| {
+            let names = tollgate_config::truncate(&names.join(", "));
+            format!("rate-limit files override these domains of the xDS server: {names}")
+        });
+        if warning != state.overlap {
+            state.overlap = warning.inspect(|line| log!(events::CONFIG_WARNING, "{line}"));
+        }
+    }
+}
+
+impl State {
+    fn snapshot(&self) -> StatusSnapshot {
+        let sources = || self.sources.values();
+        let is_loaded = sources().all(|source| source.loaded_at.is_some());
+        let errors = sources().filter_map(|source| source.error.clone());
+        StatusSnapshot {
+            source: self.name.clone(),
+            hash: sources().fold(0, |hash, source| hash ^ source.hash),
+            loaded_at: sources().filter_map(|source| source.loaded_at).max().filter(|_| is_loaded),
+            loads_ok: sources().map(|source| source.loads_ok).sum(),
+            loads_failed: sources().map(|source| source.loads_failed).sum(),
+            error: errors.reduce(|first, second| FailedLoad {
+                at: first.at.max(second.at),
+                report: format!("{}\n{}", first.report, second.report),
+            }),
+            warnings: self.warnings.iter().chain(&self.overlap).cloned().collect(),
+            server: self.server.clone(),
+        }
     }
 }
 
@@ -240,8 +280,24 @@ mod tests {
     }
 
     #[test]
+    fn each_source_clears_only_its_error() {
+        let files = ConfigStatus::new("a.yaml and xds a:1", 1, at(1));
+        let xds = files.add_xds();
+        assert_eq!(files.snapshot().loaded_at, None);
+        files.reject("file", at(2));
+        xds.reject("resource", at(3));
+        let error = |seconds, text: &str| Some(FailedLoad { at: at(seconds), report: text.into() });
+        assert_eq!(files.snapshot().error, error(3, "file\nresource"));
+        xds.accept(2, at(4));
+        assert!(!xds.recover());
+        let both = files.snapshot();
+        assert_eq!((both.hash, both.loaded_at, both.loads_ok), (3, Some(at(4)), 2));
+        assert_eq!(both.error, error(2, "file"));
+    }
+
+    #[test]
     fn repeated_disconnects_keep_first_timestamp() {
-        let status = ConfigStatus::waiting("xds a:1".into());
+        let status = ConfigStatus::unloaded("xds a:1".into()).add_xds();
         assert_eq!(status.snapshot().server, Some(ServerState::default()));
         status.disconnected("refused", at(1));
         status.disconnected("no route", at(2));

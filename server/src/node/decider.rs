@@ -41,15 +41,15 @@ impl Counters {
     }
 }
 
-/// The decider of the process `name`.
+/// The decider of the process `name`. It decides nothing until a configuration is published.
 pub(super) fn build(
     config: &Config,
     name: &str,
-    active: ActiveConfig,
     secret: KeySecret,
     counters: Counters,
     clock: Arc<dyn Clock>,
 ) -> anyhow::Result<Decider> {
+    let active = ActiveConfig::unloaded(config.responses.clone(), &secret);
     let Ledger { keys_max, bytes_max, reservations_max, anonymous } = config.ledger;
     let bounds = Bounds { keys_max, bytes_max };
     let (decider, kind) = match counters {

@@ -26,15 +26,14 @@ use std::time::Duration;
 use anyhow::Context as _;
 use tollgate_admin_api::socket::AdminSocket;
 use tollgate_cluster::ClusterHandle;
-use tollgate_config::{Config, Domains};
+use tollgate_config::Config;
 use tollgate_core::key::KeySecret;
 use tollgate_core::time::Clock;
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_registry::{RecordCache, Registry, SingleNode};
 use tollgate_reload::{LoadedConfig, Process, Reload, Role};
 use tollgate_runtime::clock::SystemClock;
-use tollgate_service::authorize::{SharedAuthState, authorization};
-use tollgate_service::snapshot::ActiveConfig;
+use tollgate_service::authorize::SharedAuthState;
 use tollgate_telemetry::activity::EventQueue;
 use tollgate_telemetry::metrics;
 
@@ -99,17 +98,17 @@ pub(crate) fn run(
     let secret = joined.as_ref().map_or_else(fresh_secret, |joined| Ok(joined.key_secret()))?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let sources = auth_sources(&registry, &runtime, role);
-    let active = initial_config(origin.is_loaded().then_some(domains), &config, &sources, &secret);
     let name = node_name(&config, member);
     let counters = Counters::new(&config, role, joined.as_ref(), &runtime, &any_clock)?;
-    let decider = Arc::new(decider::build(&config, &name, active, secret, counters, any_clock)?);
+    let decider = Arc::new(decider::build(&config, &name, secret, counters, any_clock)?);
+    let publisher = origin.start_publisher(&decider, &config, domains, &sources);
     let otlp = telemetry::start_recording(&config, role, &name, &decider, &metrics, events)?;
     let access = open_access(&config, &decider, joined.as_ref(), &registry, &runtime)?;
     let sockets = bind_sockets(&config, role, admin, admin_socket, inherited.as_mut(), &runtime)?;
     let page = telemetry::bind(&config)?;
     let reload = {
         let _entered = runtime.enter();
-        Reload::prepare(origin, &file, process, &decider, &access, Arc::clone(&sources), clock)?
+        Reload::prepare(origin, &file, process, &publisher, &access, Arc::clone(&sources), clock)?
     };
     let start = Startup {
         name,
@@ -171,21 +170,6 @@ fn auth_sources(
 ) -> Arc<SharedAuthState> {
     let sources = SharedAuthState::new(Arc::clone(registry), runtime.handle().clone());
     Arc::new(if role.is_edge() { sources.without_fetching() } else { sources })
-}
-
-/// The initial configuration; unloaded if there are no domains.
-fn initial_config(
-    domains: Option<Domains>,
-    config: &Config,
-    sources: &Arc<SharedAuthState>,
-    secret: &KeySecret,
-) -> ActiveConfig {
-    let Some(domains) = domains else {
-        return ActiveConfig::unloaded(config.responses.clone(), secret);
-    };
-    let authorization = authorization(&config.authorization, sources);
-    ActiveConfig::new(domains, config.responses.clone(), secret)
-        .with_authorization(Arc::new(authorization))
 }
 
 /// How the listeners of this process divide its open files.

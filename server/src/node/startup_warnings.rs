@@ -32,7 +32,7 @@ pub(super) fn log(
     }
     if role == Role::Node && matches!(greeting, Greeting::Quiet) {
         let is_by_file = origin.may_authorize();
-        warnings.extend(if is_by_file { log_overridden() } else { log_ignored() });
+        warnings.extend(if is_by_file { log_overridden(config) } else { log_ignored() });
         let remedy = if is_by_file { Remedy::File } else { Remedy::Environment };
         warnings.extend(log_node_listeners(config, remedy));
     }
@@ -61,9 +61,9 @@ fn log_ignored() -> Option<String> {
 }
 
 /// Warns of variables that the configuration file overrides.
-fn log_overridden() -> Option<String> {
-    let names =
-        Some(environment::overridden(&value).join(", ")).filter(|names| !names.is_empty())?;
+fn log_overridden(config: &Config) -> Option<String> {
+    let names = environment::overridden(&value, config.uses_xds).join(", ");
+    let names = Some(names).filter(|names| !names.is_empty())?;
     log!(events::ENVIRONMENT_OVERRIDDEN, names, "the file wins");
     Some(format!("the configuration file overrides these variables: {names}"))
 }

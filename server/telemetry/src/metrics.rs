@@ -23,8 +23,8 @@ use tollgate_proto::rls::rate_limit_response::Code;
 
 pub use self::authorization::{AuthCounters, count_unevaluated, set_registry};
 pub use self::config::{
-    XdsResponse, config_accepted, config_recovered, config_rejected, count_xds_missing,
-    count_xds_response, init_config, init_xds, set_config_hash, set_xds_connected,
+    XdsResponse, config_accepted, config_rejected, count_xds_missing, count_xds_response,
+    init_config, init_xds, set_config_hash, set_config_success, set_xds_connected,
     set_xds_domain_refused,
 };
 pub use self::connections::{refused_peers, set_connections, set_connections_max};

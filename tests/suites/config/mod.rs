@@ -8,3 +8,4 @@ mod xds;
 mod xds_gateway;
 pub(crate) mod xds_node;
 pub(crate) mod xds_tls;
+mod xds_with_file;

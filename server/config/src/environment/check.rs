@@ -26,12 +26,7 @@ pub fn check(
     let Settings { config, xds, .. } = &settings;
     let mut warnings = match xds {
         None => file_warnings(config)?,
-        Some(xds) => {
-            let error = xds.tls.as_ref().and_then(|tls| tls.load().err());
-            let message = error.map(|error| format!("no limits can be fetched: {error}"));
-            let issue = |message| Issue::with_file("CONFIG_GRPC_XDS_SERVER_USE_TLS", message);
-            message.map(issue).into_iter().collect()
-        }
+        Some(xds) => super::xds::tls_warning(xds).into_iter().collect(),
     };
     let open = config.listeners.open_to_all(Remedy::Environment).into_iter();
     warnings.extend(open.map(|(_, warning)| Issue::with_file("TOLLGATE_ALLOW_FROM", warning)));

@@ -21,6 +21,8 @@ use std::path::Path;
 pub use self::check::check;
 pub use self::settings::{Settings, read};
 pub use self::variables::{Effect, Variable, variables};
+pub use self::xds::xds_for_file;
+pub(crate) use self::xds::xds_warnings;
 
 /// The variables that are set to something and do nothing here.
 pub fn ignored(env: &impl Fn(&str) -> Option<String>) -> Vec<&'static str> {
@@ -33,9 +35,11 @@ pub fn ignored(env: &impl Fn(&str) -> Option<String>) -> Vec<&'static str> {
 }
 
 /// The variables that are set to something and that a configuration in a file overrides.
-pub fn overridden(env: &impl Fn(&str) -> Option<String>) -> Vec<&'static str> {
+pub fn overridden(env: &impl Fn(&str) -> Option<String>, uses_xds: bool) -> Vec<&'static str> {
     let mut names = set_variables(env, |effect| !matches!(effect, Effect::Ignored(_)));
-    names.retain(|name| variables::TRACING.iter().all(|variable| variable.name != *name));
+    let xds = if uses_xds { variables::XDS } else { &[] };
+    names
+        .retain(|name| variables::TRACING.iter().chain(xds).all(|variable| variable.name != *name));
     names
 }
 
@@ -72,7 +76,8 @@ mod tests {
 
     const INTRODUCTION: &str = "\
 A node reads these when it [starts without a file](../migrate-from-ratelimit.md). With `--config` \
-the file wins. `tollgate check --env` prints each variable's value and effect, and every error.
+the file wins, but `ratelimit.xds` enables the xDS variables. \
+`tollgate check --env` prints each variable's value and effect, and every error.
 
 Booleans and durations use Go's syntax, such as `true`, `1` and `1h30m`. An empty boolean or number \
 is an error. A listener's host is an IP address or `localhost`.";
@@ -158,6 +163,9 @@ is an error. A listener's host is an IP address or `localhost`.";
             _ => None,
         };
         assert_eq!(ignored(&env), ["REDIS_URL", prometheus_mapper::NAME]);
-        assert_eq!(overridden(&env), ["PORT", "GRPC_SERVER_USE_TLS", prometheus_mapper::NAME]);
+        assert_eq!(
+            overridden(&env, false),
+            ["PORT", "GRPC_SERVER_USE_TLS", prometheus_mapper::NAME]
+        );
     }
 }

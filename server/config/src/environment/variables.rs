@@ -275,7 +275,7 @@ const RESPONSES: &[Variable] = &[
     variable("LIMIT_REQUEST_RESET_HEADER", "RateLimit-Reset", NO_REQUEST_HEADERS),
 ];
 
-const XDS: &[Variable] = &[
+pub(super) const XDS: &[Variable] = &[
     variable(
         "CONFIG_GRPC_XDS_NODE_ID",
         "default",

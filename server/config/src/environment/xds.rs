@@ -7,8 +7,8 @@ use tollgate_listen::tls::{ClientTls, KeyPairFiles};
 
 use super::reader::EnvReader;
 use super::variables::find;
-use crate::excerpt;
 use crate::xds::{Backoff, Headers, Settings, Target};
+use crate::{Issue, Report, excerpt};
 
 /// Default maximum response size: a thousand times a typical one.
 const MESSAGE_BYTES: usize = 64 << 20;
@@ -18,6 +18,35 @@ const MESSAGE_BYTES_MAX: usize = 1 << 30;
 
 /// Characters of the name of a node or of an item of its metadata.
 const TEXT_BYTES_MAX: usize = 4_096;
+
+const SERVER_URL: &str = "CONFIG_GRPC_XDS_SERVER_URL";
+
+/// Reads the xDS settings of a node whose file has `ratelimit.xds`.
+///
+/// # Errors
+/// Every invalid variable. The server has no default here, so that a forgotten variable is noticed.
+pub fn xds_for_file(env: impl Fn(&str) -> Option<String>) -> Result<Settings, Report> {
+    let mut vars = EnvReader::new(env);
+    let settings = vars.text(SERVER_URL).and_then(|_| settings(&mut vars));
+    vars.finish(settings)?.ok_or_else(|| {
+        let issue = Issue::with_file(SERVER_URL, "is not set, but `ratelimit.xds` needs it");
+        issue.with_help("set it to the xDS server's `HOST:PORT` on each node").into()
+    })
+}
+
+/// The problems that would keep such a node from subscribing.
+pub(crate) fn xds_warnings(env: impl Fn(&str) -> Option<String>) -> Vec<Issue> {
+    match xds_for_file(env) {
+        Ok(settings) => tls_warning(&settings).into_iter().collect(),
+        Err(report) => report.issues().to_vec(),
+    }
+}
+
+/// A warning if the TLS files cannot be loaded.
+pub(super) fn tls_warning(settings: &Settings) -> Option<Issue> {
+    let message = format!("no limits can be fetched: {}", settings.tls.as_ref()?.load().err()?);
+    Some(Issue::with_file("CONFIG_GRPC_XDS_SERVER_USE_TLS", message))
+}
 
 /// Reads the xDS settings. They are unusable if the reader recorded an error.
 pub(super) fn settings<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> Option<Settings> {
@@ -46,12 +75,11 @@ fn text<F: Fn(&str) -> Option<String>>(vars: &EnvReader<F>, name: &str) -> Strin
 }
 
 fn target<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> Option<Target> {
-    const NAME: &str = "CONFIG_GRPC_XDS_SERVER_URL";
-    let url = text(vars, NAME);
+    let url = text(vars, SERVER_URL);
     let target = Target::parse(&url);
     if target.is_none() {
         // Not repeated: a URL may hold a password.
-        vars.refuse(NAME, "expected a host and a port", "write it as envoy-gateway:18001");
+        vars.refuse(SERVER_URL, "expected a host and a port", "write it as envoy-gateway:18001");
     }
     target
 }
@@ -123,7 +151,7 @@ fn tls<F: Fn(&str) -> Option<String>>(
     let server_name = vars.text(SAN).filter(|name| !name.is_empty());
     let name = server_name.clone().unwrap_or_else(|| target.host.clone());
     if rustls::pki_types::ServerName::try_from(name).is_err() {
-        let variable = if server_name.is_some() { SAN } else { "CONFIG_GRPC_XDS_SERVER_URL" };
+        let variable = if server_name.is_some() { SAN } else { SERVER_URL };
         vars.refuse(variable, "is no name that a certificate can have", "write a DNS name");
     }
     (Some(ClientTls { identity, roots }), server_name)

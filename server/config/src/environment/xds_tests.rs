@@ -99,3 +99,14 @@ fn errors_are_reported_without_secrets() {
     assert!(errors.contains("CONFIG_GRPC_XDS_SERVER_URL: expected a host"), "{errors}");
     assert!(!errors.contains("hunter2"), "{errors}");
 }
+
+#[test]
+fn file_needs_a_valid_server() {
+    let read = |url: Option<&str>| {
+        let env = |name: &str| url.filter(|_| name == SERVER_URL).map(str::to_owned);
+        xds_for_file(env).map_or_else(|report| report.to_string(), |xds| xds.target.to_string())
+    };
+    assert_eq!(read(Some("gateway:18001")), "gateway:18001");
+    assert!(read(None).contains("is not set"));
+    assert!(read(Some("")).contains("expected a host and a port"));
+}

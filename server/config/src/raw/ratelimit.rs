@@ -19,6 +19,9 @@ pub(crate) struct RawRatelimit {
     /// Merges rate-limit files of the same domain, in file order. Otherwise a domain may appear in
     /// only one file. Default: false.
     pub(crate) merge_domains: bool,
+    /// Also loads domains from the xDS server that the variable `CONFIG_GRPC_XDS_SERVER_URL` names.
+    /// A change needs a restart. Default: false.
+    pub(crate) xds: bool,
     /// Rate-limit headers in responses, for domains whose files do not set their own. Default:
     /// `off`.
     pub(crate) response_headers: RawHeaderStyle,
@@ -45,6 +48,7 @@ impl Default for RawRatelimit {
             shadow_mode: false,
             quota_mode: false,
             merge_domains: false,
+            xds: false,
             response_headers: RawHeaderStyle::Off,
             header_names: RawHeaderNames::default(),
             dynamic_metadata: false,

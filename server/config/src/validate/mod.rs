@@ -124,6 +124,7 @@ impl Validator<'_> {
             feature_level_max: cluster::level_max(&raw.cluster),
             ratelimit_files: self.ratelimit_files(&raw.ratelimit_files, base_dir),
             merge_domains: raw.ratelimit.merge_domains,
+            uses_xds: raw.ratelimit.xds,
             responses: self.response_options(&raw.ratelimit),
             authorization: Arc::new(self.authorization(raw, &limits, base_dir)),
             limits,

@@ -13,8 +13,9 @@ use prost::Message as _;
 use siphasher::sip::SipHasher13;
 use tollgate_config::ratelimit::{self, DomainResult, Options};
 use tollgate_config::{Domains, Issue, Report, excerpt, truncate};
+use tollgate_core::limit::{self, Rules};
 use tollgate_proto::xds::{BudgetError, DecodeBudget, RATE_LIMIT_CONFIG, RateLimitConfig, Shape};
-use tollgate_service::snapshot::{ActiveConfig, UnavailableDomains};
+use tollgate_service::snapshot::UnavailableDomains;
 
 use super::grace::DomainNames;
 use super::wire::{RawResource, Response};
@@ -25,6 +26,9 @@ const MESSAGES_MAX: usize = 250_000;
 
 /// Message nesting depth. As for files, more than anyone writes, and safe for recursion.
 const DEPTH_MAX: usize = 32;
+
+/// The server's last valid rules, by domain.
+type Previous<'a> = BTreeMap<&'a Arc<str>, (&'a Rules, limit::Options)>;
 
 /// The configuration built from a response.
 #[derive(Debug, Default)]
@@ -49,6 +53,10 @@ pub(super) struct BuildOutput {
 pub(super) struct Digests(BTreeMap<Arc<str>, u64>);
 
 impl Digests {
+    pub(super) fn remove(&mut self, domains: &DomainNames) {
+        self.0.retain(|name, _| !domains.contains(name));
+    }
+
     /// All of it in one number, the same on every node with the same limits.
     pub(super) fn hash(&self) -> u64 {
         let mut hasher = SipHasher13::new();
@@ -61,16 +69,18 @@ impl Digests {
     }
 }
 
-/// Builds the configuration in `response`. `active` is the current one and `before` its digests.
+/// Builds the limits in `response`. `active` has the server's current ones, `before` their digests.
 /// Domains in their grace period stay even if the response lacks them.
 pub(super) fn build(
     response: Response,
-    active: &ActiveConfig,
+    active: &Domains,
     before: &Digests,
     options: Options,
     retained: &DomainNames,
 ) -> BuildOutput {
     let mut built = BuildOutput::default();
+    let active: &Previous<'_> =
+        &active.iter().map(|(name, rules, options)| (name, (rules, *options))).collect();
     let (configs, digests) = built.decode_resources(response.resources);
     let validated = ratelimit::validate_resources(&configs, options);
     // Where resources of one domain make one tree, any tree may lack what could not be read.
@@ -101,30 +111,17 @@ pub(super) fn build(
         }
         named.insert(domain);
     }
-    for domain in active.limits.domains().filter(|domain| !named.contains(domain.name())) {
-        let is_retained = retained.contains(domain.name());
+    for domain in active.keys().copied().filter(|domain| !named.contains(*domain)) {
+        let is_retained = retained.contains(domain);
         // Any domain that is missing may be the one that could not be read.
         if is_retained || built.unavailable.others {
-            built.keep_previous(domain.name(), active, before);
+            built.keep_previous(domain, active, before);
         }
         if is_retained {
-            built.missing.insert(Arc::clone(domain.name()));
+            built.missing.insert(Arc::clone(domain));
         }
     }
     built
-}
-
-/// The active domains, without the given ones.
-pub(super) fn without(
-    removed: &DomainNames,
-    active: &ActiveConfig,
-    before: &Digests,
-) -> (Domains, Digests) {
-    let mut built = BuildOutput::default();
-    for domain in active.limits.domains().filter(|domain| !removed.contains(domain.name())) {
-        built.keep_previous(domain.name(), active, before);
-    }
-    (built.domains, built.digests)
 }
 
 impl BuildOutput {
@@ -164,9 +161,9 @@ impl BuildOutput {
     }
 
     /// Keeps a domain's current rules; false if it has none.
-    fn keep_previous(&mut self, name: &Arc<str>, active: &ActiveConfig, before: &Digests) -> bool {
-        let Some(domain) = active.limits.domain(name) else { return false };
-        self.domains.push((Arc::clone(name), domain.rules.clone(), domain.options));
+    fn keep_previous(&mut self, name: &Arc<str>, active: &Previous<'_>, before: &Digests) -> bool {
+        let Some(&(rules, options)) = active.get(name) else { return false };
+        self.domains.push((Arc::clone(name), rules.clone(), options));
         let digest = before.0.get(name).copied().unwrap_or_default();
         self.digests.0.insert(Arc::clone(name), digest);
         true

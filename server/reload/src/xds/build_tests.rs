@@ -5,6 +5,7 @@ use tollgate_core::key::KeySecret;
 use tollgate_proto::xds::{
     Any, DiscoveryResponse, RateLimitDescriptor, RateLimitPolicy, RateLimitUnit,
 };
+use tollgate_service::snapshot::ActiveConfig;
 
 use super::*;
 
@@ -34,13 +35,14 @@ fn response(resources: Vec<Any>) -> Response {
 /// The active configuration and its digests.
 struct Node {
     active: ActiveConfig,
+    rules: Domains,
     digests: Digests,
 }
 
 impl Node {
     fn new() -> Self {
         let active = ActiveConfig::unloaded(ResponseOptions::default(), &KeySecret::new(SECRET));
-        Self { active, digests: Digests::default() }
+        Self { active, rules: Domains::new(), digests: Digests::default() }
     }
 
     /// Applies a response despite errors, and returns them.
@@ -50,8 +52,9 @@ impl Node {
 
     fn apply_with(&mut self, resources: Vec<Any>, options: Options) -> Vec<String> {
         let (response, retained) = (response(resources), DomainNames::new());
-        let mut built = build(response, &self.active, &self.digests, options, &retained);
+        let mut built = build(response, &self.rules, &self.digests, options, &retained);
         let domains = std::mem::take(&mut built.domains);
+        self.rules.clone_from(&domains);
         let active =
             ActiveConfig::new(domains, ResponseOptions::default(), &KeySecret::new(SECRET));
         self.active = active.with_unavailable(built.unavailable);
@@ -225,7 +228,7 @@ proptest::proptest! {
         if let Ok(response) = Response::decode(&bytes) {
             let node = Node::new();
             let (options, retained) = (Options::default(), DomainNames::new());
-            let built = build(response, &node.active, &node.digests, options, &retained);
+            let built = build(response, &node.rules, &node.digests, options, &retained);
             proptest::prop_assert!(built.domains.len() == built.accepted);
             proptest::prop_assert!(built.accepted + built.refused.len() <= 4);
         }

@@ -1,4 +1,4 @@
-//! The xDS client: subscribes, swaps the active configuration, and ACKs or NACKs.
+//! The xDS client: subscribes, publishes the limits, and ACKs or NACKs.
 //!
 //! The active configuration survives any server or network failure.
 
@@ -11,23 +11,23 @@ use bytes::Bytes;
 use futures_util::stream;
 use http::uri::PathAndQuery;
 use tokio::signal::unix::Signal;
-use tokio::sync::mpsc;
+use tokio::sync::{Mutex, mpsc};
+use tokio::task::{JoinError, spawn_blocking};
 use tollgate_config::ratelimit::Options;
 use tollgate_config::xds::Settings;
-use tollgate_config::{ResponseOptions, excerpt, truncate};
+use tollgate_config::{excerpt, truncate};
 use tollgate_core::time::Clock;
 use tollgate_proto::xds::{DiscoveryRequest, STREAM_AGGREGATED_RESOURCES};
 use tollgate_runtime::log_throttle::LogThrottle;
-use tollgate_service::decide::Decider;
-use tollgate_service::snapshot::{ActiveConfig, UnavailableDomains};
+use tollgate_service::snapshot::{Publisher, Update, XdsLimits};
 use tollgate_telemetry::metrics::{self, XdsResponse};
 use tonic::Status;
 use tonic::client::Grpc;
 
-use super::build::{BuildOutput, Digests, build, without};
+use super::build::{BuildOutput, Digests, build};
 use super::connect::{connect, error_chain};
 use super::grace::Grace;
-use super::protocol::{ResponseMeta, Step, Subscription, Verdict};
+use super::protocol::{BuildResult, ResponseMeta, Step, Subscription};
 use super::refused_domains::{RefusedDomains, log_refused, merge_reports};
 use super::wire::{RawCodec, Response, message};
 use crate::ConfigStatus;
@@ -49,13 +49,16 @@ const DISCONNECTS_LOGGED: u32 = 4;
 pub(crate) struct Client {
     settings: Arc<Settings>,
     options: Options,
-    answers: ResponseOptions,
-    decider: Arc<Decider>,
+    publisher: Arc<Publisher>,
     clock: Arc<dyn Clock>,
     status: ConfigStatus,
     machine: Subscription,
     digests: Digests,
-    unavailable: UnavailableDomains,
+    /// The limits last published, including domains that a file overrides.
+    limits: Arc<XdsLimits>,
+    /// Held while limits change. A hangup waits for it: a cancelled update would still be
+    /// published, without this client's knowledge.
+    updating: Arc<Mutex<()>>,
     refusals: RefusedDomains,
     grace: Grace,
     foreign_log: LogThrottle,
@@ -63,37 +66,26 @@ pub(crate) struct Client {
     disconnects: u32,
 }
 
-/// The client's dependencies.
-pub(crate) struct ClientParams {
-    /// How to subscribe.
-    pub(crate) settings: Settings,
-    /// How resources are merged.
-    pub(crate) options: Options,
-    /// Options for rate-limit responses.
-    pub(crate) answers: ResponseOptions,
-    /// Holds the active configuration.
-    pub(crate) decider: Arc<Decider>,
-    /// For timers and status timestamps.
-    pub(crate) clock: Arc<dyn Clock>,
-    /// The reported status.
-    pub(crate) status: ConfigStatus,
-}
-
 impl Client {
     /// A client that has not connected.
-    pub(crate) fn new(params: ClientParams) -> Self {
-        let ClientParams { settings, options, answers, decider, clock, status } = params;
+    pub(crate) fn new(
+        settings: Settings,
+        options: Options,
+        publisher: &Arc<Publisher>,
+        clock: &Arc<dyn Clock>,
+        status: ConfigStatus,
+    ) -> Self {
         metrics::init_xds();
         Self {
             machine: Subscription::new(settings.backoff),
             settings: Arc::new(settings),
             options,
-            answers,
-            decider,
-            clock,
+            publisher: Arc::clone(publisher),
+            clock: Arc::clone(clock),
             status,
             digests: Digests::default(),
-            unavailable: UnavailableDomains::default(),
+            limits: Arc::default(),
+            updating: Arc::default(),
             refusals: RefusedDomains::default(),
             grace: Grace::default(),
             foreign_log: LogThrottle::default(),
@@ -104,10 +96,16 @@ impl Client {
     /// Subscribes for as long as it is polled; never ends. A hangup begins a new stream at once,
     /// with certificates that are read anew.
     pub(crate) async fn run(mut self, mut hangup: Signal) {
+        let updating = Arc::clone(&self.updating);
         loop {
+            let interrupted = async {
+                hangup.recv().await?;
+                drop(updating.lock().await);
+                Some(())
+            };
             let reason = tokio::select! {
                 reason = self.subscribe() => Some(reason),
-                Some(()) = hangup.recv() => None,
+                Some(()) = interrupted => None,
             };
             let at = self.clock.wall();
             self.status.disconnected(reason.as_deref().unwrap_or("reconnecting, as requested"), at);
@@ -133,7 +131,7 @@ impl Client {
             return;
         }
         let retry_in_ms = wait.as_millis() as u64;
-        let then = match self.decider.active().is_loaded() {
+        let then = match self.publisher.active().is_loaded() {
             true => "the active limits stay",
             false => "no call is answered until limits have come",
         };
@@ -240,7 +238,7 @@ impl Client {
         &mut self,
         bytes: Bytes,
     ) -> Result<Option<super::protocol::Request>, String> {
-        let read = tokio::task::spawn_blocking(move || Response::decode(&bytes)).await;
+        let read = spawn_blocking(move || Response::decode(&bytes)).await;
         let response = read.map_err(|error| error.to_string())?;
         let response = response.map_err(|malformed| format!("a response {malformed}"))?;
         self.disconnects = 0;
@@ -266,98 +264,91 @@ impl Client {
                 None
             }
             Step::Build => {
-                let verdict = self.replace(response).await;
-                self.machine.on_built(verdict, self.clock.monotonic())
+                let _updating = Arc::clone(&self.updating).lock_owned().await;
+                let result = self.apply(response).await.unwrap_or_else(|error| {
+                    log!(events::XDS_BUILD_FAILED, %error, "the active limits stay");
+                    BuildResult::Refused { detail: "internal error".to_owned() }
+                });
+                self.machine.on_built(result, self.clock.monotonic())
             }
         };
         self.grace.on_response(self.clock.monotonic());
         Ok(reply)
     }
 
-    /// Builds a response and activates its valid parts.
-    async fn replace(&mut self, response: Response) -> Verdict {
-        let (decider, digests) = (Arc::clone(&self.decider), self.digests.clone());
-        let (options, answers) = (self.options, self.answers.clone());
-        let retained = self.grace.retained(&decider.active());
-        let work = move || {
-            let active = Arc::clone(&decider.active());
-            let mut built = build(response, &active, &digests, options, &retained);
-            let domains = std::mem::take(&mut built.domains);
-            let next = ActiveConfig::new(domains, answers, decider.secret());
-            (next.with_unavailable(built.unavailable.clone()), built)
-        };
-        match tokio::task::spawn_blocking(work).await {
-            Ok((next, built)) => self.apply(next, built),
-            Err(error) => {
-                // A panic costs this content only.
-                log!(events::XDS_BUILD_FAILED, %error, "the active limits stay");
-                let detail = "internal error".to_owned();
-                Verdict::Refused { detail }
-            }
-        }
-    }
-
     /// Removes domains whose grace period has expired.
     async fn expire_grace(&mut self) {
+        let _updating = Arc::clone(&self.updating).lock_owned().await;
         let expired = self.grace.take_expired(self.clock.monotonic());
         // An unreadable resource may be one of them; wait for the next response.
-        if expired.is_empty() || self.unavailable.others {
+        if expired.is_empty() || self.limits.unavailable.others {
             return;
         }
-        let domains = expired.len();
-        let (decider, digests) = (Arc::clone(&self.decider), self.digests.clone());
-        let (answers, unavailable) = (self.answers.clone(), self.unavailable.clone());
-        let work = move || {
-            let (domains, digests) = without(&expired, &decider.active(), &digests);
-            decider.replace(
-                ActiveConfig::new(domains, answers, decider.secret()).with_unavailable(unavailable),
-            );
-            digests
+        let (before, removed) = (Arc::clone(&self.limits), expired.clone());
+        let remaining = move || {
+            let kept = before.domains.iter().filter(|(name, ..)| !removed.contains(name));
+            XdsLimits { domains: kept.cloned().collect(), unavailable: before.unavailable.clone() }
         };
-        match tokio::task::spawn_blocking(work).await {
-            Ok(digests) => {
-                self.status.set_hash(digests.hash());
-                self.digests = digests;
+        match self.publish(remaining).await {
+            Ok(()) => {
+                self.digests.remove(&expired);
+                self.status.amend(&self.publisher, self.digests.hash());
+                let domains = expired.len();
                 log!(events::XDS_DOMAINS_GONE, domains, "the server did not name them");
             }
             Err(error) => log!(events::XDS_BUILD_FAILED, %error, "they stay"),
         }
     }
 
-    fn apply(&mut self, next: ActiveConfig, built: BuildOutput) -> Verdict {
-        let BuildOutput { unavailable, digests, refused, accepted, missing, .. } = built;
-        self.grace.set_missing(missing);
-        let is_loaded = self.decider.active().is_loaded();
-        let is_new = !is_loaded || digests != self.digests || unavailable != self.unavailable;
-        let is_usable = refused.is_empty() || accepted > 0 || is_loaded;
-        let is_replaced = is_new && is_usable;
+    /// Makes and publishes limits on a thread that may block.
+    async fn publish(
+        &mut self,
+        make: impl FnOnce() -> XdsLimits + Send + 'static,
+    ) -> Result<(), JoinError> {
+        let publisher = Arc::clone(&self.publisher);
+        let work = move || {
+            let limits = Arc::new(make());
+            publisher.publish(Update::Xds(Arc::clone(&limits)));
+            limits
+        };
+        self.limits = spawn_blocking(work).await?;
+        Ok(())
+    }
+
+    /// Builds a response and publishes its valid parts.
+    async fn apply(&mut self, response: Response) -> Result<BuildResult, JoinError> {
+        let (before, digests) = (Arc::clone(&self.limits), self.digests.clone());
+        let (options, retained) = (self.options, self.grace.retained(&before.domains));
+        let work = move || build(response, &before.domains, &digests, options, &retained);
+        let BuildOutput { domains, unavailable, digests, refused, accepted, missing } =
+            spawn_blocking(work).await?;
+        let is_loaded = self.publisher.active().is_loaded();
+        let is_new = digests != self.digests || unavailable != self.limits.unavailable;
+        let should_publish = if is_loaded { is_new } else { refused.is_empty() || accepted > 0 };
         self.refusals.set(refused.iter().map(|(domain, _)| &**domain));
-        if is_replaced {
-            let (domains, limits) = (next.limits.domains().len(), next.limits.limit_count());
-            let hash = format!("{:016x}", digests.hash());
-            self.decider.replace(next);
-            (self.digests, self.unavailable) = (digests, unavailable);
-            self.status.accept(self.digests.hash(), self.clock.wall());
-            log!(events::CONFIG_LOADED, hash, domains, limits);
+        if should_publish {
+            self.publish(move || XdsLimits { domains, unavailable }).await?;
+            self.digests = digests;
+            self.status.report_published(&self.publisher, self.digests.hash(), self.clock.wall());
         }
+        self.grace.set_missing(missing);
         let Some(report) = merge_reports(&refused) else {
             metrics::count_xds_response(XdsResponse::Accepted);
             self.recover();
-            return Verdict::Accepted;
+            return Ok(BuildResult::Accepted);
         };
         let result = if accepted > 0 { XdsResponse::Partial } else { XdsResponse::Rejected };
         metrics::count_xds_response(result);
         let detail = report.to_string();
         self.status.reject(&detail, self.clock.wall());
         log_refused(&refused, is_loaded);
-        Verdict::Refused { detail }
+        Ok(BuildResult::Refused { detail })
     }
 
     /// Clears any earlier error: the latest content is valid.
     fn recover(&mut self) {
         self.refusals.set(std::iter::empty());
-        if self.status.snapshot().error.is_some() {
-            self.status.recover();
+        if self.status.recover() {
             log!(events::CONFIG_RECOVERED, "the server sent the active limits");
         }
     }

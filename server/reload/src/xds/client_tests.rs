@@ -1,6 +1,7 @@
 //! Tests of the client against restarted servers, with a manual clock.
 
 use prost::Message as _;
+use tollgate_config::ResponseOptions;
 use tollgate_config::xds::{Backoff, Headers, Target};
 use tollgate_core::key::KeySecret;
 use tollgate_core::store::Bounds;
@@ -8,6 +9,8 @@ use tollgate_core::time::{ManualClock, Wall};
 use tollgate_proto::xds::{
     Any, DiscoveryResponse, RATE_LIMIT_CONFIG, RateLimitConfig, RateLimitDescriptor,
 };
+use tollgate_service::decide::Decider;
+use tollgate_service::snapshot::ActiveConfig;
 
 use super::super::grace::GRACE;
 use super::*;
@@ -37,14 +40,9 @@ impl Fixture {
             backoff: Backoff::default(),
             message_bytes_max: 1 << 20,
         };
-        let client = Client::new(ClientParams {
-            settings,
-            options: Options::default(),
-            answers: ResponseOptions::default(),
-            decider: Arc::new(decider),
-            clock: Arc::clone(&clock) as _,
-            status: ConfigStatus::new("xds", 0, clock.wall()),
-        });
+        let publisher = Arc::new(Publisher::new(Arc::clone(decider.config()), true));
+        let status = ConfigStatus::unloaded("xds".to_owned()).add_xds();
+        let client = Client::new(settings, Options::default(), &publisher, decider.clock(), status);
         let mut fixture = Self { client, clock };
         fixture.restart_server(domains).await;
         fixture
@@ -78,7 +76,7 @@ impl Fixture {
 
     /// The domains that have limits.
     fn domains(&self) -> Vec<String> {
-        let active = self.client.decider.active();
+        let active = self.client.publisher.active();
         let mut names: Vec<_> =
             active.limits.domains().map(|domain| domain.name().to_string()).collect();
         names.sort();

@@ -1,15 +1,15 @@
 //! Applies raw xDS responses without a server, clock or node. For tests that have only bytes.
 
-use tollgate_config::ResponseOptions;
 use tollgate_config::ratelimit::Options;
 use tollgate_config::xds::Backoff;
+use tollgate_config::{Domains, ResponseOptions};
 use tollgate_core::key::KeySecret;
 use tollgate_core::time::Monotonic;
 use tollgate_service::snapshot::ActiveConfig;
 
 use super::build::{Digests, build};
 use super::grace::DomainNames;
-use super::protocol::{ResponseMeta, Step, Subscription, Verdict};
+use super::protocol::{BuildResult, ResponseMeta, Step, Subscription};
 use super::wire::Response;
 
 /// Hashes of keys matter to nobody here.
@@ -21,6 +21,7 @@ pub struct DryRun {
     options: Options,
     machine: Subscription,
     active: ActiveConfig,
+    domains: Domains,
     digests: Digests,
 }
 
@@ -50,7 +51,7 @@ impl DryRun {
         let mut machine = Subscription::new(Backoff::default());
         machine.on_open(Monotonic::default());
         let active = ActiveConfig::unloaded(ResponseOptions::default(), &KeySecret::new(SECRET));
-        Self { options, machine, active, digests: Digests::default() }
+        Self { options, machine, active, domains: Domains::new(), digests: Digests::default() }
     }
 
     /// Applies a `DiscoveryResponse`.
@@ -80,21 +81,23 @@ impl DryRun {
     }
 
     fn build(&mut self, response: Response) -> Outcome {
-        let built = build(response, &self.active, &self.digests, self.options, &DomainNames::new());
+        let built =
+            build(response, &self.domains, &self.digests, self.options, &DomainNames::new());
         let accepted = built.accepted;
         let refused: Vec<_> =
             built.refused.iter().map(|(name, reason)| (name.clone(), reason.to_string())).collect();
         if refused.is_empty() || accepted > 0 || self.active.is_loaded() {
+            self.domains.clone_from(&built.domains);
             let secret = KeySecret::new(SECRET);
             let active = ActiveConfig::new(built.domains, ResponseOptions::default(), &secret);
             self.active = active.with_unavailable(built.unavailable);
             self.digests = built.digests;
         }
-        let verdict = match refused.first() {
-            None => Verdict::Accepted,
-            Some((_, reason)) => Verdict::Refused { detail: reason.clone() },
+        let result = match refused.first() {
+            None => BuildResult::Accepted,
+            Some((_, reason)) => BuildResult::Refused { detail: reason.clone() },
         };
-        self.machine.on_built(verdict, Monotonic::default());
+        self.machine.on_built(result, Monotonic::default());
         Outcome::Built { accepted, refused }
     }
 }

@@ -9,9 +9,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tollgate_config::truncate;
+use tollgate_config::{Domains, truncate};
 use tollgate_core::time::Monotonic;
-use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::metrics;
 
 use crate::events::{self, log};
@@ -37,9 +36,9 @@ impl Grace {
     }
 
     /// Domains that stay active even if the next response omits them.
-    pub(super) fn retained(&self, active: &ActiveConfig) -> DomainNames {
+    pub(super) fn retained(&self, active: &Domains) -> DomainNames {
         match self.until {
-            None => active.limits.domains().map(|domain| Arc::clone(domain.name())).collect(),
+            None => active.iter().map(|(name, ..)| Arc::clone(name)).collect(),
             Some(_) => self.missing.clone(),
         }
     }

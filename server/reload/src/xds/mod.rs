@@ -2,8 +2,9 @@
 //! `ratelimit.config.ratelimit.v3`. Envoy Gateway drives a rate-limit service this way.
 //!
 //! `protocol.rs` is the pure protocol; `wire` has its messages; `build` validates a response per
-//! domain; `grace` retains domains that a restarted server omits; `client` connects and swaps the
-//! active configuration; `dry_run.rs` runs without a server. `docs/migrate-from-ratelimit.md` describes each failure.
+//! domain; `grace` retains domains that a restarted server omits; `client` connects and publishes
+//! the limits; `dry_run.rs` runs without a server. `docs/migrate-from-ratelimit.md` describes each
+//! failure.
 
 mod build;
 mod client;
@@ -14,5 +15,5 @@ mod protocol;
 mod refused_domains;
 mod wire;
 
-pub(crate) use self::client::{Client, ClientParams};
+pub(crate) use self::client::Client;
 pub use self::dry_run::{DryRun, Outcome};

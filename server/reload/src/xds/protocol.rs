@@ -69,7 +69,7 @@ pub(super) enum Step {
 
 /// The result of a build.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum BuildResult {
     /// Fully applied.
     Accepted,
     /// Applied partly or not at all.
@@ -201,16 +201,16 @@ impl Subscription {
     }
 
     /// Records a build's result; returns the request to send now, if any.
-    pub(super) fn on_built(&mut self, verdict: Verdict, now: Monotonic) -> Option<Request> {
+    pub(super) fn on_built(&mut self, result: BuildResult, now: Monotonic) -> Option<Request> {
         let stream = self.stream.as_mut()?;
         let head = stream.building.take()?;
-        match verdict {
-            Verdict::Accepted => {
+        match result {
+            BuildResult::Accepted => {
                 self.served = Some(head.content);
                 self.refused = None;
                 Some(stream.accept(head))
             }
-            Verdict::Refused { detail } => {
+            BuildResult::Refused { detail } => {
                 // Even fully refused content changes the set of domains, so the previous content
                 // must be rebuilt if it returns.
                 self.served = None;

@@ -20,8 +20,8 @@ fn nack(version: &str, nonce: &str) -> Request {
     Request { error_detail: Some("bad".into()), ..ack(version, nonce) }
 }
 
-fn refused() -> Verdict {
-    Verdict::Refused { detail: "bad".into() }
+fn refused() -> BuildResult {
+    BuildResult::Refused { detail: "bad".into() }
 }
 
 fn machine() -> Subscription {
@@ -33,7 +33,7 @@ fn serving(content: u64) -> Subscription {
     let mut machine = machine();
     machine.on_open(at(0));
     assert_eq!(machine.on_response(head("7", "n1", content), at(1)), Step::Build);
-    assert_eq!(machine.on_built(Verdict::Accepted, at(2)), Some(ack("7", "n1")));
+    assert_eq!(machine.on_built(BuildResult::Accepted, at(2)), Some(ack("7", "n1")));
     machine
 }
 
@@ -73,7 +73,7 @@ fn ack_is_sent_after_build() {
     machine.on_open(at(0));
     assert_eq!(machine.on_response(head("1", "a", 5), at(1)), Step::Build);
     assert_eq!((machine.take_due(at(9_000)), machine.wait(at(9_000))), (None, None));
-    assert_eq!(machine.on_built(Verdict::Accepted, at(9_001)), Some(ack("1", "a")));
+    assert_eq!(machine.on_built(BuildResult::Accepted, at(9_001)), Some(ack("1", "a")));
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn same_version_new_content_is_built() {
     machine.on_close(at(20_000), 0.5);
     machine.on_open(at(20_100));
     assert_eq!(machine.on_response(head("7", "n1", 2), at(20_101)), Step::Build);
-    assert_eq!(machine.on_built(Verdict::Accepted, at(20_102)), Some(ack("7", "n1")));
+    assert_eq!(machine.on_built(BuildResult::Accepted, at(20_102)), Some(ack("7", "n1")));
     // And one with the same content costs nothing.
     machine.on_close(at(40_000), 0.5);
     machine.on_open(at(40_100));
@@ -123,7 +123,7 @@ fn second_nack_carries_refused_version() {
     assert_eq!(machine.on_response(head("9", "n4", 2), at(13)), Step::Refused);
     assert_eq!(machine.take_due(at(13)), Some(nack("9", "n4")));
     assert_eq!(machine.on_response(head("10", "n5", 3), at(14)), Step::Build);
-    assert_eq!(machine.on_built(Verdict::Accepted, at(15)), Some(ack("10", "n5")));
+    assert_eq!(machine.on_built(BuildResult::Accepted, at(15)), Some(ack("10", "n5")));
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn fixed_content_cancels_pending_nack() {
     machine.on_built(refused(), at(11));
     assert_eq!(machine.on_response(head("8", "n3", 2), at(12)), Step::Refused);
     assert_eq!(machine.on_response(head("9", "n4", 3), at(13)), Step::Build);
-    assert_eq!(machine.on_built(Verdict::Accepted, at(14)), Some(ack("9", "n4")));
+    assert_eq!(machine.on_built(BuildResult::Accepted, at(14)), Some(ack("9", "n4")));
     assert_eq!((machine.take_due(at(60_000)), machine.wait(at(60_000))), (None, None));
     // Refused content that returns later is NACKed at once again.
     assert_eq!(machine.on_response(head("10", "n5", 2), at(70_000)), Step::Build);
@@ -214,7 +214,7 @@ fn only_stable_stream_resets_backoff() {
     for (index, wait) in [100, 200, 400].into_iter().enumerate() {
         machine.on_open(at(index as u64 * 1_000));
         machine.on_response(head("1", "n", 1), at(index as u64 * 1_000));
-        machine.on_built(Verdict::Accepted, at(index as u64 * 1_000));
+        machine.on_built(BuildResult::Accepted, at(index as u64 * 1_000));
         let ended = machine.on_close(at(index as u64 * 1_000 + 500), 1.0);
         assert_eq!(ended.as_millis(), wait);
     }
@@ -237,7 +237,7 @@ fn nack_detail_truncates_at_char_boundary() {
     machine.on_open(at(0));
     machine.on_response(head("1", "n", 1), at(0));
     let detail = format!("x{}", "ä".repeat(5_000));
-    let request = machine.on_built(Verdict::Refused { detail }, at(0)).unwrap();
+    let request = machine.on_built(BuildResult::Refused { detail }, at(0)).unwrap();
     assert_eq!(request.error_detail.unwrap().len(), 1_023);
 }
 
@@ -282,8 +282,8 @@ proptest! {
                     sent = match machine.on_response(head, at(now)) {
                         Step::Unchanged(request) => Some(request),
                         Step::Build => {
-                            let verdict = if good { Verdict::Accepted } else { refused() };
-                            machine.on_built(verdict, at(now))
+                            let result = if good { BuildResult::Accepted } else { refused() };
+                            machine.on_built(result, at(now))
                         }
                         Step::Refused => None,
                     };

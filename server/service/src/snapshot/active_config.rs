@@ -19,8 +19,10 @@ pub struct ActiveConfig {
     pub limits: LimitSet,
     /// How responses are built.
     pub responses: ResponseOptions,
-    /// False until there are limits for the first time: nothing is decided then.
-    is_loaded: bool,
+    /// False until every source has delivered. Only domains with rules get decisions until then.
+    pub(super) is_loaded: bool,
+    /// Domains of the xDS server that are not in use, because a file defines them too.
+    pub overridden_domains: BTreeSet<Arc<str>>,
     /// Routes and authorization rules.
     pub authorization: Arc<Authorization>,
     /// Domains that get no decisions.
@@ -49,6 +51,7 @@ impl ActiveConfig {
             limits,
             responses,
             is_loaded: true,
+            overridden_domains: BTreeSet::new(),
             authorization: Arc::default(),
             unavailable: UnavailableDomains::default(),
             stats,
@@ -83,12 +86,11 @@ impl ActiveConfig {
     pub fn can_decide(&self, domain: &str) -> bool {
         let UnavailableDomains { domains, others } = &self.unavailable;
         let is_unavailable = !domains.is_empty() && domains.contains(domain);
-        self.is_loaded
-            && !is_unavailable
-            && (!others || domain == INLINE_DOMAIN || self.limits.domain(domain).is_some())
+        let needs_no_rules = self.is_loaded && (!others || domain == INLINE_DOMAIN);
+        !is_unavailable && (needs_no_rules || self.limits.domain(domain).is_some())
     }
 
-    /// Whether a valid configuration has been loaded.
+    /// Whether every source has delivered a valid configuration.
     pub fn is_loaded(&self) -> bool {
         self.is_loaded
     }

@@ -3,8 +3,10 @@
 mod active_config;
 mod auth_config;
 mod config_history;
+mod publisher;
 mod store;
 
 pub use self::active_config::{ActiveConfig, UnavailableDomains};
 pub use self::auth_config::Authorization;
+pub use self::publisher::{FileConfig, Publisher, Update, XdsLimits};
 pub use self::store::ConfigStore;

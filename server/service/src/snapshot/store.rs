@@ -14,7 +14,7 @@ use super::config_history::ConfigHistory;
 pub struct ConfigStore {
     active: ArcSwap<ActiveConfig>,
     history: ConfigHistory,
-    secret: KeySecret,
+    pub(super) secret: KeySecret,
     clock: Arc<dyn Clock>,
     listeners: Mutex<Vec<Box<dyn Fn() + Send>>>,
 }

@@ -35,19 +35,17 @@ pub fn config_accepted(at: Wall) {
     // Exported from the start, so that an alert on its increase works.
     counter!(CONFIG_LOADS, "result" => "failed").increment(0);
     gauge!(CONFIG_LOADED_AT).set((at.as_nanos() / NANOS_PER_SECOND) as f64);
-    gauge!(CONFIG_SUCCESS).set(1.0);
     counter!(CONFIG_LOADS, "result" => "ok").increment(1);
 }
 
 /// A configuration has been refused.
 pub fn config_rejected() {
-    gauge!(CONFIG_SUCCESS).set(0.0);
     counter!(CONFIG_LOADS, "result" => "failed").increment(1);
 }
 
-/// The files match the active configuration again.
-pub fn config_recovered() {
-    gauge!(CONFIG_SUCCESS).set(1.0);
+/// Exports whether the latest load of every source succeeded.
+pub fn set_config_success(is_success: bool) {
+    gauge!(CONFIG_SUCCESS).set(f64::from(is_success));
 }
 
 /// Initializes the metrics while the first configuration is pending from a server.
