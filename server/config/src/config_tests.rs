@@ -102,7 +102,7 @@ ratelimit: {shadow_mode: true, quota_mode: true, merge_domains: true, unit_multi
     );
     assert_eq!(config.node.workers, NonZeroUsize::new(4));
     assert_eq!(config.listeners.http.map(|http| http.port()), Some(0));
-    let expected = Bounds {
+    let expected = SizeLimits {
         descriptors_max: 7,
         entries_max: 5,
         key_bytes_max: 10,

@@ -88,7 +88,7 @@ pub struct Config {
     /// absent.
     pub feature_level_max: Option<u32>,
     /// Request size limits.
-    pub bounds: Bounds,
+    pub bounds: SizeLimits,
     /// The ledger's capacity.
     pub ledger: Ledger,
     /// Logs and metrics.
@@ -127,7 +127,7 @@ pub struct Node {
 
 /// Request size limits; none is zero.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Bounds {
+pub struct SizeLimits {
     /// Descriptors in a request.
     pub descriptors_max: usize,
     /// Entries in a descriptor.
@@ -157,7 +157,7 @@ pub struct Ledger {
     pub anonymous: OriginBounds,
 }
 
-impl Bounds {
+impl SizeLimits {
     /// The part of them that holds for a decoded rate-limit request.
     pub fn request_bounds(&self) -> tollgate_proto::ratelimit::Bounds {
         tollgate_proto::ratelimit::Bounds {

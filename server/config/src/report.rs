@@ -16,7 +16,7 @@ use super::suggest::did_you_mean;
 pub const ISSUES_MAX: usize = 100;
 
 /// Issues stored while reading, so that the report shows the first in file order rather than the
-/// first found. Bounds the memory a hostile file can use.
+/// first found. SizeLimits the memory a hostile file can use.
 const ISSUES_STORED_MAX: usize = 1_000;
 
 /// Characters of a file's own text that a message repeats.

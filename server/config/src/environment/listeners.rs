@@ -26,7 +26,7 @@ const ALLOW_FROM: &str = "TOLLGATE_ALLOW_FROM";
 /// The longest notice that a node gives, as in `tollgate.yaml`.
 const DRAIN_NOTICE_MAX: Duration = Duration::from_secs(10 * 60);
 
-pub(super) fn read<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>, config: &mut Config) {
+pub(super) fn read(vars: &mut EnvReader<'_>, config: &mut Config) {
     addresses(vars, config);
     let listeners = &mut config.listeners;
     listeners.decide_allow_from = allow_from(vars);
@@ -50,7 +50,7 @@ pub(super) fn read<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>, confi
     }
 }
 
-fn addresses<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>, config: &mut Config) {
+fn addresses(vars: &mut EnvReader<'_>, config: &mut Config) {
     let listeners = &mut config.listeners;
     listeners.decide = listeners.decide.map(|it| vars.address(["GRPC_HOST", "GRPC_PORT"], it));
     listeners.http = listeners.http.map(|it| vars.address(["HOST", "PORT"], it));
@@ -69,7 +69,7 @@ fn addresses<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>, config: &mu
 }
 
 /// Comma-separated addresses and networks; empty allows all.
-fn allow_from<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> Vec<IpNet> {
+fn allow_from(vars: &mut EnvReader<'_>) -> Vec<IpNet> {
     let help = "write them as 10.0.0.0/8,127.0.0.1";
     let parsed = vars.parse_with(ALLOW_FROM, "addresses and networks", help, |text| {
         let all = text.split(',').map(str::trim).filter(|one| !one.is_empty());
@@ -78,8 +78,8 @@ fn allow_from<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> Vec<IpN
     parsed.unwrap_or_default()
 }
 
-fn refuse_overlap<F: Fn(&str) -> Option<String>>(
-    vars: &mut EnvReader<F>,
+fn refuse_overlap(
+    vars: &mut EnvReader<'_>,
     name: &str,
     address: SocketAddr,
     other: &str,
@@ -91,7 +91,7 @@ fn refuse_overlap<F: Fn(&str) -> Option<String>>(
     }
 }
 
-fn tls<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> Option<Tls> {
+fn tls(vars: &mut EnvReader<'_>) -> Option<Tls> {
     if vars.boolean(USE_TLS) != Some(true) {
         for name in [CLIENT_CA, CLIENT_SAN, CLIENT_AUTH] {
             if path_var(vars, name).is_some() {
@@ -119,7 +119,7 @@ fn tls<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> Option<Tls> {
     Some(tls)
 }
 
-fn clients<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> Option<ClientCertPolicy> {
+fn clients(vars: &mut EnvReader<'_>) -> Option<ClientCertPolicy> {
     let (required, optional) = (path_var(vars, CLIENT_CA), path_var(vars, SERVER_CA));
     let auth = match vars.text(CLIENT_AUTH).as_deref() {
         None | Some("") => None,
@@ -155,7 +155,7 @@ fn clients<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> Option<Cli
 }
 
 /// A path that is set to something.
-fn path_var<F: Fn(&str) -> Option<String>>(vars: &EnvReader<F>, name: &str) -> Option<PathBuf> {
+fn path_var(vars: &EnvReader<'_>, name: &str) -> Option<PathBuf> {
     vars.text(name).filter(|text| !text.is_empty()).map(PathBuf::from)
 }
 

@@ -12,13 +12,13 @@ use crate::{Issue, Issues, LogFormat, LogLevel, Report, excerpt, is_header_name}
 const DURATION_MAX: Duration = Duration::from_secs(366 * 24 * 3_600);
 
 /// Reads variables and collects errors.
-pub(super) struct EnvReader<F> {
-    env: F,
+pub(super) struct EnvReader<'a> {
+    env: &'a dyn Fn(&str) -> Option<String>,
     issues: Issues,
 }
 
-impl<F: Fn(&str) -> Option<String>> EnvReader<F> {
-    pub(super) fn new(env: F) -> Self {
+impl<'a> EnvReader<'a> {
+    pub(super) fn new(env: &'a dyn Fn(&str) -> Option<String>) -> Self {
         Self { env, issues: Issues::default() }
     }
 

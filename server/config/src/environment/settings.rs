@@ -25,7 +25,7 @@ pub struct Settings {
 /// # Errors
 /// Every value that is wrong, as `NAME: what is wrong`.
 pub fn read(env: impl Fn(&str) -> Option<String>) -> Result<Settings, Report> {
-    let mut vars = EnvReader::new(env);
+    let mut vars = EnvReader::new(&env);
     let mut config = Config::empty();
     listeners::read(&mut vars, &mut config);
     telemetry(&mut vars, &mut config);
@@ -36,13 +36,13 @@ pub fn read(env: impl Fn(&str) -> Option<String>) -> Result<Settings, Report> {
     vars.finish(Settings { config, health, xds })
 }
 
-fn telemetry<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>, config: &mut Config) {
+fn telemetry(vars: &mut EnvReader<'_>, config: &mut Config) {
     let telemetry = &mut config.telemetry;
     telemetry.log_level = vars.log_level("LOG_LEVEL").unwrap_or(telemetry.log_level);
     telemetry.log_format = vars.log_format("LOG_FORMAT").unwrap_or(telemetry.log_format);
 }
 
-fn response_options<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>, config: &mut Config) {
+fn response_options(vars: &mut EnvReader<'_>, config: &mut Config) {
     let mut flag = |name| vars.boolean(name).unwrap_or(false);
     config.merge_domains = flag("MERGE_DOMAIN_CONFIG");
     let options = &mut config.responses;
@@ -65,7 +65,7 @@ fn response_options<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>, conf
 
 /// Unless forced, the reference listens only after the first xDS response; here health checks fail
 /// until then.
-fn health<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>, is_xds: bool) -> HealthPolicy {
+fn health(vars: &mut EnvReader<'_>, is_xds: bool) -> HealthPolicy {
     let is_requested = vars.boolean("HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED") == Some(true);
     let is_forced = vars.boolean("FORCE_START_WITHOUT_INITIAL_CONFIG") == Some(true);
     if is_requested || (is_xds && !is_forced) {
@@ -75,10 +75,7 @@ fn health<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>, is_xds: bool) 
     }
 }
 
-fn source<F: Fn(&str) -> Option<String>>(
-    vars: &mut EnvReader<F>,
-    config: &mut Config,
-) -> Option<xds::Settings> {
+fn source(vars: &mut EnvReader<'_>, config: &mut Config) -> Option<xds::Settings> {
     // Read for its errors: here, either value is the same.
     vars.boolean("RUNTIME_IGNOREDOTFILES");
     let has_siblings = vars.boolean("RUNTIME_WATCH_ROOT").unwrap_or(true);

@@ -19,7 +19,7 @@ const FLUSH_INTERVALS: [Duration; 2] = [Duration::from_millis(100), Duration::fr
 
 /// Configures metric sinks. The reference rejects two at once and enables statsd by default. Here
 /// another sink replaces statsd unless that is set explicitly, and Prometheus combines with either.
-pub(super) fn read<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>, config: &mut Config) {
+pub(super) fn read(vars: &mut EnvReader<'_>, config: &mut Config) {
     let is_disabled = vars.boolean("DISABLE_STATS") == Some(true);
     let use_statsd = vars.boolean("USE_STATSD");
     let is_dog = vars.boolean("USE_DOG_STATSD") == Some(true);
@@ -55,7 +55,7 @@ pub(super) fn read<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>, confi
     }
 }
 
-fn plain_protocol<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> Protocol {
+fn plain_protocol(vars: &mut EnvReader<'_>) -> Protocol {
     let parsed =
         vars.parse_with("STATSD_PROTOCOL", "a protocol", "write tcp or udp", |text| match text {
             "" | "tcp" | "tcp4" | "tcp6" => Some(Protocol::StatsdTcp),
@@ -65,7 +65,7 @@ fn plain_protocol<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> Pro
     parsed.unwrap_or(Protocol::StatsdTcp)
 }
 
-fn port<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> u16 {
+fn port(vars: &mut EnvReader<'_>) -> u16 {
     let help = "write a number from 1 to 65535";
     let parsed = vars.parse_with("STATSD_PORT", "a port", help, |text| {
         text.parse().ok().filter(|port| *port > 0)
@@ -73,7 +73,7 @@ fn port<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> u16 {
     parsed.unwrap_or(8_125)
 }
 
-fn flush_interval<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> Duration {
+fn flush_interval(vars: &mut EnvReader<'_>) -> Duration {
     let [min, max] = FLUSH_INTERVALS;
     let help = "write 100ms to 1h, as in 10s or 1m30s";
     let parsed = vars.parse_with("STATS_FLUSH_INTERVAL", "a duration", help, |text| {
@@ -84,10 +84,7 @@ fn flush_interval<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> Dur
 
 /// `key:value` pairs with commas between them. As for the reference, pairs without a key or a value
 /// are ignored.
-fn tags<F: Fn(&str) -> Option<String>>(
-    vars: &mut EnvReader<F>,
-    name: &str,
-) -> Vec<(String, String)> {
+fn tags(vars: &mut EnvReader<'_>, name: &str) -> Vec<(String, String)> {
     let help = "write key:value, with commas between pairs";
     let parsed = vars.parse_with(name, "tags", help, pairs);
     let mut tags = parsed.unwrap_or_default();
@@ -111,7 +108,7 @@ fn pairs(text: &str) -> Option<Vec<(String, String)>> {
     all.filter(|all| all.len() <= LIST_LEN_MAX)
 }
 
-fn mogrifiers<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> Vec<Mogrifier> {
+fn mogrifiers(vars: &mut EnvReader<'_>) -> Vec<Mogrifier> {
     const LIST: &str = "USE_DOG_STATSD_MOGRIFIERS";
     let listed = vars.text(LIST).unwrap_or_default();
     let names: Vec<_> = listed.split(',').filter(|_| !listed.trim().is_empty()).collect();
@@ -142,10 +139,7 @@ fn mogrifiers<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> Vec<Mog
 }
 
 /// Reads the Prometheus settings even if disabled, so that errors are reported.
-fn prometheus_page<F: Fn(&str) -> Option<String>>(
-    vars: &mut EnvReader<F>,
-    config: &Config,
-) -> Option<RatelimitPrometheus> {
+fn prometheus_page(vars: &mut EnvReader<'_>, config: &Config) -> Option<RatelimitPrometheus> {
     let help = "write HOST:PORT or :PORT with an IP address or `localhost`";
     let default = SocketAddr::new([0_u16; 8].into(), 9_090);
     let address = vars.parse_with("PROMETHEUS_ADDR", "an address", help, |text| match text {
@@ -177,7 +171,7 @@ fn prometheus_page<F: Fn(&str) -> Option<String>>(
     Some(RatelimitPrometheus { address, path: path.unwrap_or_else(|| "/metrics".to_owned()), unit })
 }
 
-fn refuse_overlaps<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>, config: &Config) {
+fn refuse_overlaps(vars: &mut EnvReader<'_>, config: &Config) {
     let Some(page) = &config.telemetry.ratelimit_prometheus else { return };
     let at = &config.listeners;
     // A port that is not bound cannot conflict.

@@ -26,7 +26,7 @@ const SERVER_URL: &str = "CONFIG_GRPC_XDS_SERVER_URL";
 /// # Errors
 /// Every invalid variable. The server has no default here, so that a forgotten variable is noticed.
 pub fn xds_for_file(env: impl Fn(&str) -> Option<String>) -> Result<Settings, Report> {
-    let mut vars = EnvReader::new(env);
+    let mut vars = EnvReader::new(&env);
     let settings = vars.text(SERVER_URL).and_then(|_| settings(&mut vars));
     vars.finish(settings)?.ok_or_else(|| {
         let issue = Issue::with_file(SERVER_URL, "is not set, but `ratelimit.xds` needs it");
@@ -49,7 +49,7 @@ pub(super) fn tls_warning(settings: &Settings) -> Option<Issue> {
 }
 
 /// Reads the xDS settings. They are unusable if the reader recorded an error.
-pub(super) fn settings<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> Option<Settings> {
+pub(super) fn settings(vars: &mut EnvReader<'_>) -> Option<Settings> {
     let target = target(vars)?;
     let node_id = text(vars, "CONFIG_GRPC_XDS_NODE_ID");
     if node_id.len() > TEXT_BYTES_MAX {
@@ -69,12 +69,12 @@ pub(super) fn settings<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -
     })
 }
 
-fn text<F: Fn(&str) -> Option<String>>(vars: &EnvReader<F>, name: &str) -> String {
+fn text(vars: &EnvReader<'_>, name: &str) -> String {
     let default = || find(name).map_or("", |variable| variable.default).to_owned();
     vars.text(name).unwrap_or_else(default)
 }
 
-fn target<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> Option<Target> {
+fn target(vars: &mut EnvReader<'_>) -> Option<Target> {
     let url = text(vars, SERVER_URL);
     let target = Target::parse(&url);
     if target.is_none() {
@@ -85,7 +85,7 @@ fn target<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> Option<Targ
 }
 
 /// As the reference takes them: `name=value`, joined by commas.
-fn metadata<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> Vec<(String, String)> {
+fn metadata(vars: &mut EnvReader<'_>) -> Vec<(String, String)> {
     const NAME: &str = "CONFIG_GRPC_XDS_NODE_METADATA";
     let text = text(vars, NAME);
     if text.len() > TEXT_BYTES_MAX {
@@ -107,7 +107,7 @@ fn metadata<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> Vec<(Stri
 }
 
 /// As Go's envconfig takes a map: `name:value`, joined by commas. Errors repeat no part of it.
-fn headers<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> Headers {
+fn headers(vars: &mut EnvReader<'_>) -> Headers {
     const NAME: &str = "CONFIG_GRPC_XDS_CLIENT_ADDITIONAL_HEADERS";
     let text = text(vars, NAME);
     let mut headers = Headers::default();
@@ -122,12 +122,9 @@ fn headers<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> Headers {
     headers
 }
 
-fn tls<F: Fn(&str) -> Option<String>>(
-    vars: &mut EnvReader<F>,
-    target: &Target,
-) -> (Option<ClientTls>, Option<String>) {
+fn tls(vars: &mut EnvReader<'_>, target: &Target) -> (Option<ClientTls>, Option<String>) {
     const SAN: &str = "CONFIG_GRPC_XDS_SERVER_TLS_SAN";
-    let path = |vars: &EnvReader<F>, name: &str| {
+    let path = |vars: &EnvReader<'_>, name: &str| {
         let text = vars.text(name).filter(|text| !text.is_empty());
         text.map(PathBuf::from)
     };
@@ -157,7 +154,7 @@ fn tls<F: Fn(&str) -> Option<String>>(
     (Some(ClientTls { identity, roots }), server_name)
 }
 
-fn backoff<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> Backoff {
+fn backoff(vars: &mut EnvReader<'_>) -> Backoff {
     const LONGEST: &str = "XDS_CLIENT_BACKOFF_MAX_INTERVAL";
     let defaults = Backoff::default();
     let first = duration(vars, "XDS_CLIENT_BACKOFF_INITIAL_INTERVAL");
@@ -173,10 +170,7 @@ fn backoff<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> Backoff {
 }
 
 /// A duration as Go writes it, above zero.
-fn duration<F: Fn(&str) -> Option<String>>(
-    vars: &mut EnvReader<F>,
-    name: &str,
-) -> Option<Duration> {
+fn duration(vars: &mut EnvReader<'_>, name: &str) -> Option<Duration> {
     let text = vars.text(name)?;
     let length = vars.duration(name)?;
     if length.is_zero() {
@@ -187,7 +181,7 @@ fn duration<F: Fn(&str) -> Option<String>>(
     Some(length)
 }
 
-fn message_bytes_max<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>) -> usize {
+fn message_bytes_max(vars: &mut EnvReader<'_>) -> usize {
     const NAME: &str = "XDS_CLIENT_MAX_MSG_SIZE_IN_BYTES";
     let Some(text) = vars.text(NAME).filter(|text| !text.is_empty()) else {
         return MESSAGE_BYTES;

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use tollgate_core::limit::{Limit, Rules};
 
 use crate::report::{Issue, Issues, excerpt};
-use crate::{Bounds, Domains};
+use crate::{Domains, SizeLimits};
 
 /// Warns of each `replaces` entry that no limit of its domain is named by.
 pub(super) fn warn_of_replaces(domains: &Domains, warnings: &mut Issues) {
@@ -30,7 +30,7 @@ pub(super) fn warn_of_replaces(domains: &Domains, warnings: &mut Issues) {
 }
 
 /// Warns of each rule that only a request beyond `bounds` could match.
-pub(crate) fn warn_of_bounds(domains: &Domains, bounds: &Bounds, warnings: &mut Issues) {
+pub(crate) fn warn_of_bounds(domains: &Domains, bounds: &SizeLimits, warnings: &mut Issues) {
     for (domain, rules, _) in domains {
         let exceeded = (domain.len() > bounds.domain_bytes_max).then_some("domain_bytes_max");
         walk(rules, 1, exceeded, bounds, warnings);
@@ -42,7 +42,7 @@ fn walk(
     rules: &Rules,
     depth: usize,
     exceeded: Option<&'static str>,
-    bounds: &Bounds,
+    bounds: &SizeLimits,
     warnings: &mut Issues,
 ) {
     for node in rules.nodes() {

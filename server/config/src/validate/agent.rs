@@ -1,92 +1,81 @@
 //! Validates `agent`.
 
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::Arc;
 
 use tollgate_edge::{NodeSettings, Protocol, Service};
 
-use super::Validator;
+use super::listeners::{
+    certificate_header, listener_address, networks, refuse_overlap, socket_path,
+};
 use super::secret::{check_reference, resolve_token};
+use super::upstreams::{endpoints, upstream_tls};
+use super::{Field, Inputs};
 use crate::agent::AgentHttp;
-use crate::document::KeyPath;
 use crate::raw::{self, RawAgent};
 use crate::{Agent, Component};
 
-impl Validator<'_> {
-    pub(super) fn agent(&mut self, raw: &RawAgent, base_dir: &Path) -> Agent {
-        let section = KeyPath::Root.key("agent");
-        let endpoints = match raw.nodes.is_empty() {
-            true => Vec::new(),
-            false => self.endpoints(&section.key("nodes"), &raw.nodes, Component::Agent),
-        };
-        let mut nodes = Service::new("nodes", endpoints);
-        nodes.protocol = Protocol::Http2;
-        nodes.node_settings = Some(NodeSettings::default());
-        nodes.tls = raw
-            .tls
-            .as_ref()
-            .and_then(|tls| self.upstream_tls(&section.key("tls"), tls, Protocol::Http2, base_dir));
-        let address = self.loopback_address(
-            &section,
-            &raw.address,
-            "use `127.0.0.1:8081`, or `agent.socket`",
-        );
-        let admin = self.address(&section.key("admin"), &raw.admin.address);
-        let http = self.agent_http(&section.key("http"), raw);
-        for (name, taken) in
-            [("decide", address.filter(|_| raw.socket.is_empty())), ("admin", admin)]
-        {
-            if let Some((http, taken)) = http.address.zip(taken) {
-                self.refuse_overlap(&section.key("http"), http, name, taken);
-            }
-        }
-        let token = Some(&*raw.token).filter(|token| !token.is_empty());
-        if let Some(Err(message)) = token.map(check_reference) {
-            self.issues.push(self.document.issue(&section.key("token"), message));
-        }
-        let key_path = section.key("max_staleness");
-        let staleness_max = self.duration(&key_path, raw.max_staleness, raw::STALENESS_MAX);
-        // The stand-in for an invalid address is never used: the issue is recorded.
-        let unused = SocketAddr::from(([127, 0, 0, 1], 0));
-        Agent {
-            nodes: Arc::new(nodes),
-            token: token.map(|token| resolve_token(token, base_dir)).transpose(),
-            address: address.unwrap_or(unused),
-            socket: self.socket(&section, &raw.socket, base_dir),
-            http,
-            admin: admin.unwrap_or(unused),
-            grants_leases: raw.grant_leases,
-            staleness_max: (!staleness_max.is_zero()).then_some(staleness_max),
+pub(super) fn validate(root: &Field<'_>, raw: &RawAgent, inputs: &mut Inputs) -> Agent {
+    let section = root.key("agent");
+    let endpoints = match raw.nodes.is_empty() {
+        true => Vec::new(),
+        false => endpoints(&section.key("nodes"), &raw.nodes, Component::Agent, inputs),
+    };
+    let mut nodes = Service::new("nodes", endpoints);
+    nodes.protocol = Protocol::Http2;
+    nodes.node_settings = Some(NodeSettings::default());
+    nodes.tls = raw
+        .tls
+        .as_ref()
+        .and_then(|tls| upstream_tls(&section.key("tls"), tls, Protocol::Http2, inputs));
+    let address =
+        loopback_address(&section, &raw.address, "use `127.0.0.1:8081`, or `agent.socket`");
+    let admin = listener_address(&section.key("admin"), &raw.admin.address);
+    let http = agent_http(&section.key("http"), raw);
+    for (name, taken) in [("decide", address.filter(|_| raw.socket.is_empty())), ("admin", admin)] {
+        if let Some((http, taken)) = http.address.zip(taken) {
+            refuse_overlap(&section.key("http"), http, name, taken);
         }
     }
+    let token = Some(&*raw.token).filter(|token| !token.is_empty());
+    if let Some(Err(message)) = token.map(check_reference) {
+        section.key("token").error(message);
+    }
+    let field = section.key("max_staleness");
+    let staleness_max = field.duration(raw.max_staleness, raw::STALENESS_MAX);
+    // The stand-in for an invalid address is never used: the issue is recorded.
+    let unused = SocketAddr::from(([127, 0, 0, 1], 0));
+    Agent {
+        nodes: Arc::new(nodes),
+        token: token.map(|token| resolve_token(token, &inputs.base_dir)).transpose(),
+        address: address.unwrap_or(unused),
+        socket: socket_path(&section, &raw.socket, &inputs.base_dir),
+        http,
+        admin: admin.unwrap_or(unused),
+        grants_leases: raw.grant_leases,
+        staleness_max: (!staleness_max.is_zero()).then_some(staleness_max),
+    }
+}
 
-    fn agent_http(&mut self, section: &KeyPath<'_>, raw: &RawAgent) -> AgentHttp {
-        let address = Some(&*raw.http.address).filter(|text| *text != raw::OFF);
-        let forward_auth = &raw.http.forward_auth;
-        AgentHttp {
-            address: address
-                .and_then(|text| self.loopback_address(section, text, "use `127.0.0.1:8080`")),
-            authorizing_proxies: self
-                .networks(&section.key("forward_auth").key("proxies"), &forward_auth.proxies),
-            passes_reserved_headers: forward_auth.reserved_headers
-                == raw::RawReservedHeaders::Allow,
-            certificate_header: self.certificate_header(section, forward_auth),
-        }
+fn agent_http(section: &Field<'_>, raw: &RawAgent) -> AgentHttp {
+    let address = Some(&*raw.http.address).filter(|text| *text != raw::OFF);
+    let forward_auth = &raw.http.forward_auth;
+    AgentHttp {
+        address: address.and_then(|text| loopback_address(section, text, "use `127.0.0.1:8080`")),
+        authorizing_proxies: networks(
+            &section.key("forward_auth").key("proxies"),
+            &forward_auth.proxies,
+        ),
+        passes_reserved_headers: forward_auth.reserved_headers == raw::RawReservedHeaders::Allow,
+        certificate_header: certificate_header(section, forward_auth),
     }
+}
 
-    fn loopback_address(
-        &mut self,
-        listener: &KeyPath<'_>,
-        text: &str,
-        help: &str,
-    ) -> Option<SocketAddr> {
-        let address = self.address(listener, text);
-        if address.is_some_and(|address| !address.ip().to_canonical().is_loopback()) {
-            let message = "an agent checks no caller's credentials, so it listens only on loopback";
-            self.issues
-                .push(self.document.issue(&listener.key("address"), message).with_help(help));
-        }
-        address
+fn loopback_address(listener: &Field<'_>, text: &str, help: &str) -> Option<SocketAddr> {
+    let address = listener_address(listener, text);
+    if address.is_some_and(|address| !address.ip().to_canonical().is_loopback()) {
+        let message = "an agent checks no caller's credentials, so it listens only on loopback";
+        listener.key("address").error_with_help(message, Some(help));
     }
+    address
 }

@@ -3,87 +3,78 @@
 use http::HeaderName;
 use tollgate_edge::{Cors, Origin};
 
-use super::Validator;
-use crate::document::KeyPath;
+use super::Field;
 use crate::raw::{CORS_AGE_MAX, RawCors};
 use crate::report::excerpt;
 
 /// The methods that browsers send in upper case, however a script spells them (Fetch, "Methods").
 const NORMALIZED_METHODS: [&str; 6] = ["DELETE", "GET", "HEAD", "OPTIONS", "POST", "PUT"];
 
-impl Validator<'_> {
-    pub(super) fn cors(&mut self, key_path: &KeyPath<'_>, raw: &RawCors) -> Cors {
-        let section = key_path.key("origins");
-        let origins = raw.origins.iter().enumerate();
-        let origins = origins.filter_map(|(at, text)| self.cors_origin(&section.index(at), text));
-        let origins = origins.collect();
-        if raw.origins.is_empty() {
-            self.report_section(&section, "expected one at least, as `https://shop.example`");
-        }
-        if raw.credentials {
-            self.warn_about_credentials(key_path, raw);
-        }
-        let methods = self.cors_names(key_path, "methods", &raw.methods);
-        Cors {
-            origins,
-            methods: methods.into_iter().flat_map(method_spellings).collect(),
-            headers: self.cors_names(key_path, "headers", &raw.headers),
-            expose: self.cors_names(key_path, "expose", &raw.expose),
-            credentials: raw.credentials,
-            max_age: self.duration(&key_path.key("max_age"), raw.max_age, CORS_AGE_MAX),
+pub(super) fn validate(field: &Field<'_>, raw: &RawCors) -> Cors {
+    let section = field.key("origins");
+    let origins = section.items(&raw.origins).filter_map(|(at, text)| cors_origin(&at, text));
+    let origins = origins.collect();
+    if raw.origins.is_empty() {
+        section.error_if_decoded("expected one at least, as `https://shop.example`");
+    }
+    if raw.credentials {
+        warn_about_credentials(field, raw);
+    }
+    let methods = cors_names(field, "methods", &raw.methods);
+    Cors {
+        origins,
+        methods: methods.into_iter().flat_map(method_spellings).collect(),
+        headers: cors_names(field, "headers", &raw.headers),
+        expose: cors_names(field, "expose", &raw.expose),
+        credentials: raw.credentials,
+        max_age: field.key("max_age").duration(raw.max_age, CORS_AGE_MAX),
+    }
+}
+
+fn cors_origin(field: &Field<'_>, text: &str) -> Option<Origin> {
+    let Some(origin) = Origin::parse(text) else {
+        let message = format!("expected `https://HOST` or `*`, found \"{}\"", excerpt(text));
+        field.error_with_help(message, origin_help(text));
+        return None;
+    };
+    if !origin.can_match() {
+        let message = format!("never matches: `{}` has an invalid host or port", excerpt(text));
+        field.warn(message, "write the origin as `https://shop.example:8443`");
+    }
+    Some(origin)
+}
+
+/// Validates the list of methods or header names under `key`.
+fn cors_names(field: &Field<'_>, key: &str, all: &[String]) -> Vec<Box<str>> {
+    let section = field.key(key);
+    for (index, text) in all.iter().enumerate() {
+        let (at, name) = (section.index(index), excerpt(text));
+        if HeaderName::try_from(text).is_err() {
+            at.error(format!("expected a name, or `*`, found \"{name}\""));
+        } else if text != "*" && text.contains('*') {
+            let message = format!("`{name}` is not a pattern: browsers compare whole names");
+            at.warn(message, "list each name, or write `*` alone");
+        } else if key == "expose" && text.eq_ignore_ascii_case("set-cookie") {
+            let message = "has no effect: browsers never let scripts read `Set-Cookie`";
+            at.warn(message, "remove it");
         }
     }
+    all.iter().map(|text| text.as_str().into()).collect()
+}
 
-    fn cors_origin(&mut self, key_path: &KeyPath<'_>, text: &str) -> Option<Origin> {
-        let Some(origin) = Origin::parse(text) else {
-            let message = format!("expected `https://HOST` or `*`, found \"{}\"", excerpt(text));
-            let issue = self.document.issue(key_path, message);
-            self.issues.push(match origin_help(text) {
-                Some(help) => issue.with_help(help),
-                None => issue,
-            });
-            return None;
-        };
-        if !origin.can_match() {
-            let message = format!("never matches: `{}` has an invalid host or port", excerpt(text));
-            self.warn(key_path, message, "write the origin as `https://shop.example:8443`");
-        }
-        Some(origin)
-    }
-
-    /// Validates the list of methods or header names under `key`.
-    fn cors_names(&mut self, key_path: &KeyPath<'_>, key: &str, all: &[String]) -> Vec<Box<str>> {
-        let section = key_path.key(key);
-        for (index, text) in all.iter().enumerate() {
-            let (at, name) = (section.index(index), excerpt(text));
-            if HeaderName::try_from(text).is_err() {
-                let message = format!("expected a name, or `*`, found \"{name}\"");
-                self.issues.push(self.document.issue(&at, message));
-            } else if text != "*" && text.contains('*') {
-                let message = format!("`{name}` is not a pattern: browsers compare whole names");
-                self.warn(&at, message, "list each name, or write `*` alone");
-            } else if key == "expose" && text.eq_ignore_ascii_case("set-cookie") {
-                let message = "has no effect: browsers never let scripts read `Set-Cookie`";
-                self.warn(&at, message, "remove it");
-            }
-        }
-        all.iter().map(|text| text.as_str().into()).collect()
-    }
-
-    /// Browsers refuse `*` with credentials (Fetch, "CORS protocol and credentials"). The edge
-    /// echoes the origin, which removes that protection.
-    fn warn_about_credentials(&mut self, key_path: &KeyPath<'_>, cors: &RawCors) {
-        for (index, text) in cors.origins.iter().enumerate() {
-            if Origin::parse(text).is_some_and(|origin| origin.is_unrestricted()) {
-                let message = format!(
-                    "origin `{}` with `credentials: true` lets other people's sites act as a \
-                     signed-in user and read the responses",
-                    excerpt(text)
-                );
-                let help = "list your own origins, such as `https://*.shop.example`, or remove \
-                            `credentials`";
-                self.warn(&key_path.key("origins").index(index), message, help);
-            }
+/// Browsers refuse `*` with credentials (Fetch, "CORS protocol and credentials"). The edge
+/// echoes the origin, which removes that protection.
+fn warn_about_credentials(field: &Field<'_>, cors: &RawCors) {
+    for (index, text) in cors.origins.iter().enumerate() {
+        if Origin::parse(text).is_some_and(|origin| origin.is_unrestricted()) {
+            let message = format!(
+                "origin `{}` with `credentials: true` lets other people's sites act as a \
+                 signed-in user and read the responses",
+                excerpt(text)
+            );
+            let help = "list your own origins, such as `https://*.shop.example`, or remove \
+                        `credentials`";
+            field.key("origins").index(index).warn(message, help);
         }
     }
 }

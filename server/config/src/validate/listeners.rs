@@ -11,321 +11,275 @@ use tollgate_listen::tls::{
     ClientAuth, ClientCertPolicy, KeyPairFiles, PemError, Protocol, San, Tls,
 };
 
-use super::Validator;
-use crate::document::KeyPath;
-use crate::raw::{self, RawClientAuth, RawTls};
+use super::edge::{connection_config, edge_addresses, edge_token, primary_listener};
+use super::{Field, is_header_name};
+use crate::raw::{self, RawClientAuth, RawForwardAuth, RawTls};
 use crate::report::excerpt;
 use crate::{CertificateRole, Listeners};
 
 /// The OS limit on a Unix socket path.
 const SOCKET_PATH_BYTES_MAX: usize = 107;
 
-impl Validator<'_> {
-    pub(super) fn listeners(&mut self, raw: &raw::RawListeners, base_dir: &Path) -> Listeners {
-        let section = KeyPath::Root.key("listeners");
-        let decide_socket = self.socket(&section.key("decide"), &raw.decide.socket, base_dir);
-        let all = [
-            ("decide", &raw.decide.address),
-            ("http", &raw.http.address),
-            ("admin", &raw.admin.address),
-        ];
-        let addresses = all.map(|(name, text)| {
-            // Probes and metrics are served only on the admin listener.
-            let is_off = text == raw::OFF && name != "admin";
-            if is_off { None } else { self.address(&section.key(name), text) }
-        });
-        for (index, later) in addresses.iter().enumerate() {
-            for (earlier, (name, _)) in addresses[..index].iter().zip(all) {
-                // An address that is not bound cannot conflict.
-                let is_served = name != "decide" || decide_socket.is_none();
-                if is_served && let (Some(later), Some(earlier)) = (later, earlier) {
-                    self.refuse_overlap(&section.key(all[index].0), *later, name, *earlier);
-                }
+pub(super) fn validate(root: &Field<'_>, raw: &raw::RawListeners, base_dir: &Path) -> Listeners {
+    let section = root.key("listeners");
+    let decide_socket = socket_path(&section.key("decide"), &raw.decide.socket, base_dir);
+    let all = [
+        ("decide", &raw.decide.address),
+        ("http", &raw.http.address),
+        ("admin", &raw.admin.address),
+    ];
+    let addresses = all.map(|(name, text)| {
+        // Probes and metrics are served only on the admin listener.
+        let is_off = text == raw::OFF && name != "admin";
+        if is_off { None } else { listener_address(&section.key(name), text) }
+    });
+    for (index, later) in addresses.iter().enumerate() {
+        for (earlier, (name, _)) in addresses[..index].iter().zip(all) {
+            // An address that is not bound cannot conflict.
+            let is_served = name != "decide" || decide_socket.is_none();
+            if is_served && let (Some(later), Some(earlier)) = (later, earlier) {
+                refuse_overlap(&section.key(all[index].0), *later, name, *earlier);
             }
         }
-        let served = all.iter().zip(addresses).filter_map(|((name, _), address)| {
-            let is_served = *name != "decide" || decide_socket.is_none();
-            Some(((*name).to_owned(), address?)).filter(|_| is_served)
-        });
-        let (edge, edge_others) = self.edge_addresses(&raw.edge, served.collect(), base_dir);
-        // The stand-in for an invalid address is never used: the issue is recorded.
-        let unused = SocketAddr::from(([0, 0, 0, 0], 0));
-        let [decide, http, admin] = addresses;
-        Listeners {
-            decide,
-            decide_socket,
-            decide_tls: self.tls(&section.key("decide"), &raw.decide.tls, base_dir),
-            decide_age: self.connection_age(&section.key("decide"), raw),
-            decide_permissions: raw.decide.permissions.iter().copied().collect(),
-            decide_allow_from: self.allow_from(&section.key("decide"), &raw.decide.allow_from),
-            lease_from: self
-                .bounded_networks(&section.key("decide").key("lease_from"), &raw.decide.lease_from),
-            http,
-            http_tls: self.tls(&section.key("http"), &raw.http.tls, base_dir),
-            http_permissions: raw.http.permissions.iter().copied().collect(),
-            http_allow_from: self.allow_from(&section.key("http"), &raw.http.allow_from),
-            authorizing_proxies: self.networks(
-                &section.key("http").key("forward_auth").key("proxies"),
-                &raw.http.forward_auth.proxies,
-            ),
-            passes_reserved_headers: raw.http.forward_auth.reserved_headers
-                == raw::RawReservedHeaders::Allow,
-            certificate_header: self
-                .certificate_header(&section.key("http"), &raw.http.forward_auth),
-            edge,
-            edge_listener: self.primary_listener(&section.key("edge"), &raw.edge, base_dir),
-            edge_others,
-            edge_token: self.edge_token(&section.key("edge"), &raw.edge, base_dir),
-            edge_connection: self.connection_config(&section.key("edge"), &raw.edge, base_dir),
-            admin: admin.unwrap_or(unused),
-            admin_allow_from: self.allow_from(&section.key("admin"), &raw.admin.allow_from),
-            admin_hosts: self.host_names(&section.key("admin").key("hosts"), &raw.admin.hosts),
-            admin_tls: self.tls(&section.key("admin"), &raw.admin.tls, base_dir),
-            admin_roles: self.roles(&section.key("admin"), &raw.admin),
-            tokens_file: (!raw.admin.tokens_file.is_empty())
-                .then(|| base_dir.join(&raw.admin.tokens_file)),
+    }
+    let served = all.iter().zip(addresses).filter_map(|((name, _), address)| {
+        let is_served = *name != "decide" || decide_socket.is_none();
+        Some(((*name).to_owned(), address?)).filter(|_| is_served)
+    });
+    let (edge, edge_others) = edge_addresses(root, &raw.edge, served.collect(), base_dir);
+    // The stand-in for an invalid address is never used: the issue is recorded.
+    let unused = SocketAddr::from(([0, 0, 0, 0], 0));
+    let [decide, http, admin] = addresses;
+    Listeners {
+        decide,
+        decide_socket,
+        decide_tls: listener_tls(&section.key("decide"), &raw.decide.tls, base_dir),
+        decide_age: connection_age(&section.key("decide"), raw),
+        decide_permissions: raw.decide.permissions.iter().copied().collect(),
+        decide_allow_from: allow_from(&section.key("decide"), &raw.decide.allow_from),
+        lease_from: bounded_networks(
+            &section.key("decide").key("lease_from"),
+            &raw.decide.lease_from,
+        ),
+        http,
+        http_tls: listener_tls(&section.key("http"), &raw.http.tls, base_dir),
+        http_permissions: raw.http.permissions.iter().copied().collect(),
+        http_allow_from: allow_from(&section.key("http"), &raw.http.allow_from),
+        authorizing_proxies: networks(
+            &section.key("http").key("forward_auth").key("proxies"),
+            &raw.http.forward_auth.proxies,
+        ),
+        passes_reserved_headers: raw.http.forward_auth.reserved_headers
+            == raw::RawReservedHeaders::Allow,
+        certificate_header: certificate_header(&section.key("http"), &raw.http.forward_auth),
+        edge,
+        edge_listener: primary_listener(&section.key("edge"), &raw.edge, base_dir),
+        edge_others,
+        edge_token: edge_token(&section.key("edge"), &raw.edge, base_dir),
+        edge_connection: connection_config(&section.key("edge"), &raw.edge, base_dir),
+        admin: admin.unwrap_or(unused),
+        admin_allow_from: allow_from(&section.key("admin"), &raw.admin.allow_from),
+        admin_hosts: host_names(&section.key("admin").key("hosts"), &raw.admin.hosts),
+        admin_tls: listener_tls(&section.key("admin"), &raw.admin.tls, base_dir),
+        admin_roles: roles(&section.key("admin"), &raw.admin),
+        tokens_file: (!raw.admin.tokens_file.is_empty())
+            .then(|| base_dir.join(&raw.admin.tokens_file)),
+    }
+}
+
+/// Networks that a listener accepts connections from; empty allows all.
+pub(super) fn allow_from(listener: &Field<'_>, raw: &[String]) -> Vec<IpNet> {
+    bounded_networks(&listener.key("allow_from"), raw)
+}
+
+fn bounded_networks(section: &Field<'_>, raw: &[String]) -> Vec<IpNet> {
+    let fits = section.check_len(raw.len(), raw::ALLOW_FROM_MAX);
+    if fits { networks(section, raw) } else { Vec::new() }
+}
+
+/// DNS names, without ports or wildcards.
+fn host_names(section: &Field<'_>, raw: &[String]) -> Vec<String> {
+    if !section.check_len(raw.len(), raw::ALLOW_FROM_MAX) {
+        return Vec::new();
+    }
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
+    for (index, name) in raw.iter().enumerate() {
+        if name.is_empty() || !name.bytes().all(is_allowed) {
+            section
+                .index(index)
+                .expected("a host name without scheme or port, as `ops.example.com`", name);
         }
     }
+    raw.to_vec()
+}
 
-    /// Networks that a listener accepts connections from; empty allows all.
-    pub(super) fn allow_from(&mut self, listener: &KeyPath<'_>, raw: &[String]) -> Vec<IpNet> {
-        self.bounded_networks(&listener.key("allow_from"), raw)
+/// Addresses and networks.
+pub(super) fn networks(section: &Field<'_>, raw: &[String]) -> Vec<IpNet> {
+    section.parse_items(raw, "an address or a network, as `10.0.0.0/8`", parse_network)
+}
+
+/// The header in which forward-auth proxies send the client's certificate.
+pub(super) fn certificate_header(listener: &Field<'_>, raw: &RawForwardAuth) -> Option<Box<str>> {
+    let name = Some(&raw.certificate_header).filter(|name| !name.is_empty())?;
+    if !is_header_name(name) {
+        let message = format!("expected a header name, found \"{}\"", excerpt(name));
+        listener.key("forward_auth").key("certificate_header").error_if_decoded(message);
     }
+    Some(name.to_ascii_lowercase().into())
+}
 
-    fn bounded_networks(&mut self, section: &KeyPath<'_>, raw: &[String]) -> Vec<IpNet> {
-        let fits = self.check_len(section, raw.len(), raw::ALLOW_FROM_MAX);
-        if fits { self.networks(section, raw) } else { Vec::new() }
+fn roles(listener: &Field<'_>, raw: &raw::RawAdminListener) -> Vec<CertificateRole> {
+    let section = listener.key("roles");
+    let count = raw.roles.len();
+    if !section.check_len(count, raw::ROLES_MAX) {
+        return Vec::new();
     }
-
-    /// DNS names, without ports or wildcards.
-    fn host_names(&mut self, section: &KeyPath<'_>, raw: &[String]) -> Vec<String> {
-        if !self.check_len(section, raw.len(), raw::ALLOW_FROM_MAX) {
-            return Vec::new();
-        }
-        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
-        for (index, name) in raw.iter().enumerate() {
-            if name.is_empty() || !name.bytes().all(is_allowed) {
-                let message = format!(
-                    "expected a host name without scheme or port, as `ops.example.com`, found \"{}\"",
-                    excerpt(name)
-                );
-                self.issues.push(self.document.issue(&section.index(index), message));
-            }
-        }
-        raw.to_vec()
+    let client_ca = listener.key("tls");
+    let client_ca = client_ca.key("client_ca");
+    if count > 0 && raw.tls.client_ca.is_empty() && !client_ca.is_reported() {
+        section.error("goes with `tls.client_ca`, which is not set");
     }
-
-    /// Addresses and networks.
-    pub(super) fn networks(&mut self, section: &KeyPath<'_>, raw: &[String]) -> Vec<IpNet> {
-        let mut proxies = Vec::new();
-        for (index, text) in raw.iter().enumerate() {
-            match parse_network(text) {
-                Some(proxy) => proxies.push(proxy),
-                None => {
-                    let message = format!(
-                        "expected an address or a network, as `10.0.0.0/8`, found \"{}\"",
-                        excerpt(text)
-                    );
-                    self.issues.push(self.document.issue(&section.index(index), message));
-                }
-            }
-        }
-        proxies
+    let mut roles = Vec::new();
+    for (field, one) in section.items(&raw.roles) {
+        let san = san(&field.key("san"), &one.san);
+        roles.extend(san.map(|san| CertificateRole { san, role: one.role }));
     }
+    roles
+}
 
-    fn roles(
-        &mut self,
-        listener: &KeyPath<'_>,
-        raw: &raw::RawAdminListener,
-    ) -> Vec<CertificateRole> {
-        let section = listener.key("roles");
-        let count = raw.roles.len();
-        if count > raw::ROLES_MAX {
-            let message = format!("expected at most {}, found {count}", raw::ROLES_MAX);
-            self.issues.push(self.document.issue(&section, message));
-            return Vec::new();
-        }
-        let client_ca = listener.key("tls");
-        let client_ca = client_ca.key("client_ca");
-        if count > 0 && raw.tls.client_ca.is_empty() && !self.document.is_reported(&client_ca) {
-            let message = "goes with `tls.client_ca`, which is not set";
-            self.issues.push(self.document.issue(&section, message));
-        }
-        let mut roles = Vec::new();
-        for (index, one) in raw.roles.iter().enumerate() {
-            let key_path = section.index(index);
-            let san = self.san(&key_path.key("san"), &one.san);
-            roles.extend(san.map(|san| CertificateRole { san, role: one.role }));
-        }
-        roles
+pub(super) fn listener_address(listener: &Field<'_>, text: &str) -> Option<SocketAddr> {
+    let field = listener.key("address");
+    if field.is_reported() {
+        // This is the default, not what was written, so it cannot conflict.
+        return None;
     }
-
-    pub(super) fn address(&mut self, listener: &KeyPath<'_>, text: &str) -> Option<SocketAddr> {
-        let key_path = listener.key("address");
-        if self.document.is_reported(&key_path) {
-            // This is the default, not what was written, so it cannot conflict.
-            return None;
-        }
-        let parsed = text.parse().ok();
-        if parsed.is_none() {
-            let message = format!("expected an IP address and a port, found \"{}\"", excerpt(text));
-            let issue = self.document.issue(&key_path, message);
-            let help = if text.eq_ignore_ascii_case(raw::OFF) {
-                "`off`, in lower case, is for decide, http and edge; admin is always there, for probes"
-            } else {
-                "write it as `127.0.0.1:8081` or `[::]:8081`"
-            };
-            self.issues.push(issue.with_help(help));
-        }
-        parsed
-    }
-
-    pub(super) fn refuse_overlap(
-        &mut self,
-        listener: &KeyPath<'_>,
-        address: SocketAddr,
-        other: &str,
-        taken: SocketAddr,
-    ) {
-        if !overlap(address, taken) {
-            return;
-        }
-        let message = format!("{address} is taken by listener `{other}`, which has {taken}");
-        let issue = self.document.issue(&listener.key("address"), message);
-        self.issues.push(issue.with_help("give each listener a port of its own"));
-    }
-
-    pub(super) fn socket(
-        &mut self,
-        listener: &KeyPath<'_>,
-        text: &str,
-        base_dir: &Path,
-    ) -> Option<PathBuf> {
-        if text.is_empty() {
-            return None;
-        }
-        let path = base_dir.join(text);
-        let bytes = path.as_os_str().len();
-        if bytes > SOCKET_PATH_BYTES_MAX {
-            let path = path.display();
-            let message = format!("expected at most {SOCKET_PATH_BYTES_MAX} bytes, found {path}");
-            self.issues.push(self.document.issue(&listener.key("socket"), message));
-        }
-        Some(path)
-    }
-
-    fn connection_age(&mut self, listener: &KeyPath<'_>, raw: &raw::RawListeners) -> ConnectionAge {
-        let mut length = |key: &str, length| {
-            let length = self.duration(&listener.key(key), length, raw::CONNECTION_AGE_MAX);
-            (length > Duration::ZERO).then_some(length)
+    let parsed = text.parse().ok();
+    if parsed.is_none() {
+        let message = format!("expected an IP address and a port, found \"{}\"", excerpt(text));
+        let help = if text.eq_ignore_ascii_case(raw::OFF) {
+            "`off`, in lower case, is for decide, http and edge; admin is always there, for probes"
+        } else {
+            "write it as `127.0.0.1:8081` or `[::]:8081`"
         };
-        ConnectionAge {
-            max: length("max_connection_age", raw.decide.max_connection_age),
-            grace: length("max_connection_age_grace", raw.decide.max_connection_age_grace),
-        }
+        field.error_with_help(message, Some(help));
     }
+    parsed
+}
 
-    pub(super) fn tls(
-        &mut self,
-        listener: &KeyPath<'_>,
-        raw: &RawTls,
-        base_dir: &Path,
-    ) -> Option<Tls> {
-        let section = listener.key("tls");
-        let mut refuse = |key: &str, other: &str| {
-            if !self.document.is_reported(&section.key(other)) {
-                let message = format!("goes with `{other}`, which is not set");
-                self.issues.push(self.document.issue(&section.key(key), message));
-            }
-        };
-        for (key, text, other, needed) in [
-            ("cert", &raw.cert, "key", &raw.key),
-            ("key", &raw.key, "cert", &raw.cert),
-            ("client_ca", &raw.client_ca, "cert", &raw.cert),
-        ] {
-            if !text.is_empty() && needed.is_empty() {
-                refuse(key, other);
-            }
-        }
-        // Ignoring `others` would serve plaintext where TLS is meant.
-        if !raw.others.is_empty() && raw.cert.is_empty() {
-            refuse("others", "cert");
-        }
-        let has_sans = !raw.client_sans.is_empty();
-        for (key, is_set) in
-            [("client_auth", raw.client_auth == RawClientAuth::Require), ("client_sans", has_sans)]
-        {
-            if is_set && raw.client_ca.is_empty() {
-                refuse(key, "client_ca");
-            }
-        }
-        let names = self.client_sans(&section, &raw.client_sans);
-        if raw.cert.is_empty() || raw.key.is_empty() {
-            return None;
-        }
-        let pair = KeyPairFiles { cert: base_dir.join(&raw.cert), key: base_dir.join(&raw.key) };
-        let clients = (!raw.client_ca.is_empty()).then(|| ClientCertPolicy {
-            ca: base_dir.join(&raw.client_ca),
-            auth: match raw.client_auth {
-                RawClientAuth::Request => ClientAuth::Request,
-                RawClientAuth::Require => ClientAuth::Require,
-            },
-            names,
-        });
-        let others = self.extra_certificates(&section, raw, base_dir);
-        let tls = Tls { pair, others, clients };
-        if let Err(error) = tls.check(Protocol::Either) {
-            let issue = self.document.issue(&section.key(key_of(&tls, &error)), error.to_string());
-            self.issues.push(issue);
-        }
-        Some(tls)
+pub(super) fn refuse_overlap(
+    listener: &Field<'_>,
+    address: SocketAddr,
+    other: &str,
+    taken: SocketAddr,
+) {
+    if !overlap(address, taken) {
+        return;
     }
+    let message = format!("{address} is taken by listener `{other}`, which has {taken}");
+    listener.key("address").error_with_help(message, Some("give each listener a port of its own"));
+}
 
-    /// Extra certificates, each validated at its own position.
-    fn extra_certificates(
-        &mut self,
-        section: &KeyPath<'_>,
-        raw: &RawTls,
-        base_dir: &Path,
-    ) -> Vec<KeyPairFiles> {
-        let section = section.key("others");
-        if !self.check_len(&section, raw.others.len(), raw::CERTIFICATES_MAX) {
-            return Vec::new();
-        }
-        let mut others = Vec::new();
-        for (index, pair) in raw.others.iter().enumerate() {
-            let pair =
-                KeyPairFiles { cert: base_dir.join(&pair.cert), key: base_dir.join(&pair.key) };
-            match pair.load() {
-                Ok(_) => others.push(pair),
-                Err(error) => {
-                    let key_path = section.index(index);
-                    self.issues.push(self.document.issue(&key_path, error.to_string()));
-                }
-            }
-        }
-        others
+pub(super) fn socket_path(listener: &Field<'_>, text: &str, base_dir: &Path) -> Option<PathBuf> {
+    if text.is_empty() {
+        return None;
     }
+    let path = base_dir.join(text);
+    let bytes = path.as_os_str().len();
+    if bytes > SOCKET_PATH_BYTES_MAX {
+        let path = path.display();
+        let message = format!("expected at most {SOCKET_PATH_BYTES_MAX} bytes, found {path}");
+        listener.key("socket").error(message);
+    }
+    Some(path)
+}
 
-    fn client_sans(&mut self, section: &KeyPath<'_>, raw: &[String]) -> Vec<San> {
-        let section = section.key("client_sans");
-        if raw.len() > raw::CLIENT_SANS_MAX {
-            let message = format!("expected at most {}, found {}", raw::CLIENT_SANS_MAX, raw.len());
-            self.issues.push(self.document.issue(&section, message));
-            return Vec::new();
-        }
-        let all = raw.iter().enumerate();
-        all.filter_map(|(index, text)| self.san(&section.index(index), text)).collect()
+fn connection_age(listener: &Field<'_>, raw: &raw::RawListeners) -> ConnectionAge {
+    let length = |key: &str, length| {
+        let length = listener.key(key).duration(length, raw::CONNECTION_AGE_MAX);
+        (length > Duration::ZERO).then_some(length)
+    };
+    ConnectionAge {
+        max: length("max_connection_age", raw.decide.max_connection_age),
+        grace: length("max_connection_age_grace", raw.decide.max_connection_age_grace),
     }
+}
 
-    fn san(&mut self, key_path: &KeyPath<'_>, text: &str) -> Option<San> {
-        let name = San::parse(text);
-        if name.is_none() {
-            let message = format!("expected a DNS name or a URI, found \"{}\"", excerpt(text));
-            self.issues.push(self.document.issue(key_path, message));
+pub(super) fn listener_tls(listener: &Field<'_>, raw: &RawTls, base_dir: &Path) -> Option<Tls> {
+    let section = listener.key("tls");
+    let refuse = |key: &str, other: &str| {
+        if !section.key(other).is_reported() {
+            section.key(key).error(format!("goes with `{other}`, which is not set"));
         }
-        name
+    };
+    for (key, text, other, needed) in [
+        ("cert", &raw.cert, "key", &raw.key),
+        ("key", &raw.key, "cert", &raw.cert),
+        ("client_ca", &raw.client_ca, "cert", &raw.cert),
+    ] {
+        if !text.is_empty() && needed.is_empty() {
+            refuse(key, other);
+        }
     }
+    // Ignoring `others` would serve plaintext where TLS is meant.
+    if !raw.others.is_empty() && raw.cert.is_empty() {
+        refuse("others", "cert");
+    }
+    let has_sans = !raw.client_sans.is_empty();
+    for (key, is_set) in
+        [("client_auth", raw.client_auth == RawClientAuth::Require), ("client_sans", has_sans)]
+    {
+        if is_set && raw.client_ca.is_empty() {
+            refuse(key, "client_ca");
+        }
+    }
+    let names = client_sans(&section, &raw.client_sans);
+    if raw.cert.is_empty() || raw.key.is_empty() {
+        return None;
+    }
+    let pair = KeyPairFiles { cert: base_dir.join(&raw.cert), key: base_dir.join(&raw.key) };
+    let clients = (!raw.client_ca.is_empty()).then(|| ClientCertPolicy {
+        ca: base_dir.join(&raw.client_ca),
+        auth: match raw.client_auth {
+            RawClientAuth::Request => ClientAuth::Request,
+            RawClientAuth::Require => ClientAuth::Require,
+        },
+        names,
+    });
+    let others = extra_certificates(&section, raw, base_dir);
+    let tls = Tls { pair, others, clients };
+    if let Err(error) = tls.check(Protocol::Either) {
+        section.key(key_of(&tls, &error)).error(error);
+    }
+    Some(tls)
+}
+
+/// Extra certificates, each validated at its own position.
+fn extra_certificates(section: &Field<'_>, raw: &RawTls, base_dir: &Path) -> Vec<KeyPairFiles> {
+    let section = section.key("others");
+    if !section.check_len(raw.others.len(), raw::CERTIFICATES_MAX) {
+        return Vec::new();
+    }
+    let pairs = section.items(&raw.others).filter_map(|(field, pair)| {
+        let pair = KeyPairFiles { cert: base_dir.join(&pair.cert), key: base_dir.join(&pair.key) };
+        field.check(pair.load()).map(|_| pair)
+    });
+    pairs.collect()
+}
+
+fn client_sans(section: &Field<'_>, raw: &[String]) -> Vec<San> {
+    let section = section.key("client_sans");
+    if !section.check_len(raw.len(), raw::CLIENT_SANS_MAX) {
+        return Vec::new();
+    }
+    section.items(raw).filter_map(|(field, text)| san(&field, text)).collect()
+}
+
+fn san(field: &Field<'_>, text: &str) -> Option<San> {
+    let name = San::parse(text);
+    if name.is_none() {
+        field.expected("a DNS name or a URI", text);
+    }
+    name
 }
 
 /// Whether two listeners would take each other's connections.

@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,107 +12,101 @@ use tollgate_edge::{
     ClientFrom, NodeSettings, Protocol, Route, RouteTable, Service, TrustedProxies,
 };
 
-use super::Validator;
-use super::upstreams::Services;
+use super::actions::{RouteContext, edge_route, find_service};
+use super::ineffective::drop_identity_edits;
+use super::route_warnings::proxy_networks;
+use super::traffic::rollouts;
+use super::upstreams::{Services, services};
+use super::{Field, Inputs};
 use crate::Rollout;
-use crate::document::KeyPath;
 use crate::raw::{ROUTES_MAX, RawClientIpSource, RawConfig, RawEdgeListener, RawMember};
 
 /// Timeouts for connecting to a cluster member and for its decision, on a fast network.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 const DECIDE_TIMEOUT: Duration = Duration::from_secs(2);
 
-impl Validator<'_> {
-    /// The table of `routes`, which are valid, with what the edge does on each.
-    pub(super) fn route_table(
-        &mut self,
-        raw: &RawConfig,
-        routes: &[(Match, Arc<Rule>)],
-        tolerated: PathOptions,
-        base_dir: &Path,
-    ) -> (RouteTable, Arc<[Rollout]>) {
-        let mut services = self.services(&raw.upstreams, base_dir);
-        if let Some(nodes) = services.get_mut(&raw.listeners.edge.decided_by) {
-            Arc::make_mut(nodes).node_settings = Some(self.node_settings(&nodes.name));
-        }
-        let rollouts = self.rollouts(raw, &services);
-        let section = KeyPath::Root.key("routes");
-        let by_id: HashMap<_, _> = routes.iter().map(|pair| (&*pair.1.id, pair)).collect();
-        let mut built = HashMap::new();
-        for (index, route) in raw.routes.iter().enumerate().take(ROUTES_MAX) {
-            let (key_path, pair) = (section.index(index), by_id.get(&*route.id));
-            let matches = pair.map(|(matches, _)| matches);
-            let mut one = self.route(&key_path, route, matches, &services, &rollouts);
-            if let Some((_, rule)) = pair {
-                self.drop_identity_edits(&key_path, route, &mut one, rule.header_policy.reserved());
-            }
-            built.insert(Arc::clone(&one.id), one);
-        }
-        let has_response_edits = built.values().any(Route::edits_responses);
-        tollgate_edge::mark_short_timeouts(&mut built.values_mut().collect::<Vec<_>>());
-        let all = routes.iter().map(|(matches, rule)| {
-            let route = built.remove(&*rule.id);
-            let without_action = || Route { id: Arc::clone(&rule.id), ..Route::default() };
-            (matches.clone(), route.unwrap_or_else(without_action))
-        });
-        let all = all.collect();
-        let edge = KeyPath::Root.key("listeners");
-        let edge = edge.key("edge");
-        let route_table = RouteTable {
-            // Unreachable routes were already reported.
-            routes: Routes::new(all).unwrap_or_default(),
-            tolerated,
-            proxies: self.proxies(&edge, &raw.listeners.edge),
-            decided_by: self.decided_by(&edge.key("decided_by"), raw, &services),
-            services: services.into_values().collect(),
-            rollouts: rollouts.edge,
-            has_response_edits,
-        };
-        (route_table, rollouts.plans.into())
+/// The table of `routes`, which are valid, with what the edge does on each.
+pub(super) fn validate(
+    root: &Field<'_>,
+    raw: &RawConfig,
+    routes: &[(Match, Arc<Rule>)],
+    tolerated: PathOptions,
+    inputs: &mut Inputs,
+) -> (RouteTable, Arc<[Rollout]>) {
+    let mut services = services(root, &raw.upstreams, inputs);
+    if let Some(nodes) = services.get_mut(&raw.listeners.edge.decided_by) {
+        Arc::make_mut(nodes).node_settings = Some(node_settings(root, &nodes.name));
     }
+    let rollouts = rollouts(root, raw, &services);
+    let section = root.key("routes");
+    let by_id: HashMap<_, _> = routes.iter().map(|pair| (&*pair.1.id, pair)).collect();
+    let mut built = HashMap::new();
+    for (index, route) in raw.routes.iter().enumerate().take(ROUTES_MAX) {
+        let (field, pair) = (section.index(index), by_id.get(&*route.id));
+        let matches = pair.map(|(matches, _)| matches);
+        let context =
+            RouteContext { id: &route.id, matches, services: &services, rollouts: &rollouts };
+        let mut one = edge_route(&field, route, context, inputs);
+        if let Some((_, rule)) = pair {
+            drop_identity_edits(&field, route, &mut one, rule.header_policy.reserved());
+        }
+        built.insert(Arc::clone(&one.id), one);
+    }
+    let has_response_edits = built.values().any(Route::edits_responses);
+    tollgate_edge::mark_short_timeouts(&mut built.values_mut().collect::<Vec<_>>());
+    let all = routes.iter().map(|(matches, rule)| {
+        let route = built.remove(&*rule.id);
+        let without_action = || Route { id: Arc::clone(&rule.id), ..Route::default() };
+        (matches.clone(), route.unwrap_or_else(without_action))
+    });
+    let all = all.collect();
+    let edge = root.key("listeners");
+    let edge = edge.key("edge");
+    let route_table = RouteTable {
+        // Unreachable routes were already reported.
+        routes: Routes::new(all).unwrap_or_default(),
+        tolerated,
+        proxies: proxies(&edge, &raw.listeners.edge),
+        decided_by: decided_by(&edge.key("decided_by"), raw, &services),
+        services: services.into_values().collect(),
+        rollouts: rollouts.edge,
+        has_response_edits,
+    };
+    (route_table, rollouts.plans.into())
+}
 
-    /// The trusted proxies in front of the edge.
-    fn proxies(&mut self, edge: &KeyPath<'_>, raw: &RawEdgeListener) -> TrustedProxies {
-        let client_from = client_from(raw.client_address_from);
-        let has_none = raw.trusted_proxies.is_empty()
-            && !self.document.is_reported(&edge.key("trusted_proxies"));
-        if client_from != ClientFrom::Any && has_none {
-            let message = "goes with `trusted_proxies`, which is not set";
-            self.issues.push(self.document.issue(&edge.key("client_address_from"), message));
-        }
-        let trusted = self.proxy_networks(&edge.key("trusted_proxies"), &raw.trusted_proxies);
-        TrustedProxies { trusted, client_from }
+/// The trusted proxies in front of the edge.
+fn proxies(edge: &Field<'_>, raw: &RawEdgeListener) -> TrustedProxies {
+    let client_from = client_from(raw.client_address_from);
+    let has_none = raw.trusted_proxies.is_empty() && !edge.key("trusted_proxies").is_reported();
+    if client_from != ClientFrom::Any && has_none {
+        edge.key("client_address_from").error("goes with `trusted_proxies`, which is not set");
     }
+    let trusted = proxy_networks(&edge.key("trusted_proxies"), &raw.trusted_proxies);
+    TrustedProxies { trusted, client_from }
+}
 
-    /// The settings that the file states for the upstream of the nodes.
-    fn node_settings(&self, name: &str) -> NodeSettings {
-        let has = |key| self.document.is_set(&["upstreams", name, key]);
-        NodeSettings {
-            has_connect_timeout: has("connect_timeout"),
-            has_answer_timeout: has("answer_timeout"),
-        }
+/// The settings that the file states for the upstream of the nodes.
+fn node_settings(root: &Field<'_>, name: &str) -> NodeSettings {
+    let has = |key| root.document().is_set(&["upstreams", name, key]);
+    NodeSettings {
+        has_connect_timeout: has("connect_timeout"),
+        has_answer_timeout: has("answer_timeout"),
     }
+}
 
-    /// The service that a standalone edge calls for decisions.
-    fn decided_by(
-        &mut self,
-        key_path: &KeyPath<'_>,
-        raw: &RawConfig,
-        services: &Services,
-    ) -> Option<Arc<Service>> {
-        let name = &raw.listeners.edge.decided_by;
-        if name.is_empty() {
-            return cluster_service(raw).map(Arc::new);
-        }
-        let service = self.find_service(key_path, name, services)?;
-        let is_reported =
-            self.document.is_reported(&KeyPath::Root.key("upstreams").key(name).key("protocol"));
-        if service.protocol != Protocol::Http2 && !is_reported {
-            let message = format!("nodes speak gRPC: set upstreams.{name}.protocol to `http2`");
-            self.issues.push(self.document.issue(key_path, message));
-        }
-        Some(service)
+/// The service that a standalone edge calls for decisions.
+fn decided_by(field: &Field<'_>, raw: &RawConfig, services: &Services) -> Option<Arc<Service>> {
+    let name = &raw.listeners.edge.decided_by;
+    if name.is_empty() {
+        return cluster_service(raw).map(Arc::new);
     }
+    let service = find_service(field, name, services)?;
+    let is_reported = field.section("upstreams").key(name).key("protocol").is_reported();
+    if service.protocol != Protocol::Http2 && !is_reported {
+        field.error(format!("nodes speak gRPC: set upstreams.{name}.protocol to `http2`"));
+    }
+    Some(service)
 }
 
 pub(super) const fn client_from(raw: RawClientIpSource) -> ClientFrom {

@@ -7,88 +7,73 @@ use serde_json::Value;
 use tollgate_edge::Route;
 use tollgate_json::fold_case;
 
-use super::Validator;
-use crate::document::KeyPath;
+use super::Field;
+use super::listeners::networks;
 use crate::raw::{RawBodyEdits, RawNonJson, RawRoute};
 use crate::report::excerpt;
 
-impl Validator<'_> {
-    pub(super) fn warn_about_route(
-        &mut self,
-        key_path: &KeyPath<'_>,
-        raw: &RawRoute,
-        route: &Route,
-    ) {
-        if let Some(edits) = &raw.request_body {
-            self.warn_about_request_body(&key_path.key("request_body"), edits);
-        }
-        if let Some(edits) = raw.request_query.as_ref().filter(|edits| !edits.exact_names) {
-            let names = edits.remove.iter().chain(edits.rename.keys()).chain(edits.set.keys());
-            self.warn_about_letter_case(&key_path.key("request_query"), names);
-        }
-        if let Some(risk) = route.errors.as_ref().and_then(|format| format.injection_risk()) {
-            self.warn(
-                &key_path.key("error_format"),
-                format!("placeholders with a client's text {risk}"),
-                "put them in JSON, in plain text, or in the text of an HTML or XML element, in UTF-8",
-            );
-        }
-        let (section, edits) = (key_path.key("response_headers"), &raw.response_headers);
-        for (key, headers) in [("set", &edits.set), ("add", &edits.add)] {
-            for (name, value) in headers {
-                let (lower_name, value) = (name.to_ascii_lowercase(), value.to_ascii_lowercase());
-                if let Some((message, help)) = header_warning(&lower_name, &value, raw, route) {
-                    self.warn(&section.key(key).key(name), message, help);
-                }
+pub(super) fn warn_about_route(field: &Field<'_>, raw: &RawRoute, route: &Route) {
+    if let Some(edits) = &raw.request_body {
+        warn_about_request_body(&field.key("request_body"), edits);
+    }
+    if let Some(edits) = raw.request_query.as_ref().filter(|edits| !edits.exact_names) {
+        let names = edits.remove.iter().chain(edits.rename.keys()).chain(edits.set.keys());
+        warn_about_letter_case(&field.key("request_query"), names);
+    }
+    if let Some(risk) = route.errors.as_ref().and_then(|format| format.injection_risk()) {
+        field.key("error_format").warn(
+            format!("placeholders with a client's text {risk}"),
+            "put them in JSON, in plain text, or in the text of an HTML or XML element, in UTF-8",
+        );
+    }
+    let (section, edits) = (field.key("response_headers"), &raw.response_headers);
+    for (key, headers) in [("set", &edits.set), ("add", &edits.add)] {
+        for (name, value) in headers {
+            let (lower_name, value) = (name.to_ascii_lowercase(), value.to_ascii_lowercase());
+            if let Some((message, help)) = header_warning(&lower_name, &value, raw, route) {
+                section.key(key).key(name).warn(message, help);
             }
         }
     }
+}
 
-    /// The networks of a `trusted_proxies` list.
-    pub(super) fn proxy_networks(&mut self, key_path: &KeyPath<'_>, raw: &[String]) -> Vec<IpNet> {
-        let networks = self.networks(key_path, raw);
-        if let Some(all) = networks.iter().find(|network| network.prefix_len() == 0) {
-            self.warn(
-                key_path,
-                format!("`{all}` trusts every client, so any client can choose its own address"),
-                "list only the networks of your proxies",
-            );
-        }
-        networks
+/// The networks of a `trusted_proxies` list.
+pub(super) fn proxy_networks(field: &Field<'_>, raw: &[String]) -> Vec<IpNet> {
+    let networks = networks(field, raw);
+    if let Some(all) = networks.iter().find(|network| network.prefix_len() == 0) {
+        field.warn(
+            format!("`{all}` trusts every client, so any client can choose its own address"),
+            "list only the networks of your proxies",
+        );
     }
+    networks
+}
 
-    fn warn_about_request_body(&mut self, key_path: &KeyPath<'_>, edits: &RawBodyEdits) {
-        let sets_variable = edits.set.values().any(has_placeholder);
-        let is_guard = sets_variable || !edits.remove.is_empty() || !edits.keep.is_empty();
-        if is_guard && edits.others == RawNonJson::Pass {
-            self.warn(
-                &key_path.key("others"),
-                "with `pass`, a client can evade these edits by sending the body in another format",
-                "use `others: refuse` if the upstream relies on the edits",
-            );
-        }
-        if !edits.exact_names {
-            let pointers = edits.remove.iter().chain(edits.rename.keys()).chain(edits.set.keys());
-            self.warn_about_letter_case(key_path, pointers);
-        }
+fn warn_about_request_body(field: &Field<'_>, edits: &RawBodyEdits) {
+    let sets_variable = edits.set.values().any(has_placeholder);
+    let is_guard = sets_variable || !edits.remove.is_empty() || !edits.keep.is_empty();
+    if is_guard && edits.others == RawNonJson::Pass {
+        field.key("others").warn(
+            "with `pass`, a client can evade these edits by sending the body in another format",
+            "use `others: refuse` if the upstream relies on the edits",
+        );
     }
+    if !edits.exact_names {
+        let pointers = edits.remove.iter().chain(edits.rename.keys()).chain(edits.set.keys());
+        warn_about_letter_case(field, pointers);
+    }
+}
 
-    fn warn_about_letter_case<'n>(
-        &mut self,
-        key_path: &KeyPath<'_>,
-        names: impl Iterator<Item = &'n String>,
-    ) {
-        let mut seen = HashMap::new();
-        for name in names {
-            let first = *seen.entry(fold_case(name).collect::<String>()).or_insert(name);
-            if first != name {
-                let (first, name) = (excerpt(first), excerpt(name));
-                self.warn(
-                    key_path,
-                    format!("`{first}` and `{name}` match the same names: letter case is ignored"),
-                    "remove one, or set `exact_names: true` if the upstream tells them apart",
-                );
-            }
+fn warn_about_letter_case<'n>(field: &Field<'_>, names: impl Iterator<Item = &'n String>) {
+    let mut seen = HashMap::new();
+    for name in names {
+        let first = *seen.entry(fold_case(name).collect::<String>()).or_insert(name);
+        if first != name {
+            let (first, name) = (excerpt(first), excerpt(name));
+            field.warn(
+                format!("`{first}` and `{name}` match the same names: letter case is ignored"),
+                "remove one, or set `exact_names: true` if the upstream tells them apart",
+            );
         }
     }
 }

@@ -7,10 +7,11 @@ use std::time::Duration;
 use tollgate_core::traffic::{BreakerConfig, ErrorRate, HalfOpen, OutlierDetection, Plan, Weight};
 use tollgate_edge::{EdgeRollout, Fallback, RouteBreaker, Service, SplitMode, Sticky, Versions};
 
+use super::actions::{direct_response, find_service};
+use super::authorization::check_name;
 use super::upstreams::Services;
-use super::{Validator, is_header_name};
+use super::{Field, is_header_name};
 use crate::Rollout;
-use crate::document::KeyPath;
 use crate::raw::{
     FAILURES, INTERVAL, OPEN_MAX, REQUESTS_MIN, ROLLOUT_DEADLINE, ROLLOUTS_MAX, RawBreaker,
     RawConfig, RawFallback, RawForward, RawOutliers, RawRollout, RawRoute, STEPS_MAX, VERSIONS_MAX,
@@ -33,298 +34,256 @@ pub(super) struct Rollouts {
     pub(super) by_route: HashMap<String, (EdgeRollout, Arc<Service>, Arc<Service>)>,
 }
 
-impl Validator<'_> {
-    /// A circuit breaker. A probe without a result has failed after `lease`.
-    pub(super) fn breaker(
-        &mut self,
-        key_path: &KeyPath<'_>,
-        raw: &RawBreaker,
-        lease: Duration,
-    ) -> BreakerConfig {
-        let failures = self.integer(&key_path.key("failures"), raw.failures, FAILURES);
-        let percent = self.percent(&key_path.key("error_percent"), raw.error_percent);
-        let requests = self.integer(&key_path.key("requests_min"), raw.requests_min, REQUESTS_MIN);
-        let window = self.duration_in(&key_path.key("window"), raw.window, WINDOW);
-        let open = self.duration_in(&key_path.key("open"), raw.open, OPEN_MAX);
-        let open_max = self.duration_in(&key_path.key("open_max"), raw.open_max, OPEN_MAX);
-        if raw.failures == 0 && percent == 0.0 {
-            self.report_section(key_path, "never opens: set `failures` or `error_percent`");
+/// A circuit breaker. A probe without a result has failed after `lease`.
+pub(super) fn breaker_config(
+    field: &Field<'_>,
+    raw: &RawBreaker,
+    lease: Duration,
+) -> BreakerConfig {
+    let failures = field.key("failures").integer(raw.failures, FAILURES);
+    let percent = field.key("error_percent").percent(raw.error_percent);
+    let requests = field.key("requests_min").integer(raw.requests_min, REQUESTS_MIN);
+    let window = field.key("window").duration_in(raw.window, WINDOW);
+    let open = field.key("open").duration_in(raw.open, OPEN_MAX);
+    let open_max = field.key("open_max").duration_in(raw.open_max, OPEN_MAX);
+    if raw.failures == 0 && percent == 0.0 {
+        field.error_if_decoded("never opens: set `failures` or `error_percent`");
+    }
+    if open > open_max {
+        let message =
+            format!("is longer than `open_max`, which is {open_max:?}, and 5m if not set");
+        field.key("open").error(message);
+    }
+    let rate =
+        ErrorRate { percent, requests_min: u32::try_from(requests).unwrap_or(u32::MAX), window };
+    BreakerConfig {
+        failures: u32::try_from(failures).unwrap_or(u32::MAX),
+        rate: (percent > 0.0).then_some(rate),
+        open,
+        open_max,
+        half_open: HalfOpen::OneProbe { lease },
+    }
+}
+
+/// The breaker of a route.
+pub(super) fn route_breaker(field: &Field<'_>, raw: &RawBreaker) -> BreakerConfig {
+    breaker_config(field, raw, PROBE_TIMEOUT)
+}
+
+pub(super) fn outlier_detection(field: &Field<'_>, raw: &RawOutliers) -> OutlierDetection {
+    let requests = field.key("requests_min").integer(raw.requests_min, REQUESTS_MIN);
+    OutlierDetection {
+        interval: field.key("interval").duration_in(raw.interval, WINDOW),
+        requests_min: requests as u64,
+        ejected_percent_max: field.key("ejected_percent_max").percent(raw.ejected_percent_max),
+    }
+}
+
+pub(super) fn route_fallback(
+    field: &Field<'_>,
+    raw: &RawFallback,
+    only: &str,
+    services: &Services,
+) -> Option<Fallback> {
+    match (&*raw.service, &raw.answer) {
+        ("", Some(answer)) => Some(Fallback::Reply(direct_response(&field.key("answer"), answer))),
+        (name, None) if name == only && !name.is_empty() => {
+            let message = "is the service that the route has already: it would fail the same way";
+            field.key("service").error(message);
+            None
         }
-        if open > open_max {
-            let message =
-                format!("is longer than `open_max`, which is {open_max:?}, and 5m if not set");
-            self.issues.push(self.document.issue(&key_path.key("open"), message));
+        (name, None) if !name.is_empty() => {
+            let service = find_service(&field.key("service"), name, services);
+            service.map(Fallback::Service)
         }
-        let rate = ErrorRate {
-            percent,
-            requests_min: u32::try_from(requests).unwrap_or(u32::MAX),
-            window,
-        };
-        BreakerConfig {
-            failures: u32::try_from(failures).unwrap_or(u32::MAX),
-            rate: (percent > 0.0).then_some(rate),
-            open,
-            open_max,
-            half_open: HalfOpen::OneProbe { lease },
+        _ => {
+            field.error_if_decoded("expected either `service` or `answer`");
+            None
         }
     }
+}
 
-    /// The breaker of a route.
-    pub(super) fn route_breaker(
-        &mut self,
-        key_path: &KeyPath<'_>,
-        raw: &RawBreaker,
-    ) -> BreakerConfig {
-        self.breaker(key_path, raw, PROBE_TIMEOUT)
-    }
-
-    pub(super) fn outliers(
-        &mut self,
-        key_path: &KeyPath<'_>,
-        raw: &RawOutliers,
-    ) -> OutlierDetection {
-        let requests = self.integer(&key_path.key("requests_min"), raw.requests_min, REQUESTS_MIN);
-        OutlierDetection {
-            interval: self.duration_in(&key_path.key("interval"), raw.interval, WINDOW),
-            requests_min: requests as u64,
-            ejected_percent_max: self
-                .percent(&key_path.key("ejected_percent_max"), raw.ejected_percent_max),
-        }
-    }
-
-    fn percent(&mut self, key_path: &KeyPath<'_>, percent: f64) -> f64 {
-        if !(0.0..=100.0).contains(&percent) {
-            let message = format!("expected 0 to 100, found {percent}");
-            self.issues.push(self.document.issue(key_path, message));
-        }
-        percent
-    }
-
-    pub(super) fn fallback(
-        &mut self,
-        key_path: &KeyPath<'_>,
-        raw: &RawFallback,
-        only: &str,
-        services: &Services,
-    ) -> Option<Fallback> {
-        match (&*raw.service, &raw.answer) {
-            ("", Some(answer)) => {
-                Some(Fallback::Reply(self.reply(&key_path.key("answer"), answer)))
-            }
-            (name, None) if name == only && !name.is_empty() => {
-                let message =
-                    "is the service that the route has already: it would fail the same way";
-                self.issues.push(self.document.issue(&key_path.key("service"), message));
-                None
-            }
-            (name, None) if !name.is_empty() => {
-                let service = self.find_service(&key_path.key("service"), name, services);
-                service.map(Fallback::Service)
-            }
-            _ => {
-                self.report_section(key_path, "expected either `service` or `answer`");
-                None
-            }
-        }
-    }
-
-    /// A route's primary service, and its versions if there are several.
-    pub(super) fn versions(
-        &mut self,
-        key_path: &KeyPath<'_>,
-        route: &str,
-        raw: &RawForward,
-        services: &Services,
-        rollouts: &Rollouts,
-    ) -> Option<(Arc<Service>, Option<Versions>)> {
-        let sticky = self.sticky(&key_path.key("sticky"), &raw.sticky);
-        if raw.split.is_empty() {
-            if raw.service.is_empty() && !self.document.is_reported(&key_path.key("split")) {
-                self.report_section(key_path, "expected `service`, or several in `split`");
-                return None;
-            }
-            let service = self.find_service(&key_path.key("service"), &raw.service, services)?;
-            return Some((service, rollouts.versions(route, sticky)));
-        }
-        if !raw.service.is_empty() {
-            let message = "has either `service` or `split`, not both";
-            self.issues.push(self.document.issue(&key_path.key("service"), message));
-        }
-        let section = key_path.key("split");
-        if !self.check_len(&section, raw.split.len(), VERSIONS_MAX) {
+/// A route's primary service, and its versions if there are several.
+pub(super) fn versions(
+    field: &Field<'_>,
+    route: &str,
+    raw: &RawForward,
+    services: &Services,
+    rollouts: &Rollouts,
+) -> Option<(Arc<Service>, Option<Versions>)> {
+    let sticky = sticky(&field.key("sticky"), &raw.sticky);
+    if raw.split.is_empty() {
+        if raw.service.is_empty() && !field.key("split").is_reported() {
+            field.error_if_decoded("expected `service`, or several in `split`");
             return None;
         }
-        let mut division: Vec<(Arc<Service>, u32)> = Vec::new();
-        for (index, version) in raw.split.iter().enumerate() {
-            let key_path = section.index(index);
-            let weight = self.integer(&key_path.key("weight"), version.weight, WEIGHTS);
-            let service = self.find_service(&key_path.key("service"), &version.service, services);
-            let Some(service) = service else { continue };
-            if division.iter().any(|(other, _)| other.name == service.name) {
-                let message = "this service is listed twice";
-                self.issues.push(self.document.issue(&key_path.key("service"), message));
-            }
-            division.push((service, u32::try_from(weight).unwrap_or(u32::MAX)));
-        }
-        if raw.split.iter().all(|version| version.weight == 0) {
-            self.report_section(&section, "all weights are 0: no service would get a request");
-        }
-        let (service, _) = division.first()?;
-        let versions = Versions {
-            name: SPLIT_SALT.into(),
-            sticky,
-            mode: SplitMode::Split(division.clone().into()),
-        };
-        Some((Arc::clone(service), Some(versions)))
+        let service = find_service(&field.key("service"), &raw.service, services)?;
+        return Some((service, rollouts.versions(route, sticky)));
     }
-
-    fn sticky(&mut self, key_path: &KeyPath<'_>, text: &str) -> Sticky {
-        let named = text.split_once(':').filter(|(_, name)| !name.is_empty());
-        match (text, named) {
-            ("user", _) => Sticky::User,
-            ("client", _) => Sticky::Client,
-            ("address", _) => Sticky::Address,
-            ("none", _) => Sticky::Nothing,
-            (_, Some(("header", name))) if is_header_name(name) => {
-                Sticky::Header(name.to_ascii_lowercase().into())
-            }
-            (_, Some(("cookie", name))) if is_header_name(name) => Sticky::Cookie(name.into()),
-            _ => {
-                let message = format!(
-                    "expected `user`, `client`, `header:NAME`, `cookie:NAME`, `address` or `none`, \
-                     found \"{}\"",
-                    excerpt(text)
-                );
-                self.issues.push(self.document.issue(key_path, message));
-                Sticky::default()
-            }
-        }
+    if !raw.service.is_empty() {
+        field.key("service").error("has either `service` or `split`, not both");
     }
-
-    /// The section `rollouts`.
-    pub(super) fn rollouts(&mut self, raw: &RawConfig, services: &Services) -> Rollouts {
-        let section = KeyPath::Root.key("rollouts");
-        let mut all = Rollouts::default();
-        if !self.check_len(&section, raw.rollouts.len(), ROLLOUTS_MAX) {
-            return all;
-        }
-        let forwards = raw.routes.iter().map(|route| (&*route.id, unsplit_services(route)));
-        let forwards = forwards.collect();
-        for (name, rollout) in &raw.rollouts {
-            let key_path = section.key(name);
-            self.check_name(&key_path, name);
-            if name.starts_with('-') {
-                let message = "begins with `-`, which commands take for an option";
-                self.issues.push(self.document.issue(&key_path, message));
-            }
-            let stable = self.find_service(&key_path.key("from"), &rollout.from, services);
-            let canary = self.find_service(&key_path.key("to"), &rollout.to, services);
-            if rollout.from == rollout.to {
-                let message = "is the service that answers now: nothing would change";
-                self.issues.push(self.document.issue(&key_path.key("to"), message));
-            }
-            let plan = self.plan(&key_path, rollout);
-            let deadline = self.rollout_deadline(&key_path.key("deadline"), rollout);
-            let endpoints = canary.as_ref().map_or(&[][..], |canary| &canary.endpoints);
-            let edge = EdgeRollout::new(name, &rollout.from, &rollout.to, endpoints);
-            all.edge.push(edge.clone());
-            all.plans.push(Rollout { edge: edge.clone(), plan, deadline });
-            self.add_rollout_routes(&key_path, rollout, &forwards, |route| {
-                let Some((stable, canary)) = stable.as_ref().zip(canary.as_ref()) else {
-                    return true;
-                };
-                let versions = (edge.clone(), Arc::clone(stable), Arc::clone(canary));
-                all.by_route.insert(route.to_owned(), versions).is_none()
-            });
-        }
-        all
+    let section = field.key("split");
+    if !section.check_len(raw.split.len(), VERSIONS_MAX) {
+        return None;
     }
+    let mut division: Vec<(Arc<Service>, u32)> = Vec::new();
+    for (field, version) in section.items(&raw.split) {
+        let weight = field.key("weight").integer(version.weight, WEIGHTS);
+        let service = find_service(&field.key("service"), &version.service, services);
+        let Some(service) = service else { continue };
+        if division.iter().any(|(other, _)| other.name == service.name) {
+            field.key("service").error("this service is listed twice");
+        }
+        division.push((service, u32::try_from(weight).unwrap_or(u32::MAX)));
+    }
+    if raw.split.iter().all(|version| version.weight == 0) {
+        section.error_if_decoded("all weights are 0: no service would get a request");
+    }
+    let (service, _) = division.first()?;
+    let versions = Versions {
+        name: SPLIT_SALT.into(),
+        sticky,
+        mode: SplitMode::Split(division.clone().into()),
+    };
+    Some((Arc::clone(service), Some(versions)))
+}
 
-    /// Adds the routes of a rollout. `add` returns false if the route is already in one.
-    fn add_rollout_routes(
-        &mut self,
-        key_path: &KeyPath<'_>,
-        rollout: &RawRollout,
-        forwards: &BTreeMap<&str, Vec<&str>>,
-        mut add: impl FnMut(&str) -> bool,
-    ) {
-        let key_path = key_path.key("routes");
-        if rollout.routes.is_empty() {
-            self.report_section(
-                &key_path,
-                "expected one at least: nothing else is sent to the new version",
+fn sticky(field: &Field<'_>, text: &str) -> Sticky {
+    let named = text.split_once(':').filter(|(_, name)| !name.is_empty());
+    match (text, named) {
+        ("user", _) => Sticky::User,
+        ("client", _) => Sticky::Client,
+        ("address", _) => Sticky::Address,
+        ("none", _) => Sticky::Nothing,
+        (_, Some(("header", name))) if is_header_name(name) => {
+            Sticky::Header(name.to_ascii_lowercase().into())
+        }
+        (_, Some(("cookie", name))) if is_header_name(name) => Sticky::Cookie(name.into()),
+        _ => {
+            let message = format!(
+                "expected `user`, `client`, `header:NAME`, `cookie:NAME`, `address` or `none`, \
+                 found \"{}\"",
+                excerpt(text)
             );
+            field.error(message);
+            Sticky::default()
         }
-        for (index, route) in rollout.routes.iter().enumerate() {
-            let key_path = key_path.index(index);
-            let is_duplicate = rollout.routes.iter().take(index).any(|other| other == route);
-            let message = match forwards.get(route.as_str()) {
-                _ if is_duplicate => "is listed twice".to_owned(),
-                None => {
-                    let message = format!("there is no route `{}`", excerpt(route));
-                    let issue = self.document.issue(&key_path, message);
-                    self.issues.push(issue.with_suggestion(route, forwards.keys().copied()));
+    }
+}
+
+/// The section `rollouts`.
+pub(super) fn rollouts(root: &Field<'_>, raw: &RawConfig, services: &Services) -> Rollouts {
+    let section = root.key("rollouts");
+    let mut all = Rollouts::default();
+    if !section.check_len(raw.rollouts.len(), ROLLOUTS_MAX) {
+        return all;
+    }
+    let forwards = raw.routes.iter().map(|route| (&*route.id, unsplit_services(route)));
+    let forwards = forwards.collect();
+    for (name, rollout) in &raw.rollouts {
+        let field = section.key(name);
+        check_name(&field, name);
+        if name.starts_with('-') {
+            field.error("begins with `-`, which commands take for an option");
+        }
+        let stable = find_service(&field.key("from"), &rollout.from, services);
+        let canary = find_service(&field.key("to"), &rollout.to, services);
+        if rollout.from == rollout.to {
+            field.key("to").error("is the service that answers now: nothing would change");
+        }
+        let plan = plan(&field, rollout);
+        let deadline = rollout_deadline(&field.key("deadline"), rollout);
+        let endpoints = canary.as_ref().map_or(&[][..], |canary| &canary.endpoints);
+        let edge = EdgeRollout::new(name, &rollout.from, &rollout.to, endpoints);
+        all.edge.push(edge.clone());
+        all.plans.push(Rollout { edge: edge.clone(), plan, deadline });
+        add_rollout_routes(&field, rollout, &forwards, |route| {
+            let Some((stable, canary)) = stable.as_ref().zip(canary.as_ref()) else {
+                return true;
+            };
+            let versions = (edge.clone(), Arc::clone(stable), Arc::clone(canary));
+            all.by_route.insert(route.to_owned(), versions).is_none()
+        });
+    }
+    all
+}
+
+/// Adds the routes of a rollout. `add` returns false if the route is already in one.
+fn add_rollout_routes(
+    field: &Field<'_>,
+    rollout: &RawRollout,
+    forwards: &BTreeMap<&str, Vec<&str>>,
+    mut add: impl FnMut(&str) -> bool,
+) {
+    let field = field.key("routes");
+    if rollout.routes.is_empty() {
+        field.error_if_decoded("expected one at least: nothing else is sent to the new version");
+    }
+    for (index, route) in rollout.routes.iter().enumerate() {
+        let field = field.index(index);
+        let is_duplicate = rollout.routes.iter().take(index).any(|other| other == route);
+        let message = match forwards.get(route.as_str()) {
+            _ if is_duplicate => "is listed twice".to_owned(),
+            None => {
+                let message = format!("there is no route `{}`", excerpt(route));
+                field.unknown(message, route, forwards.keys().copied());
+                continue;
+            }
+            Some(services) if services.contains(&&*rollout.from) => {
+                if add(route) {
                     continue;
                 }
-                Some(services) if services.contains(&&*rollout.from) => {
-                    if add(route) {
-                        continue;
-                    }
-                    "takes part in another rollout".to_owned()
-                }
-                Some(_) => format!(
-                    "does not have `upstream: {{service: {}}}`, nor a leg with this service",
-                    rollout.from
-                ),
-            };
-            self.issues.push(self.document.issue(&key_path, message));
+                "takes part in another rollout".to_owned()
+            }
+            Some(_) => format!(
+                "does not have `upstream: {{service: {}}}`, nor a leg with this service",
+                rollout.from
+            ),
+        };
+        field.error(message);
+    }
+}
+
+fn rollout_deadline(field: &Field<'_>, raw: &RawRollout) -> Option<Duration> {
+    let deadline = field.duration_in(raw.deadline?, ROLLOUT_DEADLINE);
+    if deadline <= raw.interval.0 {
+        let message = format!(
+            "is not longer than `interval` ({}), so a step rolls back the first time it is held",
+            raw.interval
+        );
+        field.warn(message, "allow several intervals: a good version can be held once");
+    }
+    Some(deadline)
+}
+
+fn plan(field: &Field<'_>, raw: &RawRollout) -> Plan {
+    let steps = field.key("steps");
+    let mut weights = Vec::new();
+    if steps.check_len(raw.steps.len(), STEPS_MAX) {
+        for (index, percent) in raw.steps.iter().enumerate() {
+            let weight = Weight::from_percent(*percent);
+            let rises =
+                weight.is_some_and(|weight| weights.last().is_none_or(|last| *last < weight));
+            if !rises {
+                let message = format!(
+                    "expected 0 to 100 with two decimals at most, and more than the step before, \
+                     found {percent}"
+                );
+                steps.index(index).error(message);
+            }
+            weights.extend(weight);
+        }
+        if weights.last() != Some(&Weight::ALL) && weights.len() == raw.steps.len() {
+            steps.error_if_decoded("expected 100 as the last step");
         }
     }
-
-    fn rollout_deadline(&mut self, key_path: &KeyPath<'_>, raw: &RawRollout) -> Option<Duration> {
-        let deadline = self.duration_in(key_path, raw.deadline?, ROLLOUT_DEADLINE);
-        if deadline <= raw.interval.0 {
-            let message = format!(
-                "is not longer than `interval` ({}), so a step rolls back the first time it is held",
-                raw.interval
-            );
-            self.warn(
-                key_path,
-                message,
-                "allow several intervals: a good version can be held once",
-            );
-        }
-        Some(deadline)
-    }
-
-    fn plan(&mut self, key_path: &KeyPath<'_>, raw: &RawRollout) -> Plan {
-        let steps = key_path.key("steps");
-        let mut weights = Vec::new();
-        if self.check_len(&steps, raw.steps.len(), STEPS_MAX) {
-            for (index, percent) in raw.steps.iter().enumerate() {
-                let weight = Weight::from_percent(*percent);
-                let rises =
-                    weight.is_some_and(|weight| weights.last().is_none_or(|last| *last < weight));
-                if !rises {
-                    let message = format!(
-                        "expected 0 to 100 with two decimals at most, and more than the step before, \
-                         found {percent}"
-                    );
-                    self.issues.push(self.document.issue(&steps.index(index), message));
-                }
-                weights.extend(weight);
-            }
-            if weights.last() != Some(&Weight::ALL) && weights.len() == raw.steps.len() {
-                self.report_section(&steps, "expected 100 as the last step");
-            }
-        }
-        let requests = self.integer(&key_path.key("requests_min"), raw.requests_min, REQUESTS_MIN);
-        Plan {
-            steps: weights,
-            interval: self.duration_in(&key_path.key("interval"), raw.interval, INTERVAL),
-            requests_min: requests as u64,
-            is_dry_run: raw.dry_run,
-        }
+    let requests = field.key("requests_min").integer(raw.requests_min, REQUESTS_MIN);
+    Plan {
+        steps: weights,
+        interval: field.key("interval").duration_in(raw.interval, INTERVAL),
+        requests_min: requests as u64,
+        is_dry_run: raw.dry_run,
     }
 }
 

@@ -8,74 +8,70 @@ use std::time::Duration;
 use tollgate_auth::minted::{PREFIX_BYTES_MAX, is_prefix};
 use tollgate_auth::{ApiKeySettings, PEPPER_BYTES_MIN, PEPPERS_MAX, Peppers};
 
-use super::Validator;
+use super::Field;
 use crate::IssueSettings;
 use crate::authorization::InvalidKeyLimit;
-use crate::document::KeyPath;
 use crate::quantity::{HumanDuration, Rate};
 use crate::raw::{RawAuthorization, RawRevokedKey, STALENESS_MAX, WRONG_KEYS_WINDOW};
 use crate::report::excerpt;
 use crate::validate::secret::resolve_secret;
 
-impl Validator<'_> {
-    /// The settings for issuing keys, and those shared by all API key providers, with the name left
-    /// empty.
-    pub(super) fn api_keys(
-        &mut self,
-        raw: &RawAuthorization,
-        base_dir: &Path,
-    ) -> (IssueSettings, ApiKeySettings) {
-        let section = KeyPath::Root.key("authorization");
-        let max = self.duration(&section.key("max_staleness"), raw.max_staleness, STALENESS_MAX);
+/// The settings for issuing keys, and those shared by all API key providers, with the name left
+/// empty.
+pub(super) fn validate(
+    root: &Field<'_>,
+    raw: &RawAuthorization,
+    base_dir: &Path,
+) -> (IssueSettings, ApiKeySettings) {
+    let section = root.key("authorization");
+    let max = section.key("max_staleness").duration(raw.max_staleness, STALENESS_MAX);
+    let section = section.key("api_keys");
+    let raw = &raw.api_keys;
+    if !is_prefix(&raw.prefix) {
+        let message = format!(
+            "expected 1 to {PREFIX_BYTES_MAX} letters and digits, and `_` between them, found \"{}\"",
+            excerpt(&raw.prefix)
+        );
+        section.key("prefix").error(message);
+    }
+    let peppers = Arc::new(peppers(&section.key("peppers"), &raw.peppers, base_dir));
+    let settings = ApiKeySettings {
+        provider: "".into(),
+        peppers: Arc::clone(&peppers),
+        staleness_max: (max > Duration::ZERO).then_some(max),
+        is_revoked_unknown: raw.revoked == RawRevokedKey::Unauthenticated,
+    };
+    (IssueSettings { prefix: raw.prefix.as_str().into(), peppers }, settings)
+}
+
+/// How many invalid keys an address may present before it is throttled; `None` for no limit.
+pub(super) fn wrong_keys_max(root: &Field<'_>, raw: Rate) -> Option<InvalidKeyLimit> {
+    let (min, max) = WRONG_KEYS_WINDOW;
+    if !(min..=max).contains(&raw.per) {
+        let (min, max) = (HumanDuration(min), HumanDuration(max));
+        let message = format!("expected a number in {min} to {max}, found {raw}");
+        let section = root.key("authorization");
         let section = section.key("api_keys");
-        let raw = &raw.api_keys;
-        if !is_prefix(&raw.prefix) {
-            let message = format!(
-                "expected 1 to {PREFIX_BYTES_MAX} letters and digits, and `_` between them, found \"{}\"",
-                excerpt(&raw.prefix)
-            );
-            self.issues.push(self.document.issue(&section.key("prefix"), message));
-        }
-        let peppers = Arc::new(self.peppers(&section.key("peppers"), &raw.peppers, base_dir));
-        let settings = ApiKeySettings {
-            provider: "".into(),
-            peppers: Arc::clone(&peppers),
-            staleness_max: (max > Duration::ZERO).then_some(max),
-            is_revoked_unknown: raw.revoked == RawRevokedKey::Unauthenticated,
-        };
-        (IssueSettings { prefix: raw.prefix.as_str().into(), peppers }, settings)
+        section.key("wrong_keys_max").error(message);
     }
+    NonZeroU32::new(raw.hits).map(|keys| InvalidKeyLimit { keys, per: raw.per })
+}
 
-    /// How many invalid keys an address may present before it is throttled; `None` for no limit.
-    pub(super) fn wrong_keys_max(&mut self, raw: Rate) -> Option<InvalidKeyLimit> {
-        let (min, max) = WRONG_KEYS_WINDOW;
-        if !(min..=max).contains(&raw.per) {
-            let (min, max) = (HumanDuration(min), HumanDuration(max));
-            let message = format!("expected a number in {min} to {max}, found {raw}");
-            let section = KeyPath::Root.key("authorization");
-            let section = section.key("api_keys");
-            self.issues.push(self.document.issue(&section.key("wrong_keys_max"), message));
-        }
-        NonZeroU32::new(raw.hits).map(|keys| InvalidKeyLimit { keys, per: raw.per })
-    }
-
-    fn peppers(&mut self, key_path: &KeyPath<'_>, raw: &[String], base_dir: &Path) -> Peppers {
-        self.check_len(key_path, raw.len(), PEPPERS_MAX);
-        let mut peppers = Vec::new();
-        for (index, text) in raw.iter().enumerate().take(PEPPERS_MAX) {
-            let pepper = resolve_secret(text, base_dir).and_then(|bytes| match bytes.len() {
-                PEPPER_BYTES_MIN.. => Ok(bytes),
-                found => Err(format!("expected at least {PEPPER_BYTES_MIN} bytes, found {found}")),
-            });
-            match pepper {
-                Ok(pepper) => peppers.push(pepper),
-                Err(message) => {
-                    let issue = self.document.issue(&key_path.index(index), message);
-                    let help = "`openssl rand -hex 32 > pepper` makes one for `${file:pepper}`";
-                    self.issues.push(issue.with_help(help));
-                }
+fn peppers(field: &Field<'_>, raw: &[String], base_dir: &Path) -> Peppers {
+    field.check_len(raw.len(), PEPPERS_MAX);
+    let mut peppers = Vec::new();
+    for (index, text) in raw.iter().enumerate().take(PEPPERS_MAX) {
+        let pepper = resolve_secret(text, base_dir).and_then(|bytes| match bytes.len() {
+            PEPPER_BYTES_MIN.. => Ok(bytes),
+            found => Err(format!("expected at least {PEPPER_BYTES_MIN} bytes, found {found}")),
+        });
+        match pepper {
+            Ok(pepper) => peppers.push(pepper),
+            Err(message) => {
+                let help = "`openssl rand -hex 32 > pepper` makes one for `${file:pepper}`";
+                field.index(index).error_with_help(message, Some(help));
             }
         }
-        Peppers::new(&peppers)
     }
+    Peppers::new(&peppers)
 }

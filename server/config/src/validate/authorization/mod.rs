@@ -9,7 +9,6 @@ mod route_limits;
 mod routes;
 
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::sync::Arc;
 
 use tollgate_auth::jwt::{REVOCATIONS_MAX, Revocation};
@@ -17,11 +16,11 @@ use tollgate_core::limit::Rules;
 use tollgate_core::path::PathOptions;
 use tollgate_core::time::Wall;
 
+pub(super) use self::jwt::check_claim_path;
 use self::requirements::Requirements;
-use self::route_limits::all_named;
-use super::Validator;
+use self::route_limits::{all_named, pre_auth_limits};
+use super::{Field, Inputs, route_table};
 use crate::authorization::{Authorization, DecisionLog, OnRouteMismatch};
-use crate::document::KeyPath;
 use crate::raw::{self, RawDecisionLog, RawPathTolerance, RawRouteMismatch};
 
 /// Names with a special meaning in `require`.
@@ -38,98 +37,85 @@ fn tiers(raw: &raw::RawConfig) -> Arc<[Box<str>]> {
     all.into_iter().collect()
 }
 
-impl Validator<'_> {
-    pub(super) fn authorization(
-        &mut self,
-        raw: &raw::RawConfig,
-        limits: &Rules,
-        base_dir: &Path,
-    ) -> Authorization {
-        let (issuing, api_keys) = self.api_keys(&raw.authorization, base_dir);
-        let providers = self.providers(&raw.providers, &api_keys, base_dir);
-        let requirements = self.requirements(&raw.requirements, &providers);
-        let routes = self.routes(raw, limits, &requirements, &providers);
-        let is_tolerated = |form| raw.authorization.tolerate.contains(&form);
-        let tolerated = PathOptions {
-            encoded_slash: is_tolerated(RawPathTolerance::EncodedSlash),
-            semicolon: is_tolerated(RawPathTolerance::Semicolon),
-            double_encoding: is_tolerated(RawPathTolerance::DoubleEncoding),
-            empty_segments: is_tolerated(RawPathTolerance::EmptySegments),
-        };
-        let (table, rollouts) = self.route_table(raw, &routes, tolerated, base_dir);
-        Authorization {
-            table: Arc::new(table),
-            rollouts,
-            providers,
-            routes,
-            tolerated,
-            before: self.pre_auth_limits("limits", &raw.authorization.limits, limits),
-            failed: self.pre_auth_limits("failed_limits", &raw.authorization.failed_limits, limits),
-            named: all_named(&raw.tiers, limits),
-            on_route_mismatch: match raw.authorization.on_route_mismatch {
-                RawRouteMismatch::Judge => OnRouteMismatch::UseNewest,
-                RawRouteMismatch::Refuse => OnRouteMismatch::Refuse,
+pub(super) fn validate(
+    root: &Field<'_>,
+    raw: &raw::RawConfig,
+    limits: &Rules,
+    inputs: &mut Inputs,
+) -> Authorization {
+    let (issuing, api_keys) = api_keys::validate(root, &raw.authorization, &inputs.base_dir);
+    let providers = jwt::providers(root, &raw.providers, &api_keys, inputs);
+    let requirements = requirements::validate(root, &raw.requirements, &providers);
+    let routes = routes::validate(root, raw, limits, &requirements, &providers);
+    let is_tolerated = |form| raw.authorization.tolerate.contains(&form);
+    let tolerated = PathOptions {
+        encoded_slash: is_tolerated(RawPathTolerance::EncodedSlash),
+        semicolon: is_tolerated(RawPathTolerance::Semicolon),
+        double_encoding: is_tolerated(RawPathTolerance::DoubleEncoding),
+        empty_segments: is_tolerated(RawPathTolerance::EmptySegments),
+    };
+    let (table, rollouts) = route_table::validate(root, raw, &routes, tolerated, inputs);
+    Authorization {
+        table: Arc::new(table),
+        rollouts,
+        providers,
+        routes,
+        tolerated,
+        before: pre_auth_limits(root, "limits", &raw.authorization.limits, limits),
+        failed: pre_auth_limits(root, "failed_limits", &raw.authorization.failed_limits, limits),
+        named: all_named(&raw.tiers, limits),
+        on_route_mismatch: match raw.authorization.on_route_mismatch {
+            RawRouteMismatch::Judge => OnRouteMismatch::UseNewest,
+            RawRouteMismatch::Refuse => OnRouteMismatch::Refuse,
+        },
+        tiers: tiers(raw),
+        issuing,
+        wrong_keys_max: api_keys::wrong_keys_max(root, raw.authorization.api_keys.wrong_keys_max),
+        staleness_max: api_keys.staleness_max,
+        revoked: revoked(root, &raw.authorization.revoked),
+        log: match raw.authorization.log {
+            RawDecisionLog::None => DecisionLog::None,
+            RawDecisionLog::Denied => DecisionLog::Denied,
+            RawDecisionLog::All => DecisionLog::All,
+        },
+        files: std::mem::take(&mut inputs.key_files),
+    }
+}
+
+/// Whether this is a valid provider, requirement or route name; reports an error if not.
+pub(super) fn check_name(field: &Field<'_>, name: &str) -> bool {
+    let allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'_' | b'-');
+    let fits = (1..=NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(allowed);
+    if !fits {
+        let message =
+            format!("a name is 1 to {NAME_BYTES_MAX} of `a`-`z`, `0`-`9`, `.`, `_` and `-`");
+        field.error(message);
+    }
+    fits
+}
+
+fn revoked(root: &Field<'_>, raw: &[raw::RawRevocation]) -> Vec<Revocation> {
+    let section = root.key("authorization");
+    let section = section.key("revoked");
+    if !section.check_len(raw.len(), REVOCATIONS_MAX) {
+        return Vec::new();
+    }
+    let mut revoked = Vec::with_capacity(raw.len());
+    for (index, one) in raw.iter().enumerate() {
+        let issuer = one.issuer.as_str().into();
+        revoked.push(match (one.id.as_str(), one.user.as_str(), one.issued_before) {
+            (id, "", 0) if !id.is_empty() => Revocation::Token { issuer, id: id.into() },
+            ("", user, seconds) if !user.is_empty() && seconds > 0 => Revocation::User {
+                issuer,
+                user: user.into(),
+                issued_before: Wall::from_nanos(seconds.saturating_mul(1_000_000_000)),
             },
-            tiers: tiers(raw),
-            issuing,
-            wrong_keys_max: self.wrong_keys_max(raw.authorization.api_keys.wrong_keys_max),
-            staleness_max: api_keys.staleness_max,
-            revoked: self.revoked(&raw.authorization.revoked),
-            log: match raw.authorization.log {
-                RawDecisionLog::None => DecisionLog::None,
-                RawDecisionLog::Denied => DecisionLog::Denied,
-                RawDecisionLog::All => DecisionLog::All,
-            },
-            files: std::mem::take(&mut self.key_files),
-        }
+            _ => {
+                let message = "expected either `id`, or `user` and `issued_before`";
+                section.index(index).error_if_decoded(message);
+                continue;
+            }
+        });
     }
-
-    /// Whether this is a valid provider, requirement or route name; reports an error if not.
-    pub(super) fn check_name(&mut self, key_path: &KeyPath<'_>, name: &str) -> bool {
-        let allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'_' | b'-');
-        let fits = (1..=NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(allowed);
-        if !fits {
-            let message =
-                format!("a name is 1 to {NAME_BYTES_MAX} of `a`-`z`, `0`-`9`, `.`, `_` and `-`");
-            self.issues.push(self.document.issue(key_path, message));
-        }
-        fits
-    }
-
-    fn revoked(&mut self, raw: &[raw::RawRevocation]) -> Vec<Revocation> {
-        let section = KeyPath::Root.key("authorization");
-        let section = section.key("revoked");
-        if raw.len() > REVOCATIONS_MAX {
-            let message = format!("expected at most {REVOCATIONS_MAX}, found {}", raw.len());
-            self.issues.push(self.document.issue(&section, message));
-            return Vec::new();
-        }
-        let mut revoked = Vec::with_capacity(raw.len());
-        for (index, one) in raw.iter().enumerate() {
-            let issuer = one.issuer.as_str().into();
-            revoked.push(match (one.id.as_str(), one.user.as_str(), one.issued_before) {
-                (id, "", 0) if !id.is_empty() => Revocation::Token { issuer, id: id.into() },
-                ("", user, seconds) if !user.is_empty() && seconds > 0 => Revocation::User {
-                    issuer,
-                    user: user.into(),
-                    issued_before: Wall::from_nanos(seconds.saturating_mul(1_000_000_000)),
-                },
-                _ => {
-                    let message = "expected either `id`, or `user` and `issued_before`";
-                    self.report_section(&section.index(index), message);
-                    continue;
-                }
-            });
-        }
-        revoked
-    }
-
-    /// Whether a list is short enough; reports an error if not.
-    pub(super) fn check_len(&mut self, key_path: &KeyPath<'_>, count: usize, max: usize) -> bool {
-        if count > max {
-            let message = format!("expected at most {max}, found {count}");
-            self.issues.push(self.document.issue(key_path, message));
-        }
-        count <= max
-    }
+    revoked
 }

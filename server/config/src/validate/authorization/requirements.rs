@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use tollgate_auth::{Identity, Requirement};
 
-use super::{RESERVED_NAMES, Validator};
+use super::{Field, RESERVED_NAMES, check_name};
 use crate::authorization::Provider;
-use crate::document::KeyPath;
 use crate::raw::RawRequirement;
 use crate::report::excerpt;
 
@@ -27,95 +26,83 @@ const REQUIREMENTS_MAX: usize = 1_000;
 /// What can be required, by name: providers and requirements.
 pub(super) type Requirements = BTreeMap<String, Requirement>;
 
-impl Validator<'_> {
-    pub(super) fn requirements(
-        &mut self,
-        raw: &BTreeMap<String, RawRequirement>,
-        providers: &[Provider],
-    ) -> Requirements {
-        let section = KeyPath::Root.key("requirements");
-        let named = providers.iter().enumerate();
-        let mut by_name: Requirements = named
-            .map(|(index, one)| (one.name.to_string(), Requirement::Provider(index)))
-            .collect();
-        if !self.check_len(&section, raw.len(), REQUIREMENTS_MAX) {
-            return by_name;
-        }
-        for (name, one) in raw {
-            let key_path = section.key(name);
-            for (key, names) in [("any", &one.any), ("all", &one.all)] {
-                self.refuse_unknown(&key_path.key(key), names, raw, &by_name);
-            }
-            if RESERVED_NAMES.contains(&name.as_str()) || by_name.contains_key(name) {
-                let message = format!("`{name}` means something else where a route requires it");
-                self.issues.push(self.document.issue(&key_path, message));
-            }
-            self.check_name(&key_path, name);
-        }
-        for name in raw.keys() {
-            let mut resolver = Resolver { raw, by_name: &by_name, stack: Vec::new(), names: 0 };
-            match resolver.resolve(name) {
-                Ok(requirement) if requirement.providers().len() > PROVIDERS_MAX => {
-                    let message = format!("expands to more than {PROVIDERS_MAX} providers");
-                    self.issues.push(self.document.issue(&section.key(name), message));
-                }
-                Ok(requirement) => drop(by_name.insert(name.clone(), requirement)),
-                // Another requirement's error is reported there, unless it is about depth.
-                Err(ResolveError { requirement, kind })
-                    if requirement != *name && !matches!(kind, ErrorKind::TooDeep) => {}
-                Err(error) => self.report_unresolved(&section, &error),
-            }
-        }
-        by_name
+pub(super) fn validate(
+    root: &Field<'_>,
+    raw: &BTreeMap<String, RawRequirement>,
+    providers: &[Provider],
+) -> Requirements {
+    let section = root.key("requirements");
+    let named = providers.iter().enumerate();
+    let mut by_name: Requirements =
+        named.map(|(index, one)| (one.name.to_string(), Requirement::Provider(index))).collect();
+    if !section.check_len(raw.len(), REQUIREMENTS_MAX) {
+        return by_name;
     }
+    for (name, one) in raw {
+        let field = section.key(name);
+        for (key, names) in [("any", &one.any), ("all", &one.all)] {
+            refuse_unknown(&field.key(key), names, raw, &by_name);
+        }
+        if RESERVED_NAMES.contains(&name.as_str()) || by_name.contains_key(name) {
+            field.error(format!("`{name}` means something else where a route requires it"));
+        }
+        check_name(&field, name);
+    }
+    for name in raw.keys() {
+        let mut resolver = Resolver { raw, by_name: &by_name, stack: Vec::new(), names: 0 };
+        match resolver.resolve(name) {
+            Ok(requirement) if requirement.providers().len() > PROVIDERS_MAX => {
+                section.key(name).error(format!("expands to more than {PROVIDERS_MAX} providers"));
+            }
+            Ok(requirement) => drop(by_name.insert(name.clone(), requirement)),
+            // Another requirement's error is reported there, unless it is about depth.
+            Err(ResolveError { requirement, kind })
+                if requirement != *name && !matches!(kind, ErrorKind::TooDeep) => {}
+            Err(error) => report_unresolved(&section, &error),
+        }
+    }
+    by_name
+}
 
-    /// Whether a provider or requirement has this name, valid or not.
-    pub(super) fn is_declared(&self, name: &str) -> bool {
-        ["providers", "requirements"].iter().any(|section| self.document.has(section, name))
-    }
+/// Whether a provider or requirement has this name, valid or not.
+pub(super) fn is_declared(root: &Field<'_>, name: &str) -> bool {
+    ["providers", "requirements"].iter().any(|section| root.document().has(section, name))
+}
 
-    /// Reports names that are neither a provider nor a requirement. An invalid one is reported at
-    /// its definition.
-    fn refuse_unknown(
-        &mut self,
-        key_path: &KeyPath<'_>,
-        names: &[String],
-        raw: &BTreeMap<String, RawRequirement>,
-        by_name: &Requirements,
-    ) {
-        for (index, name) in names.iter().enumerate() {
-            if raw.contains_key(name) || by_name.contains_key(name) || self.is_declared(name) {
-                continue;
-            }
-            self.issues.push_with(|| {
-                let message = format!("`{}` is no provider and no requirement", excerpt(name));
-                let candidates = raw.keys().chain(by_name.keys()).map(String::as_str);
-                self.document
-                    .issue(&key_path.index(index), message)
-                    .with_suggestion(name, candidates)
-            });
+/// Reports names that are neither a provider nor a requirement. An invalid one is reported at
+/// its definition.
+fn refuse_unknown(
+    field: &Field<'_>,
+    names: &[String],
+    raw: &BTreeMap<String, RawRequirement>,
+    by_name: &Requirements,
+) {
+    for (index, name) in names.iter().enumerate() {
+        if raw.contains_key(name) || by_name.contains_key(name) || is_declared(field, name) {
+            continue;
         }
+        let message = format!("`{}` is no provider and no requirement", excerpt(name));
+        let known = raw.keys().chain(by_name.keys()).map(String::as_str);
+        field.index(index).unknown(message, name, known);
     }
+}
 
-    fn report_unresolved(&mut self, section: &KeyPath<'_>, error: &ResolveError) {
-        let key_path = section.key(&error.requirement);
-        let message = match &error.kind {
-            ErrorKind::Unknown => return,
-            ErrorKind::Cycle => "refers to itself".to_owned(),
-            ErrorKind::TooDeep => {
-                format!("has more than {DEPTH_MAX} requirements inside each other")
-            }
-            ErrorKind::TooManyNames => format!("expands to more than {NAMES_MAX} names"),
-            ErrorKind::Malformed => {
-                "expected either `any` or `all`, with at least one name".to_owned()
-            }
-            ErrorKind::UnusedTier => "`anonymous_tier` goes with `allow_missing`".to_owned(),
-        };
-        if matches!(error.kind, ErrorKind::Malformed | ErrorKind::UnusedTier) {
-            return self.report_section(&key_path, message);
+fn report_unresolved(section: &Field<'_>, error: &ResolveError) {
+    let field = section.key(&error.requirement);
+    let message = match &error.kind {
+        ErrorKind::Unknown => return,
+        ErrorKind::Cycle => "refers to itself".to_owned(),
+        ErrorKind::TooDeep => {
+            format!("has more than {DEPTH_MAX} requirements inside each other")
         }
-        self.issues.push(self.document.issue(&key_path, message));
+        ErrorKind::TooManyNames => format!("expands to more than {NAMES_MAX} names"),
+        ErrorKind::Malformed => "expected either `any` or `all`, with at least one name".to_owned(),
+        ErrorKind::UnusedTier => "`anonymous_tier` goes with `allow_missing`".to_owned(),
+    };
+    if matches!(error.kind, ErrorKind::Malformed | ErrorKind::UnusedTier) {
+        return field.error_if_decoded(message);
     }
+    field.error(message);
 }
 
 struct ResolveError {

@@ -7,8 +7,7 @@ use std::time::Duration;
 use tollgate_auth::{LimitAttribute, RouteLimit, Tier};
 use tollgate_core::limit::{Bound, Limit, NamedLimitRef, Quota, Rules};
 
-use super::Validator;
-use crate::document::KeyPath;
+use super::Field;
 use crate::named_limits;
 use crate::quantity::HumanDuration;
 use crate::quota::QuotaSpec;
@@ -62,177 +61,158 @@ fn tier_quota(own: &Quota, RawTierBucket { rate, burst }: RawTierBucket) -> Resu
     quota.ok_or(error)
 }
 
-impl Validator<'_> {
-    /// The limits of a route.
-    pub(super) fn route_limits(
-        &mut self,
-        key_path: &KeyPath<'_>,
-        route: &RawRoute,
-        tiers: &RawTiers,
-        limits: &Rules,
-    ) -> Box<[RouteLimit]> {
-        let section = key_path.key("limits");
-        if !self.document.is_reported(&section) {
-            self.refuse_unused_tiers(&key_path.key("tiers"), &route.tiers, &route.limits);
-        }
-        let mut all = self.resolve_limits(&section, &route.limits, limits, |_| true);
-        for one in &mut all {
-            let Some((limit, _)) = named_limits::find(limits, &one.name) else { continue };
-            // The route's tiers override the global ones.
-            let global = tiers.iter().filter(|(tier, _)| {
-                !route.tiers.get(*tier).is_some_and(|own| own.contains_key(&*one.name))
-            });
-            let here = key_path.key("tiers");
-            let top = KeyPath::Root.key("tiers");
-            let overrides = route.tiers.iter().map(|tier| (tier, &here));
-            let overrides = overrides.chain(global.map(|tier| (tier, &top)));
-            let mut own = Vec::new();
-            for ((tier, rates), key_path) in overrides {
-                let Some(rate) = rates.get(&*one.name) else { continue };
-                let key_path = key_path.key(tier);
-                own.extend(self.tier(&key_path.key(&one.name), tier, (*rate).into(), limit));
-            }
-            one.tiers = own.into();
-        }
-        all.into()
+/// The limits of a route.
+pub(super) fn validate(
+    field: &Field<'_>,
+    route: &RawRoute,
+    tiers: &RawTiers,
+    limits: &Rules,
+) -> Box<[RouteLimit]> {
+    let section = field.key("limits");
+    if !section.is_reported() {
+        refuse_unused_tiers(&field.key("tiers"), &route.tiers, &route.limits);
     }
-
-    /// Limits that are charged before authentication.
-    pub(super) fn pre_auth_limits(
-        &mut self,
-        key: &str,
-        names: &[String],
-        limits: &Rules,
-    ) -> Box<[RouteLimit]> {
-        let section = KeyPath::Root.key("authorization");
-        self.resolve_limits(&section.key(key), names, limits, LimitAttribute::is_pre_auth).into()
-    }
-
-    fn resolve_limits(
-        &mut self,
-        key_path: &KeyPath<'_>,
-        names: &[String],
-        limits: &Rules,
-        is_available: fn(LimitAttribute) -> bool,
-    ) -> Vec<RouteLimit> {
-        if !self.check_len(key_path, names.len(), LIMITS_MAX) {
-            return Vec::new();
+    let mut all = resolve_limits(&section, &route.limits, limits, |_| true);
+    for one in &mut all {
+        let Some((limit, _)) = named_limits::find(limits, &one.name) else { continue };
+        // The route's tiers override the global ones.
+        let global = tiers.iter().filter(|(tier, _)| {
+            !route.tiers.get(*tier).is_some_and(|own| own.contains_key(&*one.name))
+        });
+        let here = field.key("tiers");
+        let top = field.section("tiers");
+        let overrides = route.tiers.iter().map(|tier| (tier, &here));
+        let overrides = overrides.chain(global.map(|tier| (tier, &top)));
+        let mut own = Vec::new();
+        for ((tier, rates), field) in overrides {
+            let Some(rate) = rates.get(&*one.name) else { continue };
+            let field = field.key(tier);
+            own.extend(limit_tier(&field.key(&one.name), tier, (*rate).into(), limit));
         }
-        let mut all: Vec<RouteLimit> = Vec::new();
-        for (index, name) in names.iter().enumerate() {
-            let key_path = key_path.index(index);
-            let Some((limit, NamedLimitRef { name, by })) = named_limits::find(limits, name) else {
-                if !self.document.has("limits", name) {
-                    let issue = format!("there is no limit `{}`", excerpt(name));
-                    let issue = self.document.issue(&key_path, issue);
-                    let help = did_you_mean(name, named_limits::names(limits));
-                    let help = help.unwrap_or_else(|| "name one of the section `limits`".into());
-                    self.issues.push(issue.with_help(help));
-                }
-                continue;
-            };
-            if all.iter().any(|other| other.name == name) {
-                let message = "this limit is listed twice";
-                self.issues.push(self.document.issue(&key_path, message));
-                continue;
+        one.tiers = own.into();
+    }
+    all.into()
+}
+
+/// Limits that are charged before authentication.
+pub(super) fn pre_auth_limits(
+    root: &Field<'_>,
+    key: &str,
+    names: &[String],
+    limits: &Rules,
+) -> Box<[RouteLimit]> {
+    let section = root.key("authorization");
+    resolve_limits(&section.key(key), names, limits, LimitAttribute::is_pre_auth).into()
+}
+
+fn resolve_limits(
+    field: &Field<'_>,
+    names: &[String],
+    limits: &Rules,
+    is_available: fn(LimitAttribute) -> bool,
+) -> Vec<RouteLimit> {
+    if !field.check_len(names.len(), LIMITS_MAX) {
+        return Vec::new();
+    }
+    let mut all: Vec<RouteLimit> = Vec::new();
+    for (field, name) in field.items(names) {
+        let Some((limit, NamedLimitRef { name, by })) = named_limits::find(limits, name) else {
+            if !field.document().has("limits", name) {
+                let message = format!("there is no limit `{}`", excerpt(name));
+                let help = did_you_mean(name, named_limits::names(limits));
+                let help = help.unwrap_or_else(|| "name one of the section `limits`".into());
+                field.error_with_help(message, Some(&help));
             }
-            let fact = |key: &Arc<str>| {
-                let fact = LimitAttribute::from_key(key).filter(|fact| is_available(*fact));
-                fact.map(|fact| (Arc::clone(key), fact)).ok_or_else(|| Arc::clone(key))
-            };
-            match by.iter().map(fact).collect::<Result<_, _>>() {
-                Ok(by) => {
-                    let (quota, is_shadow) = (quota(limit), limit.shadow);
-                    all.push(RouteLimit { name, by, tiers: Box::default(), quota, is_shadow });
-                }
-                Err(key) => {
-                    let available =
-                        LimitAttribute::ALL.iter().filter(|(_, fact)| is_available(*fact));
-                    let available: Vec<_> = available.map(|(key, _)| *key).collect();
-                    let message = format!(
-                        "counts by `{key}`, which is not known of a request here; there are {}",
-                        available.join(", ")
-                    );
-                    self.issues.push(self.document.issue(&key_path, message));
-                }
+            continue;
+        };
+        if all.iter().any(|other| other.name == name) {
+            field.error("this limit is listed twice");
+            continue;
+        }
+        let fact = |key: &Arc<str>| {
+            let fact = LimitAttribute::from_key(key).filter(|fact| is_available(*fact));
+            fact.map(|fact| (Arc::clone(key), fact)).ok_or_else(|| Arc::clone(key))
+        };
+        match by.iter().map(fact).collect::<Result<_, _>>() {
+            Ok(by) => {
+                let (quota, is_shadow) = (quota(limit), limit.shadow);
+                all.push(RouteLimit { name, by, tiers: Box::default(), quota, is_shadow });
+            }
+            Err(key) => {
+                let available = LimitAttribute::ALL.iter().filter(|(_, fact)| is_available(*fact));
+                let available: Vec<_> = available.map(|(key, _)| *key).collect();
+                let message = format!(
+                    "counts by `{key}`, which is not known of a request here; there are {}",
+                    available.join(", ")
+                );
+                field.error(message);
             }
         }
-        all
     }
+    all
+}
 
-    fn tier(
-        &mut self,
-        key_path: &KeyPath<'_>,
-        name: &str,
-        raw: RawTierBucket,
-        limit: &Limit,
-    ) -> Option<Tier> {
-        let own = quota(limit)?;
-        let quota =
-            tier_quota(&own, raw).map_err(|error| self.report_once(key_path, error)).ok()?;
-        let (rate, burst) = (raw.rate, own.burst());
-        if raw.burst.is_none() && burst != own.limit && ![0, own.limit].contains(&rate.hits) {
+fn limit_tier(field: &Field<'_>, name: &str, raw: RawTierBucket, limit: &Limit) -> Option<Tier> {
+    let own = quota(limit)?;
+    let quota = tier_quota(&own, raw).map_err(|error| field.error_once(error)).ok()?;
+    let (rate, burst) = (raw.rate, own.burst());
+    if raw.burst.is_none() && burst != own.limit && ![0, own.limit].contains(&rate.hits) {
+        let message =
+            format!("the tier changes the rate to {rate}, but keeps the limit's burst of {burst}");
+        let help =
+            format!("write `{{rate: {rate}, burst: N}}`; `burst: {burst}` keeps it as it is");
+        field.warn(message, help);
+    }
+    Some(Tier { name: name.into(), quota })
+}
+
+/// Warns of global tiers that no route applies, and of limits that a request pays twice.
+pub(super) fn warn_of_limit_uses(root: &Field<'_>, raw: &RawConfig) {
+    let charged: BTreeSet<_> = raw.routes.iter().flat_map(|route| &route.limits).collect();
+    let (tiers, routes) = (root.key("tiers"), root.key("routes"));
+    for (tier, rates) in &raw.tiers {
+        for limit in rates.keys().filter(|limit| !charged.contains(limit)) {
+            let message =
+                format!("has no effect, because no route charges the limit `{}`", excerpt(limit));
+            let help = "add the limit to a route's `limits`; tiers apply nowhere else";
+            tiers.key(tier).key(limit).warn(message, help);
+        }
+    }
+    for (index, route) in raw.routes.iter().enumerate() {
+        let limits = route.limits.iter().enumerate();
+        for (at, limit) in limits.filter(|(_, limit)| raw.authorization.limits.contains(limit)) {
             let message = format!(
-                "the tier changes the rate to {rate}, but keeps the limit's burst of {burst}"
+                "each request spends two hits of `{}`, because `authorization.limits` lists it too",
+                excerpt(limit)
             );
-            let help =
-                format!("write `{{rate: {rate}, burst: N}}`; `burst: {burst}` keeps it as it is");
-            self.warn(key_path, message, help);
-        }
-        Some(Tier { name: name.into(), quota })
-    }
-
-    /// Warns of global tiers that no route applies, and of limits that a request pays twice.
-    pub(super) fn warn_of_limit_uses(&mut self, raw: &RawConfig) {
-        let charged: BTreeSet<_> = raw.routes.iter().flat_map(|route| &route.limits).collect();
-        let (tiers, routes) = (KeyPath::Root.key("tiers"), KeyPath::Root.key("routes"));
-        for (tier, rates) in &raw.tiers {
-            for limit in rates.keys().filter(|limit| !charged.contains(limit)) {
-                let message = format!(
-                    "has no effect, because no route charges the limit `{}`",
-                    excerpt(limit)
-                );
-                let help = "add the limit to a route's `limits`; tiers apply nowhere else";
-                self.warn(&tiers.key(tier).key(limit), message, help);
-            }
-        }
-        for (index, route) in raw.routes.iter().enumerate() {
-            let limits = route.limits.iter().enumerate();
-            for (at, limit) in limits.filter(|(_, limit)| raw.authorization.limits.contains(limit))
-            {
-                let message = format!(
-                    "each request spends two hits of `{}`, because `authorization.limits` lists it too",
-                    excerpt(limit)
-                );
-                let help = "remove it from one of the two lists";
-                self.warn(&routes.index(index).key("limits").index(at), message, help);
-            }
+            let help = "remove it from one of the two lists";
+            routes.index(index).key("limits").index(at).warn(message, help);
         }
     }
+}
 
-    /// Global tiers may apply to only some routes, but must name limits that exist.
-    pub(super) fn refuse_unknown_limits(&mut self, tiers: &RawTiers, limits: &Rules) {
-        for (tier, rates) in tiers {
-            let unknown = rates.keys().filter(|limit| named_limits::find(limits, limit).is_none());
-            for limit in unknown {
-                if self.document.has("limits", limit) {
-                    continue;
-                }
-                let message = format!("there is no limit `{}`", excerpt(limit));
-                let key_path = KeyPath::Root.key("tiers");
-                let key_path = key_path.key(tier);
-                self.issues.push(self.document.issue(&key_path.key(limit), message));
+/// Global tiers may apply to only some routes, but must name limits that exist.
+pub(super) fn refuse_unknown_limits(root: &Field<'_>, tiers: &RawTiers, limits: &Rules) {
+    for (tier, rates) in tiers {
+        let unknown = rates.keys().filter(|limit| named_limits::find(limits, limit).is_none());
+        for limit in unknown {
+            if root.document().has("limits", limit) {
+                continue;
             }
+            let message = format!("there is no limit `{}`", excerpt(limit));
+            let field = root.key("tiers");
+            let field = field.key(tier);
+            field.key(limit).error(message);
         }
     }
+}
 
-    fn refuse_unused_tiers(&mut self, key_path: &KeyPath<'_>, tiers: &RawTiers, limits: &[String]) {
-        for (tier, rates) in tiers {
-            for limit in rates.keys().filter(|limit| !limits.contains(limit)) {
-                let message = format!("`{}` is none of the route's `limits`", excerpt(limit));
-                let key_path = key_path.key(tier);
-                self.issues.push(self.document.issue(&key_path.key(limit), message));
-            }
+fn refuse_unused_tiers(field: &Field<'_>, tiers: &RawTiers, limits: &[String]) {
+    for (tier, rates) in tiers {
+        for limit in rates.keys().filter(|limit| !limits.contains(limit)) {
+            let message = format!("`{}` is none of the route's `limits`", excerpt(limit));
+            let field = field.key(tier);
+            field.key(limit).error(message);
         }
     }
 }

@@ -11,9 +11,9 @@ use tollgate_core::route::PathPattern;
 use tollgate_edge::HeaderTemplate;
 use tollgate_listen::secret_permissions;
 
-use super::Validator;
+use super::Field;
 use super::secret::parse_reference;
-use crate::document::{self, KeyPath};
+use crate::document;
 use crate::placeholder::reference_len;
 use crate::raw::{RawConfig, RawJwt};
 use crate::report::excerpt;
@@ -31,13 +31,18 @@ const UNRESOLVED_MAX: usize = 1_000;
 /// Replaces an issuer or URL in a process that verifies no tokens. RFC 2606 reserves the name.
 const STAND_IN_URL: &str = "https://unresolved.invalid/";
 
-/// The references of one file.
+const INVALID_HEADER: &str = "is not a valid header value";
+
+/// The variables and files that one configuration reads.
 #[derive(Default)]
-pub(super) struct References {
-    base_dir: PathBuf,
-    /// Each is read once, so that all its uses agree.
+pub(super) struct Inputs {
+    pub(super) base_dir: PathBuf,
+    /// The files of keys and certificates, which a reload reads again.
+    pub(super) key_files: Vec<PathBuf>,
+    /// Each reference is read once, so that all its uses agree.
     values: BTreeMap<String, Result<String, String>>,
     inserted_bytes: usize,
+    /// The files that `${file:…}` names.
     pub(super) files: BTreeSet<PathBuf>,
     pub(super) unresolved: Vec<UnresolvedReference>,
 }
@@ -52,7 +57,7 @@ enum Target {
     HeaderTemplate,
 }
 
-impl References {
+impl Inputs {
     /// Relative paths start at `base_dir`.
     pub(super) fn new(base_dir: &Path) -> Self {
         Self { base_dir: base_dir.to_owned(), ..Self::default() }
@@ -120,33 +125,31 @@ impl References {
             self.files.insert(self.base_dir.join(path));
         }
     }
-}
 
-impl Validator<'_> {
     /// Expands the settings of authentication in place.
-    pub(super) fn expand_authentication(&mut self, raw: &mut RawConfig) {
-        let section = KeyPath::Root.key("providers");
+    pub(super) fn expand_authentication(&mut self, root: &Field<'_>, raw: &mut RawConfig) {
+        let section = root.key("providers");
         for (name, provider) in &mut raw.providers {
             if let Some(jwt) = &mut provider.jwt {
                 self.expand_jwt(&section.key(name).key("jwt"), jwt);
             }
         }
-        let section = KeyPath::Root.key("authorization");
+        let section = root.key("authorization");
         for (index, revocation) in raw.authorization.revoked.iter_mut().enumerate() {
             let issuer = &mut revocation.issuer;
             self.expand_or_warn(&section.key("revoked").index(index).key("issuer"), issuer);
         }
         for pepper in &raw.authorization.api_keys.peppers {
-            self.references.watch_secret(pepper);
+            self.watch_secret(pepper);
         }
     }
 
-    fn expand_jwt(&mut self, key_path: &KeyPath<'_>, jwt: &mut RawJwt) {
-        self.expand_or_stand_in(&key_path.key("issuer"), &mut jwt.issuer);
+    fn expand_jwt(&mut self, field: &Field<'_>, jwt: &mut RawJwt) {
+        self.expand_or_stand_in(&field.key("issuer"), &mut jwt.issuer);
         for (index, audience) in jwt.audiences.iter_mut().enumerate() {
-            self.expand_or_warn(&key_path.key("audiences").index(index), audience);
+            self.expand_or_warn(&field.key("audiences").index(index), audience);
         }
-        let keys = key_path.key("keys");
+        let keys = field.key("keys");
         // With a reference only in its path, the URL is valid as it stands.
         let before = jwt.keys.url.split("${").next().unwrap_or_default();
         if before.split_once("://").is_some_and(|(_, rest)| rest.contains('/')) {
@@ -154,91 +157,77 @@ impl Validator<'_> {
         } else {
             self.expand_or_stand_in(&keys.key("url"), &mut jwt.keys.url);
         }
-        self.references.watch_secret(&jwt.keys.secret);
+        self.watch_secret(&jwt.keys.secret);
     }
 
     /// For settings in which a reference is also valid as literal text: files that rely on that
     /// must keep loading.
-    fn expand_or_warn(&mut self, key_path: &KeyPath<'_>, text: &mut String) {
-        match self.references.expand(text, Target::Setting) {
+    fn expand_or_warn(&mut self, field: &Field<'_>, text: &mut String) {
+        match self.expand(text, Target::Setting) {
             Ok(expanded) => *text = expanded,
             Err(reason) => {
                 let message = format!("{reason}, so `{}` is used as literal text", excerpt(text));
-                self.warn(key_path, message, "provide the value, or write it into this file");
+                field.warn(message, "provide the value, or write it into this file");
             }
         }
     }
 
-    fn expand_or_stand_in(&mut self, key_path: &KeyPath<'_>, text: &mut String) {
-        let expanded = self.expand_setting(key_path, text, Component::Authorizer);
+    fn expand_or_stand_in(&mut self, field: &Field<'_>, text: &mut String) {
+        let expanded = self.expand_setting(field, text, Component::Authorizer);
         *text = expanded.unwrap_or_else(|| STAND_IN_URL.to_owned());
     }
 
     /// The text with its references expanded; `None` if one has no value.
     pub(super) fn expand_setting(
         &mut self,
-        key_path: &KeyPath<'_>,
+        field: &Field<'_>,
         text: &str,
         needed_by: Component,
     ) -> Option<String> {
-        self.expand(key_path, text, Target::Setting, needed_by)
+        self.expand_for(field, text, Target::Setting, needed_by)
     }
 
     /// The value of a header edit; `None` if it is invalid or a reference has no value.
     pub(super) fn header_template(
         &mut self,
-        key_path: &KeyPath<'_>,
+        field: &Field<'_>,
         text: &str,
         path: &PathPattern,
     ) -> Option<HeaderTemplate> {
         // Errors quote the template, so look for them before secrets are in it.
         let outline = without_references(text);
-        let template = HeaderTemplate::parse(&outline, path).map_err(|error| {
-            self.issues.push(self.document.issue(key_path, error.to_string()));
-        });
-        let template = template.ok()?;
+        let template = field.check(HeaderTemplate::parse(&outline, path))?;
         if outline == text {
             return Some(template);
         }
-        let expanded = self.expand(key_path, text, Target::HeaderTemplate, Component::Edge)?;
+        let expanded = self.expand_for(field, text, Target::HeaderTemplate, Component::Edge)?;
         let template = HeaderTemplate::parse(&expanded, path).ok();
-        self.valid_header(key_path, template).map(HeaderTemplate::into_sensitive)
+        field.check(template.ok_or(INVALID_HEADER)).map(HeaderTemplate::into_sensitive)
     }
 
     /// The value of a header without variables; `None` as for [`Self::header_template`].
-    pub(super) fn header_value(
-        &mut self,
-        key_path: &KeyPath<'_>,
-        text: &str,
-    ) -> Option<HeaderValue> {
-        let expanded = self.expand(key_path, text, Target::Header, Component::Edge)?;
-        let mut value = self.valid_header(key_path, HeaderValue::from_str(&expanded).ok())?;
+    pub(super) fn header_value(&mut self, field: &Field<'_>, text: &str) -> Option<HeaderValue> {
+        let expanded = self.expand_for(field, text, Target::Header, Component::Edge)?;
+        let mut value = field.check(HeaderValue::from_str(&expanded).or(Err(INVALID_HEADER)))?;
         value.set_sensitive(expanded != text);
         Some(value)
     }
 
-    fn valid_header<T>(&mut self, key_path: &KeyPath<'_>, parsed: Option<T>) -> Option<T> {
-        if parsed.is_none() {
-            self.issues.push(self.document.issue(key_path, "is not a valid header value"));
-        }
-        parsed
-    }
-
-    fn expand(
+    fn expand_for(
         &mut self,
-        key_path: &KeyPath<'_>,
+        field: &Field<'_>,
         text: &str,
         target: Target,
         needed_by: Component,
     ) -> Option<String> {
-        let reason = match self.references.expand(text, target) {
+        let reason = match self.expand(text, target) {
             Ok(expanded) => return Some(expanded),
             Err(reason) => reason,
         };
-        let unresolved = &mut self.references.unresolved;
+        let unresolved = &mut self.unresolved;
         if unresolved.iter().filter(|one| one.needed_by == needed_by).count() < UNRESOLVED_MAX {
             let help = format!("{} needs this value to start", needed_by.processes());
-            let issue = self.document.issue(key_path, reason).with_help(help);
+            let issue = field.issue(reason).with_help(help);
             unresolved.push(UnresolvedReference { needed_by, issue });
         }
         None
@@ -267,5 +256,5 @@ fn replace_references(
 }
 
 #[cfg(test)]
-#[path = "references_tests.rs"]
+#[path = "inputs_tests.rs"]
 mod tests;

@@ -1,0 +1,213 @@
+//! Collects the errors and warnings of one file, each at the position of its field.
+//!
+//! Sections report through a [`Field`], so they pass one argument for the place and the collector.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::fmt::Display;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use crate::decode::PartialDocument;
+use crate::document::KeyPath;
+use crate::quantity::{ByteSize, HumanDuration};
+use crate::raw::Range;
+use crate::report::{Issue, Issues, Report, excerpt};
+
+/// The errors and warnings found so far.
+pub(super) struct Diagnostics<'a> {
+    document: PartialDocument<'a>,
+    /// The number of leading errors that come from decoding.
+    decode_errors: usize,
+    errors: RefCell<Issues>,
+    warnings: RefCell<Issues>,
+    /// The paths that [`Field::error_once`] has reported.
+    reported_once: RefCell<BTreeSet<String>>,
+}
+
+impl<'a> Diagnostics<'a> {
+    /// Starts with the findings of decoding.
+    pub(super) fn new(document: PartialDocument<'a>, errors: Issues, warnings: Issues) -> Self {
+        let decode_errors = errors.as_slice().len();
+        let (errors, warnings) = (errors.into(), warnings.into());
+        Self { document, decode_errors, errors, warnings, reported_once: RefCell::default() }
+    }
+
+    pub(super) fn root(&self) -> Field<'_> {
+        Field { path: KeyPath::Root, diagnostics: self }
+    }
+
+    /// The warnings of a valid file, or else the errors that do not follow from a decoding error.
+    pub(super) fn finish(self) -> Result<Vec<Issue>, Report> {
+        let mut errors = self.errors.into_inner();
+        errors.retain_after(self.decode_errors, |issue| !self.document.is_skipped(&issue.path));
+        errors.into_result(self.warnings.into_inner().into_warnings())
+    }
+}
+
+/// A place in the file. Its range checks report a value and still return it, so that validation
+/// continues.
+#[derive(Clone, Copy)]
+pub(super) struct Field<'a> {
+    path: KeyPath<'a>,
+    diagnostics: &'a Diagnostics<'a>,
+}
+
+impl<'a> Field<'a> {
+    pub(super) fn key<'b>(&'b self, name: &'b str) -> Field<'b> {
+        Field { path: self.path.key(name), diagnostics: self.diagnostics }
+    }
+
+    pub(super) fn index(&self, index: usize) -> Field<'_> {
+        Field { path: self.path.index(index), diagnostics: self.diagnostics }
+    }
+
+    /// A top-level section of the same file.
+    pub(super) fn section(&self, name: &'a str) -> Self {
+        Self { path: KeyPath::Key(&KeyPath::Root, name), ..*self }
+    }
+
+    /// Pairs each element of this list with its field.
+    pub(super) fn items<'b, T>(&self, list: &'b [T]) -> impl Iterator<Item = (Field<'_>, &'b T)> {
+        list.iter().enumerate().map(|(index, item)| (self.index(index), item))
+    }
+
+    pub(super) fn document(&self) -> &PartialDocument<'a> {
+        &self.diagnostics.document
+    }
+
+    /// The path as errors print it.
+    pub(super) fn path(&self) -> String {
+        self.document().path(&self.path)
+    }
+
+    /// Whether decoding failed at, below or above this field.
+    pub(super) fn is_reported(&self) -> bool {
+        self.document().is_reported(&self.path)
+    }
+
+    /// Whether this field or one of its keys has an error.
+    pub(super) fn has_errors(&self) -> bool {
+        let (path, errors) = (self.path(), self.diagnostics.errors.borrow());
+        let mut below = errors.as_slice().iter().filter_map(|issue| issue.path.strip_prefix(&path));
+        below.any(|rest| rest.is_empty() || rest.starts_with('.'))
+    }
+
+    /// The number of errors stored for the whole file.
+    pub(super) fn error_count(&self) -> usize {
+        self.diagnostics.errors.borrow().as_slice().len()
+    }
+
+    /// Locates a message without reporting it.
+    pub(super) fn issue(&self, message: impl Display) -> Issue {
+        self.document().issue(&self.path, message.to_string())
+    }
+
+    pub(super) fn error(&self, message: impl Display) {
+        self.error_with_help(message, None);
+    }
+
+    pub(super) fn error_with_help(&self, message: impl Display, help: Option<&str>) {
+        let issue = || Issue { help: help.map(str::to_owned), ..self.issue(message) };
+        self.diagnostics.errors.borrow_mut().push_with(issue);
+    }
+
+    /// Reports an unknown `name`, and suggests the nearest of the `known` ones.
+    pub(super) fn unknown<'b>(
+        &self,
+        message: impl Display,
+        name: &str,
+        known: impl IntoIterator<Item = &'b str>,
+    ) {
+        let issue = || self.issue(message).with_suggestion(name, known);
+        self.diagnostics.errors.borrow_mut().push_with(issue);
+    }
+
+    /// Reports an error, unless it may follow from a part that failed to decode.
+    pub(super) fn error_if_decoded(&self, message: impl Display) {
+        if !self.is_reported() {
+            self.error(message);
+        }
+    }
+
+    /// Reports an error in a setting that several routes may share, only once.
+    pub(super) fn error_once(&self, message: impl Display) {
+        if self.diagnostics.reported_once.borrow_mut().insert(self.path()) {
+            self.error(message);
+        }
+    }
+
+    /// Warns of a valid setting that is unsafe or has no effect, once for each position.
+    pub(super) fn warn(&self, message: impl Display, help: impl Into<String>) {
+        self.diagnostics.warnings.borrow_mut().push_once(self.issue(message).with_help(help));
+    }
+
+    /// Reports text of the wrong form.
+    pub(super) fn expected(&self, form: &str, found: &str) {
+        self.error(format!("expected {form}, found \"{}\"", excerpt(found)));
+    }
+
+    /// Reports the result's error, if any.
+    pub(super) fn check<T>(&self, result: Result<T, impl Display>) -> Option<T> {
+        result.map_err(|error| self.error(error)).ok()
+    }
+
+    /// Parses the elements of this list, and reports each that lacks the expected `form`.
+    pub(super) fn parse_items<T>(
+        &self,
+        list: &[String],
+        form: &str,
+        parse: impl Fn(&str) -> Option<T>,
+    ) -> Vec<T> {
+        let parsed = self
+            .items(list)
+            .map(|(item, text)| parse(text).ok_or_else(|| item.expected(form, text)));
+        parsed.flatten().collect()
+    }
+
+    /// Whether a list is short enough; reports an error if not.
+    pub(super) fn check_len(&self, count: usize, max: usize) -> bool {
+        if count > max {
+            self.error(format!("expected at most {max}, found {count}"));
+        }
+        count <= max
+    }
+
+    pub(super) fn integer(&self, number: u64, Range { min, max }: Range) -> usize {
+        usize::try_from(self.in_range(number, min..=max, |number| number)).unwrap_or(usize::MAX)
+    }
+
+    pub(super) fn size(&self, size: ByteSize, Range { min, max }: Range) -> usize {
+        usize::try_from(self.in_range(size.0, min..=max, ByteSize)).unwrap_or(usize::MAX)
+    }
+
+    pub(super) fn percent(&self, percent: f64) -> f64 {
+        self.in_range(percent, 0.0..=100.0, |percent| percent)
+    }
+
+    pub(super) fn duration(&self, length: HumanDuration, max: Duration) -> Duration {
+        self.duration_in(length, Duration::ZERO..=max)
+    }
+
+    pub(super) fn duration_in(
+        &self,
+        length: HumanDuration,
+        range: RangeInclusive<Duration>,
+    ) -> Duration {
+        self.in_range(length.0, range, HumanDuration)
+    }
+
+    pub(super) fn in_range<T: Copy + PartialOrd, D: Display>(
+        &self,
+        value: T,
+        range: RangeInclusive<T>,
+        display: impl Fn(T) -> D,
+    ) -> T {
+        if !range.contains(&value) {
+            let (min, max) = range.into_inner();
+            let [min, max, value] = [min, max, value].map(display);
+            self.error(format!("expected {min} to {max}, found {value}"));
+        }
+        value
+    }
+}
