@@ -19,14 +19,12 @@ mod foreign_formats;
 mod listeners;
 mod named_limits;
 mod placeholder;
-mod preflight;
 mod quantity;
 mod quota;
 pub mod ratelimit;
 mod raw;
 mod report;
 mod rollout;
-mod route_hash;
 mod schema;
 mod service;
 mod suggest;
@@ -45,12 +43,11 @@ use tollgate_core::limit::{NAMED_DOMAIN, Options, Rules};
 pub use self::agent::Agent;
 pub use self::authorization::Authorization;
 pub use self::bearer_token::BearerToken;
-pub use self::check::{FileKind, Summary, check};
+pub use self::check::{FileKind, HostProblem, InspectHost, Summary, check};
 pub use self::cluster::Cluster;
 pub use self::document::{Document, KeyPath};
 pub use self::exposure::{Remedy, SERVES_NOBODY, nodes_without_tls};
 pub use self::listeners::{EdgeConnectionConfig, EdgeListenerConfig, Listeners, LogTarget};
-pub use self::preflight::{HostProblem, InspectHost};
 pub use self::quantity::{HumanDuration, Rate};
 pub use self::raw::LEEWAY_MAX;
 pub use self::report::{ISSUES_MAX, Issue, Issues, Report, excerpt, truncate};
@@ -255,25 +252,3 @@ pub fn read_document(path: &Path) -> Result<Document, Report> {
     let text = document::read(path)?;
     document::parse(&path.display().to_string(), &text)
 }
-
-#[cfg(test)]
-mod anonymous_tests;
-#[cfg(test)]
-mod authorization_tests;
-#[cfg(test)]
-mod cascading_errors_tests;
-#[cfg(test)]
-mod cluster_tests;
-#[cfg(test)]
-mod compose_tests;
-#[cfg(test)]
-mod hostile_tests;
-#[cfg(test)]
-mod lease_tests;
-#[cfg(test)]
-mod listeners_tests;
-#[cfg(test)]
-#[path = "config_tests.rs"]
-mod tests;
-#[cfg(test)]
-mod traffic_tests;

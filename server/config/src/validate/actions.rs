@@ -13,6 +13,7 @@ use tollgate_edge::{
     ResponseTimeout, Rewrite, Route, Service,
 };
 
+use super::route_hash::route_hash;
 use super::route_warnings::warn_about_route;
 use super::traffic::{Rollouts, breakers, route_breaker, route_fallback, versions};
 use super::transform::{check_transform_upstream, error_format, upstream_method, with_transforms};
@@ -24,7 +25,6 @@ use crate::raw::{
     RawReply, RawRoute, RawRouteUnavailable, STATUSES, TIMEOUT_MAX,
 };
 use crate::report::excerpt;
-use crate::route_hash::route_hash;
 
 /// The parts of the file that a route's action may refer to.
 #[derive(Clone, Copy)]

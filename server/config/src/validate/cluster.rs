@@ -244,3 +244,7 @@ fn is_host_port(text: &str) -> bool {
 pub(super) fn level_max(raw: &raw::RawCluster) -> Option<u32> {
     u32::try_from(raw.feature_level_max).ok().filter(|level| *level > 0)
 }
+
+#[cfg(test)]
+#[path = "cluster_tests.rs"]
+mod tests;

@@ -150,3 +150,7 @@ fn cap_connect_timeout(service: &Service, timeout: Duration) -> Arc<Service> {
     service.connect_timeout = service.connect_timeout.min(timeout);
     Arc::new(service)
 }
+
+#[cfg(test)]
+#[path = "compose_tests.rs"]
+mod tests;

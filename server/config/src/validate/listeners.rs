@@ -297,3 +297,7 @@ pub(super) fn key_of(tls: &Tls, error: &PemError) -> &'static str {
         _ => "cert",
     }
 }
+
+#[cfg(test)]
+#[path = "listeners_tests.rs"]
+mod tests;

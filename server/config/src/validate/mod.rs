@@ -18,6 +18,7 @@ mod ineffective;
 mod inputs;
 mod limits;
 mod listeners;
+mod route_hash;
 mod route_table;
 mod route_warnings;
 mod secret;
@@ -237,3 +238,14 @@ fn header_names(section: &Field<'_>, raw: &raw::RawHeaderNames) -> HeaderNames {
 pub(crate) fn is_header_name(text: &str) -> bool {
     text.len() <= HEADER_NAME_BYTES_MAX && http::HeaderName::try_from(text).is_ok()
 }
+
+#[cfg(test)]
+mod anonymous_tests;
+#[cfg(test)]
+mod cascading_errors_tests;
+#[cfg(test)]
+mod hostile_tests;
+#[cfg(test)]
+mod lease_tests;
+#[cfg(test)]
+mod tests;

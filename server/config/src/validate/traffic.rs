@@ -319,3 +319,7 @@ fn unsplit_services(route: &RawRoute) -> Vec<&str> {
     let legs = route.compose.iter().flat_map(|compose| &compose.legs);
     forward.map(|forward| &*forward.service).chain(legs.map(|leg| &*leg.service)).collect()
 }
+
+#[cfg(test)]
+#[path = "traffic_tests.rs"]
+mod tests;

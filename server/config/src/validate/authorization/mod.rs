@@ -119,3 +119,6 @@ fn revoked(root: &Field<'_>, raw: &[raw::RawRevocation]) -> Vec<Revocation> {
     }
     revoked
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,6 +1,6 @@
 //! Tests of parsing and validating the authorization settings.
 
-use super::*;
+use crate::*;
 
 const KEYS: &str = "keys: {secret: '${file:secret}'}, algorithms: [HS256]";
 

@@ -1,6 +1,6 @@
 //! Tests of the reservation bounds for anonymous callers.
 
-use super::*;
+use crate::*;
 
 fn read(text: &str) -> Result<OriginBounds, String> {
     let config = Config::parse("t.yaml", text, Path::new(""));

@@ -2,7 +2,7 @@
 
 use tollgate_admin_api::role::PermissionSet;
 
-use super::*;
+use crate::*;
 
 fn read(text: &str) -> Result<Config, String> {
     Config::parse("t.yaml", text, Path::new("")).map_err(|report| report.to_string())

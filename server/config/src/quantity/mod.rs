@@ -256,8 +256,6 @@ impl<'de> Deserialize<'de> for ByteSize {
 }
 
 #[cfg(any(test, feature = "schema"))]
-#[path = "quantity_schema.rs"]
 mod schema;
 #[cfg(test)]
-#[path = "quantity_tests.rs"]
 mod tests;

@@ -7,7 +7,7 @@ use tollgate_admin_api::role::{Permission, PermissionSet, Role};
 use tollgate_edge::{ClientFrom, HttpsRedirect};
 use tollgate_listen::drain::ConnectionAge;
 
-use super::*;
+use crate::*;
 
 /// A directory with a certificate, its key and a CA.
 fn cert_dir() -> tempfile::TempDir {

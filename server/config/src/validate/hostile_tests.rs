@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::*;
+use crate::*;
 
 fn parsed(text: &str) -> Result<Config, Report> {
     Config::parse("a.yaml", text, Path::new(""))

@@ -25,7 +25,7 @@ use std::sync::Arc;
 use aws_lc_rs::digest;
 use serde_json::{Map, Value, json};
 
-use super::raw::{RawForward, RawMatch, RawRoute};
+use crate::raw::{RawForward, RawMatch, RawRoute};
 
 /// The format version, which prefixes the hash.
 const FORMAT_PREFIX: &str = "1-";

@@ -1,7 +1,7 @@
 //! One mistake gives one error at its own position: follow-on errors are suppressed, unrelated ones
 //! are not.
 
-use super::*;
+use crate::*;
 
 /// A valid file with every usual kind of cross-reference.
 const VALID: &str = "\

@@ -4,6 +4,8 @@
 //! together, whether the directory is named or each of them, as a shell's `limits/*` does it;
 //! nothing is started and nothing is changed.
 
+mod preflight;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::fs;
@@ -12,14 +14,15 @@ use std::sync::Arc;
 
 use tollgate_core::limit::Rules;
 
+pub use self::preflight::{HostProblem, InspectHost};
 use super::cardinality::UnboundedLimit;
 use super::document::KeyPath;
 use super::exposure::{Remedy, SERVES_NOBODY, nodes_without_tls};
 use super::ratelimit::{self, LoadedFiles, Options};
 use super::report::{Issue, Issues, Report};
 use super::{
-    Cluster, Component, Config, Document, InspectHost, Listeners, document, environment,
-    foreign_formats, preflight, validate,
+    Cluster, Component, Config, Document, Listeners, document, environment, foreign_formats,
+    validate,
 };
 
 /// What a file turned out to be.
@@ -217,5 +220,4 @@ fn limits(rules: &Rules) -> usize {
 }
 
 #[cfg(test)]
-#[path = "check_tests.rs"]
 mod tests;

@@ -4,12 +4,10 @@
 //! derives it from `raw/`, so the binary holds only the text.
 
 /// The schema as pretty JSON that ends in a line break.
-pub const SCHEMA: &str = include_str!("../../../docs/reference/tollgate.schema.json");
+pub const SCHEMA: &str = include_str!("../../../../docs/reference/tollgate.schema.json");
 
 #[cfg(test)]
-#[path = "schema_tests.rs"]
 mod tests;
 
 #[cfg(test)]
-#[path = "reference_tests.rs"]
 mod reference_tests;

@@ -340,5 +340,4 @@ const fn is_name_char(letter: char) -> bool {
 }
 
 #[cfg(test)]
-#[path = "placeholder_tests.rs"]
 mod tests;

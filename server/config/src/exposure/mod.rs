@@ -99,5 +99,4 @@ pub(super) fn is_loopback(address: SocketAddr) -> bool {
 }
 
 #[cfg(test)]
-#[path = "exposure_tests.rs"]
 mod tests;

@@ -12,7 +12,7 @@ use tollgate_testing::generated::assert_current;
 use crate::raw::RawConfig;
 use crate::{Config, document};
 
-pub(super) const EXAMPLE: &str = include_str!("../../../docs/reference/config.example.yaml");
+pub(super) const EXAMPLE: &str = include_str!("../../../../docs/reference/config.example.yaml");
 
 fn schema() -> String {
     let generator = SchemaSettings::draft2020_12().into_generator();

@@ -1,6 +1,6 @@
 //! Validation errors for circuit breakers, splits, fallbacks and rollouts.
 
-use super::*;
+use crate::*;
 
 const UPSTREAMS: &str = "a: {endpoints: ['10.0.0.1:80']}, b: {endpoints: ['10.0.0.2:80']}";
 

@@ -13,7 +13,7 @@ use tollgate_core::limit::{
 use tollgate_listen::drain::ConnectionAge;
 use tollgate_proto::ratelimit::HeaderNames;
 
-use super::*;
+use crate::*;
 
 fn parsed(text: &str) -> Result<Config, Report> {
     Config::parse("a.yaml", text, Path::new(""))
@@ -362,7 +362,7 @@ fn oversized_list_is_refused_early() {
 }
 
 /// Every key with its default and a comment.
-const EXAMPLE: &str = include_str!("../../../docs/reference/config.example.yaml");
+const EXAMPLE: &str = include_str!("../../../../docs/reference/config.example.yaml");
 
 proptest! {
     #[test]

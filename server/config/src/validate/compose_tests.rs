@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::Config;
+use crate::Config;
 
 /// What is wrong with a route that has these keys.
 fn errors(keys: &str) -> Vec<String> {

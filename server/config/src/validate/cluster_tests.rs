@@ -5,8 +5,8 @@ use std::fs;
 use rcgen::ExtendedKeyUsagePurpose;
 use tollgate_listen::tls::test_certs::TestCerts;
 
-use super::cluster::MemberError;
-use super::*;
+use crate::cluster::MemberError;
+use crate::*;
 
 const MEMBERS: &str = "members: {a: {address: '10.0.0.1:7600'}, b: {address: 'node-b.internal:7600'}, \
                        c: {address: '[::1]:7602', listeners: {decide: '127.0.0.1:9081'}}}";
