@@ -22,7 +22,7 @@ use crate::node::{self, Greeting};
 /// Runs a command that needs the server's code.
 ///
 /// # Errors
-/// What went wrong, for a person to read.
+/// The configuration is invalid, or the process cannot start or keep serving.
 pub fn launch(command: Launch) -> CliResult {
     match command {
         Launch::Demo(addresses) => run_demo(&addresses),
@@ -59,7 +59,7 @@ fn run_demo(addresses: &AddressArgs) -> CliResult {
     exit_status(node::run(loaded, Greeting::Banner(demo), events), next::STATUS)
 }
 
-/// What to try where a node does not know which member it is.
+/// The command suggested when a node cannot tell which member it is.
 const SERVE_NEXT: &str = "tollgate serve --config FILE --node NAME";
 
 fn serve(file: &Path, node: Option<String>, recover_from: Option<PathBuf>) -> CliResult {

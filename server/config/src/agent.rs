@@ -19,13 +19,13 @@ pub struct Agent {
     pub nodes: Arc<Service>,
     /// The token for the nodes, or why it could not be read, which matters only to an agent.
     pub token: Result<Option<BearerToken>, String>,
-    /// Where it serves its callers.
+    /// The decide listener's address.
     pub address: SocketAddr,
     /// A Unix socket that is served instead.
     pub socket: Option<PathBuf>,
     /// The listener for the JSON API and forward auth.
     pub(crate) http: AgentHttp,
-    /// Where it serves probes and metrics.
+    /// The address for probes and metrics.
     pub admin: SocketAddr,
     /// Whether its callers may lease.
     pub grants_leases: bool,

@@ -21,11 +21,11 @@ use crate::IssueSettings;
 /// The authorization configuration.
 #[derive(Clone, Debug, Default)]
 pub struct Authorization {
-    /// In the order in which rules name them.
+    /// The providers, which rules refer to by index.
     pub providers: Vec<Provider>,
     /// No two are for the same requests.
     pub routes: Vec<(Match, Arc<Rule>)>,
-    /// The same routes, with where the edge sends their requests.
+    /// The edge's view of the routes: their actions and upstreams.
     pub table: Arc<RouteTable>,
     /// Forms of paths that pass.
     pub tolerated: PathOptions,
@@ -58,7 +58,7 @@ pub struct Authorization {
 /// How many invalid API keys an address may send before it is throttled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InvalidKeyLimit {
-    /// This number, at once or spread out.
+    /// The invalid keys allowed in each period.
     pub keys: NonZeroU32,
     /// In this time.
     pub per: Duration,
@@ -89,9 +89,9 @@ pub enum DecisionLog {
 /// An authentication provider.
 #[derive(Clone, Debug)]
 pub struct Provider {
-    /// Its name.
+    /// The provider's name.
     pub name: Arc<str>,
-    /// Its kind and settings.
+    /// The provider's kind and settings.
     pub kind: ProviderSettings,
 }
 
@@ -101,7 +101,7 @@ pub struct Provider {
 pub enum ProviderSettings {
     /// By JWTs.
     Token {
-        /// Where they are read from.
+        /// The parts of a request that may hold the credential.
         locations: Vec<CredentialSource>,
         /// Whether upstreams get them, too.
         is_forwarded: bool,
@@ -112,7 +112,7 @@ pub enum ProviderSettings {
     },
     /// By API keys.
     ApiKey {
-        /// Where they are read from.
+        /// The parts of a request that may hold the credential.
         locations: Vec<CredentialSource>,
         /// Whether upstreams get them, too.
         is_forwarded: bool,
@@ -141,7 +141,7 @@ pub enum KeySource {
 /// A remote JWKS.
 #[derive(Clone, Debug)]
 pub struct RemoteJwks {
-    /// Which, and how often.
+    /// The JWKS location and its refresh schedule.
     pub settings: jwks::Settings,
     /// Which networks and schemes fetches may use.
     pub reach: jwks::FetchPolicy,

@@ -20,15 +20,15 @@ use super::{Config, named_limits};
 pub struct UnboundedLimit {
     /// The limit's name.
     pub limit: Arc<str>,
-    /// Which of the keys in `by` they choose.
+    /// The index in `by` of the key whose value clients choose.
     pub(crate) index: usize,
     key: Arc<str>,
-    /// Where it applies.
+    /// The requests that the limit applies to.
     scope: String,
 }
 
 impl UnboundedLimit {
-    /// What bounds the counters.
+    /// Advice on bounding the number of counters.
     pub(crate) const HELP: &'static str =
         "list a limit by `ip` or `client` beside it, which bounds what one client can make";
 }

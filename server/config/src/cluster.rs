@@ -14,7 +14,7 @@ use super::exposure::is_local;
 /// The cluster that a node belongs to, as its configuration says.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cluster {
-    /// The node's own name, where the file says it.
+    /// The node's member name, if the file sets one.
     pub node: Option<String>,
     /// Three or five, by name.
     pub members: BTreeMap<String, Member>,
@@ -39,7 +39,7 @@ pub struct Cluster {
 /// A member of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// Where its peers reach it: `host:port`.
+    /// The member's peer address, as `host:port`.
     pub address: String,
     /// Addresses of its listeners where they are not those of the file.
     pub listeners: MemberListeners,
@@ -151,7 +151,7 @@ impl Member {
         }
     }
 
-    /// Where its peers reach it, if that is an IP address and no name.
+    /// The member's peer address, unless it is a DNS name.
     pub fn ip_address(&self) -> Option<SocketAddr> {
         self.address.parse().ok()
     }

@@ -9,7 +9,7 @@ use super::report::{Issue, Report, excerpt};
 /// As [`document::parse`], but another product's file is refused in one line that says what it is.
 ///
 /// # Errors
-/// As there, and for such a file.
+/// The text is invalid YAML, or is in another product's format.
 pub(super) fn parse(source: &str, text: &str) -> Result<Document, Report> {
     let parsed = document::parse(source, text);
     let found = match &parsed {

@@ -155,7 +155,7 @@ pub struct Ledger {
 }
 
 impl SizeLimits {
-    /// The part of them that holds for a decoded rate-limit request.
+    /// The limits that apply to a decoded rate-limit request.
     pub fn request_bounds(&self) -> tollgate_proto::ratelimit::Bounds {
         tollgate_proto::ratelimit::Bounds {
             descriptors_max: self.descriptors_max,
@@ -213,7 +213,7 @@ impl Config {
     /// Like [`Self::domains`], with the warnings of this configuration and of its files.
     ///
     /// # Errors
-    /// As there.
+    /// As for [`Self::domains`].
     pub fn read_files(&self) -> Result<ratelimit::LoadedFiles, Report> {
         let options = ratelimit::Options { merge_domains: self.merge_domains };
         let mut loaded = ratelimit::read(&self.ratelimit_files, options, Some(&self.limits))?;
@@ -242,12 +242,12 @@ impl Config {
 /// Parses any YAML or JSON file.
 ///
 /// # Errors
-/// The file cannot be read, or is none of them.
+/// The file cannot be read or parsed.
 pub fn read_tree(path: &Path) -> Result<serde_json::Value, Report> {
     Ok(read_document(path)?.root.to_json())
 }
 
-/// The same, with source positions.
+/// Like [`read_tree`], with source positions.
 pub fn read_document(path: &Path) -> Result<Document, Report> {
     let text = document::read(path)?;
     document::parse(&path.display().to_string(), &text)

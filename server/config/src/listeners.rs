@@ -46,7 +46,7 @@ pub struct Listeners {
     pub edge: Option<SocketAddr>,
     /// The settings of that address.
     pub edge_listener: EdgeListenerConfig,
-    /// Its further addresses; none, if it has no first one.
+    /// The edge's extra addresses; empty without a primary one.
     pub edge_others: Vec<(SocketAddr, EdgeListenerConfig)>,
     /// Connection settings for all edge addresses.
     pub edge_connection: EdgeConnectionConfig,
@@ -105,13 +105,13 @@ pub enum LogTarget {
 }
 
 impl Listeners {
-    /// What everybody may do on the decide listener, as
-    /// `AccessControl::authenticate` in `tollgate-registry` takes it.
+    /// The permissions of anonymous callers on the decide listener, for
+    /// `AccessControl::authenticate` in `tollgate-registry`.
     pub const fn decide_access(&self) -> ListenerPermissions {
         ListenerPermissions { listener: "decide", public: self.decide_permissions }
     }
 
-    /// What everybody may do on the http listener, likewise.
+    /// The permissions of anonymous callers on the http listener.
     pub const fn http_access(&self) -> ListenerPermissions {
         ListenerPermissions { listener: "http", public: self.http_permissions }
     }

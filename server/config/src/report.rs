@@ -16,7 +16,7 @@ use super::suggest::did_you_mean;
 pub const ISSUES_MAX: usize = 100;
 
 /// Issues stored while reading, so that the report shows the first in file order rather than the
-/// first found. SizeLimits the memory a hostile file can use.
+/// first found. Bounds the memory a hostile file can use.
 const ISSUES_STORED_MAX: usize = 1_000;
 
 /// Characters of a file's own text that a message repeats.
@@ -34,9 +34,9 @@ pub struct Issue {
     pub line: u32,
     /// The column in characters, from 1; zero with a line of zero.
     pub column: u32,
-    /// Where in the document, such as `limits.login.window`; may be empty.
+    /// The key path, such as `limits.login.window`; may be empty.
     pub path: String,
-    /// What is wrong.
+    /// The description of the problem.
     pub message: String,
     /// A suggested fix.
     pub help: Option<String>,
@@ -112,7 +112,7 @@ impl Report {
         Self { issues: self.issues.into_iter().map(change).collect(), ..self }
     }
 
-    /// How many more were found.
+    /// The number of issues that the report leaves out.
     pub fn omitted(&self) -> usize {
         self.omitted
     }

@@ -21,7 +21,7 @@ pub struct ResponseOptions {
     pub modes: Modes,
     /// The header style for domains that set none.
     pub headers: HeaderStyle,
-    /// What the headers of [`HeaderStyle::RateLimit`] are called.
+    /// The header names of [`HeaderStyle::RateLimit`].
     pub header_names: HeaderNames,
     /// Answers carry the domain, the descriptors and the limits' metadata.
     pub dynamic_metadata: bool,
@@ -58,7 +58,7 @@ impl Default for ResponseOptions {
     }
 }
 
-/// Tests of the reservation bounds for anonymous callers.
+/// The reservation bounds for anonymous callers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OriginBounds {
     /// One address's share of all open reservations; 100 means no bound.
@@ -76,7 +76,7 @@ impl Default for OriginBounds {
 /// The configured settings for issuing keys.
 #[derive(Clone, Debug)]
 pub struct IssueSettings {
-    /// What their texts begin with.
+    /// The prefix of each key.
     pub prefix: Arc<str>,
     /// The peppers that secrets are hashed with.
     pub peppers: Arc<Peppers>,

@@ -23,7 +23,7 @@ pub struct Telemetry {
 /// The listener of the reference's Prometheus names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RatelimitPrometheus {
-    /// Where it listens; overlaps no other listener.
+    /// The listener's address, which overlaps no other.
     pub address: SocketAddr,
     /// The path of its one page; begins with a slash.
     pub path: String,

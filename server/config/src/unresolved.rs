@@ -38,7 +38,7 @@ impl Config {
 }
 
 impl Component {
-    /// The processes that have it.
+    /// The processes that have this component.
     pub(crate) const fn processes(self) -> &'static str {
         match self {
             Self::Edge => "a process that runs the edge",

@@ -14,22 +14,22 @@ const DEFAULT_PORT: u16 = 443;
 /// The shortest header value that is redacted from server messages: `1` and `true` are no secrets.
 const SECRET_BYTES_MIN: usize = 6;
 
-/// How to subscribe.
+/// The settings of an xDS subscription.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// The server.
     pub target: Target,
-    /// What this node calls itself; the server chooses its content by it.
+    /// The node ID, by which the server selects its resources.
     pub node_id: String,
-    /// What else it says about itself.
+    /// The node metadata sent to the server.
     pub node_metadata: Vec<(String, String)>,
     /// Sent with the call.
     pub headers: Headers,
-    /// Without it, everything goes in the clear.
+    /// TLS to the server; `None` for plaintext.
     pub tls: Option<ClientTls>,
     /// The name that the server's certificate must have; the target's host unless set.
     pub server_name: Option<String>,
-    /// Between connections.
+    /// The delay between connection attempts.
     pub backoff: Backoff,
     /// Bytes of a response.
     pub message_bytes_max: usize,
@@ -120,7 +120,7 @@ impl Headers {
         secrets.fold(text.to_owned(), |text, secret| text.replace(secret, "(hidden)"))
     }
 
-    /// Adds them to a call.
+    /// Adds the headers to a call.
     pub fn write(&self, metadata: &mut MetadataMap) {
         for (name, value) in &self.0 {
             if let Ok(key) = AsciiMetadataKey::from_bytes(name.as_bytes())
@@ -148,7 +148,7 @@ impl fmt::Debug for Headers {
 pub struct Backoff {
     /// The first wait; doubles.
     pub first: Duration,
-    /// The longest.
+    /// The longest wait.
     pub longest: Duration,
     /// Randomizes each wait from zero up, so nodes do not reconnect together.
     pub jitter: bool,

@@ -16,7 +16,7 @@ pub struct LoadedConfig {
     pub config: Config,
     /// Every domain with its rules.
     pub domains: Domains,
-    /// Where both came from.
+    /// The source of the configuration and its domains.
     pub origin: Origin,
     /// When health checks report serving.
     pub health: HealthPolicy,
@@ -65,10 +65,10 @@ impl Role {
 /// Why a configuration cannot run an agent.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AgentConfigError {
-    /// It has no node to call.
+    /// No node is configured.
     #[error("agent.nodes is not set: list the nodes' decide listeners, as HOST:PORT")]
     NoNodes,
-    /// Its token cannot be read.
+    /// The agent's token cannot be read.
     #[error("agent.token: {0}")]
     Token(String),
 }
@@ -76,17 +76,17 @@ pub enum AgentConfigError {
 /// Why a configuration cannot run a standalone edge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EdgeConfigError {
-    /// It has no address.
+    /// The edge has no address.
     #[error("listeners.edge.address is not set: no client could connect")]
     NoAddress,
-    /// It has no node to call.
+    /// No node is configured.
     #[error(
         "listeners.edge.decided_by is not set, and there are no members of a cluster that can be called without TLS"
     )]
     NoDecider,
 }
 
-/// What a configuration is read from.
+/// The local source of a configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Source {
     /// The binary.

@@ -28,10 +28,10 @@ pub(super) enum ReloadOutcome {
     Unstable,
 }
 
-/// What a process keeps from its start, whatever is reloaded.
+/// The properties of a process that no reload changes.
 #[derive(Clone, Debug)]
 pub struct Process {
-    /// Its components, which determine the settings that it needs.
+    /// The process's components, which determine the settings that it needs.
     pub components: &'static [Component],
     /// The warnings about its listeners and environment.
     pub warnings: Vec<String>,
@@ -57,15 +57,15 @@ impl Process {
 /// Replaces the active configuration from the files.
 pub(super) struct Reloader {
     node: ReloadContext,
-    /// What the last good configuration lists.
+    /// The paths that the last valid configuration lists.
     listed: Vec<PathBuf>,
     /// The files that its `${file:…}` name.
     referenced: Vec<PathBuf>,
-    /// The same for a newer configuration that lacks a value.
+    /// The referenced files of a newer configuration that lacks a value.
     awaited: Vec<PathBuf>,
     /// Hash of the active configuration, if certain.
     active: Option<ContentHash>,
-    /// What was refused last, and why.
+    /// The hash and errors of the content last refused.
     refused: Option<(ContentHash, String)>,
     /// The keys last logged as needing a restart.
     warned: Vec<&'static str>,
@@ -74,7 +74,6 @@ pub(super) struct Reloader {
 
 /// The running node's state that a reload needs.
 pub(super) struct ReloadContext {
-    /// What its configuration is read from.
     pub(super) source: Source,
     /// The configuration that it was started with.
     pub(super) config: Config,

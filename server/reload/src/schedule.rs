@@ -15,7 +15,7 @@ const DEBOUNCE_MAX: Duration = Duration::from_secs(2);
 /// Poll interval, for file systems that emit no events.
 const POLL_INTERVAL: Duration = Duration::from_secs(30);
 
-/// What is to be done.
+/// A scheduled action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Action {
     /// Read the files.
@@ -81,7 +81,7 @@ impl Schedule {
         burst.min(self.poll_at).since(now)
     }
 
-    /// What is due; it counts as done from `now` on.
+    /// Takes the action that is due, which counts as done from `now` on.
     pub(super) fn take(&mut self, now: Monotonic) -> Option<Action> {
         let settled = self.burst.is_some_and(|burst| burst.due_at() <= now);
         let due = if self.requested || settled {

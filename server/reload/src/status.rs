@@ -77,7 +77,7 @@ pub struct StatusSnapshot {
 /// The connection to the server that sends the configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ServerState {
-    /// Whether there is one.
+    /// Whether the client is connected.
     pub is_connected: bool,
     /// When this state began; `None` until the first attempt ends.
     pub since: Option<Wall>,
@@ -88,9 +88,9 @@ pub struct ServerState {
 /// A refused load.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailedLoad {
-    /// When.
+    /// The time of the refusal.
     pub at: Wall,
-    /// What is wrong with it, an issue a line; cut after 16 KiB.
+    /// The errors, one a line; each source's are cut after 16 KiB.
     pub report: String,
 }
 

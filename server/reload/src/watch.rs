@@ -30,7 +30,7 @@ pub(super) struct ChangeSignal {
 }
 
 impl ChangeSignal {
-    /// When the newest was noticed.
+    /// The time of the latest change.
     pub(super) fn newest(&self) -> Monotonic {
         Monotonic::from_nanos(self.newest.load(Ordering::Acquire))
     }
@@ -51,7 +51,6 @@ pub(super) struct ConfigWatcher {
     changes: Arc<ChangeSignal>,
     clock: Arc<dyn Clock>,
     watcher: Option<RecommendedWatcher>,
-    /// What is watched.
     scope: Scope,
     /// The last failure that was logged.
     failure: Option<String>,
@@ -111,7 +110,7 @@ impl ConfigWatcher {
     }
 }
 
-/// What the configuration depends on, in terms of folders and names in them.
+/// The directories and entries that the configuration depends on.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Scope {
     /// Directories to watch, each with its inode, since it may be replaced.
@@ -184,7 +183,7 @@ impl Scope {
     }
 }
 
-/// Which changes matter.
+/// Selects the changes that trigger a reload.
 #[derive(Debug)]
 struct EventFilter {
     whole_dirs: BTreeSet<PathBuf>,

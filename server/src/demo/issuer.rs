@@ -18,7 +18,7 @@ impl Issuer {
         pair.map(Self).map_err(|_| anyhow::anyhow!("no key for the demo's tokens"))
     }
 
-    /// Its public key, as providers publish theirs (RFC 7517, RFC 7518 §6.2).
+    /// The issuer's public key as a JWKS (RFC 7517, RFC 7518 §6.2).
     pub(super) fn jwks(&self) -> String {
         // Uncompressed: a byte that says so, then both coordinates.
         let point = self.0.public_key().as_ref().get(1..).unwrap_or_default();

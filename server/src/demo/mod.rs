@@ -20,7 +20,7 @@ use self::issuer::Issuer;
 /// The demo of one process.
 pub(crate) struct Demo {
     orders: TcpListener,
-    /// Its two versions.
+    /// The listeners of the shop's two versions.
     shops: [TcpListener; 2],
     addresses: [SocketAddr; 3],
     issuer: Issuer,
@@ -30,7 +30,7 @@ pub(crate) struct Demo {
 pub(crate) struct DemoKeys {
     pub(crate) free: String,
     pub(crate) pro: String,
-    /// That of the demo's own clients.
+    /// The key of the demo's own clients.
     pub(crate) partner: String,
 }
 

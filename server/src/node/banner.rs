@@ -82,7 +82,7 @@ answer from two services goes on, and says which part is missing.
 
 ";
 
-/// How to go on where the command line reaches this node.
+/// The hint for a node that the command line can reach.
 const CLI_HINT: &str = "\
 `tollgate dashboard`, `top`, `tail`, `status` and `explain` look into this
 node.";

@@ -35,7 +35,7 @@ use crate::events::{self, log};
 /// The preamble sent with the sockets; another version may send others.
 const HELLO: &[u8] = b"tollgate edge 1\n";
 
-/// What the new process says once it accepts.
+/// The byte that the new process sends once it accepts connections.
 const READY: u8 = b'!';
 
 /// Sockets in the first message: the edge's primary address and admin. A version that supports no
@@ -68,9 +68,7 @@ fn inspection_path() -> PathBuf {
 #[derive(Debug)]
 pub(super) struct InheritedSockets {
     predecessor: UnixStream,
-    /// What clients connect to.
     edge: Vec<TcpListener>,
-    /// What operators connect to.
     pub(super) admin: InheritedSocket,
 }
 

@@ -9,7 +9,7 @@ fn listeners(count: usize) -> Vec<TcpListener> {
     (0..count).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect()
 }
 
-/// What arrives of an edge with so many addresses, and where each of them is.
+/// Hands over an edge with `count` addresses; returns the received sockets and the addresses.
 fn handed_over(count: usize) -> (InheritedSockets, Vec<SocketAddr>) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let _entered = runtime.enter();

@@ -43,7 +43,7 @@ const EXTRA_RUNTIMES: usize = 5;
 
 /// The listeners' dependencies.
 pub(super) struct ListenerDeps {
-    /// What operators call this process.
+    /// The member name, or else the host name.
     pub(super) name: String,
     pub(super) decider: Arc<Decider>,
     pub(super) health: Health,
@@ -78,7 +78,7 @@ pub(super) struct Listeners {
     pub(super) operators: AdminCores,
     pub(super) acceptors: Acceptors,
     pub(super) api: Arc<Api>,
-    /// What keeps certificates in step with their files.
+    /// The tasks that reload certificates.
     pub(super) renewals: Vec<CertReloader>,
 }
 

@@ -162,7 +162,7 @@ fn bind_sockets(
     }
 }
 
-/// What authorization reads beside the configuration. A standalone edge fetches no keys.
+/// The authorization state that outlives reloads. A standalone edge fetches no keys.
 fn auth_sources(
     registry: &Arc<Registry>,
     runtime: &tokio::runtime::Runtime,
@@ -217,7 +217,7 @@ fn local_config(file: &Config, member: Option<&str>, role: Role) -> Config {
     }
 }
 
-/// What operators call this process: as a member by its name, else by its host's.
+/// The process's member name, or else the host name.
 fn node_name(config: &Config, member: Option<&str>) -> String {
     let own = config.cluster.as_ref().and_then(|cluster| cluster.local_member(member).ok());
     own.map_or_else(|| tollgate_edge_host::host_name().to_string(), |(name, _)| name.to_owned())

@@ -41,7 +41,7 @@ use crate::events::{self, log};
 
 /// Everything prepared at startup.
 pub(super) struct Startup {
-    /// What operators call this process.
+    /// The member name, or else the host name.
     pub(super) name: String,
     pub(super) greeting: Greeting,
     pub(super) health: HealthPolicy,

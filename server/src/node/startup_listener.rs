@@ -57,7 +57,7 @@ pub(super) struct StartupAdmin<'a> {
 pub(super) struct StartupListener {
     closing: Drain,
     accepting: JoinHandle<std::io::Result<()>>,
-    /// Those of the listener and of the socket.
+    /// The cores of the admin listener and of the admin socket.
     cores: [Cores; 2],
 }
 

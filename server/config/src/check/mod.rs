@@ -25,7 +25,7 @@ use super::{
     validate,
 };
 
-/// What a file turned out to be.
+/// The kind of a checked file, detected from its content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileKind {
     /// A node's configuration, with the files that it names.
@@ -39,7 +39,7 @@ pub enum FileKind {
 /// The summary of a valid file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Summary {
-    /// What the file is.
+    /// The detected kind of file.
     pub kind: FileKind,
     /// Domains, that of the named limits included.
     pub domains: usize,

@@ -1,4 +1,4 @@
-//! What would stop one way of running a valid file: as a certain member, an edge or an agent.
+//! Problems that keep a valid file from running as a certain member, an edge or an agent.
 //!
 //! A file can serve other processes despite these, so `check` reports them as warnings. A running
 //! process has disproved those that concern it.

@@ -185,7 +185,7 @@ fn a_folder_without_files_is_noted() {
     assert_eq!(checked(&files, "root/config").unwrap().notes.len(), 1, "that of the file");
 }
 
-/// What is wrong with all files, which are named one by one, if anything is.
+/// The errors of each file, when all are named separately.
 fn errors_by_file(files: &[(&str, &str)]) -> Vec<String> {
     let dir = tempfile::tempdir().unwrap();
     let paths: Vec<_> = files.iter().map(|(name, _)| dir.path().join(name)).collect();

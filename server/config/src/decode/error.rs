@@ -14,7 +14,7 @@ use crate::suggest::{did_you_mean, nearest};
 #[derive(Debug)]
 pub(super) struct DecodeError(pub(super) Box<ErrorDetails>);
 
-/// What is wrong, and where, once that is known.
+/// A decoding error, with its position once that is known.
 #[derive(Debug)]
 pub(super) struct ErrorDetails {
     pub(super) message: String,

@@ -39,7 +39,7 @@ struct Builder {
     anchors: BTreeMap<usize, Anchored>,
     /// Everything made so far, copies for anchors included.
     spent: Cost,
-    /// Where the document begins that is being read.
+    /// The start of the current document.
     document_start: Position,
     /// Where the text ends. The parser puts what is missing there behind a line break that need not
     /// be in the file.
@@ -54,7 +54,7 @@ struct Frame {
     position: Position,
     /// Nesting depth below this collection.
     height: usize,
-    /// What was made before this one.
+    /// The cost of the nodes built before this one.
     spent_before: Cost,
     content: Content,
 }

@@ -38,7 +38,7 @@ const TEXT_BYTES_MAX: usize = 4 * FILE_BYTES_MAX;
 /// a thread's stack; enough for 31 levels of descriptors.
 const DEPTH_MAX: usize = 64;
 
-/// One file.
+/// A parsed file.
 #[derive(Clone, Debug)]
 pub struct Document {
     /// The file's name, as it was given.
@@ -170,7 +170,7 @@ impl Node {
         matches!(&self.kind, Kind::Scalar(scalar) if scalar.resolve() == Resolved::Null)
     }
 
-    /// The same as JSON. Keys that are no text are left out.
+    /// Converts the node to JSON, without the keys that are not text.
     pub fn to_json(&self) -> Value {
         match &self.kind {
             Kind::Sequence(elements) => elements.iter().map(Self::to_json).collect(),

@@ -24,7 +24,7 @@ pub(crate) fn read(path: &Path) -> Result<String, Issue> {
 /// As [`read`], for what is read again later.
 ///
 /// # Errors
-/// As for [`read`], and what is no regular file is refused without opening it.
+/// As for [`read`]. Anything but a regular file is refused without being opened.
 pub(crate) fn read_regular(path: &Path) -> Result<String, Issue> {
     read_from(path, open_regular(path))
 }

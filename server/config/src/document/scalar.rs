@@ -27,7 +27,7 @@ pub(crate) enum Tag {
     Null,
 }
 
-/// What a scalar stands for.
+/// A scalar's typed value.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Resolved<'a> {
     Null,

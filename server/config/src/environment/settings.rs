@@ -20,7 +20,7 @@ pub struct Settings {
     pub xds: Option<xds::Settings>,
 }
 
-/// Reads all of them.
+/// Reads all variables.
 ///
 /// # Errors
 /// Every value that is wrong, as `NAME: what is wrong`.

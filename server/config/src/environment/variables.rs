@@ -8,15 +8,15 @@ use super::backends::{BACKENDS, STATISTICS};
 /// A variable that the reference service reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Variable {
-    /// Its name.
+    /// The variable's name.
     pub name: &'static str,
     /// The reference's default, as one would write it; empty for none.
     pub(crate) default: &'static str,
-    /// What it does here.
+    /// The variable's effect in Tollgate.
     pub effect: Effect,
 }
 
-/// What a variable does here, with words about how, or why not.
+/// A variable's effect in Tollgate, with its description.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
     /// The same effect as in the reference.
@@ -349,7 +349,7 @@ pub(super) const XDS: &[Variable] = &[
     ),
 ];
 
-/// These apply with a configuration file, too.
+/// The tracing variables, which also apply with a configuration file.
 pub(super) const TRACING: &[Variable] = &[
     variable("TRACING_ENABLED", "false", Honoured("true enables span export; false disables it")),
     variable(

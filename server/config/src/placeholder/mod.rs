@@ -10,7 +10,7 @@ use crate::report::{Issues, excerpt};
 /// How far the end of a placeholder is looked for, which keeps the search linear.
 const BYTES_MAX: usize = 128;
 
-/// What a value is, which determines the text that is normal in it.
+/// The kind of a value, which determines the text that is normal in it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Syntax {
     /// A name, address or path.

@@ -6,7 +6,7 @@
 
 use crate::document::{Kind, Node, Scalar, Tag};
 
-/// What a scalar is to the reference.
+/// A scalar's value as envoyproxy/ratelimit reads it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum GoScalar<'a> {
     Null,

@@ -43,7 +43,7 @@ pub struct Options {
     pub merge_domains: bool,
 }
 
-/// What a set of files holds.
+/// The domains and warnings of a set of files.
 #[derive(Clone, Debug, Default)]
 pub struct LoadedFiles {
     /// Every domain with its rules and options, in file order.

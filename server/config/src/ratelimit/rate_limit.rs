@@ -58,7 +58,7 @@ struct LimitNode<'a> {
     key_path: &'a KeyPath<'a>,
     /// The names of all limits of its descriptor.
     names: &'a [&'a str],
-    /// It is one of `rate_limits`.
+    /// Whether the limit is an element of `rate_limits`.
     is_in_list: bool,
 }
 

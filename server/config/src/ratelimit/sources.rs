@@ -182,7 +182,7 @@ mod tests {
         assert_eq!(names(dir.path()), ["a.txt", "b.yaml", "c"]);
     }
 
-    /// What the reference's layout around `config` has, by paths.
+    /// The paths of the files in the reference's layout around `config`.
     fn paths(root: &Path, with_siblings: bool) -> Vec<String> {
         let mut issues = Issues::default();
         let files = files(&[runtime_source(root.join("config"), with_siblings)], &mut issues);

@@ -22,7 +22,7 @@ use crate::report::{Issue, Issues, Report, truncate};
 pub struct DomainResult {
     /// The domain; empty where a resource names none.
     pub domain: Arc<str>,
-    /// Its rules and options, or all of its errors.
+    /// The domain's rules and options, or all of its errors.
     pub result: Result<(Rules, limit::Options), Report>,
     /// Descriptors whose limit was dropped because it conflicts with another's.
     pub conflicts: Option<Report>,

@@ -220,7 +220,7 @@ fn any_descriptor() -> impl Strategy<Value = RateLimitDescriptor> {
     })
 }
 
-/// The same as YAML, for the files' own reader.
+/// The descriptors as the YAML of a rate-limit file.
 fn yaml(descriptors: &[RateLimitDescriptor]) -> String {
     let policy = |policy: &RateLimitPolicy| {
         format!(

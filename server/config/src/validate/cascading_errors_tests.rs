@@ -40,7 +40,7 @@ routes:
   - {id: rest, require: deny}
 ";
 
-/// What is wrong, by path, in the order of the file.
+/// The paths of the errors, in file order.
 fn error_paths(text: &str) -> Vec<String> {
     match Config::parse("t.yaml", text, Path::new("")) {
         Ok(_) => Vec::new(),

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::Config;
 
-/// What is wrong with a route that has these keys.
+/// The errors of a route with these keys.
 fn errors(keys: &str) -> Vec<String> {
     let text = format!(
         "upstreams: {{a: {{endpoints: ['127.0.0.1:1']}}}}

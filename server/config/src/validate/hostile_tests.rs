@@ -8,7 +8,7 @@ fn parsed(text: &str) -> Result<Config, Report> {
     Config::parse("a.yaml", text, Path::new(""))
 }
 
-/// What is wrong, each thing with its place.
+/// The errors, with their positions.
 fn errors(text: &str) -> Vec<String> {
     parsed(text).unwrap_err().issues().iter().map(ToString::to_string).collect()
 }

@@ -53,7 +53,7 @@ enum Target {
     Setting,
     /// A header, whose value is a secret.
     Header,
-    /// The same, where a brace would begin a variable.
+    /// A header in which a brace would begin a variable.
     HeaderTemplate,
 }
 

@@ -57,7 +57,7 @@ impl Digests {
         self.0.retain(|name, _| !domains.contains(name));
     }
 
-    /// All of it in one number, the same on every node with the same limits.
+    /// The combined hash, equal on all nodes with the same limits.
     pub(super) fn hash(&self) -> u64 {
         let mut hasher = SipHasher13::new();
         for (domain, digest) in &self.0 {

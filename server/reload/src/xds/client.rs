@@ -138,7 +138,7 @@ impl Client {
         log!(events::XDS_DISCONNECTED, server, number, error, retry_in_ms, "{then}");
     }
 
-    /// One connection with one stream; gives why it ended.
+    /// Runs one stream on a new connection, and returns why it ended.
     async fn subscribe(&mut self) -> String {
         match self.run_stream().await {
             Ok(()) => "the server ended the stream".to_owned(),

@@ -28,15 +28,15 @@ pub struct DryRun {
 /// The result of applying a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It ends the stream.
+    /// The response cannot be decoded, which ends the stream.
     Unreadable,
-    /// It has another resource type.
+    /// The response has another resource type.
     Foreign,
-    /// It is already active.
+    /// The content is already active.
     Unchanged,
-    /// It was refused before.
+    /// The content was refused before.
     Repeated,
-    /// Its valid parts were applied.
+    /// The response's valid parts were applied.
     Built {
         /// Domains taken from the response.
         accepted: usize,

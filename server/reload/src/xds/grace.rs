@@ -15,7 +15,7 @@ use tollgate_telemetry::metrics;
 
 use crate::events::{self, log};
 
-/// How long after a stream's first response: more than a server needs to look at all its objects.
+/// The grace period from a stream's first response; enough for a server to process all objects.
 pub(super) const GRACE: Duration = Duration::from_secs(30);
 
 /// Names of domains.
@@ -30,7 +30,7 @@ pub(super) struct Grace {
 }
 
 impl Grace {
-    /// There is a new stream.
+    /// Stops the timer until the new stream's first response.
     pub(super) fn on_stream_open(&mut self) {
         self.until = None;
     }

@@ -41,7 +41,7 @@ const DETAIL_BYTES_MAX: usize = 1024;
 pub(super) struct Request {
     /// The version that was last accepted on this stream, or the one that is refused again.
     pub(super) version: String,
-    /// Which response it answers; empty for none.
+    /// The nonce of the response that this request answers; empty for none.
     pub(super) nonce: String,
     /// The error, for a NACK.
     pub(super) error_detail: Option<String>,
@@ -74,7 +74,7 @@ pub(super) enum BuildResult {
     Accepted,
     /// Applied partly or not at all.
     Refused {
-        /// What is wrong.
+        /// The description of the problem.
         detail: String,
     },
 }

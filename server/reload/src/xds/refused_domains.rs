@@ -20,7 +20,7 @@ pub(super) struct RefusedDomains {
 }
 
 impl RefusedDomains {
-    /// These are refused now, and no others.
+    /// Replaces the set of refused domains.
     pub(super) fn set<'a>(&mut self, refused: impl Iterator<Item = &'a str>) {
         let refused: BTreeSet<_> = refused.collect();
         for domain in self.labelled.iter().filter(|domain| !refused.contains(domain.as_str())) {

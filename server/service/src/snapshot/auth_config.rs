@@ -1,6 +1,6 @@
 //! The authorization part of a configuration snapshot: routes, providers and their limits.
 //!
-//! It is data only. `decide` swaps it together with the limits, and `authorize` evaluates it.
+//! It is data only. The publisher swaps it together with the limits, and `authorize` evaluates it.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::key_throttle::KeyThrottle;
 pub struct Authorization {
     /// The routes and authentication providers.
     pub authorizer: Authorizer,
-    /// The same routes, with where the edge sends their requests.
+    /// The edge's view of the routes: their actions and upstreams.
     pub table: Arc<RouteTable>,
     /// The hash of each route's configuration, by id.
     pub hashes: HashMap<Arc<str>, Arc<str>>,
@@ -59,7 +59,6 @@ impl Authorization {
         self.hashes.iter().all(|(route, hash)| other.has_route(route, hash))
     }
 
-    /// How many routes there are.
     pub(crate) fn route_count(&self) -> usize {
         self.hashes.len()
     }

@@ -17,7 +17,7 @@ use super::ActiveConfig;
 /// How long a replaced configuration is retained. Edges and nodes get a new file within this time.
 const RETENTION: Duration = Duration::from_secs(60);
 
-/// How many are kept.
+/// The most configurations retained.
 const COUNT_MAX: usize = 8;
 
 /// Maximum routes in total, though the newest entry always stays: twice what a file can have.
@@ -30,7 +30,6 @@ pub(super) struct ConfigHistory(Mutex<VecDeque<PastConfig>>);
 #[derive(Debug)]
 struct PastConfig {
     active: Arc<ActiveConfig>,
-    /// When it was replaced.
     replaced_at: Monotonic,
 }
 

@@ -23,7 +23,7 @@ const NAMES_MAX: usize = 64;
 /// Requirements of a file.
 const REQUIREMENTS_MAX: usize = 1_000;
 
-/// What can be required, by name: providers and requirements.
+/// The providers and requirements that a route can require, by name.
 pub(super) type Requirements = BTreeMap<String, Requirement>;
 
 pub(super) fn validate(
