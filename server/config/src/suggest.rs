@@ -21,43 +21,24 @@ pub(crate) fn nearest<'a>(
     candidates: impl IntoIterator<Item = &'a str>,
 ) -> Option<&'a str> {
     let letters = letters(word);
-    if letters.is_empty() || letters.len() > WORD_CHARS_MAX {
+    let length = letters.chars().count();
+    if length == 0 || length > WORD_CHARS_MAX {
         return None;
     }
-    let tolerated = (letters.len() / 3).max(1);
+    let tolerated = (length / 3).max(1);
     let near = candidates.into_iter().filter_map(|candidate| {
-        let mistakes = distance(&letters, &self::letters(candidate));
+        let mistakes = strsim::osa_distance(&letters, &self::letters(candidate));
         (mistakes <= tolerated).then_some((mistakes, candidate))
     });
     near.min_by_key(|(mistakes, _)| *mistakes).map(|(_, candidate)| candidate)
 }
 
-fn letters(word: &str) -> Vec<char> {
+fn letters(word: &str) -> String {
     word.chars()
         .filter(|c| !matches!(c, '-' | '_' | ' '))
         .take(WORD_CHARS_MAX + 1)
         .flat_map(char::to_lowercase)
         .collect()
-}
-
-/// Edits between two words, a swap of neighbours being one.
-fn distance(a: &[char], b: &[char]) -> usize {
-    let mut before_last: Vec<usize> = Vec::new();
-    let mut last: Vec<usize> = (0..=b.len()).collect();
-    for (i, from) in a.iter().enumerate() {
-        let mut row = vec![i + 1];
-        for (j, to) in b.iter().enumerate() {
-            let mut least =
-                (last[j] + usize::from(from != to)).min(last[j + 1] + 1).min(row[j] + 1);
-            let is_swap = i > 0 && j > 0 && *from == b[j - 1] && a[i - 1] == *to;
-            if is_swap {
-                least = least.min(before_last[j - 1] + 1);
-            }
-            row.push(least);
-        }
-        before_last = std::mem::replace(&mut last, row);
-    }
-    last.last().copied().unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -89,7 +70,7 @@ mod tests {
 
     #[test]
     fn transposition_and_substitution_cost_one_edit() {
-        let distance = |a: &str, b: &str| distance(&letters(a), &letters(b));
+        let distance = |a: &str, b: &str| strsim::osa_distance(&letters(a), &letters(b));
         assert_eq!(distance("abcd", "abdc"), 1);
         assert_eq!(distance("abcd", "abxd"), 1);
         assert_eq!(distance("abc", ""), 3);
