@@ -146,7 +146,7 @@ pub(super) struct RawConfig {
     pub(super) agent: RawAgent,
     /// Capacity of the counter store.
     ///
-    /// See `docs/limits.md#a-full-counter-store`.
+    /// See `docs/limits.md#a-full-ledger`.
     ///
     /// Changes in this section need a restart. A cluster keeps the capacity that it was
     /// bootstrapped with.
