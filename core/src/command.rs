@@ -52,7 +52,7 @@ pub enum Command {
     RollBack {
         /// The charges as they were made.
         charges: Vec<ChargeOp>,
-        /// The time at which they were executed.
+        /// When the charges were executed.
         charged_at: Now,
     },
     /// Hits that a node refused from its denial cache: they spend nothing, and count as one early
@@ -72,7 +72,7 @@ pub enum Command {
         /// Whether the request passes.
         combiner: Combiner,
     },
-    /// What a reservation holds: [`Reply::Described`].
+    /// Lists a reservation's parts: [`Reply::Described`].
     Describe {
         /// The reservation.
         id: ReservationId,
@@ -167,22 +167,22 @@ pub enum Reply {
         /// Whether the request passed; it holds nothing otherwise.
         is_held: bool,
     },
-    /// What a reservation holds.
+    /// The parts of a reservation.
     Described(Vec<Part>),
-    /// What a reservation spent, and the reservation, which is closed.
+    /// A reservation was settled and closed.
     Settled {
-        /// What became of its hits.
+        /// The outcome of the settlement.
         settled: SettleOutcome,
         /// Needed to report its descriptors' statuses.
         reservation: Box<Reservation>,
     },
     /// The bucket of each key as it was, with its text; absent where there was none.
     Reset(Vec<Option<(crate::bucket::Bucket, Box<str>)>>),
-    /// One for each lease, in order; absent where its renewal was overtaken or got no answer.
+    /// A grant for each lease, in order; absent where its renewal was overtaken or got no answer.
     Granted(Vec<Option<Grant>>),
     /// Success without a result.
     Done,
-    /// It was not executed.
+    /// The command was not executed.
     Failed(CommandError),
 }
 

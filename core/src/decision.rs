@@ -41,7 +41,7 @@ pub struct Status<'a> {
 pub struct CurrentLimit<'a> {
     /// The limit's quota.
     pub quota: Quota,
-    /// Its name, if it has one.
+    /// The limit's name, if any.
     pub name: Option<&'a Arc<str>>,
     /// Time until the bucket has fully reset; for a denied request, until it would pass.
     pub reset_after: Duration,
@@ -288,7 +288,7 @@ pub enum DescriptorMatch {
     Unmatched,
     /// A rule without bound.
     Unlimited,
-    /// These charges of the command.
+    /// The indices of the descriptor's charges in the command.
     Counted(Range<usize>),
 }
 

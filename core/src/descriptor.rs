@@ -63,7 +63,7 @@ impl Request<'_> {
         })
     }
 
-    /// What `descriptor` charges: its own number if it has one (zero looks without spending), else
+    /// The charge of `descriptor`: its own number if it has one (zero looks without spending), else
     /// the request's, at least one. Capped at [`HITS_ADDEND_MAX`].
     pub fn charge_of(&self, descriptor: &Descriptor<'_>) -> Charge {
         match descriptor.charge {

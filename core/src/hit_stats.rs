@@ -9,7 +9,7 @@ pub const NEAR_LIMIT_RATIO: f32 = 0.8;
 /// Hits of one operation, by result.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HitStats {
-    /// All of them.
+    /// All hits.
     pub total: u64,
     /// Allowed.
     pub within: u64,

@@ -254,7 +254,7 @@ impl KeyHasher {
 /// Hash slots that keys are spread over; each belongs to one group.
 pub const SLOTS: u16 = 4_096;
 
-/// Which of the [`SLOTS`] a key is in: chosen by the domain and the first entry of its descriptor,
+/// A key's place among the [`SLOTS`]: chosen by the domain and the first entry of its descriptor,
 /// so that the limits of one principal land in one group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HashSlot(pub u16);

@@ -20,7 +20,7 @@ pub const INLINE_LABEL: &str = "(inline)";
 /// One charge of one bucket.
 #[derive(Clone, Copy, Debug)]
 pub struct Operation<'a> {
-    /// Which bucket.
+    /// The bucket's key.
     pub key: Key,
     /// The quota to enforce.
     pub quota: Quota,
@@ -30,7 +30,7 @@ pub struct Operation<'a> {
     pub domain: DomainTag,
     /// The configured limit; absent where the caller supplied its own.
     pub limit: Option<&'a Limit>,
-    /// What the key stands for.
+    /// The key in readable form.
     pub label: Label<'a>,
     /// The pattern that stands for the value of the first entry in the key, if buckets share one.
     pub first_shared: Option<&'a str>,
@@ -179,24 +179,24 @@ fn inline_label<'e>(
 /// What one descriptor matched.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Item<'a> {
-    /// No rule: it passes, uncounted.
+    /// No rule matched: the descriptor passes, uncounted.
     Unmatched,
     /// An unlimited rule.
     Unlimited(&'a Limit),
     /// Only limits that another limit of this request replaces.
     Replaced,
-    /// These operations of the plan.
+    /// The indices of the descriptor's operations in the plan.
     Counted(Range<usize>),
 }
 
-/// What a request will be charged against.
+/// The limits and buckets that a request will be charged against.
 #[derive(Clone, Debug, Default)]
 pub struct Plan<'a> {
     /// The domain, if it is known.
     pub domain: Option<&'a Domain>,
     /// One item per descriptor, in request order.
     pub items: Vec<Item<'a>>,
-    /// What to charge, in the request's order.
+    /// The charges, in the request's order.
     pub operations: Vec<Operation<'a>>,
     /// Every limit must allow the request, whatever the global quota mode says.
     pub ignores_quota_mode: bool,

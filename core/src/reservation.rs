@@ -36,11 +36,11 @@ pub const PARTS_MEAN_MAX: usize = 4;
 /// An open reservation.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Reservation {
-    /// Its id.
+    /// The reservation's ID.
     pub id: ReservationId,
-    /// When it expires.
+    /// When the reservation expires.
     pub expiry: LogTime,
-    /// What it needs of each bucket, in the order of its plan.
+    /// The cost in each bucket, in the order of the plan.
     pub parts: Vec<Part>,
     /// Maps each descriptor of the request to a range of parts.
     pub combiner: Combiner,
@@ -92,7 +92,7 @@ impl Reservation {
         holds.len().max(combiner.items.len())
     }
 
-    /// How many parts it counts as: see [`PARTS_MEAN_MAX`].
+    /// How many parts a plan counts as: see [`PARTS_MEAN_MAX`].
     pub fn plan_weight(plan: &Plan<'_>) -> usize {
         plan.operations.len().max(plan.items.len())
     }

@@ -157,7 +157,7 @@ impl Bucket {
         }
     }
 
-    /// Bytes that it holds outside its slot.
+    /// Bytes that the bucket holds outside its slot.
     pub fn heap_bytes(&self) -> usize {
         match self {
             Self::PlainBucket(plain) => plain.heap_bytes(),

@@ -24,12 +24,12 @@ pub enum PlainSnapshot {
     FixedWindow {
         /// When the window ends.
         ends: Wall,
-        /// Hits in it.
+        /// Hits in the window.
         hits: u32,
     },
     /// See [`TokenBucket`](super::TokenBucket).
     TokenBucket {
-        /// When it is full.
+        /// When the bucket is full.
         full_at: LogTime,
         /// The limit that sets its refill rate.
         limit: u32,
@@ -50,7 +50,7 @@ pub enum PlainSnapshot {
 pub struct PenaltySnapshot {
     /// The algorithm's wait at the latest refusal.
     pub base: Duration,
-    /// How often it was doubled.
+    /// How often the wait was doubled.
     pub steps: u32,
     /// Earlier hits are refused.
     pub not_before: LogTime,

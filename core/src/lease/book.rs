@@ -17,9 +17,9 @@ const TAIL_PER_HOLDER: u64 = 4;
 /// An open lease.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lease {
-    /// Its identity.
+    /// The lease's ID.
     pub id: LeaseId,
-    /// What operators call its holder.
+    /// The holder's name, for operators.
     pub holder: Box<str>,
     /// The number of its latest renewal.
     pub seq: u64,
@@ -41,7 +41,7 @@ pub struct LeaseBook {
     leases: Vec<Lease>,
 }
 
-/// What a renewal reported since the one before.
+/// The hits that a renewal reported since the previous one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Settlement {
     /// Hits that the grantor must spend now.
@@ -50,7 +50,7 @@ pub struct Settlement {
     pub returned: u64,
 }
 
-/// What a grantor can lease.
+/// The hits and the term that a grantor can lease.
 #[derive(Clone, Copy, Debug)]
 pub struct Offer {
     /// Unspent hits, leased ones included.
@@ -73,12 +73,12 @@ impl LeaseBook {
         &self.leases
     }
 
-    /// Hits that all of them hold.
+    /// Hits that all leases hold.
     pub fn held(&self) -> u64 {
         self.leases.iter().fold(0, |sum, lease| sum.saturating_add(lease.held))
     }
 
-    /// Hits that one of them holds.
+    /// Hits that one lease holds.
     pub fn held_by(&self, id: LeaseId) -> u64 {
         self.leases.iter().find(|lease| lease.id == id).map_or(0, |lease| lease.held)
     }

@@ -7,7 +7,7 @@ use std::cell::Cell;
 pub(crate) enum Defect {
     /// Hits go into the bucket at the grant, where they refill or age while the holder has them.
     ChargeAtGrant,
-    /// What a holder did not report is free again at the end of the term.
+    /// Unreported hits are free again at the end of the term.
     CreditOnExpiry,
     /// A new leader's clock starts ahead of the log's.
     LeaderClockJumps,

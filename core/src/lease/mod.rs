@@ -56,7 +56,7 @@ pub struct LeaseId {
 /// A holder's message: it opens, renews or returns a lease.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Renewal {
-    /// Which lease.
+    /// The lease's ID.
     pub id: LeaseId,
     /// Grows with each renewal; the grantor ignores an overtaken one.
     pub seq: u64,
@@ -64,7 +64,7 @@ pub struct Renewal {
     pub spent: u64,
     /// All hits that it has given up for good.
     pub returned: u64,
-    /// How many unspent hits it wants to have.
+    /// How many unspent hits the holder wants to have.
     pub want: u64,
     /// How long the holder's renewals take. Absent from older holders and below feature level 7.
     pub round_trip: Option<RoundTrip>,
@@ -75,9 +75,9 @@ pub struct Renewal {
 pub struct Grant {
     /// Hits that are set aside for the holder, beyond those that the renewal reported.
     pub held: u64,
-    /// How many of them it may spend. The rest is recalled.
+    /// How many of the held hits the holder may spend. The rest is recalled.
     pub keep: u64,
-    /// How long the grantor sets them aside.
+    /// How long the grantor sets the held hits aside.
     pub term: Duration,
     /// When to renew.
     pub interval: Duration,

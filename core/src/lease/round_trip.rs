@@ -1,4 +1,4 @@
-//! How long a holder's renewals take, and the times that follow from it.
+//! The round-trip time of a holder's renewals, and the times derived from it.
 
 use std::time::Duration;
 

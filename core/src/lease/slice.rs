@@ -11,7 +11,8 @@ use crate::time::{LogTime, Monotonic, NANOS_PER_SECOND, saturating_nanos};
 
 /// A holder gives up this part of each term, so its clock may be almost 1 % slow.
 const DRIFT_DIVISOR: u32 = 100;
-/// It also gives up this much: epoch time may be corrected by a millisecond, twice in a term.
+/// A holder also shortens its term by this margin: epoch time may be corrected by a millisecond,
+/// twice in a term.
 const TERM_MARGIN: Duration = Duration::from_millis(2);
 /// A slice covers the demand of this many intervals: a second, which outlasts an election.
 /// It also covers that of a few round trips.
@@ -28,7 +29,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 pub enum Spend {
     /// The hits are admitted.
     Allowed {
-        /// What the slice still has. The bucket has at least as much.
+        /// Hits left in the slice. The bucket has at least as many.
         remaining: u64,
     },
     /// The bucket is exhausted.
@@ -45,12 +46,12 @@ pub enum Spend {
 pub struct Slice {
     /// The latest renewal.
     sent: Renewal,
-    /// When it was first sent, while its grant is awaited.
+    /// When the renewal was first sent, while its grant is awaited.
     sent_at: Option<Monotonic>,
     spent: u64,
     /// Unspent hits that the grantor has set aside, those of `subleases` included.
     held: u64,
-    /// How many of them may still be spent.
+    /// How many of the held hits may still be spent.
     keep: u64,
     deadline: Monotonic,
     subleases: LeaseBook,
@@ -79,7 +80,7 @@ struct Demand {
     hits: u64,
     since: Monotonic,
     per_second: u64,
-    /// What the slice must have so that each sublease can get what it wants.
+    /// Hits that the slice needs to satisfy every sublease.
     for_subleases: u64,
     idle_at: Monotonic,
 }
@@ -109,7 +110,7 @@ impl Slice {
         }
     }
 
-    /// Its lease.
+    /// The ID of the slice's lease.
     pub fn id(&self) -> LeaseId {
         self.sent.id
     }
@@ -156,8 +157,8 @@ impl Slice {
         self.counted
     }
 
-    /// What a bucket of `burst` hits had left at the latest grant, less the hits here since.
-    /// Other holders may have spent some of it.
+    /// The hits that a bucket of size `burst` had left at the latest grant, less those spent here
+    /// since. Other holders may have spent more.
     #[inline]
     pub fn remaining(&self, burst: u32) -> u32 {
         burst.saturating_sub(u32::try_from(self.counted).unwrap_or(u32::MAX))
@@ -188,13 +189,13 @@ impl Slice {
         self.demand = Demand { hits: 0, idle_at: now, ..self.demand };
     }
 
-    /// When its next renewal is due.
+    /// When the next renewal is due.
     pub fn renew_at(&self) -> Monotonic {
         self.renew_at
     }
 
-    /// Whether to renew it now. In the second half of its interval it joins the others' batch, so
-    /// that all slices of a holder soon share one.
+    /// Whether to renew the slice now. In the second half of its interval it joins the others'
+    /// batch, so that all slices of a holder soon share one.
     pub fn is_due(&self, now: Monotonic) -> bool {
         self.renew_at <= now.plus(self.interval.min(INTERVAL_MAX) / 2)
     }

@@ -29,7 +29,7 @@ pub struct SliceTable<T> {
 #[derive(Debug)]
 pub struct SliceEntry<T> {
     hash: u64,
-    /// What the lease is on.
+    /// The subject of the lease.
     pub subject: T,
     /// The lease.
     pub slice: Slice,
@@ -49,12 +49,12 @@ impl<T> SliceTable<T> {
         Self { entries: HashTable::new(), capacity, next_id: first_id, heat: Vec::new() }
     }
 
-    /// How many slices it has.
+    /// The number of slices.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Whether it has none.
+    /// Whether the table has no slices.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
@@ -85,7 +85,7 @@ impl<T> SliceTable<T> {
         is_own && cell.requests >= HOT_REQUESTS
     }
 
-    /// Whether it takes no further slice.
+    /// Whether the table has no room for another slice.
     pub fn is_full(&self) -> bool {
         self.entries.len() >= self.capacity
     }

@@ -2,19 +2,19 @@
 
 /// The limit, as in early IETF drafts.
 pub const LIMIT: &str = "RateLimit-Limit";
-/// What remains of it.
+/// The remaining hits.
 pub const REMAINING: &str = "RateLimit-Remaining";
-/// When it resets.
+/// When the limit resets.
 pub const RESET: &str = "RateLimit-Reset";
 /// The limit, as most client libraries read it.
 pub const X_LIMIT: &str = "X-RateLimit-Limit";
-/// What remains of it.
+/// The remaining hits.
 pub const X_REMAINING: &str = "X-RateLimit-Remaining";
-/// When it resets.
+/// When the limit resets.
 pub const X_RESET: &str = "X-RateLimit-Reset";
 /// All limits (draft-ietf-httpapi-ratelimit-headers-11).
 pub const POLICY: &str = "RateLimit-Policy";
-/// What is left of them.
+/// The remaining quota of each policy.
 pub const RATE_LIMIT: &str = "RateLimit";
 /// Marks a request that passed uncounted.
 pub const DEGRADED: &str = "X-RateLimit-Degraded";
@@ -23,7 +23,7 @@ pub const RETRY_AFTER: &str = "Retry-After";
 /// `false` stops the automatic retries of common SDKs, which ignore a long `Retry-After`.
 pub const SHOULD_RETRY: &str = "x-should-retry";
 
-/// All of them.
+/// Every rate-limit header.
 pub const ALL: [&str; 11] = [
     LIMIT,
     REMAINING,

@@ -38,7 +38,7 @@ pub struct Limit {
     pub quota_mode: bool,
     /// Names of limits that do not count when this one matches.
     pub replaces: Box<[Arc<str>]>,
-    /// What responses carry when this limit lets a request pass.
+    /// Metadata that responses carry when this limit lets a request pass.
     pub metadata: Option<Arc<Map>>,
     /// The behaviour when a replicated ledger is unavailable.
     pub on_unavailable: OnUnavailable,
@@ -46,8 +46,8 @@ pub struct Limit {
     pub mode: Mode,
     /// Counts in the buckets of a named limit instead of its own.
     pub named: Option<NamedLimitRef>,
-    /// Its name in statistics depends on the request: see [`Rules::statistics_name`]. Given by the
-    /// set.
+    /// Whether the limit's name in statistics depends on the request: see
+    /// [`Rules::statistics_name`]. Given by the set.
     pub has_dynamic_stats: bool,
     /// A unique zero-based index, assigned by its [`LimitSet`].
     pub id: u32,
@@ -59,13 +59,13 @@ pub const NAMED_DOMAIN: &str = "tollgate";
 /// The key of the entry that holds a named limit's name.
 pub const NAMED_KEY: &str = "limit";
 
-/// Which named limit's buckets a rule counts in: those of the descriptor `limit=NAME` followed by
+/// The named limit in whose buckets a rule counts: those of the descriptor `limit=NAME` followed by
 /// the entries of these keys, wherever the rule's own descriptor has them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamedLimitRef {
     /// The limit's name.
     pub name: Arc<str>,
-    /// The keys it counts by. Every descriptor that matches the rule has them.
+    /// The keys that the limit counts by. Every descriptor that matches the rule has them.
     pub by: Box<[Arc<str>]>,
 }
 
@@ -120,7 +120,7 @@ pub enum OnUnavailable {
 }
 
 impl OnUnavailable {
-    /// Its name in configuration, metrics and tables.
+    /// The name in configuration, metrics and tables.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Error => "error",

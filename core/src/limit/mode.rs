@@ -20,7 +20,7 @@ pub enum Mode {
 }
 
 impl Mode {
-    /// Its name in configuration and tables.
+    /// The name in configuration and tables.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Exact => "exact",

@@ -34,7 +34,7 @@ pub enum ColdStartMode {
 }
 
 impl ColdStartMode {
-    /// Its name in configuration and tables.
+    /// The name in configuration and tables.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Fresh => "fresh",

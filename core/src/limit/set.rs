@@ -14,7 +14,7 @@ pub struct Options {
     /// A request charges all of its limits or, if it is denied, none; otherwise each limit counts
     /// by itself, as the reference service does.
     pub atomic: bool,
-    /// Which headers responses carry; the node's default where it is absent.
+    /// The rate-limit headers of responses. `None` selects the node's default.
     pub headers: Option<HeaderStyle>,
 }
 
@@ -42,7 +42,7 @@ pub struct Domain {
     name: Arc<str>,
     tag: DomainTag,
     key: KeyHasher,
-    /// Its options.
+    /// The domain's options.
     pub options: Options,
     /// The first level of the descriptor tree.
     pub rules: Rules,
@@ -111,7 +111,7 @@ impl LimitSet {
         self.named_key.clone()
     }
 
-    /// Which share of the store the buckets of a limit of this set count against.
+    /// The share of the store that a limit's buckets count against.
     pub fn tag(&self, limit: &Limit) -> DomainTag {
         self.tags.get(limit.id as usize).copied().unwrap_or(self.inline_tag)
     }
@@ -148,7 +148,7 @@ impl LimitSet {
         })
     }
 
-    /// How many limits there are; each [`Limit::id`] is below it.
+    /// The number of limits, which exceeds every [`Limit::id`].
     pub fn limit_count(&self) -> usize {
         self.limits as usize
     }

@@ -24,7 +24,7 @@ impl Plan<'_> {
         self.operations.iter().zip(self.fixed_costs(request)).map(hold).collect()
     }
 
-    /// How the outcomes of its operations combine.
+    /// How the outcomes of the plan's operations combine.
     pub fn combiner(&self, modes: Modes) -> Combiner {
         let items = self.items.iter().map(DescriptorMatch::from).collect();
         Combiner { items, modes: modes.for_plan(self) }

@@ -17,9 +17,9 @@ use crate::limit::{Mode, Quota};
 /// One charge of one bucket.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ChargeOp {
-    /// Which bucket.
+    /// The bucket's key.
     pub key: Key,
-    /// Where its group is found.
+    /// The hash slot, which selects the Raft group.
     pub slot: HashSlot,
     /// The quota to enforce.
     pub quota: Quota,
@@ -38,7 +38,7 @@ pub struct ChargeOp {
 /// A charge that is held until its cost is known.
 #[derive(Clone, Debug, PartialEq)]
 pub struct HoldOp {
-    /// What is held; never a refund.
+    /// The charge to hold; never a refund.
     pub op: ChargeOp,
     /// The cost is the held amount, whatever the commit reports.
     pub is_fixed: bool,
@@ -53,7 +53,7 @@ pub struct LeaseOp {
     pub op: ChargeOp,
     /// The limit's mode. [`Mode::Exact`] recalls the lease.
     pub mode: Mode,
-    /// What operators call the holder.
+    /// The holder's name, for operators.
     pub holder: Box<str>,
     /// The holder's message.
     pub renewal: Renewal,

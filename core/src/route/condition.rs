@@ -19,10 +19,10 @@ impl HeaderLookup for () {
     }
 }
 
-/// What a value has to be.
+/// A condition on a value.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ValueMatch {
-    /// This text.
+    /// The value equals this text.
     Exact(Box<str>),
     /// Matches this regex.
     Regex(AnchoredRegex),
@@ -35,7 +35,7 @@ pub enum ValueMatch {
 pub struct Condition {
     /// Case-sensitive; lower case for headers.
     pub name: Box<str>,
-    /// Its value.
+    /// The condition on the value.
     pub value: ValueMatch,
 }
 

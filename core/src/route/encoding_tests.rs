@@ -158,7 +158,7 @@ proptest! {
     }
 }
 
-/// What is encoded in an expression, and what is not, means the same as in other rules.
+/// Percent-encoding means the same in a regex as in other rules.
 #[test]
 fn regex_matches_every_path_encoding() {
     for (expression, matching, others) in [

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 /// A host, or all its subdomains.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum HostPattern {
-    /// This one.
+    /// Exactly this host.
     Exact(Box<str>),
     /// A suffix with a leading dot: `*.shop` matches `a.shop` and `a.b.shop`, not `shop`.
     Suffix(Box<str>),

@@ -23,7 +23,7 @@ pub use self::host::{HostPattern, normalize_host};
 pub use self::pattern::{PathPattern, PatternError};
 pub use self::table::{Routes, UnreachableRoute};
 
-/// Which requests a route is for.
+/// The conditions under which a route matches a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Match {
     /// Any of these hosts; every host, if there is none.
@@ -42,18 +42,18 @@ pub struct Match {
     pub sources: Vec<IpNet>,
 }
 
-/// What routes are matched against.
+/// The parts of a request that routes match.
 #[derive(Clone, Copy, Debug)]
 pub struct RouteRequest<'a> {
     /// Canonical: see [`normalize_host`].
     pub host: &'a str,
-    /// As [`NormalizedPath::matched`](crate::path::NormalizedPath::matched) has it.
+    /// The path, from [`NormalizedPath::matched`](crate::path::NormalizedPath::matched).
     pub path: &'a str,
     /// Case-sensitive.
     pub method: &'a str,
     /// The text after `?`, or empty.
     pub query: &'a str,
-    /// Its headers.
+    /// The request's headers.
     pub headers: &'a dyn HeaderLookup,
     /// The client address, if known.
     pub source: Option<IpAddr>,

@@ -23,7 +23,7 @@ enum Pattern {
 /// Why a pattern is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PatternError {
-    /// It does not begin with `/`.
+    /// The pattern does not begin with `/`.
     NoSlash,
     /// No request could ever have such a path.
     NotCanonical,
@@ -139,7 +139,7 @@ impl PathPattern {
         }
     }
 
-    /// Whether it defines this capture.
+    /// Whether the pattern defines this capture.
     pub fn has_name(&self, name: &str) -> bool {
         match &self.0 {
             Pattern::Segments { segments, .. } => {
@@ -149,7 +149,7 @@ impl PathPattern {
         }
     }
 
-    /// Whether it ends with `*`.
+    /// Whether the pattern ends with `*`.
     pub const fn has_rest(&self) -> bool {
         matches!(self.0, Pattern::Segments { is_prefix: true, .. })
     }

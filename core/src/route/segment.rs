@@ -14,7 +14,7 @@ pub(super) enum Segment {
     Named(Box<str>, Kind),
 }
 
-/// What a named segment may be; never empty.
+/// The values that a named segment accepts; never an empty one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Kind {
     Any,

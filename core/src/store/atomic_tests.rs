@@ -16,7 +16,7 @@ use crate::limit::Algorithm;
 struct CountedHits {
     at: u64,
     hits: u64,
-    /// They were admitted; a fixed window may also count some that it refused.
+    /// Whether the hits were admitted; a fixed window may also count some that it refused.
     admitted: bool,
 }
 
@@ -114,7 +114,7 @@ enum Pause {
 enum Step {
     /// One hit or more of the buckets of this mask, all or none.
     Check(u8, u64),
-    /// Of one bucket, by itself; a fixed window counts what it refuses.
+    /// A charge of one bucket; a fixed window counts what it refuses.
     Single(usize, u64),
     Reserve(u8, u64, u64),
     Commit(usize, u64),

@@ -13,7 +13,7 @@ use crate::time::Now;
 /// without copying.
 #[derive(Clone, Copy, Debug)]
 pub struct ChargeRequest<'a> {
-    /// Which bucket.
+    /// The bucket's key.
     pub key: Key,
     /// The quota to enforce.
     pub quota: &'a Quota,

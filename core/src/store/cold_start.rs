@@ -28,7 +28,7 @@ pub struct ColdStart {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[repr(u8)]
 pub enum SlotOrigin {
-    /// Hits that were charged to it.
+    /// Hits were charged to the bucket.
     #[default]
     Charged,
     /// No difference: the key started spent and has admitted nothing.
@@ -38,7 +38,7 @@ pub enum SlotOrigin {
 }
 
 impl Slot {
-    /// Whether it can be dropped without effect.
+    /// Whether the slot can be dropped without effect.
     pub(super) fn is_expired(&self, cold_start: &ColdStart, now: Now) -> bool {
         let is_retained = self.origin == SlotOrigin::Reopened && now.log < cold_start.counts_until;
         self.bucket.is_expired(now) && !is_retained

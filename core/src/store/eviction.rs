@@ -45,7 +45,7 @@ pub(super) struct Demand<'a> {
     keys: usize,
     /// Additional bytes.
     bytes: usize,
-    /// Its share.
+    /// The share that needs room.
     domain: DomainTag,
     /// Whether limits have shares, or domains as in earlier versions.
     is_by_limit: bool,

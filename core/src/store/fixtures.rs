@@ -66,7 +66,6 @@ impl TestStore {
         Self { shard: self.shard.clone(), issued: self.issued }.hit(limit, hits, now)
     }
 
-    /// What is left of a limit.
     pub(super) fn remaining(&mut self, limit: Limit, now: Now) -> u32 {
         self.hit(limit, 0, now).remaining
     }

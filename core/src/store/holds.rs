@@ -55,7 +55,7 @@ impl Holds {
         holds.view(now)
     }
 
-    /// What is held of `key`, changing nothing.
+    /// The holds of `key`, without dropping expired ones.
     pub(super) fn view(&self, key: Key, now: LogTime) -> HeldHits {
         self.by_key.get(&key).map_or(HeldHits::NOTHING, |holds| holds.view(now))
     }
@@ -68,7 +68,7 @@ impl Holds {
         holds.total = holds.total.saturating_add(hits);
     }
 
-    /// What a reservation holds of `key`.
+    /// The hits of `key` that a reservation holds.
     pub(super) fn get(&self, key: Key, hold: HoldKey) -> Option<u64> {
         self.by_key.get(&key)?.by_expiry.get(&hold).copied()
     }

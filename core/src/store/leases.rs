@@ -33,7 +33,7 @@ const TAIL_DIVISOR: u64 = 20;
 pub struct Leases {
     /// The buckets that have any.
     pub by_key: BTreeMap<Key, LeasedBucket>,
-    /// What became of the leased hits of each limit.
+    /// Lifetime counts of each limit's leased hits.
     pub totals: BTreeMap<DomainTag, LeaseTotals>,
 }
 
@@ -42,7 +42,7 @@ pub struct Leases {
 pub struct LeasedBucket {
     /// The quota of the latest renewal.
     pub quota: Quota,
-    /// Its limit.
+    /// The tag of the bucket's limit.
     pub domain: DomainTag,
     /// The key's label.
     pub text: Box<str>,
@@ -60,7 +60,7 @@ impl LeasedBucket {
         if self.has_lapsed(now) { 0 } else { self.book.held().saturating_add(self.unsettled) }
     }
 
-    /// What it adds towards [`LEASES_MAX`].
+    /// The bucket's count towards [`LEASES_MAX`].
     fn count(&self) -> usize {
         self.book.leases().len().max(1)
     }
@@ -211,7 +211,7 @@ impl Shard {
         }
     }
 
-    /// Its leases and their totals.
+    /// The shard's leases and their totals.
     pub fn leases(&self) -> &Leases {
         &self.leases
     }

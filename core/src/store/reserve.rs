@@ -49,7 +49,7 @@ impl Shard {
         Ok(outcome)
     }
 
-    /// What is held or leased of `key` at `now`, or at the latest time that the shard has seen.
+    /// The held and leased hits of `key` at `now`, or at the latest time that the shard has seen.
     pub fn held(&self, key: Key, now: Now) -> HeldHits {
         let Now { log, epoch } = self.latest();
         let now = Now { log: log.max(now.log), epoch: epoch.max(now.epoch) };

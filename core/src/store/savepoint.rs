@@ -35,7 +35,7 @@ impl Savepoint {
 }
 
 impl Shard {
-    /// What [`Self::restore`] needs to undo every charge of `key` made since.
+    /// Saves the state that [`Self::restore`] needs to undo every charge of `key` made since.
     pub fn save(&self, key: Key) -> Savepoint {
         let slot = self.find(key).and_then(|at| self.slots.at(at));
         Savepoint { key, state: slot.map(State::from) }

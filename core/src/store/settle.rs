@@ -23,7 +23,7 @@ pub enum Cost {
 /// that it was made by may be gone by then.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Part {
-    /// Which bucket.
+    /// The bucket's key.
     pub key: Key,
     /// The quota to enforce.
     pub quota: Quota,
@@ -31,7 +31,7 @@ pub struct Part {
     pub domain: DomainTag,
     /// The key's printable text.
     pub text: Box<str>,
-    /// Its cost.
+    /// The reservation's cost in this bucket.
     pub cost: Cost,
     /// Whether it has a hold; false if it was over or requested no hits.
     pub is_held: bool,
@@ -52,15 +52,15 @@ pub struct SettleOutcome {
     pub charged: u64,
     /// Further hits for which there was no capacity.
     pub uncharged: u64,
-    /// One per part, in order: the counts around its charge, and what remains now. Over if the part
-    /// lacked capacity.
+    /// An outcome per part, in order: the counts around its charge, and what remains now. Over if
+    /// the part lacked capacity.
     pub outcomes: Vec<Outcome>,
 }
 
 /// Why nothing was settled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SettleError {
-    /// Its holds have expired.
+    /// The reservation's holds have expired.
     #[error("the reservation has ended")]
     Expired,
     /// A required bucket is gone and the store is full. The reservation stays open.
@@ -125,10 +125,10 @@ pub fn release(
     Ok(SettleOutcome { charged: 0, uncharged: 0, outcomes })
 }
 
-/// What a reservation has and needs in one bucket.
+/// The hits that a reservation holds and needs in one bucket.
 #[derive(Clone, Copy, Debug, Default)]
 struct Need {
-    /// Hits that it holds.
+    /// Hits that the reservation holds.
     own: u64,
     /// Hits that it may spend: by the strictest of its enforced limits, if there are any.
     available: Option<u64>,

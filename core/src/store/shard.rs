@@ -27,7 +27,7 @@ use crate::time::{LogTime, Now};
 /// half its live size.
 const SWEEP_STEPS: u16 = 2;
 
-/// What a key costs beside its text and its heap: the slot, three bytes of index at a load between
+/// A key's bytes beside its text and its heap: the slot, three bytes of index at a load between
 /// 7/16 and 7/8, and two bytes before the text.
 const OVERHEAD_BYTES: usize = size_of::<slots::Slot>() + 5 + text_arena::PREFIX;
 
@@ -61,9 +61,9 @@ pub struct Slot<'a> {
     pub bucket: &'a Bucket,
     /// The key's label.
     pub text: &'a str,
-    /// Whose share it counts against.
+    /// The share of the store that the bucket counts against.
     pub domain: DomainTag,
-    /// Which part of its limit is spent, in 254ths; [`FULL`] once nothing is left.
+    /// The spent part of the limit, in 254ths; [`FULL`] once nothing is left.
     pub fill: u8,
 }
 
@@ -249,12 +249,12 @@ impl Shard {
         self.latest
     }
 
-    /// The latest time it has seen.
+    /// The latest time that the shard has seen.
     pub(super) fn latest(&self) -> Now {
         self.latest
     }
 
-    /// How many keys it holds.
+    /// The number of keys.
     pub fn keys(&self) -> usize {
         self.slots.occupied()
     }
@@ -274,7 +274,7 @@ impl Shard {
         self.stats
     }
 
-    /// Its buckets, in a fixed order.
+    /// The shard's buckets, in a fixed order.
     pub fn slots(&self) -> impl Iterator<Item = Slot<'_>> {
         self.slots.iter().map(|slot| self.view(slot))
     }

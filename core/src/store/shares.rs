@@ -23,7 +23,7 @@ impl ShareId {
 /// How many numbers there are: more than a shard has keys, so that there always is a free one.
 const NUMBERS: usize = 1 << 16;
 
-/// What a shard may be short of.
+/// A resource that a shard can run out of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Resource {
     Keys,
@@ -36,7 +36,7 @@ pub(super) struct Shares {
     all: Vec<Usage>,
     /// The number of each tag. Nothing depends on its order.
     index: HashTable<u16>,
-    /// No number below it is free.
+    /// No lower number is free.
     free_from: usize,
     /// A group sets its weights before each change of the shard, so snapshots of shards omit them.
     pub(super) weights: Weights,
@@ -153,7 +153,7 @@ impl Shares {
         self.all.get(usize::from(number.0)).map_or(DomainTag(0), |usage| usage.tag)
     }
 
-    /// What the tag of this number holds.
+    /// A share's use of a resource.
     pub(super) fn used(&self, number: ShareId, resource: Resource) -> usize {
         self.all.get(usize::from(number.0)).map_or(0, |usage| usage.get(resource))
     }

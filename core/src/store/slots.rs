@@ -24,11 +24,11 @@ pub(super) struct Slot {
     pub(super) bucket: Bucket,
     /// The key's label.
     pub(super) text: TextOffset,
-    /// Whose share it counts against.
+    /// The share of the store that the bucket counts against.
     pub(super) domain: ShareId,
-    /// Which part of its limit is spent, in 254ths; [`FULL`] once nothing is left.
+    /// The spent part of the limit, in 254ths; [`FULL`] once nothing is left.
     pub(super) fill: u8,
-    /// How it differs from an unknown key.
+    /// How the bucket differs from an unknown key.
     pub(super) origin: SlotOrigin,
 }
 

@@ -19,13 +19,13 @@ use crate::time::{LogTime, Now};
 /// A shard's complete state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShardSnapshot {
-    /// How much it may hold.
+    /// The shard's capacity.
     pub bounds: Bounds,
-    /// The latest time that it has seen.
+    /// The latest time that the shard has seen.
     pub latest: Now,
     /// See [`Shard::roll_back`].
     pub last_refund: Option<LogTime>,
-    /// When its ledger began.
+    /// When the ledger started.
     pub cold_start: ColdStart,
     /// Expiry, eviction and refusal counts.
     pub stats: Stats,
@@ -39,7 +39,7 @@ pub struct ShardSnapshot {
     pub free: Vec<u16>,
     /// Sorted by key and expiry.
     pub holds: Vec<HoldSnapshot>,
-    /// Its leases.
+    /// The shard's leases.
     pub leases: Leases,
 }
 
@@ -48,7 +48,7 @@ pub struct ShardSnapshot {
 pub struct SlotSnapshot {
     /// The bucket's identity.
     pub key: Key,
-    /// Its state.
+    /// The bucket's state.
     pub bucket: BucketSnapshot,
     /// The key's label.
     pub text: Box<str>,
@@ -56,18 +56,18 @@ pub struct SlotSnapshot {
     pub domain: u16,
     /// See [`Slot::fill`](super::Slot::fill).
     pub fill: u8,
-    /// How it differs from an unknown key.
+    /// How the bucket differs from an unknown key.
     pub origin: SlotOrigin,
 }
 
-/// What a reservation holds of a key.
+/// A reservation's hold on one bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HoldSnapshot {
-    /// Of which key.
+    /// The bucket's key.
     pub key: Key,
-    /// When it expires.
+    /// When the hold expires.
     pub expiry: LogTime,
-    /// Which reservation.
+    /// The reservation's ID.
     pub id: ReservationId,
     /// Hits.
     pub hits: u64,

@@ -1,4 +1,4 @@
-//! What a shard has dropped and refused.
+//! Counts of the keys that a shard has dropped and refused.
 
 use std::ops::AddAssign;
 

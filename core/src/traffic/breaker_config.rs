@@ -7,9 +7,9 @@ use std::time::Duration;
 pub struct BreakerConfig {
     /// Consecutive failures that open it; 0 disables this.
     pub failures: u32,
-    /// The rate of failures that opens it.
+    /// The failure rate that opens the breaker.
     pub rate: Option<ErrorRate>,
-    /// How long it is open the first time; then twice as long, and so on.
+    /// How long the breaker stays open the first time; then twice as long, and so on.
     pub open: Duration,
     /// The maximum open time.
     pub open_max: Duration,
@@ -92,7 +92,7 @@ pub enum State {
 }
 
 impl State {
-    /// Its name in APIs, logs and metrics.
+    /// The name in APIs, logs and metrics.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Closed => "closed",

@@ -41,11 +41,10 @@ pub struct Breaker {
     failures: u32,
     window: RollingWindow,
     silence: Silence,
-    /// How often it opened without recovering in between.
+    /// How often the breaker opened without recovering in between.
     backoff_steps: u32,
-    /// How long it was open the last time.
+    /// The length of the latest open period.
     last_open: Duration,
-    /// How often it has opened at all.
     openings: u64,
     /// The epoch of a probe that outlived its lease, until another is sent.
     late_probe: Option<u64>,
@@ -142,12 +141,12 @@ impl Breaker {
         self.epoch
     }
 
-    /// How often it has opened.
+    /// How often the breaker has opened.
     pub const fn openings(&self) -> u64 {
         self.openings
     }
 
-    /// Why it is not closed.
+    /// Why the breaker is not closed.
     pub const fn cause(&self) -> Option<Cause> {
         match self.stage {
             Stage::Closed { .. } => None,
@@ -337,7 +336,7 @@ impl Breaker {
         self.evaluate(count, outcome, now, jitter);
     }
 
-    /// How long it must stay closed before the back-off resets.
+    /// How long the breaker must stay closed before the back-off resets.
     fn recovery_time(&self) -> Duration {
         match self.config.half_open {
             HalfOpen::OneProbe { .. } => self.last_open,

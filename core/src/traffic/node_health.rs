@@ -1,4 +1,4 @@
-//! What a caller knows about one node: whether it serves, and how far away it is.
+//! A node's health and round-trip time, as one caller sees them.
 //!
 //! Agents, standalone edges and the client choose their nodes and derive their timeouts from this.
 //! Each sends its own health checks. One task at a time records the checks of a node, while calls

@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
-/// How far above the others' a rate of errors is an outlier, in standard deviations; as Envoy has
-/// it.
+/// An error rate this many standard deviations above the other endpoints' is an outlier, as in
+/// Envoy.
 const DEVIATIONS: f64 = 1.9;
 
 /// The minimum excess as a share of requests; less goes unnoticed.
@@ -39,11 +39,11 @@ pub struct OutlierDetection {
 pub struct Sample {
     /// Requests that ended.
     pub requests: u64,
-    /// Those of them that failed, or ended in an error.
+    /// Requests that failed, or ended in an error.
     pub errors: u64,
     /// The median latency.
     pub median: Option<Duration>,
-    /// Whether it gets no requests anyway.
+    /// Whether the endpoint is already ejected.
     pub is_ejected: bool,
 }
 

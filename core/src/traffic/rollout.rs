@@ -21,7 +21,7 @@ pub const PAST_MAX: usize = 3;
 pub enum Phase {
     /// Each interval is evaluated.
     Progressing,
-    /// An operator keeps it where it is.
+    /// An operator has frozen the canary's share.
     Paused,
     /// The new version has all requests, for good.
     Promoted,
@@ -34,7 +34,7 @@ pub enum Phase {
 pub struct Rollout {
     /// Grows with each change; only newer records are applied.
     pub epoch: u64,
-    /// Its phase.
+    /// The current phase.
     pub phase: Phase,
     /// The step of the plan, from zero.
     pub step: usize,
@@ -192,7 +192,7 @@ impl Rollout {
     }
 }
 
-/// What an operator can do.
+/// An operator's change to a rollout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
     /// Keeps the canary's share as it is, whatever the stats.
@@ -203,9 +203,9 @@ pub enum Change {
     Promote,
     /// Gives the canary all requests, for good.
     PromoteFully,
-    /// Gives it none, for good.
+    /// Ends the rollout and gives the canary no traffic.
     Abort,
-    /// Gives it this share, and pauses.
+    /// Gives the canary this share, and pauses.
     SetWeight(Weight),
 }
 

@@ -1,4 +1,4 @@
-//! How a new version is to be rolled out, as an operator configures it.
+//! The configuration of a rollout.
 
 use std::time::Duration;
 

@@ -17,7 +17,7 @@ const INTERVALS_MAX: u32 = 2_000;
 /// Requests in an interval with which a canary of 5 % gets a hundred.
 const BUSY: u64 = 2_000;
 
-/// What became of the rollouts of one scenario.
+/// The outcomes of one scenario's rollouts.
 #[derive(Default)]
 struct Rates {
     runs: u32,

@@ -18,7 +18,7 @@ pub struct Histogram {
 }
 
 impl Histogram {
-    /// One for each bound, and one for what took longer than the last of them.
+    /// One bucket for each bound, and one for longer durations.
     pub const BUCKETS: usize = 4 * 16 + 2;
 
     /// The bounds between one power of two and the next, in microseconds: four steps of 2^(1/4).
@@ -115,11 +115,12 @@ impl Default for Histogram {
 pub struct VersionStats {
     /// Requests that have ended.
     pub requests: u64,
-    /// Those of them that failed through the version's fault.
+    /// Requests that failed through the version's fault.
     pub errors: u64,
-    /// Those that it refused, as with a 4xx: mostly, but not always, through the client's fault.
+    /// Requests that the version refused, as with a 4xx: mostly, but not always, through the
+    /// client's fault.
     pub refusals: u64,
-    /// Those that succeeded only after a failed attempt.
+    /// Requests that succeeded only after a failed attempt.
     pub retries: u64,
     /// The requests in `duration` whose client gave up before the end of the response.
     pub abandoned: u64,
@@ -133,12 +134,12 @@ pub struct VersionStats {
 }
 
 impl VersionStats {
-    /// Its errors among its requests.
+    /// The share of requests that failed.
     pub fn error_share(&self) -> Share {
         Share::new(self.errors, self.requests)
     }
 
-    /// Its refusals among its requests.
+    /// The share of requests that were refused.
     pub(super) fn refusal_share(&self) -> Share {
         Share::new(self.refusals, self.requests)
     }

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-/// What becomes of a rollout after an interval.
+/// The verdict on a canary after an interval.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// Too few requests yet: the interval goes on.
@@ -12,7 +12,7 @@ pub enum Verdict {
     Hold(Concern),
     /// The new version does as well as the stable one.
     Promote,
-    /// It does worse.
+    /// The new version does worse than the stable one.
     RollBack(Concern),
 }
 
@@ -137,7 +137,7 @@ impl fmt::Display for Concern {
 pub struct Share {
     /// The numerator.
     pub part: u64,
-    /// All of them.
+    /// All requests.
     pub requests: u64,
 }
 
@@ -148,7 +148,7 @@ impl Share {
         Self { part: part.min(requests), requests }
     }
 
-    /// Whether it is at least `percent`.
+    /// Whether the share is at least `percent`.
     pub(super) const fn is_at_least(self, percent: u64) -> bool {
         self.part.saturating_mul(100) >= self.requests.saturating_mul(percent)
     }

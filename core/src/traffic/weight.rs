@@ -31,7 +31,7 @@ impl Weight {
         self.0
     }
 
-    /// What is left for the other version.
+    /// The other version's weight.
     pub const fn rest(self) -> Self {
         Self(Self::ALL.0 - self.0)
     }

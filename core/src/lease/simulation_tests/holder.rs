@@ -15,17 +15,17 @@ pub(super) struct Holder {
     pub(super) round_trips: RoundTripEstimator,
     /// The number of the renewal in flight, and the true time at which it was sent.
     pub(super) in_flight: Option<(u64, u64)>,
-    /// Until when it neither runs nor receives.
+    /// Until when the holder neither runs nor receives.
     pub(super) stopped_until: u64,
     /// Until when it runs, but is cut off.
     pub(super) partitioned_until: u64,
     /// The true time of its next look at the slice.
     pub(super) wake_at: u64,
-    /// How long its monotonic clock has stood still.
+    /// How long the monotonic clock has stood still.
     pub(super) suspended: u64,
-    /// Its wall clock at the start of the run.
+    /// The wall clock at the start of the run.
     pub(super) wall_origin: u64,
-    /// Its clocks' speed, in parts per million of the true one.
+    /// The clocks' speed, in parts per million of the true one.
     speed_ppm: u64,
     clock: HolderClock,
 }
@@ -54,13 +54,13 @@ impl Holder {
         holder
     }
 
-    /// Its time at the true time `now`.
+    /// The holder's time at the true time `now`.
     pub(super) fn now(&self, now: u64) -> Monotonic {
         let wall = Wall::from_nanos(self.wall_origin + self.with_drift(now));
         self.clock.now(Monotonic::from_nanos(self.log_time(now).as_nanos()), wall)
     }
 
-    /// Its time as a grantor.
+    /// The holder's time as a grantor.
     pub(super) fn log_time(&self, now: u64) -> LogTime {
         LogTime::from_nanos(self.with_drift(now - self.suspended))
     }

@@ -11,7 +11,7 @@ use crate::lease::{Grant, Renewal, Slice, Spend, defects};
 use crate::limit::{Algorithm, Mode, Quota, Unit, Window};
 use crate::time::saturating_nanos;
 
-/// What a lost packet adds to a message over a long link.
+/// The delay that a lost packet adds to a message over a long link.
 const RETRANSMISSION: u64 = 500 * MILLI;
 
 #[derive(Clone, Copy)]
@@ -36,7 +36,7 @@ pub(super) struct Tally {
     pub(super) admitted: u64,
     /// The part that slices admitted.
     pub(super) leased: u64,
-    /// What a limiter that sees every request at once admits.
+    /// Hits admitted by a limiter that sees every request at once.
     pub(super) ideal: u64,
 }
 

@@ -40,7 +40,7 @@ pub(super) struct Response {
     pub(super) end: u64,
 }
 
-/// Who sends the requests.
+/// The senders of the requests.
 #[derive(Clone, Copy)]
 pub(super) enum Clients {
     /// Many sticky users.

@@ -32,8 +32,7 @@ pub(super) struct Simulator {
     rng: Rng,
 }
 
-/// How likely an edge's stats of half an interval are lost, and how likely they come an interval
-/// later.
+/// The probabilities that an edge's stats of half an interval are lost, or arrive an interval late.
 #[derive(Clone, Copy)]
 pub(super) struct ReportFaults {
     lost: f64,
@@ -70,7 +69,7 @@ impl Simulator {
         Some((self.rng.next() % 4) as usize)
     }
 
-    /// What was counted under an earlier epoch does not count any more.
+    /// Discards the counts of earlier epochs.
     pub(super) fn start_epoch(&mut self) {
         self.late = IntervalStats::default();
     }
