@@ -24,10 +24,10 @@ impl Bucket {
     /// Clears spent hits and penalties, leaving the equivalent of a new bucket.
     pub(crate) fn reset(&mut self, now: Now) {
         let plain = match self {
-            Self::PlainBucket(plain) => plain,
+            Self::Plain(plain) => plain,
             Self::Penalised(penalised) => &penalised.inner,
         };
-        *self = Self::PlainBucket(match plain {
+        *self = Self::Plain(match plain {
             PlainBucket::SlidingWindow(window) => {
                 PlainBucket::SlidingWindow(Box::new(window.to_empty()))
             }

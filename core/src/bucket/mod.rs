@@ -23,7 +23,7 @@ pub use snapshot::{BucketSnapshot, InvalidBucketError, PenaltySnapshot, PlainSna
 pub use token_bucket::TokenBucket;
 
 use crate::descriptor::Charge;
-use crate::limit::{Algorithm, Quota};
+use crate::limit::{Algorithm, Quota, Unit};
 use crate::time::Now;
 
 /// The result of one operation on a bucket.
@@ -55,7 +55,7 @@ impl Outcome {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Bucket {
     /// Limited by the algorithm alone.
-    PlainBucket(PlainBucket),
+    Plain(PlainBucket),
     /// Limited by the algorithm, with a penalty for early retries.
     Penalised(Box<PenaltyBucket>),
 }
@@ -78,7 +78,7 @@ impl Bucket {
     fn wrap(plain: PlainBucket, quota: &Quota, now: Now) -> Self {
         match quota.penalty_max {
             Some(_) => Self::Penalised(Box::new(PenaltyBucket::new(plain, quota, now))),
-            None => Self::PlainBucket(plain),
+            None => Self::Plain(plain),
         }
     }
 
@@ -86,9 +86,9 @@ impl Bucket {
     /// A limit that gained or lost its penalty since keeps what was counted.
     pub fn charge(&mut self, quota: &Quota, charge: Charge, now: Now) -> Outcome {
         let outcome = match (&mut *self, quota.penalty_max) {
-            (Self::PlainBucket(plain), None) => plain.charge(quota, charge, now),
+            (Self::Plain(plain), None) => plain.charge(quota, charge, now),
             (Self::Penalised(penalised), Some(max)) => penalised.charge(quota, max, charge, now),
-            (Self::PlainBucket(plain), Some(_)) => {
+            (Self::Plain(plain), Some(_)) => {
                 *self = Self::Penalised(Box::new(PenaltyBucket::new(plain.clone(), quota, now)));
                 return self.charge(quota, charge, now);
             }
@@ -104,7 +104,7 @@ impl Bucket {
     /// Records the time and the limit of this request.
     fn record_request(&mut self, quota: &Quota, now: Now) {
         let plain = match self {
-            Self::PlainBucket(plain) => plain,
+            Self::Plain(plain) => plain,
             Self::Penalised(penalised) => {
                 penalised.record_request(quota);
                 &mut penalised.inner
@@ -126,7 +126,7 @@ impl Bucket {
     /// stay.
     pub fn roll_back(&mut self, quota: &Quota, hits: u64, charged_at: Now, now: Now) {
         match self {
-            Self::PlainBucket(plain) => plain.roll_back(quota, hits, charged_at, now),
+            Self::Plain(plain) => plain.roll_back(quota, hits, charged_at, now),
             Self::Penalised(penalised) => penalised.inner.roll_back(quota, hits, charged_at, now),
         }
     }
@@ -134,7 +134,7 @@ impl Bucket {
     /// Whether a hit now would precede the retry-after time. Always false without a penalty.
     pub fn is_early(&self, now: Now) -> bool {
         match self {
-            Self::PlainBucket(_) => false,
+            Self::Plain(_) => false,
             Self::Penalised(penalised) => penalised.is_early(now),
         }
     }
@@ -142,17 +142,29 @@ impl Bucket {
     /// Whether charging with this quota rescales a token bucket's deficit.
     pub(crate) fn changes_rate(&self, quota: &Quota) -> bool {
         let plain = match self {
-            Self::PlainBucket(plain) => plain,
+            Self::Plain(plain) => plain,
             Self::Penalised(penalised) => &penalised.inner,
         };
         matches!(plain, PlainBucket::Compact(Compact { kind: Kind::TokenBucket, number, .. })
             if *number != quota.limit)
     }
 
+    /// The hits that count now, if the bucket can tell without its quota.
+    pub fn hits_without_quota(&self, now: Now) -> Option<u64> {
+        let Self::Plain(PlainBucket::Compact(compact)) = self else { return None };
+        match compact.kind {
+            Kind::FixedWindow => {
+                let any = Quota::per_unit(u32::MAX, Unit::Second);
+                Some(FixedWindow::from(*compact).charge(&any, Charge::Hits(0), now).before)
+            }
+            Kind::TokenBucket => None,
+        }
+    }
+
     /// Whether the bucket is equivalent to a new one.
     pub fn is_expired(&self, now: Now) -> bool {
         match self {
-            Self::PlainBucket(plain) => plain.is_expired(now),
+            Self::Plain(plain) => plain.is_expired(now),
             Self::Penalised(penalised) => penalised.is_expired(now),
         }
     }
@@ -160,7 +172,7 @@ impl Bucket {
     /// Bytes that the bucket holds outside its slot.
     pub fn heap_bytes(&self) -> usize {
         match self {
-            Self::PlainBucket(plain) => plain.heap_bytes(),
+            Self::Plain(plain) => plain.heap_bytes(),
             Self::Penalised(penalised) => size_of::<PenaltyBucket>() + penalised.inner.heap_bytes(),
         }
     }
@@ -234,5 +246,6 @@ impl PlainBucket {
 }
 
 #[cfg(test)]
-#[path = "rollback_tests.rs"]
+mod algorithm_tests;
+#[cfg(test)]
 mod rollback_tests;

@@ -80,7 +80,7 @@ impl Bucket {
     /// Captures the complete state.
     pub fn snapshot(&self) -> BucketSnapshot {
         match self {
-            Self::PlainBucket(plain) => BucketSnapshot { plain: plain.snapshot(), penalty: None },
+            Self::Plain(plain) => BucketSnapshot { plain: plain.snapshot(), penalty: None },
             Self::Penalised(penalised) => BucketSnapshot {
                 plain: penalised.inner.snapshot(),
                 penalty: Some(penalised.snapshot()),
@@ -95,7 +95,7 @@ impl Bucket {
     pub fn from_snapshot(snapshot: BucketSnapshot) -> Result<Self, InvalidBucketError> {
         let plain = PlainBucket::from_snapshot(snapshot.plain)?;
         match snapshot.penalty {
-            None => Ok(Self::PlainBucket(plain)),
+            None => Ok(Self::Plain(plain)),
             Some(penalty) => {
                 Ok(Self::Penalised(Box::new(PenaltyBucket::from_snapshot(plain, penalty)?)))
             }

@@ -31,7 +31,7 @@ pub use round_trip::{RoundTrip, RoundTripEstimator, TERM};
 pub use slice::{Slice, Spend};
 pub use table::{SliceEntry, SliceTable};
 
-use crate::limit::{Algorithm, Quota};
+use crate::limit::Quota;
 
 /// The longest time between renewals, unless a renewal itself takes longer.
 pub const INTERVAL_MAX: Duration = Duration::from_millis(250);
@@ -49,7 +49,7 @@ pub const NAME_BYTES_MAX: usize = 64;
 pub struct LeaseId {
     /// Random for each process, so that a restarted holder cannot continue its old leases.
     pub holder: u64,
-    /// Grows with each of its slices.
+    /// Grows with each of the holder's slices.
     pub number: u64,
 }
 
@@ -62,7 +62,7 @@ pub struct Renewal {
     pub seq: u64,
     /// All hits that the holder has admitted from this lease.
     pub spent: u64,
-    /// All hits that it has given up for good.
+    /// All hits that the holder has given up for good.
     pub returned: u64,
     /// How many unspent hits the holder wants to have.
     pub want: u64,
@@ -128,17 +128,10 @@ impl std::ops::AddAssign for LeaseTotals {
     }
 }
 
-/// The time between renewals for a quota. A sliding window counts a leased hit from its report, and
-/// so for up to one interval too long; a short fixed window needs time to recall what is unused.
+/// The time between renewals for a quota.
 pub fn renewal_interval(quota: &Quota) -> Duration {
-    let parts = if quota.algorithm == Algorithm::SlidingWindow { 32 } else { 16 };
-    let window = Duration::from_nanos(quota.window.nanos() / parts);
-    match quota.algorithm {
-        Algorithm::TokenBucket { .. } => INTERVAL_MAX,
-        Algorithm::FixedWindow | Algorithm::SlidingWindow => {
-            window.clamp(INTERVAL_MIN, INTERVAL_MAX)
-        }
-    }
+    let Some(renewals) = quota.algorithm.renewals_per_window() else { return INTERVAL_MAX };
+    Duration::from_nanos(quota.window.nanos() / renewals).clamp(INTERVAL_MIN, INTERVAL_MAX)
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use super::*;
 use crate::command::{ChargeOp, HashSlot, LeaseOp};
 use crate::descriptor::Charge;
 use crate::key::{DomainTag, Key};
-use crate::limit::{Mode, Unit};
+use crate::limit::{Algorithm, Mode, Unit};
 use crate::store::{Bounds, LEASES_MAX, Shard};
 use crate::time::{LogTime, Monotonic, Now, Wall};
 

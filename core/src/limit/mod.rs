@@ -3,6 +3,7 @@
 //! Every value here is valid by construction; reading files and explaining what is wrong with them
 //! belongs to the server's configuration.
 
+mod algorithm;
 pub mod headers;
 mod mode;
 mod pattern;
@@ -13,9 +14,10 @@ mod unit;
 
 use std::sync::Arc;
 
+pub use algorithm::Algorithm;
 pub use mode::Mode;
 pub use pattern::Pattern;
-pub use quota::{Algorithm, ColdStartMode, Quota, Window};
+pub use quota::{ColdStartMode, Quota, Window};
 pub use set::{Domain, HeaderStyle, LimitSet, Options};
 pub use tree::{DuplicateKeyError, Node, RuleMatch, Rules, level};
 pub use unit::Unit;

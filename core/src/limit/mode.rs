@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Algorithm, ColdStartMode, Quota};
+use super::{ColdStartMode, Quota};
 
 /// A shorter window would end before a lease on it pays.
 const WINDOW_MIN: Duration = Duration::from_millis(100);
@@ -37,8 +37,7 @@ impl Mode {
         if Duration::from_nanos(quota.window.nanos()) < WINDOW_MIN {
             return Some("leases need a window of at least 100ms");
         }
-        let is_fixed = quota.algorithm == Algorithm::FixedWindow;
-        (quota.cold_start == ColdStartMode::Spent && !is_fixed).then_some(
+        (quota.cold_start == ColdStartMode::Spent && !quota.algorithm.resets_at_once()).then_some(
             "with `cold_start: spent`, only a fixed window can be leased: other leases outlast \
              the restart that empties the counters",
         )

@@ -2,24 +2,10 @@
 
 use std::time::Duration;
 
-use super::Unit;
+use super::{Algorithm, Unit};
 use crate::charge::Charge;
 use crate::key::Shape;
 use crate::time::{NANOS_PER_SECOND, saturating_nanos};
-
-/// How hits are counted against a window.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Algorithm {
-    /// Windows aligned with the UNIX epoch; a new window starts empty.
-    FixedWindow,
-    /// At most the limit in any window, wherever it starts.
-    SlidingWindow,
-    /// A bucket of `burst` hits that refills at the limit's rate.
-    TokenBucket {
-        /// Hits that the bucket holds.
-        burst: u32,
-    },
-}
 
 /// The initial state of a key unknown to the ledger, which may have been charged before the ledger
 /// started.
@@ -116,7 +102,7 @@ impl Quota {
         Self {
             limit,
             window,
-            algorithm: Algorithm::FixedWindow,
+            algorithm: Algorithm::default(),
             counts_refused: true,
             penalty_max: None,
             cold_start: ColdStartMode::default(),
@@ -127,17 +113,18 @@ impl Quota {
     /// Replaces the limit, and the burst if it equalled the limit. Returns `None` if no bucket can
     /// refill that fast.
     pub fn with_limit(self, limit: u32) -> Option<Self> {
-        let algorithm = match self.algorithm {
-            Algorithm::TokenBucket { burst } if burst == self.limit => {
-                Algorithm::TokenBucket { burst: limit }
-            }
-            other => other,
-        };
-        let is_countable = match algorithm {
-            Algorithm::TokenBucket { .. } => u64::from(limit) <= self.window.nanos(),
-            Algorithm::FixedWindow | Algorithm::SlidingWindow => true,
-        };
+        let algorithm =
+            self.algorithm.map_burst(|burst| if burst == self.limit { limit } else { burst });
+        let is_countable = !algorithm.refills_steadily() || u64::from(limit) <= self.window.nanos();
         is_countable.then_some(Self { limit, algorithm, ..self })
+    }
+
+    /// A quota that counts in the same bucket at the same rate, with the largest capacity.
+    pub(crate) fn unbounded(self) -> Self {
+        match self.algorithm.burst() {
+            Some(_) => Self { algorithm: self.algorithm.map_burst(|_| u32::MAX), ..self },
+            None => Self { limit: u32::MAX, ..self },
+        }
     }
 
     /// Whether each limit has a share of a full ledger; otherwise each domain has one, as in
@@ -149,10 +136,7 @@ impl Quota {
 
     /// The most hits that can pass at once.
     pub fn burst(&self) -> u32 {
-        match self.algorithm {
-            Algorithm::FixedWindow | Algorithm::SlidingWindow => self.limit,
-            Algorithm::TokenBucket { burst } => burst,
-        }
+        self.algorithm.burst().unwrap_or(self.limit)
     }
 
     /// Whether a charge needs more hits than can ever pass at once. A peek counts as one hit.
@@ -166,9 +150,11 @@ impl Quota {
     /// How long until `hits` fit into a bucket that lacks them and resets fully after
     /// `reset_after`. For a sliding window, that is an upper bound.
     pub fn wait_for(&self, hits: u64, reset_after: Duration) -> Duration {
-        let Algorithm::TokenBucket { burst } = self.algorithm else { return reset_after };
+        if !self.algorithm.refills_steadily() {
+            return reset_after;
+        }
         let interval = self.window.nanos() / u64::from(self.limit.max(1));
-        let spare = u64::from(burst).saturating_sub(hits);
+        let spare = u64::from(self.burst()).saturating_sub(hits);
         reset_after.saturating_sub(Duration::from_nanos(interval.saturating_mul(spare)))
     }
 
@@ -177,22 +163,14 @@ impl Quota {
     /// smaller than their number. Buckets always start fresh, or no node would allow anything.
     pub fn shared_by(self, nodes: u32) -> Self {
         let share = |number: u32| (number / nodes.max(1)).max(number.min(1));
-        let algorithm = match self.algorithm {
-            Algorithm::TokenBucket { burst } => Algorithm::TokenBucket { burst: share(burst) },
-            other => other,
-        };
+        let algorithm = self.algorithm.map_burst(share);
         let cold_start = ColdStartMode::Fresh;
         Self { limit: share(self.limit), algorithm, cold_start, ..self }
     }
 
     /// The part of this quota that belongs to its buckets' identity; the number does not.
     pub fn shape(&self, index: u8) -> Shape {
-        let algorithm = match self.algorithm {
-            Algorithm::FixedWindow => 1,
-            Algorithm::SlidingWindow => 2,
-            Algorithm::TokenBucket { .. } => 3,
-        };
-        Shape { algorithm, window_nanos: self.window.nanos(), index }
+        Shape { algorithm: self.algorithm.key_tag(), window_nanos: self.window.nanos(), index }
     }
 }
 

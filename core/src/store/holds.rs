@@ -13,7 +13,7 @@ use std::time::Duration;
 use crate::bucket::{Bucket, Outcome};
 use crate::descriptor::Charge;
 use crate::key::{HoldKey, Key, ReservationId};
-use crate::limit::{Algorithm, Quota};
+use crate::limit::Quota;
 use crate::time::{LogTime, Now};
 
 /// Holds that a [`HeldHits`] tracks individually. A wait for more of them is rounded up to the last
@@ -211,8 +211,7 @@ impl HeldHits {
 
     fn peek(&self, bucket: &mut Bucket, quota: &Quota, now: Now) -> Outcome {
         let peeked = self.deduct_holds(bucket.charge(quota, Charge::Hits(0), now));
-        // A fixed window's peek does not ask whether a hit would pass.
-        if peeked.remaining > 0 || quota.algorithm == Algorithm::FixedWindow {
+        if peeked.remaining > 0 || !quota.algorithm.peek_needs_capacity() {
             return peeked;
         }
         self.refuse(Outcome { over: true, ..peeked }, bucket, quota, 1, now)
@@ -249,9 +248,9 @@ impl HeldHits {
         }
         let until_expiry = match unheld.retry_after {
             Some(wait) => {
-                // A fixed window is empty then; the others have room for these hits and no more.
-                let is_fixed = quota.algorithm == Algorithm::FixedWindow;
-                let spare = if is_fixed { burst.saturating_sub(hits) } else { 0 };
+                // Unless it has reset by then, the bucket has room for these hits and no more.
+                let is_reset = quota.algorithm.resets_at_once();
+                let spare = if is_reset { burst.saturating_sub(hits) } else { 0 };
                 wait.max(self.drops_to_at(spare).since(now.log))
             }
             None => self.drops_to_at(u64::from(unheld.remaining)).since(now.log),

@@ -2,14 +2,14 @@
 
 use super::shard::{Slot, fill};
 use crate::descriptor::Charge;
-use crate::limit::{Algorithm, Quota};
+use crate::limit::Quota;
 use crate::time::Now;
 
 impl Slot<'_> {
     /// Whether the last charge may have used `quota`, which must have this bucket's shape: whether
     /// it yields the recorded fill.
     pub fn matches_last_charge(&self, quota: &Quota) -> bool {
-        if matches!(quota.algorithm, Algorithm::TokenBucket { .. }) {
+        if quota.algorithm.refills_steadily() {
             return !self.bucket.changes_rate(quota);
         }
         // Peek at time zero, when no hit has expired yet.

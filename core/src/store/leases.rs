@@ -15,7 +15,7 @@ use crate::key::{DomainTag, Key};
 #[cfg(test)]
 use crate::lease::defects::{self, Defect};
 use crate::lease::{Grant, LeaseBook, LeaseTotals, Offer, renewal_interval};
-use crate::limit::{Algorithm, Mode, Quota};
+use crate::limit::{Mode, Quota};
 use crate::operands::LeaseOp;
 use crate::time::{Now, Wall};
 
@@ -46,7 +46,7 @@ pub struct LeasedBucket {
     pub domain: DomainTag,
     /// The key's label.
     pub text: Box<str>,
-    /// The end of the fixed window that they belong to.
+    /// The end of the fixed window that the leases belong to.
     pub window_end: Option<Wall>,
     /// Spent hits for which a full store had no bucket yet.
     pub unsettled: u64,
@@ -169,10 +169,10 @@ impl Shard {
         let peeked = copy.charge(quota, Charge::Hits(0), now);
         let reserved = self.holds.current(key, now.log).total();
         let left = u64::from(peeked.remaining).saturating_sub(reserved + leased.unsettled);
-        let is_fixed = quota.algorithm == Algorithm::FixedWindow;
-        leased.window_end = is_fixed.then(|| now.epoch.plus(peeked.reset_after));
+        let ends_with_window = quota.algorithm.resets_at_once();
+        leased.window_end = ends_with_window.then(|| now.epoch.plus(peeked.reset_after));
         let term = lease.renewal.round_trip.unwrap_or_default().term();
-        let term = if is_fixed { term.min(peeked.reset_after) } else { term };
+        let term = if ends_with_window { term.min(peeked.reset_after) } else { term };
         let tail = match lease.mode {
             _ if is_refused || quota.limit == 0 => u64::MAX,
             Mode::Exact => u64::MAX,
@@ -234,18 +234,12 @@ impl Shard {
             return true;
         }
         let quota = Quota { penalty_max: None, counts_refused: false, ..leased.quota };
-        let unbounded = match quota.algorithm {
-            Algorithm::FixedWindow | Algorithm::SlidingWindow => Quota { limit: u32::MAX, ..quota },
-            Algorithm::TokenBucket { .. } => {
-                Quota { algorithm: Algorithm::TokenBucket { burst: u32::MAX }, ..quota }
-            }
-        };
         let (domain, text) = (leased.domain, KeyText::Rendered(&leased.text));
         let request =
             ChargeRequest { key, quota: &quota, charge: Charge::Hits(hits), domain, text };
         match self.charge_with(&request, &[key], None, now) {
             Ok(outcome) if outcome.over => {
-                let request = ChargeRequest { quota: &unbounded, ..request };
+                let request = ChargeRequest { quota: &quota.unbounded(), ..request };
                 self.charge_with(&request, &[key], None, now).is_ok()
             }
             charged => charged.is_ok(),

@@ -22,7 +22,7 @@ use tollgate_core::bucket::Outcome;
 use tollgate_core::command::ChargeOp;
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::Key;
-use tollgate_core::limit::{Algorithm, Quota};
+use tollgate_core::limit::Quota;
 use tollgate_core::time::{LogTime, Monotonic, Now, Wall};
 
 use super::traits::GroupId;
@@ -305,7 +305,7 @@ impl Denial {
 fn opens_at_once(quota: &Quota, outcome: &Outcome) -> bool {
     let window_end = Some(outcome.reset_after);
     let is_penalty = quota.penalty_max.is_some() && outcome.retry_after > window_end;
-    quota.algorithm == Algorithm::FixedWindow && (outcome.retry_after == window_end || is_penalty)
+    quota.algorithm.resets_at_once() && (outcome.retry_after == window_end || is_penalty)
 }
 
 /// The ledger's time after so long.

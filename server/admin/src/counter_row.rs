@@ -6,11 +6,11 @@
 use std::cmp::Reverse;
 
 use tollgate_admin_api::view::{CounterRow, EntryView, LeaseRow, LimitRow};
-use tollgate_core::bucket::{Bucket, FixedWindow, Kind, Outcome, PlainBucket};
+use tollgate_core::bucket::{Bucket, Outcome};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::Key;
 use tollgate_core::lease::Lease;
-use tollgate_core::limit::{Domain, Quota, Unit};
+use tollgate_core::limit::{Domain, Quota};
 use tollgate_core::plan::Label;
 use tollgate_core::store::{FULL, LeasedBucket, Slot};
 use tollgate_core::time::Now;
@@ -85,14 +85,10 @@ pub(super) fn with_leases(row: CounterRow, bucket: &LeasedBucket, now: Now) -> C
     CounterRow { remaining, leased, stranded, leases, more_leases, ..row }
 }
 
-/// The current hits. A fixed window needs no limit for this, which saves matching during scans;
-/// other algorithms need the quota.
+/// The current hits. Matching the limit is slow, so scans skip it where they can.
 pub(super) fn hits(active: &ActiveConfig, slot: &Slot<'_>, now: Now) -> Option<u64> {
-    if let Bucket::PlainBucket(PlainBucket::Compact(compact)) = slot.bucket
-        && compact.kind == Kind::FixedWindow
-    {
-        let any = Quota::per_unit(u32::MAX, Unit::Second);
-        return Some(FixedWindow::from(*compact).charge(&any, Charge::Hits(0), now).before);
+    if let Some(hits) = slot.bucket.hits_without_quota(now) {
+        return Some(hits);
     }
     active.with_operation(slot.key, slot.text, |operation| {
         peek(slot.bucket, &operation.quota, now).before

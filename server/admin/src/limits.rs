@@ -1,7 +1,7 @@
 //! The configured limits, as rows and as the reference service's `/rlconfig` text.
 
 use tollgate_admin_api::view::{LimitRow, Limits};
-use tollgate_core::limit::{Algorithm, Bound, Domain, Limit, LimitSet, Quota, Unit};
+use tollgate_core::limit::{Bound, Domain, Limit, LimitSet, Quota, Unit};
 use tollgate_core::plan::is_unprintable;
 use tollgate_core::time::NANOS_PER_SECOND;
 use tollgate_reload::{ServerState, StatusSnapshot};
@@ -35,7 +35,7 @@ pub(super) fn row(domain: &str, limit: &Limit) -> LimitRow {
         domain: domain.to_owned(),
         path: limit.path.to_string(),
         name: limit.name.as_ref().map(ToString::to_string),
-        algorithm: quota.map(|quota| algorithm(quota.algorithm).to_owned()),
+        algorithm: quota.map(|quota| quota.algorithm.name().to_owned()),
         limit: quota.map(|quota| quota.limit),
         window_seconds: quota.map(seconds),
         unit: quota.and_then(|quota| Some(quota.window.whole_unit()?.name().to_lowercase())),
@@ -91,14 +91,6 @@ pub(super) fn rlconfig(set: &LimitSet, status: &StatusSnapshot) -> String {
         text.push('\n');
     }
     text
-}
-
-const fn algorithm(algorithm: Algorithm) -> &'static str {
-    match algorithm {
-        Algorithm::FixedWindow => "fixed_window",
-        Algorithm::SlidingWindow => "sliding_window",
-        Algorithm::TokenBucket { .. } => "token_bucket",
-    }
 }
 
 /// A configured key may contain a newline; the format has one line per limit.

@@ -1,0 +1,93 @@
+//! The rate-limit algorithms, and every rule outside a bucket that differs between them.
+//!
+//! The store, leases and caches call these methods and name no algorithm. Each match is exhaustive,
+//! so the compiler lists the rules that a new algorithm must define. The counting itself is in
+//! [`crate::bucket`].
+
+/// How hits are counted against a window.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum Algorithm {
+    /// Windows aligned with the UNIX epoch; a new window starts empty.
+    #[default]
+    FixedWindow,
+    /// At most the limit in any window, wherever it starts.
+    SlidingWindow,
+    /// A bucket of `burst` hits that refills at the limit's rate.
+    TokenBucket {
+        /// Hits that the bucket holds.
+        burst: u32,
+    },
+}
+
+impl Algorithm {
+    /// The name in configuration, APIs and tables.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::FixedWindow => "fixed_window",
+            Self::SlidingWindow => "sliding_window",
+            Self::TokenBucket { .. } => "token_bucket",
+        }
+    }
+
+    /// The number in a bucket's key. Stored keys depend on it, so it never changes.
+    pub(super) const fn key_tag(self) -> u8 {
+        match self {
+            Self::FixedWindow => 1,
+            Self::SlidingWindow => 2,
+            Self::TokenBucket { .. } => 3,
+        }
+    }
+
+    /// The bucket's capacity, if that is a setting apart from the limit.
+    pub const fn burst(self) -> Option<u32> {
+        match self {
+            Self::FixedWindow | Self::SlidingWindow => None,
+            Self::TokenBucket { burst } => Some(burst),
+        }
+    }
+
+    /// Replaces the [burst](Self::burst), if there is one.
+    pub(super) fn map_burst(self, map: impl FnOnce(u32) -> u32) -> Self {
+        match self {
+            Self::FixedWindow | Self::SlidingWindow => self,
+            Self::TokenBucket { burst } => Self::TokenBucket { burst: map(burst) },
+        }
+    }
+
+    /// Whether all capacity returns at the end of the window, and none before. Leases and denials
+    /// then end with the window.
+    pub const fn resets_at_once(self) -> bool {
+        match self {
+            Self::FixedWindow => true,
+            Self::SlidingWindow | Self::TokenBucket { .. } => false,
+        }
+    }
+
+    /// Whether capacity returns one hit at a time, at the limit's rate.
+    pub(crate) const fn refills_steadily(self) -> bool {
+        match self {
+            Self::FixedWindow | Self::SlidingWindow => false,
+            Self::TokenBucket { .. } => true,
+        }
+    }
+
+    /// Whether a peek is over the limit if one hit would be. A fixed window's peek is over only
+    /// once the count exceeds the limit.
+    pub(crate) const fn peek_needs_capacity(self) -> bool {
+        match self {
+            Self::FixedWindow => false,
+            Self::SlidingWindow | Self::TokenBucket { .. } => true,
+        }
+    }
+
+    /// How often a lease should be renewed within a window; `None` if the window does not matter.
+    pub(crate) const fn renewals_per_window(self) -> Option<u64> {
+        match self {
+            // A short window needs time to recall unused hits.
+            Self::FixedWindow => Some(16),
+            // A leased hit counts from its report, and so for up to one interval too long.
+            Self::SlidingWindow => Some(32),
+            Self::TokenBucket { .. } => None,
+        }
+    }
+}
