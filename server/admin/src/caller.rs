@@ -4,9 +4,9 @@ use tollgate_admin_api::view::CallerView;
 use tollgate_auth::{Identity, QuotaOverride};
 use tollgate_config::{Rate, excerpt};
 
-use super::error::ApiError;
+use crate::error::ApiError;
 
-pub(super) fn view(identity: &Identity) -> CallerView {
+pub(crate) fn view(identity: &Identity) -> CallerView {
     let text = |text: &Option<Box<str>>| text.as_deref().map(str::to_owned);
     let texts = |texts: &[Box<str>]| texts.iter().map(ToString::to_string).collect();
     let rate = |QuotaOverride { limit, hits, per }: &QuotaOverride| {
@@ -24,7 +24,7 @@ pub(super) fn view(identity: &Identity) -> CallerView {
 }
 
 /// The identity that an operator describes.
-pub(super) fn identity(caller: &CallerView) -> Result<Identity, ApiError> {
+pub(crate) fn identity(caller: &CallerView) -> Result<Identity, ApiError> {
     let text = |text: &Option<String>| text.as_deref().filter(|it| !it.is_empty()).map(Box::from);
     let texts = |texts: &[String]| texts.iter().map(|text| text.as_str().into()).collect();
     let quota = |(limit, text): (&String, &String)| {

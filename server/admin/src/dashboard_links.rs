@@ -8,9 +8,9 @@ use tollgate_admin_api::view::DashboardLink;
 use tollgate_registry::access::{Actor, LINK_TTL};
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
 
-use super::api::Api;
-use super::error::ApiError;
-use super::keys::parse_body;
+use crate::api::Api;
+use crate::error::ApiError;
+use crate::keys::parse_body;
 
 /// The body of `POST /v1/dashboard/links`.
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
@@ -36,7 +36,7 @@ impl Api {
         Ok(format!("{}://{host}/dashboard/#link={secret}", if is_tls { "https" } else { "http" }))
     }
 
-    pub(super) fn create_dashboard_link(
+    pub(crate) fn create_dashboard_link(
         &self,
         actor: &Actor,
         body: &[u8],

@@ -51,7 +51,7 @@ pub(crate) struct Endpoint {
     pub(crate) role: Role,
     pub(crate) op: AdminOp,
     /// The method of `tollgate.v1.Admin` that does the same.
-    pub(super) rpc: Option<&'static str>,
+    pub(crate) rpc: Option<&'static str>,
     /// It blocks on the disk, so it runs where it delays no other call.
     pub(crate) is_blocking: bool,
 }
@@ -144,7 +144,7 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
 #[derive(Clone, Debug)]
 pub(crate) struct EndpointMatch {
     pub(crate) endpoint: &'static Endpoint,
-    pub(super) param: String,
+    pub(crate) param: String,
 }
 
 /// Why no endpoint matched.

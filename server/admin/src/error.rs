@@ -11,37 +11,37 @@ use crate::codes;
 #[derive(Debug)]
 pub(crate) struct ApiError {
     code: ErrorCode,
-    pub(super) message: String,
+    pub(crate) message: String,
 }
 
 impl ApiError {
-    pub(super) const fn new(code: ErrorCode, message: String) -> Self {
+    pub(crate) const fn new(code: ErrorCode, message: String) -> Self {
         Self { code, message }
     }
 
-    pub(super) fn bad_request(message: String) -> Self {
+    pub(crate) fn bad_request(message: String) -> Self {
         Self::new(codes::BAD_REQUEST, message)
     }
 
-    pub(super) fn conflict(message: String) -> Self {
+    pub(crate) fn conflict(message: String) -> Self {
         Self::new(codes::CONFLICT, message)
     }
 
-    pub(super) fn forbidden(message: String) -> Self {
+    pub(crate) fn forbidden(message: String) -> Self {
         Self::new(codes::PERMISSION_DENIED, message)
     }
 
-    pub(super) fn to_response(&self) -> FullResponse {
+    pub(crate) fn to_response(&self) -> FullResponse {
         respond::error(self.code, &self.message)
     }
 
     /// Prefixes the message with the offending field.
-    pub(super) fn at(self, field: &str) -> Self {
+    pub(crate) fn at(self, field: &str) -> Self {
         Self { message: format!("{field}: {}", self.message), ..self }
     }
 
     /// Combines errors, if any, quoting at most `max` messages.
-    pub(super) fn combine(errors: Vec<Self>, max: usize) -> Option<Self> {
+    pub(crate) fn combine(errors: Vec<Self>, max: usize) -> Option<Self> {
         let (count, mut all) = (errors.len(), errors.into_iter());
         let first = all.next()?;
         let rest = all.take(max.saturating_sub(1)).map(|other| other.message);
@@ -52,7 +52,7 @@ impl ApiError {
         Some(Self { message: messages.join("; "), ..first })
     }
 
-    pub(super) fn internal(message: String) -> Self {
+    pub(crate) fn internal(message: String) -> Self {
         Self::new(codes::INTERNAL, message)
     }
 }

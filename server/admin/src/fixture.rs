@@ -38,10 +38,10 @@ use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::activity::EventQueue;
 use tollgate_testing::block_on::BlockOn as _;
 
-use super::endpoints::{AdminOp, Endpoint};
-use super::fake_cluster::FakeCluster;
-use super::{Api, ApiParts};
+use crate::cluster::fake::FakeCluster;
+use crate::endpoints::{AdminOp, Endpoint};
 use crate::listener::{Admin, AdminConnections};
+use crate::{Api, ApiParts};
 
 const SECRET: KeySecret = KeySecret::new([3; 16]);
 
@@ -50,13 +50,13 @@ const TTL: Duration = Duration::from_secs(60);
 /// Where every call comes from.
 const PEER: Peer = Peer::Address(SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 7)), 5));
 
-pub(super) struct Fixture {
-    pub(super) clock: Arc<ManualClock>,
-    pub(super) decider: Arc<Decider>,
-    pub(super) access: Arc<AccessControl>,
-    pub(super) api: Arc<Api>,
-    pub(super) registry: Arc<Registry>,
-    pub(super) cluster: Arc<FakeCluster>,
+pub(crate) struct Fixture {
+    pub(crate) clock: Arc<ManualClock>,
+    pub(crate) decider: Arc<Decider>,
+    pub(crate) access: Arc<AccessControl>,
+    pub(crate) api: Arc<Api>,
+    pub(crate) registry: Arc<Registry>,
+    pub(crate) cluster: Arc<FakeCluster>,
     serve: AdminConnections,
     _drain: Drain,
     /// The `Authorization` of every caller but the first and the last.
@@ -64,11 +64,11 @@ pub(super) struct Fixture {
 }
 
 impl Fixture {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self::named("a")
     }
 
-    pub(super) fn named(name: &str) -> Self {
+    pub(crate) fn named(name: &str) -> Self {
         let wall = Wall::from_nanos(1_700_000_003 * NANOS_PER_SECOND);
         let clock = Arc::new(ManualClock::starting_at(wall));
         let bounds = Bounds { keys_max: 1_000, bytes_max: 1 << 24 };
@@ -121,7 +121,7 @@ impl Fixture {
     }
 
     /// The path and body for an endpoint, after creating its target.
-    pub(super) fn target(&self, endpoint: &Endpoint) -> (String, String) {
+    pub(crate) fn target(&self, endpoint: &Endpoint) -> (String, String) {
         let path = |id: &str| match endpoint.split_at_param() {
             Some((before, after)) => format!("{before}{id}{after}"),
             None => endpoint.path.to_owned(),
@@ -160,7 +160,7 @@ impl Fixture {
     }
 
     /// Creates an API key and returns its ID.
-    pub(super) fn key(&self) -> String {
+    pub(crate) fn key(&self) -> String {
         let spec = tollgate_registry::KeySpec { client: "acme".into(), ..Default::default() };
         let issuing = IssueSettings::default();
         let created = self.registry.create_key(&issuing, spec, Wall::default());
@@ -193,7 +193,7 @@ impl Fixture {
     }
 
     /// Reserves a hit for a new user and returns the reservation's ID.
-    pub(super) fn reserve(&self) -> String {
+    pub(crate) fn reserve(&self) -> String {
         static USERS: AtomicU64 = AtomicU64::new(0);
         let user = format!("u{}", USERS.fetch_add(1, Ordering::Relaxed));
         let (active, hold_for) = (self.decider.active(), TTL);
@@ -205,7 +205,7 @@ impl Fixture {
     }
 
     /// Spends a hit and returns the counter's key.
-    pub(super) fn hit(&self) -> String {
+    pub(crate) fn hit(&self) -> String {
         with_request("alice", |request| {
             let active = self.decider.active();
             self.decider
@@ -214,12 +214,12 @@ impl Fixture {
                 .map(drop)
                 .unwrap();
         });
-        let search = super::counters::Search { limit: 1, ..Default::default() };
-        super::counters::find(&self.decider, &self.registry, &search).counters[0].key.clone()
+        let search = crate::counters::Search { limit: 1, ..Default::default() };
+        crate::counters::find(&self.decider, &self.registry, &search).counters[0].key.clone()
     }
 
     /// Has the decider answer so many calls of Envoy for a user.
-    pub(super) fn decide(&self, user: &str, calls: usize) {
+    pub(crate) fn decide(&self, user: &str, calls: usize) {
         let source = Some(CallSource { api: tollgate_telemetry::activity::Api::Rls, parent: None });
         let (active, options) =
             (self.decider.active(), CallOptions { source, ..Default::default() });
@@ -231,7 +231,7 @@ impl Fixture {
     }
 
     /// The peer identity and header of a column's caller.
-    pub(super) fn credentials(&self, credentials: usize) -> (PeerIdentity, Option<&str>) {
+    pub(crate) fn credentials(&self, credentials: usize) -> (PeerIdentity, Option<&str>) {
         let tcp = PeerIdentity::Names(Arc::default());
         match credentials {
             0 => (tcp, None),
@@ -240,7 +240,7 @@ impl Fixture {
         }
     }
 
-    pub(super) async fn call(
+    pub(crate) async fn call(
         &self,
         column: usize,
         method: &str,
@@ -252,7 +252,7 @@ impl Fixture {
     }
 
     /// Opens an idle connection as `peer`; returns once it has closed.
-    pub(super) async fn idle(&self, peer: PeerIdentity) {
+    pub(crate) async fn idle(&self, peer: PeerIdentity) {
         let (ours, theirs) = UnixStream::pair().unwrap();
         let served = self.serve.serve(ours, PEER, peer);
         let (_sender, connection) =
@@ -264,7 +264,7 @@ impl Fixture {
     }
 
     /// Sends one request on a connection of its own.
-    pub(super) async fn send(
+    pub(crate) async fn send(
         &self,
         peer: PeerIdentity,
         request: Request<Full<Bytes>>,
@@ -316,14 +316,14 @@ const EXPLAIN: &str =
     r#"{"domain": "d", "descriptors": [{"entries": [{"key": "user", "value": "a"}]}]}"#;
 
 #[derive(Debug)]
-pub(super) struct TestResponse {
-    pub(super) head: http::response::Parts,
-    pub(super) body: Bytes,
-    pub(super) trailers: http::HeaderMap,
+pub(crate) struct TestResponse {
+    pub(crate) head: http::response::Parts,
+    pub(crate) body: Bytes,
+    pub(crate) trailers: http::HeaderMap,
 }
 
 impl TestResponse {
-    pub(super) fn grpc_status(&self) -> &str {
+    pub(crate) fn grpc_status(&self) -> &str {
         let status = self.head.headers.get("grpc-status").or(self.trailers.get("grpc-status"));
         status.unwrap().to_str().unwrap()
     }
@@ -336,7 +336,7 @@ async fn read(response: Response<Incoming>) -> TestResponse {
     TestResponse { head, body: body.to_bytes(), trailers }
 }
 
-pub(super) fn request(
+pub(crate) fn request(
     method: &str,
     path: &str,
     body: &str,
@@ -370,11 +370,11 @@ fn active() -> ActiveConfig {
 }
 
 /// Access control with an unrelated token store.
-pub(super) fn unrelated_access() -> AccessControl {
+pub(crate) fn unrelated_access() -> AccessControl {
     AccessControl::open(None, Vec::new(), Arc::new(ManualClock::default())).unwrap()
 }
 
-pub(super) fn create_token(
+pub(crate) fn create_token(
     access: &AccessControl,
     role: Option<Role>,
     ttl: Duration,

@@ -1,14 +1,14 @@
 //! Parses query strings: percent-decoded, with unknown and repeated names refused.
 
-use super::error::ApiError;
+use crate::error::ApiError;
 
 /// The pairs of a query.
 #[derive(Debug)]
-pub(super) struct Query(Vec<(String, String)>);
+pub(crate) struct Query(Vec<(String, String)>);
 
 impl Query {
     /// Parses a query whose names must all be in `allowed`.
-    pub(super) fn parse(text: &str, allowed: &[&str]) -> Result<Self, ApiError> {
+    pub(crate) fn parse(text: &str, allowed: &[&str]) -> Result<Self, ApiError> {
         let mut pairs: Vec<(String, String)> = Vec::new();
         for part in text.split('&').filter(|part| !part.is_empty()) {
             let (name, value) = part.split_once('=').unwrap_or((part, ""));
@@ -31,13 +31,13 @@ impl Query {
     }
 
     /// The value of `name`; one that is empty counts as absent.
-    pub(super) fn text(&self, name: &str) -> Option<&str> {
+    pub(crate) fn text(&self, name: &str) -> Option<&str> {
         let found = self.0.iter().find(|(other, _)| other == name);
         found.map(|(_, value)| value.as_str()).filter(|value| !value.is_empty())
     }
 
     /// A boolean; absent is false.
-    pub(super) fn flag(&self, name: &str) -> Result<bool, ApiError> {
+    pub(crate) fn flag(&self, name: &str) -> Result<bool, ApiError> {
         match self.text(name) {
             None | Some("false") => Ok(false),
             Some("true") => Ok(true),
@@ -48,7 +48,7 @@ impl Query {
     }
 
     /// A count from one to `max`.
-    pub(super) fn count(&self, name: &str, default: usize, max: usize) -> Result<usize, ApiError> {
+    pub(crate) fn count(&self, name: &str, default: usize, max: usize) -> Result<usize, ApiError> {
         let Some(text) = self.text(name) else { return Ok(default) };
         let count = text.parse().ok().filter(|count| (1..=max).contains(count));
         count.ok_or_else(|| {

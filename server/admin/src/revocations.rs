@@ -11,13 +11,13 @@ use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
 use tollgate_registry::{KeyError, RevocationRecord, Subject};
 use tollgate_telemetry::time_format::rfc3339;
 
-use super::api::{Api, ROWS_DEFAULT};
-use super::counters::ROWS_MAX;
-use super::error::ApiError;
-use super::keys::parse_body;
-use super::query::Query;
-use super::warnings;
+use crate::api::{Api, ROWS_DEFAULT};
 use crate::codes;
+use crate::counters::ROWS_MAX;
+use crate::error::ApiError;
+use crate::keys::parse_body;
+use crate::query::Query;
+use crate::warnings;
 
 /// Bytes of an issuer, a `jti` or a `sub`.
 const TEXT_BYTES_MAX: usize = 1_024;
@@ -31,21 +31,21 @@ const ID_DIGITS: usize = 64;
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RevokeRequest {
     /// The issuer (`iss`). Required.
-    pub(super) issuer: String,
+    pub(crate) issuer: String,
     /// Revokes the JWT with this `jti`.
-    pub(super) token: String,
+    pub(crate) token: String,
     /// Revokes all JWTs with this `sub`.
-    pub(super) user: String,
+    pub(crate) user: String,
     /// Revokes only JWTs issued before this Unix time, in seconds. Only with `user`. Default: now.
-    pub(super) issued_before: Option<u64>,
+    pub(crate) issued_before: Option<u64>,
     /// Time until the revocation is deleted. It should cover the remaining lifetime of the JWTs.
     /// Default: 0, which means never.
-    pub(super) expires_seconds: u64,
+    pub(crate) expires_seconds: u64,
 }
 
 impl Api {
     /// One page of matching revocations.
-    pub(super) fn revocations(&self, query: &str) -> Result<Revocations, ApiError> {
+    pub(crate) fn revocations(&self, query: &str) -> Result<Revocations, ApiError> {
         let query = Query::parse(query, &["issuer", "token", "user", "limit", "after"])?;
         let after = query.text("after");
         let is_id = |id: &str| id.len() == ID_DIGITS && id.bytes().all(|it| it.is_ascii_hexdigit());
@@ -74,7 +74,7 @@ impl Api {
     }
 
     /// Revokes JWTs, or previews that.
-    pub(super) async fn revoke(
+    pub(crate) async fn revoke(
         &self,
         actor: &Actor,
         body: &[u8],
@@ -85,7 +85,7 @@ impl Api {
         self.apply_revocation(actor, parse_body(body, what)?, dry_run).await
     }
 
-    pub(super) async fn apply_revocation(
+    pub(crate) async fn apply_revocation(
         &self,
         actor: &Actor,
         request: RevokeRequest,
@@ -120,7 +120,7 @@ impl Api {
     }
 
     /// Deletes a revocation, or previews that.
-    pub(super) async fn unrevoke(
+    pub(crate) async fn unrevoke(
         &self,
         actor: &Actor,
         id: &str,

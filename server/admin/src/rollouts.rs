@@ -11,11 +11,11 @@ use tollgate_registry::{Ownership, RolloutRecord, audit};
 use tollgate_service::edge_control::rollouts::{ChangeError, RolloutCommand, audit_change, phase};
 use tollgate_telemetry::time_format::{self, rfc3339};
 
-use super::api::Api;
-use super::error::ApiError;
-use super::keys::parse_body;
-use super::query::Query;
+use crate::api::Api;
 use crate::codes;
+use crate::error::ApiError;
+use crate::keys::parse_body;
+use crate::query::Query;
 
 /// Bytes of a reason.
 const REASON_BYTES_MAX: usize = 256;
@@ -109,7 +109,7 @@ impl From<ChangeError> for ApiError {
 
 impl Api {
     /// All rollouts, or one.
-    pub(super) fn rollouts(&self, query: &str) -> Result<Rollouts, ApiError> {
+    pub(crate) fn rollouts(&self, query: &str) -> Result<Rollouts, ApiError> {
         let query = Query::parse(query, &["name"])?;
         let active = self.decider.active();
         let configured = &active.authorization.rollouts;
@@ -137,7 +137,7 @@ impl Api {
     }
 
     /// Changes a rollout, or previews the change.
-    pub(super) async fn change_rollout(
+    pub(crate) async fn change_rollout(
         &self,
         actor: &Actor,
         name: &str,

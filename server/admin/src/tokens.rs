@@ -15,8 +15,8 @@ use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
 use tollgate_service::decision_api::json::Object;
 use tollgate_telemetry::time_format;
 
-use super::error::ApiError;
 use crate::codes;
+use crate::error::ApiError;
 use crate::events::{self, log};
 
 /// The body of `POST /v1/tokens`.
@@ -57,7 +57,7 @@ impl CreateTokenRequest {
 }
 
 /// The caller's identity.
-pub(super) fn whoami(caller: &Caller) -> Whoami {
+pub(crate) fn whoami(caller: &Caller) -> Whoami {
     Whoami {
         who: caller.actor.to_string(),
         role: caller.role.map(|role| role.name().to_owned()),
@@ -66,14 +66,14 @@ pub(super) fn whoami(caller: &Caller) -> Whoami {
 }
 
 /// All tokens, without their secrets.
-pub(super) fn list(access: &AccessControl) -> Tokens {
+pub(crate) fn list(access: &AccessControl) -> Tokens {
     let now = access.now();
     let tokens = access.tokens().iter().map(|record| row(record, now)).collect();
     Tokens { tokens, end_with_node: !access.persists_tokens() }
 }
 
 /// Creates the token in `body`, or previews it.
-pub(super) async fn create(
+pub(crate) async fn create(
     access: &AccessControl,
     actor: &Actor,
     body: &[u8],
@@ -113,7 +113,7 @@ pub(super) async fn create(
 }
 
 /// Revokes a token, or previews that.
-pub(super) async fn revoke(
+pub(crate) async fn revoke(
     access: &AccessControl,
     actor: &Actor,
     id: &str,

@@ -14,8 +14,8 @@ use tollgate_telemetry::time_format;
 
 use super::query::ActivityQuery;
 use crate::api::Api;
-use crate::counter_row::format_key;
 use crate::counters::label_contains;
+use crate::counters::row::format_key;
 
 /// The watched counters that are still near their limit, or were denied in the last seconds. It
 /// stops watching the others.

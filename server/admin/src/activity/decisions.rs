@@ -8,8 +8,8 @@ use tollgate_telemetry::time_format::{self, rfc3339_millis};
 use super::query::ActivityQuery;
 use crate::api::Api;
 use crate::caller;
-use crate::counter_row::format_key;
 use crate::counters::label_contains;
+use crate::counters::row::format_key;
 
 /// Adds the newest decisions that match. Where there are too many, denials go first.
 pub(super) fn add_decisions(

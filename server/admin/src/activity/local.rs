@@ -17,8 +17,8 @@ use super::cursor::Cursor;
 use super::query::{ActivityQuery, Topic};
 use super::{counters, decisions, merge};
 use crate::api::Api;
-use crate::counter_row::format_key;
 use crate::counters::label_contains;
+use crate::counters::row::format_key;
 use crate::status;
 
 /// An edge sends its status once a second; after this long without one it counts as silent.

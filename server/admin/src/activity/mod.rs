@@ -22,9 +22,9 @@ use tollgate_raft::node::Inspection;
 pub(crate) use self::feed::{Feed, is_requested};
 use self::query::ActivityQuery;
 pub(crate) use self::query::Topic;
-use super::api::Api;
-use super::error::ApiError;
-use super::warnings;
+use crate::api::Api;
+use crate::error::ApiError;
+use crate::warnings;
 
 impl Api {
     /// Answers other members' queries from now on.
@@ -45,12 +45,12 @@ impl Api {
         self.feed.was_read.cancelled().await;
     }
 
-    pub(super) async fn activity(&self, query: &str) -> Result<Activity, ApiError> {
+    pub(crate) async fn activity(&self, query: &str) -> Result<Activity, ApiError> {
         Ok(self.gather(&ActivityQuery::parse(query)?).await)
     }
 
     /// The counters that any member watches, however many they are.
-    pub(super) async fn watched_counters(&self) -> Activity {
+    pub(crate) async fn watched_counters(&self) -> Activity {
         let (topics, rows, keys) = (vec![Topic::Counters], 1, 1);
         self.add_up(&ActivityQuery { topics, rows, keys, ..ActivityQuery::default() }).await
     }

@@ -2,6 +2,8 @@
 
 mod import;
 pub(crate) mod request;
+#[cfg(test)]
+mod tests;
 
 use std::time::Duration;
 
@@ -17,35 +19,35 @@ use tollgate_registry::{IssuedKey, KeyError, Registry};
 use tollgate_telemetry::time_format::rfc3339;
 
 use self::request::KeyValidator;
-pub(super) use self::request::parse_body;
+pub(crate) use self::request::parse_body;
 pub(crate) use self::request::{
     CreateKeyRequest, RequestedStatus, RotateKeyRequest, UpdateKeyRequest,
 };
-use super::api::{Api, ROWS_DEFAULT};
-use super::counters::ROWS_MAX;
-use super::error::ApiError;
-use super::query::Query;
-use super::warnings;
+use crate::api::{Api, ROWS_DEFAULT};
 use crate::codes;
+use crate::counters::ROWS_MAX;
+use crate::error::ApiError;
+use crate::query::Query;
+use crate::warnings;
 
 /// How long the previous secret stays valid after a rotation, by default.
 const OVERLAP_DEFAULT: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Which keys are listed.
 #[derive(Debug, Default)]
-pub(super) struct KeyFilter {
-    pub(super) client: Option<String>,
+pub(crate) struct KeyFilter {
+    pub(crate) client: Option<String>,
     /// A part of the client or the name.
-    pub(super) contains: Option<String>,
-    pub(super) status: Option<KeyStatus>,
+    pub(crate) contains: Option<String>,
+    pub(crate) status: Option<KeyStatus>,
     /// The ID before the first one.
-    pub(super) after: Option<String>,
-    pub(super) count: usize,
+    pub(crate) after: Option<String>,
+    pub(crate) count: usize,
 }
 
 impl Api {
     /// One page of matching keys.
-    pub(super) fn keys(&self, query: &str) -> Result<Keys, ApiError> {
+    pub(crate) fn keys(&self, query: &str) -> Result<Keys, ApiError> {
         let query = Query::parse(query, &["client", "contains", "status", "after", "limit"])?;
         let count = query.count("limit", ROWS_DEFAULT, ROWS_MAX)?;
         let status = query.text("status").map(|text| {
@@ -61,7 +63,7 @@ impl Api {
         Ok(self.list(&KeyFilter { client, contains, status, after, count }))
     }
 
-    pub(super) fn list(&self, filter: &KeyFilter) -> Keys {
+    pub(crate) fn list(&self, filter: &KeyFilter) -> Keys {
         let KeyFilter { client, contains, status, after, count } = filter;
         let has = |text: &str, part: &str| text.to_lowercase().contains(&part.to_lowercase());
         let is_match = |key: &ApiKey| {
@@ -78,12 +80,12 @@ impl Api {
         Keys { keys, next, end_with_node: !self.registry.is_durable() }
     }
 
-    pub(super) fn show_key(&self, id: &str) -> Result<KeyRow, ApiError> {
+    pub(crate) fn show_key(&self, id: &str) -> Result<KeyRow, ApiError> {
         Ok(self.row(&self.registry.get_key(id)?, self.wall()))
     }
 
     /// Creates a key, or previews it.
-    pub(super) async fn create_key(
+    pub(crate) async fn create_key(
         &self,
         actor: &Actor,
         body: &[u8],
@@ -94,7 +96,7 @@ impl Api {
         self.issue_key(actor, request, dry_run).await
     }
 
-    pub(super) async fn issue_key(
+    pub(crate) async fn issue_key(
         &self,
         actor: &Actor,
         request: CreateKeyRequest,
@@ -119,7 +121,7 @@ impl Api {
     }
 
     /// Gives a key a new secret, or previews that.
-    pub(super) async fn rotate_key(
+    pub(crate) async fn rotate_key(
         &self,
         actor: &Actor,
         id: &str,
@@ -129,7 +131,7 @@ impl Api {
         self.rotate(actor, id, parse_body(body, "a rotation is {overlap_seconds}")?, dry_run).await
     }
 
-    pub(super) async fn rotate(
+    pub(crate) async fn rotate(
         &self,
         actor: &Actor,
         id: &str,
@@ -158,7 +160,7 @@ impl Api {
     }
 
     /// Changes a key, or previews the change.
-    pub(super) async fn change_key(
+    pub(crate) async fn change_key(
         &self,
         actor: &Actor,
         id: &str,
@@ -169,7 +171,7 @@ impl Api {
         self.update(actor, id, parse_body(body, what)?, dry_run).await
     }
 
-    pub(super) async fn update(
+    pub(crate) async fn update(
         &self,
         actor: &Actor,
         id: &str,
@@ -206,7 +208,7 @@ impl Api {
     }
 
     /// Deletes a key, or previews that.
-    pub(super) async fn delete_key(
+    pub(crate) async fn delete_key(
         &self,
         actor: &Actor,
         id: &str,
@@ -230,7 +232,7 @@ impl Api {
         KeyIssued { issued, key, end_with_node: !self.registry.is_durable(), dry_run }
     }
 
-    pub(super) fn row(&self, key: &ApiKey, now: Wall) -> KeyRow {
+    pub(crate) fn row(&self, key: &ApiKey, now: Wall) -> KeyRow {
         let active = self.decider.active();
         let authorization = &active.authorization;
         // Where no tier has quotas, tiers serve policies or upstreams: one warning at creation does.
@@ -247,7 +249,7 @@ impl Api {
         tier.into_iter().chain(warnings::lifetime(expires_seconds)).collect()
     }
 
-    pub(super) fn wall(&self) -> Wall {
+    pub(crate) fn wall(&self) -> Wall {
         self.decider.clock().wall()
     }
 }

@@ -1,0 +1,187 @@
+//! Admin endpoints for cluster status and changes.
+
+#[cfg(test)]
+pub(crate) mod fake;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use serde::Deserialize;
+use tollgate_admin_api::view::{ClusterChanged, ClusterView};
+use tollgate_raft::node::{ChangeError, ClusterChange, Inspection};
+use tollgate_registry::access::Actor;
+use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
+use tollgate_service::decision_api::json::Object;
+
+use crate::api::Api;
+use crate::codes;
+use crate::error::ApiError;
+
+/// The cluster operations behind the admin API.
+pub trait ClusterAdmin: Send + Sync {
+    /// This node's current view, optionally with a hash of each group's state.
+    fn view(&self, with_hashes: bool) -> ClusterView;
+
+    /// Updates the cluster's gauges in `/metrics`.
+    fn refresh_metrics(&self);
+
+    /// Validates a change against this node's view.
+    fn check(&self, change: &ClusterChange) -> Result<(), String>;
+
+    /// Changes membership or leadership.
+    fn change(&self, change: ClusterChange) -> BoxFuture<'static, Result<(), ChangeError>>;
+
+    /// Writes a backup of all counters to a directory.
+    fn backup(&self, dir: PathBuf) -> BoxFuture<'static, Result<(), String>>;
+
+    /// Sends a query about their activity to all other members.
+    fn inspect_peers(&self, query: String) -> BoxFuture<'static, Vec<Inspection>>;
+
+    /// Has `answer` answer their queries, on a thread where it delays nothing.
+    fn serve_inspections(&self, answer: InspectFn);
+}
+
+/// Answers another member's query with JSON, or says why not.
+pub type InspectFn = Arc<dyn Fn(&str) -> Result<Bytes, String> + Send + Sync>;
+
+/// The body of `POST /v1/cluster`. Set exactly one field.
+#[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ClusterChange"))]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub(crate) enum ClusterRequest {
+    /// Allows the node with this name to join as a new member.
+    Add(String),
+    /// Removes the member with this name, or withdraws its invitation.
+    Remove(String),
+    /// Transfers the leadership of a Raft group to a member.
+    Transfer {
+        /// The group's number. Group 0 stores the membership.
+        group: u32,
+        /// The member's name.
+        to: String,
+    },
+    /// Writes the state of every group to this directory on the node's machine. The directory must
+    /// be empty or not exist. Only over the admin socket.
+    Snapshot(PathBuf),
+}
+
+impl Api {
+    fn require_cluster(&self) -> Result<&dyn ClusterAdmin, ApiError> {
+        self.cluster.as_deref().ok_or_else(|| {
+            let message = "this node is in no cluster: its configuration has no `cluster.members`";
+            ApiError::new(codes::NO_CLUSTER, message.to_owned())
+        })
+    }
+
+    /// Problems between this node or agent and its cluster, or with a single node's disk.
+    pub(crate) fn problems(&self) -> Vec<String> {
+        match &self.cluster {
+            Some(cluster) => cluster.view(false).troubles,
+            None => {
+                let describe =
+                    |error| format!("this node cannot write to its data directory: {error}");
+                self.registry
+                    .disk_fault()
+                    .map(describe)
+                    .into_iter()
+                    .chain(self.caller_problems())
+                    .collect()
+            }
+        }
+    }
+
+    /// Refreshes at scrape time, so that alerts see current values.
+    pub(crate) fn refresh_cluster_metrics(&self) {
+        self.cluster.as_deref().into_iter().for_each(ClusterAdmin::refresh_metrics);
+    }
+
+    pub(crate) fn cluster(&self, with_hashes: bool) -> Result<ClusterView, ApiError> {
+        Ok(self.require_cluster()?.view(with_hashes))
+    }
+
+    /// Applies the change in `body`, or only validates it.
+    pub(crate) async fn change_cluster(
+        &self,
+        actor: &Actor,
+        body: &[u8],
+        dry_run: bool,
+    ) -> Result<ClusterChanged, ApiError> {
+        let cluster = self.require_cluster()?;
+        let Object(request): Object<ClusterRequest> = serde_json::from_slice(body).map_err(|error| {
+            ApiError::bad_request(format!(
+                "a change is {{add: NAME}}, {{remove: NAME}}, {{transfer: {{group, to}}}} or {{snapshot: \
+                 FOLDER}}: {error}"
+            ))
+        })?;
+        let (change, resource, after) = match request {
+            ClusterRequest::Add(name) => {
+                (ClusterChange::Invite(name.clone()), name, "may join".to_owned())
+            }
+            ClusterRequest::Remove(name) => {
+                (ClusterChange::Remove(name.clone()), name, "no member".to_owned())
+            }
+            ClusterRequest::Transfer { group, to } => {
+                let after = format!("leads group {group}");
+                (ClusterChange::Lead { group, name: to.clone() }, to, after)
+            }
+            ClusterRequest::Snapshot(dir) => return snapshot(cluster, actor, dir, dry_run).await,
+        };
+        cluster.check(&change).map_err(ApiError::conflict)?;
+        if !dry_run {
+            let is_in_doubt = |error: &ChangeError| *error == ChangeError::NoResponse;
+            let unknown = || audit_change(audit::write_unknown, actor, &resource, &after);
+            let changed = audit::track(cluster.change(change), is_in_doubt, unknown).await;
+            changed.map_err(|error| match error {
+                ChangeError::Refused(reason) => ApiError::conflict(reason),
+                ChangeError::NoResponse => ApiError::new(codes::NOT_CONFIRMED, error.to_string()),
+            })?;
+            audit_change(audit::write, actor, &resource, &after);
+        }
+        Ok(ClusterChanged { name: resource, now: after, dry_run })
+    }
+}
+
+async fn snapshot(
+    cluster: &dyn ClusterAdmin,
+    actor: &Actor,
+    dir: PathBuf,
+    dry_run: bool,
+) -> Result<ClusterChanged, ApiError> {
+    if !matches!(actor, Actor::Socket { .. }) {
+        let message = "a node writes files only for callers on its admin socket";
+        return Err(ApiError::forbidden(message.to_owned()));
+    }
+    if !dir.is_absolute() {
+        let message = format!("{} is not an absolute path", dir.display());
+        return Err(ApiError::bad_request(message));
+    }
+    let resource = dir.display().to_string();
+    let mut now = "has all counters".to_owned();
+    if !dry_run {
+        let unknown = || audit_change(audit::write_unknown, actor, &resource, &now);
+        let copied = audit::track(cluster.backup(dir), |_| false, unknown).await;
+        copied.map_err(ApiError::conflict)?;
+        audit_change(audit::write, actor, &resource, &now);
+    }
+    let ClusterView { node, is_whole, .. } = cluster.view(false);
+    if !is_whole && !dry_run {
+        now.push_str(&format!(
+            ". If the others are lost for good, end this node and start it once with `tollgate serve --config \
+             FILE --node {node} --recover-from {resource}`: the others join it when they run"
+        ));
+    }
+    Ok(ClusterChanged { name: resource, now, dry_run })
+}
+
+fn audit_change(write: fn(&AuditEvent<'_>), actor: &Actor, resource: &str, after: &str) {
+    write(&AuditEvent {
+        who: actor,
+        action: Action::ClusterChanged,
+        target: resource,
+        label: resource,
+        before: &NOTHING,
+        after: &after,
+    });
+}

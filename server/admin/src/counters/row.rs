@@ -1,0 +1,132 @@
+//! Builds a counter's row by finding the limit it belongs to.
+//!
+//! A counter keeps neither its limit nor its number, so that a reload keeps counts:
+//! [`ActiveConfig::with_operation`] finds them anew.
+
+use std::cmp::Reverse;
+
+use tollgate_admin_api::view::{CounterRow, EntryView, LeaseRow, LimitRow};
+use tollgate_core::bucket::{Bucket, Outcome};
+use tollgate_core::descriptor::Charge;
+use tollgate_core::key::Key;
+use tollgate_core::lease::Lease;
+use tollgate_core::limit::{Domain, Quota};
+use tollgate_core::plan::Label;
+use tollgate_core::store::{FULL, LeasedBucket, Slot};
+use tollgate_core::time::Now;
+use tollgate_service::decide::is_silent;
+use tollgate_service::snapshot::ActiveConfig;
+use tollgate_telemetry::time_format;
+
+use super::quotas;
+use crate::limits;
+
+/// The most leases listed in a counter's row.
+const LEASES_MAX: usize = 10;
+
+/// A counter's current row; reservations hold `held` hits, and `quotas` are its candidates: see
+/// [`quotas::candidates`].
+pub(crate) fn row(
+    active: &ActiveConfig,
+    slot: &Slot<'_>,
+    held: u64,
+    quotas: &[Quota],
+    now: Now,
+) -> CounterRow {
+    let parsed = Label::parse(slot.text);
+    let matched = active.with_operation(slot.key, slot.text, |operation| {
+        let quota = quotas::effective(slot, &operation.quota, quotas);
+        let row: Option<LimitRow> = operation.limit.map(|limit| {
+            let domain = parsed.as_ref().map_or("", |(domain, _)| domain);
+            limits::row_with_quota(domain, limit, &quota)
+        });
+        (row, peek(slot.bucket, &quota, now))
+    });
+    let (limit, outcome) = matched.map_or((None, None), |(limit, outcome)| (limit, Some(outcome)));
+    let domain = parsed.as_ref().map(|(domain, _)| (*domain).to_owned());
+    let has_prefix = |domain: &&Domain| Label::is_in_domain(slot.text, domain.name());
+    let by_prefix = || active.limits.domains().find(has_prefix);
+    CounterRow {
+        key: format_key(slot.key),
+        label: Label::printable(slot.text),
+        domain: domain.or_else(|| by_prefix().map(|domain| domain.name().to_string())),
+        entries: parsed.map(|(_, entries)| entries.into_iter().map(EntryView::from).collect()),
+        shadow: active.responses.modes.shadow || limit.as_ref().is_some_and(|limit| limit.shadow),
+        limit,
+        hits: outcome.map(|outcome| outcome.before),
+        remaining: outcome.map(|outcome| {
+            // What does not fit into 32 bits is more than any limit has.
+            outcome.remaining.saturating_sub(u32::try_from(held).unwrap_or(u32::MAX))
+        }),
+        held,
+        reset_after_seconds: outcome.map(|outcome| time_format::seconds(outcome.recovery())),
+        fill_percent: percent(slot.fill),
+        ..CounterRow::default()
+    }
+}
+
+/// Adds a counter's leases to its row.
+pub(crate) fn with_leases(row: CounterRow, bucket: &LeasedBucket, now: Now) -> CounterRow {
+    let leased = bucket.held(now);
+    let open = if leased > 0 { bucket.book.leases() } else { &[] };
+    let lease_row = |lease: &Lease| LeaseRow {
+        holder: lease.holder.to_string(),
+        hits: lease.held,
+        spent: lease.spent,
+        silent: is_silent(lease, now),
+        ends_after_seconds: time_format::seconds(lease.expires_at.since(now.log)),
+    };
+    let mut leases: Vec<_> = open.iter().map(lease_row).collect();
+    let stranded = leases.iter().filter(|lease| lease.silent).map(|lease| lease.hits).sum();
+    leases.sort_by_key(|lease| Reverse(lease.hits));
+    let more_leases = leases.len() > LEASES_MAX;
+    leases.truncate(LEASES_MAX);
+    let unleased = |left: u32| left.saturating_sub(u32::try_from(leased).unwrap_or(u32::MAX));
+    let remaining = row.remaining.map(unleased);
+    CounterRow { remaining, leased, stranded, leases, more_leases, ..row }
+}
+
+/// The current hits. Matching the limit is slow, so scans skip it where they can.
+pub(crate) fn hits(active: &ActiveConfig, slot: &Slot<'_>, now: Now) -> Option<u64> {
+    if let Some(hits) = slot.bucket.hits_without_quota(now) {
+        return Some(hits);
+    }
+    active.with_operation(slot.key, slot.text, |operation| {
+        peek(slot.bucket, &operation.quota, now).before
+    })
+}
+
+/// The key as 32 hexadecimal digits.
+pub(crate) fn format_key(key: Key) -> String {
+    format!("{:016x}{:016x}", key.high(), key.low())
+}
+
+fn peek(bucket: &Bucket, quota: &Quota, now: Now) -> Outcome {
+    bucket.clone().charge(quota, Charge::Hits(0), now)
+}
+
+fn percent(fill: u8) -> u8 {
+    if fill == FULL { 100 } else { u8::try_from(u16::from(fill) * 100 / 255).unwrap_or(99) }
+}
+
+#[cfg(test)]
+mod tests {
+    use tollgate_admin_api::query::parse_key;
+
+    use super::*;
+
+    #[test]
+    fn key_round_trips_through_hex() {
+        let key = Key::from_halves(0x1f, u64::MAX);
+        assert_eq!(format_key(key), "000000000000001fffffffffffffffff");
+        assert_eq!(parse_key(&format_key(key)), Some(key));
+        for text in ["", "1f", "+00000000000001fffffffffffffffff", &"g".repeat(32)] {
+            assert_eq!(parse_key(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn only_a_spent_limit_is_full() {
+        assert_eq!((percent(0), percent(127), percent(254), percent(FULL)), (0, 49, 99, 100));
+    }
+}

@@ -1,0 +1,6 @@
+//! Explains how a request would be decided, without spending anything.
+
+#[cfg(test)]
+mod preview_tests;
+pub(crate) mod rate_limit;
+pub(crate) mod request;

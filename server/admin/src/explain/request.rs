@@ -1,0 +1,216 @@
+//! Explains how a proxy's authorization request would be decided.
+
+use std::sync::Arc;
+
+use http::Uri;
+use tollgate_admin_api::view::{
+    ExplainInput, ExplainedRequest, HeaderView, IdentityView, MetCounter, ProviderSays,
+};
+use tollgate_auth::{
+    AuthRequest, AuthnResult, CredentialError, Fingerprint, Headers, Identity, LimitAttribute,
+    ROUTE_KEY, Verdict,
+};
+use tollgate_edge::Route;
+use tollgate_service::authorize::{LimitPreview, PreviewedCounter, preview_limits};
+use tollgate_service::decide::Decider;
+use tollgate_telemetry::time_format;
+
+use crate::caller;
+use crate::error::ApiError;
+use crate::upstreams;
+use crate::warnings;
+
+/// Explains the request in `body`, a [`ExplainInput`] in JSON.
+pub(crate) async fn explain(decider: &Decider, body: &[u8]) -> Result<ExplainedRequest, ApiError> {
+    let input: ExplainInput = serde_json::from_slice(body)
+        .map_err(|error| ApiError::bad_request(format!("the request cannot be read: {error}")))?;
+    let (scheme, host, target) = split_url(&input.url)?;
+    let names: Vec<_> = input.headers.iter().map(|one| one.name.to_ascii_lowercase()).collect();
+    let lines = names.iter().zip(&input.headers);
+    let lines = lines.map(|(name, header)| (name.as_str(), header.value.as_bytes())).collect();
+    let source = input.client_ip.as_deref().map(|text| {
+        text.parse().map_err(|_| ApiError::bad_request(format!("`{text}` is no address")))
+    });
+    if input.certificate.as_deref().is_some_and(|text| Fingerprint::parse(text).is_none()) {
+        let message = "`certificate` is neither a PEM certificate nor a SHA-256 fingerprint";
+        return Err(ApiError::bad_request(message.to_owned()));
+    }
+    let auth = AuthRequest {
+        method: if input.method.is_empty() { "GET" } else { &input.method },
+        scheme,
+        host,
+        target,
+        headers: Headers::by_line(lines),
+        source: source.transpose()?,
+        principal: input.principal.as_deref(),
+        certificate: input.certificate.as_deref(),
+        context: input.route.iter().map(|route| (ROUTE_KEY, route.as_str())).collect(),
+        normalized: None,
+    };
+    let active = decider.active();
+    let (authorizer, now) = (&active.authorization.authorizer, decider.clock().wall());
+    let assumed = input.caller.as_ref().map(caller::identity).transpose()?.map(Arc::new);
+    let verdict = match &assumed {
+        Some(identity) => authorizer.authorize_as(identity, &auth, now).await,
+        None => authorizer.authorize(&auth, now).await,
+    };
+    let providers = match verdict.route.filter(|_| assumed.is_none()) {
+        Some(route) => authorizer.explain(route, &auth, now).await,
+        None => Vec::new(),
+    };
+    let limits = preview_limits(decider, &active, &auth, &verdict).await?;
+    let route = active.authorization.table.routes.iter();
+    let mut route = route.filter(|(_, route)| Some(&route.id) == verdict.route);
+    let route = route.next().map(|(_, route)| route);
+    let edge = route.and_then(|route| route.action.describe());
+    let changes = route.map(Route::changes).unwrap_or_default();
+    let table = &active.authorization.table;
+    let service = upstreams::selected(table, &auth, &verdict, decider.clock().monotonic());
+    let legs = upstreams::legs(table, &auth, &verdict, decider.clock().monotonic());
+    let mut omissions = omissions(&verdict, route);
+    if let Some(identity) = &assumed {
+        let tier = identity.tier.as_deref().filter(|_| !active.authorization.tiers.is_empty());
+        omissions.extend(tier.and_then(|tier| warnings::tier(&active, tier)));
+        omissions
+            .extend(identity.overrides.iter().filter_map(|own| warnings::own_rate(&active, own)));
+    }
+    let counts_address = |counter: &PreviewedCounter| {
+        let mut named = active.authorization.named.iter().filter(|one| *one.name == counter.limit);
+        named.any(|limit| limit.by.iter().any(|(_, by)| *by == LimitAttribute::Ip))
+    };
+    if auth.source.is_none() && limits.counters.iter().any(counts_address) {
+        omissions.push("a limit counts by address, but none was given; pass `--client-ip`".into());
+    }
+    let explained = ExplainedRequest {
+        edge,
+        service,
+        legs,
+        changes,
+        omissions,
+        ..explain_verdict(&auth, &verdict, providers)
+    };
+    Ok(apply_limits(explained, limits))
+}
+
+/// Adds the counters, and replaces the verdict if limits deny the request.
+fn apply_limits(explained: ExplainedRequest, limits: LimitPreview) -> ExplainedRequest {
+    let counter = |counter: PreviewedCounter| MetCounter {
+        limit: counter.limit,
+        number: counter.number,
+        hits: counter.hits,
+        remaining: counter.remaining,
+        reset_after_seconds: time_format::seconds(counter.reset_after),
+        is_over: counter.is_over,
+        shadow: counter.is_shadow,
+    };
+    let counters = limits.counters.into_iter().map(counter).collect();
+    let explained = ExplainedRequest { counters, ..explained };
+    let Some(denied) = limits.denied else { return explained };
+    ExplainedRequest {
+        allowed: false,
+        status: denied.kind.status(),
+        result: denied.kind.code().to_owned(),
+        reason: Some(denied.reason.to_owned()),
+        detail: None,
+        upstream_headers: Vec::new(),
+        ..explained
+    }
+}
+
+/// Splits a URL into scheme, host and target without normalizing them.
+fn split_url(url: &str) -> Result<(&str, &str, &str), ApiError> {
+    let invalid = || {
+        // A query may have a credential in it.
+        let redacted = url.split(['?', '#']).next().unwrap_or_default();
+        ApiError::bad_request(format!("`{redacted}` is no URL as https://host/path"))
+    };
+    let (scheme, rest) = url.split_once("://").ok_or_else(invalid)?;
+    let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
+    let (host, target) = rest.split_at(end);
+    let is_host = format!("{scheme}://{host}/").parse::<Uri>().is_ok();
+    if !is_host {
+        return Err(invalid());
+    }
+    Ok((scheme, host, if target.is_empty() { "/" } else { target }))
+}
+
+fn explain_verdict(
+    auth: &AuthRequest<'_>,
+    verdict: &Verdict<'_>,
+    providers: Vec<(&str, AuthnResult)>,
+) -> ExplainedRequest {
+    let denied = verdict.outcome.as_ref().err();
+    let headers = verdict.outcome.iter().flat_map(|allowed| {
+        let mutations = allowed.mutations(auth);
+        let header = |(name, value): &(&str, _)| HeaderView {
+            name: (*name).to_owned(),
+            value: ToString::to_string(value),
+        };
+        mutations.set.iter().map(header).collect::<Vec<_>>()
+    });
+    let limits = verdict.outcome.iter().flat_map(|allowed| allowed.limits());
+    ExplainedRequest {
+        allowed: denied.is_none(),
+        status: denied.map_or(200, |denied| denied.kind.status()),
+        result: denied.map_or("allowed", |denied| denied.kind.code()).to_owned(),
+        reason: denied.map(|denied| denied.reason.to_owned()),
+        detail: denied.and_then(|denied| Some(denied.token.as_ref()?.detail().into_owned())),
+        route: verdict.route.map(|route| route.to_string()),
+        edge: None,
+        service: None,
+        legs: Vec::new(),
+        changes: Vec::new(),
+        omissions: Vec::new(),
+        providers: providers
+            .into_iter()
+            .map(|(name, outcome)| provider_view(name, &outcome))
+            .collect(),
+        identity: verdict.identity.as_deref().map(identity),
+        shadow_denied: verdict.shadow.map(|judgement| !judgement.is_allowed()),
+        limits: limits.map(|limit| limit.name.to_string()).collect(),
+        counters: Vec::new(),
+        upstream_headers: headers.collect(),
+    }
+}
+
+fn omissions(verdict: &Verdict<'_>, route: Option<&Route>) -> Vec<String> {
+    let variables = route.map_or(&[][..], |route| &route.identity);
+    let unusable = verdict.identity.iter().flat_map(|identity| &identity.unusable);
+    let omitted = verdict.outcome.iter().flat_map(|allowed| allowed.omissions(variables));
+    unusable.map(ToString::to_string).chain(omitted).collect()
+}
+
+fn provider_view(provider: &str, outcome: &AuthnResult) -> ProviderSays {
+    let (result, reason) = match outcome {
+        AuthnResult::Verified(_) => ("known", None),
+        AuthnResult::Missing => ("missing", None),
+        AuthnResult::Invalid(invalid) => ("invalid", Some(invalid.to_string())),
+        AuthnResult::Unavailable(unavailable) => ("unavailable", Some(unavailable.to_string())),
+    };
+    let detail = match outcome {
+        AuthnResult::Invalid(CredentialError::Token(refused)) => {
+            Some(refused.detail().into_owned())
+        }
+        _ => None,
+    };
+    ProviderSays { provider: provider.to_owned(), says: result.to_owned(), reason, detail }
+}
+
+fn identity(identity: &Identity) -> IdentityView {
+    let text = |text: &Option<Box<str>>| text.as_deref().map(str::to_owned);
+    let texts = |texts: &[Box<str>]| texts.iter().map(|text| text.to_string()).collect();
+    IdentityView {
+        provider: identity.provider.to_string(),
+        user: text(&identity.user),
+        email: text(&identity.email),
+        client: text(&identity.client),
+        tier: text(&identity.tier),
+        roles: texts(&identity.roles),
+        scopes: texts(&identity.scopes),
+        anonymous: identity.is_anonymous,
+    }
+}
+
+#[cfg(test)]
+#[path = "request_tests.rs"]
+mod tests;

@@ -1,0 +1,94 @@
+//! Tests the warnings and refusals when API keys are created, updated or imported.
+
+use tollgate_proto::v1::{ApiKey, ApiKeyIssued, CreateApiKeyRequest, UpdateApiKeyRequest};
+
+use crate::fixture::Fixture;
+use crate::grpc::tests::{OPERATOR, call, run};
+
+/// A key with such a tier is valid: policies and upstreams may know it.
+#[test]
+fn unknown_tier_warns_with_suggestion() {
+    let is_warning = |warnings: &[String]| {
+        let [warning] = warnings else { return false };
+        warning.contains("`Gold`") && warning.contains("`gold`")
+    };
+    let fixture = Fixture::new();
+    run(async {
+        for (tier, warns) in [("Gold", true), ("gold", false), ("", false)] {
+            let (client, tier) = ("acme".to_owned(), tier.to_owned());
+            let message = CreateApiKeyRequest { client, tier: tier.clone(), ..Default::default() };
+            let issued: ApiKeyIssued =
+                call(&fixture, OPERATOR, "CreateApiKey", &message).await.unwrap();
+            let created = issued.api_key.unwrap();
+            assert_eq!((is_warning(&created.warnings), &created.tier), (warns, &tier));
+            let message = UpdateApiKeyRequest {
+                id: created.id,
+                tier: Some(tier.clone()),
+                ..Default::default()
+            };
+            let key: ApiKey = call(&fixture, OPERATOR, "UpdateApiKey", &message).await.unwrap();
+            assert_eq!(is_warning(&key.warnings), warns);
+
+            let of = format!(r#"{{"client": "acme", "tier": "{tier}"}}"#);
+            let import = format!(r#"{{"keys": [{{"key": "sk-elsewhere{tier}", "of": {of}}}]}}"#);
+            for (path, body) in [("/v1/keys", &of), ("/v1/keys/import", &import)] {
+                let response = fixture.call(OPERATOR, "POST", path, body).await;
+                let text = String::from_utf8_lossy(&response.body);
+                assert!(response.head.status.is_success(), "{text}");
+                assert_eq!(text.contains("did you mean `gold`"), warns, "{text}");
+            }
+        }
+    });
+}
+
+#[test]
+fn import_refuses_another_clients_key() {
+    let fixture = Fixture::new();
+    let import = |keys: &[(&str, &str)]| {
+        let key = |(key, client): (&str, &str)| {
+            format!(r#"{{"key": "{key}", "of": {{"client": "{client}"}}}}"#)
+        };
+        let keys: Vec<_> = keys.iter().copied().map(key).collect();
+        format!(r#"{{"keys": [{}]}}"#, keys.join(", "))
+    };
+    run(async {
+        for (keys, status) in [
+            (&[("sk-elsewhere", "acme")][..], 200),
+            (&[("sk-elsewhere", "acme"), ("sk-other", "beta")][..], 200),
+            (&[("sk-third", "beta"), ("sk-elsewhere", "beta")][..], 409),
+        ] {
+            let response = fixture.call(OPERATOR, "POST", "/v1/keys/import", &import(keys)).await;
+            let text = String::from_utf8_lossy(&response.body);
+            assert_eq!(response.head.status, status, "{text}");
+            let is_reported = text.contains("keys[1]: is known here as the key of client `acme`");
+            assert_eq!(is_reported, status == 409, "{text}");
+        }
+        assert_eq!(fixture.registry.key_count(), 2);
+    });
+}
+
+#[test]
+fn placeholder_import_needs_opt_in() {
+    let fixture = Fixture::new();
+    let import = |more: &str| {
+        let good = r#"{"key": "sk-made-elsewhere", "of": {"client": "a"}}"#;
+        let bad = r#"{"key": "$BACKEND_API_KEY", "of": {"client": "a"}}"#;
+        format!(r#"{{"keys": [{good}, {bad}]{more}}}"#)
+    };
+    run(async {
+        let refused = fixture.call(OPERATOR, "POST", "/v1/keys/import", &import("")).await;
+        let text = String::from_utf8_lossy(&refused.body);
+        assert_eq!(refused.head.status, 400);
+        assert!(text.contains("keys[1]: `key`") && text.contains("$BACKEND_API_KEY"), "{text}");
+        assert_eq!(fixture.registry.key_count(), 0, "all or none");
+        let nobody = r#", {"key": "sk-of-nobody", "of": {}}]"#;
+        let more = import("").replace(']', nobody);
+        let refused = fixture.call(OPERATOR, "POST", "/v1/keys/import", &more).await;
+        let text = String::from_utf8_lossy(&refused.body);
+        assert!(text.contains("keys[1]: `key`") && text.contains("keys[2]: `client`"), "{text}");
+        let allowed = import(r#", "allow_placeholders": true"#);
+        let taken = fixture.call(OPERATOR, "POST", "/v1/keys/import", &allowed).await;
+        assert_eq!(taken.head.status, 200);
+        assert_eq!(fixture.registry.key_count(), 2);
+    });
+}

@@ -1,0 +1,327 @@
+//! Calls every admin endpoint as every kind of caller, over real connections.
+
+use std::sync::Arc;
+
+use http::StatusCode;
+use http::header::{CONTENT_TYPE, WWW_AUTHENTICATE};
+use tokio::runtime::LocalOptions;
+use tollgate_admin_api::role::Role;
+use tollgate_config::CertificateRole;
+use tollgate_listen::tls::San;
+use tollgate_registry::access::{Actor, Caller, PeerIdentity};
+use tollgate_testing::block_on::BlockOn as _;
+use tollgate_testing::logs::capture_logs;
+
+use crate::endpoints::{AdminOp, ENDPOINTS, Endpoint};
+use crate::find;
+use crate::fixture::{Fixture, request};
+
+/// The callers, in column order.
+const CALLERS: [&str; 9] = [
+    "none",
+    "wrong token",
+    "expired token",
+    "revoked token",
+    "viewer",
+    "operator",
+    "admin",
+    "caller token",
+    "socket",
+];
+
+/// Each endpoint's status for each caller.
+const TABLE: &[(AdminOp, [u16; 9])] = &[
+    (AdminOp::ListLimits, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::FindCounters, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::TopCounters, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::ShowCounter, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::ResetCounter, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::ListReservations, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::Release, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::Explain, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::ExplainRequest, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::Status, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::Cluster, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::ChangeCluster, [401, 401, 401, 401, 403, 403, 200, 403, 200]),
+    (AdminOp::Whoami, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::ListTokens, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::CreateToken, [401, 401, 401, 401, 403, 403, 200, 403, 200]),
+    (AdminOp::RevokeToken, [401, 401, 401, 401, 403, 403, 200, 403, 200]),
+    (AdminOp::ListKeys, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::CreateKey, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::ImportKeys, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::ShowKey, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::ChangeKey, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::DeleteKey, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::RotateKey, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::ListRevocations, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::Revoke, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::Unrevoke, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::Usage, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::ListRollouts, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::ChangeRollout, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::Activity, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::CreateDashboardLink, [401, 401, 401, 401, 403, 403, 403, 403, 200]),
+];
+
+fn run(test: impl Future<Output = ()>) {
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    builder.enable_all().build_local(LocalOptions::default()).unwrap().block_on(test);
+}
+
+#[test]
+fn every_endpoint_matches_access_table() {
+    run(async {
+        let fixture = Fixture::new();
+        assert_eq!(TABLE.len(), ENDPOINTS.len(), "a verb without a row, or a row without a verb");
+        for endpoint in ENDPOINTS {
+            let row = TABLE.iter().find(|(operation, _)| *operation == endpoint.op);
+            let (_, expected) = row.unwrap_or_else(|| panic!("no row for {endpoint:?}"));
+            for (column, actor) in CALLERS.iter().enumerate() {
+                let (path, body) = fixture.target(endpoint);
+                let response = fixture.call(column, endpoint.method, &path, &body).await;
+                let status = response.head.status.as_u16();
+                assert_eq!(status, expected[column], "{endpoint:?} as {actor}: {response:?}");
+            }
+        }
+    });
+}
+
+#[test]
+fn refused_call_changes_nothing() {
+    run(async {
+        let fixture = Fixture::new();
+        for endpoint in ENDPOINTS.iter().filter(|endpoint| is_write(endpoint)) {
+            for (column, actor) in CALLERS.iter().enumerate() {
+                let (path, body) = fixture.target(endpoint);
+                let before = state(&fixture);
+                let response = fixture.call(column, endpoint.method, &path, &body).await;
+                let is_changed = state(&fixture) != before;
+                let is_done = response.head.status == StatusCode::OK;
+                assert_eq!(is_changed, is_done, "{endpoint:?} as {actor}");
+            }
+        }
+    });
+}
+
+fn is_write(endpoint: &Endpoint) -> bool {
+    endpoint.role > Role::Viewer
+}
+
+/// All that a write may change.
+fn state(fixture: &Fixture) -> (usize, usize, Vec<String>, usize, u64, usize) {
+    let tokens = fixture.access.tokens().iter().map(|record| record.id.to_string()).collect();
+    let changes = fixture.cluster.changes.lock().len();
+    let totals = fixture.decider.totals();
+    let (revision, links) = (fixture.registry.revision(), fixture.access.link_count());
+    (totals.keys, totals.reservations, tokens, changes, revision, links)
+}
+
+#[test]
+fn unauthenticated_responses_are_identical() {
+    run(async {
+        let fixture = Fixture::new();
+        let mut bodies = std::collections::BTreeSet::new();
+        for path in ["/v1", "/v1/", "/v1/limits", "/v1/tokens/0123456789", "/v1/no/such/path"] {
+            for method in ["GET", "POST", "DELETE", "PATCH", "OPTIONS"] {
+                let response = fixture.call(0, method, path, "").await;
+                assert_eq!(response.head.status, StatusCode::UNAUTHORIZED, "{method} {path}");
+                assert_eq!(response.head.headers[WWW_AUTHENTICATE], "Bearer");
+                bodies.insert(response.body);
+                // A caller without a role cannot discover paths either.
+                let response = fixture.call(7, method, path, "").await;
+                assert_eq!(response.head.status, StatusCode::FORBIDDEN, "{method} {path}");
+            }
+        }
+        assert_eq!(bodies.len(), 1, "{bodies:?}");
+        for path in ["/", "/livez", "/readyz", "/metrics", "/stats", "/rlconfig"] {
+            let status = fixture.call(0, "GET", path, "").await.head.status;
+            assert!(status.is_success() || path == "/readyz", "{path}: {status}");
+        }
+    });
+}
+
+#[test]
+fn http2_and_grpc_share_credentials() {
+    run(async {
+        let fixture = Fixture::new();
+        for (column, status, grpc) in [
+            (0, 401, "16"),
+            (1, 401, "16"),
+            (4, 200, "12"),
+            (6, 200, "12"),
+            (7, 403, "7"),
+            (8, 200, "12"),
+        ] {
+            let (peer, token) = fixture.credentials(column);
+            let uri = "http://node/v1/whoami";
+            let json = request("GET", uri, "", token);
+            let response = fixture.send(peer.clone(), json, true).await;
+            assert_eq!(response.head.status.as_u16(), status, "{response:?}");
+            let mut call = request("POST", "http://node/tollgate.v1.Admin/List", "", token);
+            call.headers_mut().insert(CONTENT_TYPE, "application/grpc+proto".parse().unwrap());
+            let response = fixture.send(peer, call, true).await;
+            assert_eq!((response.head.status.as_u16(), response.grpc_status()), (200, grpc));
+        }
+    });
+}
+
+#[test]
+fn a_connection_ends_with_its_role() {
+    run(async {
+        let fixture = Fixture::new();
+        let san = |name: &str| San::parse(name).unwrap();
+        let names = |all: &[&str]| PeerIdentity::Names(all.iter().map(|name| san(name)).collect());
+        let grant = |all: &[&str]| {
+            let rule = |name: &&str| CertificateRole { san: san(name), role: Role::Operator };
+            fixture.access.replace_roles(&all.iter().map(rule).collect::<Vec<_>>());
+        };
+        grant(&["ops.test", "left.test"]);
+        let lost = async {
+            let idle = fixture.idle(names(&["ops.test"]));
+            // It has been opened when its role is taken away.
+            tokio::join!(biased; idle, async { grant(&["left.test"]) });
+        };
+        let others = [names(&["left.test"]), names(&["none.test"]), names(&[])];
+        let others = others.into_iter().chain([PeerIdentity::Socket { uid: 7 }]);
+        let others =
+            futures_util::future::select_all(others.map(|one| Box::pin(fixture.idle(one))));
+        let bound = std::time::Duration::from_secs(20);
+        tokio::select! {
+            lost = tokio::time::timeout(bound, lost) => lost.unwrap(),
+            _ = others => panic!("somebody else's connection ended"),
+        }
+    });
+}
+
+#[test]
+fn dry_run_changes_nothing() {
+    run(async {
+        let fixture = Fixture::new();
+        for endpoint in ENDPOINTS.iter().filter(|endpoint| is_write(endpoint)) {
+            let (path, body) = fixture.target(endpoint);
+            let before = state(&fixture);
+            let path = format!("{path}?dry_run=true");
+            let response = fixture.call(8, endpoint.method, &path, &body).await;
+            assert_eq!(response.head.status, StatusCode::OK, "{response:?}");
+            let parsed: serde_json::Value = serde_json::from_slice(&response.body).unwrap();
+            assert_eq!(parsed["dry_run"], true, "{parsed}");
+            assert_eq!(state(&fixture), before, "{endpoint:?}");
+            for invalid in ["dry_run=1", "dry_run=yes", "dry-run=true", "dry_run=true&dry_run=true"]
+            {
+                let (path, body) = fixture.target(endpoint);
+                let before = state(&fixture);
+                let response =
+                    fixture.call(8, endpoint.method, &format!("{path}?{invalid}"), &body).await;
+                assert_eq!(response.head.status, StatusCode::BAD_REQUEST, "{invalid}");
+                assert_eq!(state(&fixture), before, "{endpoint:?}?{invalid}");
+            }
+        }
+    });
+}
+
+#[test]
+fn only_writes_emit_one_audit_event() {
+    let fixture = Fixture::new();
+    let actor = Actor::Token { id: "0123456789".into(), name: "ops".into() };
+    let by_token = Caller { actor, ..Caller::owner(0) };
+    for endpoint in ENDPOINTS {
+        let needs_socket = endpoint.op == AdminOp::CreateDashboardLink;
+        let caller = if needs_socket { Caller::owner(0) } else { by_token.clone() };
+        for (query, is_dry) in [("", false), ("dry_run=true", true)] {
+            if is_dry && !is_write(endpoint) {
+                continue;
+            }
+            let (path, body) = fixture.target(endpoint);
+            let found = find(endpoint.method, &path).unwrap();
+            let (response, lines) = capture_logs(|| {
+                fixture.api.handle(&found, query, body.as_bytes(), &caller).block_on()
+            });
+            assert_eq!(response.status(), StatusCode::OK, "{endpoint:?}");
+            let events = lines.iter().filter(|line| line["event"] == "audit").collect::<Vec<_>>();
+            assert_eq!(
+                events.len(),
+                usize::from(is_write(endpoint) && !is_dry),
+                "{endpoint:?} {lines:?}"
+            );
+            for event in events {
+                assert_eq!(event["who"], caller.actor.to_string());
+                for field in ["action", "resource", "label", "before", "after"] {
+                    let text = event[field].as_str().unwrap_or_default();
+                    assert!(!text.is_empty(), "{endpoint:?}: no {field} in {event}");
+                }
+            }
+            assert!(!format!("{lines:?}").contains("tollgate_"), "a secret in {lines:?}");
+        }
+    }
+}
+
+#[test]
+fn created_token_works_until_revoked() {
+    run(async {
+        let fixture = Fixture::new();
+        let body = r#"{"name": "ci", "role": "operator", "expires_seconds": 5}"#;
+        let created = fixture.call(8, "POST", "/v1/tokens", body).await;
+        assert_eq!(created.head.headers[http::header::CACHE_CONTROL], "no-store");
+        let created: tollgate_admin_api::view::TokenCreated =
+            serde_json::from_slice(&created.body).unwrap();
+        let token = format!("Bearer {}", created.token.unwrap());
+        let whoami = || request("GET", "/v1/whoami", "", Some(&token));
+        let tcp = || PeerIdentity::Names(Arc::default());
+        let response = fixture.send(tcp(), whoami(), false).await;
+        let parsed: tollgate_admin_api::view::Whoami =
+            serde_json::from_slice(&response.body).unwrap();
+        assert_eq!(parsed.who, format!("token:{}:ci", created.made.id));
+        assert_eq!(parsed.role.as_deref(), Some("operator"));
+        let path = format!("/v1/tokens/{}", created.made.id);
+        assert_eq!(fixture.call(8, "DELETE", &path, "").await.head.status, StatusCode::OK);
+        let response = fixture.send(tcp(), whoami(), false).await;
+        assert_eq!(response.head.status, StatusCode::UNAUTHORIZED);
+        let again = fixture.call(8, "DELETE", &path, "").await;
+        assert_eq!(again.head.status, StatusCode::NOT_FOUND);
+    });
+}
+
+#[test]
+fn cluster_changes_and_backups_are_validated() {
+    run(async {
+        let fixture = Fixture::new();
+        let backup = r#"{"snapshot": "/tmp/copy"}"#;
+        for (column, body, status) in [
+            (6, backup, 403),
+            (8, backup, 200),
+            (8, r#"{"snapshot": "copy"}"#, 400),
+            (8, r#"{"add": "a"}"#, 409),
+            (8, r#"{"add": "d", "remove": "a"}"#, 400),
+            (8, r#"{"transfer": {"group": 1, "to": "b"}}"#, 200),
+        ] {
+            let response = fixture.call(column, "POST", "/v1/cluster", body).await;
+            assert_eq!(response.head.status.as_u16(), status, "{body}: {response:?}");
+        }
+        assert_eq!(fixture.cluster.changes.lock().len(), 1);
+    });
+}
+
+#[test]
+fn invalid_token_request_is_refused() {
+    run(async {
+        let fixture = Fixture::new();
+        for body in [
+            "",
+            "[]",
+            r#"{"role": "admin"}"#,
+            r#"{"name": "a b"}"#,
+            r#"{"name": "a", "role": "root"}"#,
+            r#"{"name": "a", "role": "caller"}"#,
+            r#"{"name": "a", "permissions": ["all"]}"#,
+            r#"{"name": "a", "expires_seconds": 0}"#,
+            r#"{"name": "a", "expires_seconds": -1}"#,
+            r#"{"name": "a", "expires_seconds": 18446744073709551615}"#,
+            r#"{"name": "a", "expires": 5}"#,
+        ] {
+            let response = fixture.call(6, "POST", "/v1/tokens", body).await;
+            assert_eq!(response.head.status, StatusCode::BAD_REQUEST, "{body}");
+        }
+        assert!(!fixture.access.tokens().iter().any(|record| &*record.name == "a"));
+    });
+}

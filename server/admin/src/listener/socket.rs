@@ -1,0 +1,132 @@
+//! Serves the admin socket on its own thread, so that a scan of the ledger never delays a probe or
+//! a scrape on the TCP listener.
+
+use std::io;
+use std::os::unix::net::UnixListener;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use tokio::runtime::LocalOptions;
+use tokio::sync::Semaphore;
+use tokio_util::task::TaskTracker;
+use tollgate_admin_api::socket::{AdminSocket, admitted_uid};
+use tollgate_registry::access::PeerIdentity;
+use tollgate_runtime::drain::DrainSignal;
+use tollgate_runtime::stream::Peer;
+
+use super::AdminConnections;
+use crate::events::{self, log};
+
+/// Connections open at the same time: people and their scripts, each for a moment.
+pub const CONNECTIONS_MAX: usize = 32;
+
+/// The pause after an accept that failed for want of resources.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(10);
+
+/// How long a drain waits for answers in flight; a scan takes far less.
+const DRAIN_MAX: Duration = Duration::from_secs(5);
+
+/// A socket that is served until the drain.
+#[derive(Debug)]
+pub struct SocketServer {
+    thread: JoinHandle<()>,
+    free: Arc<Semaphore>,
+}
+
+impl SocketServer {
+    /// Serves `socket` with `serve` on a new thread.
+    ///
+    /// # Errors
+    /// If the system refuses the thread or its runtime.
+    pub fn start(
+        socket: AdminSocket,
+        serve: AdminConnections,
+        draining: DrainSignal,
+    ) -> io::Result<Self> {
+        let free = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+        let permits = Arc::clone(&free);
+        let run = move || -> io::Result<()> {
+            let mut builder = tokio::runtime::Builder::new_current_thread();
+            let runtime = builder.enable_all().build_local(LocalOptions::default())?;
+            let owner = socket.user();
+            // The socket file is removed when the thread ends.
+            let (listener, _file) = socket.into_parts();
+            runtime.block_on(accept(listener, owner, &serve, &permits, &draining))
+        };
+        let thread =
+            std::thread::Builder::new().name("admin-socket".to_owned()).spawn(move || {
+                if let Err(error) = run() {
+                    log!(events::ADMIN_SOCKET_FAILED, %error);
+                }
+            })?;
+        Ok(Self { thread, free })
+    }
+
+    /// A handle to its connection count.
+    pub fn connections(&self) -> SocketConnections {
+        SocketConnections(Arc::clone(&self.free))
+    }
+
+    /// Waits for its end; call after the drain has started.
+    pub fn join(self) {
+        if self.thread.join().is_err() {
+            log!(events::CORE_PANICKED);
+        }
+    }
+}
+
+/// Counts the connections of the admin socket.
+#[derive(Clone, Debug)]
+pub struct SocketConnections(Arc<Semaphore>);
+
+impl SocketConnections {
+    /// Those open now.
+    pub fn count(&self) -> usize {
+        CONNECTIONS_MAX.saturating_sub(self.0.available_permits())
+    }
+}
+
+async fn accept(
+    listener: UnixListener,
+    owner: u32,
+    serve: &AdminConnections,
+    free: &Arc<Semaphore>,
+    draining: &DrainSignal,
+) -> io::Result<()> {
+    let listener = tokio::net::UnixListener::from_std(listener)?;
+    let connections = TaskTracker::new();
+    loop {
+        let accepted = tokio::select! {
+            () = draining.started() => break,
+            accepted = listener.accept() => accepted,
+        };
+        let stream = match accepted {
+            Ok((stream, _)) => stream,
+            Err(error) => {
+                log!(events::ACCEPT_FAILED, %error);
+                tokio::time::sleep(ACCEPT_BACKOFF).await;
+                continue;
+            }
+        };
+        let Some(uid) = admitted_uid(&stream, owner) else {
+            log!(events::CONNECTION_REFUSED, reason = "another user");
+            continue;
+        };
+        let Ok(permit) = Arc::clone(free).try_acquire_owned() else {
+            log!(events::CONNECTION_REFUSED, reason = "connections_max");
+            continue;
+        };
+        let connection = serve.serve(stream, Peer::Local, PeerIdentity::Socket { uid });
+        connections.spawn_local(async move {
+            connection.await;
+            drop(permit);
+        });
+    }
+    drop(listener);
+    connections.close();
+    if tokio::time::timeout(DRAIN_MAX, connections.wait()).await.is_err() {
+        log!(events::DRAIN_CUT_OFF, connections = connections.len());
+    }
+    Ok(())
+}

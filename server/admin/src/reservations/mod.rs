@@ -1,0 +1,320 @@
+//! Lists and releases open reservations.
+//!
+//! A search keeps a bounded number of IDs, and copies only what it shows. In a cluster it sees what
+//! this node knows of all groups; a release goes to the groups that the reservation's ID names.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use serde::Deserialize;
+use tollgate_admin_api::view::{HoldRow, ReservationRow, Reservations, ReservationsReleased};
+use tollgate_core::key::{Key, ReservationId};
+use tollgate_core::plan::Label;
+use tollgate_registry::access::Actor;
+use tollgate_registry::audit::{self, Action, AuditEvent};
+use tollgate_service::decide::{CallOptions, DecideError, Decider, Origin, SettleError};
+use tollgate_service::ledger::OpenReservation;
+use tollgate_telemetry::time_format;
+
+use crate::api::{Api, ROWS_DEFAULT, parse_counter_key};
+use crate::codes;
+use crate::counters::row;
+use crate::counters::{ROWS_MAX, label_contains};
+use crate::error::ApiError;
+use crate::query::Query;
+
+/// Reservations released concurrently, so that a cluster batches them.
+const RELEASE_BATCH: usize = 64;
+
+/// Pages of reservations that one reset releases, so that it ends even if new ones keep coming.
+const COUNTER_RELEASES_MAX: usize = 50;
+
+/// The greatest number of seconds that a reservation can last.
+const TTL_SECONDS_MAX: usize = 3_600;
+
+/// The body of `POST /v1/reservations/release`. Set either `ids` or at least one filter. A
+/// reservation must match all filters.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct ReleaseRequest {
+    /// The IDs to release, at most 1,000. Cannot be combined with filters.
+    pub(crate) ids: Vec<String>,
+    /// Matches reservations on a counter whose label contains this text.
+    pub(crate) contains: String,
+    /// Matches reservations on the counter with this key.
+    pub(crate) key: String,
+    /// Matches reservations that callers without credentials made from this IP address (for IPv6,
+    /// its /64). Only the node that received a reservation knows its address.
+    pub(crate) address: String,
+    /// Matches reservations with at least this much time left.
+    pub(crate) lasts_seconds: u64,
+}
+
+/// What to look for.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Search {
+    /// Only those that hold something of a counter whose label has this text.
+    pub(crate) contains: Option<String>,
+    /// Only those that hold something of this counter.
+    pub(crate) key: Option<Key>,
+    /// Only those made by anonymous callers from this origin through this node.
+    pub(crate) origin: Option<Origin>,
+    /// Only those with at least this much time left.
+    pub(crate) ttl_min: Duration,
+    /// Only those after this one.
+    pub(crate) after: Option<ReservationId>,
+    /// Rows of the page.
+    pub(crate) limit: usize,
+}
+
+impl Search {
+    fn matches(&self, decider: &Decider, one: &OpenReservation<'_>) -> bool {
+        let OpenReservation { reservation, now, .. } = one;
+        let held = || reservation.parts.iter().filter(|part| part.is_held);
+        let contains = |text: &String| held().any(|part| label_contains(&part.text, text));
+        reservation.expiry.since(now.log) >= self.ttl_min
+            && self.key.is_none_or(|key| held().any(|part| part.key == key))
+            && self.contains.as_ref().is_none_or(contains)
+            && self.origin.is_none_or(|from| decider.origin_of(reservation.id) == Some(from))
+    }
+}
+
+/// One page of matching reservations, by ID.
+pub(crate) fn find(decider: &Decider, search: &Search) -> Reservations {
+    let (mut first, max) = (BTreeSet::new(), search.limit.saturating_add(1));
+    decider.visit_reservations(|one| {
+        let id = one.reservation.id;
+        let has_capacity = first.len() < max || first.last().is_some_and(|last| id < *last);
+        if has_capacity
+            && search.after.is_none_or(|after| id > after)
+            && search.matches(decider, one)
+        {
+            first.insert(id);
+            if first.len() > max {
+                first.pop_last();
+            }
+        }
+    });
+    let is_last = first.len() <= search.limit;
+    if !is_last {
+        first.pop_last();
+    }
+    let next = first.last().filter(|_| !is_last).map(ToString::to_string);
+    Reservations { reservations: rows(decider, &first), next }
+}
+
+/// Releases these, a part at a time, and returns those that were still open.
+pub(crate) async fn release(
+    decider: &Decider,
+    rows: Vec<ReservationRow>,
+    actor: &Actor,
+) -> Result<Vec<ReservationRow>, DecideError> {
+    let mut released = Vec::with_capacity(rows.len());
+    for rows in rows.chunks(RELEASE_BATCH) {
+        let all = rows.iter().cloned().map(|row| release_one(decider, row, actor));
+        // Await all of them, so that each release gets its audit event.
+        for one in join_all(all).await {
+            released.extend(one?);
+        }
+    }
+    Ok(released)
+}
+
+async fn release_one(
+    decider: &Decider,
+    row: ReservationRow,
+    actor: &Actor,
+) -> Result<Option<ReservationRow>, DecideError> {
+    let Ok(id) = row.id.parse() else { return Ok(None) };
+    let log = |write: fn(&AuditEvent<'_>)| {
+        let (action, target, label) = (Action::ReservationReleased, &row.id, &label(&row));
+        write(&AuditEvent { who: actor, action, target, label, before: &hits(&row), after: &0 });
+    };
+    let is_in_doubt = |error: &SettleError| match error {
+        SettleError::Unavailable(error) => error.may_be_executed(),
+        SettleError::Unknown => false,
+    };
+    let released = decider.cancel(id, CallOptions::default());
+    match audit::track(released, is_in_doubt, || log(audit::write_unknown)).await {
+        Ok(_) => log(audit::write),
+        Err(SettleError::Unknown) => return Ok(None),
+        Err(SettleError::Unavailable(error)) => return Err(error),
+    }
+    Ok(Some(row))
+}
+
+impl Api {
+    /// A page of open reservations.
+    pub(crate) fn reservations(&self, query: &str) -> Result<Reservations, ApiError> {
+        let allowed = ["contains", "key", "address", "lasts_seconds", "limit", "after"];
+        let query = Query::parse(query, &allowed)?;
+        let search = Search {
+            contains: query.text("contains").map(str::to_owned),
+            key: query.text("key").map(parse_counter_key).transpose()?,
+            origin: query.text("address").map(parse_origin).transpose()?,
+            // At most an hour, within both.
+            ttl_min: Duration::from_secs(query.count("lasts_seconds", 0, TTL_SECONDS_MAX)? as u64),
+            after: query.text("after").map(parse_id).transpose()?,
+            limit: query.count("limit", ROWS_DEFAULT, ROWS_MAX)?,
+        };
+        Ok(find(&self.decider, &search))
+    }
+
+    /// Releases reservations, or previews that.
+    pub(crate) async fn release(
+        &self,
+        actor: &Actor,
+        request: ReleaseRequest,
+        dry_run: bool,
+    ) -> Result<ReservationsReleased, ApiError> {
+        let found = match (&request.ids[..], request.has_filter()) {
+            ([], true) => find(&self.decider, &request.search()?),
+            // An empty filter must not release everything.
+            ([], false) => {
+                let message = "which reservations? Name `ids`, `contains`, `key`, `address` or \
+                               `lasts_seconds`";
+                return Err(ApiError::bad_request(message.to_owned()));
+            }
+            (ids, false) => Reservations { reservations: self.open_reservations(ids)?, next: None },
+            (_, true) => {
+                let message = "`ids` names reservations already: nothing else goes with it";
+                return Err(ApiError::bad_request(message.to_owned()));
+            }
+        };
+        let released = match dry_run {
+            true => found.reservations,
+            false => release(&self.decider, found.reservations, actor).await?,
+        };
+        let (more, warnings) = (found.next.is_some(), request.warnings());
+        Ok(ReservationsReleased { released, dry_run, more, warnings })
+    }
+
+    /// Releases the reservations of one counter, however many calls that takes, or previews that.
+    pub(crate) async fn release_counter(
+        &self,
+        actor: &Actor,
+        key: &str,
+        dry_run: bool,
+    ) -> Result<ReservationsReleased, ApiError> {
+        let request = ReleaseRequest { key: key.to_owned(), ..ReleaseRequest::default() };
+        let mut all = ReservationsReleased::default();
+        for _ in 0..COUNTER_RELEASES_MAX {
+            let part = self.release(actor, request.clone(), dry_run).await?;
+            let is_last = dry_run || !part.more || part.released.is_empty();
+            all.more = part.more;
+            all.released.extend(part.released);
+            if is_last {
+                break;
+            }
+        }
+        Ok(all)
+    }
+
+    /// All that are named; nothing is released if one of them is not open.
+    fn open_reservations(&self, ids: &[String]) -> Result<Vec<ReservationRow>, ApiError> {
+        if ids.len() > ROWS_MAX {
+            let message = format!("`ids` has at most {ROWS_MAX}, not {}", ids.len());
+            return Err(ApiError::bad_request(message));
+        }
+        let ids = ids.iter().map(|text| parse_id(text)).collect::<Result<BTreeSet<_>, _>>()?;
+        let rows = rows(&self.decider, &ids);
+        let open: BTreeSet<_> = rows.iter().map(|row| row.id.as_str()).collect();
+        if let Some(missing) = ids.iter().find(|id| !open.contains(&*id.to_string())) {
+            let message = format!("no reservation {missing} is open: it expired, or was settled");
+            return Err(ApiError::new(codes::UNKNOWN_RESERVATION, message));
+        }
+        Ok(rows)
+    }
+}
+
+impl ReleaseRequest {
+    /// Whether any filter field is set.
+    fn has_filter(&self) -> bool {
+        let Self { ids: _, contains, key, address, lasts_seconds } = self;
+        [contains, key, address].iter().any(|text| !text.is_empty()) || *lasts_seconds > 0
+    }
+
+    /// Warns of a filter that no reservation can match.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let seconds = self.lasts_seconds;
+        Vec::from_iter((seconds > TTL_SECONDS_MAX as u64).then(|| {
+            format!(
+                "`lasts_seconds` is {seconds}, but no reservation lasts more than \
+                 {TTL_SECONDS_MAX}; it takes seconds, not milliseconds"
+            )
+        }))
+    }
+
+    /// The filter, for as many as one call releases.
+    pub(crate) fn search(&self) -> Result<Search, ApiError> {
+        Ok(Search {
+            contains: non_empty(&self.contains).map(str::to_owned),
+            key: non_empty(&self.key).map(parse_counter_key).transpose()?,
+            origin: non_empty(&self.address).map(parse_origin).transpose()?,
+            ttl_min: Duration::from_secs(self.lasts_seconds),
+            after: None,
+            limit: ROWS_MAX,
+        })
+    }
+}
+
+/// The text, unless it is empty and so counts as absent.
+pub(crate) fn non_empty(text: &str) -> Option<&str> {
+    Some(text).filter(|text| !text.is_empty())
+}
+
+pub(crate) fn parse_id(text: &str) -> Result<ReservationId, ApiError> {
+    text.parse().map_err(|error| ApiError::bad_request(format!("{error}; `{text}` is none")))
+}
+
+fn parse_origin(text: &str) -> Result<Origin, ApiError> {
+    let address = text.strip_suffix("/64").unwrap_or(text).parse::<IpAddr>();
+    address.map(Origin::from).map_err(|_| {
+        ApiError::bad_request(format!("`address` is an IP address, and `{text}` is none"))
+    })
+}
+
+/// The rows of those that are open, with the holds of all groups merged.
+fn rows(decider: &Decider, ids: &BTreeSet<ReservationId>) -> Vec<ReservationRow> {
+    let mut rows: BTreeMap<ReservationId, ReservationRow> = BTreeMap::new();
+    decider.visit_reservations(|one| {
+        let (reservation, now) = (one.reservation, one.now);
+        if !ids.contains(&reservation.id) {
+            return;
+        }
+        let row = rows.entry(reservation.id).or_insert_with(|| ReservationRow {
+            id: reservation.id.to_string(),
+            ends_after_seconds: time_format::seconds(reservation.expiry.since(now.log)),
+            address: decider.origin_of(reservation.id).map(|origin| origin.to_string()),
+            holds: Vec::new(),
+        });
+        for part in reservation.parts.iter().filter(|part| part.is_held) {
+            let key = row::format_key(part.key);
+            // Descriptors that share a counter share its hold.
+            if !row.holds.iter().any(|hold| hold.key == key) {
+                let (label, hits) = (Label::printable(&part.text), one.held(part.key));
+                row.holds.push(HoldRow { key, label, hits });
+            }
+        }
+    });
+    rows.into_values().collect()
+}
+
+fn hits(row: &ReservationRow) -> u64 {
+    row.holds.iter().fold(0, |sum: u64, hold| sum.saturating_add(hold.hits))
+}
+
+/// The first counter of which it holds something, and how many more there are.
+fn label(row: &ReservationRow) -> String {
+    match &row.holds[..] {
+        [] => audit::NOTHING.to_owned(),
+        [only] => only.label.clone(),
+        [first, rest @ ..] => format!("{} and {} more", first.label, rest.len()),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,138 @@
+//! Warnings about values that are valid but probably mistaken: names that refer to nothing, and
+//! times in the wrong unit.
+//!
+//! They are not errors, because the configuration that defines a name may be loaded later.
+
+use tollgate_auth::{Issuer, QuotaOverride};
+use tollgate_config::{LEEWAY_MAX, did_you_mean, excerpt, truncate};
+use tollgate_core::plan::INLINE_LABEL;
+use tollgate_core::time::{NANOS_PER_SECOND, Wall};
+use tollgate_service::snapshot::ActiveConfig;
+
+/// Names that a warning lists when none is a close match.
+const LISTED_MAX: usize = 5;
+
+const YEAR_SECONDS: u64 = 365 * 24 * 60 * 60;
+
+/// The longest lifetime that is taken at face value. Four days in milliseconds exceed it, and so
+/// does any current Unix time.
+const LIFETIME_YEARS_MAX: u64 = 10;
+
+/// September 2001. A smaller number is a duration rather than a Unix time.
+const UNIX_SECONDS_MIN: u64 = 1_000_000_000;
+
+/// Warns of a tier without quotas. Policies and upstreams may still use it.
+pub(crate) fn tier(active: &ActiveConfig, tier: &str) -> Option<String> {
+    let tiers = active.authorization.tiers.iter().map(AsRef::as_ref);
+    let help = help_unless_known(tier, tiers)?;
+    let tier = excerpt(tier);
+    Some(format!("no limit has numbers for the tier `{tier}`, so default quotas apply; {help}"))
+}
+
+/// Warns of a key's own rate that no limit accepts.
+pub(crate) fn own_rate(active: &ActiveConfig, own: &QuotaOverride) -> Option<String> {
+    let mut limits = active.authorization.personal.iter();
+    let is_accepted = limits.any(|one| *one.name == *own.limit && one.accepts(own));
+    (!is_accepted).then(|| {
+        format!(
+            "the key's rate for `{}` has no effect: no limit by client or user has that name and \
+             window",
+            excerpt(&own.limit)
+        )
+    })
+}
+
+/// Warns of a key's own rate that keeps the explicit burst of its limit.
+pub(crate) fn burst(active: &ActiveConfig, own: &QuotaOverride) -> Option<String> {
+    let QuotaOverride { limit, hits, .. } = own;
+    let quota = active.authorization.personal.iter().find(|one| *one.name == **limit)?.quota?;
+    let burst = quota.burst();
+    (burst != quota.limit && ![0, quota.limit].contains(hits)).then(|| {
+        format!(
+            "the key changes the rate of `{limit}`, but keeps its burst of {burst}; for another \
+             burst, use a tier with `{{rate: …, burst: …}}`"
+        )
+    })
+}
+
+/// Warns of a domain without rules.
+pub(crate) fn domain(active: &ActiveConfig, domain: &str) -> Option<String> {
+    let domains = active.limits.domains().map(|domain| &**domain.name());
+    let help = help_unless_known(domain, domains).filter(|_| domain != INLINE_LABEL)?;
+    Some(format!("the domain `{}` is not configured; {help}", excerpt(domain)))
+}
+
+/// Warns of a path at which there is no limit.
+pub(crate) fn limit_path(active: &ActiveConfig, path: &str) -> Option<String> {
+    let help = help_unless_known(path, active.limits.limits().map(|(_, limit)| &*limit.path))?;
+    Some(format!("no limit has the path `{}`; {help}", excerpt(path)))
+}
+
+/// Warns of a filter that matches no limit's name in statistics.
+pub(crate) fn limit_filter(active: &ActiveConfig, filter: &str) -> Option<String> {
+    // Statistics append `[0]` to the path if a rule has several limits.
+    let part = filter.split('[').next().unwrap_or_default();
+    let is_known =
+        part.is_empty() || active.limits.limits().any(|(_, one)| one.path.contains(part));
+    let help = "`tollgate limits list` prints the paths";
+    (!is_known).then(|| format!("no limit has `{}` in its path; {help}", excerpt(filter)))
+}
+
+/// Warns of an issuer whose tokens no provider accepts.
+pub(crate) fn issuer(active: &ActiveConfig, issuer: &str) -> Option<String> {
+    let issuers = &active.authorization.issuers;
+    if issuers.iter().any(|known| known.matches(issuer)) {
+        return None;
+    }
+    // An issuer that is known by its text, but does not match, has a placeholder for the tenant.
+    let help = help_unless_known(issuer, issuers.iter().map(Issuer::as_str));
+    let help = help.unwrap_or_else(|| "replace the placeholder with the tenant".to_owned());
+    let issuer = truncate(issuer);
+    Some(format!(
+        "no provider has the issuer `{issuer}`, so its revocations have no effect; {help}"
+    ))
+}
+
+/// Warns of an `expires_seconds` that looks like milliseconds or a Unix time.
+pub(crate) fn lifetime(seconds: u64) -> Option<String> {
+    (seconds > LIFETIME_YEARS_MAX * YEAR_SECONDS).then(|| {
+        format!(
+            "`expires_seconds` is {seconds}, which is {} years; it takes seconds from now, not \
+             milliseconds or a Unix time",
+            seconds / YEAR_SECONDS
+        )
+    })
+}
+
+/// Warns of an `issued_before` that revokes future tokens, or none.
+pub(crate) fn issued_before(seconds: u64, now: Wall) -> Option<String> {
+    let problem = if seconds > now.plus(LEEWAY_MAX).as_nanos() / NANOS_PER_SECOND {
+        "is in the future, so new tokens of the user are revoked too until you remove the revocation"
+    } else if seconds < UNIX_SECONDS_MIN {
+        "is before 2002, so current tokens stay valid"
+    } else {
+        return None;
+    };
+    let unit = "it takes a Unix time in seconds, not milliseconds or a duration";
+    Some(format!("`issued_before` {seconds} {problem}; {unit}"))
+}
+
+/// The closest of the known names, or else a list of them; `None` if `name` is one of them.
+fn help_unless_known<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<String> {
+    let known: Vec<_> = known.collect();
+    if known.contains(&name) {
+        return None;
+    }
+    Some(did_you_mean(name, known.iter().copied()).unwrap_or_else(|| {
+        let listed = known.iter().take(LISTED_MAX).map(|name| format!("`{}`", truncate(name)));
+        let listed = listed.collect::<Vec<_>>().join(", ");
+        match known.len() {
+            0 => "none is configured".to_owned(),
+            1..=LISTED_MAX => format!("the configuration has {listed}"),
+            count => format!("the configuration has {listed} and {} more", count - LISTED_MAX),
+        }
+    }))
+}
+
+#[cfg(test)]
+mod tests;
