@@ -1,17 +1,15 @@
 //! Converts a caller's identity to what operators see of it, and back for `explain`.
 
+use std::collections::BTreeMap;
+
 use tollgate_admin_api::view::CallerView;
 use tollgate_auth::{Identity, QuotaOverride};
 use tollgate_config::{Rate, excerpt};
 
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 
 pub(crate) fn view(identity: &Identity) -> CallerView {
     let text = |text: &Option<Box<str>>| text.as_deref().map(str::to_owned);
-    let texts = |texts: &[Box<str>]| texts.iter().map(ToString::to_string).collect();
-    let rate = |QuotaOverride { limit, hits, per }: &QuotaOverride| {
-        (limit.to_string(), Rate { hits: *hits, per: *per }.to_string())
-    };
     CallerView {
         provider: Some(identity.provider.to_string()),
         user: text(&identity.user),
@@ -19,12 +17,22 @@ pub(crate) fn view(identity: &Identity) -> CallerView {
         tier: text(&identity.tier),
         roles: texts(&identity.roles),
         scopes: texts(&identity.scopes),
-        limits: identity.overrides.iter().map(rate).collect(),
+        limits: rates(&identity.overrides),
     }
 }
 
+pub(crate) fn texts(texts: &[Box<str>]) -> Vec<String> {
+    texts.iter().map(ToString::to_string).collect()
+}
+
+/// Quota overrides as rates such as `600/m`, by the name of their limit.
+pub(crate) fn rates(overrides: &[QuotaOverride]) -> BTreeMap<String, String> {
+    let rate = |own: &QuotaOverride| Rate { hits: own.hits, per: own.per }.to_string();
+    overrides.iter().map(|own| (own.limit.to_string(), rate(own))).collect()
+}
+
 /// The identity that an operator describes.
-pub(crate) fn identity(caller: &CallerView) -> Result<Identity, ApiError> {
+pub(crate) fn identity(caller: &CallerView) -> ApiResult<Identity> {
     let text = |text: &Option<String>| text.as_deref().filter(|it| !it.is_empty()).map(Box::from);
     let texts = |texts: &[String]| texts.iter().map(|text| text.as_str().into()).collect();
     let quota = |(limit, text): (&String, &String)| {
@@ -41,7 +49,7 @@ pub(crate) fn identity(caller: &CallerView) -> Result<Identity, ApiError> {
         tier: text(&caller.tier),
         roles: texts(&caller.roles),
         scopes: texts(&caller.scopes),
-        overrides: caller.limits.iter().map(quota).collect::<Result<_, ApiError>>()?,
+        overrides: caller.limits.iter().map(quota).collect::<ApiResult<_>>()?,
         ..Identity::default()
     })
 }

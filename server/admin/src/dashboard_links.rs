@@ -5,12 +5,12 @@ use std::net::SocketAddr;
 use serde::Deserialize;
 use tollgate_admin_api::role::Role;
 use tollgate_admin_api::view::DashboardLink;
-use tollgate_registry::access::{Actor, LINK_TTL};
+use tollgate_registry::access::{AccessControl, Actor, LINK_TTL};
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
 
-use crate::api::Api;
-use crate::error::ApiError;
-use crate::keys::parse_body;
+use crate::error::{ApiError, ApiResult};
+use crate::request::{Write, parse_body};
+use crate::status::ListenerRegistry;
 
 /// The body of `POST /v1/dashboard/links`.
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
@@ -21,43 +21,43 @@ pub(crate) struct LinkRequest {
     role: Option<Role>,
 }
 
-impl Api {
-    /// Makes a link for the admin socket's user `uid`, and returns its URL.
-    ///
-    /// # Errors
-    /// If the system has no random bytes.
-    pub fn dashboard_url(&self, uid: u32, role: Role) -> Result<String, getrandom::Error> {
-        let secret = self.access.create_link(uid, role)?;
-        let (address, is_tls) = self.listeners.address_of("admin").unwrap_or_default();
-        // A wildcard is listened on, not called.
-        let wildcard = address.parse().ok().filter(|at: &SocketAddr| at.ip().is_unspecified());
-        let host = wildcard.map_or(address, |at| format!("localhost:{}", at.port()));
-        // Browsers send no fragment, so the secret is in no log of a proxy.
-        Ok(format!("{}://{host}/dashboard/#link={secret}", if is_tls { "https" } else { "http" }))
-    }
+/// Makes a link for the admin socket's user `uid`, and returns its URL.
+pub(crate) fn url(
+    access: &AccessControl,
+    listeners: &ListenerRegistry,
+    uid: u32,
+    role: Role,
+) -> Result<String, getrandom::Error> {
+    let secret = access.create_link(uid, role)?;
+    let (address, is_tls) = listeners.address_of("admin").unwrap_or_default();
+    // A wildcard is listened on, not called.
+    let wildcard = address.parse().ok().filter(|at: &SocketAddr| at.ip().is_unspecified());
+    let host = wildcard.map_or(address, |at| format!("localhost:{}", at.port()));
+    // Browsers send no fragment, so the secret is in no log of a proxy.
+    Ok(format!("{}://{host}/dashboard/#link={secret}", if is_tls { "https" } else { "http" }))
+}
 
-    pub(crate) fn create_dashboard_link(
-        &self,
-        actor: &Actor,
-        body: &[u8],
-        dry_run: bool,
-    ) -> Result<DashboardLink, ApiError> {
-        // A session cannot be listed or revoked, so it must not outlive a token that made it.
-        let &Actor::Socket { uid } = actor else {
-            let message = "only the admin socket makes links; with a token, open /dashboard/ on \
-                           the admin listener and sign in there";
-            return Err(ApiError::forbidden(message.to_owned()));
-        };
-        let request: LinkRequest = parse_body(body, "a link is {} or {role}")?;
-        let role = request.role.unwrap_or(Role::Viewer);
-        let url = (!dry_run).then(|| self.dashboard_url(uid, role)).transpose();
-        let url = url.map_err(|error| ApiError::internal(format!("no random bytes: {error}")))?;
-        if !dry_run {
-            let (action, target) = (Action::DashboardLinkCreated, "dashboard");
-            let (label, before) = (target, &NOTHING);
-            audit::write(&AuditEvent { who: actor, action, target, label, before, after: &role });
-        }
-        let (role, expires_seconds) = (role.name().to_owned(), LINK_TTL.as_secs());
-        Ok(DashboardLink { url, role, expires_seconds, dry_run })
+pub(crate) fn create(
+    access: &AccessControl,
+    listeners: &ListenerRegistry,
+    Write { actor, dry_run }: Write<'_>,
+    body: &[u8],
+) -> ApiResult<DashboardLink> {
+    // A session cannot be listed or revoked, so it must not outlive a token that made it.
+    let &Actor::Socket { uid } = actor else {
+        let message = "only the admin socket makes links; with a token, open /dashboard/ on \
+                       the admin listener and sign in there";
+        return Err(ApiError::forbidden(message));
+    };
+    let request: LinkRequest = parse_body(body, "a link is {} or {role}")?;
+    let role = request.role.unwrap_or(Role::Viewer);
+    let url = (!dry_run).then(|| url(access, listeners, uid, role)).transpose();
+    let url = url.map_err(|error| ApiError::internal(format!("no random bytes: {error}")))?;
+    if !dry_run {
+        let (action, target) = (Action::DashboardLinkCreated, "dashboard");
+        let (label, before) = (target, &NOTHING);
+        audit::write(&AuditEvent { who: actor, action, target, label, before, after: &role });
     }
+    let (role, expires_seconds) = (role.name().to_owned(), LINK_TTL.as_secs());
+    Ok(DashboardLink { url, role, expires_seconds, dry_run })
 }

@@ -52,7 +52,7 @@ pub(crate) struct Endpoint {
     pub(crate) op: AdminOp,
     /// The method of `tollgate.v1.Admin` that does the same.
     pub(crate) rpc: Option<&'static str>,
-    /// It blocks on the disk, so it runs where it delays no other call.
+    /// The call blocks on the disk, so it runs where it delays no other call.
     pub(crate) is_blocking: bool,
 }
 
@@ -63,30 +63,15 @@ const fn endpoint(method: &'static str, path: &'static str, role: Role, op: Admi
 /// Every endpoint.
 pub(crate) const ENDPOINTS: &[Endpoint] = &[
     endpoint("GET", "/v1/limits", Role::Viewer, AdminOp::ListLimits),
-    Endpoint {
-        rpc: Some("ListCounters"),
-        ..endpoint("GET", "/v1/counters", Role::Viewer, AdminOp::FindCounters)
-    },
-    Endpoint {
-        rpc: Some("TopCounters"),
-        ..endpoint("GET", "/v1/counters/top", Role::Viewer, AdminOp::TopCounters)
-    },
-    Endpoint {
-        rpc: Some("GetCounter"),
-        ..endpoint("GET", "/v1/counters/KEY", Role::Viewer, AdminOp::ShowCounter)
-    },
-    Endpoint {
-        rpc: Some("ResetCounter"),
-        ..endpoint("DELETE", "/v1/counters/KEY", Role::Operator, AdminOp::ResetCounter)
-    },
-    Endpoint {
-        rpc: Some("ListReservations"),
-        ..endpoint("GET", "/v1/reservations", Role::Viewer, AdminOp::ListReservations)
-    },
-    Endpoint {
-        rpc: Some("ReleaseReservations"),
-        ..endpoint("POST", "/v1/reservations/release", Role::Operator, AdminOp::Release)
-    },
+    endpoint("GET", "/v1/counters", Role::Viewer, AdminOp::FindCounters).rpc("ListCounters"),
+    endpoint("GET", "/v1/counters/top", Role::Viewer, AdminOp::TopCounters).rpc("TopCounters"),
+    endpoint("GET", "/v1/counters/KEY", Role::Viewer, AdminOp::ShowCounter).rpc("GetCounter"),
+    endpoint("DELETE", "/v1/counters/KEY", Role::Operator, AdminOp::ResetCounter)
+        .rpc("ResetCounter"),
+    endpoint("GET", "/v1/reservations", Role::Viewer, AdminOp::ListReservations)
+        .rpc("ListReservations"),
+    endpoint("POST", "/v1/reservations/release", Role::Operator, AdminOp::Release)
+        .rpc("ReleaseReservations"),
     endpoint("POST", "/v1/explain", Role::Viewer, AdminOp::Explain),
     endpoint("POST", "/v1/explain/request", Role::Viewer, AdminOp::ExplainRequest),
     endpoint("GET", "/v1/status", Role::Viewer, AdminOp::Status),
@@ -94,44 +79,17 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     endpoint("POST", "/v1/cluster", Role::Admin, AdminOp::ChangeCluster),
     endpoint("GET", "/v1/whoami", Role::Viewer, AdminOp::Whoami),
     endpoint("GET", "/v1/tokens", Role::Viewer, AdminOp::ListTokens),
-    Endpoint {
-        is_blocking: true,
-        ..endpoint("POST", "/v1/tokens", Role::Admin, AdminOp::CreateToken)
-    },
-    Endpoint {
-        is_blocking: true,
-        ..endpoint("DELETE", "/v1/tokens/ID", Role::Admin, AdminOp::RevokeToken)
-    },
-    Endpoint {
-        rpc: Some("ListApiKeys"),
-        ..endpoint("GET", "/v1/keys", Role::Viewer, AdminOp::ListKeys)
-    },
-    Endpoint {
-        rpc: Some("CreateApiKey"),
-        ..endpoint("POST", "/v1/keys", Role::Operator, AdminOp::CreateKey)
-    },
+    endpoint("POST", "/v1/tokens", Role::Admin, AdminOp::CreateToken).blocking(),
+    endpoint("DELETE", "/v1/tokens/ID", Role::Admin, AdminOp::RevokeToken).blocking(),
+    endpoint("GET", "/v1/keys", Role::Viewer, AdminOp::ListKeys).rpc("ListApiKeys"),
+    endpoint("POST", "/v1/keys", Role::Operator, AdminOp::CreateKey).rpc("CreateApiKey"),
     endpoint("POST", "/v1/keys/import", Role::Operator, AdminOp::ImportKeys),
-    Endpoint {
-        rpc: Some("GetApiKey"),
-        ..endpoint("GET", "/v1/keys/ID", Role::Viewer, AdminOp::ShowKey)
-    },
-    Endpoint {
-        rpc: Some("UpdateApiKey"),
-        ..endpoint("PATCH", "/v1/keys/ID", Role::Operator, AdminOp::ChangeKey)
-    },
-    Endpoint {
-        rpc: Some("ForgetApiKey"),
-        ..endpoint("DELETE", "/v1/keys/ID", Role::Operator, AdminOp::DeleteKey)
-    },
-    Endpoint {
-        rpc: Some("RotateApiKey"),
-        ..endpoint("POST", "/v1/keys/ID/rotate", Role::Operator, AdminOp::RotateKey)
-    },
+    endpoint("GET", "/v1/keys/ID", Role::Viewer, AdminOp::ShowKey).rpc("GetApiKey"),
+    endpoint("PATCH", "/v1/keys/ID", Role::Operator, AdminOp::ChangeKey).rpc("UpdateApiKey"),
+    endpoint("DELETE", "/v1/keys/ID", Role::Operator, AdminOp::DeleteKey).rpc("ForgetApiKey"),
+    endpoint("POST", "/v1/keys/ID/rotate", Role::Operator, AdminOp::RotateKey).rpc("RotateApiKey"),
     endpoint("GET", "/v1/revocations", Role::Viewer, AdminOp::ListRevocations),
-    Endpoint {
-        rpc: Some("RevokeTokens"),
-        ..endpoint("POST", "/v1/revocations", Role::Operator, AdminOp::Revoke)
-    },
+    endpoint("POST", "/v1/revocations", Role::Operator, AdminOp::Revoke).rpc("RevokeTokens"),
     endpoint("DELETE", "/v1/revocations/ID", Role::Operator, AdminOp::Unrevoke),
     endpoint("GET", "/v1/usage", Role::Viewer, AdminOp::Usage),
     endpoint("GET", "/v1/rollouts", Role::Viewer, AdminOp::ListRollouts),
@@ -188,6 +146,14 @@ pub(crate) fn find_rpc(path: &str) -> Option<&'static Endpoint> {
 }
 
 impl Endpoint {
+    const fn rpc(self, method: &'static str) -> Self {
+        Self { rpc: Some(method), ..self }
+    }
+
+    const fn blocking(self) -> Self {
+        Self { is_blocking: true, ..self }
+    }
+
     /// The text before and after the path parameter, if there is one.
     pub(crate) fn split_at_param(&self) -> Option<(&'static str, &'static str)> {
         let start = self.path.find(|c: char| c.is_ascii_uppercase())?;

@@ -1,11 +1,15 @@
 //! The admin API's error type and its conversions.
 
 use tollgate_core::error_code::ErrorCode;
+use tollgate_raft::node::WriteError;
+use tollgate_registry::KeyError;
 use tollgate_service::decide::DecideError;
 use tollgate_service::decision_api::DecisionApiError;
 use tollgate_service::respond::{self, FullResponse};
 
 use crate::codes;
+
+pub(crate) type ApiResult<T> = Result<T, ApiError>;
 
 /// An error response of the admin API.
 #[derive(Debug)]
@@ -15,19 +19,19 @@ pub(crate) struct ApiError {
 }
 
 impl ApiError {
-    pub(crate) const fn new(code: ErrorCode, message: String) -> Self {
-        Self { code, message }
+    pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
+        Self { code, message: message.into() }
     }
 
-    pub(crate) fn bad_request(message: String) -> Self {
+    pub(crate) fn bad_request(message: impl Into<String>) -> Self {
         Self::new(codes::BAD_REQUEST, message)
     }
 
-    pub(crate) fn conflict(message: String) -> Self {
+    pub(crate) fn conflict(message: impl Into<String>) -> Self {
         Self::new(codes::CONFLICT, message)
     }
 
-    pub(crate) fn forbidden(message: String) -> Self {
+    pub(crate) fn forbidden(message: impl Into<String>) -> Self {
         Self::new(codes::PERMISSION_DENIED, message)
     }
 
@@ -52,12 +56,12 @@ impl ApiError {
         Some(Self { message: messages.join("; "), ..first })
     }
 
-    pub(crate) fn internal(message: String) -> Self {
+    pub(crate) fn internal(message: impl Into<String>) -> Self {
         Self::new(codes::INTERNAL, message)
     }
 }
 
-/// The same over gRPC.
+/// gRPC reports admin errors as it does those of the decision API.
 impl From<ApiError> for DecisionApiError {
     fn from(ApiError { code, message }: ApiError) -> Self {
         Self::Admin { code, message }
@@ -67,5 +71,35 @@ impl From<ApiError> for DecisionApiError {
 impl From<DecideError> for ApiError {
     fn from(error: DecideError) -> Self {
         Self::new(error.error_code(), error.to_string())
+    }
+}
+
+impl From<KeyError> for ApiError {
+    fn from(error: KeyError) -> Self {
+        let message = error.to_string();
+        match error {
+            KeyError::Unknown(_) => Self::new(codes::NO_KEY, message),
+            KeyError::Revoked(_) | KeyError::Rotating(_) | KeyError::Busy | KeyError::NoPepper => {
+                Self::conflict(message)
+            }
+            KeyError::NotWritten(error) => error.into(),
+            KeyError::Random(_) => Self::internal(message),
+        }
+    }
+}
+
+impl From<WriteError> for ApiError {
+    fn from(error: WriteError) -> Self {
+        let message = error.to_string();
+        match error {
+            WriteError::TooLong => Self::bad_request(message),
+            WriteError::Conflict { .. } | WriteError::LevelTooLow => Self::conflict(message),
+            WriteError::Full => Self::new(codes::RECORDS_FULL, message),
+            WriteError::DiskFault => Self::new(codes::DISK_FAULT, message),
+            WriteError::Removed => Self::new(codes::REMOVED, message),
+            WriteError::NoResponse | WriteError::WaitingForDisk => {
+                Self::new(codes::NOT_CONFIRMED, message)
+            }
+        }
     }
 }

@@ -215,7 +215,7 @@ impl Fixture {
                 .unwrap();
         });
         let search = crate::counters::Search { limit: 1, ..Default::default() };
-        crate::counters::find(&self.decider, &self.registry, &search).counters[0].key.clone()
+        self.api.counters().find(&search).counters[0].key.clone()
     }
 
     /// Has the decider answer so many calls of Envoy for a user.

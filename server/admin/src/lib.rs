@@ -1,8 +1,8 @@
 //! The admin API: what operators see and do.
 //!
-//! `endpoints` has the paths and required roles, `api` the dispatch, and the others the handlers;
-//! the response types are in `tollgate-admin-api`. `listener` serves the owner-only Unix socket,
-//! which needs no credentials. [`crate::listener::Admin`] also serves TCP.
+//! [`listener`] authenticates a call and checks its role against the table in `endpoints`.
+//! `api::json` or `grpc` then passes it to the module of its resource, which depends on neither.
+//! The response types are in `tollgate-admin-api`.
 
 mod activity;
 mod api;
@@ -21,23 +21,22 @@ mod limits;
 pub mod listener;
 #[cfg(test)]
 mod openapi;
-mod query;
+mod request;
 mod reservations;
 mod revocations;
 mod rollouts;
 mod status;
 mod tokens;
+mod top_k;
 mod upstreams;
 mod warnings;
 
 pub use api::{Api, ApiParts};
 pub use cluster::{ClusterAdmin, InspectFn};
-pub(crate) use endpoints::{AdminOp, Endpoint, EndpointMatch, MatchError, find, find_rpc};
-pub(crate) use grpc::GrpcService;
 pub use listener::socket::{
     CONNECTIONS_MAX as SOCKET_CONNECTIONS_MAX, SocketConnections, SocketServer,
 };
-pub use status::ListenerInfo;
+pub use status::{ListenerInfo, ListenerRegistry};
 
 #[cfg(test)]
 mod fixture;

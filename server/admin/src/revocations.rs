@@ -8,16 +8,13 @@ use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 use tollgate_raft::node::WriteError;
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
-use tollgate_registry::{KeyError, RevocationRecord, Subject};
+use tollgate_registry::{KeyError, Registry, RevocationRecord, Subject};
+use tollgate_service::decide::Decider;
 use tollgate_telemetry::time_format::rfc3339;
 
-use crate::api::{Api, ROWS_DEFAULT};
-use crate::codes;
-use crate::counters::ROWS_MAX;
-use crate::error::ApiError;
-use crate::keys::parse_body;
-use crate::query::Query;
-use crate::warnings;
+use crate::error::{ApiError, ApiResult};
+use crate::request::{Query, Write};
+use crate::{codes, warnings};
 
 /// Bytes of an issuer, a `jti` or a `sub`.
 const TEXT_BYTES_MAX: usize = 1_024;
@@ -43,9 +40,16 @@ pub(crate) struct RevokeRequest {
     pub(crate) expires_seconds: u64,
 }
 
-impl Api {
+/// Lists and changes revocations. The decider has the configured issuers.
+#[derive(Clone, Copy)]
+pub(crate) struct RevocationHandler<'a> {
+    pub(crate) decider: &'a Decider,
+    pub(crate) registry: &'a Registry,
+}
+
+impl RevocationHandler<'_> {
     /// One page of matching revocations.
-    pub(crate) fn revocations(&self, query: &str) -> Result<Revocations, ApiError> {
+    pub(crate) fn list(&self, query: &str) -> ApiResult<Revocations> {
         let query = Query::parse(query, &["issuer", "token", "user", "limit", "after"])?;
         let after = query.text("after");
         let is_id = |id: &str| id.len() == ID_DIGITS && id.bytes().all(|it| it.is_ascii_hexdigit());
@@ -53,7 +57,7 @@ impl Api {
             let message = format!("`after` must be {ID_DIGITS} hexadecimal digits, not `{after}`");
             return Err(ApiError::bad_request(message));
         }
-        let count = query.count("limit", ROWS_DEFAULT, ROWS_MAX)?;
+        let count = query.page_size()?;
         let (issuer, token, user) = (query.text("issuer"), query.text("token"), query.text("user"));
         let is_match = |revoked: &RevocationRecord| {
             let (its_token, its_user) = match &revoked.subject {
@@ -73,31 +77,18 @@ impl Api {
         Ok(Revocations { revocations, is_cut, next, warnings })
     }
 
-    /// Revokes JWTs, or previews that.
-    pub(crate) async fn revoke(
+    pub(crate) async fn create(
         &self,
-        actor: &Actor,
-        body: &[u8],
-        dry_run: bool,
-    ) -> Result<RevocationChanged, ApiError> {
-        let what =
-            "a revocation is {issuer, token} or {issuer, user, issued_before}, and expires_seconds";
-        self.apply_revocation(actor, parse_body(body, what)?, dry_run).await
-    }
-
-    pub(crate) async fn apply_revocation(
-        &self,
-        actor: &Actor,
+        Write { actor, dry_run }: Write<'_>,
         request: RevokeRequest,
-        dry_run: bool,
-    ) -> Result<RevocationChanged, ApiError> {
-        let now = self.wall();
+    ) -> ApiResult<RevocationChanged> {
+        let now = self.decider.clock().wall();
         let seconds = now.as_nanos() / NANOS_PER_SECOND;
         // Tokens issued in the current second are revoked too.
         let before = request.issued_before.unwrap_or(seconds.saturating_add(1));
         let issued_before = Wall::from_nanos(before.saturating_mul(NANOS_PER_SECOND));
         if request.issued_before.is_some() && request.user.is_empty() {
-            return Err(ApiError::bad_request("`issued_before` goes with `user`".to_owned()));
+            return Err(ApiError::bad_request("`issued_before` goes with `user`"));
         }
         let subject = subject(&request.issuer, &request.token, &request.user, issued_before)?;
         let expires = Duration::from_secs(request.expires_seconds);
@@ -119,45 +110,32 @@ impl Api {
         Ok(RevocationChanged { revocation: row(&revoked), dry_run, warnings })
     }
 
-    /// Deletes a revocation, or previews that.
-    pub(crate) async fn unrevoke(
+    pub(crate) async fn delete(
         &self,
-        actor: &Actor,
+        Write { actor, dry_run }: Write<'_>,
         id: &str,
-        dry_run: bool,
-    ) -> Result<RevocationChanged, ApiError> {
-        let (existing, action) = (self.registry.find_revocation(id), Action::TokensRestored);
-        let unknown = || {
-            existing.iter().for_each(|existing| {
-                audit_revocation(audit::write_unknown, actor, action, existing);
-            });
-        };
-        let revoked = match dry_run {
-            true => existing.clone(),
-            false => {
-                audit::track(self.registry.unrevoke(id), WriteError::is_in_doubt, unknown).await?
-            }
-        };
-        let revoked = revoked.ok_or_else(|| {
+    ) -> ApiResult<RevocationChanged> {
+        let not_found = || {
             let message =
                 format!("no revocation {id}; those of `authorization.revoked` stand there");
             ApiError::new(codes::NO_REVOCATION, message)
-        })?;
+        };
+        let mut revoked = self.registry.find_revocation(id).ok_or_else(not_found)?;
         if !dry_run {
+            let action = Action::TokensRestored;
+            let unknown = || audit_revocation(audit::write_unknown, actor, action, &revoked);
+            let deleted =
+                audit::track(self.registry.unrevoke(id), WriteError::is_in_doubt, unknown);
+            revoked = deleted.await?.ok_or_else(not_found)?;
             audit_revocation(audit::write, actor, action, &revoked);
         }
         Ok(RevocationChanged { revocation: row(&revoked), dry_run, warnings: Vec::new() })
     }
 }
 
-fn subject(
-    issuer: &str,
-    token: &str,
-    user: &str,
-    issued_before: Wall,
-) -> Result<Subject, ApiError> {
+fn subject(issuer: &str, token: &str, user: &str, issued_before: Wall) -> ApiResult<Subject> {
     if issuer.is_empty() {
-        return Err(ApiError::bad_request("`issuer` is missing: whose tokens?".to_owned()));
+        return Err(ApiError::bad_request("`issuer` is missing: whose tokens?"));
     }
     if [issuer, token, user].iter().any(|text| text.len() > TEXT_BYTES_MAX) {
         let message = format!("no text here is longer than {TEXT_BYTES_MAX} bytes");
@@ -168,7 +146,7 @@ fn subject(
         ("", user) if !user.is_empty() => {
             Ok(Subject::User { user: user.to_owned(), issued_before })
         }
-        _ => Err(ApiError::bad_request("expected either `token` or `user`".to_owned())),
+        _ => Err(ApiError::bad_request("expected either `token` or `user`")),
     }
 }
 

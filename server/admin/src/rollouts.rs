@@ -6,16 +6,14 @@ use serde::{Deserialize, Serialize};
 use tollgate_admin_api::view::{RolloutChanged, RolloutRow, Rollouts, VersionView};
 use tollgate_core::traffic::{Change, IntervalStats, Plan, VersionStats, Weight};
 use tollgate_edge::EdgeRollout;
-use tollgate_registry::access::Actor;
-use tollgate_registry::{Ownership, RolloutRecord, audit};
+use tollgate_registry::{Ownership, Registry, RolloutRecord, audit};
+use tollgate_service::decide::Decider;
 use tollgate_service::edge_control::rollouts::{ChangeError, RolloutCommand, audit_change, phase};
 use tollgate_telemetry::time_format::{self, rfc3339};
 
-use crate::api::Api;
 use crate::codes;
-use crate::error::ApiError;
-use crate::keys::parse_body;
-use crate::query::Query;
+use crate::error::{ApiError, ApiResult};
+use crate::request::{Query, Write, parse_body};
 
 /// Bytes of a reason.
 const REASON_BYTES_MAX: usize = 256;
@@ -71,18 +69,18 @@ impl RolloutChange {
 }
 
 impl RolloutRequest {
-    fn to_command(&self) -> Result<RolloutCommand, ApiError> {
+    fn to_command(&self) -> ApiResult<RolloutCommand> {
         let weight = match (self.change, self.weight_percent) {
             (RolloutChange::SetWeight, Some(percent)) => Weight::from_percent(percent),
             (RolloutChange::SetWeight, None) | (_, Some(_)) => {
                 let message = "`weight_percent` goes with `set_weight`, and no other change";
-                return Err(ApiError::bad_request(message.to_owned()));
+                return Err(ApiError::bad_request(message));
             }
             _ => Some(Weight::NONE),
         };
         let weight = weight.ok_or_else(|| {
             let message = "`weight_percent` is from 0 to 100, with two decimals at most";
-            ApiError::bad_request(message.to_owned())
+            ApiError::bad_request(message)
         })?;
         Ok(match self.change {
             RolloutChange::Start => RolloutCommand::Start,
@@ -107,9 +105,16 @@ impl From<ChangeError> for ApiError {
     }
 }
 
-impl Api {
+/// Lists and changes rollouts. The decider has their configuration, the registry their state.
+#[derive(Clone, Copy)]
+pub(crate) struct RolloutHandler<'a> {
+    pub(crate) decider: &'a Decider,
+    pub(crate) registry: &'a Registry,
+}
+
+impl RolloutHandler<'_> {
     /// All rollouts, or one.
-    pub(crate) fn rollouts(&self, query: &str) -> Result<Rollouts, ApiError> {
+    pub(crate) fn list(&self, query: &str) -> ApiResult<Rollouts> {
         let query = Query::parse(query, &["name"])?;
         let active = self.decider.active();
         let configured = &active.authorization.rollouts;
@@ -124,8 +129,7 @@ impl Api {
             !started.iter().any(|other| other.name == one.edge.name)
         };
         let idle = configured.iter().filter(is_idle).map(idle);
-        let mut rollouts: Vec<_> =
-            started.iter().map(|one| self.rollout_row(one)).chain(idle).collect();
+        let mut rollouts: Vec<_> = started.iter().map(|one| self.row(one)).chain(idle).collect();
         rollouts.sort_by(|one, other| one.name.cmp(&other.name));
         if let Some(name) = query.text("name") {
             rollouts.retain(|one| one.name == name);
@@ -137,13 +141,12 @@ impl Api {
     }
 
     /// Changes a rollout, or previews the change.
-    pub(crate) async fn change_rollout(
+    pub(crate) async fn change(
         &self,
-        actor: &Actor,
+        Write { actor, dry_run }: Write<'_>,
         name: &str,
         body: &[u8],
-        dry_run: bool,
-    ) -> Result<RolloutChanged, ApiError> {
+    ) -> ApiResult<RolloutChanged> {
         let what = "a change is {change}, weight_percent with `set_weight`, and maybe reason";
         let request: RolloutRequest = parse_body(body, what)?;
         self.require_rollouts()?;
@@ -156,13 +159,13 @@ impl Api {
             "" => format!("{done} by {actor}"),
             reason => format!("{done} by {actor}: {reason}"),
         };
-        let (command, now) = (request.to_command()?, self.wall());
-        let registry = &self.registry;
+        let (command, now) = (request.to_command()?, self.decider.clock().wall());
+        let registry = self.registry;
         let active = self.decider.snapshot();
         let configured = &active.authorization.rollouts;
         let planned = command.preview(registry, configured, name, &reason, now)?;
         if dry_run {
-            return Ok(RolloutChanged { rollout: self.rollout_row(&planned.1), dry_run });
+            return Ok(RolloutChanged { rollout: self.row(&planned.1), dry_run });
         }
         let applied = command.apply(registry, configured, name, &reason, now);
         let unknown = || audit_change(audit::write_unknown, actor, planned.0.as_ref(), &planned.1);
@@ -170,20 +173,20 @@ impl Api {
         if before.as_ref() != Some(&after) {
             audit_change(audit::write, actor, before.as_ref(), &after);
         }
-        Ok(RolloutChanged { rollout: self.rollout_row(&after), dry_run })
+        Ok(RolloutChanged { rollout: self.row(&after), dry_run })
     }
 
     /// A standalone edge knows only what its own traffic needs.
-    fn require_rollouts(&self) -> Result<(), ApiError> {
+    fn require_rollouts(&self) -> ApiResult<()> {
         if self.registry.has_store() {
             return Ok(());
         }
         let message =
             "this process keeps no records of rollouts: ask one of its nodes, with `--endpoint`";
-        Err(ApiError::conflict(message.to_owned()))
+        Err(ApiError::conflict(message))
     }
 
-    fn rollout_row(&self, rollout: &RolloutRecord) -> RolloutRow {
+    fn row(&self, rollout: &RolloutRecord) -> RolloutRow {
         let RolloutRecord { name, state, plan, from, to, reason, started, changed, .. } = rollout;
         let active = self.decider.active();
         let stats = self.registry.reported_stats(name, state.epoch);

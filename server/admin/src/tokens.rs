@@ -16,8 +16,9 @@ use tollgate_service::decision_api::json::Object;
 use tollgate_telemetry::time_format;
 
 use crate::codes;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::events::{self, log};
+use crate::request::Write;
 
 /// The body of `POST /v1/tokens`.
 #[derive(Debug, Deserialize)]
@@ -75,10 +76,9 @@ pub(crate) fn list(access: &AccessControl) -> Tokens {
 /// Creates the token in `body`, or previews it.
 pub(crate) async fn create(
     access: &AccessControl,
-    actor: &Actor,
+    Write { actor, dry_run }: Write<'_>,
     body: &[u8],
-    dry_run: bool,
-) -> Result<TokenCreated, ApiError> {
+) -> ApiResult<TokenCreated> {
     let Object(request): Object<CreateTokenRequest> =
         serde_json::from_slice(body).map_err(|error| {
             ApiError::bad_request(format!(
@@ -93,44 +93,24 @@ pub(crate) async fn create(
         return Ok(TokenCreated { made: created, token: None, end_with_node, dry_run });
     }
     let (token, record) = access.create_token(&spec)?;
-    audit::write(&AuditEvent {
-        who: actor,
-        action: Action::TokenCreated,
-        target: &record.id,
-        label: &record.name,
-        before: &NOTHING,
-        after: &describe(&record),
-    });
-    // It is valid here already. Without a leader, other members get it later.
+    audit_token(actor, Action::TokenCreated, &record, NOTHING, &describe(&record));
+    // The token is valid here already. Without a leader, other members get it later.
     let _ = access.publish_tokens().await;
-    let created = row(&record, access.now());
-    Ok(TokenCreated {
-        made: created,
-        token: Some(token.reveal().to_owned()),
-        end_with_node,
-        dry_run,
-    })
+    let token = Some(token.reveal().to_owned());
+    Ok(TokenCreated { made: row(&record, access.now()), token, end_with_node, dry_run })
 }
 
 /// Revokes a token, or previews that.
 pub(crate) async fn revoke(
     access: &AccessControl,
-    actor: &Actor,
+    Write { actor, dry_run }: Write<'_>,
     id: &str,
-    dry_run: bool,
-) -> Result<Revoked, ApiError> {
+) -> ApiResult<Revoked> {
     if dry_run {
         return Ok(Revoked { revoked: row(&access.token(id)?, access.now()), dry_run });
     }
     let record = access.revoke_token(id)?;
-    audit::write(&AuditEvent {
-        who: actor,
-        action: Action::TokenRevoked,
-        target: &record.id,
-        label: &record.name,
-        before: &describe(&record),
-        after: &NOTHING,
-    });
+    audit_token(actor, Action::TokenRevoked, &record, &describe(&record), NOTHING);
     access.publish_tokens().await.map_err(|error| {
         ApiError::new(
             codes::NOT_SHARED,
@@ -141,6 +121,11 @@ pub(crate) async fn revoke(
         )
     })?;
     Ok(Revoked { revoked: row(&record, access.now()), dry_run })
+}
+
+fn audit_token(who: &Actor, action: Action, record: &TokenRecord, before: &str, after: &str) {
+    let (target, label) = (&record.id, &record.name);
+    audit::write(&AuditEvent { who, action, target, label, before: &before, after: &after });
 }
 
 fn row(record: &TokenRecord, now: u64) -> TokenRow {

@@ -8,26 +8,25 @@ use tollgate_core::descriptor::Charge;
 use tollgate_core::key::Key;
 use tollgate_core::limit::Quota;
 use tollgate_core::plan::Label;
+use tollgate_service::decide::Decider;
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::activity::{Collected, Watched};
 use tollgate_telemetry::time_format;
 
 use super::query::ActivityQuery;
-use crate::api::Api;
-use crate::counters::label_contains;
-use crate::counters::row::format_key;
+use crate::counters::{format_key, label_contains};
 
 /// The watched counters that are still near their limit, or were denied in the last seconds. It
 /// stops watching the others.
 pub(super) fn near(
-    api: &Api,
+    decider: &Decider,
     collected: &mut Collected,
     query: &ActivityQuery,
 ) -> Vec<NearCounter> {
-    let (active, ledger, now) = (api.decider.active(), api.decider.ledger(), api.decider.now());
-    let (mut rows, monotonic) = (Vec::new(), api.decider.clock().monotonic());
+    let (active, ledger, now) = (decider.active(), decider.ledger(), decider.now());
+    let (mut rows, monotonic) = (Vec::new(), decider.clock().monotonic());
     // An agent's ledger is always empty.
-    let has_buckets = api.decider.nodes().is_none();
+    let has_buckets = decider.nodes().is_none();
     collected.watchlist.retain(|key, watched| {
         if !watched.limit.contains(&query.limit) || !label_contains(&watched.label, &query.contains)
         {

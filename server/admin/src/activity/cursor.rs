@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 
 /// Nodes in a cursor: more than a cluster has.
 const NODES_MAX: usize = 32;
@@ -21,16 +21,17 @@ impl Cursor {
         Self(BTreeMap::from([(node, item)]))
     }
 
-    pub(super) fn parse(text: &str) -> Result<Self, ApiError> {
+    pub(super) fn parse(text: &str) -> ApiResult<Self> {
         let part = |part: &str| {
             let (node, item) = part.split_once('-')?;
             u64::from_str_radix(node, 16).ok().zip(u64::from_str_radix(item, 16).ok())
         };
         let parts = text.split('.').filter(|part| !part.is_empty());
         let parts = parts.map(part).collect::<Option<BTreeMap<_, _>>>();
-        parts.filter(|parts| parts.len() <= NODES_MAX).map(Self).ok_or_else(|| {
-            ApiError::bad_request("`after` is the `cursor` of an earlier answer".to_owned())
-        })
+        parts
+            .filter(|parts| parts.len() <= NODES_MAX)
+            .map(Self)
+            .ok_or_else(|| ApiError::bad_request("`after` is the `cursor` of an earlier answer"))
     }
 
     /// The newest item that was seen of `node`; `None` if the reader has not met it.

@@ -6,19 +6,18 @@ use tollgate_telemetry::activity::{Collected, DecisionSample, Event, Subject};
 use tollgate_telemetry::time_format::{self, rfc3339_millis};
 
 use super::query::ActivityQuery;
-use crate::api::Api;
 use crate::caller;
-use crate::counters::label_contains;
-use crate::counters::row::format_key;
+use crate::counters::{format_key, label_contains};
+use crate::status::LocalNode;
 
 /// Adds the newest decisions that match. Where there are too many, denials go first.
 pub(super) fn add_decisions(
     all: &mut Activity,
-    api: &Api,
+    node: &LocalNode,
     collected: &Collected,
     query: &ActivityQuery,
 ) {
-    let after = query.after.item_of(api.instance);
+    let after = query.after.item_of(node.instance);
     let [denied, allowed] =
         [&collected.denied, &collected.allowed].map(|ring| ring.newer_than(after.unwrap_or(0)));
     let (mut decisions, mut shown) = (0, Vec::new());
@@ -32,7 +31,7 @@ pub(super) fn add_decisions(
     }
     // Decisions of one millisecond keep their order.
     shown.sort_unstable_by_key(|(number, _)| u64::MAX - number);
-    all.decisions = shown.into_iter().map(|(_, sample)| row(sample, &api.name)).collect();
+    all.decisions = shown.into_iter().map(|(_, sample)| row(sample, &node.name)).collect();
     all.decisions_not_shown =
         after.map_or(0, |_| decisions.saturating_sub(all.decisions.len() as u64));
 }
@@ -101,14 +100,18 @@ fn row(sample: &DecisionSample, node: &str) -> DecisionRow {
 }
 
 /// The newest events that match: one more than is shown, which tells that the list is cut.
-pub(super) fn events(api: &Api, collected: &Collected, query: &ActivityQuery) -> Vec<EventRow> {
-    let after = query.after.item_of(api.instance).unwrap_or(0);
+pub(super) fn events(
+    node: &LocalNode,
+    collected: &Collected,
+    query: &ActivityQuery,
+) -> Vec<EventRow> {
+    let after = query.after.item_of(node.instance).unwrap_or(0);
     let is_match = |event: &&Event| {
         event.name.contains(&query.contains) || event.text.contains(&query.contains)
     };
     let row = |event: &Event| EventRow {
         at: rfc3339_millis(event.at),
-        node: api.name.clone(),
+        node: node.name.clone(),
         level: event.level.as_str().to_ascii_lowercase(),
         event: event.name.clone(),
         text: event.text.clone(),

@@ -29,9 +29,9 @@ use tonic::body::Body;
 
 use super::cursor::Cursor;
 use super::query::{ActivityQuery, Topic};
-use crate::api::Api;
 use crate::codes;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
+use crate::status::LocalNode;
 
 const EVENT_STREAM: &str = "text/event-stream";
 
@@ -48,10 +48,11 @@ const STREAM_TIME: Duration = Duration::from_secs(35);
 /// Streams that may be open at once.
 const STREAMS_MAX: usize = 32;
 
-/// What all streams share.
+/// Serves the cluster's activity to readers, once or as a stream.
 pub(crate) struct Feed {
+    node: Arc<LocalNode>,
     /// Set by the first reader, of a stream or not.
-    pub(super) was_read: CancellationToken,
+    pub(crate) was_read: CancellationToken,
     free: Arc<Semaphore>,
     answers: Mutex<TickAnswers>,
 }
@@ -61,13 +62,6 @@ pub(crate) struct Feed {
 struct TickAnswers {
     tick: u64,
     by_query: HashMap<String, Arc<OnceCell<Answer>>>,
-}
-
-impl Default for Feed {
-    fn default() -> Self {
-        let free = Arc::new(Semaphore::new(STREAMS_MAX));
-        Self { was_read: CancellationToken::new(), free, answers: Mutex::default() }
-    }
 }
 
 #[derive(Clone)]
@@ -80,7 +74,7 @@ struct Answer {
 }
 
 struct Subscriber {
-    api: Arc<Api>,
+    feed: Arc<Feed>,
     query: ActivityQuery,
     /// Whether the caller's credentials still count.
     is_authorized: Box<dyn Fn() -> bool + Send + Sync>,
@@ -95,25 +89,40 @@ pub(crate) fn is_requested(headers: &HeaderMap) -> bool {
     headers.get(ACCEPT).is_some_and(|kinds| kinds.as_bytes().starts_with(EVENT_STREAM.as_bytes()))
 }
 
-impl Api {
+impl Feed {
+    pub(crate) fn new(node: Arc<LocalNode>) -> Self {
+        let free = Arc::new(Semaphore::new(STREAMS_MAX));
+        Self { node, was_read: CancellationToken::new(), free, answers: Mutex::default() }
+    }
+
+    pub(crate) async fn read(&self, query: &str) -> ApiResult<Activity> {
+        Ok(self.gather(&ActivityQuery::parse(query)?).await)
+    }
+
+    async fn gather(&self, query: &ActivityQuery) -> Activity {
+        self.was_read.cancel();
+        super::gather(&self.node, query).await
+    }
+
     /// Opens a stream, which ends with the drain or with the caller's credentials.
-    pub(crate) fn stream_activity(
+    pub(crate) fn stream(
         self: &Arc<Self>,
         head: &Parts,
         is_authorized: Box<dyn Fn() -> bool + Send + Sync>,
         draining: &DrainSignal,
-    ) -> Result<Response<Body>, ApiError> {
+    ) -> ApiResult<Response<Body>> {
         let mut query = ActivityQuery::parse(head.uri.query().unwrap_or_default())?;
         if let Some(id) = head.headers.get("last-event-id") {
             query.after = Cursor::parse(id.to_str().unwrap_or("?"))?;
         }
-        let permit = Arc::clone(&self.feed.free).try_acquire_owned().map_err(|_| {
+        let permit = Arc::clone(&self.free).try_acquire_owned().map_err(|_| {
             let message = format!("this node streams to {STREAMS_MAX} readers, which is the most");
             ApiError::new(codes::TOO_MANY_STREAMS, message)
         })?;
-        let (api, end) = (Arc::clone(self), self.decider.clock().monotonic().plus(STREAM_TIME));
+        let (feed, end) =
+            (Arc::clone(self), self.node.decider.clock().monotonic().plus(STREAM_TIME));
         let subscriber =
-            Subscriber { api, query, is_authorized, state: None, end, _permit: permit };
+            Subscriber { feed, query, is_authorized, state: None, end, _permit: permit };
         let events = stream::unfold(subscriber, |mut subscriber| async move {
             let event = Frame::data(subscriber.next().await?);
             Some((Ok::<_, Infallible>(event), subscriber))
@@ -131,7 +140,7 @@ impl Api {
     /// The answer to `query` in this tick, which other streams may have gathered already.
     async fn shared_answer(&self, query: &ActivityQuery, tick: u64) -> Answer {
         let cell = {
-            let mut answers = self.feed.answers.lock();
+            let mut answers = self.answers.lock();
             if answers.tick != tick {
                 answers.tick = tick;
                 answers.by_query.clear();
@@ -146,7 +155,7 @@ impl Subscriber {
     /// The next event; `None` ends the stream.
     async fn next(&mut self) -> Option<Bytes> {
         let answer = match self.state {
-            None => Answer::new(&self.api.gather(&self.query).await),
+            None => Answer::new(&self.feed.gather(&self.query).await),
             Some(state) => self.wait_for_news(state).await?,
         };
         // Without a list that has a cursor, all streams of one page keep the same query.
@@ -158,9 +167,9 @@ impl Subscriber {
     }
 
     async fn wait_for_news(&self, state: u64) -> Option<Answer> {
-        let (api, is_live) = (&self.api, self.query.shows(Topic::Decisions));
+        let (feed, is_live) = (&self.feed, self.query.shows(Topic::Decisions));
         loop {
-            let (now, period) = (api.decider.clock().monotonic(), saturating_nanos(TICK));
+            let (now, period) = (feed.node.decider.clock().monotonic(), saturating_nanos(TICK));
             if now >= self.end {
                 return None;
             }
@@ -170,11 +179,11 @@ impl Subscriber {
             if !is_due && !is_live {
                 let (topics, rows, keys) = (vec![Topic::Nodes], 1, 1);
                 let nodes = ActivityQuery { topics, rows, keys, ..ActivityQuery::default() };
-                if api.shared_answer(&nodes, tick).await.state == state {
+                if feed.shared_answer(&nodes, tick).await.state == state {
                     continue;
                 }
             }
-            let answer = api.shared_answer(&self.query, tick).await;
+            let answer = feed.shared_answer(&self.query, tick).await;
             if is_due || answer.has_decisions || answer.state != state {
                 return Some(answer);
             }

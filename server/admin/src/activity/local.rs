@@ -16,10 +16,8 @@ use tollgate_telemetry::time_format::rfc3339_millis;
 use super::cursor::Cursor;
 use super::query::{ActivityQuery, Topic};
 use super::{counters, decisions, merge};
-use crate::api::Api;
-use crate::counters::label_contains;
-use crate::counters::row::format_key;
-use crate::status;
+use crate::counters::{format_key, label_contains};
+use crate::status::LocalNode;
 
 /// An edge sends its status once a second; after this long without one it counts as silent.
 const EDGE_SILENCE_MAX: Duration = Duration::from_millis(2_500);
@@ -28,63 +26,66 @@ const EDGE_SILENCE_MAX: Duration = Duration::from_millis(2_500);
 const ROUTES_MAX: usize = 1_000;
 
 /// This node's answer, before [`merge::finish`].
-pub(super) fn activity(api: &Api, query: &ActivityQuery) -> Activity {
-    let (recent, now) = (api.decider.activity(), api.decider.clock().monotonic());
+pub(super) fn activity(node: &LocalNode, query: &ActivityQuery) -> Activity {
+    let (recent, now) = (node.decider.activity(), node.decider.clock().monotonic());
     let mut all = Activity::default();
-    let mut node = node(api, query);
+    let mut row = node_row(node, query);
     let is_narrow = !query.contains.is_empty() || !query.limit.is_empty();
     if query.shows(Topic::Decisions) && is_narrow {
         recent.focus();
     }
     recent.read(now, |collected| {
-        node.changes = collected.changes;
-        all.cursor = Cursor::new(api.instance, collected.newest).to_string();
+        row.changes = collected.changes;
+        all.cursor = Cursor::new(node.instance, collected.newest).to_string();
         for topic in &query.topics {
             match topic {
                 Topic::Traffic => all.traffic = traffic(collected),
                 Topic::Limits | Topic::Top => {
-                    all.limits = limits(collected, query, api.decider.active().responses.modes);
+                    all.limits = limits(collected, query, node.decider.active().responses.modes);
                 }
                 Topic::Counters => {
-                    all.counters = counters::near(api, collected, query);
+                    all.counters = counters::near(&node.decider, collected, query);
                     all.cut
                         .extend(collected.watchlist.is_incomplete(now).then(|| "counters".into()));
                 }
-                Topic::Decisions => decisions::add_decisions(&mut all, api, collected, query),
-                Topic::Events => all.events = decisions::events(api, collected, query),
+                Topic::Decisions => decisions::add_decisions(&mut all, node, collected, query),
+                Topic::Events => all.events = decisions::events(node, collected, query),
                 _ => {}
             }
         }
     });
-    all.nodes.push(node);
-    if query.shows(Topic::Upstreams) && api.listeners.address_of("edge").is_some() {
-        let status = upstream_status(&api.decider.active().authorization.table, now);
-        merge::add_upstreams(&mut all, seen_on(status, &api.name));
+    all.nodes.push(row);
+    if query.shows(Topic::Upstreams) && node.listeners.address_of("edge").is_some() {
+        let status = upstream_status(&node.decider.active().authorization.table, now);
+        merge::add_upstreams(&mut all, seen_on(status, &node.name));
     }
-    api.attached.known(now).into_iter().for_each(|edge| add_edge(&mut all, api, edge, query, now));
+    node.attached
+        .known(now)
+        .into_iter()
+        .for_each(|edge| add_edge(&mut all, node, edge, query, now));
     all
 }
 
-fn node(api: &Api, query: &ActivityQuery) -> NodeRow {
-    let (config, dropped) = (api.config.snapshot(), api.decider.activity().dropped());
+fn node_row(node: &LocalNode, query: &ActivityQuery) -> NodeRow {
+    let (config, dropped) = (node.config.snapshot(), node.decider.activity().dropped());
     let is_disconnected = config.server.as_ref().is_some_and(|server| !server.is_connected);
     let own = [
-        (api.state.is_draining(), "it is shutting down"),
+        (node.state.is_draining(), "it is shutting down"),
         (config.loaded_at.is_none(), "it has no configuration yet, and decides nothing"),
         (config.error.is_some(), "it refused its newest configuration"),
         (is_disconnected, "it has no connection to its xDS server"),
     ];
     let own = own.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.to_owned());
     let is_detailed = query.shows(Topic::Status);
-    let cluster = api.cluster.as_ref().filter(|_| is_detailed);
+    let cluster = node.cluster.as_ref().filter(|_| is_detailed);
     NodeRow {
-        name: api.name.clone(),
+        name: node.name.clone(),
         error: None,
         config_hash: format!("{:016x}", config.hash),
-        problems: own.chain(api.problems()).collect(),
+        problems: own.chain(node.problems()).collect(),
         changes: 0,
         dropped: dropped.decisions + dropped.keys + dropped.events,
-        status: is_detailed.then(|| Box::new(status::status(api))),
+        status: is_detailed.then(|| Box::new(node.status())),
         cluster: cluster.map(|cluster| Box::new(cluster.view(false))),
     }
 }
@@ -131,7 +132,13 @@ fn top_keys(keys: &TopKeys, query: &ActivityQuery) -> Vec<KeyHits> {
     matching.take(2 * query.keys).map(row).collect()
 }
 
-fn add_edge(all: &mut Activity, api: &Api, edge: KnownEdge, query: &ActivityQuery, now: Monotonic) {
+fn add_edge(
+    all: &mut Activity,
+    node: &LocalNode,
+    edge: KnownEdge,
+    query: &ActivityQuery,
+    now: Monotonic,
+) {
     let KnownEdge { info, status, updated, closed_at } = edge;
     let is_silent = now.since(updated) > EDGE_SILENCE_MAX;
     let error = match (closed_at, &status) {
@@ -147,7 +154,7 @@ fn add_edge(all: &mut Activity, api: &Api, edge: KnownEdge, query: &ActivityQuer
         id: format!("{:016x}", info.instance),
         name: info.name,
         version: info.version,
-        node: api.name.clone(),
+        node: node.name.clone(),
         since: rfc3339_millis(info.since),
         closed_at: closed_at.map(rfc3339_millis),
         error: error.map(str::to_owned),
@@ -161,8 +168,8 @@ fn seen_on(mut status: EdgeStatus, name: &str) -> EdgeStatus {
 }
 
 /// Adds the configured routes, each with every way to match it.
-pub(super) fn add_routes(all: &mut Activity, api: &Api) {
-    let active = api.decider.active();
+pub(super) fn add_routes(all: &mut Activity, node: &LocalNode) {
+    let active = node.decider.active();
     let routes = active.authorization.table.routes.iter().take(ROUTES_MAX + 1);
     let rows = routes.map(|(matches, route)| RouteRow {
         id: route.id.to_string(),

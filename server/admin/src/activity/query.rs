@@ -4,8 +4,8 @@ use tollgate_admin_api::query::encode;
 use tollgate_telemetry::activity::{Api, Verdict};
 
 use super::cursor::Cursor;
-use crate::error::ApiError;
-use crate::query::Query;
+use crate::error::{ApiError, ApiResult};
+use crate::request::Query;
 
 const ROWS_DEFAULT: usize = 50;
 const ROWS_MAX: usize = 500;
@@ -69,7 +69,7 @@ pub(crate) struct ActivityQuery {
 }
 
 impl ActivityQuery {
-    pub(crate) fn parse(text: &str) -> Result<Self, ApiError> {
+    pub(crate) fn parse(text: &str) -> ApiResult<Self> {
         let names = ["show", "limit", "contains", "verdict", "api", "after", "rows", "keys"];
         let query = Query::parse(text, &names)?;
         let filter = |name| match query.text(name).unwrap_or_default() {
@@ -114,7 +114,7 @@ impl ActivityQuery {
 }
 
 /// The values that a list with commas names, each once.
-fn list<T: Copy>(query: &Query, name: &str, known: &[(T, &str)]) -> Result<Vec<T>, ApiError> {
+fn list<T: Copy>(query: &Query, name: &str, known: &[(T, &str)]) -> ApiResult<Vec<T>> {
     let words = || query.text(name).into_iter().flat_map(|text| text.split(','));
     if let Some(unknown) = words().find(|word| known.iter().all(|(_, known)| known != word)) {
         let known: Vec<_> = known.iter().map(|(_, name)| *name).collect();

@@ -17,7 +17,7 @@ fn members() -> [Fixture; 2] {
 }
 
 fn read(fixture: &Fixture, query: &str) -> Activity {
-    fixture.api.activity(query).block_on().unwrap()
+    fixture.api.feed.read(query).block_on().unwrap()
 }
 
 fn subjects(all: &Activity) -> Vec<String> {

@@ -9,7 +9,7 @@ use tollgate_registry::access::Caller;
 use tollgate_testing::block_on::BlockOn as _;
 use tollgate_testing::logs::capture_logs;
 
-use crate::find;
+use crate::endpoints::find;
 use crate::fixture::Fixture;
 
 /// The status of a call over the socket, and its audit events.
@@ -20,7 +20,8 @@ fn post(fixture: &Fixture, path: &str, body: &str) -> (StatusCode, Vec<Value>) {
 fn call(fixture: &Fixture, method: &str, path: &str, body: &str) -> (StatusCode, Vec<Value>) {
     let found = find(method, path).unwrap();
     let (response, mut lines) = capture_logs(|| {
-        fixture.api.handle(&found, "", body.as_bytes(), &Caller::owner(7)).block_on()
+        crate::api::json::handle(&fixture.api, &found, "", body.as_bytes(), &Caller::owner(7))
+            .block_on()
     });
     lines.retain(|line| line["event"] == "audit");
     (response.status(), lines)

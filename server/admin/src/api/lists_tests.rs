@@ -18,10 +18,11 @@ use tollgate_telemetry::activity::{
 };
 use tollgate_testing::block_on::BlockOn as _;
 
-use crate::counters::{self, Search, SortBy};
+use crate::counters::{Search, SortBy};
 use crate::explain::request;
 use crate::fixture::Fixture;
 use crate::grpc::tests::{OPERATOR, run};
+use crate::request::Write;
 
 const FILE: &str = "
 limits: {plan: {by: [client], rate: 2/s}}
@@ -46,7 +47,7 @@ fn hit(fixture: &Fixture, client: &str, calls: usize) {
 }
 
 fn activity(fixture: &Fixture, query: &str) -> Activity {
-    fixture.api.activity(query).block_on().unwrap()
+    fixture.api.feed.read(query).block_on().unwrap()
 }
 
 fn over(fixture: &Fixture) -> Vec<CounterRow> {
@@ -95,7 +96,8 @@ fn reset_ends_being_limited() {
     let fixture = loaded("a");
     hit(&fixture, "greedy", 3);
     let key = parse_key(&over(&fixture)[0].key).unwrap();
-    let reset = counters::reset(&fixture.decider, &fixture.registry, key, &Actor::Anonymous);
+    let reset =
+        fixture.api.counters().reset(Write { actor: &Actor::Anonymous, dry_run: false }, key);
     assert!(reset.block_on().unwrap().is_some());
     hit(&fixture, "greedy", 1);
     assert_eq!(over(&fixture), []);
@@ -108,7 +110,7 @@ fn cut_lists_say_so() {
     let cut = |bounds| activity(&fixture, &format!("show=top,counters,decisions&{bounds}")).cut;
     assert_eq!(Vec::from_iter(cut("rows=1&keys=1")), ["counters", "decisions", "keys"]);
     assert!(cut("rows=8&keys=2").is_empty());
-    let top = |rows| counters::top(&fixture.decider, &fixture.registry, SortBy::Hits, rows);
+    let top = |rows| fixture.api.counters().top(SortBy::Hits, rows);
     assert_eq!([top(1).more, top(2).more], [true, false]);
 }
 
@@ -117,17 +119,19 @@ fn revocation_pages_list_each_once() {
     let fixture = Fixture::new();
     for token in 0..7 {
         let body = json!({"issuer": "i", "token": token.to_string()}).to_string();
-        fixture.api.revoke(&Actor::Anonymous, body.as_bytes(), false).block_on().unwrap();
+        let write = Write { actor: &Actor::Anonymous, dry_run: false };
+        let request = serde_json::from_str(&body).unwrap();
+        fixture.api.revocations().create(write, request).block_on().unwrap();
     }
     let (mut ids, mut after) = (Vec::new(), Some(String::new()));
     while let Some(id) = after {
-        let page = fixture.api.revocations(&format!("limit=3&after={id}")).unwrap();
+        let page = fixture.api.revocations().list(&format!("limit=3&after={id}")).unwrap();
         assert_eq!(page.is_cut, page.next.is_some());
         ids.extend(page.revocations.into_iter().map(|row| row.id));
         after = page.next;
     }
     assert!(ids.len() == 7 && ids.is_sorted_by(|one, other| one < other), "{ids:?}");
-    assert!(fixture.api.revocations("after=zz").is_err());
+    assert!(fixture.api.revocations().list("after=zz").is_err());
 }
 
 #[test]

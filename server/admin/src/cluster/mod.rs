@@ -15,9 +15,9 @@ use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
 use tollgate_service::decision_api::json::Object;
 
-use crate::api::Api;
 use crate::codes;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
+use crate::request::Write;
 
 /// The cluster operations behind the admin API.
 pub trait ClusterAdmin: Send + Sync {
@@ -67,91 +67,53 @@ pub(crate) enum ClusterRequest {
     Snapshot(PathBuf),
 }
 
-impl Api {
-    fn require_cluster(&self) -> Result<&dyn ClusterAdmin, ApiError> {
-        self.cluster.as_deref().ok_or_else(|| {
-            let message = "this node is in no cluster: its configuration has no `cluster.members`";
-            ApiError::new(codes::NO_CLUSTER, message.to_owned())
-        })
-    }
-
-    /// Problems between this node or agent and its cluster, or with a single node's disk.
-    pub(crate) fn problems(&self) -> Vec<String> {
-        match &self.cluster {
-            Some(cluster) => cluster.view(false).troubles,
-            None => {
-                let describe =
-                    |error| format!("this node cannot write to its data directory: {error}");
-                self.registry
-                    .disk_fault()
-                    .map(describe)
-                    .into_iter()
-                    .chain(self.caller_problems())
-                    .collect()
-            }
+/// Applies the change in `body`, or only validates it.
+pub(crate) async fn change(
+    cluster: &dyn ClusterAdmin,
+    write: Write<'_>,
+    body: &[u8],
+) -> ApiResult<ClusterChanged> {
+    let Object(request): Object<ClusterRequest> = serde_json::from_slice(body).map_err(|error| {
+        ApiError::bad_request(format!(
+            "a change is {{add: NAME}}, {{remove: NAME}}, {{transfer: {{group, to}}}} or {{snapshot: \
+             FOLDER}}: {error}"
+        ))
+    })?;
+    let (change, resource, after) = match request {
+        ClusterRequest::Add(name) => {
+            (ClusterChange::Invite(name.clone()), name, "may join".to_owned())
         }
-    }
-
-    /// Refreshes at scrape time, so that alerts see current values.
-    pub(crate) fn refresh_cluster_metrics(&self) {
-        self.cluster.as_deref().into_iter().for_each(ClusterAdmin::refresh_metrics);
-    }
-
-    pub(crate) fn cluster(&self, with_hashes: bool) -> Result<ClusterView, ApiError> {
-        Ok(self.require_cluster()?.view(with_hashes))
-    }
-
-    /// Applies the change in `body`, or only validates it.
-    pub(crate) async fn change_cluster(
-        &self,
-        actor: &Actor,
-        body: &[u8],
-        dry_run: bool,
-    ) -> Result<ClusterChanged, ApiError> {
-        let cluster = self.require_cluster()?;
-        let Object(request): Object<ClusterRequest> = serde_json::from_slice(body).map_err(|error| {
-            ApiError::bad_request(format!(
-                "a change is {{add: NAME}}, {{remove: NAME}}, {{transfer: {{group, to}}}} or {{snapshot: \
-                 FOLDER}}: {error}"
-            ))
+        ClusterRequest::Remove(name) => {
+            (ClusterChange::Remove(name.clone()), name, "no member".to_owned())
+        }
+        ClusterRequest::Transfer { group, to } => {
+            let after = format!("leads group {group}");
+            (ClusterChange::Lead { group, name: to.clone() }, to, after)
+        }
+        ClusterRequest::Snapshot(dir) => return snapshot(cluster, write, dir).await,
+    };
+    cluster.check(&change).map_err(ApiError::conflict)?;
+    if !write.dry_run {
+        let is_in_doubt = |error: &ChangeError| *error == ChangeError::NoResponse;
+        let unknown = || audit_change(audit::write_unknown, write.actor, &resource, &after);
+        let changed = audit::track(cluster.change(change), is_in_doubt, unknown).await;
+        changed.map_err(|error| match error {
+            ChangeError::Refused(reason) => ApiError::conflict(reason),
+            ChangeError::NoResponse => ApiError::new(codes::NOT_CONFIRMED, error.to_string()),
         })?;
-        let (change, resource, after) = match request {
-            ClusterRequest::Add(name) => {
-                (ClusterChange::Invite(name.clone()), name, "may join".to_owned())
-            }
-            ClusterRequest::Remove(name) => {
-                (ClusterChange::Remove(name.clone()), name, "no member".to_owned())
-            }
-            ClusterRequest::Transfer { group, to } => {
-                let after = format!("leads group {group}");
-                (ClusterChange::Lead { group, name: to.clone() }, to, after)
-            }
-            ClusterRequest::Snapshot(dir) => return snapshot(cluster, actor, dir, dry_run).await,
-        };
-        cluster.check(&change).map_err(ApiError::conflict)?;
-        if !dry_run {
-            let is_in_doubt = |error: &ChangeError| *error == ChangeError::NoResponse;
-            let unknown = || audit_change(audit::write_unknown, actor, &resource, &after);
-            let changed = audit::track(cluster.change(change), is_in_doubt, unknown).await;
-            changed.map_err(|error| match error {
-                ChangeError::Refused(reason) => ApiError::conflict(reason),
-                ChangeError::NoResponse => ApiError::new(codes::NOT_CONFIRMED, error.to_string()),
-            })?;
-            audit_change(audit::write, actor, &resource, &after);
-        }
-        Ok(ClusterChanged { name: resource, now: after, dry_run })
+        audit_change(audit::write, write.actor, &resource, &after);
     }
+    Ok(ClusterChanged { name: resource, now: after, dry_run: write.dry_run })
 }
 
 async fn snapshot(
     cluster: &dyn ClusterAdmin,
-    actor: &Actor,
+    Write { actor, dry_run }: Write<'_>,
     dir: PathBuf,
-    dry_run: bool,
-) -> Result<ClusterChanged, ApiError> {
+) -> ApiResult<ClusterChanged> {
     if !matches!(actor, Actor::Socket { .. }) {
         let message = "a node writes files only for callers on its admin socket";
-        return Err(ApiError::forbidden(message.to_owned()));
+        return Err(ApiError::forbidden(message));
     }
     if !dir.is_absolute() {
         let message = format!("{} is not an absolute path", dir.display());
@@ -176,12 +138,6 @@ async fn snapshot(
 }
 
 fn audit_change(write: fn(&AuditEvent<'_>), actor: &Actor, resource: &str, after: &str) {
-    write(&AuditEvent {
-        who: actor,
-        action: Action::ClusterChanged,
-        target: resource,
-        label: resource,
-        before: &NOTHING,
-        after: &after,
-    });
+    let (action, target, label) = (Action::ClusterChanged, resource, resource);
+    write(&AuditEvent { who: actor, action, target, label, before: &NOTHING, after: &after });
 }

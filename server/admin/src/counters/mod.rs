@@ -5,7 +5,7 @@
 //! (the first keys of a page, the greatest of a top list), and looks up limits only for those.
 
 mod quotas;
-pub(crate) mod row;
+mod row;
 mod search;
 mod slot_copy;
 pub(crate) mod usage;
@@ -18,15 +18,17 @@ use tollgate_core::key::Key;
 use tollgate_core::plan::Label;
 use tollgate_core::store::{FULL, Slot};
 use tollgate_registry::Registry;
-use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
 use tollgate_service::decide::{CallOptions, DecideError, Decider};
 use tollgate_telemetry::activity::Collected;
 
-use self::slot_copy::{SlotCopy, TopK};
-
-/// Rows of one page or top list.
-pub(crate) const ROWS_MAX: usize = 1_000;
+pub(crate) use self::row::format_key;
+pub(crate) use self::search::{Search, SortBy};
+use self::slot_copy::SlotCopy;
+use crate::codes;
+use crate::error::ApiError;
+use crate::request::Write;
+use crate::top_k::TopK;
 
 /// The most reservations listed in a counter's row; `reservations` lists all.
 const HOLDERS_MAX: usize = 10;
@@ -35,180 +37,162 @@ const HOLDERS_MAX: usize = 10;
 /// and is then dropped; after this many scans the page is returned short.
 const SCANS_MAX: usize = 8;
 
-/// What to look for.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Search {
-    /// Only counters of this domain.
-    pub(crate) domain: Option<String>,
-    /// Only counters whose label has this text.
-    pub(crate) contains: Option<String>,
-    /// Only counters with nothing left, and those in `denied`.
-    pub(crate) over: bool,
-    /// The counters that denied a request in the last seconds, with their labels if complete.
-    pub(crate) denied: BTreeMap<Key, Option<Box<str>>>,
-    /// Only counters after this key.
-    pub(crate) after: Option<Key>,
-    /// Rows of the page.
-    pub(crate) limit: usize,
-    /// As if everybody had this tier.
-    pub(crate) tier: Option<String>,
+/// Reads and resets counters. The registry has the API keys, which select their quotas.
+#[derive(Clone, Copy)]
+pub(crate) struct CounterHandler<'a> {
+    pub(crate) decider: &'a Decider,
+    pub(crate) registry: &'a Registry,
 }
 
-/// What a top list is ordered by.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SortBy {
-    /// Hits that count now.
-    Hits,
-    /// The part of the limit that was spent after the last charge.
-    Fill,
-}
+impl CounterHandler<'_> {
+    /// One page of matching counters, in the order of their keys.
+    pub(crate) fn find(self, search: &Search) -> Counters {
+        self.find_where(search, &|_| true)
+    }
 
-/// One page of matching counters, in the order of their keys.
-pub(crate) fn find(decider: &Decider, registry: &Registry, search: &Search) -> Counters {
-    find_where(decider, registry, search, &|_| true)
-}
+    /// The same among the counters whose label `is_wanted` accepts. It runs under a shard's lock.
+    fn find_where(self, search: &Search, is_wanted: &dyn Fn(&str) -> bool) -> Counters {
+        let mut page = Counters::default();
+        let mut after = search.after;
+        for _ in 0..SCANS_MAX {
+            let needed = search.limit.saturating_sub(page.counters.len());
+            let (found, has_more) = first_keys(self.decider, search, is_wanted, after, needed);
+            after = found.last().map(|copy| copy.key);
+            let rows = self.rows(search.tier.as_deref(), &found);
+            let rows = rows.into_iter().zip(&found).map(|(row, copy)| CounterRow {
+                denied_recently: search.denied.contains_key(&copy.key),
+                ..row
+            });
+            page.counters.extend(rows.filter(|row| search.matches(row)));
+            page.next = after.filter(|_| has_more).map(format_key);
+            if !has_more || page.counters.len() >= search.limit {
+                break;
+            }
+        }
+        page
+    }
 
-/// The same among the counters whose label `is_wanted` accepts. It runs under a shard's lock.
-pub(crate) fn find_where(
-    decider: &Decider,
-    registry: &Registry,
-    search: &Search,
-    is_wanted: &dyn Fn(&str) -> bool,
-) -> Counters {
-    let mut page = Counters::default();
-    let mut after = search.after;
-    for _ in 0..SCANS_MAX {
-        let needed = search.limit.saturating_sub(page.counters.len());
-        let mut found = first_keys(decider, search, is_wanted, after, needed + 1);
-        let is_last = found.len() <= needed;
-        found.truncate(needed);
-        after = found.last().map(|copy| copy.key);
-        let rows = rows(decider, registry, search.tier.as_deref(), &found);
-        let rows = rows.into_iter().zip(&found).map(|(row, copy)| CounterRow {
-            denied_recently: search.denied.contains_key(&copy.key),
-            ..row
+    /// The `count` counters with the most of `by`, the greatest first.
+    pub(crate) fn top(self, by: SortBy, count: usize) -> Counters {
+        let (active, now) = (self.decider.active(), self.decider.now());
+        let mut best = TopK::new(count);
+        self.decider.ledger().visit(now, |slot, now| {
+            if slot.bucket.is_expired(now) {
+                return;
+            }
+            let measure = match by {
+                SortBy::Hits => row::hits(&active, slot, now).unwrap_or(0),
+                SortBy::Fill => u64::from(slot.fill),
+            };
+            best.offer((u64::MAX - measure, slot.key), || Some(SlotCopy::new(slot, now)));
         });
-        page.counters.extend(rows.filter(|row| matches_search(row, search)));
-        page.next = if is_last { None } else { after.map(row::format_key) };
-        if is_last || page.counters.len() >= search.limit {
-            break;
-        }
+        let (copies, more) = best.finish();
+        Counters { counters: self.rows(None, &copies), more, ..Counters::default() }
     }
-    page
-}
 
-/// The `count` counters with the most of `by`, the greatest first.
-pub(crate) fn top(decider: &Decider, registry: &Registry, by: SortBy, count: usize) -> Counters {
-    let (active, now) = (decider.active(), decider.now());
-    let mut best = TopK::new(count + 1);
-    decider.ledger().visit(now, |slot, now| {
-        if slot.bucket.is_expired(now) {
-            return;
+    /// One counter.
+    pub(crate) fn show(self, key: Key) -> Option<CounterRow> {
+        self.decider.ledger().bucket(key)?;
+        let mut found = None;
+        self.decider.ledger().visit(self.decider.now(), |slot, now| {
+            if slot.key == key {
+                found = Some(SlotCopy::new(slot, now));
+            }
+        });
+        self.rows(None, &[found?]).pop()
+    }
+
+    /// Resets one counter and returns it as it was.
+    pub(crate) async fn reset(
+        self,
+        Write { actor, dry_run }: Write<'_>,
+        key: Key,
+    ) -> Result<Option<CounterRow>, DecideError> {
+        let Some(row) = self.show(key) else { return Ok(None) };
+        if dry_run {
+            return Ok(Some(row));
         }
-        let measure = match by {
-            SortBy::Hits => row::hits(&active, slot, now).unwrap_or(0),
-            SortBy::Fill => u64::from(slot.fill),
+        // Without a limit, the hit count is unknown.
+        let before = row.hits.map_or_else(|| NOTHING.to_owned(), |hits| hits.to_string());
+        let log = |write: fn(&AuditEvent<'_>)| {
+            let (action, target, label) = (Action::CounterReset, &row.key, &row.label);
+            write(&AuditEvent { who: actor, action, target, label, before: &before, after: &0 });
         };
-        best.offer((u64::MAX - measure, slot.key), slot, now);
-    });
-    let mut copies = best.into_copies();
-    let more = copies.len() > count;
-    copies.truncate(count);
-    Counters { counters: rows(decider, registry, None, &copies), more, ..Counters::default() }
-}
-
-/// One counter.
-pub(crate) fn show(decider: &Decider, registry: &Registry, key: Key) -> Option<CounterRow> {
-    decider.ledger().bucket(key)?;
-    let mut found = None;
-    decider.ledger().visit(decider.now(), |slot, now| {
-        if slot.key == key {
-            found = Some(SlotCopy::new(slot, now));
+        let is_in_doubt = |error: &DecideError| error.may_be_executed();
+        let deletion = self.decider.reset_key(key, CallOptions::default());
+        if audit::track(deletion, is_in_doubt, || log(audit::write_unknown)).await?.is_none() {
+            return Ok(None);
         }
-    });
-    rows(decider, registry, None, &[found?]).pop()
-}
-
-/// Resets one counter and returns it as it was.
-pub(crate) async fn reset(
-    decider: &Decider,
-    registry: &Registry,
-    key: Key,
-    actor: &Actor,
-) -> Result<Option<CounterRow>, DecideError> {
-    let Some(row) = show(decider, registry, key) else { return Ok(None) };
-    // Without a limit, the hit count is unknown.
-    let before = row.hits.map_or_else(|| NOTHING.to_owned(), |hits| hits.to_string());
-    let log = |write: fn(&AuditEvent<'_>)| {
-        let (action, target, label) = (Action::CounterReset, &row.key, &row.label);
-        write(&AuditEvent { who: actor, action, target, label, before: &before, after: &0 });
-    };
-    let is_in_doubt = |error: &DecideError| error.may_be_executed();
-    let deletion = decider.reset_key(key, CallOptions::default());
-    if audit::track(deletion, is_in_doubt, || log(audit::write_unknown)).await?.is_none() {
-        return Ok(None);
+        log(audit::write);
+        // The counter's client is no longer limited, whatever it was denied before.
+        let forget = |recent: &mut Collected| recent.watchlist.retain(|other, _| other != key);
+        self.decider.activity().read(self.decider.clock().monotonic(), forget);
+        Ok(Some(row))
     }
-    log(audit::write);
-    // Its client is no longer limited, whatever it was denied before.
-    let forget = |recent: &mut Collected| recent.watchlist.retain(|other, _| other != key);
-    decider.activity().read(decider.clock().monotonic(), forget);
-    Ok(Some(row))
+
+    /// A reservation charges nothing, so what it holds may be all that there is of a counter.
+    pub(crate) fn not_found(self, key: Key, text: &str) -> ApiError {
+        let message = match self.decider.ledger().held(key, self.decider.now()) {
+            0 => format!("no counter {text}: it may have expired or been reset"),
+            held => format!(
+                "nothing is counted in {text}, but reservations hold {held} hits of it: `tollgate \
+                 reservations list --key {text}` shows them, and `release` frees them"
+            ),
+        };
+        ApiError::new(codes::NO_COUNTER, message)
+    }
+
+    /// Builds the rows of slot copies, each with its effective quota.
+    fn rows(self, tier: Option<&str>, copies: &[SlotCopy]) -> Vec<CounterRow> {
+        let (active, now) = (self.decider.active(), self.decider.clock().wall());
+        let labels = copies.iter().map(|copy| &*copy.text);
+        let numbers = quotas::candidates(&active, self.registry, now, tier, labels);
+        let keys: BTreeSet<_> = copies.iter().map(|copy| copy.key).collect();
+        let mut leased = BTreeMap::new();
+        self.decider.ledger().visit_leases(self.decider.now(), &mut |leases, _| {
+            let shown = leases.by_key.iter().filter(|(key, _)| keys.contains(key));
+            leased.extend(shown.map(|(key, bucket)| (*key, bucket.clone())));
+        });
+        let row = |(copy, numbers): (&SlotCopy, Vec<_>)| {
+            let (ledger, now) = (self.decider.ledger(), copy.now);
+            let held = ledger.held(copy.key, now);
+            let row = row::build(&active, &copy.slot(), held, numbers.as_slice(), now);
+            let max = if held > 0 { HOLDERS_MAX + 1 } else { 0 };
+            let holders = ledger.holders(copy.key, max, now);
+            let reservations = holders.iter().take(HOLDERS_MAX).map(ToString::to_string).collect();
+            let row =
+                CounterRow { reservations, more_reservations: holders.len() > HOLDERS_MAX, ..row };
+            match leased.get(&copy.key) {
+                Some(bucket) => row::with_leases(row, bucket, now),
+                None => row,
+            }
+        };
+        copies.iter().zip(numbers).map(row).collect()
+    }
 }
 
-/// Builds the rows of slot copies, each with its effective quota.
-fn rows(
-    decider: &Decider,
-    registry: &Registry,
-    tier: Option<&str>,
-    copies: &[SlotCopy],
-) -> Vec<CounterRow> {
-    let (active, now) = (decider.active(), decider.clock().wall());
-    let labels = copies.iter().map(|copy| &*copy.text);
-    let numbers = quotas::candidates(&active, registry, now, tier, labels);
-    let keys: BTreeSet<_> = copies.iter().map(|copy| copy.key).collect();
-    let mut leased = BTreeMap::new();
-    decider.ledger().visit_leases(decider.now(), &mut |leases, _| {
-        let shown = leases.by_key.iter().filter(|(key, _)| keys.contains(key));
-        leased.extend(shown.map(|(key, bucket)| (*key, bucket.clone())));
-    });
-    let row = |(copy, numbers): (&SlotCopy, Vec<_>)| {
-        let (ledger, now) = (decider.ledger(), copy.now);
-        let held = ledger.held(copy.key, now);
-        let row = row::row(&active, &copy.slot(), held, numbers.as_slice(), now);
-        let max = if held > 0 { HOLDERS_MAX + 1 } else { 0 };
-        let holders = ledger.holders(copy.key, max, now);
-        let reservations = holders.iter().take(HOLDERS_MAX).map(ToString::to_string).collect();
-        let row =
-            CounterRow { reservations, more_reservations: holders.len() > HOLDERS_MAX, ..row };
-        match leased.get(&copy.key) {
-            Some(bucket) => row::with_leases(row, bucket, now),
-            None => row,
-        }
-    };
-    copies.iter().zip(numbers).map(row).collect()
-}
-
-/// The first `count` candidate slots after `after`, in key order.
+/// The first `count` candidate slots after `after`, in key order, and whether there are more.
 fn first_keys(
     decider: &Decider,
     search: &Search,
     is_wanted: &dyn Fn(&str) -> bool,
     after: Option<Key>,
     count: usize,
-) -> Vec<SlotCopy> {
+) -> (Vec<SlotCopy>, bool) {
     let (mut best, ledger, now) = (TopK::new(count), decider.ledger(), decider.now());
     let mut unseen = search.denied.clone();
     let mut offer = |slot: &Slot<'_>, is_denied: bool, now| {
-        let rank = (0, slot.key);
-        let is_candidate = after.is_none_or(|after| slot.key > after)
-            && best.admits(rank)
-            && search.domain.as_ref().is_none_or(|domain| Label::is_in_domain(slot.text, domain))
-            && (is_denied || ((!search.over || slot.fill == FULL) && !slot.bucket.is_expired(now)))
-            && search.contains.as_ref().is_none_or(|part| label_contains(slot.text, part))
-            && is_wanted(slot.text);
-        if is_candidate {
-            best.offer(rank, slot, now);
+        if after.is_some_and(|after| slot.key <= after) {
+            return;
         }
+        let is_candidate = || {
+            search.domain.as_ref().is_none_or(|domain| Label::is_in_domain(slot.text, domain))
+                && (is_denied
+                    || ((!search.over || slot.fill == FULL) && !slot.bucket.is_expired(now)))
+                && search.contains.as_ref().is_none_or(|part| label_contains(slot.text, part))
+                && is_wanted(slot.text)
+        };
+        best.offer(slot.key, || is_candidate().then(|| SlotCopy::new(slot, now)));
     };
     ledger.visit(now, |slot, now| offer(slot, unseen.remove(&slot.key).is_some(), now));
     // The counter of a short window is freed within seconds of a denial.
@@ -218,16 +202,7 @@ fn first_keys(
             offer(&copy.slot(), true, now);
         }
     }
-    best.into_copies()
-}
-
-/// The exact filter after the scan: truncated labels may share a domain prefix, and a full counter
-/// may have recovered. Leased hits are not left, but their holders still allow requests.
-fn matches_search(row: &CounterRow, search: &Search) -> bool {
-    let is_empty = row.remaining.map_or(row.fill_percent == 100, |remaining| remaining == 0);
-    let is_over = row.denied_recently || (is_empty && row.leased <= row.stranded);
-    let in_domain = search.domain.is_none() || row.domain.is_none() || row.domain == search.domain;
-    in_domain && (is_over || !search.over)
+    best.finish()
 }
 
 /// Whether the displayed label contains `part`, without rendering it.

@@ -13,7 +13,7 @@ use tollgate_service::decide::CallOptions;
 use tollgate_testing::block_on::BlockOn as _;
 
 use super::*;
-use crate::counters::{self, Search};
+use crate::counters::{Search, usage};
 use crate::fixture::Fixture;
 
 const FILE: &str = "
@@ -61,7 +61,7 @@ fn charge(fixture: &Fixture, limit: &RouteLimit, client: &str, tier: Option<&str
 
 /// The number and what is left of it, by label.
 fn found(fixture: &Fixture, search: Search) -> Vec<(String, u32, u32)> {
-    let rows = counters::find(&fixture.decider, &fixture.registry, &Search { limit: 9, ..search });
+    let rows = fixture.api.counters().find(&Search { limit: 9, ..search });
     let row =
         |row: CounterRow| (row.label, row.limit.unwrap().limit.unwrap(), row.remaining.unwrap());
     let mut rows: Vec<_> = rows.counters.into_iter().map(row).collect();
@@ -71,7 +71,7 @@ fn found(fixture: &Fixture, search: Search) -> Vec<(String, u32, u32)> {
 
 /// The number of each limit and what is left of it.
 fn used(fixture: &Fixture, query: &str) -> Vec<(u32, u32)> {
-    let usage = fixture.api.usage(query).block_on().unwrap();
+    let usage = usage::page(fixture.api.counters(), query, usage::PAGE_ROWS).block_on().unwrap();
     usage.limits.iter().map(|row| (row.number, row.remaining)).collect()
 }
 
@@ -98,7 +98,8 @@ fn user_is_counted_under_keys_client() {
     let (issuing, now) = (IssueSettings::default(), fixture.decider.clock().wall());
     fixture.registry.create_key(&issuing, spec, now).block_on().unwrap();
     spend(&fixture, "plan", "acme", Some("large"), 4);
-    let usage = fixture.api.usage("user=ann").block_on().unwrap();
+    let usage =
+        usage::page(fixture.api.counters(), "user=ann", usage::PAGE_ROWS).block_on().unwrap();
     let rows: Vec<_> = usage.limits.iter().map(|row| (&*row.of, row.remaining)).collect();
     assert_eq!(rows, [("client=acme", 96)]);
 }
@@ -134,7 +135,7 @@ fn usage_pages_list_every_counter_once() {
     spend(&fixture, "plan", &"long".repeat(70), None, 1);
     let (mut rows, mut query, mut warnings) = (Vec::new(), "tier=large".to_owned(), Vec::new());
     loop {
-        let page = fixture.api.usage_page(&query, 10).block_on().unwrap();
+        let page = usage::page(fixture.api.counters(), &query, 10).block_on().unwrap();
         assert_eq!(page.is_cut, Some(page.next.is_some()));
         rows.extend(page.limits.into_iter().map(|row| (row.of, row.number)));
         warnings.extend(page.warnings);
@@ -192,9 +193,10 @@ fn running_penalty_delays_the_reset() {
     let file = "limits: {plan: {by: [client], rate: 1/1s, penalty: {max: 5m}}}";
     testing::load(&fixture.decider, &SharedAuthState::none(), file);
     (0..6).for_each(|_| spend(&fixture, "plan", "ann", None, 1));
-    let usage = fixture.api.usage("client=ann").block_on().unwrap();
+    let usage =
+        usage::page(fixture.api.counters(), "client=ann", usage::PAGE_ROWS).block_on().unwrap();
     assert!(usage.limits[0].reset_after_seconds > 8.0, "{usage:?}");
     let search = Search { limit: 1, ..Search::default() };
-    let found = counters::find(&fixture.decider, &fixture.registry, &search);
+    let found = fixture.api.counters().find(&search);
     assert!(found.counters[0].reset_after_seconds > Some(8.0), "{found:?}");
 }

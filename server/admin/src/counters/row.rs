@@ -26,7 +26,7 @@ const LEASES_MAX: usize = 10;
 
 /// A counter's current row; reservations hold `held` hits, and `quotas` are its candidates: see
 /// [`quotas::candidates`].
-pub(crate) fn row(
+pub(crate) fn build(
     active: &ActiveConfig,
     slot: &Slot<'_>,
     held: u64,

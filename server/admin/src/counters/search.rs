@@ -1,37 +1,78 @@
-//! A search of counters as the admin API offers it: with the recent denials of all members.
+//! The filter and order of a list of counters.
+
+use std::collections::BTreeMap;
 
 use tollgate_admin_api::query::parse_key;
-use tollgate_admin_api::view::{Counters, NearCounter};
+use tollgate_admin_api::view::{Activity, CounterRow, NearCounter};
 use tollgate_core::descriptor::Entry;
+use tollgate_core::key::Key;
 use tollgate_core::plan::Label;
 
-use crate::api::Api;
-use crate::counters::{self, Search};
-use crate::warnings;
+use crate::error::ApiResult;
+use crate::request::{Query, parse_counter_key};
 
-impl Api {
-    /// One page of matching counters. A search with `over` waits for the other members, because
-    /// only the member that denied a request knows of it.
-    pub(crate) async fn find_counters(&self, mut search: Search) -> Counters {
-        let domain = search.domain.as_deref();
-        let mut warnings =
-            Vec::from_iter(domain.and_then(|name| warnings::domain(&self.decider.active(), name)));
-        if search.over {
-            let recent = self.watched_counters().await;
-            let denied = recent.counters.iter().filter(|row| row.denied_recently);
-            search.denied =
-                denied.filter_map(|row| Some((parse_key(&row.key)?, label(row)))).collect();
-            let missing = "counters that have hits left again may be missing";
-            warnings.extend(recent.nodes.iter().filter_map(|node| {
-                let error = node.error.as_ref()?;
-                Some(format!("node {} did not report its denials ({error}); {missing}", node.name))
-            }));
-            if !recent.cut.is_empty() {
-                warnings
-                    .push(format!("too many counters were denied to track them all; {missing}"));
-            }
+/// A filter for counters, and the page to return.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Search {
+    /// Only counters of this domain.
+    pub(crate) domain: Option<String>,
+    /// Only counters whose label has this text.
+    pub(crate) contains: Option<String>,
+    /// Only counters with nothing left, and those in `denied`.
+    pub(crate) over: bool,
+    /// The counters that denied a request in the last seconds, with their labels if complete.
+    pub(crate) denied: BTreeMap<Key, Option<Box<str>>>,
+    /// Only counters after this key.
+    pub(crate) after: Option<Key>,
+    /// Rows of the page.
+    pub(crate) limit: usize,
+    /// As if everybody had this tier.
+    pub(crate) tier: Option<String>,
+}
+
+/// The order of a top list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SortBy {
+    /// Hits that count now.
+    Hits,
+    /// The part of the limit that was spent after the last charge.
+    Fill,
+}
+
+impl Search {
+    pub(crate) fn parse(query: &str) -> ApiResult<Self> {
+        let query = Query::parse(query, &["domain", "contains", "over", "limit", "after"])?;
+        Ok(Self {
+            domain: query.text("domain").map(str::to_owned),
+            contains: query.text("contains").map(str::to_owned),
+            over: query.flag("over")?,
+            after: query.text("after").map(parse_counter_key).transpose()?,
+            limit: query.page_size()?,
+            ..Self::default()
+        })
+    }
+
+    /// Includes the counters that members denied recently, and warns if some may be missing.
+    pub(crate) fn add_denials(&mut self, recent: &Activity, warnings: &mut Vec<String>) {
+        let denied = recent.counters.iter().filter(|row| row.denied_recently);
+        self.denied = denied.filter_map(|row| Some((parse_key(&row.key)?, label(row)))).collect();
+        let missing = "counters that have hits left again may be missing";
+        warnings.extend(recent.nodes.iter().filter_map(|node| {
+            let error = node.error.as_ref()?;
+            Some(format!("node {} did not report its denials ({error}); {missing}", node.name))
+        }));
+        if !recent.cut.is_empty() {
+            warnings.push(format!("too many counters were denied to track them all; {missing}"));
         }
-        Counters { warnings, ..counters::find(&self.decider, &self.registry, &search) }
+    }
+
+    /// The exact filter after the scan: truncated labels may share a domain prefix, and a full
+    /// counter may have recovered. Leased hits are not left, but their holders allow requests.
+    pub(super) fn matches(&self, row: &CounterRow) -> bool {
+        let is_empty = row.remaining.map_or(row.fill_percent == 100, |remaining| remaining == 0);
+        let is_over = row.denied_recently || (is_empty && row.leased <= row.stranded);
+        let in_domain = self.domain.is_none() || row.domain.is_none() || row.domain == self.domain;
+        in_domain && (is_over || !self.over)
     }
 }
 

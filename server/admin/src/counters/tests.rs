@@ -10,12 +10,14 @@ use tollgate_core::key::KeySecret;
 use tollgate_core::limit::{Bound, Limit, Node, Options, Quota, Rules, Unit};
 use tollgate_core::store::Bounds;
 use tollgate_core::time::{Clock, ManualClock, NANOS_PER_SECOND, Wall};
+use tollgate_registry::access::Actor;
 use tollgate_service::decide::CallOptions;
 use tollgate_service::decide::testing::LedgerKind;
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_testing::block_on::BlockOn as _;
 
 use super::*;
+use crate::request::ROWS_MAX;
 
 const SECRET: KeySecret = KeySecret::new([5; 16]);
 
@@ -51,19 +53,22 @@ fn hit(decider: &Decider, domain: &str, user: &str, hits: u64) {
 
 /// Here nobody has an API key.
 fn find(decider: &Decider, search: &Search) -> Counters {
-    super::find(decider, &Registry::none(), search)
+    CounterHandler { decider, registry: &Registry::none() }.find(search)
 }
 
 fn top(decider: &Decider, by: SortBy, count: usize) -> Counters {
-    super::top(decider, &Registry::none(), by, count)
+    CounterHandler { decider, registry: &Registry::none() }.top(by, count)
 }
 
 fn show(decider: &Decider, key: Key) -> Option<CounterRow> {
-    super::show(decider, &Registry::none(), key)
+    CounterHandler { decider, registry: &Registry::none() }.show(key)
 }
 
 fn reset(decider: &Decider, key: Key) -> Option<CounterRow> {
-    super::reset(decider, &Registry::none(), key, &Actor::Anonymous).block_on().unwrap()
+    CounterHandler { decider, registry: &Registry::none() }
+        .reset(Write { actor: &Actor::Anonymous, dry_run: false }, key)
+        .block_on()
+        .unwrap()
 }
 
 fn all() -> Search {

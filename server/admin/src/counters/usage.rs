@@ -10,18 +10,17 @@ use tollgate_core::descriptor::{Charge, Descriptor, Entry, Request};
 use tollgate_core::key::Key;
 use tollgate_core::limit::{NAMED_DOMAIN, NAMED_KEY};
 use tollgate_core::plan::{LABEL_BYTES_MAX, Label};
-use tollgate_service::decide::CallOptions;
+use tollgate_service::decide::{CallOptions, Decider};
 use tollgate_telemetry::time_format::seconds;
 
 use super::quotas::{self, Owner};
-use crate::api::{Api, parse_counter_key};
-use crate::counters::{self, Search};
-use crate::error::ApiError;
-use crate::query::Query;
+use super::{CounterHandler, Search, label_contains};
+use crate::error::{ApiError, ApiResult};
+use crate::request::{Query, parse_counter_key};
 use crate::warnings;
 
 /// Live counters of one page. Each page scans all counters and API keys, so pages are large.
-const PAGE_ROWS: usize = 20_000;
+pub(crate) const PAGE_ROWS: usize = 20_000;
 
 /// The counters of one limit that a query asks for.
 struct Selection<'a> {
@@ -32,152 +31,146 @@ struct Selection<'a> {
     shows_entry: bool,
 }
 
-impl Api {
-    /// Every named limit that counts this client or user, with the numbers of its tier and its key.
-    pub(crate) async fn usage(&self, query: &str) -> Result<Usage, ApiError> {
-        self.usage_page(query, PAGE_ROWS).await
-    }
-
-    pub(crate) async fn usage_page(&self, query: &str, rows: usize) -> Result<Usage, ApiError> {
-        let query = Query::parse(query, &["client", "user", "tier", "after"])?;
-        let (client, user, tier) = (query.text("client"), query.text("user"), query.text("tier"));
-        let after = query.text("after").map(parse_counter_key).transpose()?;
-        let owner = match (client, user) {
-            (Some(client), None) => Owner::default().with(LimitAttribute::Client, client),
-            (None, Some(user)) => Owner::default().with(LimitAttribute::User, user),
-            (None, None) => Owner::default(),
-            _ => {
-                let message = "either `client` or `user`, not both";
-                return Err(ApiError::bad_request(message.to_owned()));
+/// Every named limit that counts this client or user, with the numbers of its tier and its key.
+pub(crate) async fn page(
+    counters: CounterHandler<'_>,
+    query: &str,
+    rows: usize,
+) -> ApiResult<Usage> {
+    let query = Query::parse(query, &["client", "user", "tier", "after"])?;
+    let (client, user, tier) = (query.text("client"), query.text("user"), query.text("tier"));
+    let after = query.text("after").map(parse_counter_key).transpose()?;
+    let owner = match (client, user) {
+        (Some(client), None) => Owner::default().with(LimitAttribute::Client, client),
+        (None, Some(user)) => Owner::default().with(LimitAttribute::User, user),
+        (None, None) => Owner::default(),
+        _ => {
+            let message = "either `client` or `user`, not both";
+            return Err(ApiError::bad_request(message));
+        }
+    };
+    let keys =
+        quotas::newest_keys(counters.registry, counters.decider.clock().wall(), &[owner]).concat();
+    let (active, identity) = (counters.decider.active(), quotas::identity(tier, keys.first()));
+    // A limit by client counts a user under the clients of its keys, or else under this name.
+    let fallback = user.map(|user| format!("user:{user}"));
+    let mut clients: Vec<_> = keys.iter().map(|key| &*key.client).collect();
+    clients.sort_unstable();
+    clients.dedup();
+    let (mut always, mut if_live) = (Vec::new(), Vec::new());
+    for limit in &active.authorization.personal {
+        let by = |fact, value| Selection::by(limit, fact, value);
+        let selections = match (client, user) {
+            (Some(client), _) => Vec::from_iter(by(LimitAttribute::Client, client)),
+            (_, Some(user)) if let Some(own) = by(LimitAttribute::User, user) => vec![own],
+            (_, Some(_)) => {
+                let own = fallback.as_deref().and_then(|name| by(LimitAttribute::Client, name));
+                let of_keys = clients.iter().filter_map(|name| by(LimitAttribute::Client, name));
+                of_keys.map(|one| Selection { shows_entry: true, ..one }).chain(own).collect()
             }
+            (None, None) => vec![Selection { limit, entry: None, shows_entry: true }],
         };
-        let keys = quotas::newest_keys(&self.registry, self.wall(), &[owner]).concat();
-        let (active, identity) = (self.decider.active(), quotas::identity(tier, keys.first()));
-        // A limit by client counts a user under the clients of its keys, or else under this name.
-        let fallback = user.map(|user| format!("user:{user}"));
-        let mut clients: Vec<_> = keys.iter().map(|key| &*key.client).collect();
-        clients.sort_unstable();
-        clients.dedup();
-        let (mut always, mut if_live) = (Vec::new(), Vec::new());
-        for limit in &active.authorization.personal {
-            let by = |fact, value| Selection::by(limit, fact, value);
-            let selections = match (client, user) {
-                (Some(client), _) => Vec::from_iter(by(LimitAttribute::Client, client)),
-                (_, Some(user)) if let Some(own) = by(LimitAttribute::User, user) => vec![own],
-                (_, Some(_)) => {
-                    let own = fallback.as_deref().and_then(|name| by(LimitAttribute::Client, name));
-                    let of_keys =
-                        clients.iter().filter_map(|name| by(LimitAttribute::Client, name));
-                    of_keys.map(|one| Selection { shows_entry: true, ..one }).chain(own).collect()
-                }
-                (None, None) => vec![Selection { limit, entry: None, shows_entry: true }],
-            };
-            for one in selections {
-                let is_unlikely = user.is_some() && !keys.is_empty() && one.is_fallback();
-                let is_single = one.entry.is_some() && limit.by.len() == 1 && !is_unlikely;
-                if is_single { &mut always } else { &mut if_live }.push(one);
-            }
+        for one in selections {
+            let is_unlikely = user.is_some() && !keys.is_empty() && one.is_fallback();
+            let is_single = one.entry.is_some() && limit.by.len() == 1 && !is_unlikely;
+            if is_single { &mut always } else { &mut if_live }.push(one);
         }
-        let mut usage = self.live_usage(&if_live, tier, after, rows);
-        if after.is_none() {
-            usage.limits.splice(0..0, self.single_usage(&always, &identity, tier).await?);
-        }
-        usage.warnings.extend(tier.and_then(|tier| warnings::tier(&active, tier)));
-        let (client, user) = (client.map(str::to_owned), user.map(str::to_owned));
-        Ok(Usage { client, user, tier: identity.tier.map(String::from), ..usage })
     }
-
-    /// A row for each selection of exactly one counter, even if nothing is counted in it.
-    async fn single_usage(
-        &self,
-        selections: &[Selection<'_>],
-        identity: &Identity,
-        tier: Option<&str>,
-    ) -> Result<Vec<UsageRow>, ApiError> {
-        let (active, mut rows) = (self.decider.active(), Vec::new());
-        for selection in selections {
-            let (limit, Some(entry)) = (selection.limit, selection.entry) else { continue };
-            let values = [Cow::Borrowed(entry.value)];
-            let entries: Vec<_> = limit.entries(&values).collect();
-            let (limit_override, charge) = (limit.override_for(identity), Some(Charge::Hits(0)));
-            let descriptors = [Descriptor { entries: &entries, limit_override, charge }];
-            let request =
-                Request { domain: NAMED_DOMAIN, descriptors: &descriptors, hits_addend: 0 };
-            let previewed = self.decider.preview(&active, &request, CallOptions::default()).await?;
-            // An unlimited limit has no operation.
-            for (operation, found) in previewed.plan.operations.iter().zip(&previewed.current) {
-                let (quota, is_shadow) =
-                    (operation.quota, operation.limit.is_some_and(|it| it.shadow));
-                // A live counter may reveal another quota: that of a JWT's tier, or of an older key.
-                let live = tier
-                    .is_none()
-                    .then(|| counters::show(&self.decider, &self.registry, operation.key));
-                let live = live.flatten().and_then(|row| selection.row(&row));
-                let live = live
-                    .filter(|row| (row.number, row.burst) != (quota.limit, Some(quota.burst())));
-                rows.push(live.unwrap_or_else(|| UsageRow {
-                    limit: limit.name.to_string(),
-                    of: selection.describe(&entries),
-                    number: quota.limit,
-                    window_seconds: seconds(Duration::from_nanos(quota.window.nanos())),
-                    hits: found.before,
-                    remaining: found.remaining,
-                    reset_after_seconds: seconds(found.recovery()),
-                    burst: Some(quota.burst()),
-                    held: self.held(operation.key),
-                    shadow: is_shadow || active.responses.modes.shadow,
-                }));
-            }
-        }
-        Ok(rows)
+    let mut usage = live_usage(counters, &if_live, tier, after, rows);
+    if after.is_none() {
+        usage.limits.splice(0..0, single_usage(counters, &always, &identity, tier).await?);
     }
+    usage.warnings.extend(tier.and_then(|tier| warnings::tier(&active, tier)));
+    let (client, user) = (client.map(str::to_owned), user.map(str::to_owned));
+    Ok(Usage { client, user, tier: identity.tier.map(String::from), ..usage })
+}
 
-    /// Hits of a counter that reservations and leases hold.
-    fn held(&self, key: Key) -> u64 {
-        let (ledger, now) = (self.decider.ledger(), self.decider.now());
-        let mut held = ledger.held(key, now);
-        ledger.visit_leases(now, &mut |leases, now| {
-            held += leases.by_key.get(&key).map_or(0, |bucket| bucket.held(now));
-        });
-        held
-    }
-
-    /// One page of the selected counters that exist; as if in this tier, if one is named.
-    fn live_usage(
-        &self,
-        selections: &[Selection<'_>],
-        tier: Option<&str>,
-        after: Option<Key>,
-        rows: usize,
-    ) -> Usage {
-        let mut usage = Usage { is_cut: Some(false), ..Usage::default() };
-        if selections.is_empty() {
-            return usage;
+/// A row for each selection of exactly one counter, even if nothing is counted in it.
+async fn single_usage(
+    counters: CounterHandler<'_>,
+    selections: &[Selection<'_>],
+    identity: &Identity,
+    tier: Option<&str>,
+) -> ApiResult<Vec<UsageRow>> {
+    let (active, mut rows) = (counters.decider.active(), Vec::new());
+    for selection in selections {
+        let (limit, Some(entry)) = (selection.limit, selection.entry) else { continue };
+        let values = [Cow::Borrowed(entry.value)];
+        let entries: Vec<_> = limit.entries(&values).collect();
+        let (limit_override, charge) = (limit.override_for(identity), Some(Charge::Hits(0)));
+        let descriptors = [Descriptor { entries: &entries, limit_override, charge }];
+        let request = Request { domain: NAMED_DOMAIN, descriptors: &descriptors, hits_addend: 0 };
+        let previewed = counters.decider.preview(&active, &request, CallOptions::default()).await?;
+        // An unlimited limit has no operation.
+        for (operation, found) in previewed.plan.operations.iter().zip(&previewed.current) {
+            let (quota, is_shadow) = (operation.quota, operation.limit.is_some_and(|it| it.shadow));
+            // A live counter may reveal another quota: that of a JWT's tier, or of an older key.
+            let live = tier.is_none().then(|| counters.show(operation.key));
+            let live = live.flatten().and_then(|row| selection.row(&row));
+            let live =
+                live.filter(|row| (row.number, row.burst) != (quota.limit, Some(quota.burst())));
+            rows.push(live.unwrap_or_else(|| UsageRow {
+                limit: limit.name.to_string(),
+                of: selection.describe(&entries),
+                number: quota.limit,
+                window_seconds: seconds(Duration::from_nanos(quota.window.nanos())),
+                hits: found.before,
+                remaining: found.remaining,
+                reset_after_seconds: seconds(found.recovery()),
+                burst: Some(quota.burst()),
+                held: held(counters.decider, operation.key),
+                shadow: is_shadow || active.responses.modes.shadow,
+            }));
         }
-        let has_truncated = Cell::new(false);
-        let is_wanted = |label: &str| {
-            let Some((_, entries)) = Label::parse(label) else {
-                let start = |one: &Selection<'_>| format!("{NAMED_KEY}={} ", one.limit.name);
-                let is_selected = |one| counters::label_contains(label, &start(one));
-                has_truncated.set(has_truncated.get() || selections.iter().any(is_selected));
-                return false;
-            };
-            selections.iter().any(|one| one.matches(&entries))
+    }
+    Ok(rows)
+}
+
+/// Hits of a counter that reservations and leases hold.
+fn held(decider: &Decider, key: Key) -> u64 {
+    let (ledger, now) = (decider.ledger(), decider.now());
+    let mut held = ledger.held(key, now);
+    ledger.visit_leases(now, &mut |leases, now| {
+        held += leases.by_key.get(&key).map_or(0, |bucket| bucket.held(now));
+    });
+    held
+}
+
+/// One page of the selected counters that exist; as if in this tier, if one is named.
+fn live_usage(
+    counters: CounterHandler<'_>,
+    selections: &[Selection<'_>],
+    tier: Option<&str>,
+    after: Option<Key>,
+    rows: usize,
+) -> Usage {
+    let mut usage = Usage { is_cut: Some(false), ..Usage::default() };
+    if selections.is_empty() {
+        return usage;
+    }
+    let has_truncated = Cell::new(false);
+    let is_wanted = |label: &str| {
+        let Some((_, entries)) = Label::parse(label) else {
+            let start = |one: &Selection<'_>| format!("{NAMED_KEY}={} ", one.limit.name);
+            let is_selected = |one| label_contains(label, &start(one));
+            has_truncated.set(has_truncated.get() || selections.iter().any(is_selected));
+            return false;
         };
-        let (domain, tier) = (Some(NAMED_DOMAIN.to_owned()), tier.map(str::to_owned));
-        let search = Search { domain, after, limit: rows, tier, ..Search::default() };
-        let page = counters::find_where(&self.decider, &self.registry, &search, &is_wanted);
-        for selection in selections {
-            usage.limits.extend(page.counters.iter().filter_map(|row| selection.row(row)));
-        }
-        usage.warnings.extend(has_truncated.get().then(|| {
-            format!(
-                "counters whose labels exceed {LABEL_BYTES_MAX} bytes are not listed; `tollgate \
+        selections.iter().any(|one| one.matches(&entries))
+    };
+    let (domain, tier) = (Some(NAMED_DOMAIN.to_owned()), tier.map(str::to_owned));
+    let search = Search { domain, after, limit: rows, tier, ..Search::default() };
+    let page = counters.find_where(&search, &is_wanted);
+    for selection in selections {
+        usage.limits.extend(page.counters.iter().filter_map(|row| selection.row(row)));
+    }
+    usage.warnings.extend(has_truncated.get().then(|| {
+        format!(
+            "counters whose labels exceed {LABEL_BYTES_MAX} bytes are not listed; `tollgate \
                  counters find --domain {NAMED_DOMAIN}` shows them"
-            )
-        }));
-        Usage { is_cut: Some(page.next.is_some()), next: page.next, ..usage }
-    }
+        )
+    }));
+    Usage { is_cut: Some(page.next.is_some()), next: page.next, ..usage }
 }
 
 impl<'a> Selection<'a> {

@@ -13,8 +13,8 @@ use tollgate_proto::ratelimit::{self, Bounds};
 use tollgate_service::decide::{CallOptions, DecideError, Decider};
 use tollgate_telemetry::time_format;
 
-use crate::counters::row;
-use crate::error::ApiError;
+use crate::counters::format_key;
+use crate::error::{ApiError, ApiResult};
 use crate::limits;
 
 /// Explains the request in `body`, a `RateLimitRequest` in JSON.
@@ -22,7 +22,7 @@ pub(crate) async fn explain(
     decider: &Decider,
     bounds: &Bounds,
     body: &[u8],
-) -> Result<Explained, ApiError> {
+) -> ApiResult<Explained> {
     let refuse = |refusal: ratelimit::RequestError| ApiError::bad_request(refusal.to_string());
     let message = json::parse_request(body).map_err(ApiError::bad_request)?;
     let entries = ratelimit::entries(&message, bounds).map_err(refuse)?;
@@ -154,7 +154,7 @@ fn counter(
 ) -> ExplainedCounter {
     let domain = domain.map_or("", |domain| domain.name());
     ExplainedCounter {
-        key: row::format_key(operation.key),
+        key: format_key(operation.key),
         limit: operation.limit.map(|limit| limits::row_with_quota(domain, limit, &operation.quota)),
         number: operation.quota.limit,
         hits: found.before,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use http::Uri;
 use tollgate_admin_api::view::{
-    ExplainInput, ExplainedRequest, HeaderView, IdentityView, MetCounter, ProviderSays,
+    CallerView, ExplainInput, ExplainedRequest, HeaderView, IdentityView, MetCounter, ProviderSays,
 };
 use tollgate_auth::{
     AuthRequest, AuthnResult, CredentialError, Fingerprint, Headers, Identity, LimitAttribute,
@@ -15,13 +15,11 @@ use tollgate_service::authorize::{LimitPreview, PreviewedCounter, preview_limits
 use tollgate_service::decide::Decider;
 use tollgate_telemetry::time_format;
 
-use crate::caller;
-use crate::error::ApiError;
-use crate::upstreams;
-use crate::warnings;
+use crate::error::{ApiError, ApiResult};
+use crate::{caller, upstreams, warnings};
 
 /// Explains the request in `body`, a [`ExplainInput`] in JSON.
-pub(crate) async fn explain(decider: &Decider, body: &[u8]) -> Result<ExplainedRequest, ApiError> {
+pub(crate) async fn explain(decider: &Decider, body: &[u8]) -> ApiResult<ExplainedRequest> {
     let input: ExplainInput = serde_json::from_slice(body)
         .map_err(|error| ApiError::bad_request(format!("the request cannot be read: {error}")))?;
     let (scheme, host, target) = split_url(&input.url)?;
@@ -33,7 +31,7 @@ pub(crate) async fn explain(decider: &Decider, body: &[u8]) -> Result<ExplainedR
     });
     if input.certificate.as_deref().is_some_and(|text| Fingerprint::parse(text).is_none()) {
         let message = "`certificate` is neither a PEM certificate nor a SHA-256 fingerprint";
-        return Err(ApiError::bad_request(message.to_owned()));
+        return Err(ApiError::bad_request(message));
     }
     let auth = AuthRequest {
         method: if input.method.is_empty() { "GET" } else { &input.method },
@@ -118,7 +116,7 @@ fn apply_limits(explained: ExplainedRequest, limits: LimitPreview) -> ExplainedR
 }
 
 /// Splits a URL into scheme, host and target without normalizing them.
-fn split_url(url: &str) -> Result<(&str, &str, &str), ApiError> {
+fn split_url(url: &str) -> ApiResult<(&str, &str, &str)> {
     let invalid = || {
         // A query may have a credential in it.
         let redacted = url.split(['?', '#']).next().unwrap_or_default();
@@ -197,18 +195,10 @@ fn provider_view(provider: &str, outcome: &AuthnResult) -> ProviderSays {
 }
 
 fn identity(identity: &Identity) -> IdentityView {
-    let text = |text: &Option<Box<str>>| text.as_deref().map(str::to_owned);
-    let texts = |texts: &[Box<str>]| texts.iter().map(|text| text.to_string()).collect();
-    IdentityView {
-        provider: identity.provider.to_string(),
-        user: text(&identity.user),
-        email: text(&identity.email),
-        client: text(&identity.client),
-        tier: text(&identity.tier),
-        roles: texts(&identity.roles),
-        scopes: texts(&identity.scopes),
-        anonymous: identity.is_anonymous,
-    }
+    let CallerView { user, client, tier, roles, scopes, .. } = caller::view(identity);
+    let (provider, anonymous) = (identity.provider.to_string(), identity.is_anonymous);
+    let email = identity.email.as_deref().map(str::to_owned);
+    IdentityView { provider, user, email, client, tier, roles, scopes, anonymous }
 }
 
 #[cfg(test)]

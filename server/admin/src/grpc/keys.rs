@@ -7,120 +7,121 @@ use tollgate_auth::KeyStatus;
 use tollgate_config::Rate;
 use tollgate_proto::v1::{
     self, ApiKey, ApiKeyIssued, ApiKeyStatus, CreateApiKeyRequest, ForgetApiKeyRequest,
-    ListApiKeysRequest, ListApiKeysResponse, Revocation, RevokeTokensRequest, RotateApiKeyRequest,
-    UpdateApiKeyRequest,
+    GetApiKeyRequest, ListApiKeysRequest, ListApiKeysResponse, Revocation, RevokeTokensRequest,
+    RotateApiKeyRequest, UpdateApiKeyRequest,
 };
 use tollgate_registry::access::Actor;
 
+use super::{RpcResult, count};
 use crate::api::Api;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::keys::{
     CreateKeyRequest, KeyFilter, RequestedStatus, RotateKeyRequest, UpdateKeyRequest,
 };
+use crate::request::{ROWS_DEFAULT, Write, non_empty};
 use crate::revocations;
 
-impl Api {
-    pub(crate) fn grpc_list_keys(
-        &self,
-        message: ListApiKeysRequest,
-        count: usize,
-    ) -> Result<ListApiKeysResponse, ApiError> {
-        let text = |text: String| Some(text).filter(|text| !text.is_empty());
-        let filter = KeyFilter {
-            client: text(message.client),
-            contains: text(message.contains),
-            status: status(message.status)?.map(KeyStatus::from),
-            after: text(message.page_token),
-            count,
-        };
-        let page = self.list(&filter);
-        Ok(ListApiKeysResponse {
-            keys: page.keys.into_iter().map(key).collect(),
-            next_page_token: page.next.unwrap_or_default(),
-        })
-    }
-
-    pub(crate) async fn grpc_create_key(
-        &self,
-        actor: &Actor,
-        message: CreateApiKeyRequest,
-    ) -> Result<ApiKeyIssued, ApiError> {
-        let request = CreateKeyRequest {
-            client: message.client,
-            name: message.name,
-            user: message.user,
-            tier: message.tier,
-            roles: message.roles,
-            scopes: message.scopes,
-            limits: rates(message.limits)?,
-            expires_seconds: message.expires_seconds,
-        };
-        self.issue_key(actor, request, message.dry_run).await.map(issued)
-    }
-
-    pub(crate) async fn grpc_rotate_key(
-        &self,
-        actor: &Actor,
-        message: RotateApiKeyRequest,
-    ) -> Result<ApiKeyIssued, ApiError> {
-        let RotateApiKeyRequest { id, overlap_seconds, dry_run } = message;
-        let request = RotateKeyRequest { overlap_seconds };
-        self.rotate(actor, &id, request, dry_run).await.map(issued)
-    }
-
-    pub(crate) async fn grpc_update_key(
-        &self,
-        actor: &Actor,
-        message: UpdateApiKeyRequest,
-    ) -> Result<ApiKey, ApiError> {
-        let request = UpdateKeyRequest {
-            name: message.name,
-            tier: message.tier,
-            roles: message.roles.map(|roles| roles.texts),
-            scopes: message.scopes.map(|scopes| scopes.texts),
-            limits: message.limits.map(|limits| rates(limits.rates)).transpose()?,
-            expires_seconds: message.expires_seconds,
-            status: status(message.status)?,
-        };
-        let changed = self.update(actor, &message.id, request, message.dry_run).await?;
-        Ok(key(changed.after.unwrap_or(changed.before)))
-    }
-
-    pub(crate) async fn grpc_delete_key(
-        &self,
-        actor: &Actor,
-        message: ForgetApiKeyRequest,
-    ) -> Result<ApiKey, ApiError> {
-        let ForgetApiKeyRequest { id, dry_run } = message;
-        Ok(key(self.delete_key(actor, &id, dry_run).await?.before))
-    }
-
-    pub(crate) async fn grpc_revoke(
-        &self,
-        actor: &Actor,
-        message: RevokeTokensRequest,
-    ) -> Result<Revocation, ApiError> {
-        let request = revocations::RevokeRequest {
-            issuer: message.issuer,
-            token: message.token,
-            user: message.user,
-            issued_before: message.issued_before,
-            expires_seconds: message.expires_seconds,
-        };
-        let RevocationChanged { revocation: row, warnings, .. } =
-            self.apply_revocation(actor, request, message.dry_run).await?;
-        Ok(Revocation {
-            issuer: row.issuer,
-            token: row.token.unwrap_or_default(),
-            user: row.user.unwrap_or_default(),
-            issued_before: row.issued_before.unwrap_or_default(),
-            ends_at: row.ends_at.unwrap_or_default(),
-            warnings,
-        })
-    }
+pub(super) fn list(api: &Api, message: ListApiKeysRequest) -> RpcResult<ListApiKeysResponse> {
+    let count = count(message.page_size, ROWS_DEFAULT, "page_size")?;
+    let filter = KeyFilter {
+        client: non_empty(message.client),
+        contains: non_empty(message.contains),
+        status: status(message.status)?.map(KeyStatus::from),
+        after: non_empty(message.page_token),
+        count,
+    };
+    let page = api.keys().list(&filter);
+    Ok(ListApiKeysResponse {
+        keys: page.keys.into_iter().map(key).collect(),
+        next_page_token: page.next.unwrap_or_default(),
+    })
 }
 
-fn rates(texts: BTreeMap<String, String>) -> Result<BTreeMap<String, Rate>, ApiError> {
+pub(super) fn show(api: &Api, message: &GetApiKeyRequest) -> RpcResult<ApiKey> {
+    Ok(key(api.keys().show(&message.id)?))
+}
+
+pub(super) async fn create(
+    api: &Api,
+    actor: &Actor,
+    message: CreateApiKeyRequest,
+) -> RpcResult<ApiKeyIssued> {
+    let request = CreateKeyRequest {
+        client: message.client,
+        name: message.name,
+        user: message.user,
+        tier: message.tier,
+        roles: message.roles,
+        scopes: message.scopes,
+        limits: rates(message.limits)?,
+        expires_seconds: message.expires_seconds,
+    };
+    Ok(issued(api.keys().create(Write { actor, dry_run: message.dry_run }, request).await?))
+}
+
+pub(super) async fn rotate(
+    api: &Api,
+    actor: &Actor,
+    message: RotateApiKeyRequest,
+) -> RpcResult<ApiKeyIssued> {
+    let RotateApiKeyRequest { id, overlap_seconds, dry_run } = message;
+    let request = RotateKeyRequest { overlap_seconds };
+    Ok(issued(api.keys().rotate(Write { actor, dry_run }, &id, request).await?))
+}
+
+pub(super) async fn update(
+    api: &Api,
+    actor: &Actor,
+    message: UpdateApiKeyRequest,
+) -> RpcResult<ApiKey> {
+    let request = UpdateKeyRequest {
+        name: message.name,
+        tier: message.tier,
+        roles: message.roles.map(|roles| roles.texts),
+        scopes: message.scopes.map(|scopes| scopes.texts),
+        limits: message.limits.map(|limits| rates(limits.rates)).transpose()?,
+        expires_seconds: message.expires_seconds,
+        status: status(message.status)?,
+    };
+    let write = Write { actor, dry_run: message.dry_run };
+    let changed = api.keys().update(write, &message.id, request).await?;
+    Ok(key(changed.after.unwrap_or(changed.before)))
+}
+
+pub(super) async fn delete(
+    api: &Api,
+    actor: &Actor,
+    message: ForgetApiKeyRequest,
+) -> RpcResult<ApiKey> {
+    let ForgetApiKeyRequest { id, dry_run } = message;
+    Ok(key(api.keys().delete(Write { actor, dry_run }, &id).await?.before))
+}
+
+pub(super) async fn revoke(
+    api: &Api,
+    actor: &Actor,
+    message: RevokeTokensRequest,
+) -> RpcResult<Revocation> {
+    let request = revocations::RevokeRequest {
+        issuer: message.issuer,
+        token: message.token,
+        user: message.user,
+        issued_before: message.issued_before,
+        expires_seconds: message.expires_seconds,
+    };
+    let RevocationChanged { revocation: row, warnings, .. } =
+        api.revocations().create(Write { actor, dry_run: message.dry_run }, request).await?;
+    Ok(Revocation {
+        issuer: row.issuer,
+        token: row.token.unwrap_or_default(),
+        user: row.user.unwrap_or_default(),
+        issued_before: row.issued_before.unwrap_or_default(),
+        ends_at: row.ends_at.unwrap_or_default(),
+        warnings,
+    })
+}
+
+fn rates(texts: BTreeMap<String, String>) -> ApiResult<BTreeMap<String, Rate>> {
     let rate = |(limit, text): (String, String)| {
         let rate = Rate::parse(&text).ok_or_else(|| {
             ApiError::bad_request(format!("`limits.{limit}` is a rate such as 600/m"))
@@ -130,7 +131,7 @@ fn rates(texts: BTreeMap<String, String>) -> Result<BTreeMap<String, Rate>, ApiE
     texts.into_iter().map(rate).collect()
 }
 
-fn status(number: i32) -> Result<Option<RequestedStatus>, ApiError> {
+fn status(number: i32) -> ApiResult<Option<RequestedStatus>> {
     match ApiKeyStatus::try_from(number) {
         Ok(ApiKeyStatus::Unspecified) => Ok(None),
         Ok(ApiKeyStatus::Active) => Ok(Some(RequestedStatus::Active)),
@@ -140,7 +141,7 @@ fn status(number: i32) -> Result<Option<RequestedStatus>, ApiError> {
     }
 }
 
-pub(crate) fn key(row: KeyRow) -> ApiKey {
+fn key(row: KeyRow) -> ApiKey {
     let status = match row.status.as_str() {
         "active" => ApiKeyStatus::Active,
         "suspended" => ApiKeyStatus::Suspended,

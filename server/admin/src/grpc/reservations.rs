@@ -9,39 +9,38 @@ use tollgate_proto::v1::{
 };
 use tollgate_registry::access::Actor;
 
+use super::{RpcResult, count};
 use crate::api::Api;
-use crate::error::ApiError;
+use crate::request::{ROWS_DEFAULT, Write, non_empty};
 use crate::reservations::{self, ReleaseRequest, Search};
 
-impl Api {
-    pub(crate) fn grpc_list_reservations(
-        &self,
-        message: ListReservationsRequest,
-        count: usize,
-    ) -> Result<ListReservationsResponse, ApiError> {
-        let after =
-            reservations::non_empty(&message.page_token).map(reservations::parse_id).transpose()?;
-        let filter = request(message.filter, Vec::new());
-        let search = Search { after, limit: count, ..filter.search()? };
-        let Reservations { reservations, next } = reservations::find(&self.decider, &search);
-        Ok(ListReservationsResponse {
-            reservations: reservations.into_iter().map(reservation).collect(),
-            next_page_token: next.unwrap_or_default(),
-            warnings: filter.warnings(),
-        })
-    }
+pub(super) fn list(
+    api: &Api,
+    message: ListReservationsRequest,
+) -> RpcResult<ListReservationsResponse> {
+    let count = count(message.page_size, ROWS_DEFAULT, "page_size")?;
+    let after = non_empty(message.page_token.as_str()).map(reservations::parse_id).transpose()?;
+    let filter = request(message.filter, Vec::new());
+    let search = Search { after, limit: count, ..filter.search()? };
+    let Reservations { reservations, next } = reservations::find(&api.node.decider, &search);
+    Ok(ListReservationsResponse {
+        reservations: reservations.into_iter().map(reservation).collect(),
+        next_page_token: next.unwrap_or_default(),
+        warnings: filter.warnings(),
+    })
+}
 
-    pub(crate) async fn grpc_release(
-        &self,
-        actor: &Actor,
-        message: ReleaseReservationsRequest,
-    ) -> Result<ReleaseReservationsResponse, ApiError> {
-        let ReleaseReservationsRequest { ids, filter, dry_run } = message;
-        let ReservationsReleased { released, more, warnings, .. } =
-            self.release(actor, request(filter, ids), dry_run).await?;
-        let released = released.into_iter().map(reservation).collect();
-        Ok(ReleaseReservationsResponse { released, more, warnings })
-    }
+pub(super) async fn release(
+    api: &Api,
+    actor: &Actor,
+    message: ReleaseReservationsRequest,
+) -> RpcResult<ReleaseReservationsResponse> {
+    let ReleaseReservationsRequest { ids, filter, dry_run } = message;
+    let write = Write { actor, dry_run };
+    let ReservationsReleased { released, more, warnings, .. } =
+        reservations::release(&api.node.decider, write, request(filter, ids)).await?;
+    let released = released.into_iter().map(reservation).collect();
+    Ok(ReleaseReservationsResponse { released, more, warnings })
 }
 
 fn request(filter: Option<ReservationFilter>, ids: Vec<String>) -> ReleaseRequest {

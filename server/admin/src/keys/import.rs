@@ -9,10 +9,10 @@ use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
 use tollgate_registry::{ExternalKey, ImportSummary, KeyError, KeySpec};
 
-use super::quote;
-use super::request::{ImportEntry, ImportKeysRequest, KeyValidator, parse_body};
-use crate::api::Api;
-use crate::error::ApiError;
+use super::request::{ImportEntry, ImportKeysRequest, KeyValidator};
+use super::{KeyHandler, quote};
+use crate::error::{ApiError, ApiResult};
+use crate::request::{Write, parse_body};
 use crate::warnings;
 
 /// Refused keys that an error explains.
@@ -22,20 +22,19 @@ const MESSAGES_MAX: usize = 20;
 /// at most 256 bytes, so that no line is too long for a log collector.
 const CLIENTS_PER_EVENT: usize = 25;
 
-impl Api {
+impl KeyHandler<'_> {
     /// Imports keys, or previews how many would be new.
-    pub(crate) async fn import_keys(
+    pub(crate) async fn import(
         &self,
-        actor: &Actor,
+        Write { actor, dry_run }: Write<'_>,
         body: &[u8],
-        dry_run: bool,
-    ) -> Result<KeysImported, ApiError> {
+    ) -> ApiResult<KeysImported> {
         let request: ImportKeysRequest =
             parse_body(body, "an import is {keys: [{key, of: {client, …}}]}")?;
         let lifetimes: Vec<_> = request.keys.iter().map(|key| key.of.expires_seconds).collect();
         let keys = self.validate_import(request)?;
-        let (now, warnings) = (self.wall(), self.import_warnings(&keys, &lifetimes));
-        let active = self.decider().active();
+        let warnings = self.import_warnings(&keys, &lifetimes);
+        let (active, now) = (self.decider.active(), self.decider.clock().wall());
         let issuing = &active.authorization.issuing;
         let mut imported = self.registry.preview_import(issuing, &keys)?;
         if !dry_run {
@@ -50,7 +49,7 @@ impl Api {
 
     /// Warns once of each unknown tier, and of each key whose attributes do not apply as given.
     fn import_warnings(&self, keys: &[ExternalKey], lifetimes: &[u64]) -> Vec<String> {
-        let active = self.decider().active();
+        let active = self.decider.active();
         let tiers: BTreeSet<_> = keys.iter().filter_map(|key| key.spec.tier.as_deref()).collect();
         let mut all: Vec<_> =
             tiers.iter().filter_map(|tier| warnings::tier(&active, tier)).collect();
@@ -76,15 +75,15 @@ impl Api {
     }
 
     /// Validates all keys of an import.
-    fn validate_import(&self, request: ImportKeysRequest) -> Result<Vec<ExternalKey>, ApiError> {
+    fn validate_import(&self, request: ImportKeysRequest) -> ApiResult<Vec<ExternalKey>> {
         let ImportKeysRequest { keys, allow_placeholders } = request;
         if keys.len() > IMPORTED_MAX {
             let message = format!("at most {IMPORTED_MAX} keys come with one call");
             return Err(ApiError::bad_request(message));
         }
-        let active = self.decider().active();
+        let (active, now) = (self.decider.active(), self.decider.clock().wall());
         let issuing = &active.authorization.issuing;
-        let validator = KeyValidator { personal: &active.authorization.personal, now: self.wall() };
+        let validator = KeyValidator { personal: &active.authorization.personal, now };
         let validate = |(at, ImportEntry { key, of }): (usize, ImportEntry)| {
             let text = validate_key_text(&key, allow_placeholders).map_err(ApiError::bad_request);
             let spec = text.and_then(|()| validator.spec(of));
@@ -127,16 +126,9 @@ fn log(write: fn(&AuditEvent<'_>), actor: &Actor, imported: &ImportSummary) {
         let names: Vec<_> =
             chunk.iter().map(|(name, count)| format!("{}={count}", quote(name))).collect();
         let parts = clients.len().div_ceil(CLIENTS_PER_EVENT);
-        let label = format!("{all} keys that were made elsewhere, part {} of {parts}", at + 1);
-        let after = format!("{here} keys: {}", names.join(" "));
-        write(&AuditEvent {
-            who: actor,
-            action,
-            target,
-            label: &label,
-            before: &NOTHING,
-            after: &after,
-        });
+        let label = &format!("{all} keys that were made elsewhere, part {} of {parts}", at + 1);
+        let after = &format!("{here} keys: {}", names.join(" "));
+        write(&AuditEvent { who: actor, action, target, label, before: &NOTHING, after });
     }
 }
 

@@ -12,28 +12,24 @@ use tollgate_admin_api::view::{KeyChanged, KeyIssued, KeyRow, Keys, SecretRow};
 use tollgate_auth::{ApiKey, KeyStatus, QuotaOverride};
 use tollgate_config::Rate;
 use tollgate_core::time::Wall;
-use tollgate_raft::node::WriteError;
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
 use tollgate_registry::{IssuedKey, KeyError, Registry};
+use tollgate_service::decide::Decider;
 use tollgate_telemetry::time_format::rfc3339;
 
 use self::request::KeyValidator;
-pub(crate) use self::request::parse_body;
 pub(crate) use self::request::{
     CreateKeyRequest, RequestedStatus, RotateKeyRequest, UpdateKeyRequest,
 };
-use crate::api::{Api, ROWS_DEFAULT};
-use crate::codes;
-use crate::counters::ROWS_MAX;
-use crate::error::ApiError;
-use crate::query::Query;
-use crate::warnings;
+use crate::error::{ApiError, ApiResult};
+use crate::request::{Query, Write, non_empty};
+use crate::{caller, warnings};
 
 /// How long the previous secret stays valid after a rotation, by default.
 const OVERLAP_DEFAULT: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// Which keys are listed.
+/// A filter for API keys, and the page to return.
 #[derive(Debug, Default)]
 pub(crate) struct KeyFilter {
     pub(crate) client: Option<String>,
@@ -45,11 +41,10 @@ pub(crate) struct KeyFilter {
     pub(crate) count: usize,
 }
 
-impl Api {
-    /// One page of matching keys.
-    pub(crate) fn keys(&self, query: &str) -> Result<Keys, ApiError> {
+impl KeyFilter {
+    pub(crate) fn parse(query: &str) -> ApiResult<Self> {
         let query = Query::parse(query, &["client", "contains", "status", "after", "limit"])?;
-        let count = query.count("limit", ROWS_DEFAULT, ROWS_MAX)?;
+        let count = query.page_size()?;
         let status = query.text("status").map(|text| {
             KeyStatus::ALL.into_iter().find(|status| status.as_str() == text).ok_or_else(|| {
                 ApiError::bad_request(format!(
@@ -60,9 +55,18 @@ impl Api {
         let status = status.transpose()?;
         let text = |name| query.text(name).map(str::to_owned);
         let (client, contains, after) = (text("client"), text("contains"), text("after"));
-        Ok(self.list(&KeyFilter { client, contains, status, after, count }))
+        Ok(Self { client, contains, status, after, count })
     }
+}
 
+/// Lists and changes API keys. The decider has the configuration that validates them.
+#[derive(Clone, Copy)]
+pub(crate) struct KeyHandler<'a> {
+    pub(crate) decider: &'a Decider,
+    pub(crate) registry: &'a Registry,
+}
+
+impl KeyHandler<'_> {
     pub(crate) fn list(&self, filter: &KeyFilter) -> Keys {
         let KeyFilter { client, contains, status, after, count } = filter;
         let has = |text: &str, part: &str| text.to_lowercase().contains(&part.to_lowercase());
@@ -75,34 +79,21 @@ impl Api {
         };
         let (keys, has_more) = self.registry.list_keys(after.as_deref(), *count, is_match);
         let next = keys.last().filter(|_| has_more).map(|key| key.id.to_string());
-        let now = self.wall();
+        let now = self.decider.clock().wall();
         let keys = keys.iter().map(|key| self.row(key, now)).collect();
         Keys { keys, next, end_with_node: !self.registry.is_durable() }
     }
 
-    pub(crate) fn show_key(&self, id: &str) -> Result<KeyRow, ApiError> {
-        Ok(self.row(&self.registry.get_key(id)?, self.wall()))
+    pub(crate) fn show(&self, id: &str) -> ApiResult<KeyRow> {
+        Ok(self.row(&self.registry.get_key(id)?, self.decider.clock().wall()))
     }
 
-    /// Creates a key, or previews it.
-    pub(crate) async fn create_key(
+    pub(crate) async fn create(
         &self,
-        actor: &Actor,
-        body: &[u8],
-        dry_run: bool,
-    ) -> Result<KeyIssued, ApiError> {
-        let request =
-            parse_body(body, "a key is {client, name, tier, limits, scopes, expires_seconds}")?;
-        self.issue_key(actor, request, dry_run).await
-    }
-
-    pub(crate) async fn issue_key(
-        &self,
-        actor: &Actor,
+        Write { actor, dry_run }: Write<'_>,
         request: CreateKeyRequest,
-        dry_run: bool,
-    ) -> Result<KeyIssued, ApiError> {
-        let (active, now) = (self.decider.active(), self.wall());
+    ) -> ApiResult<KeyIssued> {
+        let (active, now) = (self.decider.active(), self.decider.clock().wall());
         let authorization = &active.authorization;
         let mut warnings = self.request_warnings(&request.tier, request.expires_seconds);
         let spec = KeyValidator { personal: &authorization.personal, now }.spec(request)?;
@@ -120,30 +111,18 @@ impl Api {
         Ok(self.issued(row(&key), Some(text)))
     }
 
-    /// Gives a key a new secret, or previews that.
-    pub(crate) async fn rotate_key(
-        &self,
-        actor: &Actor,
-        id: &str,
-        body: &[u8],
-        dry_run: bool,
-    ) -> Result<KeyIssued, ApiError> {
-        self.rotate(actor, id, parse_body(body, "a rotation is {overlap_seconds}")?, dry_run).await
-    }
-
     pub(crate) async fn rotate(
         &self,
-        actor: &Actor,
+        Write { actor, dry_run }: Write<'_>,
         id: &str,
         RotateKeyRequest { overlap_seconds }: RotateKeyRequest,
-        dry_run: bool,
-    ) -> Result<KeyIssued, ApiError> {
+    ) -> ApiResult<KeyIssued> {
         let overlap = overlap_seconds.map_or(OVERLAP_DEFAULT, Duration::from_secs);
         if overlap > ROTATION_OVERLAP_MAX {
             let max = ROTATION_OVERLAP_MAX.as_secs();
             return Err(ApiError::bad_request(format!("`overlap_seconds` is at most {max}")));
         }
-        let (active, now) = (self.decider.active(), self.wall());
+        let (active, now) = (self.decider.active(), self.decider.clock().wall());
         if dry_run {
             return Ok(self.issued(self.row(&self.registry.get_key(id)?, now), None));
         }
@@ -159,26 +138,13 @@ impl Api {
         Ok(self.issued(self.row(&key, now), Some(text)))
     }
 
-    /// Changes a key, or previews the change.
-    pub(crate) async fn change_key(
-        &self,
-        actor: &Actor,
-        id: &str,
-        body: &[u8],
-        dry_run: bool,
-    ) -> Result<KeyChanged, ApiError> {
-        let what = "a change is {name, tier, roles, scopes, limits, expires_seconds, status}";
-        self.update(actor, id, parse_body(body, what)?, dry_run).await
-    }
-
     pub(crate) async fn update(
         &self,
-        actor: &Actor,
+        Write { actor, dry_run }: Write<'_>,
         id: &str,
         request: UpdateKeyRequest,
-        dry_run: bool,
-    ) -> Result<KeyChanged, ApiError> {
-        let (active, now) = (self.decider.active(), self.wall());
+    ) -> ApiResult<KeyChanged> {
+        let (active, now) = (self.decider.active(), self.decider.clock().wall());
         let (tier, expires) = (request.tier.as_deref(), request.expires_seconds);
         let mut warnings = self.request_warnings(tier.unwrap_or_default(), expires.unwrap_or(0));
         let change =
@@ -207,13 +173,11 @@ impl Api {
         Ok(KeyChanged { before: self.row(&before, now), after: Some(after), dry_run })
     }
 
-    /// Deletes a key, or previews that.
-    pub(crate) async fn delete_key(
+    pub(crate) async fn delete(
         &self,
-        actor: &Actor,
+        Write { actor, dry_run }: Write<'_>,
         id: &str,
-        dry_run: bool,
-    ) -> Result<KeyChanged, ApiError> {
+    ) -> ApiResult<KeyChanged> {
         let mut key = self.registry.get_key(id)?;
         if !dry_run {
             let log = |write: fn(&AuditEvent<'_>), key: &ApiKey| {
@@ -224,7 +188,7 @@ impl Api {
             key = audit::track(deleted, KeyError::may_be_written, unknown).await?;
             log(audit::write, &key);
         }
-        Ok(KeyChanged { before: self.row(&key, self.wall()), after: None, dry_run })
+        Ok(KeyChanged { before: self.row(&key, self.decider.clock().wall()), after: None, dry_run })
     }
 
     fn issued(&self, issued: KeyRow, key: Option<String>) -> KeyIssued {
@@ -232,7 +196,7 @@ impl Api {
         KeyIssued { issued, key, end_with_node: !self.registry.is_durable(), dry_run }
     }
 
-    pub(crate) fn row(&self, key: &ApiKey, now: Wall) -> KeyRow {
+    fn row(&self, key: &ApiKey, now: Wall) -> KeyRow {
         let active = self.decider.active();
         let authorization = &active.authorization;
         // Where no tier has quotas, tiers serve policies or upstreams: one warning at creation does.
@@ -244,13 +208,8 @@ impl Api {
 
     /// Warnings about the tier and the lifetime that a request sets; empty and 0 set none.
     fn request_warnings(&self, tier: &str, expires_seconds: u64) -> Vec<String> {
-        let tier = Some(tier).filter(|tier| !tier.is_empty());
-        let tier = tier.and_then(|tier| warnings::tier(&self.decider.active(), tier));
+        let tier = non_empty(tier).and_then(|tier| warnings::tier(&self.decider.active(), tier));
         tier.into_iter().chain(warnings::lifetime(expires_seconds)).collect()
-    }
-
-    pub(crate) fn wall(&self) -> Wall {
-        self.decider.clock().wall()
     }
 }
 
@@ -289,21 +248,16 @@ fn quote(name: &str) -> String {
 }
 
 fn row(key: &ApiKey, now: Wall) -> KeyRow {
-    let text = |text: &Option<Box<str>>| text.as_deref().map(str::to_owned);
-    let texts = |texts: &[Box<str>]| texts.iter().map(|text| text.to_string()).collect();
-    let number = |QuotaOverride { limit, hits, per }: &QuotaOverride| {
-        (limit.to_string(), Rate { hits: *hits, per: *per }.to_string())
-    };
     let secrets = key.secrets.iter().filter(|secret| secret.is_valid_at(now));
     KeyRow {
         id: key.id.to_string(),
         name: key.name.to_string(),
         client: key.client.to_string(),
-        user: text(&key.user),
-        tier: text(&key.tier),
-        roles: texts(&key.roles),
-        scopes: texts(&key.scopes),
-        limits: key.overrides.iter().map(number).collect(),
+        user: key.user.clone().map(String::from),
+        tier: key.tier.clone().map(String::from),
+        roles: caller::texts(&key.roles),
+        scopes: caller::texts(&key.scopes),
+        limits: caller::rates(&key.overrides),
         status: key.status.as_str().to_owned(),
         created_at: rfc3339(key.created),
         expires_at: key.expires.map(rfc3339),
@@ -316,35 +270,5 @@ fn row(key: &ApiKey, now: Wall) -> KeyRow {
             })
             .collect(),
         warnings: Vec::new(),
-    }
-}
-
-impl From<KeyError> for ApiError {
-    fn from(error: KeyError) -> Self {
-        let message = error.to_string();
-        match error {
-            KeyError::Unknown(_) => Self::new(codes::NO_KEY, message),
-            KeyError::Revoked(_) | KeyError::Rotating(_) | KeyError::Busy | KeyError::NoPepper => {
-                Self::conflict(message)
-            }
-            KeyError::NotWritten(error) => error.into(),
-            KeyError::Random(_) => Self::internal(message),
-        }
-    }
-}
-
-impl From<WriteError> for ApiError {
-    fn from(error: WriteError) -> Self {
-        let message = error.to_string();
-        match error {
-            WriteError::TooLong => Self::bad_request(message),
-            WriteError::Conflict { .. } | WriteError::LevelTooLow => Self::conflict(message),
-            WriteError::Full => Self::new(codes::RECORDS_FULL, message),
-            WriteError::DiskFault => Self::new(codes::DISK_FAULT, message),
-            WriteError::Removed => Self::new(codes::REMOVED, message),
-            WriteError::NoResponse | WriteError::WaitingForDisk => {
-                Self::new(codes::NOT_CONFIRMED, message)
-            }
-        }
     }
 }

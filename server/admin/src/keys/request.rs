@@ -11,9 +11,8 @@ use tollgate_auth::{KeyStatus, QuotaOverride, RouteLimit};
 use tollgate_config::Rate;
 use tollgate_core::time::Wall;
 use tollgate_registry::{KeySpec, KeyUpdate};
-use tollgate_service::decision_api::json::Object;
 
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 
 /// The body of `POST /v1/keys`.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -132,11 +131,11 @@ pub(super) struct KeyValidator<'a> {
 }
 
 impl KeyValidator<'_> {
-    pub(super) fn spec(&self, request: CreateKeyRequest) -> Result<KeySpec, ApiError> {
+    pub(super) fn spec(&self, request: CreateKeyRequest) -> ApiResult<KeySpec> {
         let CreateKeyRequest { client, name, user, tier, roles, scopes, limits, expires_seconds } =
             request;
         if client.is_empty() {
-            return Err(ApiError::bad_request("`client` is missing: whose key is it?".to_owned()));
+            return Err(ApiError::bad_request("`client` is missing: whose key is it?"));
         }
         Ok(KeySpec {
             name: text("name", name)?,
@@ -150,7 +149,7 @@ impl KeyValidator<'_> {
         })
     }
 
-    pub(super) fn change(&self, request: UpdateKeyRequest) -> Result<KeyUpdate, ApiError> {
+    pub(super) fn change(&self, request: UpdateKeyRequest) -> ApiResult<KeyUpdate> {
         let UpdateKeyRequest { name, tier, roles, scopes, limits, expires_seconds, status } =
             request;
         Ok(KeyUpdate {
@@ -168,7 +167,7 @@ impl KeyValidator<'_> {
         (seconds > 0).then(|| self.now.plus(Duration::from_secs(seconds)))
     }
 
-    fn numbers(&self, limits: BTreeMap<String, Rate>) -> Result<Vec<QuotaOverride>, ApiError> {
+    fn numbers(&self, limits: BTreeMap<String, Rate>) -> ApiResult<Vec<QuotaOverride>> {
         check_count("limits", limits.len())?;
         let number = |(limit, Rate { hits, per }): (String, Rate)| {
             let Some(charged) = self.personal.iter().find(|one| *one.name == *limit) else {
@@ -194,48 +193,20 @@ impl KeyValidator<'_> {
     }
 }
 
-fn text(field: &str, text: String) -> Result<Box<str>, ApiError> {
+fn text(field: &str, text: String) -> ApiResult<Box<str>> {
     validate_field(field, &text).map_err(ApiError::bad_request)?;
     Ok(text.into())
 }
 
-fn optional(field: &str, value: String) -> Result<Option<Box<str>>, ApiError> {
+fn optional(field: &str, value: String) -> ApiResult<Option<Box<str>>> {
     text(field, value).map(|text| (!text.is_empty()).then_some(text))
 }
 
-fn texts(field: &str, values: Vec<String>) -> Result<Vec<Box<str>>, ApiError> {
+fn texts(field: &str, values: Vec<String>) -> ApiResult<Vec<Box<str>>> {
     check_count(field, values.len())?;
     values.into_iter().map(|value| text(field, value)).collect()
 }
 
-fn check_count(field: &str, count: usize) -> Result<(), ApiError> {
+fn check_count(field: &str, count: usize) -> ApiResult<()> {
     validate_count(field, count).map_err(ApiError::bad_request)
-}
-
-pub(crate) fn parse_body<'a, T: Deserialize<'a>>(
-    body: &'a [u8],
-    what: &str,
-) -> Result<T, ApiError> {
-    // An empty body means all defaults.
-    let body = if body.is_empty() { b"{}" } else { body };
-    let read = serde_json::from_slice::<Object<T>>(body);
-    // Never echo the offending value: it may be a key.
-    read.map(|Object(request)| request).map_err(|error| {
-        let (line, column) = (error.line(), error.column());
-        let reason = if error.is_data() { redact(&error) } else { "this is no JSON".to_owned() };
-        ApiError::bad_request(format!("{what}: line {line}, column {column}: {reason}"))
-    })
-}
-
-/// The error's text without the value it quotes.
-fn redact(error: &serde_json::Error) -> String {
-    let text = error.to_string();
-    let end = text.find(" at line ").unwrap_or(text.len());
-    match text[..end].split_once("string \"") {
-        Some((before, rest)) => {
-            let after = rest.rsplit_once('"').map_or("", |(_, after)| after);
-            format!("{before}another text{after}")
-        }
-        None => text[..end].to_owned(),
-    }
 }

@@ -5,10 +5,25 @@ use tollgate_core::limit::{Bound, Domain, Limit, LimitSet, Quota, Unit};
 use tollgate_core::plan::is_unprintable;
 use tollgate_core::time::NANOS_PER_SECOND;
 use tollgate_reload::{ServerState, StatusSnapshot};
+use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format;
 
+use crate::error::ApiResult;
+use crate::request::Query;
+use crate::warnings;
+
+/// The limits that a query selects, with a warning for each name that refers to nothing.
+pub(crate) fn find(active: &ActiveConfig, query: &str) -> ApiResult<Limits> {
+    let query = Query::parse(query, &["domain", "path"])?;
+    let (domain, path) = (query.text("domain"), query.text("path"));
+    let mut limits = list(&active.limits, domain, path);
+    limits.warnings.extend(domain.and_then(|domain| warnings::domain(active, domain)));
+    limits.warnings.extend(path.and_then(|path| warnings::limit_path(active, path)));
+    Ok(limits)
+}
+
 /// All limits, or those of one domain, or the ones at one path.
-pub(crate) fn list(set: &LimitSet, domain: Option<&str>, path: Option<&str>) -> Limits {
+fn list(set: &LimitSet, domain: Option<&str>, path: Option<&str>) -> Limits {
     let is_selected = |in_domain: &Domain, limit: &Limit| {
         domain.is_none_or(|name| name == &**in_domain.name())
             && path.is_none_or(|path| path == &*limit.path)
@@ -25,7 +40,7 @@ pub(crate) fn row_with_quota(domain: &str, limit: &Limit, quota: &Quota) -> Limi
 }
 
 /// One limit in full.
-pub(crate) fn row(domain: &str, limit: &Limit) -> LimitRow {
+fn row(domain: &str, limit: &Limit) -> LimitRow {
     let quota = match limit.bound {
         Bound::Limited(quota) => Some(quota),
         Bound::Unlimited => None,
@@ -99,90 +114,4 @@ fn one_line(text: &str) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use tollgate_core::key::KeySecret;
-    use tollgate_core::limit::{Node, OnUnavailable, Options, Rules};
-    use tollgate_core::time::Wall;
-    use tollgate_reload::FailedLoad;
-
-    use super::*;
-
-    fn set() -> LimitSet {
-        let bound = Bound::Limited(Quota::per_unit(5, Unit::Minute));
-        let counted = Limit::new(bound, Arc::from("d.user"));
-        let counted = Limit { shadow: true, on_unavailable: OnUnavailable::Local, ..counted };
-        let free = Limit::new(Bound::Unlimited, Arc::from("d.free"));
-        let mut rules = Rules::default();
-        for (key, limit) in [("user", counted), ("free", free)] {
-            let limits = Box::new([limit]);
-            rules.add(Node { key: key.into(), limits, ..Node::default() }).unwrap();
-        }
-        let domains = vec![(Arc::from("d"), rules, Options::default())];
-        LimitSet::new(domains, &KeySecret::new([1; 16]))
-    }
-
-    fn status(error: Option<FailedLoad>) -> StatusSnapshot {
-        StatusSnapshot {
-            source: "f".into(),
-            hash: 1,
-            loaded_at: None,
-            loads_ok: 1,
-            loads_failed: 0,
-            error,
-            warnings: Vec::new(),
-            server: None,
-        }
-    }
-
-    #[test]
-    fn rlconfig_is_what_the_reference_prints() {
-        let expected = "\
-d.user: unit=MINUTE requests_per_unit=5, shadow_mode: true, quota_mode: false
-d.free: unit=UNKNOWN requests_per_unit=0, shadow_mode: false, quota_mode: false
-";
-        assert_eq!(rlconfig(&set(), &status(None)), expected);
-    }
-
-    #[test]
-    fn load_errors_precede_the_limits() {
-        let failed = FailedLoad { at: Wall::default(), report: "f:1:2: a\nf:2:2: b".into() };
-        let text = rlconfig(&set(), &status(Some(failed)));
-        let comments: Vec<_> = text.lines().take_while(|line| line.starts_with('#')).collect();
-        let refused = "# the load of 1970-01-01T00:00:00Z was refused: ";
-        assert_eq!(comments, [format!("{refused}f:1:2: a"), format!("{refused}f:2:2: b")]);
-        assert_eq!(text.lines().count(), 4);
-    }
-
-    #[test]
-    fn xds_trouble_precedes_the_limits() {
-        let source = "xds a:1".into();
-        let with = |server| StatusSnapshot { source, server: Some(server), ..status(None) };
-        let (since, failure) = (Some(Wall::default()), Some("no\nroute".to_owned()));
-        let lost = with(ServerState { is_connected: false, since, failure });
-        let first = "# xds a:1: not connected since 1970-01-01T00:00:00Z: no\u{fffd}route";
-        assert_eq!(rlconfig(&set(), &lost).lines().next(), Some(first));
-        let serving = ServerState { is_connected: true, since, failure: None };
-        let mut found = StatusSnapshot { server: Some(serving), ..lost };
-        let first = "# xds a:1: connected since 1970-01-01T00:00:00Z";
-        assert_eq!(rlconfig(&set(), &found).lines().next(), Some(first));
-        found.loaded_at = since;
-        assert_eq!(rlconfig(&set(), &found), rlconfig(&set(), &status(None)));
-    }
-
-    #[test]
-    fn filters_select_domain_and_path() {
-        let set = set();
-        assert_eq!(list(&set, None, None).limits.len(), 2);
-        assert_eq!(list(&set, Some("other"), None).limits.len(), 0);
-        let cold = list(&set, None, None).limits;
-        let cold = cold.iter().map(|limit| limit.cold_start.as_deref());
-        assert_eq!(cold.collect::<Vec<_>>(), [Some("fresh"), None]);
-        let unavailable = list(&set, None, None).limits;
-        let unavailable = unavailable.iter().map(|limit| limit.on_unavailable.as_deref());
-        assert_eq!(unavailable.collect::<Vec<_>>(), [Some("local"), None]);
-        let one = list(&set, Some("d"), Some("d.free")).limits;
-        assert!(one.len() == 1 && one[0].unlimited && one[0].limit.is_none());
-    }
-}
+mod tests;

@@ -12,8 +12,8 @@ use tollgate_registry::access::{Actor, Caller, PeerIdentity};
 use tollgate_testing::block_on::BlockOn as _;
 use tollgate_testing::logs::capture_logs;
 
+use crate::endpoints::find;
 use crate::endpoints::{AdminOp, ENDPOINTS, Endpoint};
-use crate::find;
 use crate::fixture::{Fixture, request};
 
 /// The callers, in column order.
@@ -235,7 +235,8 @@ fn only_writes_emit_one_audit_event() {
             let (path, body) = fixture.target(endpoint);
             let found = find(endpoint.method, &path).unwrap();
             let (response, lines) = capture_logs(|| {
-                fixture.api.handle(&found, query, body.as_bytes(), &caller).block_on()
+                crate::api::json::handle(&fixture.api, &found, query, body.as_bytes(), &caller)
+                    .block_on()
             });
             assert_eq!(response.status(), StatusCode::OK, "{endpoint:?}");
             let events = lines.iter().filter(|line| line["event"] == "audit").collect::<Vec<_>>();

@@ -1,7 +1,7 @@
 //! gRPC on the admin listeners. Each call is authorized before its message is read, and again
 //! after.
 //!
-//! A method that has no row in the table of verbs does not exist, whatever the generated code
+//! A method that has no row in the endpoint table does not exist, whatever the generated code
 //! knows.
 
 use std::pin::Pin;
@@ -22,7 +22,9 @@ use tonic::codegen::StdError;
 use tower::Service as _;
 
 use super::connection_auth::ConnectionAuth;
-use crate::{Api, GrpcService};
+use crate::api::Api;
+use crate::endpoints;
+use crate::grpc::GrpcService;
 
 /// Bytes of a message: a search's domain and text, of which no label holds more.
 const MESSAGE_BYTES_MAX: usize = 64 * 1_024;
@@ -34,19 +36,19 @@ pub(super) async fn call(
     caller: Caller,
     auth: &Arc<ConnectionAuth>,
 ) -> Response<Body> {
-    let Some(verb) = crate::find_rpc(request.uri().path()) else {
+    let Some(endpoint) = endpoints::find_rpc(request.uri().path()) else {
         return Status::unimplemented("the admin listener has no such gRPC method").into_http();
     };
-    if let Err(forbidden) = caller.require_role(verb.role) {
+    if let Err(forbidden) = caller.require_role(endpoint.role) {
         return refuse(forbidden.into());
     }
-    if let Err(refusal) = api.refuse_at_agent(verb.op) {
+    if let Err(refusal) = api.refuse_at_agent(endpoint.op) {
         return Status::from(DecisionApiError::from(refusal)).into_http();
     }
     request.extensions_mut().insert(caller);
-    let (auth, headers, role) = (Arc::clone(auth), request.headers().clone(), verb.role);
+    let (auth, headers, role) = (Arc::clone(auth), request.headers().clone(), endpoint.role);
     let authorize = move || auth.caller_as(role, &headers).map(drop);
-    let service = GrpcService::new(Arc::clone(api));
+    let service = GrpcService(Arc::clone(api));
     let mut server = AdminServer::new(service).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let Ok(response) = server
         .call(request.map(|body| ReauthBody { body: TimeoutBody::new(body), authorize }))

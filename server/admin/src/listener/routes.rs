@@ -23,9 +23,10 @@ use super::browser::{self, BrowserError};
 use super::connection_auth::ConnectionAuth;
 use super::dashboard;
 use super::refusal::refuse;
-use crate::codes;
+use crate::api::{Api, json};
+use crate::endpoints::{self, AdminOp, Endpoint, EndpointMatch, MatchError};
 use crate::listener::grpc;
-use crate::{AdminOp, Api, Endpoint, EndpointMatch, MatchError, activity};
+use crate::{activity, codes, limits};
 
 const PATHS: &str = "/dashboard/, /livez, /readyz, /metrics, /stats, /rlconfig and /openapi.yaml, and with credentials what is below /v1/";
 
@@ -86,9 +87,9 @@ impl Admin {
                 Ok(caller) => caller,
                 Err(refused) => return grpc::refuse(refused),
             };
-            let (who, verb) = (caller.actor.clone(), crate::find_rpc(request.uri().path()));
+            let (who, endpoint) = (caller.actor.clone(), endpoints::find_rpc(request.uri().path()));
             let response = grpc::call(&self.api, request, caller, auth).await;
-            return self.log_denied(response, &who, verb, auth);
+            return self.log_denied(response, &who, endpoint, auth);
         }
         let (head, incoming) = request.into_parts();
         let path = head.uri.path();
@@ -117,12 +118,12 @@ impl Admin {
             (Err(refused), _) => refuse(&refused),
             (Ok(caller), Err(error)) => self.refuse_browser(error, Some(&caller.actor), auth),
             (Ok(caller), Ok(())) => {
-                let verb = crate::find(head.method.as_str(), head.uri.path());
-                let verb = verb.ok().map(|route| route.endpoint);
+                let endpoint = endpoints::find(head.method.as_str(), head.uri.path());
+                let endpoint = endpoint.ok().map(|route| route.endpoint);
                 let response = self.handle_api(head, incoming, &caller, auth, limits).await;
                 let response =
                     response.unwrap_or_else(|error| (*error).map(tonic::body::Body::new));
-                return self.log_denied(response, &caller.actor, verb, auth);
+                return self.log_denied(response, &caller.actor, endpoint, auth);
             }
         };
         refusal.map(tonic::body::Body::new)
@@ -192,8 +193,12 @@ impl Admin {
             "/livez" => respond::text(StatusCode::OK, "OK\n"),
             "/readyz" => self.readyz(),
             "/metrics" => respond::text(StatusCode::OK, self.render_metrics()),
-            "/stats" => respond::text(StatusCode::OK, self.api.stats(&self.render_metrics())),
-            "/rlconfig" => respond::text(StatusCode::OK, self.api.rlconfig()),
+            "/stats" => respond::text(StatusCode::OK, self.api.node.stats(&self.render_metrics())),
+            "/rlconfig" => {
+                let (active, status) =
+                    (self.api.node.decider.active(), self.api.node.config.snapshot());
+                respond::text(StatusCode::OK, limits::rlconfig(&active.limits, &status))
+            }
             openapi::PATH => respond::openapi(),
             _ => respond::not_found(PATHS),
         }
@@ -204,13 +209,14 @@ impl Admin {
         &self,
         response: Response<B>,
         who: &Actor,
-        verb: Option<&Endpoint>,
+        endpoint: Option<&Endpoint>,
         auth: &ConnectionAuth,
     ) -> Response<B> {
         let grpc_status = response.headers().get("grpc-status").map(HeaderValue::as_bytes);
         if response.status() == StatusCode::FORBIDDEN || grpc_status == Some(PERMISSION_DENIED) {
             // The request's path may hold anything; that of the table does not.
-            let (method, path) = verb.map_or(("", "this"), |verb| (verb.method, verb.path));
+            let (method, path) =
+                endpoint.map_or(("", "this"), |endpoint| (endpoint.method, endpoint.path));
             let reason = format!("a call that its caller may not make: {method} {path}");
             self.access.log_forbidden(Some(who), auth.listener(), &reason);
         }
@@ -226,19 +232,21 @@ impl Admin {
         limits: &BodyLimits,
     ) -> Result<AdminResponse, Box<FullResponse>> {
         let route =
-            crate::find(head.method.as_str(), head.uri.path()).map_err(|error| match error {
-                MatchError::Method(methods) => respond::method_not_allowed(&methods),
-                MatchError::Path(paths) => {
-                    let message = format!("no {}; there are {paths}", head.uri.path());
-                    respond::error(codes::NOT_FOUND, &message)
-                }
-            })?;
+            endpoints::find(head.method.as_str(), head.uri.path()).map_err(
+                |error| match error {
+                    MatchError::Method(methods) => respond::method_not_allowed(&methods),
+                    MatchError::Path(paths) => {
+                        let message = format!("no {}; there are {paths}", head.uri.path());
+                        respond::error(codes::NOT_FOUND, &message)
+                    }
+                },
+            )?;
         let role = route.endpoint.role;
         caller.require_role(role).map_err(|forbidden| refuse(&forbidden.into()))?;
         if route.endpoint.op == AdminOp::Activity && activity::is_requested(&head.headers) {
             let (auth, headers) = (Arc::clone(auth), head.headers.clone());
             let is_authorized = Box::new(move || auth.identify(&headers).is_some());
-            let stream = self.api.stream_activity(&head, is_authorized, &limits.draining);
+            let stream = self.api.feed.stream(&head, is_authorized, &limits.draining);
             return stream.map_err(|error| error.to_response().into());
         }
         let body = limits.read(&head, incoming).await?;
@@ -256,7 +264,7 @@ impl Admin {
     ) -> FullResponse {
         let query = head.uri.query().unwrap_or_default().to_owned();
         let (waits, api) = (route.endpoint.is_blocking, Arc::clone(&self.api));
-        let response = async move { api.handle(&route, &query, &body, &caller).await };
+        let response = async move { json::handle(&api, &route, &query, &body, &caller).await };
         let response = catch_panic_async(response, respond::internal);
         if !waits {
             return response.await;
@@ -269,7 +277,7 @@ impl Admin {
     }
 
     fn readyz(&self) -> FullResponse {
-        let state = self.api.state();
+        let state = &self.api.node.state;
         if state.is_draining() {
             return respond::text(StatusCode::SERVICE_UNAVAILABLE, "draining\n");
         }
@@ -277,18 +285,19 @@ impl Admin {
             return respond::text(StatusCode::SERVICE_UNAVAILABLE, "starting\n");
         }
         if state.is_removed() || state.is_out_of_sync() {
-            let reason = self.api.problems().join("\n");
+            let reason = self.api.node.problems().join("\n");
             return respond::text(StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n"));
         }
-        if !self.api.decider().active().is_loaded() {
+        if !self.api.node.decider.active().is_loaded() {
             return respond::text(StatusCode::SERVICE_UNAVAILABLE, "no configuration\n");
         }
         respond::text(StatusCode::OK, "OK\n")
     }
 
     fn render_metrics(&self) -> String {
-        self.api.refresh_cluster_metrics();
-        self.api.decider().render_metrics(&self.metrics)
+        // Refreshed at scrape time, so that alerts see current values.
+        self.api.node.cluster.iter().for_each(|cluster| cluster.refresh_metrics());
+        self.api.node.decider.render_metrics(&self.metrics)
     }
 }
 

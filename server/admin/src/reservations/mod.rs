@@ -18,12 +18,11 @@ use tollgate_service::decide::{CallOptions, DecideError, Decider, Origin, Settle
 use tollgate_service::ledger::OpenReservation;
 use tollgate_telemetry::time_format;
 
-use crate::api::{Api, ROWS_DEFAULT, parse_counter_key};
 use crate::codes;
-use crate::counters::row;
-use crate::counters::{ROWS_MAX, label_contains};
-use crate::error::ApiError;
-use crate::query::Query;
+use crate::counters::{format_key, label_contains};
+use crate::error::{ApiError, ApiResult};
+use crate::request::{Query, ROWS_MAX, Write, non_empty, parse_counter_key};
+use crate::top_k::TopK;
 
 /// Reservations released concurrently, so that a cluster batches them.
 const RELEASE_BATCH: usize = 64;
@@ -84,30 +83,20 @@ impl Search {
 
 /// One page of matching reservations, by ID.
 pub(crate) fn find(decider: &Decider, search: &Search) -> Reservations {
-    let (mut first, max) = (BTreeSet::new(), search.limit.saturating_add(1));
+    let mut first = TopK::new(search.limit);
     decider.visit_reservations(|one| {
         let id = one.reservation.id;
-        let has_capacity = first.len() < max || first.last().is_some_and(|last| id < *last);
-        if has_capacity
-            && search.after.is_none_or(|after| id > after)
-            && search.matches(decider, one)
-        {
-            first.insert(id);
-            if first.len() > max {
-                first.pop_last();
-            }
+        if search.after.is_none_or(|after| id > after) {
+            first.offer(id, || search.matches(decider, one).then_some(id));
         }
     });
-    let is_last = first.len() <= search.limit;
-    if !is_last {
-        first.pop_last();
-    }
-    let next = first.last().filter(|_| !is_last).map(ToString::to_string);
-    Reservations { reservations: rows(decider, &first), next }
+    let (ids, has_more) = first.finish();
+    let next = ids.last().filter(|_| has_more).map(ToString::to_string);
+    Reservations { reservations: rows(decider, &ids.into_iter().collect()), next }
 }
 
-/// Releases these, a part at a time, and returns those that were still open.
-pub(crate) async fn release(
+/// Releases reservations, a batch at a time, and returns those that were still open.
+async fn release_rows(
     decider: &Decider,
     rows: Vec<ReservationRow>,
     actor: &Actor,
@@ -146,88 +135,84 @@ async fn release_one(
     Ok(Some(row))
 }
 
-impl Api {
-    /// A page of open reservations.
-    pub(crate) fn reservations(&self, query: &str) -> Result<Reservations, ApiError> {
-        let allowed = ["contains", "key", "address", "lasts_seconds", "limit", "after"];
-        let query = Query::parse(query, &allowed)?;
-        let search = Search {
-            contains: query.text("contains").map(str::to_owned),
-            key: query.text("key").map(parse_counter_key).transpose()?,
-            origin: query.text("address").map(parse_origin).transpose()?,
-            // At most an hour, within both.
-            ttl_min: Duration::from_secs(query.count("lasts_seconds", 0, TTL_SECONDS_MAX)? as u64),
-            after: query.text("after").map(parse_id).transpose()?,
-            limit: query.count("limit", ROWS_DEFAULT, ROWS_MAX)?,
-        };
-        Ok(find(&self.decider, &search))
-    }
+/// A page of open reservations.
+pub(crate) fn list(decider: &Decider, query: &str) -> ApiResult<Reservations> {
+    let allowed = ["contains", "key", "address", "lasts_seconds", "limit", "after"];
+    let query = Query::parse(query, &allowed)?;
+    let search = Search {
+        contains: query.text("contains").map(str::to_owned),
+        key: query.text("key").map(parse_counter_key).transpose()?,
+        origin: query.text("address").map(parse_origin).transpose()?,
+        // At most an hour, within both.
+        ttl_min: Duration::from_secs(query.count("lasts_seconds", 0, TTL_SECONDS_MAX)? as u64),
+        after: query.text("after").map(parse_id).transpose()?,
+        limit: query.page_size()?,
+    };
+    Ok(find(decider, &search))
+}
 
-    /// Releases reservations, or previews that.
-    pub(crate) async fn release(
-        &self,
-        actor: &Actor,
-        request: ReleaseRequest,
-        dry_run: bool,
-    ) -> Result<ReservationsReleased, ApiError> {
-        let found = match (&request.ids[..], request.has_filter()) {
-            ([], true) => find(&self.decider, &request.search()?),
-            // An empty filter must not release everything.
-            ([], false) => {
-                let message = "which reservations? Name `ids`, `contains`, `key`, `address` or \
-                               `lasts_seconds`";
-                return Err(ApiError::bad_request(message.to_owned()));
-            }
-            (ids, false) => Reservations { reservations: self.open_reservations(ids)?, next: None },
-            (_, true) => {
-                let message = "`ids` names reservations already: nothing else goes with it";
-                return Err(ApiError::bad_request(message.to_owned()));
-            }
-        };
-        let released = match dry_run {
-            true => found.reservations,
-            false => release(&self.decider, found.reservations, actor).await?,
-        };
-        let (more, warnings) = (found.next.is_some(), request.warnings());
-        Ok(ReservationsReleased { released, dry_run, more, warnings })
-    }
-
-    /// Releases the reservations of one counter, however many calls that takes, or previews that.
-    pub(crate) async fn release_counter(
-        &self,
-        actor: &Actor,
-        key: &str,
-        dry_run: bool,
-    ) -> Result<ReservationsReleased, ApiError> {
-        let request = ReleaseRequest { key: key.to_owned(), ..ReleaseRequest::default() };
-        let mut all = ReservationsReleased::default();
-        for _ in 0..COUNTER_RELEASES_MAX {
-            let part = self.release(actor, request.clone(), dry_run).await?;
-            let is_last = dry_run || !part.more || part.released.is_empty();
-            all.more = part.more;
-            all.released.extend(part.released);
-            if is_last {
-                break;
-            }
-        }
-        Ok(all)
-    }
-
-    /// All that are named; nothing is released if one of them is not open.
-    fn open_reservations(&self, ids: &[String]) -> Result<Vec<ReservationRow>, ApiError> {
-        if ids.len() > ROWS_MAX {
-            let message = format!("`ids` has at most {ROWS_MAX}, not {}", ids.len());
+/// Releases reservations, or previews that.
+pub(crate) async fn release(
+    decider: &Decider,
+    Write { actor, dry_run }: Write<'_>,
+    request: ReleaseRequest,
+) -> ApiResult<ReservationsReleased> {
+    let found = match (&request.ids[..], request.has_filter()) {
+        ([], true) => find(decider, &request.search()?),
+        // An empty filter must not release everything.
+        ([], false) => {
+            let message = "which reservations? Name `ids`, `contains`, `key`, `address` or \
+                           `lasts_seconds`";
             return Err(ApiError::bad_request(message));
         }
-        let ids = ids.iter().map(|text| parse_id(text)).collect::<Result<BTreeSet<_>, _>>()?;
-        let rows = rows(&self.decider, &ids);
-        let open: BTreeSet<_> = rows.iter().map(|row| row.id.as_str()).collect();
-        if let Some(missing) = ids.iter().find(|id| !open.contains(&*id.to_string())) {
-            let message = format!("no reservation {missing} is open: it expired, or was settled");
-            return Err(ApiError::new(codes::UNKNOWN_RESERVATION, message));
+        (ids, false) => Reservations { reservations: open_reservations(decider, ids)?, next: None },
+        (_, true) => {
+            let message = "`ids` names reservations already: nothing else goes with it";
+            return Err(ApiError::bad_request(message));
         }
-        Ok(rows)
+    };
+    let released = match dry_run {
+        true => found.reservations,
+        false => release_rows(decider, found.reservations, actor).await?,
+    };
+    let (more, warnings) = (found.next.is_some(), request.warnings());
+    Ok(ReservationsReleased { released, dry_run, more, warnings })
+}
+
+/// Releases the reservations of one counter, however many calls that takes, or previews that.
+pub(crate) async fn release_counter(
+    decider: &Decider,
+    write: Write<'_>,
+    key: &str,
+) -> ApiResult<ReservationsReleased> {
+    let request = ReleaseRequest { key: key.to_owned(), ..ReleaseRequest::default() };
+    let mut all = ReservationsReleased::default();
+    for _ in 0..COUNTER_RELEASES_MAX {
+        let part = release(decider, write, request.clone()).await?;
+        let is_last = write.dry_run || !part.more || part.released.is_empty();
+        all.more = part.more;
+        all.released.extend(part.released);
+        if is_last {
+            break;
+        }
     }
+    Ok(all)
+}
+
+/// All that are named; nothing is released if one of them is not open.
+fn open_reservations(decider: &Decider, ids: &[String]) -> ApiResult<Vec<ReservationRow>> {
+    if ids.len() > ROWS_MAX {
+        let message = format!("`ids` has at most {ROWS_MAX}, not {}", ids.len());
+        return Err(ApiError::bad_request(message));
+    }
+    let ids = ids.iter().map(|text| parse_id(text)).collect::<Result<BTreeSet<_>, _>>()?;
+    let rows = rows(decider, &ids);
+    let open: BTreeSet<_> = rows.iter().map(|row| row.id.as_str()).collect();
+    if let Some(missing) = ids.iter().find(|id| !open.contains(&*id.to_string())) {
+        let message = format!("no reservation {missing} is open: it expired, or was settled");
+        return Err(ApiError::new(codes::UNKNOWN_RESERVATION, message));
+    }
+    Ok(rows)
 }
 
 impl ReleaseRequest {
@@ -249,11 +234,11 @@ impl ReleaseRequest {
     }
 
     /// The filter, for as many as one call releases.
-    pub(crate) fn search(&self) -> Result<Search, ApiError> {
+    pub(crate) fn search(&self) -> ApiResult<Search> {
         Ok(Search {
-            contains: non_empty(&self.contains).map(str::to_owned),
-            key: non_empty(&self.key).map(parse_counter_key).transpose()?,
-            origin: non_empty(&self.address).map(parse_origin).transpose()?,
+            contains: non_empty(self.contains.as_str()).map(str::to_owned),
+            key: non_empty(self.key.as_str()).map(parse_counter_key).transpose()?,
+            origin: non_empty(self.address.as_str()).map(parse_origin).transpose()?,
             ttl_min: Duration::from_secs(self.lasts_seconds),
             after: None,
             limit: ROWS_MAX,
@@ -261,16 +246,11 @@ impl ReleaseRequest {
     }
 }
 
-/// The text, unless it is empty and so counts as absent.
-pub(crate) fn non_empty(text: &str) -> Option<&str> {
-    Some(text).filter(|text| !text.is_empty())
-}
-
-pub(crate) fn parse_id(text: &str) -> Result<ReservationId, ApiError> {
+pub(crate) fn parse_id(text: &str) -> ApiResult<ReservationId> {
     text.parse().map_err(|error| ApiError::bad_request(format!("{error}; `{text}` is none")))
 }
 
-fn parse_origin(text: &str) -> Result<Origin, ApiError> {
+fn parse_origin(text: &str) -> ApiResult<Origin> {
     let address = text.strip_suffix("/64").unwrap_or(text).parse::<IpAddr>();
     address.map(Origin::from).map_err(|_| {
         ApiError::bad_request(format!("`address` is an IP address, and `{text}` is none"))
@@ -292,7 +272,7 @@ fn rows(decider: &Decider, ids: &BTreeSet<ReservationId>) -> Vec<ReservationRow>
             holds: Vec::new(),
         });
         for part in reservation.parts.iter().filter(|part| part.is_held) {
-            let key = row::format_key(part.key);
+            let key = format_key(part.key);
             // Descriptors that share a counter share its hold.
             if !row.holds.iter().any(|hold| hold.key == key) {
                 let (label, hits) = (Label::printable(&part.text), one.held(part.key));

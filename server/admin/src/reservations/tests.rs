@@ -115,7 +115,7 @@ fn release_frees_hits_and_logs_once(on: LedgerKind) {
     let held = rows();
     let actor = Actor::Socket { uid: 7 };
     let (released, lines) =
-        capture_logs(|| release(&decider, held.clone(), &actor).block_on().unwrap());
+        capture_logs(|| release_rows(&decider, held.clone(), &actor).block_on().unwrap());
     assert_eq!(released, held);
     assert!(passes(&decider, "ann") && !passes(&decider, "bob"), "only what was named is free");
     let audits: Vec<_> = lines.iter().filter(|line| line["event"] == "audit").collect();
@@ -126,7 +126,7 @@ fn release_frees_hits_and_logs_once(on: LedgerKind) {
     );
     assert_eq!((&audit["before"], &audit["after"]), (&"10".into(), &"0".into()));
     // It is gone, and so there is nothing to log.
-    let (again, lines) = capture_logs(|| release(&decider, held, &actor).block_on().unwrap());
+    let (again, lines) = capture_logs(|| release_rows(&decider, held, &actor).block_on().unwrap());
     assert!(again.is_empty() && lines.is_empty(), "{again:?} {lines:?}");
 }
 

@@ -1,75 +1,111 @@
 //! Node status: `/v1/status` as JSON, `/stats` as lines of text.
 
+mod listeners;
 mod nodes;
 
-use parking_lot::Mutex;
+use std::sync::Arc;
+
 use tollgate_admin_api::view::{
-    ConfigView, EdgeView, LedgerView, ListenerView, RouteMismatchView, ServerView, Status, TlsView,
+    ConfigView, EdgeView, LedgerView, RouteMismatchView, ServerView, Status,
 };
-use tollgate_core::time::{NANOS_PER_SECOND, Wall};
-use tollgate_listen::tls::{CertSnapshot, CertStatus};
-use tollgate_reload::ServerState;
-use tollgate_service::edge_control::EdgeInfo;
+use tollgate_core::time::Monotonic;
+use tollgate_listen::state::HealthState;
+use tollgate_registry::Registry;
+use tollgate_reload::{ConfigStatus, ServerState};
+use tollgate_service::decide::Decider;
+use tollgate_service::edge_control::{AttachedEdges, EdgeInfo};
 use tollgate_telemetry::statistics::RouteMismatch;
 use tollgate_telemetry::time_format;
 
-use crate::api::Api;
+pub use self::listeners::{ListenerInfo, ListenerRegistry};
+use crate::cluster::ClusterAdmin;
 use crate::upstreams;
 
-/// The listeners and their open connections, as their tasks report them.
-#[derive(Debug, Default)]
-pub struct ListenerRegistry(Mutex<Vec<ListenerInfo>>);
-
-/// The reported state of a listener.
-#[derive(Debug)]
-pub struct ListenerInfo {
-    /// Its name.
-    pub name: &'static str,
-    /// Where it listens.
-    pub address: String,
-    /// Connections that it may have open.
-    pub connections_max: usize,
-    /// Its certificate, if it has one.
-    pub tls: Option<CertStatus>,
-    /// Connections that it has.
-    pub connections: usize,
+/// The process that serves the API, and the sources of its status.
+pub(crate) struct LocalNode {
+    pub(crate) name: String,
+    /// Differs on each start.
+    pub(crate) instance: u64,
+    pub(crate) started: Monotonic,
+    pub(crate) decider: Arc<Decider>,
+    pub(crate) ledger: tollgate_config::Ledger,
+    pub(crate) state: HealthState,
+    pub(crate) config: ConfigStatus,
+    pub(crate) registry: Arc<Registry>,
+    pub(crate) cluster: Option<Arc<dyn ClusterAdmin>>,
+    pub(crate) attached: Arc<AttachedEdges>,
+    pub(crate) listeners: ListenerRegistry,
 }
 
-impl ListenerRegistry {
-    /// Registers a bound listener.
-    pub fn add(&self, listener: ListenerInfo) {
-        self.0.lock().push(listener);
+impl LocalNode {
+    pub(crate) fn status(&self) -> Status {
+        let (config, totals) = (self.config.snapshot(), self.decider.totals());
+        let active = self.decider.active();
+        let uptime = self.decider.clock().monotonic().since(self.started);
+        let mismatches = &self.decider.statistics().route_mismatches;
+        let mismatches = mismatches.recent(self.decider.clock().wall());
+        Status {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            pid: std::process::id(),
+            uptime_seconds: time_format::seconds(uptime),
+            ready: self.state.is_ready()
+                && !self.state.is_draining()
+                && !self.state.is_removed()
+                && !self.state.is_out_of_sync()
+                && active.is_loaded(),
+            draining: self.state.is_draining(),
+            troubles: self.problems(),
+            listeners: self.listeners.views(self.decider.clock().wall()),
+            config: ConfigView {
+                source: config.source.clone(),
+                hash: format!("{:016x}", config.hash),
+                loaded_at: config.loaded_at.map(time_format::rfc3339),
+                loads_ok: config.loads_ok,
+                loads_failed: config.loads_failed,
+                failed_at: config.error.as_ref().map(|error| time_format::rfc3339(error.at)),
+                failure: config.error.as_ref().map(|error| error.report.clone()),
+                warnings: config.warnings.clone(),
+                domains: active.limits.domains().len(),
+                limits: active.limits.limit_count(),
+                server: config.server.as_ref().map(server),
+            },
+            route_mismatches: mismatches.iter().map(mismatch).collect(),
+            failing_services: upstreams::failing(
+                &active.authorization.table,
+                self.decider.clock().monotonic(),
+            ),
+            edges: self.attached.list().into_iter().map(edge).collect(),
+            agent_nodes: nodes::of_agent(&self.decider),
+            members: self.cluster.as_ref().map(|it| it.view(false).members).unwrap_or_default(),
+            nodes: nodes::views(&self.decider),
+            ledger: LedgerView {
+                keys: totals.keys,
+                keys_max: self.ledger.keys_max,
+                bytes: totals.bytes,
+                bytes_max: self.ledger.bytes_max,
+                expired: totals.stats.expired,
+                evicted: totals.stats.evicted_live,
+                evicted_over_limit: totals.stats.evicted_over_limit,
+                refused: totals.stats.refused,
+            },
+        }
     }
 
-    /// Sets a listener's connection count.
-    pub fn set_connections(&self, name: &str, connections: usize) {
-        let mut all = self.0.lock();
-        all.iter_mut().filter(|one| one.name == name).for_each(|one| one.connections = connections);
+    /// Problems between this node or agent and its cluster, or with a single node's disk.
+    pub(crate) fn problems(&self) -> Vec<String> {
+        if let Some(cluster) = &self.cluster {
+            return cluster.view(false).troubles;
+        }
+        let describe = |error| format!("this node cannot write to its data directory: {error}");
+        let disk = self.registry.disk_fault().map(describe);
+        disk.into_iter().chain(nodes::problems(&self.decider)).collect()
     }
 
-    /// A listener's address, and whether it speaks TLS.
-    pub(crate) fn address_of(&self, name: &str) -> Option<(String, bool)> {
-        let all = self.0.lock();
-        all.iter().find(|one| one.name == name).map(|one| (one.address.clone(), one.tls.is_some()))
+    /// The lines of `/stats`; `rendered` are all metrics as text.
+    pub(crate) fn stats(&self, rendered: &str) -> String {
+        let own = stats(&self.status(), rendered);
+        own + &self.decider.statistics().lines(self.config.snapshot().loads())
     }
-
-    fn views(&self, now: Wall) -> Vec<ListenerView> {
-        let view = |listener: &ListenerInfo| ListenerView {
-            name: listener.name.to_owned(),
-            address: listener.address.clone(),
-            connections: listener.connections,
-            connections_max: Some(listener.connections_max),
-            tls: listener.tls.as_ref().map(|tls| certificate(tls.snapshot(), now)),
-        };
-        self.0.lock().iter().map(view).collect()
-    }
-}
-
-fn certificate(CertSnapshot { not_after, refused }: CertSnapshot, now: Wall) -> TlsView {
-    // An expiry before 1970 reads as 1970.
-    let expiry = u64::try_from(not_after).unwrap_or_default();
-    let expiry = Wall::from_nanos(expiry.saturating_mul(NANOS_PER_SECOND));
-    TlsView { not_after: time_format::rfc3339(expiry), is_expired: expiry <= now, refused }
 }
 
 fn server(state: &ServerState) -> ServerView {
@@ -93,62 +129,8 @@ fn edge(EdgeInfo { name, version, since, .. }: EdgeInfo) -> EdgeView {
     EdgeView { name, version, since: time_format::rfc3339(since) }
 }
 
-/// The state of the node.
-pub(crate) fn status(api: &Api) -> Status {
-    let (config, totals) = (api.config.snapshot(), api.decider.totals());
-    let active = api.decider.active();
-    let uptime = api.decider.clock().monotonic().since(api.started);
-    let mismatches = &api.decider.statistics().route_mismatches;
-    let mismatches = mismatches.recent(api.decider.clock().wall());
-    Status {
-        version: env!("CARGO_PKG_VERSION").to_owned(),
-        pid: std::process::id(),
-        uptime_seconds: time_format::seconds(uptime),
-        ready: api.state.is_ready()
-            && !api.state.is_draining()
-            && !api.state.is_removed()
-            && !api.state.is_out_of_sync()
-            && active.is_loaded(),
-        draining: api.state.is_draining(),
-        troubles: api.problems(),
-        listeners: api.listeners.views(api.decider.clock().wall()),
-        config: ConfigView {
-            source: config.source.clone(),
-            hash: format!("{:016x}", config.hash),
-            loaded_at: config.loaded_at.map(time_format::rfc3339),
-            loads_ok: config.loads_ok,
-            loads_failed: config.loads_failed,
-            failed_at: config.error.as_ref().map(|error| time_format::rfc3339(error.at)),
-            failure: config.error.as_ref().map(|error| error.report.clone()),
-            warnings: config.warnings.clone(),
-            domains: active.limits.domains().len(),
-            limits: active.limits.limit_count(),
-            server: config.server.as_ref().map(server),
-        },
-        route_mismatches: mismatches.iter().map(mismatch).collect(),
-        failing_services: upstreams::failing(
-            &active.authorization.table,
-            api.decider.clock().monotonic(),
-        ),
-        edges: api.attached.list().into_iter().map(edge).collect(),
-        agent_nodes: api.agent_nodes(),
-        members: api.cluster(false).map(|view| view.members).unwrap_or_default(),
-        nodes: api.node_views(),
-        ledger: LedgerView {
-            keys: totals.keys,
-            keys_max: api.ledger.keys_max,
-            bytes: totals.bytes,
-            bytes_max: api.ledger.bytes_max,
-            expired: totals.stats.expired,
-            evicted: totals.stats.evicted_live,
-            evicted_over_limit: totals.stats.evicted_over_limit,
-            refused: totals.stats.refused,
-        },
-    }
-}
-
 /// Lines `name: value`. What only the recorder counts is read from what it renders.
-pub(crate) fn stats(status: &Status, rendered: &str) -> String {
+fn stats(status: &Status, rendered: &str) -> String {
     let Status { config, ledger, .. } = status;
     let mut text = String::new();
     let mut line = |name: &str, value: &dyn std::fmt::Display| {
@@ -197,16 +179,6 @@ fn sum(rendered: &str, name: &str, label: &str) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn certificate_expires_at_not_after() {
-        let view = |seconds| {
-            let certificate = CertSnapshot { not_after: 86_400, refused: None };
-            super::certificate(certificate, Wall::from_nanos(seconds * NANOS_PER_SECOND))
-        };
-        assert_eq!(view(1).not_after, "1970-01-02T00:00:00Z");
-        assert_eq!((view(86_399).is_expired, view(86_400).is_expired), (false, true));
-    }
 
     #[test]
     fn metric_series_are_summed() {

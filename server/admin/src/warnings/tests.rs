@@ -113,7 +113,7 @@ fn rate_for_removed_limit_warns() {
     let key = json!({"client": "a", "limits": {"plan": "5/h"}});
     assert_eq!(warnings(&fixture, "/v1/keys", &key), "");
     testing::load(&fixture.decider, &SharedAuthState::none(), "limits: {}");
-    let listed = fixture.api.keys("").unwrap();
+    let listed = fixture.api.keys().list(&crate::keys::KeyFilter::parse("").unwrap());
     assert!(listed.keys[0].warnings.concat().contains("`plan` has no effect"), "{listed:?}");
     let text = warnings(&fixture, "/v1/keys", &json!({"client": "a", "tier": "gold"}));
     assert!(text.contains("`gold`") && text.contains("none is configured"), "{text}");

@@ -1,6 +1,7 @@
 //! Parses query strings: percent-decoded, with unknown and repeated names refused.
 
-use crate::error::ApiError;
+use super::{ROWS_DEFAULT, ROWS_MAX};
+use crate::error::{ApiError, ApiResult};
 
 /// The pairs of a query.
 #[derive(Debug)]
@@ -8,7 +9,7 @@ pub(crate) struct Query(Vec<(String, String)>);
 
 impl Query {
     /// Parses a query whose names must all be in `allowed`.
-    pub(crate) fn parse(text: &str, allowed: &[&str]) -> Result<Self, ApiError> {
+    pub(crate) fn parse(text: &str, allowed: &[&str]) -> ApiResult<Self> {
         let mut pairs: Vec<(String, String)> = Vec::new();
         for part in text.split('&').filter(|part| !part.is_empty()) {
             let (name, value) = part.split_once('=').unwrap_or((part, ""));
@@ -37,7 +38,7 @@ impl Query {
     }
 
     /// A boolean; absent is false.
-    pub(crate) fn flag(&self, name: &str) -> Result<bool, ApiError> {
+    pub(crate) fn flag(&self, name: &str) -> ApiResult<bool> {
         match self.text(name) {
             None | Some("false") => Ok(false),
             Some("true") => Ok(true),
@@ -47,8 +48,13 @@ impl Query {
         }
     }
 
+    /// The number of rows that `limit` requests.
+    pub(crate) fn page_size(&self) -> ApiResult<usize> {
+        self.count("limit", ROWS_DEFAULT, ROWS_MAX)
+    }
+
     /// A count from one to `max`.
-    pub(crate) fn count(&self, name: &str, default: usize, max: usize) -> Result<usize, ApiError> {
+    pub(crate) fn count(&self, name: &str, default: usize, max: usize) -> ApiResult<usize> {
         let Some(text) = self.text(name) else { return Ok(default) };
         let count = text.parse().ok().filter(|count| (1..=max).contains(count));
         count.ok_or_else(|| {

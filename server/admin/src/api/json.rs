@@ -1,0 +1,166 @@
+//! Dispatches the JSON API: parses a call's parameters, runs its handler and encodes the result.
+
+use http::header::CACHE_CONTROL;
+use http::{HeaderValue, StatusCode};
+use serde::Serialize;
+use tollgate_admin_api::view::{Counters, ReservationsReleased, Reset};
+use tollgate_core::escape;
+use tollgate_registry::access::Caller;
+use tollgate_service::http::FullResponse;
+use tollgate_service::respond;
+
+use super::Api;
+use crate::counters::{Search, SortBy, usage};
+use crate::endpoints::{AdminOp, EndpointMatch};
+use crate::error::{ApiError, ApiResult};
+use crate::explain::{rate_limit, request};
+use crate::keys::KeyFilter;
+use crate::request::{Query, ROWS_MAX, TOP_ROWS_DEFAULT, Write, parse_body, parse_counter_key};
+use crate::{cluster, codes, dashboard_links, limits, reservations, tokens};
+
+// The shapes of bodies, with which their parse errors begin.
+const KEY: &str = "a key is {client, name, tier, limits, scopes, expires_seconds}";
+const KEY_CHANGE: &str = "a change is {name, tier, roles, scopes, limits, expires_seconds, status}";
+const RELEASE: &str = "a release is {ids}, or any of {contains, key, address, lasts_seconds}";
+const ROTATION: &str = "a rotation is {overlap_seconds}";
+const REVOCATION: &str =
+    "a revocation is {issuer, token} or {issuer, user, issued_before}, and expires_seconds";
+
+/// Handles an authorized call.
+pub(crate) async fn handle(
+    api: &Api,
+    matched: &EndpointMatch,
+    query: &str,
+    body: &[u8],
+    caller: &Caller,
+) -> FullResponse {
+    let call = Call { api, op: matched.endpoint.op, id: &matched.param, query, body, caller };
+    call.dispatch().await.unwrap_or_else(|error| error.to_response())
+}
+
+struct Call<'a> {
+    api: &'a Api,
+    op: AdminOp,
+    /// The path parameter.
+    id: &'a str,
+    query: &'a str,
+    body: &'a [u8],
+    caller: &'a Caller,
+}
+
+impl Call<'_> {
+    async fn dispatch(&self) -> ApiResult<FullResponse> {
+        use AdminOp as Op;
+        let Self { api, op, id, query, body, caller } = *self;
+        api.refuse_at_agent(op)?;
+        if matches!(op, Op::ShowCounter | Op::ShowKey | Op::Explain | Op::ExplainRequest)
+            || matches!(op, Op::Status | Op::Whoami | Op::ListTokens)
+        {
+            // These calls take no parameters.
+            Query::parse(query, &[])?;
+        }
+        let (decider, access, keys) = (&api.node.decider, &api.access, api.keys());
+        Ok(match op {
+            Op::ListLimits => json(&limits::find(&decider.active(), query)?),
+            Op::FindCounters => json(&api.find_counters(Search::parse(query)?).await),
+            Op::TopCounters => json(&self.top_counters()?),
+            Op::ShowCounter => {
+                let (counters, key) = (api.counters(), parse_counter_key(id)?);
+                json(&counters.show(key).ok_or_else(|| counters.not_found(key, id))?)
+            }
+            Op::ResetCounter => json(&self.reset_counter().await?),
+            Op::Usage => json(&usage::page(api.counters(), query, usage::PAGE_ROWS).await?),
+            Op::ListReservations => json(&reservations::list(decider, query)?),
+            Op::Release => {
+                let request = parse_body(body, RELEASE)?;
+                json(&reservations::release(decider, self.write()?, request).await?)
+            }
+            Op::Explain => json(&rate_limit::explain(decider, &api.bounds, body).await?),
+            Op::ExplainRequest => json(&request::explain(decider, body).await?),
+            Op::Status => json(&api.node.status()),
+            Op::Activity => json(&api.feed.read(query).await?),
+            Op::Cluster => {
+                let with_hashes = Query::parse(query, &["hashes"])?.flag("hashes")?;
+                json(&api.cluster()?.view(with_hashes))
+            }
+            Op::ChangeCluster => {
+                let write = self.write()?;
+                json(&cluster::change(api.cluster()?, write, body).await?)
+            }
+            Op::Whoami => json(&tokens::whoami(caller)),
+            Op::ListTokens => json(&tokens::list(access)),
+            Op::CreateToken => json_no_store(&tokens::create(access, self.write()?, body).await?),
+            Op::RevokeToken => json(&tokens::revoke(access, self.write()?, id).await?),
+            Op::CreateDashboardLink => {
+                let link = dashboard_links::create(access, api.listeners(), self.write()?, body)?;
+                json_no_store(&link)
+            }
+            Op::ListKeys => json(&keys.list(&KeyFilter::parse(query)?)),
+            Op::ShowKey => json(&keys.show(id)?),
+            Op::CreateKey => {
+                json_no_store(&keys.create(self.write()?, parse_body(body, KEY)?).await?)
+            }
+            Op::ImportKeys => json(&keys.import(self.write()?, body).await?),
+            Op::ChangeKey => {
+                json(&keys.update(self.write()?, id, parse_body(body, KEY_CHANGE)?).await?)
+            }
+            Op::RotateKey => {
+                json_no_store(&keys.rotate(self.write()?, id, parse_body(body, ROTATION)?).await?)
+            }
+            Op::DeleteKey => json(&keys.delete(self.write()?, id).await?),
+            Op::ListRevocations => json(&api.revocations().list(query)?),
+            Op::Revoke => {
+                json(&api.revocations().create(self.write()?, parse_body(body, REVOCATION)?).await?)
+            }
+            Op::Unrevoke => json(&api.revocations().delete(self.write()?, id).await?),
+            Op::ListRollouts => json(&api.rollouts().list(query)?),
+            Op::ChangeRollout => json(&api.rollouts().change(self.write()?, id, body).await?),
+        })
+    }
+
+    /// The options of a write whose only parameter is `dry_run`.
+    fn write(&self) -> ApiResult<Write<'_>> {
+        let dry_run = Query::parse(self.query, &["dry_run"])?.flag("dry_run")?;
+        Ok(Write { actor: &self.caller.actor, dry_run })
+    }
+
+    fn top_counters(&self) -> ApiResult<Counters> {
+        let query = Query::parse(self.query, &["by", "n"])?;
+        let by = match query.text("by") {
+            None | Some("hits") => SortBy::Hits,
+            Some("fill") => SortBy::Fill,
+            Some(other) => {
+                return Err(ApiError::bad_request(format!("`by` is hits or fill, not `{other}`")));
+            }
+        };
+        Ok(self.api.counters().top(by, query.count("n", TOP_ROWS_DEFAULT, ROWS_MAX)?))
+    }
+
+    async fn reset_counter(&self) -> ApiResult<Reset> {
+        let (counters, key) = (self.api.counters(), parse_counter_key(self.id)?);
+        let query = Query::parse(self.query, &["dry_run", "release"])?;
+        let (dry_run, release) = (query.flag("dry_run")?, query.flag("release")?);
+        let write = Write { actor: &self.caller.actor, dry_run };
+        let reset = counters.reset(write, key).await?;
+        let reset = reset.ok_or_else(|| counters.not_found(key, self.id))?;
+        let ReservationsReleased { released, more, .. } = match release {
+            true => reservations::release_counter(counters.decider, write, self.id).await?,
+            false => ReservationsReleased::default(),
+        };
+        Ok(Reset { reset, dry_run, released, more })
+    }
+}
+
+/// A response that must not be cached.
+fn json_no_store(created: &impl Serialize) -> FullResponse {
+    let mut response = json(created);
+    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    response
+}
+
+fn json(body: &impl Serialize) -> FullResponse {
+    match serde_json::to_vec(body) {
+        Ok(body) => respond::json(StatusCode::OK, escape::serialized(&body).into_owned()),
+        Err(error) => respond::error(codes::INTERNAL, &error.to_string()),
+    }
+}

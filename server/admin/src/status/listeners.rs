@@ -1,0 +1,78 @@
+//! The node's listeners: their addresses, connections and certificates.
+
+use parking_lot::Mutex;
+use tollgate_admin_api::view::{ListenerView, TlsView};
+use tollgate_core::time::{NANOS_PER_SECOND, Wall};
+use tollgate_listen::tls::{CertSnapshot, CertStatus};
+use tollgate_telemetry::time_format;
+
+/// The listeners and their open connections, as their tasks report them.
+#[derive(Debug, Default)]
+pub struct ListenerRegistry(Mutex<Vec<ListenerInfo>>);
+
+/// The reported state of a listener.
+#[derive(Debug)]
+pub struct ListenerInfo {
+    /// Its name.
+    pub name: &'static str,
+    /// Where it listens.
+    pub address: String,
+    /// Connections that it may have open.
+    pub connections_max: usize,
+    /// Its certificate, if it has one.
+    pub tls: Option<CertStatus>,
+    /// Connections that it has.
+    pub connections: usize,
+}
+
+impl ListenerRegistry {
+    /// Registers a bound listener.
+    pub fn add(&self, listener: ListenerInfo) {
+        self.0.lock().push(listener);
+    }
+
+    /// Sets a listener's connection count.
+    pub fn set_connections(&self, name: &str, connections: usize) {
+        let mut all = self.0.lock();
+        all.iter_mut().filter(|one| one.name == name).for_each(|one| one.connections = connections);
+    }
+
+    /// A listener's address, and whether it speaks TLS.
+    pub(crate) fn address_of(&self, name: &str) -> Option<(String, bool)> {
+        let all = self.0.lock();
+        all.iter().find(|one| one.name == name).map(|one| (one.address.clone(), one.tls.is_some()))
+    }
+
+    pub(super) fn views(&self, now: Wall) -> Vec<ListenerView> {
+        let view = |listener: &ListenerInfo| ListenerView {
+            name: listener.name.to_owned(),
+            address: listener.address.clone(),
+            connections: listener.connections,
+            connections_max: Some(listener.connections_max),
+            tls: listener.tls.as_ref().map(|tls| certificate(tls.snapshot(), now)),
+        };
+        self.0.lock().iter().map(view).collect()
+    }
+}
+
+fn certificate(CertSnapshot { not_after, refused }: CertSnapshot, now: Wall) -> TlsView {
+    // An expiry before 1970 reads as 1970.
+    let expiry = u64::try_from(not_after).unwrap_or_default();
+    let expiry = Wall::from_nanos(expiry.saturating_mul(NANOS_PER_SECOND));
+    TlsView { not_after: time_format::rfc3339(expiry), is_expired: expiry <= now, refused }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn certificate_expires_at_not_after() {
+        let view = |seconds| {
+            let certificate = CertSnapshot { not_after: 86_400, refused: None };
+            super::certificate(certificate, Wall::from_nanos(seconds * NANOS_PER_SECOND))
+        };
+        assert_eq!(view(1).not_after, "1970-01-02T00:00:00Z");
+        assert_eq!((view(86_399).is_expired, view(86_400).is_expired), (false, true));
+    }
+}
