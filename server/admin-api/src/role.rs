@@ -83,14 +83,7 @@ impl Permission {
     }
 
     const fn bit(self) -> u8 {
-        match self {
-            Self::InlineLimits => 1,
-            Self::Refund => 2,
-            Self::Reset => 4,
-            Self::Edge => 8,
-            Self::Lease => 16,
-            Self::Agent => 32,
-        }
+        1 << self as u8
     }
 }
 
@@ -109,14 +102,7 @@ impl PermissionSet {
     pub const NONE: Self = Self(0);
 
     /// All of them.
-    pub const ALL: Self = Self(
-        Permission::InlineLimits.bit()
-            | Permission::Refund.bit()
-            | Permission::Reset.bit()
-            | Permission::Edge.bit()
-            | Permission::Lease.bit()
-            | Permission::Agent.bit(),
-    );
+    pub const ALL: Self = Self((1 << Permission::ALL.len()) - 1);
 
     /// Whether `permission` is one of them.
     pub const fn contains(self, permission: Permission) -> bool {

@@ -222,20 +222,14 @@ fn planned(name: &str, from: &str, to: &str, plan: &Plan, stats: &IntervalStats)
         from: from.to_owned(),
         to: to.to_owned(),
         phase: "idle".to_owned(),
-        weight_percent: 0.0,
         steps: plan.steps.iter().copied().map(percent).collect(),
         interval_seconds: time_format::seconds(plan.interval),
         requests_min: plan.requests_min,
-        deadline_seconds: None,
-        held_seconds: None,
         dry_run: plan.is_dry_run,
-        reason: None,
         configured: true,
-        epoch: 0,
-        started_at: None,
-        changed_at: None,
         stable: version(&stats.stable),
         canary: version(&stats.canary),
+        ..RolloutRow::default()
     }
 }
 

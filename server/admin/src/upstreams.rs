@@ -17,11 +17,10 @@ pub(crate) fn failing(table: &RouteTable, now: Monotonic) -> Vec<ServiceView> {
             servers.iter().filter(|server| !is_healthy(server)).map(ejected_view).collect();
         (!ejected.is_empty()).then(|| ServiceView {
             name: service.name.to_string(),
-            route: None,
-            breaker: None,
             servers: servers.len(),
             out: ejected,
             panic: service.is_in_panic(now),
+            ..ServiceView::default()
         })
     });
     let routes = table.breakers().map(|breaker| (breaker, breaker.state(now).0));
@@ -30,9 +29,7 @@ pub(crate) fn failing(table: &RouteTable, now: Monotonic) -> Vec<ServiceView> {
         name: breaker.service().to_owned(),
         route: Some(breaker.route().to_owned()),
         breaker: Some(state.name().to_owned()),
-        servers: 0,
-        out: Vec::new(),
-        panic: false,
+        ..ServiceView::default()
     });
     servers.chain(routes).collect()
 }

@@ -161,11 +161,7 @@ impl TokenRole {
 struct Ttl(Option<Duration>);
 
 fn parse_ttl(text: &str) -> Result<Ttl, String> {
-    if text == "never" {
-        return Ok(Ttl(None));
-    }
-    let ttl = duration::parse_within(text, Duration::from_secs(1)..=TTL_MAX);
-    ttl.map(|ttl| Ttl(Some(ttl))).map_err(|error| format!("never, or {error}"))
+    duration::parse_lifetime(text, TTL_MAX).map(Ttl)
 }
 
 fn token_name(text: &str) -> Result<String, String> {
@@ -173,7 +169,6 @@ fn token_name(text: &str) -> Result<String, String> {
 }
 
 impl AdminArgs {
-    /// Runs the command.
     pub(super) fn run(&self) -> CliResult {
         let client = &self.reach;
         match &self.command {

@@ -128,7 +128,6 @@ struct ChangeArgs {
 }
 
 impl CanaryArgs {
-    /// Runs the command.
     pub(super) fn run(&self) -> CliResult {
         match &self.command {
             CanaryCommand::Status { name, watch } => {

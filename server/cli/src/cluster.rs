@@ -154,7 +154,6 @@ enum ClusterCommand {
 }
 
 impl ClusterArgs {
-    /// Runs the command.
     pub(super) fn run(&self) -> CliResult {
         match &self.command {
             ClusterCommand::Status { exit_code, fail_on_degraded, hashes, watch } => {

@@ -23,7 +23,6 @@ pub(super) struct CompletionArgs {
 }
 
 impl CompletionArgs {
-    /// Runs the command.
     pub(super) fn run(&self) -> CliResult {
         output::print_out(&script(self.shell))?;
         Ok(Exit::Success)

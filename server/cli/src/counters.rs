@@ -139,21 +139,14 @@ enum SortBy {
 }
 
 impl CountersArgs {
-    /// Runs the command.
     pub(super) fn run(&self) -> CliResult {
         let client = &self.reach;
         match &self.command {
             CountersCommand::Find { text, domain, over, limit, after, watch } => {
                 let part = |text: &Option<String>| encode(text.as_deref().unwrap_or_default());
                 let (text, domain) = (part(text), part(domain));
-                let request = ListRequest {
-                    target: format!("/v1/counters?contains={text}&domain={domain}&over={over}"),
-                    field: "counters",
-                    takes_limit: true,
-                    rows_max: *limit,
-                    after: after.as_deref(),
-                    ..ListRequest::default()
-                };
+                let target = format!("/v1/counters?contains={text}&domain={domain}&over={over}");
+                let request = ListRequest::paged(target, "counters", *limit, after.as_deref());
                 client.list(*watch, &request, names, list)?;
             }
             CountersCommand::Show { key } => {

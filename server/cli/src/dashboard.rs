@@ -34,7 +34,6 @@ pub(super) struct DashboardArgs {
 }
 
 impl DashboardArgs {
-    /// Runs the command.
     pub(super) fn run(&self) -> CliResult {
         let body = serde_json::json!({ "role": self.role }).to_string();
         let link = self.reach.post("/v1/dashboard/links", &body)?;

@@ -22,6 +22,12 @@ pub(super) fn parse_within(
     }
 }
 
+/// Parses a credential's lifetime; `None` for `never`.
+pub(super) fn parse_lifetime(text: &str, max: Duration) -> Result<Option<Duration>, String> {
+    let lifetime = (text != "never").then(|| parse_within(text, Duration::from_secs(1)..=max));
+    lifetime.transpose().map_err(|error| format!("never, or {error}"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -43,7 +43,6 @@ enum ImportCommand {
 }
 
 impl ImportArgs {
-    /// Runs the command.
     pub(super) fn run(&self) -> CliResult {
         let ImportCommand::JwtAuthn { file } = &self.what;
         jwt_authn(file)

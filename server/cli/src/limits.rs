@@ -60,7 +60,6 @@ enum LimitsCommand {
 }
 
 impl LimitsArgs {
-    /// Runs the command.
     pub(super) fn run(&self) -> CliResult {
         match &self.command {
             LimitsCommand::List { domain } => {

@@ -37,7 +37,6 @@ struct Page {
 }
 
 impl ManArgs {
-    /// Runs the command.
     pub(super) fn run(&self) -> CliResult {
         let pages = pages(Cli::command())?;
         match &self.out {

@@ -135,7 +135,6 @@ impl FilterArgs {
 }
 
 impl ReservationsArgs {
-    /// Runs the command.
     pub(super) fn run(&self) -> CliResult {
         match &self.command {
             ReservationsCommand::List { text, which: filter, limit, after, watch } => {
@@ -148,14 +147,7 @@ impl ReservationsArgs {
                     filter.key(),
                     encode(&filter.address()),
                 );
-                let request = ListRequest {
-                    target,
-                    field: "reservations",
-                    takes_limit: true,
-                    rows_max: *limit,
-                    after: after.as_deref(),
-                    ..ListRequest::default()
-                };
+                let request = ListRequest::paged(target, "reservations", *limit, after.as_deref());
                 let names = |page: &Reservations| ids(&page.reservations);
                 self.reach.list(*watch, &request, names, list)?;
             }

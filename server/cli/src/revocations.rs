@@ -124,7 +124,6 @@ fn parse_ttl(text: &str) -> Result<Duration, String> {
 }
 
 impl RevocationsArgs {
-    /// Runs the command.
     pub(super) fn run(&self) -> CliResult {
         let client = &self.reach;
         match &self.command {

@@ -60,7 +60,6 @@ fn parse_timeout(text: &str) -> Result<Duration, String> {
 }
 
 impl StatusArgs {
-    /// Runs the command.
     pub(super) fn run(&self) -> CliResult {
         let status = if self.wait {
             let is_ready = |status: &Status| status.ready;

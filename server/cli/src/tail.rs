@@ -66,7 +66,6 @@ pub(super) struct TailArgs {
 }
 
 impl TailArgs {
-    /// Runs the command.
     pub(super) fn run(&self) -> CliResult {
         let mut node = self.reach.session()?;
         let (mut cursor, mut reported, mut dropped) = (None, Vec::new(), BTreeMap::new());

@@ -54,7 +54,6 @@ pub(super) struct TopArgs {
 }
 
 impl TopArgs {
-    /// Runs the command.
     pub(super) fn run(&self) -> CliResult {
         let Self { limit, contains, rows, keys, .. } = self;
         let target = format!(

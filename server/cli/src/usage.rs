@@ -52,7 +52,6 @@ pub(super) struct UsageArgs {
 }
 
 impl UsageArgs {
-    /// Runs the command.
     pub(super) fn run(&self) -> CliResult {
         let part = |text: &Option<String>| encode(text.as_deref().unwrap_or_default());
         let target = format!(

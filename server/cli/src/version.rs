@@ -34,7 +34,6 @@ pub(super) struct Version {
 }
 
 impl VersionArgs {
-    /// Runs the command.
     pub(super) fn run(&self) -> CliResult {
         let version = Version {
             name: "tollgate".to_owned(),

@@ -7,6 +7,7 @@ use tollgate_raft::node::WriteError;
 
 use super::Registry;
 use super::record_key::{self, RecordKind};
+use super::store::deletion_of;
 
 /// A change of a token's record.
 pub(crate) enum AdminTokenWrite {
@@ -51,20 +52,16 @@ impl Registry {
 
     fn admin_token_write(&self, id: &str, change: &AdminTokenWrite) -> Option<RecordWrite> {
         let key = record_key::admin_token(id);
-        let (value, expects) = match change {
-            AdminTokenWrite::Create(token) => (Some(token), Precondition::Absent),
-            AdminTokenWrite::Revoke(token) => (Some(token), Precondition::Any),
+        let (token, precondition) = match change {
+            AdminTokenWrite::Create(token) => (token, Precondition::Absent),
+            AdminTokenWrite::Revoke(token) => (token, Precondition::Any),
             AdminTokenWrite::Delete(existing) => {
                 let record = self.index.find(&key)?;
                 let is_same =
                     AdminToken::decode(record.value()).is_ok_and(|found| found == *existing);
-                (None, is_same.then(|| Precondition::Revision(record.revision()))?)
+                return is_same.then(|| deletion_of(&record));
             }
         };
-        Some(RecordWrite {
-            key,
-            value: value.map(|token| token.encode_to_vec().into()),
-            precondition: expects,
-        })
+        Some(RecordWrite { key, value: Some(token.encode_to_vec().into()), precondition })
     }
 }

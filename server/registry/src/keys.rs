@@ -12,6 +12,7 @@ use tollgate_raft::meta::{Precondition, Record, RecordWrite};
 use tollgate_raft::node::WriteError;
 
 use super::record_key::{self, RecordKind};
+use super::store::{deletion, deletion_of};
 use super::{KeySpec, KeyUpdate, Registry, codec};
 
 /// Attempts for a change that conflicts with another.
@@ -195,12 +196,7 @@ impl Registry {
         for _ in 0..ATTEMPTS {
             let (record, key) = self.load_key(id)?;
             let mut writes: Vec<_> = key.secrets.iter().filter_map(delete_lookup).collect();
-            let expects = Precondition::Revision(record.revision());
-            writes.push(RecordWrite {
-                key: record_key::api_key(id),
-                value: None,
-                precondition: expects,
-            });
+            writes.push(deletion_of(&record));
             if self.try_write(writes).await? {
                 return Ok(key);
             }
@@ -359,8 +355,7 @@ fn put(key: &ApiKey, expects: Precondition) -> RecordWrite {
 
 /// The write that deletes an imported secret's lookup record.
 fn delete_lookup(secret: &KeySecret) -> Option<RecordWrite> {
-    let key = record_key::imported(&secret.hash);
-    secret.is_imported.then_some(RecordWrite { key, value: None, precondition: Precondition::Any })
+    secret.is_imported.then(|| deletion(&record_key::imported(&secret.hash)))
 }
 
 /// Gives a key a new secret, and returns the text for its owner.

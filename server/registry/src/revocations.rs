@@ -12,6 +12,7 @@ use tollgate_raft::node::WriteError;
 use super::codec::{from_seconds, seconds};
 use super::keys::ATTEMPTS;
 use super::record_key::{self, RecordKind, RevocationTarget};
+use super::store::{deletion, deletion_of};
 use super::{KeyError, Registry};
 
 /// Records checked for expiry with each new revocation.
@@ -159,19 +160,14 @@ impl Registry {
             let until = RevocationRecord::read(record).and_then(|revoked| revoked.until);
             until.is_some_and(|until| until.plus(LEEWAY_MAX) <= now)
         };
-        let delete = |record: &Record| RecordWrite {
-            key: record.key().to_vec().into(),
-            value: None,
-            precondition: Precondition::Revision(record.revision()),
-        };
-        rest.take(SWEEP_BATCH).filter(is_expired).map(delete).collect()
+        rest.take(SWEEP_BATCH).filter(is_expired).map(deletion_of).collect()
     }
 
     /// Deletes this revocation, if it exists.
     pub async fn unrevoke(&self, id: &str) -> Result<Option<RevocationRecord>, WriteError> {
         let Some(existing) = self.find_revocation(id) else { return Ok(None) };
         let key = record_key::revocation(&existing.issuer, existing.subject.target());
-        self.write(vec![RecordWrite { key, value: None, precondition: Precondition::Any }]).await?;
+        self.write(vec![deletion(&key)]).await?;
         Ok(Some(existing))
     }
 

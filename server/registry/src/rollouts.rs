@@ -18,6 +18,7 @@ use super::codec::{from_seconds, seconds};
 use super::record_key::{self, RecordKind};
 use super::rollout_owners::Owners;
 use super::rollout_reports::{STATS_BYTES_MAX, stats_from_wire, stats_to_wire};
+use super::store::deletion;
 
 /// Maximum length of the reason for a rollout's state.
 const REASON_BYTES_MAX: usize = 512;
@@ -238,7 +239,7 @@ impl Registry {
     /// reports, which belong to the previous epoch.
     pub async fn write_rollout(&self, next: &RolloutRecord) -> Result<bool, WriteError> {
         let (records, reports) = (self.records(), record_key::reports(&next.name));
-        let gone = records.with_prefix(&reports).map(|report| removal(report.key()));
+        let gone = records.with_prefix(&reports).map(|report| deletion(report.key()));
         let writes = std::iter::once(next.write()).chain(gone).take(WRITES_MAX);
         self.try_write(writes.collect()).await
     }
@@ -253,18 +254,14 @@ impl Registry {
         let records = self.records();
         let mut writes = Vec::new();
         for name in names {
-            writes.push(removal(&record_key::rollout(name)));
+            writes.push(deletion(&record_key::rollout(name)));
             // A node may have reported after its end.
             let reports = record_key::reports(name);
-            writes.extend(records.with_prefix(&reports).map(|report| removal(report.key())));
+            writes.extend(records.with_prefix(&reports).map(|report| deletion(report.key())));
         }
         writes.truncate(WRITES_MAX);
         self.write(writes).await.map(drop)
     }
-}
-
-fn removal(key: &[u8]) -> RecordWrite {
-    RecordWrite { key: Bytes::copy_from_slice(key), value: None, precondition: Precondition::Any }
 }
 
 #[cfg(test)]

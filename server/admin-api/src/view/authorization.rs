@@ -84,7 +84,7 @@ pub struct HeaderView {
 }
 
 /// The response of `POST /v1/explain/request`. It does not contain the request's credentials.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ExplainedRequest {
     /// Whether the request would be allowed.

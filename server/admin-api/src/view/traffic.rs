@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 /// A rollout of a new version.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RolloutRow {
     /// The rollout's name.
@@ -84,7 +84,7 @@ pub struct RolloutChanged {
 }
 
 /// An upstream that has ejected endpoints or a tripped route breaker.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ServiceView {
     /// The upstream's name in `upstreams`.

@@ -154,11 +154,6 @@ fn explain_verdict(
         reason: denied.map(|denied| denied.reason.to_owned()),
         detail: denied.and_then(|denied| Some(denied.token.as_ref()?.detail().into_owned())),
         route: verdict.route.map(|route| route.to_string()),
-        edge: None,
-        service: None,
-        legs: Vec::new(),
-        changes: Vec::new(),
-        omissions: Vec::new(),
         providers: providers
             .into_iter()
             .map(|(name, outcome)| provider_view(name, &outcome))
@@ -166,8 +161,8 @@ fn explain_verdict(
         identity: verdict.identity.as_deref().map(identity),
         shadow_denied: verdict.shadow.map(|judgement| !judgement.is_allowed()),
         limits: limits.map(|limit| limit.name.to_string()).collect(),
-        counters: Vec::new(),
         upstream_headers: headers.collect(),
+        ..ExplainedRequest::default()
     }
 }
 

@@ -69,7 +69,17 @@ impl AdminClient {
     }
 }
 
-impl ListRequest<'_> {
+impl<'a> ListRequest<'a> {
+    /// A request to an endpoint that takes `limit` and `after`.
+    pub(crate) fn paged(
+        target: String,
+        field: &'a str,
+        rows_max: Option<u32>,
+        after: Option<&'a str>,
+    ) -> Self {
+        Self { target, field, takes_limit: true, rows_max, after, remedy: "" }
+    }
+
     /// The last page with the rows of all pages, and its state with the warnings of all.
     fn fetch(
         &self,

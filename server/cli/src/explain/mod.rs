@@ -70,7 +70,6 @@ pub(super) struct ExplainArgs {
 struct Descriptor(Vec<EntryView>);
 
 impl ExplainArgs {
-    /// Runs the command.
     pub(super) fn run(&self) -> CliResult {
         if let Some(url) = &self.request.url {
             let body = self.reach.post("/v1/explain/request", &self.request.body(url))?;

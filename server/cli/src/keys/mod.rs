@@ -218,15 +218,10 @@ const TTL_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
 
 /// Zero means unlimited.
 fn parse_ttl(text: &str) -> Result<Duration, String> {
-    if text == "never" {
-        return Ok(Duration::ZERO);
-    }
-    let ttl = duration::parse_within(text, Duration::from_secs(1)..=TTL_MAX);
-    ttl.map_err(|error| format!("never, or {error}"))
+    duration::parse_lifetime(text, TTL_MAX).map(Option::unwrap_or_default)
 }
 
 impl KeysArgs {
-    /// Runs the command.
     pub(super) fn run(&self) -> CliResult {
         let admin = &self.reach;
         match &self.command {
@@ -240,65 +235,39 @@ impl KeysArgs {
             KeysCommand::List { client, contains, status, n, after } => {
                 let [client, contains] = [client, contains].map(|text| encode(text));
                 let status = status.map_or("", Status::name);
-                let request = ListRequest {
-                    target: format!("/v1/keys?client={client}&contains={contains}&status={status}"),
-                    field: "keys",
-                    takes_limit: true,
-                    rows_max: *n,
-                    after: Some(after),
-                    ..ListRequest::default()
-                };
+                let target =
+                    format!("/v1/keys?client={client}&contains={contains}&status={status}");
+                let request = ListRequest::paged(target, "keys", *n, Some(after));
                 let ids = |page: &Keys| page.keys.iter().map(|key| key.id.clone()).collect();
                 admin.list(Watch::default(), &request, ids, render::list)?;
             }
-            KeysCommand::Show { .. } => {
-                let id = |key: &KeyRow| vec![key.id.clone()];
-                admin.print(&admin.get(&self.target("", false))?, id, render::detail)?;
+            KeysCommand::Show { id } => {
+                let ids = |key: &KeyRow| vec![key.id.clone()];
+                admin.print(&admin.get(&key_target(id, "", false))?, ids, render::detail)?;
             }
-            KeysCommand::Update { known, no_limits, dry_run, .. } => {
+            KeysCommand::Update { id, known, no_limits, dry_run } => {
                 let mut body = known.fields();
                 if *no_limits {
                     body["limits"] = json!({});
                 }
-                self.print_change(&admin.patch(&self.target("", *dry_run), &body.to_string())?)?;
+                self.update(id, &body, *dry_run)?;
             }
-            KeysCommand::Rotate { overlap, dry_run, .. } => {
+            KeysCommand::Rotate { id, overlap, dry_run } => {
                 let body = json!({"overlap_seconds": overlap.as_secs()});
-                self.issue(&self.target("/rotate", *dry_run), &body)?;
+                self.issue(&key_target(id, "/rotate", *dry_run), &body)?;
             }
             KeysCommand::Suspend(changed) => self.set_status(changed, "suspended")?,
-            KeysCommand::Resume { .. } => {
-                let body = json!({"status": "active"}).to_string();
-                self.print_change(&admin.patch(&self.target("", false), &body)?)?;
-            }
+            KeysCommand::Resume { id } => self.update(id, &json!({"status": "active"}), false)?,
             KeysCommand::Revoke(changed) => self.set_status(changed, "revoked")?,
             KeysCommand::Forget(ConfirmedKeyArgs { id, consent }) => {
                 let change = format!("forgets the key {id}, which is unknown from then on");
                 let command_line = format!("tollgate keys forget {}", sanitize(id));
                 let dry_run = consent.confirm(&change, id, &command_line)? == RunMode::DryRun;
-                self.print_change(&admin.delete(&self.target("", dry_run))?)?;
+                self.print_change(&admin.delete(&key_target(id, "", dry_run))?)?;
             }
             KeysCommand::Import(import) => import::import(admin, import)?,
         }
         Ok(Exit::Success)
-    }
-
-    /// The URL path of this command's key.
-    fn target(&self, suffix: &str, dry_run: bool) -> String {
-        let id = match &self.command {
-            KeysCommand::Show { id }
-            | KeysCommand::Update { id, .. }
-            | KeysCommand::Rotate { id, .. }
-            | KeysCommand::Resume { id }
-            | KeysCommand::Suspend(ConfirmedKeyArgs { id, .. })
-            | KeysCommand::Revoke(ConfirmedKeyArgs { id, .. })
-            | KeysCommand::Forget(ConfirmedKeyArgs { id, .. }) => encode(id),
-            KeysCommand::Create { .. } | KeysCommand::List { .. } | KeysCommand::Import(_) => {
-                String::new()
-            }
-        };
-        let query = if dry_run { "?dry_run=true" } else { "" };
-        format!("/v1/keys/{id}{suffix}{query}")
     }
 
     fn set_status(
@@ -310,8 +279,11 @@ impl KeysArgs {
         let verb = if status == "revoked" { "revoke" } else { "suspend" };
         let command_line = format!("tollgate keys {verb} {}", sanitize(id));
         let dry_run = consent.confirm(&change, id, &command_line)? == RunMode::DryRun;
-        let body = json!({"status": status}).to_string();
-        self.print_change(&self.reach.patch(&self.target("", dry_run), &body)?)
+        self.update(id, &json!({"status": status}), dry_run)
+    }
+
+    fn update(&self, id: &str, body: &Value, dry_run: bool) -> Result<(), CliError> {
+        self.print_change(&self.reach.patch(&key_target(id, "", dry_run), &body.to_string())?)
     }
 
     fn issue(&self, target: &str, body: &Value) -> Result<(), CliError> {
@@ -327,4 +299,9 @@ impl KeysArgs {
         let id = |changed: &KeyChanged| vec![changed.before.id.clone()];
         self.reach.print(response, id, render::changed)
     }
+}
+
+fn key_target(id: &str, suffix: &str, dry_run: bool) -> String {
+    let query = if dry_run { "?dry_run=true" } else { "" };
+    format!("/v1/keys/{}{suffix}{query}", encode(id))
 }

@@ -55,9 +55,7 @@ pub(super) fn detail(key: &KeyRow, style: &Style) -> String {
         let ends = secret.ends_at.as_ref().map_or(String::new(), |at| format!(", ends {at}"));
         line("secret", &format!("since {}{ends}{origin}", secret.created_at));
     }
-    key.warnings.iter().for_each(|warning| {
-        text.push_str(&format!("  {:<9}{}\n", "warning", sanitize(warning)));
-    });
+    key.warnings.iter().for_each(|warning| line("warning", warning));
     text
 }
 

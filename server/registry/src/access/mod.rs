@@ -99,14 +99,7 @@ impl AccessControl {
         clock: Arc<dyn Clock>,
     ) -> Result<Self, TokensFileError> {
         let tokens = TokenStore::open(tokens_file.map(TokensFile::new))?;
-        let roles = ArcSwap::from_pointee(roles);
-        Ok(Self {
-            tokens,
-            roles,
-            clock,
-            denials: DenialThrottle::default(),
-            sessions: Sessions::default(),
-        })
+        Ok(Self { tokens, roles: ArcSwap::from_pointee(roles), ..Self::empty(clock) })
     }
 
     /// Shares the tokens with the other members of a cluster.
