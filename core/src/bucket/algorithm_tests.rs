@@ -44,3 +44,11 @@ fn only_fixed_windows_count_without_quota() {
     let hits = ALL.map(|algorithm| exhausted(algorithm).0.hits_without_quota(second(30)));
     assert_eq!(hits, [Some(10), None, None]);
 }
+
+#[test]
+fn every_algorithm_is_found_by_name() {
+    for name in ALL.map(Algorithm::name) {
+        assert_eq!(Algorithm::from_name(name).map(Algorithm::name), Some(name));
+    }
+    assert_eq!(Algorithm::from_name("unknown"), None);
+}

@@ -29,6 +29,12 @@ impl Algorithm {
         }
     }
 
+    /// The algorithm with this [name](Self::name). Its burst, if it has one, is zero.
+    pub fn from_name(name: &str) -> Option<Self> {
+        let all = [Self::FixedWindow, Self::SlidingWindow, Self::TokenBucket { burst: 0 }];
+        all.into_iter().find(|algorithm| algorithm.name() == name)
+    }
+
     /// The number in a bucket's key. Stored keys depend on it, so it never changes.
     pub(super) const fn key_tag(self) -> u8 {
         match self {

@@ -281,8 +281,7 @@ fn read_quota(limit: &InlineLimit) -> Result<Quota, FieldError> {
             CoreAlgorithm::TokenBucket { burst: limit.burst.unwrap_or(limit.limit) }
         }
     };
-    let is_bucket = matches!(algorithm, CoreAlgorithm::TokenBucket { .. });
-    if limit.burst.is_some() && !is_bucket {
+    if limit.burst.is_some() && algorithm.burst().is_none() {
         return Err(FieldErrorKind::UnexpectedBurst.at(BURST));
     }
     let quota = Quota::per_unit(limit.limit, window.unit());

@@ -3,6 +3,7 @@
 use clap::{Args, Subcommand};
 use tollgate_admin_api::query::encode;
 use tollgate_admin_api::view::{LimitRow, Limits};
+use tollgate_core::limit::Algorithm;
 
 use super::client::AdminClient;
 use super::error::{CliError, CliResult, next};
@@ -148,8 +149,8 @@ fn show(limit: &LimitRow, style: &Style) -> String {
             line("limit", format!("{number} per {window}"));
             line("on the wire", format!("a {}", limit.unit.as_deref().unwrap_or("-")));
             line("algorithm", cell(limit.algorithm.clone()));
-            // Only token buckets have a separate burst.
-            if limit.algorithm.as_deref() == Some("token_bucket") {
+            let algorithm = limit.algorithm.as_deref().and_then(Algorithm::from_name);
+            if algorithm.and_then(Algorithm::burst).is_some() {
                 line("burst", cell(limit.burst));
             }
             line("penalty", limit.penalty_max_seconds.map_or("none".to_owned(), human_time));
