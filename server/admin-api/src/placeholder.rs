@@ -34,7 +34,7 @@ const REFERENCE_PREFIXES: [&str; 8] = [
     "/run/secrets/",
 ];
 
-/// What secrets are called.
+/// Common names for a secret.
 const SECRET_WORDS: [&str; 8] =
     ["key", "keys", "apikey", "secret", "token", "password", "passwd", "value"];
 
@@ -57,7 +57,7 @@ const FILLERS: [&str; 17] = [
     "sample", "dummy", "hidden", "masked", "null", "none", "tbd",
 ];
 
-/// Words that commonly accompany them.
+/// Words that commonly accompany the name of a secret.
 const NEUTRAL_WORDS: [&str; 27] = [
     "me", "it", "this", "here", "in", "with", "to", "be", "a", "an", "the", "my", "own", "real",
     "actual", "new", "api", "app", "key", "keys", "apikey", "secret", "token", "password", "value",

@@ -20,7 +20,7 @@ pub enum Role {
 }
 
 impl Role {
-    /// Its name in configuration, APIs and logs.
+    /// The name in configuration, APIs and logs.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Viewer => "viewer",
@@ -29,7 +29,7 @@ impl Role {
         }
     }
 
-    /// The permissions that come with it.
+    /// The permissions that the role includes.
     pub const fn permissions(self) -> PermissionSet {
         match self {
             Self::Viewer => PermissionSet::NONE,
@@ -70,7 +70,7 @@ impl Permission {
     pub const ALL: [Self; 6] =
         [Self::InlineLimits, Self::Refund, Self::Reset, Self::Edge, Self::Lease, Self::Agent];
 
-    /// Its name in configuration, APIs and logs.
+    /// The name in configuration, APIs and logs.
     pub const fn name(self) -> &'static str {
         match self {
             Self::InlineLimits => "inline_limits",
@@ -98,13 +98,13 @@ impl fmt::Display for Permission {
 pub struct PermissionSet(u8);
 
 impl PermissionSet {
-    /// None of them.
+    /// The empty set.
     pub const NONE: Self = Self(0);
 
-    /// All of them.
+    /// Every permission.
     pub const ALL: Self = Self((1 << Permission::ALL.len()) - 1);
 
-    /// Whether `permission` is one of them.
+    /// Whether the set contains `permission`.
     pub const fn contains(self, permission: Permission) -> bool {
         self.0 & permission.bit() != 0
     }
@@ -115,7 +115,7 @@ impl PermissionSet {
         Self(self.0 | other.0)
     }
 
-    /// Each of them, in a fixed order.
+    /// The permissions, in a fixed order.
     pub fn iter(self) -> impl Iterator<Item = Permission> {
         Permission::ALL.into_iter().filter(move |one| self.contains(*one))
     }
@@ -132,7 +132,7 @@ impl FromIterator<Permission> for PermissionSet {
 pub struct ListenerPermissions {
     /// The listener's name.
     pub listener: &'static str,
-    /// Granted to everyone who can reach it.
+    /// Granted to everyone who can reach the listener.
     pub public: PermissionSet,
 }
 

@@ -40,7 +40,7 @@ pub enum SocketError {
     /// Binding failed.
     #[error(transparent)]
     Unix(#[from] UnixError),
-    /// Its directory is not private to the user.
+    /// The socket's directory is not private to the user.
     #[error("{} must be a folder of the user {expected} with mode 0700; it has owner {owner} and mode {mode:04o}", path.display())]
     InsecureDir {
         /// The folder.
@@ -49,7 +49,7 @@ pub enum SocketError {
         expected: u32,
         /// The folder's owner.
         owner: u32,
-        /// Its permissions.
+        /// The directory's permissions.
         mode: u32,
     },
 }
@@ -118,7 +118,7 @@ impl AdminSocket {
         Ok(Self { socket, user })
     }
 
-    /// Its path; an abstract one is shown with `@` before its name.
+    /// The socket's path; an abstract one is shown with `@` before its name.
     pub fn path(&self) -> &Path {
         self.socket.path()
     }

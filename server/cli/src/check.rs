@@ -19,9 +19,9 @@ pub(super) struct CheckReport {
 /// The result for one file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct FileView {
-    /// As it was named.
+    /// The path as the user gave it.
     pub(super) path: String,
-    /// Whether it is valid.
+    /// Whether the file is valid.
     pub(super) ok: bool,
     /// `tollgate`, `ratelimit` or `ratelimit_folder`; absent where something is wrong.
     pub(super) kind: Option<String>,
@@ -50,7 +50,6 @@ pub(super) struct IssueView {
     pub(super) column: u32,
     /// Where in the document, such as `limits.login.window`.
     pub(super) path: String,
-    /// What it is.
     pub(super) message: String,
     /// A suggested fix.
     pub(super) help: Option<String>,

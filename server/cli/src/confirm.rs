@@ -32,7 +32,7 @@ pub(super) struct ConfirmArgs {
 pub(super) enum RunMode {
     /// Say what would change.
     DryRun,
-    /// Change it.
+    /// Make the change.
     Apply,
 }
 

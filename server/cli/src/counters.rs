@@ -198,7 +198,7 @@ fn names(page: &Counters) -> Vec<String> {
     page.counters.iter().map(|row| row.key.clone()).collect()
 }
 
-/// What a reset changes, as the audit log has it: `-` if the hits are unknown.
+/// Shows the hits before and after a reset, like the audit log: `-` if the hits are unknown.
 fn reset_text(Reset { reset, dry_run, released, .. }: &Reset, style: &Style) -> String {
     let what = if *dry_run { "would forget (--yes does it):" } else { "forgotten:" };
     let mut text =

@@ -14,7 +14,6 @@ use super::output::{self, JsonOutput, Output, Style, Table};
 pub(super) struct EnvironmentReport {
     /// In the order of docs/reference/environment.md.
     pub(super) variables: Vec<VariableView>,
-    /// What is wrong.
     pub(super) issues: Vec<IssueView>,
     /// The warnings.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -24,13 +23,12 @@ pub(super) struct EnvironmentReport {
 /// One variable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct VariableView {
-    /// Its name.
     pub(super) name: String,
-    /// Its value, `(set)` for a secret; absent where it is not set.
+    /// `(set)` for a secret; absent if the variable is not set.
     pub(super) value: Option<String>,
     /// `honoured` or `ignored`.
     pub(super) effect: String,
-    /// How, or why not.
+    /// How the variable is supported, or why it is not.
     pub(super) how: String,
 }
 

@@ -42,7 +42,6 @@ pub mod next {
     /// Says what is wrong with the environment.
     pub const CHECK_ENVIRONMENT: &str = "tollgate check --env";
 
-    /// All of them.
     #[cfg(test)]
     pub(crate) const ALL: [&str; 15] = [
         SERVE,
@@ -106,7 +105,7 @@ impl CliError {
         Self { message: map(&self.message), ..self }
     }
 
-    /// What went wrong, without the command to try.
+    /// The message, without the suggested command.
     pub(super) fn message(&self) -> &str {
         &self.message
     }

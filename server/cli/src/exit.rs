@@ -80,7 +80,7 @@ impl Exit {
         }
     }
 
-    /// Its description in the help.
+    /// The exit code's description in the help.
     pub(super) fn meaning(self) -> &'static str {
         match self {
             Self::Success => "success",

@@ -185,7 +185,6 @@ fn exit_with_usage(error: &clap::Error, args: &[OsString]) -> ! {
     std::process::exit(error.exit_code())
 }
 
-/// What this process was started as.
 fn program_name() -> PathBuf {
     std::env::args_os().next().unwrap_or_default().into()
 }

@@ -160,7 +160,7 @@ fn pluralize(number: usize, what: &str) -> String {
     format!("{number} {what}{plural}")
 }
 
-/// What applies after a refused configuration. With xDS, only the invalid parts are refused.
+/// Describes the state after a refused configuration. With xDS, only the invalid parts are refused.
 fn after_refusal(config: &ConfigView) -> &'static str {
     match (&config.loaded_at, &config.server) {
         (None, _) => "no call is answered until it is right",

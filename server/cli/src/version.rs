@@ -25,11 +25,10 @@ pub(super) struct VersionArgs {
 pub(super) struct Version {
     /// `tollgate`.
     pub(super) name: String,
-    /// Its version, by the rules of SemVer.
+    /// A semantic version.
     pub(super) version: String,
-    /// The processor that it is for.
     pub(super) architecture: String,
-    /// The system that it is for.
+    /// The operating system.
     pub(super) system: String,
 }
 

@@ -25,7 +25,7 @@ impl Registry {
         AdminToken::decode(self.index.find(&record_key::admin_token(id))?.value()).ok()
     }
 
-    /// All of them, by their IDs.
+    /// All tokens, with their IDs.
     pub(crate) fn admin_tokens(&self) -> Vec<(String, AdminToken)> {
         let records = self.records();
         let all = records.with_prefix(RecordKind::AdminToken.prefix());

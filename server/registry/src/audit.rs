@@ -89,13 +89,13 @@ declare_actions! {
 
 /// One administrative write.
 pub struct AuditEvent<'a> {
-    /// Who wrote.
+    /// The caller.
     pub who: &'a Actor,
-    /// What was done.
+    /// The kind of write.
     pub action: Action,
     /// To what: a counter's key, a token's ID, a member's name.
     pub target: &'a str,
-    /// What the target is in words: a counter's label, a token's name.
+    /// The target in readable form: a counter's label, a token's name.
     pub label: &'a str,
     /// The previous value; `-` for none, `?` if unknown.
     pub before: &'a dyn Display,

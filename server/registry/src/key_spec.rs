@@ -10,9 +10,9 @@ use super::KeyError;
 pub struct KeySpec {
     /// Display name; may be empty.
     pub name: Box<str>,
-    /// The client that owns it.
+    /// The client that owns the key.
     pub client: Box<str>,
-    /// The user, if it belongs to one.
+    /// The user, if the key belongs to one.
     pub user: Option<Box<str>>,
     /// Selects the client's quotas.
     pub tier: Option<Box<str>>,

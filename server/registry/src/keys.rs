@@ -37,7 +37,7 @@ impl std::fmt::Debug for IssuedKey {
 pub struct ExternalKey {
     /// The key as clients present it.
     pub text: String,
-    /// Its client, tier and other attributes.
+    /// The key's client, tier and other attributes.
     pub spec: KeySpec,
 }
 
@@ -46,7 +46,7 @@ pub struct ExternalKey {
 pub struct ImportSummary {
     /// The number of new keys per client.
     pub created: BTreeMap<Box<str>, usize>,
-    /// These were here already, and stay as they were.
+    /// The number of keys that already existed, and stay unchanged.
     pub existing: usize,
 }
 
@@ -59,7 +59,7 @@ impl ImportSummary {
         Self { created, existing: all - new.len() }
     }
 
-    /// Those that are new here.
+    /// The number of new keys.
     pub fn count(&self) -> usize {
         self.created.values().sum()
     }
@@ -71,7 +71,7 @@ pub enum KeyError {
     /// There is none of that ID.
     #[error("there is no API key {0}")]
     Unknown(String),
-    /// It was permanently revoked.
+    /// The key was permanently revoked.
     #[error("the API key {0} is revoked, which is for ever: make another one")]
     Revoked(String),
     /// Two secrets are already valid.
@@ -88,7 +88,7 @@ pub enum KeyError {
         "keys that were made elsewhere are kept under a pepper only: set authorization.api_keys.peppers"
     )]
     NoPepper,
-    /// It could not be written.
+    /// The record could not be written.
     #[error(transparent)]
     NotWritten(#[from] WriteError),
     /// The system has no random bytes.
@@ -176,7 +176,7 @@ impl Registry {
         Ok((before, after))
     }
 
-    /// What [`Registry::change_key`] would make of a key.
+    /// A dry run of [`Registry::change_key`].
     pub fn preview_change(
         &self,
         id: &str,
@@ -234,7 +234,7 @@ impl Registry {
         Err(KeyError::Busy)
     }
 
-    /// What [`Registry::import_keys`] would do.
+    /// A dry run of [`Registry::import_keys`].
     pub fn preview_import(
         &self,
         settings: &IssueSettings,

@@ -31,7 +31,6 @@ impl RecordKind {
         Self::RolloutReport,
     ];
 
-    /// What the keys of all records of this kind begin with.
     pub(super) const fn prefix(self) -> &'static [u8] {
         match self {
             Self::ApiKey => b"k",
@@ -75,7 +74,7 @@ pub(super) fn imported(sealed: &SecretHash) -> Bytes {
     [RecordKind::Imported.prefix(), &pepper, &sealed.digest()[..]].concat().into()
 }
 
-/// Whom a revocation is about.
+/// The tokens that a revocation applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RevocationTarget<'a> {
     /// One token, by its `jti`.

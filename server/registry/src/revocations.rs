@@ -25,7 +25,7 @@ pub struct RevocationRecord {
     pub id: String,
     /// The `iss` of the revoked tokens.
     pub issuer: String,
-    /// Which of its tokens are revoked.
+    /// The revoked tokens of that issuer.
     pub subject: Subject,
     /// When the revocation was recorded.
     pub created: Wall,
@@ -33,10 +33,10 @@ pub struct RevocationRecord {
     pub until: Option<Wall>,
 }
 
-/// Which tokens of an issuer.
+/// The tokens of an issuer that a revocation applies to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Subject {
-    /// One, by its `jti`.
+    /// One token, by its `jti`.
     Token(String),
     /// All of a `sub` that were issued before a moment.
     User {

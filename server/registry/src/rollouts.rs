@@ -36,21 +36,21 @@ pub struct RolloutsVersion {
 pub struct RolloutRecord {
     /// The rollout's name in the configuration.
     pub name: Arc<str>,
-    /// Its phase, weight and epoch.
+    /// The phase, weight and epoch.
     pub state: Rollout,
-    /// Its steps and thresholds.
+    /// The steps and thresholds.
     pub plan: Plan,
     /// The service that answered before.
     pub from: Arc<str>,
-    /// That of the new version.
+    /// The service of the new version.
     pub to: Arc<str>,
     /// The configurations that this state belongs to.
     pub owners: Owners,
     /// The reason for the current state.
     pub reason: String,
-    /// When it started.
+    /// When the rollout started.
     pub started: Wall,
-    /// When its state last changed.
+    /// When the state last changed.
     pub changed: Wall,
     /// The revision of the source record; zero if there is none.
     pub revision: u64,
@@ -172,7 +172,7 @@ impl RolloutRecord {
         }
     }
 
-    /// Whether it was promoted or rolled back.
+    /// Whether the rollout was promoted or rolled back.
     pub const fn is_finished(&self) -> bool {
         matches!(self.state.phase, Phase::Promoted | Phase::RolledBack)
     }
@@ -229,7 +229,7 @@ impl Registry {
         all.map(|one| (copied(one.key()), copied(one.value()))).collect()
     }
 
-    /// One of them.
+    /// The rollout with this name.
     pub fn rollout(&self, name: &str) -> Option<RolloutRecord> {
         let record = self.index.find(&record_key::rollout(name))?;
         RolloutRecord::read(record.key(), record.value(), record.revision())

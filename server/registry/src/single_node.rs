@@ -27,7 +27,7 @@ use tollgate_raft::snapshot::BlockingExecutor;
 use super::Registry;
 use crate::events::{self, log};
 
-/// What such a node is called in its folder.
+/// A single node's name in its data directory.
 const NAME: &str = "alone";
 
 /// Bytes on their way from the node to itself.

@@ -16,7 +16,7 @@ use tollgate_raft::types::Member;
 
 /// Reads and writes the records.
 pub trait RecordStore: Send + Sync {
-    /// As they are now.
+    /// The current records.
     fn records(&self) -> Records;
 
     /// Whether this many more would use the capacity reserved for essential writes.

@@ -102,9 +102,9 @@ pub struct EdgeRow {
     pub name: String,
     /// The edge's Tollgate version.
     pub version: String,
-    /// The node that it is attached to.
+    /// The node that the edge is attached to.
     pub node: String,
-    /// The time it attached.
+    /// The time at which the edge attached.
     pub since: String,
     /// The time its stream closed. Absent while the stream is open.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -174,7 +174,7 @@ pub struct KeyHits {
     pub key: String,
     /// The counter's human-readable label.
     pub label: String,
-    /// Its hits in the last minute.
+    /// The counter's hits in the last minute.
     pub hits: u64,
 }
 
@@ -187,7 +187,7 @@ pub struct NearCounter {
     pub key: String,
     /// The counter's human-readable label.
     pub label: String,
-    /// Its limit's name in metrics.
+    /// The limit's name in metrics.
     pub limit: String,
     /// The hits that the limit allows at once.
     pub number: u32,
@@ -195,7 +195,7 @@ pub struct NearCounter {
     pub remaining: u32,
     /// Time until the limit is fully available again.
     pub reset_after_seconds: f64,
-    /// Its hits over the limit in the last minute.
+    /// The counter's hits over the limit in the last minute.
     pub over: u64,
     /// Whether the limit or the node is in shadow mode, which allows hits over the limit.
     pub shadow: bool,
@@ -223,7 +223,7 @@ impl NearCounter {
 pub struct DecisionRow {
     /// The time of the decision, to the millisecond.
     pub at: String,
-    /// The node that made it.
+    /// The node that made the decision.
     pub node: String,
     /// The API that received the request.
     pub api: String,
@@ -277,7 +277,7 @@ pub struct DecisionRow {
 pub struct EventRow {
     /// The time of the line, to the millisecond.
     pub at: String,
-    /// The node that wrote it.
+    /// The node that logged the event.
     pub node: String,
     /// `info`, `warn` or `error`.
     pub level: String,
@@ -341,9 +341,9 @@ pub struct BreakerRow {
 pub struct RouteRow {
     /// The route's ID.
     pub id: String,
-    /// The path that it matches.
+    /// The path that the route matches.
     pub path: String,
-    /// The methods that it matches. Empty means all.
+    /// The methods that the route matches. Empty means all.
     pub methods: Vec<String>,
     /// The edge's action for matching requests. Null if the route has none.
     pub action: Option<String>,

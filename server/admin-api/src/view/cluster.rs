@@ -74,7 +74,7 @@ pub struct MemberView {
     pub id: Option<String>,
     /// The address that this node connects to.
     pub address: String,
-    /// The Raft groups that it leads.
+    /// The Raft groups that the member leads.
     pub leads: Vec<u32>,
     /// `up`, `down` (no response to this node), `unready` or `disk_fault`. Absent from older nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -65,7 +65,7 @@ pub struct LimitRow {
     pub quota_mode: bool,
     /// Whether the rule allows every request without counting it.
     pub unlimited: bool,
-    /// The named limit whose counters it shares.
+    /// The named limit whose counters this limit shares.
     pub named: Option<String>,
     /// The behavior while the cluster is unavailable: `error`, `deny`, `allow` or `local`. Null if
     /// unlimited.
@@ -129,7 +129,7 @@ pub struct Explained {
 pub struct ExplainedDescriptor {
     /// The descriptor's entries.
     pub entries: Vec<EntryView>,
-    /// The hits that it would spend. Negative for a refund.
+    /// The hits that the descriptor would spend. Negative for a refund.
     pub hits: i64,
     /// The matching rules, outermost first.
     pub way: Vec<Step>,
@@ -248,7 +248,7 @@ pub struct ListenerView {
     /// `decide`, `http`, `edge`, `admin` or `admin_socket`. Further addresses of the edge are
     /// `edge_2` and so on.
     pub name: String,
-    /// Its address, or the socket's path.
+    /// The listener's address, or the socket's path.
     pub address: String,
     /// Open connections, as of the last second.
     pub connections: usize,

@@ -113,7 +113,7 @@ pub struct ServerOutView {
     pub endpoint: String,
     /// The circuit breaker's state (`open` or `half_open`), or `down` if health checks fail.
     pub state: String,
-    /// The number of times it was ejected.
+    /// The number of times the endpoint was ejected.
     pub openings: u64,
 }
 

@@ -1,4 +1,4 @@
-//! Who is limited now, and who is close: the watchlist, looked up in the ledger.
+//! Counters at or near their limit: the watchlist, looked up in the ledger.
 //!
 //! Samples only say which counters to look at. Their figures are the ledger's, so a reset shows at
 //! once. A denial keeps a counter on the list for some seconds, whatever it has left.

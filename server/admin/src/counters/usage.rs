@@ -1,4 +1,4 @@
-//! What a client or a user has spent of its limits, and what is left.
+//! The spent and remaining quota of a client or a user.
 
 use std::borrow::Cow;
 use std::cell::Cell;

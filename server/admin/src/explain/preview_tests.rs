@@ -65,7 +65,7 @@ struct Coverage {
     denied_atomic: u32,
     /// A shadowed limit had nothing left.
     shadowed: u32,
-    /// Reservations held hits beside it.
+    /// Reservations held hits during the request.
     held: u32,
 }
 

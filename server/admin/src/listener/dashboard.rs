@@ -102,7 +102,7 @@ pub(super) fn file(head: &Parts) -> FullResponse {
     response
 }
 
-/// Who is signed in. Nobody is no error, since every first visit begins so.
+/// Reports who is signed in. A missing session is no error, since every first visit has none.
 pub(super) fn session(caller: Option<&Caller>) -> FullResponse {
     session_response(caller, None)
 }
@@ -164,7 +164,7 @@ mod tests {
 
     use super::*;
 
-    /// What a first visit loads.
+    /// The most bytes that a first visit may load.
     const BYTES_MAX: usize = 150_000;
 
     #[test]

@@ -81,7 +81,7 @@ impl SocketServer {
 pub struct SocketConnections(Arc<Semaphore>);
 
 impl SocketConnections {
-    /// Those open now.
+    /// The number of open connections.
     pub fn count(&self) -> usize {
         CONNECTIONS_MAX.saturating_sub(self.0.available_permits())
     }

@@ -23,7 +23,6 @@ const REMOVED: &str = "`removed`: this node was removed from its cluster.";
 /// A 404 of operations on rollouts.
 const NO_ROLLOUT: &str = "`no_rollout`: no rollout with this name is configured.";
 
-/// Its operations.
 pub(super) fn operations(schemas: &mut Schemas) -> Vec<Operation> {
     ENDPOINTS.iter().map(|verb| OperationBuilder { verb, schemas }.build()).collect()
 }
@@ -301,7 +300,6 @@ fn with_write_errors(operation: Operation) -> Operation {
     operation.error(409, conflict).error(503, no_leader).error(503, REMOVED)
 }
 
-/// Long: it has every filter.
 fn find_counters(builder: OperationBuilder<'_>) -> Operation {
     builder
         .returning::<view::Counters>("findCounters", "Searches active counters.")

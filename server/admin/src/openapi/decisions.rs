@@ -7,7 +7,6 @@ use tollgate_service::decision_api::json::{PATHS, Verb, request, response};
 use super::operation::{Operation, STALE_TOKENS, Security, header, json_response};
 use super::schemas::Schemas;
 
-/// Its operations.
 pub(super) fn operations(schemas: &mut Schemas) -> Vec<Operation> {
     PATHS.iter().map(|(path, verb)| build(schemas, path, *verb)).collect()
 }

@@ -22,7 +22,7 @@ pub(super) struct Error {
     field: Option<String>,
 }
 
-/// Who may call.
+/// The credentials that an operation requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Security {
     /// Everybody.

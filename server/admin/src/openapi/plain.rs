@@ -23,7 +23,6 @@ pub(super) const PLAIN: [Row; 7] = [
     (PATH, "openapi", BOTH, "Returns this document.", None),
 ];
 
-/// Its operations.
 pub(super) fn operations() -> Vec<Operation> {
     PLAIN
         .into_iter()

@@ -52,7 +52,7 @@ pub(crate) struct ReleaseRequest {
     pub(crate) lasts_seconds: u64,
 }
 
-/// What to look for.
+/// A filter for reservations, and the page to return.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Search {
     /// Only those that hold something of a counter whose label has this text.

@@ -13,15 +13,15 @@ pub struct ListenerRegistry(Mutex<Vec<ListenerInfo>>);
 /// The reported state of a listener.
 #[derive(Debug)]
 pub struct ListenerInfo {
-    /// Its name.
+    /// The listener's name.
     pub name: &'static str,
-    /// Where it listens.
+    /// The bound address.
     pub address: String,
-    /// Connections that it may have open.
+    /// The most connections that may be open.
     pub connections_max: usize,
-    /// Its certificate, if it has one.
+    /// The certificate's status, if the listener uses TLS.
     pub tls: Option<CertStatus>,
-    /// Connections that it has.
+    /// The number of open connections.
     pub connections: usize,
 }
 

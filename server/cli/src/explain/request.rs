@@ -153,7 +153,7 @@ fn leg(leg: &LegView) -> String {
     text
 }
 
-/// Which version the edge sends it to, and why.
+/// Which version the edge sends the request to, and why.
 fn service_text(chosen: &ChosenView) -> String {
     let ChosenView { service, by, rollout, servers, servers_well, breaker } = chosen;
     let by = match &**by {

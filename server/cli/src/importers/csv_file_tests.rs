@@ -120,7 +120,7 @@ fn errors_give_line_without_key() {
     }
 }
 
-/// What a node would refuse is reported before anything is sent, all of it at once.
+/// All rows that a node would refuse are reported before anything is sent.
 #[test]
 fn invalid_rows_name_their_client() {
     let long = "x".repeat(257);

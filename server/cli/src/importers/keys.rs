@@ -14,7 +14,7 @@ pub(super) const KEYS_MAX: usize = 1_000_000;
 #[derive(Default)]
 pub(crate) struct KeyFile {
     pub(crate) keys: Vec<KeyEntry>,
-    /// What was not imported.
+    /// Notes on the entries that were not imported.
     pub(crate) notes: Vec<String>,
     /// The texts of blocked and expired keys.
     inactive: BTreeSet<String>,
@@ -60,11 +60,10 @@ impl std::fmt::Debug for KeyFile {
 
 /// One key of a file.
 pub(crate) struct KeyEntry {
-    /// Its line, counted from 1.
+    /// The line in the file, counted from 1.
     pub(crate) line: u64,
-    /// Its text.
+    /// The secret, as clients send it.
     pub(crate) key: String,
-    /// Its metadata.
     pub(crate) metadata: KeyMetadata,
 }
 

@@ -71,7 +71,7 @@ pub(crate) fn kong_keys(
 struct Consumer<'a> {
     line: u32,
     metadata: KeyMetadata,
-    /// The consumer groups that it is in.
+    /// The groups that the consumer is in.
     groups: Vec<&'a str>,
     /// Why Kong rejects its requests.
     blocked: Option<String>,
@@ -265,7 +265,7 @@ impl<'a> KongReader<'a> {
         Ok(())
     }
 
-    /// What a key's `ttl` leaves of its life. Kong's own export has the time of the expiry there.
+    /// A key's remaining lifetime, from its `ttl`. Kong's own export has the time of expiry there.
     fn validity(&mut self, key: Field<'_>, entry: &KeyEntry) -> Result<Validity, String> {
         let time = |name: &str| {
             unix_seconds(&key.get(name).scalar()).map_err(|reason| format!("`{name}` {reason}"))

@@ -11,7 +11,7 @@ pub(super) const ACL: &str = "acl";
 const ALLOW: [&str; 2] = ["allow", "whitelist"];
 const DENY: [&str; 2] = ["deny", "blacklist"];
 
-/// A plugin, wherever the file has it.
+/// A plugin, at any level of the file.
 pub(super) struct Plugin<'a> {
     pub(super) name: &'a str,
     pub(super) line: u32,

@@ -28,7 +28,7 @@ use crate::output::JsonOutput;
 pub(crate) struct ImportedConfig {
     /// The sections, as YAML.
     pub(crate) yaml: String,
-    /// What behaves differently here, or was not imported.
+    /// Notes on the settings that behave differently here, or were not imported.
     pub(crate) notes: Vec<String>,
 }
 

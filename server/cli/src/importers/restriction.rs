@@ -96,7 +96,7 @@ impl Restriction {
         }
     }
 
-    /// What a value means at the Unix time `now`. A flag that is not understood blocks the key.
+    /// Interprets a value at the Unix time `now`. A flag that is not understood blocks the key.
     ///
     /// # Errors
     /// Why an expiry cannot be read, without the value.

@@ -1,4 +1,4 @@
-//! Files of Envoy's, and what they become.
+//! Tests of importing Envoy's configuration files.
 
 use std::fs;
 

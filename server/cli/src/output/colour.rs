@@ -7,7 +7,7 @@ use std::ffi::OsString;
 
 use clap::ValueEnum;
 
-/// When to colour, as `--color` has it.
+/// The values of `--color`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ColourChoice {
     /// On a terminal, unless a colour variable overrides it

@@ -17,7 +17,7 @@ use crate::exit::Cause;
 pub(crate) struct JsonOutput(Bytes);
 
 impl JsonOutput {
-    /// What came over the wire.
+    /// Wraps the body of a response.
     pub(crate) fn from_wire(body: Bytes) -> Self {
         Self(body)
     }
@@ -28,7 +28,6 @@ impl JsonOutput {
         body.map(|body| Self(body.into())).map_err(|error| parse_error(&error))
     }
 
-    /// Deserializes it.
     ///
     /// # Errors
     /// If it does not have the expected shape.

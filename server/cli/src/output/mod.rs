@@ -66,7 +66,7 @@ pub(super) struct Style {
 }
 
 impl Output {
-    /// Whether people read it.
+    /// Whether the format is for people.
     pub(super) fn is_human(self) -> bool {
         matches!(self.output, Format::Table | Format::Wide)
     }

@@ -140,8 +140,8 @@ impl Table {
         self.columns.get(index).is_some_and(|it| !it.right && !it.whole)
     }
 
-    /// What a line may take of a terminal with `max` columns. If the first cell leaves the others
-    /// no room, they get a line of their own when it is folded.
+    /// The width available to a line on a terminal with `max` columns. If the first cell leaves the
+    /// others no room, they get a line of their own when it is folded.
     fn available(&self, visible: &[usize], widths: &[usize], max: usize) -> usize {
         let min = visible.iter().zip(widths).map(|(index, width)| {
             if self.can_truncate(*index) { TRUNCATED_WIDTH_MIN.min(*width) } else { *width }

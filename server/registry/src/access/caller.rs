@@ -10,11 +10,11 @@ use tollgate_admin_api::role::{Permission, PermissionSet, Role};
 /// A gRPC service behind the admin listener finds it in its request's extensions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Caller {
-    /// Its identity.
+    /// The caller's identity.
     pub actor: Actor,
-    /// What it may do on the admin API; none for callers of the decision API.
+    /// The role on the admin API; none for callers of the decision API.
     pub role: Option<Role>,
-    /// Its extra permissions on the decision API, including those of the role.
+    /// The permissions on the decision API, including those of the role.
     pub permissions: PermissionSet,
 }
 
@@ -32,7 +32,7 @@ pub enum Actor {
     Token {
         /// The token's public part.
         id: Arc<str>,
-        /// The name its creator gave it.
+        /// The token's name.
         name: Arc<str>,
     },
     /// By a client's certificate.

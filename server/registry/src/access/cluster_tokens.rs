@@ -27,9 +27,8 @@ pub struct ClusterTokens {
 
 /// The record of one token.
 pub(super) enum TokenState {
-    /// It is valid.
     Active(TokenRecord),
-    /// It was revoked, or is of a kind that only later versions know.
+    /// The token was revoked, or is of a kind that only later versions know.
     Revoked,
 }
 

@@ -15,7 +15,7 @@ use super::token::Digest;
 use super::token_set::{TOKEN_SET_MAX, TokenSet};
 use super::token_store::TokenRecord;
 
-/// What this version writes.
+/// The version of the format that is written.
 const VERSION: u32 = 1;
 
 #[derive(Serialize, Deserialize)]

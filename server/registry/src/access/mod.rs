@@ -261,7 +261,7 @@ impl AccessControl {
         self.tokens.is_persistent()
     }
 
-    /// What [`AccessControl::create_token`] would create; nothing is changed.
+    /// A dry run of [`AccessControl::create_token`].
     pub fn plan_token(&self, spec: &TokenSpec) -> Result<TokenRecord, TokenChangeError> {
         Ok(self.tokens.plan(spec, self.now())?.1)
     }

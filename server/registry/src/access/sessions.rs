@@ -19,7 +19,8 @@ use super::token::Digest;
 /// The header with one half of a session's secret.
 pub const SESSION_HEADER: &str = "x-tollgate-session";
 
-/// How the names of the cookies with the other half begin. Each port of a host needs its own.
+/// The name prefix of the cookies that hold the other half of a session's secret. Each port of a
+/// host needs its own cookie.
 pub const SESSION_COOKIE: &str = "tollgate_session";
 
 /// How long a link can be opened.
@@ -34,7 +35,7 @@ const ENTRIES_MAX: usize = 256;
 /// Cookies of one request that are tried: one for each node behind a port of the same host.
 const COOKIES_MAX: usize = 32;
 
-/// What a link or a session stands for.
+/// The access that a link or a session grants.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum Grant {
     /// A role that the owner of the admin socket has handed out.

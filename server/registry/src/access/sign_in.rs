@@ -7,7 +7,7 @@ use super::sessions::{Grant, SessionSecret};
 use super::token::Token;
 use super::{AccessControl, AccessError, Actor, AuthnError, Caller};
 
-/// What a browser signs in with.
+/// The credential with which a browser signs in.
 #[derive(Clone, Copy)]
 pub enum SignIn<'a> {
     /// The secret of a link.

@@ -43,7 +43,7 @@ impl Token {
         (prefix == PREFIX).then(|| Self { text: text.to_owned(), id: id.to_owned() })
     }
 
-    /// Its public part.
+    /// The token's public part.
     pub(super) fn id(&self) -> &str {
         &self.id
     }
@@ -54,7 +54,7 @@ impl Token {
             .map_or(Digest::NONE, |minted| Digest::from_secret(minted.secret.as_bytes()))
     }
 
-    /// Its text, for the one answer that shows it.
+    /// The secret text, for the one response that shows it.
     pub fn reveal(&self) -> &str {
         &self.text
     }
@@ -94,7 +94,6 @@ impl Digest {
         &self.0
     }
 
-    /// What [`Digest::bytes`] gave.
     pub(super) fn from_bytes(bytes: &[u8]) -> Option<Self> {
         bytes.try_into().ok().map(Self)
     }
@@ -104,7 +103,6 @@ impl Digest {
         self.0.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    /// What [`Digest::to_hex`] wrote.
     pub(super) fn parse_hex(text: &str) -> Option<Self> {
         let digits = text.as_bytes();
         if digits.len() != 2 * digest::SHA256_OUTPUT_LEN {

@@ -31,12 +31,12 @@ pub struct TokenRecord {
     pub id: Arc<str>,
     /// The name shown in logs and tables.
     pub name: Arc<str>,
-    /// The role that it grants, if any.
+    /// The role that the token grants, if any.
     pub role: Option<Role>,
     /// In addition to the role's.
     pub permissions: PermissionSet,
     pub(super) digest: Digest,
-    /// When it was created.
+    /// When the token was created.
     pub created: u64,
     /// From then on it is refused; none: never.
     pub expires: Option<u64>,
@@ -51,7 +51,7 @@ pub struct TokenSpec {
     pub role: Option<Role>,
     /// Permissions beyond those of the role.
     pub permissions: PermissionSet,
-    /// Its lifetime; `None` for unlimited.
+    /// The token's lifetime; `None` for unlimited.
     pub ttl: Option<Duration>,
 }
 
@@ -89,13 +89,13 @@ pub enum TokenChangeError {
 
 /// All tokens.
 pub(super) struct TokenStore {
-    /// What this node created, revoked or merged.
+    /// The tokens that this node created, revoked or merged.
     local: ArcSwap<TokenSet>,
     /// Serializes changes.
     write_lock: Mutex<()>,
     /// `None` if tokens are not persisted locally.
     file: Option<TokensFile>,
-    /// What all members of the node's cluster have.
+    /// The tokens in the cluster's records.
     shared: Option<ClusterTokens>,
 }
 
@@ -158,7 +158,7 @@ impl TokenStore {
         }
     }
 
-    /// All of them, the oldest first.
+    /// All tokens, the oldest first.
     pub(super) fn list(&self, now: u64) -> Vec<TokenRecord> {
         let mut records: Vec<_> = self.merged(now).tokens.into_values().collect();
         records.sort_by_key(|record| record.created);
@@ -170,7 +170,7 @@ impl TokenStore {
         find_record(&self.merged(now), id)
     }
 
-    /// Whether they outlive the node.
+    /// Whether tokens outlive the node.
     pub(super) fn is_persistent(&self) -> bool {
         self.file.is_some() || self.shared.as_ref().is_some_and(ClusterTokens::is_durable)
     }
@@ -300,7 +300,7 @@ fn plan(
 }
 
 impl TokenRecord {
-    /// Whether it has expired at `now`.
+    /// Whether the token has expired at `now`.
     pub fn is_expired(&self, now: u64) -> bool {
         self.expires.is_some_and(|expires| now >= expires)
     }
