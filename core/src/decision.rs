@@ -163,7 +163,7 @@ fn exceeds(plan: &Plan<'_>, statuses: &[Status<'_>]) -> bool {
 }
 
 impl Status<'_> {
-    /// Whether it has an enforced limit with no hits left.
+    /// Whether the descriptor has an enforced limit with no hits left.
     pub const fn is_exhausted(&self) -> bool {
         self.current.is_some() && !self.shadow && self.available == 0
     }

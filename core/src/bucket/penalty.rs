@@ -85,7 +85,7 @@ impl PenaltyBucket {
         }
     }
 
-    /// Whether it is equivalent to a new bucket.
+    /// Whether the state is equivalent to a new bucket.
     pub fn is_expired(&self, now: Now) -> bool {
         let forgiven = u64::from(self.steps).saturating_mul(self.window.nanos());
         now.log >= self.not_before

@@ -200,7 +200,7 @@ impl Slice {
         self.renew_at <= now.plus(self.interval.min(INTERVAL_MAX) / 2)
     }
 
-    /// Whether it can be dropped: it is idle, and returned or beyond its term.
+    /// Whether the slice can be dropped: it is idle, and returned or beyond its term.
     pub fn is_closed(&self, now: Monotonic) -> bool {
         let is_returned = self.is_confirmed && self.held == 0;
         now >= self.demand.idle_at && is_returned

@@ -44,7 +44,7 @@ pub struct Limit {
     pub metadata: Option<Arc<Map>>,
     /// The behaviour when a replicated ledger is unavailable.
     pub on_unavailable: OnUnavailable,
-    /// Whether its hits may be decided from leases.
+    /// Whether the limit's hits may be decided from leases.
     pub mode: Mode,
     /// Counts in the buckets of a named limit instead of its own.
     pub named: Option<NamedLimitRef>,

@@ -35,7 +35,7 @@ impl AnchoredRegex {
         self.0.is_match(text)
     }
 
-    /// Names of its groups.
+    /// The names of the capture groups.
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
         self.0.capture_names().flatten()
     }

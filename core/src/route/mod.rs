@@ -32,9 +32,9 @@ pub struct Match {
     pub path: PathPattern,
     /// Any of these methods, case-sensitive; every method, if there is none.
     pub methods: Vec<Arc<str>>,
-    /// All of these headers.
+    /// Conditions on headers, all of which must hold.
     pub headers: Vec<Condition>,
-    /// All of these cookies.
+    /// Conditions on cookies, all of which must hold.
     pub cookies: Vec<Condition>,
     /// All of these parameters of the query, each by the first of its name.
     pub query: Vec<Condition>,

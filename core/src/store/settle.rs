@@ -33,7 +33,7 @@ pub struct Part {
     pub text: Box<str>,
     /// The reservation's cost in this bucket.
     pub cost: Cost,
-    /// Whether it has a hold; false if it was over or requested no hits.
+    /// Whether the part has a hold; false if it was over or requested no hits.
     pub is_held: bool,
     /// Whether the limit bounds what may be spent; a shadow does not.
     pub is_enforced: bool,

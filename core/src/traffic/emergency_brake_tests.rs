@@ -16,7 +16,7 @@ fn second(second: u64) -> Monotonic {
     Monotonic::from_nanos(second * crate::time::NANOS_PER_SECOND)
 }
 
-/// Whether it brakes one second after an empty sample.
+/// Whether the brake engages one second after an empty sample.
 fn after_a_second(stable: VersionStats, canary: VersionStats) -> bool {
     let mut brake = EmergencyBrake::default();
     assert!(!brake.observe(second(0), &total(version(0, 0), version(0, 0))));

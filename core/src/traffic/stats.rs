@@ -182,7 +182,7 @@ impl VersionStats {
 pub struct IntervalStats {
     /// The version that served everybody before.
     pub stable: VersionStats,
-    /// The new one.
+    /// The new version.
     pub canary: VersionStats,
     /// The part of the few clients that could decide a verdict alone.
     pub clients: Vec<ClientStats>,

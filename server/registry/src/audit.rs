@@ -93,7 +93,7 @@ pub struct AuditEvent<'a> {
     pub who: &'a Actor,
     /// The kind of write.
     pub action: Action,
-    /// To what: a counter's key, a token's ID, a member's name.
+    /// The changed resource: a counter's key, a token's ID, a member's name.
     pub target: &'a str,
     /// The target in readable form: a counter's label, a token's name.
     pub label: &'a str,

@@ -65,7 +65,7 @@ use crate::events::log;
 /// Interval between age updates.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The same while a node starts.
+/// The interval between age updates while a node starts.
 const STARTUP_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// How long startup waits for all records.
@@ -145,7 +145,7 @@ impl Registry {
         Arc::new(Self::new(Arc::new(ManualClock::default()), false))
     }
 
-    /// One whose records are in this process alone: for tests and measurements.
+    /// A registry whose records are in this process alone: for tests and measurements.
     pub fn in_memory(clock: Arc<dyn Clock>) -> Arc<Self> {
         let registry = Self::new(clock, false);
         registry.set_store(MemoryStore::new(registry.watcher_factory()()));
@@ -203,12 +203,12 @@ impl Registry {
         self.synced_at.store(complete.saturating_add(1), Ordering::Relaxed);
     }
 
-    /// Whether it has been cut off from its cluster for longer than this, or was removed.
+    /// Whether this node has been cut off from its cluster for longer than this, or was removed.
     pub fn is_stale(&self, max: Duration) -> bool {
         self.is_older_than(Some(max), self.now())
     }
 
-    /// Whether it has a store; a standalone edge's records are on its nodes.
+    /// Whether the registry has a store; a standalone edge's records are on its nodes.
     pub fn has_store(&self) -> bool {
         self.store.get().is_some()
     }

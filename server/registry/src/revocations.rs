@@ -57,7 +57,7 @@ impl Subject {
 }
 
 impl RevocationRecord {
-    /// One that is made now.
+    /// A revocation that is not stored yet.
     pub fn new(issuer: String, subject: Subject, created: Wall, until: Option<Wall>) -> Self {
         let id = id(&record_key::revocation(&issuer, subject.target()));
         Self { id, issuer, subject, created, until }

@@ -81,7 +81,7 @@ impl RolloutRecord {
         }
     }
 
-    /// The same after a change.
+    /// A copy with a new state.
     pub fn with_state(&self, state: Rollout, reason: String, now: Wall) -> Self {
         Self { state, reason, changed: now, ..self.clone() }
     }
@@ -195,7 +195,7 @@ impl Registry {
         self.store.get()?.age()
     }
 
-    /// How many there are.
+    /// The number of stored rollouts.
     pub fn rollouts_count(&self) -> usize {
         self.index.count(RecordKind::Rollout)
     }

@@ -180,7 +180,7 @@ impl<'a> Selection<'a> {
         Some(Self { limit, entry: Some(Entry { key, value }), shows_entry: false })
     }
 
-    /// Whether it selects a user by the name that stands in for a missing client.
+    /// Whether a user is selected by the name that stands in for a missing client.
     fn is_fallback(&self) -> bool {
         !self.shows_entry && self.limit.by.iter().all(|(_, by)| *by != LimitAttribute::User)
     }

@@ -107,7 +107,7 @@ pub(crate) struct ImportEntry {
     pub(crate) of: CreateKeyRequest,
 }
 
-/// Without its text.
+/// Omits the secret.
 impl std::fmt::Debug for ImportEntry {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("ImportEntry").field("of", &self.of).finish_non_exhaustive()

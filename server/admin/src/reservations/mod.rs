@@ -55,15 +55,15 @@ pub(crate) struct ReleaseRequest {
 /// A filter for reservations, and the page to return.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Search {
-    /// Only those that hold something of a counter whose label has this text.
+    /// Only reservations on a counter whose label has this text.
     pub(crate) contains: Option<String>,
-    /// Only those that hold something of this counter.
+    /// Only reservations on this counter.
     pub(crate) key: Option<Key>,
-    /// Only those made by anonymous callers from this origin through this node.
+    /// Only reservations made by anonymous callers from this origin through this node.
     pub(crate) origin: Option<Origin>,
-    /// Only those with at least this much time left.
+    /// Only reservations with at least this much time left.
     pub(crate) ttl_min: Duration,
-    /// Only those after this one.
+    /// Only reservations after this ID.
     pub(crate) after: Option<ReservationId>,
     /// Rows of the page.
     pub(crate) limit: usize,

@@ -21,7 +21,7 @@ impl<'a> Field<'a> {
         self.0.is_some()
     }
 
-    /// Whether it is absent, or has no items or characters.
+    /// Whether the field is absent, or has no items or characters.
     pub(super) fn is_empty(self) -> bool {
         match self.0 {
             None | Some(Value::Null) => true,

@@ -80,7 +80,7 @@ impl KeyEntry {
     }
 }
 
-/// Without its text.
+/// Omits the secret.
 impl std::fmt::Debug for KeyEntry {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("KeyEntry").field("of", &self.metadata).finish_non_exhaustive()

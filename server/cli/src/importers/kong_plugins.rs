@@ -16,7 +16,7 @@ pub(super) struct Plugin<'a> {
     pub(super) name: &'a str,
     pub(super) line: u32,
     pub(super) scope: Scope<'a>,
-    /// Whether it covers every route of the file.
+    /// Whether the plugin covers every route of the file.
     is_global: bool,
     source: Field<'a>,
     /// The entry of decK's `_plugin_configs` that its own `config` extends.
@@ -86,18 +86,18 @@ pub(super) fn group_names<'a>(root: Field<'a>, reference: Field<'a>) -> Vec<&'a 
 }
 
 impl<'a> Plugin<'a> {
-    /// Whether it is of a kind that blocks consumers.
+    /// Whether the plugin is of a kind that blocks consumers.
     pub(super) fn may_block(&self) -> bool {
         self.is_enabled(TERMINATION) || self.is_enabled(ACL)
     }
 
-    /// Whether it is an enabled plugin of this name.
+    /// Whether the plugin has this name and is enabled.
     pub(super) fn is_enabled(&self, name: &str) -> bool {
         self.name == name && self.source.get("enabled").scalar() != "false"
     }
 
-    /// Whether it rejects a consumer in its scope that has these consumer groups and ACL groups.
-    /// `acls` are the file's enabled ACL plugins.
+    /// Whether the plugin rejects a consumer in its scope that has these consumer groups and ACL
+    /// groups. `acls` are the file's enabled ACL plugins.
     ///
     /// A termination blocks a consumer even if it covers only some routes, because the imported key
     /// would open them. One for everybody takes routes out of service, and says nothing about keys.
