@@ -49,7 +49,7 @@ pub struct Limit {
     /// Counts in the buckets of a named limit instead of its own.
     pub named: Option<NamedLimitRef>,
     /// Whether the limit's name in statistics depends on the request: see
-    /// [`Rules::statistics_name`]. Given by the set.
+    /// [`Rules::statistics_levels`]. Given by the set.
     pub has_dynamic_stats: bool,
     /// A unique zero-based index, assigned by its [`LimitSet`].
     pub id: u32,

@@ -88,13 +88,8 @@ impl Rules {
     /// it (`value_to_metric`), or at every level (`detailed_metric` of the last one). A value that
     /// a shared bucket stands for is always shown as the pattern. Limits that ask for neither have
     /// their path as their name.
-    pub fn statistics_name(&self, domain: &str, entries: &[Entry<'_>]) -> Option<String> {
-        let levels = self.statistics_levels(entries)?;
-        Some(levels.iter().fold(domain.to_owned(), |name, level| name + "." + level))
-    }
-
-    /// The levels of that name, outermost first, without the domain: what stands between the dots,
-    /// which may hold dots itself.
+    ///
+    /// Returns the levels after the domain, outermost first, because a level may contain dots.
     pub fn statistics_levels(&self, entries: &[Entry<'_>]) -> Option<Vec<String>> {
         let mut path = Vec::with_capacity(entries.len());
         self.find(entries, |node| path.push(node))?;

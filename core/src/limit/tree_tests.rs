@@ -114,7 +114,7 @@ fn large_level_finds_every_node() {
 
 fn stats_name(rules: &Rules, entries: &[(&str, &str)]) -> Option<String> {
     let entries: Vec<_> = entries.iter().map(|&(key, value)| Entry { key, value }).collect();
-    rules.statistics_name("d", &entries)
+    Some(format!("d.{}", rules.statistics_levels(&entries)?.join(".")))
 }
 
 #[test]
