@@ -57,7 +57,7 @@ fn key_is_valid_until_revoked() {
     let AuthnResult::Verified(identity) = verify(&registry, &text, NOW) else {
         panic!("it is right")
     };
-    assert_eq!(identity.client.as_deref(), Some(reasons::ACME));
+    assert_eq!(identity.client.as_deref(), Some("acme"));
     assert_eq!(identity.overrides, key.overrides);
     for (next, expected) in [
         (KeyStatus::Suspended, Some(reasons::SUSPENDED_KEY)),
