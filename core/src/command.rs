@@ -1,19 +1,20 @@
-//! Self-contained commands for a replicated ledger, and their replies.
+//! Self-contained commands for a ledger, and their replies.
 //!
 //! A command carries everything that its reply depends on besides state and time: the keys, their
 //! quotas, and how the outcomes combine. It names no configuration, so replicas whose files differ
-//! still agree. The local ledger takes the same operations from a [`Plan`](crate::plan) without
-//! owning them.
+//! still agree. [`ledger`](crate::ledger) executes them.
 
 use std::time::Duration;
 
 use crate::bucket::Outcome;
 pub use crate::decision::DescriptorMatch;
+use crate::decision::Modes;
 use crate::key::{Fingerprint, Key, ReservationId};
 pub use crate::key::{HashSlot, SLOTS};
 use crate::lease::Grant;
 use crate::limit::Quota;
 pub use crate::operands::{ChargeOp, Combiner, HoldOp, LeaseOp};
+use crate::plan::Plan;
 use crate::reservation::Reservation;
 use crate::store::{Part, SettleOutcome, Weights};
 use crate::time::Now;
@@ -28,6 +29,22 @@ pub enum Atomicity {
     All,
     /// All are charged if the request passes, else none.
     AllOrNone(Combiner),
+}
+
+impl Atomicity {
+    /// The atomicity of a check of `plan`.
+    #[inline]
+    pub fn for_plan(plan: &Plan<'_>, modes: Modes) -> Self {
+        if plan.is_atomic() { Self::AllOrNone(plan.combiner(modes)) } else { Self::Independent }
+    }
+
+    /// Whether charges with these outcomes stay charged.
+    pub(crate) fn keeps(&self, charges: &[ChargeOp], outcomes: &[Outcome]) -> bool {
+        match self {
+            Self::Independent | Self::All => true,
+            Self::AllOrNone(combiner) => combiner.passes(charges, outcomes),
+        }
+    }
 }
 
 /// A ledger operation. All keys of a command belong to the group that executes it.

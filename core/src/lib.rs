@@ -19,6 +19,7 @@ pub mod hit_stats;
 pub mod idempotency;
 pub mod key;
 pub mod lease;
+pub mod ledger;
 pub mod limit;
 pub mod metadata;
 pub mod name_set;

@@ -36,6 +36,15 @@ pub struct Operation<'a> {
     pub first_shared: Option<&'a str>,
 }
 
+impl Operation<'_> {
+    /// Whether it returns hits to a named limit's counter. An override in the domain of named
+    /// limits reaches that counter too, if it has the same window.
+    pub fn is_named_refund(&self) -> bool {
+        matches!(self.charge, Charge::Refund(_))
+            && (self.label.named.is_some() || self.label.domain == NAMED_DOMAIN)
+    }
+}
+
 /// The readable form of a key; rendered only when a bucket is created.
 #[derive(Clone, Copy, Debug)]
 pub struct Label<'a> {
@@ -228,6 +237,12 @@ impl<'a> Plan<'a> {
             plan.drop_replaced(&replaced);
         }
         plan
+    }
+
+    /// Whether its domain charges all operations or none.
+    #[inline]
+    pub fn is_atomic(&self) -> bool {
+        self.domain.is_some_and(|domain| domain.options.atomic)
     }
 
     /// Plans each descriptor against its inline limit; one without a limit is denied.

@@ -1,18 +1,16 @@
-//! The fake's ledger: one shard of the core's store, and its reservations.
+//! The fake's ledger: one replica without a log, and a node's cache of responses.
 
 use std::time::Duration;
 
 use tollgate_core::bucket::Outcome;
-use tollgate_core::decision::{Code, Decision as CoreDecision, Modes};
+use tollgate_core::command::{Atomicity, Bounds, Call, Command, CommandError, Reply};
+use tollgate_core::decision::{Decision as CoreDecision, Modes};
 use tollgate_core::descriptor::{Charge, HITS_ADDEND_MAX};
 use tollgate_core::idempotency::{self, IdempotencyError, IdempotencyKey, ResponseCache};
-use tollgate_core::key::{HoldKey, KeySecret};
+use tollgate_core::key::KeySecret;
 use tollgate_core::plan::Plan;
-use tollgate_core::reservation::{Reservation, Reservations};
-use tollgate_core::store::{
-    Bounds, SettleError, Shard, StoreFullError, charge_all_or_none, hold_all_or_none, release,
-    settle,
-};
+use tollgate_core::replica::Replica;
+use tollgate_core::store::StoreFullError;
 use tollgate_core::time::{LogTime, NANOS_PER_SECOND, Now, Wall};
 use tollgate_proto::v1;
 
@@ -25,8 +23,7 @@ use crate::{Check, Decision, Error, Reason, Settled, Status, Ticket, wire};
 const START: u64 = 19_675 * 86_400 * NANOS_PER_SECOND;
 
 /// Bounds on keys, bytes, reservations and cached replies, far beyond what a test needs.
-const BOUNDS: Bounds = Bounds { keys_max: Shard::KEYS_MAX, bytes_max: 64 << 20 };
-const RESERVATIONS_MAX: usize = 10_000;
+const BOUNDS: Bounds = Bounds { keys_max: 1 << 17, bytes_max: 128 << 20, reservations_max: 10_000 };
 const IDEMPOTENCY_BOUNDS: idempotency::Bounds =
     idempotency::Bounds { keys_max: 10_000, bytes_max: 64 << 20, response_bytes_max: 4096 };
 
@@ -42,27 +39,28 @@ const MODES: Modes = Modes { shadow: false, quota: false };
 pub(super) struct Ledger {
     pub(super) config: FakeConfig,
     store: Store,
-    recent: ResponseCache<Reply>,
+    recent: ResponseCache<Response>,
     settled: ResponseCache<Settled>,
 }
 
 #[derive(Debug)]
 struct Store {
-    shard: Shard,
-    reservations: Reservations<()>,
+    replica: Replica,
+    last_id: u64,
     nanos: u64,
 }
 
-/// A reply that is replayed for the same idempotency key.
-type Reply = (Decision, Option<Ticket>);
+/// A response that is replayed for the same idempotency key.
+type Response = (Decision, Option<Ticket>);
 
 impl Default for Ledger {
     fn default() -> Self {
-        let shard = Shard::new(BOUNDS);
-        let reservations = Reservations::new(RESERVATIONS_MAX);
+        let mut replica = Replica::new();
+        let command = Command::SetBounds(BOUNDS);
+        replica.apply_call(&Call { idempotency: None, command }, at(START));
         Self {
             config: FakeConfig::default(),
-            store: Store { shard, reservations, nanos: START },
+            store: Store { replica, last_id: 0, nanos: START },
             recent: ResponseCache::new(IDEMPOTENCY_BOUNDS, |(decision, _)| {
                 bytes(&decision.statuses)
             }),
@@ -75,8 +73,6 @@ impl Ledger {
     pub(super) fn advance(&mut self, by: Duration) {
         let nanos = tollgate_core::time::saturating_nanos(by);
         self.store.nanos = self.store.nanos.saturating_add(nanos);
-        let now = self.store.now();
-        while self.store.reservations.sweep_one(now).is_some() {}
     }
 
     pub(super) fn check(&mut self, check: &Check) -> Result<Decision, Error> {
@@ -89,7 +85,7 @@ impl Ledger {
             .map(|(decision, _)| decision)
     }
 
-    pub(super) fn reserve(&mut self, check: &Check) -> Result<Reply, Error> {
+    pub(super) fn reserve(&mut self, check: &Check) -> Result<Response, Error> {
         let message = wire::reserve_request(check);
         if message.hits == Some(0) {
             return Err(out_of_range(0, 1));
@@ -99,13 +95,15 @@ impl Ledger {
         self.decide(check, &operation, |store, parsed| store.hold(parsed, hold_for))
     }
 
-    /// Runs a check on a copy of the shard.
     pub(super) fn peek(&mut self, check: &Check) -> Result<Decision, Error> {
         let parsed = ParsedCheck::parse(check, &self.config, &SECRET)?;
-        let shard = self.store.shard.clone();
-        let result = self.store.charge(&parsed, Charge::Hits);
-        self.store.shard = shard;
-        result.map(|(decision, _)| decision)
+        parsed.with_plan(&SECRET, Charge::Hits, |plan, _| {
+            let (charges, atomicity) = (plan.charges(&SECRET), atomicity(plan, &parsed));
+            match self.store.execute(Command::Preview { charges, atomicity }) {
+                Reply::Previewed { outcomes, .. } => decision(plan, &outcomes, &parsed),
+                other => Err(failure(&other)),
+            }
+        })
     }
 
     /// A key is looked up before the subject is read, as a node does it.
@@ -113,8 +111,8 @@ impl Ledger {
         &mut self,
         check: &Check,
         operation: &str,
-        execute: impl FnOnce(&mut Store, &ParsedCheck<'_>) -> Result<Reply, Error>,
-    ) -> Result<Reply, Error> {
+        execute: impl FnOnce(&mut Store, &ParsedCheck<'_>) -> Result<Response, Error>,
+    ) -> Result<Response, Error> {
         let Self { config, store, recent, .. } = self;
         let now = store.now().log;
         let run = || execute(store, &ParsedCheck::parse(check, config, &SECRET)?);
@@ -180,60 +178,44 @@ impl Store {
         at(self.nanos)
     }
 
+    fn execute(&mut self, command: Command) -> Reply {
+        self.replica.apply_call(&Call { idempotency: None, command }, at(self.nanos)).reply
+    }
+
     fn charge(
         &mut self,
         parsed: &ParsedCheck<'_>,
         charge: fn(u64) -> Charge,
-    ) -> Result<Reply, Error> {
-        let now = self.now();
+    ) -> Result<Response, Error> {
         parsed.with_plan(&SECRET, charge, |plan, _| {
-            let passes = |outcomes: &[Outcome]| passes(plan, outcomes);
-            let outcomes = if parsed.is_atomic {
-                charge_all_or_none(&mut self.shard, &plan.operations, now, passes)
-            } else {
-                let each = plan.operations.iter();
-                each.map(|operation| self.shard.charge(operation, &[operation.key], now)).collect()
-            };
-            Ok((decision(plan, &outcomes.map_err(ledger_full)?, parsed)?, None))
+            let (charges, atomicity) = (plan.charges(&SECRET), atomicity(plan, parsed));
+            match self.execute(Command::Charge { charges, atomicity }) {
+                Reply::Outcomes(outcomes) => Ok((decision(plan, &outcomes, parsed)?, None)),
+                other => Err(failure(&other)),
+            }
         })
     }
 
-    fn hold(&mut self, parsed: &ParsedCheck<'_>, hold_for: Duration) -> Result<Reply, Error> {
-        let now = self.now();
+    fn hold(&mut self, parsed: &ParsedCheck<'_>, hold_for: Duration) -> Result<Response, Error> {
+        self.last_id += 1;
+        let id = SECRET.reservation_id(self.last_id);
         parsed.with_plan(&SECRET, Charge::Hits, |plan, request| {
-            let number = self.reservations.admit(Reservation::plan_weight(plan));
-            let number = number
-                .map_err(|error| Error::refused(Reason::ReservationsFull, error.to_string()))?;
-            let hold = HoldKey { end: now.log.plus(hold_for), id: SECRET.reservation_id(number) };
-            let passes = |outcomes: &[Outcome]| passes(plan, outcomes);
-            let outcomes = hold_all_or_none(&mut self.shard, &plan.operations, hold, now, passes);
-            let outcomes = outcomes.map_err(ledger_full)?;
-            let decision = decision(plan, &outcomes, parsed)?;
-            if !decision.allowed() {
-                return Ok((decision, None));
-            }
-            self.reservations.insert(Reservation::new(hold, plan, request, &outcomes, MODES), ());
-            Ok((decision, Ticket::new(hold.id.to_string(), hold_for)))
+            let (holds, combiner) = (plan.holds(request, &SECRET), plan.combiner(MODES));
+            let reply = self.execute(Command::Hold { id, hold_for, holds, combiner });
+            let Reply::Held { outcomes, is_held, .. } = reply else { return Err(failure(&reply)) };
+            let ticket = Ticket::new(id.to_string(), hold_for).filter(|_| is_held);
+            Ok((decision(plan, &outcomes, parsed)?, ticket))
         })
     }
 
     fn settle(&mut self, ticket: &Ticket, hits: Option<u64>) -> Result<Settled, Error> {
-        let now = self.now();
-        let Self { shard, reservations, .. } = self;
-        let unknown = || Error::refused(Reason::UnknownReservation, NO_RESERVATION);
-        let id = ticket.id().parse().map_err(|_| unknown())?;
-        let (reservation, ()) = reservations.get_mut(id, now).ok_or_else(unknown)?;
-        let (parts, hold) = (&reservation.parts, reservation.hold_key());
-        let settled = match hits {
-            Some(hits) => settle(shard, parts, hold, hits, now),
-            None => release(shard, parts, hold, now),
+        let reply = match (ticket.id().parse(), hits) {
+            (Ok(id), Some(hits)) => self.execute(Command::Settle { id, hits, quotas: Vec::new() }),
+            (Ok(id), None) => self.execute(Command::Release { id }),
+            (Err(_), _) => Reply::Failed(CommandError::UnknownReservation),
         };
-        let settled = settled.map_err(|error| match error {
-            SettleError::Expired => unknown(),
-            SettleError::Refused(refused) => ledger_full(refused),
-        })?;
+        let Reply::Settled { settled, reservation } = reply else { return Err(failure(&reply)) };
         let statuses = v1::statuses(&reservation.statuses(&settled.outcomes), None);
-        reservations.take(id);
         let (charged, uncharged) = (settled.charged, settled.uncharged);
         wire::committed(v1::CommitResponse { charged, uncharged, statuses })
     }
@@ -244,8 +226,12 @@ fn at(nanos: u64) -> Now {
     Now { log: LogTime::from_nanos(nanos), epoch: Wall::from_nanos(nanos) }
 }
 
-fn passes(plan: &Plan<'_>, outcomes: &[Outcome]) -> bool {
-    CoreDecision::new(plan, outcomes, MODES).overall == Code::Ok
+fn atomicity(plan: &Plan<'_>, parsed: &ParsedCheck<'_>) -> Atomicity {
+    if parsed.is_atomic {
+        Atomicity::AllOrNone(plan.combiner(MODES))
+    } else {
+        Atomicity::Independent
+    }
 }
 
 /// The decision as it comes over the wire, so that a node and the fake say the same.
@@ -257,6 +243,17 @@ fn decision(
     wire::decision(v1::response(&CoreDecision::new(plan, outcomes, MODES), parsed.subject))
 }
 
-fn ledger_full(refused: StoreFullError) -> Error {
-    Error::refused(Reason::LedgerFull, refused.to_string())
+fn failure(reply: &Reply) -> Error {
+    match reply {
+        Reply::Failed(CommandError::Full) => {
+            Error::refused(Reason::LedgerFull, StoreFullError.to_string())
+        }
+        Reply::Failed(error @ CommandError::ReservationsFull) => {
+            Error::refused(Reason::ReservationsFull, error.to_string())
+        }
+        Reply::Failed(CommandError::UnknownReservation) => {
+            Error::refused(Reason::UnknownReservation, NO_RESERVATION)
+        }
+        other => Error::refused(Reason::Internal, format!("unexpected reply: {other:?}")),
+    }
 }

@@ -48,9 +48,3 @@ impl<'a> From<&'a ChargeOp> for LimitInfo<'a> {
         Self { quota: *quota, name: None, shadow: *shadow, quota_mode: *quota_mode }
     }
 }
-
-impl<'a> From<&'a HoldOp> for LimitInfo<'a> {
-    fn from(hold: &'a HoldOp) -> Self {
-        Self { name: hold.name.as_ref(), ..Self::from(&hold.op) }
-    }
-}

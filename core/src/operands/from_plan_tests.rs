@@ -107,7 +107,7 @@ fn inline_limits_spread_by_entries() {
 }
 
 #[test]
-fn plan_and_command_reservations_are_equal() {
+fn reservation_matches_its_plan() {
     let set = set();
     let (client, other) = (entries(&[("client", "a")]), entries(&[("nobody", "")]));
     let charge = Some(Charge::Hits(2));
@@ -132,17 +132,20 @@ fn plan_and_command_reservations_are_equal() {
     let outcomes = [false, true, false, false].map(outcome);
     for modes in [Modes::default(), Modes { shadow: true, quota: true }] {
         let hold = HoldKey { end: LogTime::from_nanos(5), id: SECRET.reservation_id(1) };
-        let planned = Reservation::new(hold, &plan, &request, &outcomes, modes);
         let holds = plan.holds(&request, &SECRET);
         let replicated = Reservation::from_holds(hold, &holds, &outcomes, plan.combiner(modes));
-        assert_eq!(planned, replicated);
+        for (part, one) in replicated.parts.iter().zip(&plan.operations) {
+            assert_eq!((part.key, part.quota, part.domain), (one.key, one.quota, one.domain));
+            assert_eq!(part.text, one.label.to_text());
+        }
+        let planned = crate::decision::Decision::new(&plan, &outcomes, modes);
         assert_eq!(
             replicated.parts.iter().map(|part| part.is_held).collect::<Vec<_>>(),
             [true, false, true, true]
         );
         assert!(holds[0].is_fixed && !holds[2].is_fixed);
-        assert_eq!(replicated.statuses(&outcomes), planned.statuses(&outcomes));
+        assert_eq!(replicated.statuses(&outcomes), planned.statuses[..]);
         let parts = Reservation::holds_weight(&holds, &plan.combiner(modes));
-        assert_eq!(parts, Reservation::plan_weight(&plan));
+        assert_eq!(parts, plan.operations.len());
     }
 }

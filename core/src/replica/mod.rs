@@ -11,29 +11,28 @@
 //! It knows nothing of the log, peers or serialization; see `tollgate-proto` for the last.
 
 mod call_result;
-mod execute;
 mod idempotency_cache;
-mod reservations;
 mod sessions;
 mod shards;
 mod snapshot;
+mod state;
 
 pub use call_result::{CallResult, REPLIES_BYTES_MAX, weight};
 pub use idempotency_cache::{KEYS_MAX as IDEMPOTENCY_KEYS_MAX, PARTS as IDEMPOTENCY_PARTS};
-pub use reservations::CELLS as RESERVATION_PARTS;
 pub use sessions::{REPLIES_MAX, SESSIONS_MAX};
 pub use snapshot::{ReplicaSnapshot, RestoreError, SessionSnapshot, SnapshotHead, View};
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use self::execute::State;
 use self::idempotency_cache::IdempotencyCache;
 use self::sessions::Sessions;
+use self::state::State;
 use crate::bucket::Bucket;
 use crate::command::{Bounds, Call, Command, CommandError};
 use crate::key::{DomainTag, HoldKey, Key, ReservationId};
 use crate::limit::Quota;
+pub use crate::reservation::PARTITIONS as RESERVATION_PARTS;
 use crate::reservation::Reservation;
 use crate::store::{HeldHits, Leases, Shard, Slot, Stats, Weights};
 use crate::time::Now;
@@ -126,6 +125,12 @@ impl Replica {
         replies
     }
 
+    /// Executes one call as a batch of its own, for a replica without a log.
+    pub fn apply_call(&mut self, call: &Call, at: Now) -> CallResult {
+        let now = self.state.advance_clock(at);
+        self.execute_one(call, now)
+    }
+
     fn execute(&mut self, batch: &Batch, now: Now) -> Arc<[CallResult]> {
         let mut budget = REPLIES_BYTES_MAX;
         let mut replies = Vec::with_capacity(batch.calls.len());
@@ -194,7 +199,7 @@ impl Replica {
     /// A copy of the bucket that a charge of `key` would use at the latest time, and what is held
     /// of it.
     pub fn inspect(&self, key: Key, quota: &Quota) -> (Bucket, HeldHits) {
-        self.state.inspect(key, quota)
+        crate::ledger::inspect(&self.state, key, quota)
     }
 
     /// What is held of `key` at the latest time.
@@ -228,7 +233,7 @@ impl Replica {
     /// Every reservation that is open, in a fixed order.
     pub fn reservations(&self) -> impl Iterator<Item = &Reservation> {
         let now = self.state.latest.log;
-        self.state.open.iter().filter(move |reservation| reservation.expiry > now)
+        self.state.open.iter_after(None).filter(move |reservation| reservation.expiry > now)
     }
 
     /// Whether it has any keys, leases, reservations or idempotency keys that can expire. Stops at
@@ -236,7 +241,7 @@ impl Replica {
     pub fn has_expiring_state(&self) -> bool {
         let State { open, shards, .. } = &self.state;
         let is_used = |shard: &Shard| shard.keys() + shard.leases().by_key.len() > 0;
-        open.len() + self.idempotency.len() > 0 || shards.iter().any(is_used)
+        open.count() + self.idempotency.len() > 0 || shards.iter().any(is_used)
     }
 
     /// How much of its bounds the replica uses.
@@ -257,7 +262,7 @@ impl Replica {
     /// Current gauges and counters.
     pub fn totals(&self) -> Totals {
         let mut totals = Totals {
-            reservations: self.state.open.len(),
+            reservations: self.state.open.count(),
             reservations_expired: self.state.open.expired(),
             idempotency_keys: self.idempotency.len(),
             sessions: self.sessions.len(),

@@ -181,7 +181,7 @@ impl Shards {
     }
 }
 
-impl store::Shards for Shards {
+impl store::Shards for &mut Shards {
     fn shard(&mut self, key: Key) -> Option<&mut Shard> {
         let at = self.index(key)?;
         self.all.get_mut(at).map(|shard| make_mut(shard, self.each, &self.weights))

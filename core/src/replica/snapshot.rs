@@ -3,15 +3,14 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
-use super::execute::State;
 use super::idempotency_cache::IdempotencyCache;
-use super::reservations::OpenReservations;
 use super::sessions::Sessions;
 use super::shards::Shards;
+use super::state::State;
 use super::{CallResult, Replica};
 use crate::command::Bounds;
 use crate::idempotency::Entry;
-use crate::reservation::Reservation;
+use crate::reservation::{Reservation, Reservations};
 use crate::store::{Shard, ShardSnapshot, Weights};
 use crate::time::{LogTime, Now};
 
@@ -136,7 +135,7 @@ impl View {
     /// The reservations of a part of the table, in a fixed order; parts are counted up to
     /// [`RESERVATION_PARTS`](super::RESERVATION_PARTS).
     pub fn reservation_part(&self, part: usize) -> impl Iterator<Item = &Reservation> {
-        self.0.state.open.cell(part)
+        self.0.state.open.partition(part)
     }
 
     /// One part of the idempotency cache, with its latest time; parts are counted up to
@@ -166,7 +165,8 @@ impl Replica {
             return Err(RestoreError::Shards { found: shards.len() });
         }
         let capacity = bounds.map_or(0, |bounds| bounds.reservations_max);
-        let open = OpenReservations::from_parts(reservations, capacity, head.reservations_expired)?;
+        let open = Reservations::restore(reservations, capacity, head.reservations_expired)
+            .ok_or(RestoreError::Duplicate)?;
         let shards = Shards::from_parts(shards, bounds, head.weights, shard_hand)?;
         let state = State { latest, bounds, shards, open };
         let cache = IdempotencyCache::from_parts(idempotency, idempotency_hand)?;

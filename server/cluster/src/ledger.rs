@@ -7,14 +7,12 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use futures_util::future::BoxFuture;
 use tollgate_admin::{ClusterAdmin, InspectFn};
 use tollgate_admin_api::view::ClusterView;
-use tollgate_core::bucket::Bucket;
 use tollgate_core::command::{Call, ChargeOp, Command, HashSlot, Reply};
-use tollgate_core::key::{Key, KeySecret, ReservationId};
+use tollgate_core::key::{KeySecret, ReservationId};
 use tollgate_core::lease::Grant;
 use tollgate_core::limit::{ColdStartMode, Quota};
 use tollgate_core::plan::{INLINE_LABEL, Label};
 use tollgate_core::replica::{self, Replica};
-use tollgate_core::store::{Leases, Slot};
 use tollgate_core::time::{Monotonic, Now};
 use tollgate_raft::gateway::{self, CallError, Gateway};
 use tollgate_raft::group::{Group, GroupId, GroupStatus};
@@ -24,7 +22,7 @@ use tollgate_raft::meta::{
 };
 use tollgate_raft::node::{ChangeError, Cluster, ClusterChange, Inspection};
 use tollgate_raft::status::ClusterStatus;
-use tollgate_service::ledger::{LedgerError, LedgerReply, OpenReservation, ReplicatedStore};
+use tollgate_service::ledger::{LedgerError, LedgerReply, ReplicatedStore};
 use tollgate_telemetry::statistics::Totals;
 
 use super::diagnostics::quorum_loss;
@@ -143,11 +141,6 @@ impl ReplicatedLedger {
         let (applied, view) = self.cluster.group(id)?.machine().view_at();
         Some((applied?.index, view.digest()))
     }
-
-    /// The first result from any group.
-    fn find<T>(&self, read: impl Fn(&Replica) -> Option<T>) -> Option<T> {
-        self.groups.iter().find_map(|group| with_replica(group, &read).flatten())
-    }
 }
 
 fn with_replica<T>(group: &Group, with_replica: impl FnOnce(&Replica) -> T) -> Option<T> {
@@ -201,8 +194,8 @@ impl ReplicatedStore for ReplicatedLedger {
             && level < LEVEL_OF_LEASES
         {
             // An older member could not read the entry, so all hits stay exact.
-            let response = Reply::Granted(vec![Some(Grant::NONE); leases.len()]);
-            let reply = LedgerReply { response, at: self.now(), is_replay: false };
+            let reply = Reply::Granted(vec![Some(Grant::NONE); leases.len()]);
+            let reply = LedgerReply { reply, at: self.now(), is_replay: false };
             return Box::pin(std::future::ready(Ok(reply)));
         }
         if let Command::Renew { leases } = &mut call.command
@@ -217,7 +210,7 @@ impl ReplicatedStore for ReplicatedLedger {
         Box::pin(async move {
             let reply = reply.await.map_err(map_unavailable)?;
             let gateway::CallResponse { response, at, is_repeated, .. } = reply;
-            Ok(LedgerReply { response, at, is_replay: is_repeated })
+            Ok(LedgerReply { reply: response, at, is_replay: is_repeated })
         })
     }
 
@@ -246,45 +239,15 @@ impl ReplicatedStore for ReplicatedLedger {
         all
     }
 
-    fn bucket(&self, key: Key) -> Option<Bucket> {
-        self.find(|replica| replica.bucket(key))
+    fn any_replica(&self, test: &mut dyn FnMut(&Replica) -> bool) -> bool {
+        self.groups.iter().any(|group| with_replica(group, &mut *test) == Some(true))
     }
 
-    fn held(&self, key: Key, _: Now) -> u64 {
-        self.find(|replica| Some(replica.held(key).reserved()).filter(|held| *held > 0))
-            .unwrap_or(0)
-    }
-
-    fn holders(&self, key: Key, max: usize) -> Vec<ReservationId> {
-        let holders = |replica: &Replica| replica.holders(key).take(max).collect::<Vec<_>>();
-        self.find(|replica| Some(holders(replica)).filter(|all| !all.is_empty()))
-            .unwrap_or_default()
-    }
-
-    fn visit_leases(&self, visit: &mut dyn FnMut(&Leases, Now)) {
+    fn visit_copies(&self, visit: &mut dyn FnMut(&Replica)) {
         for group in &self.groups {
-            with_replica(group, |replica| {
-                replica.leases().for_each(|it| visit(it, replica.latest()));
-            });
-        }
-    }
-
-    fn reservations(&self, visit: &mut dyn FnMut(&OpenReservation<'_>)) {
-        for group in &self.groups {
-            // A view does not block new entries.
-            let StateView::Counters(view) = group.machine().view() else { continue };
-            OpenReservation::visit_replica(&Replica::from_view(*view), visit);
-        }
-    }
-
-    fn visit(&self, visit: &mut dyn FnMut(&Slot<'_>, Now)) {
-        for group in &self.groups {
-            // A view does not block new entries.
-            let StateView::Counters(view) = group.machine().view() else { continue };
-            let replica = Replica::from_view(*view);
-            // If the first leader's wall clock was wrong, its group's windows are offset.
-            let now = replica.latest();
-            replica.slots().for_each(|slot| visit(&slot, now));
+            if let StateView::Counters(view) = group.machine().view() {
+                visit(&Replica::from_view(*view));
+            }
         }
     }
 }

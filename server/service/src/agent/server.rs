@@ -21,8 +21,9 @@ use tollgate_telemetry::activity::Api;
 use tollgate_telemetry::catch_panic::catch_panic_async;
 use tonic::{Request, Response, Status};
 
-use crate::decide::{CallOptions, CallSource, Credential, DecideError, LeaseRequest};
+use crate::decide::{CallOptions, CallSource, Credential, DecideError};
 use crate::decision_api::{DecisionApiError, Shared};
+use crate::ledger::leases::LeaseRequest;
 
 /// Serves agents.
 #[derive(Clone)]
@@ -149,7 +150,7 @@ impl Agents for AgentService {
             LeaseRequest { request, plan, index, renewal: lease.renewal.unwrap_or_default().into() }
         });
         let mut requests: Vec<_> = requests.collect();
-        let grants = self.shared.decider.grant_leases(holder, &mut requests).await;
+        let grants = self.shared.decider.leases().grant(holder, &mut requests).await;
         let results = grants.into_iter().zip(&requests).map(|(grant, request)| RenewResult {
             grant: grant.map(Into::into),
             quota: request.operation().map(|operation| (&operation.quota).into()),

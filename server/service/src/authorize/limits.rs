@@ -257,7 +257,7 @@ impl<'a> RequestLimits<'a> {
         let denial = if is_peek {
             checked.decision.deny_if_exhausted(active.responses.modes);
             if checked.decision.overall == Code::OverLimit && self.preview.is_none() {
-                decider.count_denied_peek(&mut checked, active);
+                decider.reporter.count_denied_peek(&mut checked, active);
             }
             LimitDenial::FailedBefore
         } else {

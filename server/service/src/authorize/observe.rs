@@ -20,7 +20,7 @@ impl AuthzService {
     }
 
     pub(super) fn begin(&self, parent: Option<ParentSpan>) -> Observation {
-        self.decider.begin(&CallSource { api: self.api, parent })
+        self.decider.reporter.begin(&CallSource { api: self.api, parent })
     }
 
     pub(super) fn observe(
@@ -44,7 +44,7 @@ impl AuthzService {
                 _ => (Verdict::Deny, denied.reason),
             },
         };
-        self.decider.observe(observation, outcome, now, &|| {
+        self.decider.reporter.observe(observation, outcome, now, &|| {
             let path = request.target.split(PATH_DELIMITERS).next().unwrap_or_default();
             DecisionDetails {
                 reason,

@@ -4,7 +4,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tollgate_config::ResponseOptions;
-use tollgate_core::descriptor::{Charge, Descriptor, Entry};
+use tollgate_core::decision::Code;
+use tollgate_core::descriptor::{Charge, Descriptor, Entry, Request};
 use tollgate_core::limit::{Algorithm, Bound, Limit, Node, Options, Quota, Rules, Unit};
 use tollgate_core::time::{ManualClock, NANOS_PER_SECOND, Wall};
 use tollgate_testing::block_on::BlockOn as _;

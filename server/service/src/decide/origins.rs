@@ -15,10 +15,10 @@ use tollgate_core::reservation::PARTS_MEAN_MAX;
 use tollgate_core::time::Monotonic;
 use tollgate_runtime::log_throttle::LogThrottle;
 
-use super::{CallOptions, Decider, ReserveError, ReserveResult};
+use super::{ReserveError, ReserveResult};
 use crate::events::{self, log};
+use crate::ledger::Ledger;
 use crate::origin::Origin;
-use crate::snapshot::ActiveConfig;
 
 /// The duration that weighs as one reservation. A longer one weighs more, because it holds its hits
 /// longer.
@@ -63,72 +63,6 @@ struct Admission {
     id: Option<ReservationId>,
 }
 
-impl Decider {
-    /// [`Decider::reserve`] for a caller without credentials, within the bounds of its address.
-    /// Where it asks for more time than it may have, the response says how much it got.
-    ///
-    /// # Errors
-    /// [`ReserveError`].
-    pub async fn reserve_from<'a>(
-        &self,
-        origin: Origin,
-        active: &'a ActiveConfig,
-        request: &Request<'a>,
-        hold_for: Duration,
-        options: CallOptions,
-    ) -> Result<ReserveResult<'a>, ReserveError> {
-        let hold_for = hold_for.min(self.origins.bounds.hold_max);
-        if self.origins.max == 0 {
-            return self.reserve(active, request, hold_for, options).await;
-        }
-        let weight = weight(request.descriptors.len(), hold_for);
-        let number = self.admit_from(origin, weight, hold_for)?;
-        // If the caller stops waiting, it counts until expiry, because it may still be made.
-        let reserved = self.reserve(active, request, hold_for, options).await;
-        match &reserved {
-            Ok(ReserveResult { id: Some(id), .. }) => {
-                self.origins.admissions.lock().set_id(number, *id);
-            }
-            Err(ReserveError::Unavailable(error)) if error.may_be_executed() => {}
-            Ok(_) | Err(_) => self.origins.admissions.lock().remove(number),
-        }
-        reserved
-    }
-
-    fn admit_from(
-        &self,
-        origin: Origin,
-        weight: usize,
-        hold_for: Duration,
-    ) -> Result<u64, ReserveError> {
-        let (origins, now) = (&self.origins, self.clock.monotonic());
-        let admission =
-            Admission { origin, weight, at: now, expires_at: now.plus(hold_for), id: None };
-        let mut admissions = origins.admissions.lock();
-        admissions.sweep(now);
-        let mut capacity = origins.check_capacity(&admissions, &admission);
-        // On a local ledger, settled reservations are removed immediately.
-        if capacity.is_err() && self.ledger.is_replicated() && admissions.is_reconcile_due(now) {
-            // Others reserve meanwhile.
-            drop(admissions);
-            let mut open = Vec::new();
-            self.visit_reservations(|one| open.push(one.reservation.id));
-            open.sort_unstable();
-            admissions = origins.admissions.lock();
-            admissions.retain(&open, now);
-            capacity = origins.check_capacity(&admissions, &admission);
-        }
-        if let Err(error) = capacity {
-            drop(admissions);
-            if let Some(number) = origins.refusal_log.count() {
-                log!(events::ANONYMOUS_RESERVATION_REFUSED, %origin, number, "{error}");
-            }
-            return Err(error);
-        }
-        Ok(admissions.insert(admission))
-    }
-}
-
 /// A reservation's weight, by descriptor count and duration.
 fn weight(descriptors: usize, hold_for: Duration) -> usize {
     let times = hold_for.as_nanos().div_ceil(WEIGHT_UNIT.as_nanos());
@@ -142,7 +76,65 @@ impl OriginLimiter {
         Self { bounds, max, admissions: Mutex::default(), refusal_log: LogThrottle::default() }
     }
 
-    /// Where a reservation came from.
+    /// Runs `reserve` with the time that `origin` may hold hits for, if the address has capacity.
+    pub(super) async fn limit<'a, F: Future<Output = Result<ReserveResult<'a>, ReserveError>>>(
+        &self,
+        ledger: &Ledger,
+        origin: Origin,
+        request: &Request<'_>,
+        hold_for: Duration,
+        reserve: impl FnOnce(Duration) -> F,
+    ) -> F::Output {
+        let hold_for = hold_for.min(self.bounds.hold_max);
+        if self.max == 0 {
+            return reserve(hold_for).await;
+        }
+        let weight = weight(request.descriptors.len(), hold_for);
+        let number = self.admit(ledger, origin, weight, hold_for)?;
+        // If the caller stops waiting, it counts until expiry, because it may still be made.
+        let reserved = reserve(hold_for).await;
+        match &reserved {
+            Ok(ReserveResult { id: Some(id), .. }) => self.admissions.lock().set_id(number, *id),
+            Err(ReserveError::Unavailable(error)) if error.may_be_executed() => {}
+            Ok(_) | Err(_) => self.admissions.lock().remove(number),
+        }
+        reserved
+    }
+
+    fn admit(
+        &self,
+        ledger: &Ledger,
+        origin: Origin,
+        weight: usize,
+        hold_for: Duration,
+    ) -> Result<u64, ReserveError> {
+        let now = ledger.clock.monotonic();
+        let admission =
+            Admission { origin, weight, at: now, expires_at: now.plus(hold_for), id: None };
+        let mut admissions = self.admissions.lock();
+        admissions.sweep(now);
+        let mut capacity = self.check_capacity(&admissions, &admission);
+        // On a local ledger, settled reservations are removed immediately.
+        if capacity.is_err() && ledger.is_replicated() && admissions.is_reconcile_due(now) {
+            // Others reserve meanwhile.
+            drop(admissions);
+            let mut open = Vec::new();
+            ledger.visit_reservations(|one| open.push(one.reservation.id));
+            open.sort_unstable();
+            admissions = self.admissions.lock();
+            admissions.retain(&open, now);
+            capacity = self.check_capacity(&admissions, &admission);
+        }
+        if let Err(error) = capacity {
+            drop(admissions);
+            if let Some(number) = self.refusal_log.count() {
+                log!(events::ANONYMOUS_RESERVATION_REFUSED, %origin, number, "{error}");
+            }
+            return Err(error);
+        }
+        Ok(admissions.insert(admission))
+    }
+
     pub(super) fn origin_of(&self, id: ReservationId) -> Option<Origin> {
         let admissions = self.admissions.lock();
         Some(admissions.open.get(admissions.by_id.get(&id)?)?.origin)

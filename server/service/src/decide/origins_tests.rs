@@ -15,7 +15,8 @@ use tollgate_testing::block_on::BlockOn as _;
 
 use super::*;
 use crate::decide::testing::{LedgerKind, on_both};
-use crate::ledger::Ledger;
+use crate::decide::{CallOptions, Decider};
+use crate::snapshot::ActiveConfig;
 
 const SECRET: KeySecret = KeySecret::new([8; 16]);
 const MINUTE: Duration = Duration::from_secs(60);
@@ -113,9 +114,8 @@ fn settlement_elsewhere_frees_capacity() {
     let one = from("192.0.2.1");
     let ids: Vec<_> =
         (0..5).map(|_| reserve(&decider, Some(one), HOLD_MAX / 6).unwrap().0).collect();
-    let Ledger::Replicated(ledger) = decider.ledger() else { panic!() };
     let command = Command::Release { id: ids[0] };
-    ledger.submit(Call { idempotency: None, command }, None).block_on().unwrap();
+    decider.ledger().execute(Call { idempotency: None, command }, None).block_on().unwrap();
     // It may be too new to be known here.
     assert_eq!(reserve(&decider, Some(one), MINUTE), Err(ReserveError::OriginFull));
     clock.advance(REPLICATION_LAG);

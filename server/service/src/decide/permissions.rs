@@ -9,14 +9,13 @@ use std::sync::Arc;
 use http::HeaderValue;
 use tollgate_admin_api::role::{ListenerPermissions, Permission};
 use tollgate_core::decision::Code;
-use tollgate_core::descriptor::{Charge, Descriptor, Override, Request};
+use tollgate_core::descriptor::{Descriptor, Override, Request};
 use tollgate_core::limit::NAMED_DOMAIN;
 use tollgate_core::plan::{Operation, Plan};
 use tollgate_registry::access::{AccessControl, AccessError, AuthnError, Caller};
 use tollgate_registry::audit::{self, Action};
 
-use super::{CallOptions, ChargeResult, DecideError, Decider, audit_counter, charge, is_atomic};
-use crate::ledger::Ledger;
+use super::{ChargeResult, DecideError, audit_counter};
 use crate::snapshot::ActiveConfig;
 
 /// What a caller has presented; verified only if its request needs a permission.
@@ -30,51 +29,37 @@ pub struct Credential {
     pub authorization: Option<HeaderValue>,
 }
 
-impl Decider {
-    /// Whether a request with negative hits or overrides may need a permission.
-    #[cold]
-    pub(crate) fn needs_credential(&self, active: &ActiveConfig, request: &Request<'_>) -> bool {
-        self.nodes.is_some() || required(request, &Plan::new(&active.limits, request)).count() > 0
-    }
+/// Whether a request with negative hits or overrides needs a permission.
+#[cold]
+pub(crate) fn needs_permission(active: &ActiveConfig, request: &Request<'_>) -> bool {
+    required(request, &Plan::new(&active.limits, request)).count() > 0
+}
 
-    /// Charges a request that has negative hits or overrides, if its caller may, and audits the
-    /// refunds of named limits.
-    pub(super) async fn charge_guarded<'a>(
-        &self,
-        request: &Request<'_>,
-        plan: &Plan<'a>,
-        active: &ActiveConfig,
-        options: CallOptions,
-    ) -> Result<ChargeResult<'a>, DecideError> {
-        let mut caller = None;
-        for permission in required(request, plan) {
-            caller = Some(authorize(permission, options.credential.as_deref())?);
-        }
-        let charge = async {
-            match &self.ledger {
-                Ledger::Local(ledger) => charge(ledger, plan, active, self.local_now()),
-                Ledger::Replicated(ledger) => {
-                    self.charge_replicated(ledger, plan, active, options).await
-                }
-            }
-        };
-        let Some(caller) = &caller else { return charge.await };
-        let refunds = plan.operations.iter().filter(|operation| is_named_refund(operation));
-        let unknown = || audit_counter::unknown(caller, Action::Refund, refunds);
-        // Outside an atomic domain, the charges before the failed one stay.
-        let is_in_doubt = |error: &DecideError| {
-            error.may_be_executed() || (*error == DecideError::LedgerFull && !is_atomic(plan))
-        };
-        let charged = audit::track(charge, is_in_doubt, unknown).await?;
-        if charged.decision.overall == Code::Ok || !is_atomic(plan) {
-            let all = plan.operations.iter().zip(&charged.outcomes);
-            audit_counter::refunded(
-                caller,
-                all.filter(|(operation, _)| is_named_refund(operation)),
-            );
-        }
-        Ok(charged)
+/// Runs the `charge` of a request that has negative hits or overrides, if its caller may, and
+/// audits the refunds of named limits.
+pub(super) async fn guard<'a>(
+    request: &Request<'_>,
+    plan: &Plan<'a>,
+    credential: Option<&Credential>,
+    charge: impl Future<Output = Result<ChargeResult<'a>, DecideError>>,
+) -> Result<ChargeResult<'a>, DecideError> {
+    let mut caller = None;
+    for permission in required(request, plan) {
+        caller = Some(authorize(permission, credential)?);
     }
+    let Some(caller) = &caller else { return charge.await };
+    let refunds = plan.operations.iter().filter(|operation| operation.is_named_refund());
+    let unknown = || audit_counter::unknown(caller, Action::Refund, refunds);
+    // Outside an atomic domain, the charges before the failed one stay.
+    let is_in_doubt = |error: &DecideError| {
+        error.may_be_executed() || (*error == DecideError::LedgerFull && !plan.is_atomic())
+    };
+    let charged = audit::track(charge, is_in_doubt, unknown).await?;
+    if charged.decision.overall == Code::Ok || !plan.is_atomic() {
+        let all = plan.operations.iter().zip(&charged.outcomes);
+        audit_counter::refunded(caller, all.filter(|(operation, _)| operation.is_named_refund()));
+    }
+    Ok(charged)
 }
 
 /// The permissions that the request needs.
@@ -90,17 +75,10 @@ fn required(request: &Request<'_>, plan: &Plan<'_>) -> impl Iterator<Item = Perm
             && plan.domain.is_some()
             && meets_named_limit(descriptor)
     });
-    let refunds = plan.operations.iter().any(is_named_refund);
+    let refunds = plan.operations.iter().any(Operation::is_named_refund);
     let all =
         [refunds.then_some(Permission::Refund), overrides.then_some(Permission::InlineLimits)];
     all.into_iter().flatten()
-}
-
-/// Whether it returns hits to a named limit's counter. An override in the domain of named limits
-/// reaches that counter too, if it has the same window.
-pub(super) fn is_named_refund(operation: &Operation<'_>) -> bool {
-    matches!(operation.charge, Charge::Refund(_))
-        && (operation.label.named.is_some() || operation.label.domain == NAMED_DOMAIN)
 }
 
 fn authorize(

@@ -1,22 +1,13 @@
 //! Previews a decision without spending anything.
-//!
-//! [`store::preview`] charges copies of the buckets that the request matches, by the same code as a
-//! decision; a replicated ledger does so itself.
-
-use std::sync::Arc;
 
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::{Command, Reply};
-use tollgate_core::decision::{Code, Decision};
+use tollgate_core::command::{Atomicity, Command, Reply};
+use tollgate_core::decision::Decision;
 use tollgate_core::descriptor::Request;
-use tollgate_core::limit::Quota;
 use tollgate_core::plan::Plan;
-use tollgate_core::store;
-use tollgate_core::time::Now;
 
-use super::leases::add_slices_to_remaining;
-use super::{CallOptions, DecideError, Decider, is_atomic, submit};
-use crate::ledger::{Ledger, LocalLedger, ReplicatedStore};
+use super::{CallOptions, DecideError, Decider};
+use crate::ledger::leases::add_slices_to_remaining;
 use crate::snapshot::ActiveConfig;
 
 /// What would be decided, and why.
@@ -43,54 +34,19 @@ impl Decider {
     ) -> Result<PreviewResult<'a>, DecideError> {
         let mut plan = Plan::new(&active.limits, request);
         plan.ignores_quota_mode = options.is_route;
-        let (current, mut outcomes) = match &self.ledger {
-            Ledger::Local(ledger) => preview_local(ledger, &plan, active, self.local_now()),
-            Ledger::Replicated(_) if plan.operations.is_empty() => (Vec::new(), Vec::new()),
-            Ledger::Replicated(ledger) => {
-                Box::pin(self.preview_replicated(ledger, &plan, active, options)).await?
+        let atomicity = Atomicity::for_plan(&plan, active.responses.modes);
+        let command = Command::Preview { charges: plan.charges(self.secret()), atomicity };
+        // Boxed, so that the future of an authorization stays small.
+        let (current, mut outcomes) = match Box::pin(self.execute(command, options)).await?.reply {
+            Reply::Previewed { peeked, outcomes }
+                if [peeked.len(), outcomes.len()] == [plan.operations.len(); 2] =>
+            {
+                (peeked, outcomes)
             }
+            _ => return Err(DecideError::Internal),
         };
         add_slices_to_remaining(&plan, &mut outcomes, |key| self.ledger.held(key, self.now()));
         let decision = Decision::new(&plan, &outcomes, active.responses.modes);
         Ok(PreviewResult { plan, current, decision })
     }
-
-    async fn preview_replicated(
-        &self,
-        ledger: &Arc<dyn ReplicatedStore>,
-        plan: &Plan<'_>,
-        active: &ActiveConfig,
-        options: CallOptions,
-    ) -> Result<(Vec<Outcome>, Vec<Outcome>), DecideError> {
-        let charges = plan.charges(&self.secret);
-        let rule = submit::charge_rule(plan, active.responses.modes);
-        let reply =
-            self.submit(ledger, Command::Preview { charges, atomicity: rule }, options).await?;
-        let expected = plan.operations.len();
-        match reply.response {
-            Reply::Previewed { peeked: current, outcomes }
-                if (current.len(), outcomes.len()) == (expected, expected) =>
-            {
-                Ok((current, outcomes))
-            }
-            _ => Err(DecideError::Internal),
-        }
-    }
-}
-
-/// The current state of each operation's bucket, and the outcome it would get.
-fn preview_local(
-    ledger: &LocalLedger,
-    plan: &Plan<'_>,
-    active: &ActiveConfig,
-    now: Now,
-) -> (Vec<Outcome>, Vec<Outcome>) {
-    let passes = |outcomes: &[Outcome]| {
-        let decision = || Decision::new(plan, outcomes, active.responses.modes);
-        !is_atomic(plan) || decision().overall == Code::Ok
-    };
-    let peek = |key, quota: &Quota| ledger.peek(key, quota, now);
-    let store::Preview { peeked: current, outcomes } =
-        store::preview(&plan.operations, now, peek, passes);
-    (current, outcomes)
 }

@@ -1,18 +1,17 @@
 //! Refunds and counter resets.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
-use tollgate_core::bucket::{Bucket, Outcome};
+use tollgate_core::bucket::Bucket;
 use tollgate_core::command::{Atomicity, Command, Reply};
-use tollgate_core::decision::Decision;
 use tollgate_core::descriptor::{Charge, Request};
 use tollgate_core::key::Key;
 use tollgate_core::plan::{Operation, Plan};
 use tollgate_core::time::Now;
 
-use super::{CallOptions, ChargeResult, CheckResult, DecideError, Decider, statistics, submit};
-use crate::ledger::{Ledger, LedgerReply, LocalLedger, ReplicatedStore};
+use super::check::outcomes_of;
+use super::{CallOptions, ChargeResult, CheckResult, DecideError, Decider};
+use crate::ledger::LedgerReply;
 use crate::snapshot::ActiveConfig;
 
 /// The result of a refund.
@@ -57,39 +56,15 @@ impl Decider {
                 operation.charge = Charge::Refund(hits);
             }
         }
-        let (outcomes, now, is_replay) = match &self.ledger {
-            Ledger::Local(ledger) => {
-                let now = self.local_now();
-                (ledger.charge_all_or_none(&plan.operations, now, |_| true)?, now, false)
-            }
-            Ledger::Replicated(ledger) => {
-                Box::pin(self.refund_replicated(ledger, &plan, options)).await?
-            }
-        };
-        let decision = Decision::new(&plan, &outcomes, active.responses.modes);
-        let charged = ChargeResult { outcomes, decision, now, is_replay };
+        let (charges, atomicity) = (plan.charges(self.secret()), Atomicity::All);
+        let LedgerReply { reply, at, is_replay } =
+            self.execute(Command::Charge { charges, atomicity }, options).await?;
+        let charged = ChargeResult::new(&plan, active, outcomes_of(reply, &plan)?, at);
         if !is_replay {
-            self.count_unknown_domain(&plan, request);
-            statistics::count(self, &plan, &charged, active);
+            self.reporter.count_unknown_domain(&plan, request);
+            self.reporter.count(&plan, &charged, active);
         }
-        let ChargeResult { outcomes, decision, .. } = charged;
-        Ok(RefundResult { checked: CheckResult { plan, decision, outcomes, now }, is_replay })
-    }
-
-    async fn refund_replicated(
-        &self,
-        ledger: &Arc<dyn ReplicatedStore>,
-        plan: &Plan<'_>,
-        options: CallOptions,
-    ) -> Result<(Vec<Outcome>, Now, bool), DecideError> {
-        if plan.operations.is_empty() {
-            return Ok((Vec::new(), ledger.now(), false));
-        }
-        let command =
-            Command::Charge { charges: plan.charges(&self.secret), atomicity: Atomicity::All };
-        let LedgerReply { response: answer, at, is_replay } =
-            self.submit(ledger, command, options).await?;
-        Ok((submit::outcomes(answer, plan)?, at, is_replay))
+        Ok(RefundResult { checked: charged.with_plan(plan), is_replay })
     }
 
     /// Resets the buckets that `request` matches and returns those that existed. Holds are
@@ -111,13 +86,7 @@ impl Decider {
         let operations = plan.operations.iter().filter(|operation| seen.insert(operation.key));
         let operations: Vec<_> = operations.collect();
         let keys = operations.iter().map(|operation| operation.key).collect();
-        let (buckets, now) = match &self.ledger {
-            Ledger::Local(ledger) => (reset_local(ledger, keys), self.local_now()),
-            Ledger::Replicated(_) if operations.is_empty() => return Ok(Vec::new()),
-            Ledger::Replicated(ledger) => {
-                Box::pin(self.reset_replicated(ledger, keys, options)).await?
-            }
-        };
+        let (buckets, now) = self.reset_keys(keys, options).await?;
         let all = std::iter::zip(operations, buckets);
         Ok(all
             .filter_map(|(operation, bucket)| to_reset_counter(operation, bucket?, now))
@@ -133,26 +102,17 @@ impl Decider {
         key: Key,
         options: CallOptions,
     ) -> Result<Option<Bucket>, DecideError> {
-        let mut buckets = match &self.ledger {
-            Ledger::Local(ledger) => reset_local(ledger, vec![key]),
-            Ledger::Replicated(ledger) => {
-                Box::pin(self.reset_replicated(ledger, vec![key], options)).await?.0
-            }
-        };
-        Ok(buckets.pop().flatten())
+        Ok(self.reset_keys(vec![key], options).await?.0.pop().flatten())
     }
 
-    async fn reset_replicated(
+    async fn reset_keys(
         &self,
-        ledger: &Arc<dyn ReplicatedStore>,
         keys: Vec<Key>,
         options: CallOptions,
     ) -> Result<(Vec<Option<Bucket>>, Now), DecideError> {
         let expected = keys.len();
-        let command = Command::Reset { keys };
-        let LedgerReply { response: answer, at, .. } =
-            self.submit(ledger, command, options).await?;
-        match answer {
+        let LedgerReply { reply, at, .. } = self.execute(Command::Reset { keys }, options).await?;
+        match reply {
             Reply::Reset(found) if found.len() == expected => {
                 let buckets = found.into_iter().map(|found| found.map(|(bucket, _)| bucket));
                 Ok((buckets.collect(), at))
@@ -160,12 +120,6 @@ impl Decider {
             _ => Err(DecideError::Internal),
         }
     }
-}
-
-/// Resets each key and returns its previous bucket, if any.
-fn reset_local(ledger: &LocalLedger, keys: Vec<Key>) -> Vec<Option<Bucket>> {
-    let reset = |key| ledger.bucket(key).filter(|_| ledger.reset(key));
-    keys.into_iter().map(reset).collect()
 }
 
 /// Describes a bucket that was reset, unless it had expired.

@@ -1,31 +1,16 @@
 //! Reservations: hits that are held until their cost is known.
-//!
-//! The rules are core's ([`tollgate_core::reservation`], [`tollgate_core::store`]). A single node
-//! keeps its table behind one lock here, with what it needs to count a settlement; a replicated
-//! ledger keeps its own.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use tollgate_core::bucket::Outcome;
-use tollgate_core::command::{Command, CommandError, HashSlot, Reply};
-use tollgate_core::decision::{Code, Decision};
+use tollgate_core::command::{Command, CommandError, Reply};
 use tollgate_core::descriptor::Request;
 use tollgate_core::key::HoldKey;
 use tollgate_core::plan::Plan;
-use tollgate_core::reservation::{
-    CapacityError, HOLD_MAX, HOLD_MIN, Reservation, ReservationId, Reservations,
-};
-use tollgate_core::store::StoreFullError;
-use tollgate_core::time::Now;
-use tollgate_telemetry::statistics::LimitStats;
+use tollgate_core::reservation::{HOLD_MAX, HOLD_MIN, ReservationId};
 
-use super::{CallOptions, ChargeResult, CheckResult, DecideError, Decider, statistics};
-use crate::ledger::{Ledger, LedgerError, LedgerReply, LocalLedger, ReplicatedStore};
+use super::{CallOptions, ChargeResult, CheckResult, DecideError, Decider, Origin};
+use crate::ledger::{LedgerError, LedgerReply};
 use crate::snapshot::ActiveConfig;
-
-/// Expired reservations that a sweep removes per lock acquisition.
-const SWEEP_BATCH: usize = 256;
 
 /// The answer to a reservation.
 #[derive(Clone, Debug)]
@@ -55,12 +40,6 @@ pub enum ReserveError {
     Unavailable(#[from] DecideError),
 }
 
-impl From<StoreFullError> for ReserveError {
-    fn from(refused: StoreFullError) -> Self {
-        Self::Unavailable(refused.into())
-    }
-}
-
 impl From<LedgerError> for ReserveError {
     fn from(error: LedgerError) -> Self {
         match error {
@@ -87,20 +66,13 @@ impl Decider {
         hold_for: Duration,
         options: CallOptions,
     ) -> Result<ReserveResult<'a>, ReserveError> {
-        let observation = options.source.as_ref().map(|source| self.begin(source));
+        let observation = options.source.as_ref().map(|source| self.reporter.begin(source));
         let mut plan = Plan::new(&active.limits, request);
         for operation in &mut plan.operations {
             operation.quota.counts_refused = false;
         }
         let ttl = hold_for.clamp(HOLD_MIN, HOLD_MAX);
-        let held = match &self.ledger {
-            _ if !active.can_decide(request.domain) => Err(DecideError::NotLoaded.into()),
-            Ledger::Local(ledger) => self.hold_local(ledger, &plan, request, active, ttl),
-            Ledger::Replicated(ledger) => {
-                Box::pin(self.hold_replicated(ledger, &plan, request, active, ttl, options)).await
-            }
-        };
-        let (charged, id) = match held {
+        let (charged, id) = match self.hold(&plan, request, active, ttl, options).await {
             Ok(held) => held,
             Err(error) => {
                 let (reason, code) = match error {
@@ -109,102 +81,63 @@ impl Decider {
                         ("reservations_full", tonic::Code::ResourceExhausted)
                     }
                 };
-                self.observe_error(observation, request, &plan, reason, code);
+                self.reporter.observe_error(observation, request, &plan, reason, code);
                 return Err(error);
             }
         };
         if !charged.is_replay {
-            self.count_unknown_domain(&plan, request);
-            statistics::count_reserved(self, &plan, &charged, active);
-            self.observe_charged(observation, request, &plan, &charged);
+            self.reporter.count_unknown_domain(&plan, request);
+            let hold = id.map(|id| HoldKey { end: charged.now.log.plus(ttl), id });
+            self.reporter.count_reserved(hold, &plan, &charged, active);
+            self.reporter.observe_charged(observation, request, &plan, &charged);
         }
-        let ChargeResult { outcomes, decision, now, .. } = charged;
-        Ok(ReserveResult { checked: CheckResult { plan, decision, outcomes, now }, id, ttl })
+        Ok(ReserveResult { checked: charged.with_plan(plan), id, ttl })
     }
 
-    fn hold_local<'a>(
+    /// [`Decider::reserve`] for a caller without credentials, within the bounds of its address.
+    /// Where it asks for more time than it may have, the response says how much it got.
+    ///
+    /// # Errors
+    /// [`ReserveError`].
+    pub async fn reserve_from<'a>(
         &self,
-        ledger: &LocalLedger,
-        plan: &Plan<'a>,
+        origin: Origin,
+        active: &'a ActiveConfig,
         request: &Request<'a>,
-        active: &ActiveConfig,
-        ttl: Duration,
-    ) -> Result<(ChargeResult<'a>, Option<ReservationId>), ReserveError> {
-        let modes = active.responses.modes;
-        let mut reservations = self.reservations.lock();
-        // Read the time after locking, so that the wait does not shorten the hold.
-        let now = self.local_now();
-        let number = self.admit(&mut reservations, ledger, Reservation::plan_weight(plan), now)?;
-        let hold = HoldKey { end: now.log.plus(ttl), id: self.secret.reservation_id(number) };
-        let passes =
-            |outcomes: &[Outcome]| Decision::new(plan, outcomes, modes).overall == Code::Ok;
-        let outcomes = ledger.hold_all_or_none(&plan.operations, hold, now, passes)?;
-        let decision = Decision::new(plan, &outcomes, modes);
-        let is_held = decision.overall == Code::Ok;
-        if is_held {
-            let reservation = Reservation::new(hold, plan, request, &outcomes, modes);
-            let stats_for =
-                |operation| statistics::operation_stats(&self.statistics, plan, operation);
-            reservations.insert(reservation, plan.operations.iter().map(stats_for).collect());
-        }
-        let charged = ChargeResult { outcomes, decision, now, is_replay: false };
-        Ok((charged, is_held.then_some(hold.id)))
+        hold_for: Duration,
+        options: CallOptions,
+    ) -> Result<ReserveResult<'a>, ReserveError> {
+        let reserve = |hold_for| self.reserve(active, request, hold_for, options);
+        self.origins.limit(&self.ledger, origin, request, hold_for, reserve).await
     }
 
-    async fn hold_replicated<'a>(
+    /// The address whose caller without credentials made a reservation on this node.
+    pub fn origin_of(&self, id: ReservationId) -> Option<Origin> {
+        self.origins.origin_of(id)
+    }
+
+    async fn hold<'a>(
         &self,
-        ledger: &Arc<dyn ReplicatedStore>,
         plan: &Plan<'a>,
         request: &Request<'a>,
         active: &ActiveConfig,
         hold_for: Duration,
         options: CallOptions,
     ) -> Result<(ChargeResult<'a>, Option<ReservationId>), ReserveError> {
-        let modes = active.responses.modes;
-        let holdings = plan.holds(request, &self.secret);
-        let slots: Vec<HashSlot> = holdings.iter().map(|holding| holding.op.slot).collect();
-        let id = ledger.reservation_id(&slots);
-        let combining = plan.combiner(modes);
-        let command = Command::Hold { id, hold_for, holds: holdings, combiner: combining };
-        let reply = self.submit(ledger, command, options).await?;
-        let LedgerReply { response: answer, at: now, is_replay: is_repeated } = reply;
-        match answer {
+        if !active.can_decide(request.domain) {
+            return Err(DecideError::NotLoaded.into());
+        }
+        let holds = plan.holds(request, self.secret());
+        let id = self.ledger.reservation_id(&holds)?;
+        let combiner = plan.combiner(active.responses.modes);
+        let command = Command::Hold { id, hold_for, holds, combiner };
+        let LedgerReply { reply, at, is_replay } = self.execute(command, options).await?;
+        match reply {
             Reply::Held { id, outcomes, is_held } if outcomes.len() == plan.operations.len() => {
-                let decision = Decision::new(plan, &outcomes, modes);
-                Ok((
-                    ChargeResult { outcomes, decision, now, is_replay: is_repeated },
-                    is_held.then_some(id),
-                ))
+                let charged = ChargeResult::new(plan, active, outcomes, at);
+                Ok((ChargeResult { is_replay, ..charged }, is_held.then_some(id)))
             }
             _ => Err(DecideError::Internal.into()),
         }
     }
-
-    /// Removes expired reservations in batches.
-    pub(super) fn sweep_reservations(&self, ledger: &LocalLedger, now: Now) {
-        while sweep_batch(&mut self.reservations.lock(), ledger, now) == SWEEP_BATCH {}
-    }
-
-    fn admit(
-        &self,
-        reservations: &mut ReservationTable,
-        ledger: &LocalLedger,
-        parts: usize,
-        now: Now,
-    ) -> Result<u64, ReserveError> {
-        let admitted = reservations.admit(parts).or_else(|CapacityError| {
-            sweep_batch(reservations, ledger, now);
-            reservations.admit(parts)
-        });
-        admitted.map_err(|CapacityError| ReserveError::Full)
-    }
-}
-
-pub(super) type ReservationTable = Reservations<Vec<Arc<LimitStats>>>;
-
-fn sweep_batch(reservations: &mut ReservationTable, ledger: &LocalLedger, now: Now) -> usize {
-    let one = || reservations.sweep_one(now);
-    let expired = std::iter::from_fn(one).take(SWEEP_BATCH);
-    // An "already expired" error is expected here.
-    expired.map(|(reservation, _)| drop(ledger.release(&reservation, now))).count()
 }

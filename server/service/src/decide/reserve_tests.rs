@@ -4,7 +4,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tollgate_config::ResponseOptions;
-use tollgate_core::descriptor::{Charge, Descriptor, Entry};
+use tollgate_core::decision::Code;
+use tollgate_core::descriptor::{Charge, Descriptor, Entry, Request};
 use tollgate_core::limit::{Algorithm, Bound, Limit, Node, Options, Quota, Rules, Unit};
 use tollgate_core::reservation::{HOLD_MAX, ReservationId};
 use tollgate_core::time::{ManualClock, NANOS_PER_SECOND, Wall};
@@ -86,6 +87,10 @@ fn reserve(
     })
 }
 
+fn commit(decider: &Decider, id: ReservationId, hits: u64) -> Result<Settlement, SettleError> {
+    decider.commit(id, hits, CallOptions::default()).block_on()
+}
+
 fn check(decider: &Decider, key: &str, hits: u64) -> (Code, u32) {
     with_request(&[(key, Some(hits))], 0, |request| {
         let active = decider.active();
@@ -106,7 +111,7 @@ fn partial_commit_frees_the_rest(kind: LedgerKind) {
         let (_, decider) = single_limit(kind, algorithm);
         let id = reserve(&decider, &["a"], 100).unwrap().unwrap();
         assert_eq!(check(&decider, "a", 1), (Code::OverLimit, 0), "{algorithm:?}");
-        let settlement = decider.commit(id, 37, CallOptions::default()).block_on().unwrap();
+        let settlement = commit(&decider, id, 37).unwrap();
         assert_eq!((settlement.charged, settlement.uncharged), (37, 0));
         let statuses = settlement.statuses();
         let current = statuses[0].current.unwrap();
@@ -115,10 +120,7 @@ fn partial_commit_frees_the_rest(kind: LedgerKind) {
         assert_eq!(&**current.name.unwrap(), "limit of a");
         assert!(!current.reset_after.is_zero());
         assert_eq!(check(&decider, "a", 63), (Code::Ok, 0), "{algorithm:?}");
-        assert_eq!(
-            decider.commit(id, 1, CallOptions::default()).block_on().unwrap_err(),
-            SettleError::Unknown
-        );
+        assert_eq!(commit(&decider, id, 1).unwrap_err(), SettleError::Unknown);
         assert_eq!(
             decider.cancel(id, CallOptions::default()).block_on().unwrap_err(),
             SettleError::Unknown
@@ -135,10 +137,7 @@ fn abandoned_reservation_expires_and_is_swept(kind: LedgerKind) {
         assert_eq!((remaining(&decider, "a"), decider.totals().reservations), (0, 1));
         clock.advance(Duration::from_nanos(1));
         assert_eq!(remaining(&decider, "a"), 100, "{algorithm:?}");
-        assert_eq!(
-            decider.commit(id, 1, CallOptions::default()).block_on().unwrap_err(),
-            SettleError::Unknown
-        );
+        assert_eq!(commit(&decider, id, 1).unwrap_err(), SettleError::Unknown);
         decider.tick();
         let totals = decider.totals();
         assert_eq!((totals.reservations, totals.reservations_expired), (0, 1));
@@ -149,7 +148,7 @@ fn reservation_outlives_its_configuration(kind: LedgerKind) {
     let (_, decider) = single_limit(kind, Algorithm::FixedWindow);
     let id = reserve(&decider, &["a"], 100).unwrap().unwrap();
     decider.replace(active(Vec::new()));
-    let settlement = decider.commit(id, 37, CallOptions::default()).block_on().unwrap();
+    let settlement = commit(&decider, id, 37).unwrap();
     assert_eq!(settlement.charged, 37);
     assert_eq!(settlement.statuses()[0].remaining, 63);
     decider.replace(active(vec![("a", limit("a", quota(50, Algorithm::FixedWindow)))]));
@@ -162,8 +161,7 @@ fn commit_after_reload_uses_current_quota(kind: LedgerKind) {
             let (_, decider) = single_limit(kind, algorithm);
             let id = reserve(&decider, &["a"], 80).unwrap().unwrap();
             decider.replace(active(vec![("a", limit("a", quota(now, algorithm)))]));
-            let settlement =
-                decider.commit(id, requested, CallOptions::default()).block_on().unwrap();
+            let settlement = commit(&decider, id, requested).unwrap();
             assert_eq!(settlement.charged, charged, "{algorithm:?} {now}");
             assert_eq!(settlement.uncharged, requested - charged);
             assert_eq!(u64::from(remaining(&decider, "a")), u64::from(now) - charged);
@@ -216,7 +214,7 @@ fn shadow_limit_never_restricts_a_reservation(kind: LedgerKind) {
     let (_, decider) = decider(kind, active(vec![("shadow", shadow), ("a", a)]));
     let id = reserve(&decider, &["shadow", "a"], 50).unwrap().unwrap();
     assert_eq!((remaining(&decider, "shadow"), remaining(&decider, "a")), (5, 50));
-    let settlement = decider.commit(id, 60, CallOptions::default()).block_on().unwrap();
+    let settlement = commit(&decider, id, 60).unwrap();
     assert_eq!((settlement.charged, settlement.uncharged), (60, 0));
     assert_eq!((remaining(&decider, "shadow"), remaining(&decider, "a")), (0, 40));
 }
@@ -241,16 +239,13 @@ fn descriptor_hits_are_a_fixed_cost(kind: LedgerKind) {
 fn unmatched_descriptors_cost_nothing(kind: LedgerKind) {
     let (clock, decider) = single_limit(kind, Algorithm::FixedWindow);
     let id = reserve(&decider, &["nothing", "a"], 7).unwrap().unwrap();
-    let settlement = decider.commit(id, 9, CallOptions::default()).block_on().unwrap();
+    let settlement = commit(&decider, id, 9).unwrap();
     let statuses = settlement.statuses();
     assert_eq!((statuses[0].current, statuses[0].code), (None, Code::Ok));
     assert_eq!(statuses[1].remaining, 91);
     let id = reserve(&decider, &["nothing"], 7).unwrap().unwrap();
     clock.advance(MINUTE);
-    assert_eq!(
-        decider.commit(id, 9, CallOptions::default()).block_on().unwrap_err(),
-        SettleError::Unknown
-    );
+    assert_eq!(commit(&decider, id, 9).unwrap_err(), SettleError::Unknown);
 }
 
 fn reset_reports_hits_and_keeps_holds(kind: LedgerKind) {

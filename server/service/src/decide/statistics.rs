@@ -6,29 +6,33 @@ use tollgate_core::bucket::Outcome;
 use tollgate_core::decision::Code;
 use tollgate_core::descriptor::{self, Entry};
 use tollgate_core::hit_stats::HitStats;
+use tollgate_core::key::HoldKey;
 use tollgate_core::limit::{Limit, level};
 use tollgate_core::plan::{Label, Operation, Plan};
-use tollgate_core::store::Part;
+use tollgate_core::reservation::Reservation;
+use tollgate_core::store::{Cost, Part};
 use tollgate_telemetry::activity::Charge;
 use tollgate_telemetry::statistics::{LimitRegistry, LimitStats, Origin, Statistics};
 
-use super::{ChargeResult, CheckResult, Decider};
+use super::{ChargeResult, CheckResult, Reporter};
 use crate::snapshot::ActiveConfig;
 
-/// Counts what a decision did. Where a denied request was charged nothing, only the limits that
-/// denied it count.
-pub(super) fn count(
-    decider: &Decider,
-    plan: &Plan<'_>,
-    charged: &ChargeResult<'_>,
-    active: &ActiveConfig,
-) {
-    let is_atomic = plan.domain.is_some_and(|domain| domain.options.atomic);
-    let only_over = is_atomic && charged.decision.overall == Code::OverLimit;
-    count_matching(decider, plan, charged, active, |outcome| !only_over || outcome.over);
-}
+impl Reporter {
+    /// Counts a decision. If a denied request was charged nothing, only the limits that denied it
+    /// count.
+    pub(super) fn count(&self, plan: &Plan<'_>, charged: &ChargeResult<'_>, active: &ActiveConfig) {
+        let only_over = plan.is_atomic() && charged.decision.overall == Code::OverLimit;
+        self.count_matching(plan, charged, active, |outcome| !only_over || outcome.over);
+    }
 
-impl Decider {
+    #[inline]
+    pub(super) fn count_unknown_domain(&self, plan: &Plan<'_>, request: &descriptor::Request<'_>) {
+        if plan.domain.is_none() {
+            let descriptors = request.descriptors.len() as u64;
+            self.statistics.unknown_domains.count(request.domain, descriptors);
+        }
+    }
+
     /// Counts a peek that denied its request as one hit over each exhausted limit, and marks those
     /// outcomes as over.
     #[cold]
@@ -42,23 +46,105 @@ impl Decider {
         }
         let (outcomes, decision) = (outcomes.clone(), decision.clone());
         let charged = ChargeResult { outcomes, decision, now: *now, is_replay: false };
-        count_matching(self, plan, &charged, active, |outcome| outcome.over);
+        self.count_matching(plan, &charged, active, |outcome| outcome.over);
+    }
+
+    /// Counts the limits that a reservation found to be over. Held hits count when they are spent.
+    pub(super) fn count_reserved(
+        &self,
+        hold: Option<HoldKey>,
+        plan: &Plan<'_>,
+        charged: &ChargeResult<'_>,
+        active: &ActiveConfig,
+    ) {
+        // In a cluster another node may settle it, so nothing would bound these entries.
+        if let Some(hold) = hold.filter(|_| !self.ledger.is_replicated()) {
+            let stats_for = |operation| operation_stats(&self.statistics, plan, operation);
+            let stats = plan.operations.iter().map(stats_for).collect();
+            self.held.lock().insert(hold, stats);
+        }
+        self.count_matching(plan, charged, active, |outcome| outcome.over);
+    }
+
+    /// Removes and returns the stats that were kept for a reservation's parts, if any.
+    pub(super) fn forget_held(&self, reservation: &Reservation) -> Vec<Arc<LimitStats>> {
+        self.held.lock().remove(&reservation.hold_key()).unwrap_or_default()
+    }
+
+    /// Counts the hits that a commit spent; hits that did not fit count as refused.
+    pub(super) fn count_settled(
+        &self,
+        reservation: &Reservation,
+        outcomes: &[Outcome],
+        hits: u64,
+        active: &ActiveConfig,
+    ) {
+        let ratio = active.responses.near_limit_ratio;
+        let mut kept = self.forget_held(reservation).into_iter();
+        for (part, outcome) in reservation.parts.iter().zip(outcomes) {
+            let stats = kept.next().or_else(|| part_stats(&self.statistics, active, part));
+            let Some(stats) = stats else { continue };
+            let spent = outcome.after.saturating_sub(outcome.before);
+            let needed = match part.cost {
+                Cost::Variable => hits,
+                Cost::Fixed(fixed) => fixed,
+            };
+            let admitted = Outcome { over: false, ..*outcome };
+            let number = part.quota.burst();
+            let mut tally = HitStats::from_outcome(
+                &admitted,
+                descriptor::Charge::Hits(spent),
+                number,
+                part.shadow,
+                ratio,
+            );
+            if outcome.over {
+                let over = needed.saturating_sub(spent);
+                let shadow = if part.shadow { over } else { 0 };
+                tally = HitStats { total: tally.total + over, over, shadow, ..tally };
+            }
+            stats.counters.add(&tally);
+        }
+    }
+
+    fn count_matching(
+        &self,
+        plan: &Plan<'_>,
+        charged: &ChargeResult<'_>,
+        active: &ActiveConfig,
+        counts: impl Fn(&Outcome) -> bool,
+    ) {
+        let (names, near_limit_ratio) =
+            (&self.statistics.limits, active.responses.near_limit_ratio);
+        for (operation, outcome) in plan.operations.iter().zip(&charged.outcomes) {
+            if !counts(outcome) {
+                continue;
+            }
+            let is_shadow = operation.limit.is_some_and(|limit| limit.shadow);
+            let (hits, number) = (operation.charge, operation.quota.burst());
+            let tally = &HitStats::from_outcome(outcome, hits, number, is_shadow, near_limit_ratio);
+            let looked_up;
+            let stats =
+                match operation.limit.map(|limit| (limit, active.stats.get(limit.id as usize))) {
+                    Some((limit, Some(cached))) if !limit.has_dynamic_stats => {
+                        cached.get_or_init(|| configured_stats(names, plan, operation, limit))
+                    }
+                    _ => {
+                        looked_up = operation_stats(&self.statistics, plan, operation);
+                        &looked_up
+                    }
+                };
+            let now = charged.now.epoch;
+            let charge = Charge { operation, outcome, tally, near_limit_ratio, now };
+            self.activity.count_charge(stats, &charge);
+        }
+        if charged.decision.shadowed {
+            self.statistics.count_shadowed();
+        }
     }
 }
 
-/// Counts what a reservation found: the limits that were over. What it holds is counted when it is
-/// spent.
-pub(super) fn count_reserved(
-    decider: &Decider,
-    plan: &Plan<'_>,
-    charged: &ChargeResult<'_>,
-    active: &ActiveConfig,
-) {
-    count_matching(decider, plan, charged, active, |outcome| outcome.over);
-}
-
-/// An operation's stats, for a caller that updates them after the configuration may be gone.
-pub(super) fn operation_stats(
+fn operation_stats(
     statistics: &Statistics,
     plan: &Plan<'_>,
     operation: &Operation<'_>,
@@ -73,7 +159,7 @@ pub(super) fn operation_stats(
 
 /// The stats of a reservation part, found by label, because another node may have made it. `None`
 /// if the label is incomplete.
-pub(super) fn part_stats(
+fn part_stats(
     statistics: &Statistics,
     active: &ActiveConfig,
     part: &Part,
@@ -85,41 +171,6 @@ pub(super) fn part_stats(
         let (domain, entries) = Label::parse(&part.text)?;
         Some(named_by_entries(&statistics.limits, domain, &entries))
     })
-}
-
-fn count_matching(
-    decider: &Decider,
-    plan: &Plan<'_>,
-    charged: &ChargeResult<'_>,
-    active: &ActiveConfig,
-    counts: impl Fn(&Outcome) -> bool,
-) {
-    let (names, near_limit_ratio) = (&decider.statistics.limits, active.responses.near_limit_ratio);
-    for (operation, outcome) in plan.operations.iter().zip(&charged.outcomes) {
-        if !counts(outcome) {
-            continue;
-        }
-        let is_shadow = operation.limit.is_some_and(|limit| limit.shadow);
-        let (hits, number) = (operation.charge, operation.quota.burst());
-        let tally = &HitStats::from_outcome(outcome, hits, number, is_shadow, near_limit_ratio);
-        let looked_up;
-        let stats = match operation.limit.map(|limit| (limit, active.stats.get(limit.id as usize)))
-        {
-            Some((limit, Some(cached))) if !limit.has_dynamic_stats => {
-                cached.get_or_init(|| configured_stats(names, plan, operation, limit))
-            }
-            _ => {
-                looked_up = operation_stats(&decider.statistics, plan, operation);
-                &looked_up
-            }
-        };
-        let now = charged.now.epoch;
-        let charge = Charge { operation, outcome, tally, near_limit_ratio, now };
-        decider.activity.count_charge(stats, &charge);
-    }
-    if charged.decision.shadowed {
-        decider.statistics.count_shadowed();
-    }
 }
 
 /// The stats of a limit that is named by its path.

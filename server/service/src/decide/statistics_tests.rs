@@ -177,3 +177,25 @@ on_both! {
     stats_survive_reload_and_reordering,
     threads_count_every_hit_once,
 }
+
+#[test]
+fn commit_counts_despite_truncated_label() {
+    let clock = Arc::new(ManualClock::default());
+    let active = ActiveConfig::new(domains(false), ResponseOptions::default(), &SECRET);
+    let decider = Decider::new(active, SECRET, LARGE, Arc::clone(&clock) as _);
+    let entries = &[Entry { key: "fixed", value: &"x".repeat(1_000) }];
+    let descriptors = &[Descriptor { entries, limit_override: None, charge: None }];
+    let request = descriptor::Request { domain: "d", descriptors, hits_addend: 1 };
+    let (active, ttl, options) = (decider.active(), Duration::from_secs(1), CallOptions::default);
+    let reserve = |()| decider.reserve(&active, &request, ttl, options()).block_on().unwrap().id;
+    let [committed, cancelled, _abandoned] = [(); 3].map(reserve).map(Option::unwrap);
+    decider.commit(committed, 4, options()).block_on().unwrap();
+    decider.cancel(cancelled, options()).block_on().unwrap();
+    let all = decider.statistics().limits.all();
+    assert_eq!(all.iter().map(|one| one.counters.read().total).sum::<u64>(), 4);
+    for kept in [1, 0] {
+        decider.tick();
+        assert_eq!(decider.reporter.held.lock().len(), kept);
+        clock.advance(ttl);
+    }
+}

@@ -8,16 +8,14 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use tollgate_core::bucket::Bucket;
 use tollgate_core::command::{self, Call, Command, HashSlot, Reply};
-use tollgate_core::key::{Key, KeySecret, ReservationId};
-use tollgate_core::replica::{self, Batch, Replica};
-use tollgate_core::store::{self, Leases, Slot};
+use tollgate_core::key::{KeySecret, ReservationId};
+use tollgate_core::replica::{CallResult, Replica};
+use tollgate_core::store;
 use tollgate_core::time::{Clock, LogClock, Monotonic, Now};
 use tollgate_testing::block_on::BlockOn as _;
 
 use super::*;
-use crate::ledger::{LedgerError, LedgerReply, OpenReservation};
 
 /// The group bits of a reservation id.
 const ALL_GROUPS: u8 = 0b111;
@@ -54,15 +52,12 @@ impl LedgerKind {
 
 /// Sets the decider's maximum open reservations.
 pub fn with_reservations_max(decider: Decider, max: usize) -> Decider {
-    let Ledger::Replicated(ledger) = decider.ledger() else {
-        return decider.with_reservations_max(max);
-    };
     let (keys_max, bytes_max) = (1 << 20, 1 << 30);
     let bounds = command::Bounds { keys_max, bytes_max, reservations_max: max };
     let command = Command::Resize { bounds, evicts_exhausted: false, weights: Default::default() };
     let call = Call { idempotency: None, command };
-    assert_eq!(ledger.submit(call, None).block_on().unwrap().response, Reply::Done);
-    decider
+    assert_eq!(decider.ledger().execute(call, None).block_on().unwrap().reply, Reply::Done);
+    decider.with_reservations_max(max)
 }
 
 /// Runs each of the named functions as a test, once on each kind of ledger.
@@ -112,7 +107,7 @@ impl FakeLedger {
         let store::Bounds { keys_max, bytes_max } = bounds;
         let bounds = command::Bounds { keys_max, bytes_max, reservations_max };
         let reply = fake.execute(Call { idempotency: None, command: Command::SetBounds(bounds) });
-        assert_eq!(reply.response, Reply::Done);
+        assert_eq!(reply.reply, Reply::Done);
         Arc::new(fake)
     }
 
@@ -143,9 +138,8 @@ impl FakeLedger {
 }
 
 fn execute(replica: &Mutex<Replica>, at: Now, call: Call) -> LedgerReply {
-    let reply = replica.lock().apply(&Batch { at, session: None, calls: vec![call] });
-    let replica::CallResult { reply: answer, at, is_repeated } = reply[0].clone();
-    LedgerReply { response: answer, at, is_replay: is_repeated }
+    let CallResult { reply, at, is_repeated } = replica.lock().apply_call(&call, at);
+    LedgerReply { reply, at, is_replay: is_repeated }
 }
 
 impl ReplicatedStore for FakeLedger {
@@ -196,30 +190,11 @@ impl ReplicatedStore for FakeLedger {
         totals
     }
 
-    fn bucket(&self, key: Key) -> Option<Bucket> {
-        self.replica.lock().bucket(key)
+    fn any_replica(&self, test: &mut dyn FnMut(&Replica) -> bool) -> bool {
+        test(&self.replica.lock())
     }
 
-    fn held(&self, key: Key, _: Now) -> u64 {
-        self.replica.lock().held(key).reserved()
-    }
-
-    fn holders(&self, key: Key, max: usize) -> Vec<ReservationId> {
-        self.replica.lock().holders(key).take(max).collect()
-    }
-
-    fn visit_leases(&self, visit: &mut dyn FnMut(&Leases, Now)) {
-        let replica = self.replica.lock();
-        replica.leases().for_each(|leases| visit(leases, replica.latest()));
-    }
-
-    fn reservations(&self, visit: &mut dyn FnMut(&OpenReservation<'_>)) {
-        OpenReservation::visit_replica(&self.replica.lock(), visit);
-    }
-
-    fn visit(&self, visit: &mut dyn FnMut(&Slot<'_>, Now)) {
-        let replica = self.replica.lock();
-        let now = replica.latest();
-        replica.slots().for_each(|slot| visit(&slot, now));
+    fn visit_copies(&self, visit: &mut dyn FnMut(&Replica)) {
+        visit(&self.replica.lock());
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tollgate_config::ResponseOptions;
 use tollgate_core::decision::Code;
-use tollgate_core::descriptor::{Descriptor, Entry};
+use tollgate_core::descriptor::{Descriptor, Entry, Request};
 use tollgate_core::key::KeySecret;
 use tollgate_core::limit::{Algorithm, Bound, Limit, Node, Options, Quota, Rules, Unit};
 use tollgate_core::time::{ManualClock, NANOS_PER_SECOND, Wall};

@@ -17,7 +17,7 @@ use tollgate_runtime::stream::Peer;
 use tonic::{Request, Response, Status};
 
 use super::{CallContext, DecisionApi, DecisionApiError};
-use crate::decide::LeaseRequest;
+use crate::ledger::leases::LeaseRequest;
 
 /// Stands for a subject that is invalid or unknown, and matches nothing.
 const NO_REQUEST: CoreRequest<'static> =
@@ -68,7 +68,7 @@ impl LeaseService {
             LeaseRequest { request, plan, index, renewal: lease.renewal.unwrap_or_default().into() }
         });
         let mut requests: Vec<_> = requests.collect();
-        let grants = self.native.shared.decider.grant_leases(holder, &mut requests).await;
+        let grants = self.native.shared.decider.leases().grant(holder, &mut requests).await;
         let results = grants.into_iter().zip(&requests).map(|(grant, request)| {
             let current = request.operation().map(|operation| CurrentLimit {
                 quota: operation.quota,

@@ -188,32 +188,24 @@ impl DecisionApi {
         message: &PeekRequest,
         call: CallContext<'_>,
     ) -> Result<CheckResponse, DecisionApiError> {
-        self.try_peek(message, call).await.map_err(|failure| self.count_error(failure))
-    }
-
-    async fn try_peek(
-        &self,
-        message: &PeekRequest,
-        call: CallContext<'_>,
-    ) -> Result<CheckResponse, DecisionApiError> {
-        if let Some(relayed) = self.relay(message, call) {
-            return relayed.await;
-        }
-        let subject = message.subject.as_ref();
-        self.authorize_inline(subject, call)?;
-        self.with_request(subject, message.hits, call, async |active, request| {
-            if !active.can_decide(request.domain) {
-                return Err(DecideError::NotLoaded.into());
-            }
-            let previewed = self.shared.decider.preview(active, request, call.options()).await;
-            let previewed = previewed.map_err(|error| match error.into() {
-                // A peek changes nothing.
-                DecisionApiError::Unavailable { error, .. } => {
-                    DecisionApiError::Unavailable { error, executed: false }
+        self.at_node(message, call, || async move {
+            let subject = message.subject.as_ref();
+            self.authorize_inline(subject, call)?;
+            self.with_request(subject, message.hits, call, async |active, request| {
+                if !active.can_decide(request.domain) {
+                    return Err(DecideError::NotLoaded.into());
                 }
-                failure => failure,
-            })?;
-            Ok(v1::response(&previewed.decision, subject))
+                let previewed = self.shared.decider.preview(active, request, call.options()).await;
+                let previewed = previewed.map_err(|error| match error.into() {
+                    // A peek changes nothing.
+                    DecisionApiError::Unavailable { error, .. } => {
+                        DecisionApiError::Unavailable { error, executed: false }
+                    }
+                    failure => failure,
+                })?;
+                Ok(v1::response(&previewed.decision, subject))
+            })
+            .await
         })
         .await
     }

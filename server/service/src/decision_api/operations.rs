@@ -24,11 +24,10 @@ impl DecisionApi {
         message: &ReserveRequest,
         call: CallContext<'_>,
     ) -> Result<ReserveResponse, DecisionApiError> {
-        let result = self.try_reserve(message, call).await;
-        self.record(result, |response| match &response.decision {
-            Some(decision) => decision.verdict(),
-            None => v1::Verdict::Denied,
-        })
+        let response = self.at_node(message, call, || self.try_reserve(message, call)).await?;
+        let verdict = response.decision.as_ref().map(CheckResponse::verdict);
+        self.decisions.count_verdict(verdict == Some(v1::Verdict::Allowed));
+        Ok(response)
     }
 
     async fn try_reserve(
@@ -36,9 +35,6 @@ impl DecisionApi {
         message: &ReserveRequest,
         call: CallContext<'_>,
     ) -> Result<ReserveResponse, DecisionApiError> {
-        if let Some(relayed) = self.relay(message, call) {
-            return relayed.await;
-        }
         self.authorize_inline(message.subject.as_ref(), call)?;
         if message.hits == Some(0) {
             let max = tollgate_core::descriptor::HITS_ADDEND_MAX;
@@ -85,31 +81,25 @@ impl DecisionApi {
         message: &CommitRequest,
         call: CallContext<'_>,
     ) -> Result<CommitResponse, DecisionApiError> {
-        self.try_commit(message, call).await.map_err(|failure| self.count_error(failure))
-    }
-
-    async fn try_commit(
-        &self,
-        message: &CommitRequest,
-        call: CallContext<'_>,
-    ) -> Result<CommitResponse, DecisionApiError> {
-        if let Some(relayed) = self.relay(message, call) {
-            return relayed.await;
-        }
-        let (id, hits) = (parse_id(&message.reservation)?, message.hits);
-        let max = tollgate_core::descriptor::HITS_ADDEND_MAX;
-        if hits > max {
-            return Err(FieldErrorKind::OutOfRange { found: hits, min: 0, max }.at("hits").into());
-        }
-        let execute = |options| async {
-            self.check_deadline(call)?;
-            let settled = self.shared.decider.commit(id, hits, options).await?;
-            let (charged, uncharged) = (settled.charged, settled.uncharged);
-            let statuses = v1::statuses(&settled.statuses(), None);
-            Ok(CommitResponse { charged, uncharged, statuses })
-        };
-        let canonical = || message.clone();
-        self.idempotent(&message.idempotency_key, "commit", call, canonical, execute).await
+        self.at_node(message, call, || async move {
+            let (id, hits) = (parse_id(&message.reservation)?, message.hits);
+            let max = tollgate_core::descriptor::HITS_ADDEND_MAX;
+            if hits > max {
+                return Err(FieldErrorKind::OutOfRange { found: hits, min: 0, max }
+                    .at("hits")
+                    .into());
+            }
+            let execute = |options| async {
+                self.check_deadline(call)?;
+                let settled = self.shared.decider.commit(id, hits, options).await?;
+                let (charged, uncharged) = (settled.charged, settled.uncharged);
+                let statuses = v1::statuses(&settled.statuses(), None);
+                Ok(CommitResponse { charged, uncharged, statuses })
+            };
+            let canonical = || message.clone();
+            self.idempotent(&message.idempotency_key, "commit", call, canonical, execute).await
+        })
+        .await
     }
 
     /// `CancelRequest`.
@@ -118,25 +108,17 @@ impl DecisionApi {
         message: &CancelRequest,
         call: CallContext<'_>,
     ) -> Result<CancelResponse, DecisionApiError> {
-        self.try_cancel(message, call).await.map_err(|failure| self.count_error(failure))
-    }
-
-    async fn try_cancel(
-        &self,
-        message: &CancelRequest,
-        call: CallContext<'_>,
-    ) -> Result<CancelResponse, DecisionApiError> {
-        if let Some(relayed) = self.relay(message, call) {
-            return relayed.await;
-        }
-        let id = parse_id(&message.reservation)?;
-        let execute = |options| async {
-            self.check_deadline(call)?;
-            let settled = self.shared.decider.cancel(id, options).await?;
-            Ok(CancelResponse { statuses: v1::statuses(&settled.statuses(), None) })
-        };
-        let canonical = || message.clone();
-        self.idempotent(&message.idempotency_key, "cancel", call, canonical, execute).await
+        self.at_node(message, call, || async move {
+            let id = parse_id(&message.reservation)?;
+            let execute = |options| async {
+                self.check_deadline(call)?;
+                let settled = self.shared.decider.cancel(id, options).await?;
+                Ok(CancelResponse { statuses: v1::statuses(&settled.statuses(), None) })
+            };
+            let canonical = || message.clone();
+            self.idempotent(&message.idempotency_key, "cancel", call, canonical, execute).await
+        })
+        .await
     }
 
     /// `RefundRequest`.
@@ -145,22 +127,14 @@ impl DecisionApi {
         message: &RefundRequest,
         call: CallContext<'_>,
     ) -> Result<CheckResponse, DecisionApiError> {
-        self.try_refund(message, call).await.map_err(|failure| self.count_error(failure))
-    }
-
-    async fn try_refund(
-        &self,
-        message: &RefundRequest,
-        call: CallContext<'_>,
-    ) -> Result<CheckResponse, DecisionApiError> {
-        if let Some(relayed) = self.relay(message, call) {
-            return relayed.await;
-        }
-        let caller = self.authorize(Permission::Refund, call)?;
-        self.authorize_inline(message.subject.as_ref(), call)?;
-        let execute = |options| self.execute_refund(message, &caller, call, options);
-        let canonical = || message.clone();
-        self.idempotent(&message.idempotency_key, "refund", call, canonical, execute).await
+        self.at_node(message, call, || async move {
+            let caller = self.authorize(Permission::Refund, call)?;
+            self.authorize_inline(message.subject.as_ref(), call)?;
+            let execute = |options| self.execute_refund(message, &caller, call, options);
+            let canonical = || message.clone();
+            self.idempotent(&message.idempotency_key, "refund", call, canonical, execute).await
+        })
+        .await
     }
 
     async fn execute_refund(
@@ -191,31 +165,23 @@ impl DecisionApi {
         message: &ResetRequest,
         call: CallContext<'_>,
     ) -> Result<ResetResponse, DecisionApiError> {
-        self.try_reset(message, call).await.map_err(|failure| self.count_error(failure))
-    }
-
-    async fn try_reset(
-        &self,
-        message: &ResetRequest,
-        call: CallContext<'_>,
-    ) -> Result<ResetResponse, DecisionApiError> {
-        if let Some(relayed) = self.relay(message, call) {
-            return relayed.await;
-        }
-        let caller = self.authorize(Permission::Reset, call)?;
-        let subject = message.subject.as_ref();
-        self.authorize_inline(subject, call)?;
-        let counters = self.with_request(subject, None, call, async |active, request| {
-            let unknown = || audit_unknown(&caller, Action::CounterReset, active, request);
-            let reset = self.shared.decider.reset(active, request, call.options());
-            Ok(audit::track(reset, |error| error.may_be_executed(), unknown).await?)
-        });
-        let counters = counters.await?;
-        for one in &counters {
-            audit_counter::reset(&caller, one);
-        }
-        // At most one a descriptor's limit, far within u32.
-        Ok(ResetResponse { counters: u32::try_from(counters.len()).unwrap_or(u32::MAX) })
+        self.at_node(message, call, || async move {
+            let caller = self.authorize(Permission::Reset, call)?;
+            let subject = message.subject.as_ref();
+            self.authorize_inline(subject, call)?;
+            let counters = self.with_request(subject, None, call, async |active, request| {
+                let unknown = || audit_unknown(&caller, Action::CounterReset, active, request);
+                let reset = self.shared.decider.reset(active, request, call.options());
+                Ok(audit::track(reset, |error| error.may_be_executed(), unknown).await?)
+            });
+            let counters = counters.await?;
+            for one in &counters {
+                audit_counter::reset(&caller, one);
+            }
+            // At most one a descriptor's limit, far within u32.
+            Ok(ResetResponse { counters: u32::try_from(counters.len()).unwrap_or(u32::MAX) })
+        })
+        .await
     }
 }
 

@@ -50,6 +50,23 @@ relayed! {
 }
 
 impl DecisionApi {
+    /// Runs `execute` in a node, or relays the message from an agent. Counts a failure.
+    pub(super) async fn at_node<
+        M: Relayed,
+        F: Future<Output = Result<M::Response, DecisionApiError>>,
+    >(
+        &self,
+        message: &M,
+        call: CallContext<'_>,
+        execute: impl FnOnce() -> F,
+    ) -> F::Output {
+        let result = match self.relay(message, call) {
+            Some(relayed) => relayed.await,
+            None => execute().await,
+        };
+        result.map_err(|failure| self.count_error(failure))
+    }
+
     /// The relayed call, in an agent.
     pub(super) fn relay<'a, M: Relayed>(
         &'a self,

@@ -18,7 +18,7 @@ use tollgate_telemetry::trace::Tracer;
 use tonic::Status;
 
 use crate::call_info::CallInfo;
-use crate::decide::{CallOptions, CallSource, Credential, Decider};
+use crate::decide::{CallOptions, CallSource, Credential, Decider, needs_permission};
 use crate::decision_api::{DecisionApi, Shared};
 use crate::error::CallError;
 
@@ -100,7 +100,9 @@ impl RateLimit {
             return None;
         }
         let request = view.request(&descriptors);
-        if request.has_refund_or_override() && self.decider.needs_credential(&active, &request) {
+        if request.has_refund_or_override()
+            && (self.decider.nodes().is_some() || needs_permission(&active, &request))
+        {
             return None;
         }
         let checked = match self.decider.check(&active, &request, self.options(call)).await {

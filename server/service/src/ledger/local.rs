@@ -3,20 +3,27 @@
 //! A charge locks one shard for one step of the core and awaits nothing inside. Locks do not
 //! poison: a panic in a charge costs that call.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use crossbeam_utils::CachePadded;
 use parking_lot::{Mutex, MutexGuard};
-use tollgate_core::bucket::{Bucket, Outcome};
-use tollgate_core::command::LeaseOp;
-use tollgate_core::key::{HoldKey, Key, ReservationId};
-use tollgate_core::lease::Grant;
-use tollgate_core::limit::Quota;
+use tollgate_core::bucket::Outcome;
+use tollgate_core::command::{Command, CommandError};
+use tollgate_core::key::{Key, KeySecret, ReservationId};
+use tollgate_core::ledger::{self, LedgerState};
 use tollgate_core::plan::Operation;
-use tollgate_core::reservation::Reservation;
-use tollgate_core::store::{
-    self, Bounds, HeldHits, Leases, SettleError, SettleOutcome, Shard, Shards, Slot, StoreFullError,
-};
+use tollgate_core::reservation::Reservations;
+use tollgate_core::store::{self, Bounds, Shard, Shards, StoreFullError};
 use tollgate_core::time::Now;
 use tollgate_telemetry::statistics::Totals;
+
+use super::{LedgerReply, OpenReservation};
+
+/// Default limit on open reservations.
+pub const RESERVATIONS_MAX: usize = 100_000;
+
+/// Reservations swept or visited per lock acquisition, so that millions block nobody.
+const RESERVATIONS_PER_LOCK: usize = 256;
 
 /// The usual shards of a ledger. Enough that cores rarely contend, and that a shard whose index
 /// must grow keeps its callers waiting for microseconds.
@@ -36,6 +43,9 @@ const SWEEP_TICKS: u16 = 30;
 #[derive(Debug)]
 pub struct LocalLedger {
     shards: Box<[CachePadded<Mutex<Shard>>]>,
+    /// Lock it before any shard, never after.
+    reservations: Mutex<Reservations>,
+    next_id: AtomicU64,
 }
 
 impl LocalLedger {
@@ -53,7 +63,8 @@ impl LocalLedger {
             bytes_max: bounds.bytes_max.div_ceil(count),
         };
         let shard = |_| CachePadded::new(Mutex::new(Shard::starting_at(now, each)));
-        Self { shards: (0..count).map(shard).collect() }
+        let reservations = Mutex::new(Reservations::new(RESERVATIONS_MAX));
+        Self { shards: (0..count).map(shard).collect(), reservations, next_id: AtomicU64::new(1) }
     }
 
     /// Charges one bucket.
@@ -65,110 +76,74 @@ impl LocalLedger {
         shard.lock().charge(operation, &[operation.key], now)
     }
 
-    /// Charges every operation or none: see [`store::charge_all_or_none`].
-    ///
-    /// # Errors
-    /// [`StoreFullError`] if there is no room for one of them; nothing was charged then.
-    pub fn charge_all_or_none(
+    /// Charges a check's operations without building a command. If `is_atomic`, it charges all or,
+    /// unless `passes` accepts the outcomes, none.
+    #[inline]
+    pub(crate) fn charge_all(
         &self,
         operations: &[Operation<'_>],
+        is_atomic: bool,
         now: Now,
         passes: impl FnOnce(&[Outcome]) -> bool,
     ) -> Result<Vec<Outcome>, StoreFullError> {
-        let mut shards = self.lock_all(operations.iter().map(|operation| operation.key));
-        store::charge_all_or_none(&mut shards, operations, now, passes)
-    }
-
-    /// Holds the hits of every operation or of none: see [`store::hold_all_or_none`].
-    ///
-    /// # Errors
-    /// [`StoreFullError`] if there is no room to remember a refusal; nothing is held then.
-    pub fn hold_all_or_none(
-        &self,
-        operations: &[Operation<'_>],
-        hold: HoldKey,
-        now: Now,
-        passes: impl FnOnce(&[Outcome]) -> bool,
-    ) -> Result<Vec<Outcome>, StoreFullError> {
-        let mut shards = self.lock_all(operations.iter().map(|operation| operation.key));
-        store::hold_all_or_none(&mut shards, operations, hold, now, passes)
-    }
-
-    /// Spends `hits` of a reservation and frees what it held: see [`store::settle`].
-    ///
-    /// # Errors
-    /// [`SettleError`]; nothing was spent then.
-    pub fn settle(
-        &self,
-        reservation: &Reservation,
-        hits: u64,
-        now: Now,
-    ) -> Result<SettleOutcome, SettleError> {
-        let mut shards = self.lock_all(reservation.parts.iter().map(|part| part.key));
-        store::settle(&mut shards, &reservation.parts, reservation.hold_key(), hits, now)
-    }
-
-    /// Frees what a reservation held: see [`store::release`].
-    ///
-    /// # Errors
-    /// [`SettleError::Expired`] if it was free already.
-    pub fn release(
-        &self,
-        reservation: &Reservation,
-        now: Now,
-    ) -> Result<SettleOutcome, SettleError> {
-        let mut shards = self.lock_all(reservation.parts.iter().map(|part| part.key));
-        store::release(&mut shards, &reservation.parts, reservation.hold_key(), now)
-    }
-
-    /// Opens, renews or returns a lease: see [`Shard::renew_lease`].
-    pub(crate) fn renew_lease(&self, lease: &LeaseOp, now: Now) -> Option<Grant> {
-        self.shard(lease.op.key)?.lock().renew_lease(lease, now)
-    }
-
-    /// Visits the leases of each shard.
-    pub(crate) fn visit_leases(&self, mut visit: impl FnMut(&Leases)) {
-        self.shards.iter().for_each(|shard| visit(shard.lock().leases()));
-    }
-
-    /// A copy of the bucket that a charge would use, and its holds.
-    pub(crate) fn peek(&self, key: Key, quota: &Quota, now: Now) -> (Bucket, HeldHits) {
-        let fresh = || (Bucket::new(quota, now), HeldHits::NOTHING);
-        self.shard(key).map_or_else(fresh, |shard| shard.lock().inspect(key, quota, now))
-    }
-
-    /// Hits that reservations hold of a key.
-    pub fn held(&self, key: Key, now: Now) -> u64 {
-        self.shard(key).map_or(0, |shard| shard.lock().held(key, now).reserved())
-    }
-
-    /// Hits that one reservation holds of a key.
-    pub(crate) fn held_by(&self, key: Key, hold: HoldKey, now: Now) -> u64 {
-        self.shard(key).map_or(0, |shard| shard.lock().held_by(key, hold, now))
-    }
-
-    /// Up to the given number of reservations that hold hits of a key, earliest expiry first.
-    pub(crate) fn holders(&self, key: Key, max: usize, now: Now) -> Vec<ReservationId> {
-        let holders = |shard: &Mutex<Shard>| shard.lock().holders(key, now).take(max).collect();
-        self.shard(key).map(holders).unwrap_or_default()
-    }
-
-    /// A copy of a bucket.
-    pub fn bucket(&self, key: Key) -> Option<Bucket> {
-        let shard = self.shard(key)?.lock();
-        shard.slot(key).map(|slot| slot.bucket.clone())
-    }
-
-    /// Forgets a bucket; true if there was one.
-    pub fn reset(&self, key: Key) -> bool {
-        self.shard(key).is_some_and(|shard| shard.lock().reset(key))
-    }
-
-    /// Visits every slot, one shard at a time, in a fixed order of shards.
-    pub fn visit(&self, mut visit: impl FnMut(&Slot<'_>)) {
-        for shard in &self.shards {
-            shard.lock().slots().for_each(|slot| visit(&slot));
+        if is_atomic {
+            let mut shards = self.lock_all(operations.iter().map(|operation| operation.key));
+            return store::charge_all_or_none(&mut shards, operations, now, passes);
         }
+        let mut outcomes = Vec::with_capacity(operations.len());
+        for operation in operations {
+            outcomes.push(self.charge(operation, now)?);
+        }
+        Ok(outcomes)
+    }
+
+    /// Executes a command, locking only the state that it uses.
+    pub(super) fn execute(
+        &self,
+        command: &Command,
+        clock: &dyn Fn() -> Now,
+    ) -> Result<LedgerReply, CommandError> {
+        let mut transaction = self.begin(clock);
+        let reply = ledger::execute(&mut transaction, command)?;
+        Ok(LedgerReply { reply, at: transaction.now, is_replay: false })
+    }
+
+    pub(super) fn reservation_id(&self, secret: &KeySecret) -> ReservationId {
+        secret.reservation_id(self.next_id.fetch_add(1, Ordering::Relaxed))
+    }
+
+    pub(crate) fn set_reservations_max(&self, max: usize) {
+        self.reservations.lock().set_capacity(max);
+    }
+
+    /// Reads the shard of `key`.
+    pub(super) fn read<R>(&self, key: Key, read: impl FnOnce(&Shard) -> R) -> Option<R> {
+        self.shard(key).map(|shard| read(&shard.lock()))
+    }
+
+    /// Visits the shards in a fixed order, locking one at a time.
+    pub(super) fn visit_shards(&self, mut visit: impl FnMut(&Shard)) {
+        self.shards.iter().for_each(|shard| visit(&shard.lock()));
+    }
+
+    pub(super) fn visit_reservations(&self, now: Now, mut visit: impl FnMut(&OpenReservation<'_>)) {
+        let (mut after, mut seen) = (None, RESERVATIONS_PER_LOCK);
+        while seen == RESERVATIONS_PER_LOCK {
+            seen = 0;
+            let reservations = self.reservations.lock();
+            for reservation in reservations.iter_after(after).take(RESERVATIONS_PER_LOCK) {
+                (seen, after) = (seen + 1, Some(reservation.id));
+                let hold = reservation.hold_key();
+                let held = |key| self.read(key, |shard| shard.held_by(key, hold, now)).unwrap_or(0);
+                if reservation.expiry > now.log {
+                    visit(&OpenReservation { reservation, now, held: &held });
+                }
+            }
+        }
+    }
+
+    fn begin<'a>(&'a self, clock: &'a dyn Fn() -> Now) -> Transaction<'a> {
+        Transaction { ledger: self, clock, now: clock(), reservations: None }
     }
 
     /// The low half of a key hashes inside its shard, so the high half chooses the shard.
@@ -189,8 +164,8 @@ impl LocalLedger {
         LockedShards { ledger: self, shards: indexes.into_iter().filter_map(lock).collect() }
     }
 
-    /// Settles expired leases, and frees expired buckets in a part of every shard, so that an idle
-    /// ledger empties too.
+    /// Ends expired leases and reservations, and frees expired buckets in a part of every shard, so
+    /// that an idle ledger empties too.
     pub fn sweep(&self, now: Now) {
         for shard in &self.shards {
             let mut shard = shard.lock();
@@ -198,9 +173,11 @@ impl LocalLedger {
             shard.sweep(steps, now);
             shard.expire_leases(now);
         }
+        let sweep = || ledger::sweep_reservations(&mut self.begin(&|| now), RESERVATIONS_PER_LOCK);
+        while sweep() == RESERVATIONS_PER_LOCK {}
     }
 
-    /// What it holds now.
+    /// Current gauges and counters.
     pub fn totals(&self) -> Totals {
         let mut totals = Totals::default();
         for shard in &self.shards {
@@ -209,7 +186,39 @@ impl LocalLedger {
             totals.bytes += shard.bytes();
             totals.stats += shard.stats();
         }
-        totals
+        let open = self.reservations.lock();
+        Totals { reservations: open.count(), reservations_expired: open.expired(), ..totals }
+    }
+}
+
+/// The time and the locks of one command.
+struct Transaction<'a> {
+    ledger: &'a LocalLedger,
+    clock: &'a dyn Fn() -> Now,
+    now: Now,
+    reservations: Option<MutexGuard<'a, Reservations>>,
+}
+
+impl LedgerState for Transaction<'_> {
+    fn now(&self) -> Now {
+        self.now
+    }
+
+    fn read<R>(&self, key: Key, read: impl FnOnce(&Shard) -> R) -> Option<R> {
+        self.ledger.read(key, read)
+    }
+
+    fn lock(&mut self, keys: impl IntoIterator<Item = Key>) -> impl Shards {
+        self.ledger.lock_all(keys.into_iter())
+    }
+
+    fn reservations(&mut self) -> (&mut Reservations, Now) {
+        let locked = self.reservations.get_or_insert_with(|| {
+            let locked = self.ledger.reservations.lock();
+            self.now = (self.clock)();
+            locked
+        });
+        (locked, self.now)
     }
 }
 

@@ -1,95 +1,172 @@
-//! A decider's ledger, either local or replicated.
+//! The counters, behind one interface: in this process, in a cluster, or at an agent's nodes.
+//!
+//! [`Ledger::execute`] takes a command to [`tollgate_core::ledger`], directly or through the log.
+//! An agent relays its callers' requests instead, because only a node may plan and permit them.
 
 mod agent;
 mod error;
+mod fallback;
+pub(crate) mod leases;
 mod local;
-mod open_reservation;
+mod queries;
 mod replicated;
 
-use std::fmt;
 use std::sync::Arc;
 
-use tollgate_core::bucket::Bucket;
-use tollgate_core::key::{Key, ReservationId};
-use tollgate_core::store::{Leases, Slot};
-use tollgate_core::time::Now;
-use tollgate_telemetry::statistics::Totals;
+use tollgate_core::command::{Call, Command, HoldOp, Reply};
+use tollgate_core::key::{KeySecret, ReservationId};
+use tollgate_core::store::Bounds;
+use tollgate_core::time::{Clock, LogClock, Monotonic, Now};
+use tollgate_telemetry::metrics;
 
 pub use self::agent::NodeClient;
 pub(crate) use self::agent::{NodeConnection, transport_error};
 pub use self::error::DecideError;
-pub use self::local::LocalLedger;
-pub use self::open_reservation::OpenReservation;
+use self::fallback::Fallback;
+pub use self::leases::{LeaseBroker, is_silent};
+pub use self::local::{LocalLedger, RESERVATIONS_MAX};
+pub use self::queries::OpenReservation;
 pub use self::replicated::{LedgerError, LedgerReply, ReplicatedStore};
 
-/// Stores the buckets. Both kinds serve operator queries without waiting.
-pub enum Ledger {
+/// A process's access to its counters and their time.
+pub struct Ledger {
+    pub(crate) backend: Backend,
+    pub(crate) secret: KeySecret,
+    pub(crate) clock: Arc<dyn Clock>,
+    time: LogClock,
+    fallback: Fallback,
+}
+
+/// The location of the counters.
+pub(crate) enum Backend {
     /// In this node's memory; calls never wait.
     Local(LocalLedger),
-    /// Replicated across several nodes.
     Replicated(Arc<dyn ReplicatedStore>),
+    Agent(NodeClient),
 }
 
 impl Ledger {
-    /// Whether calls may have to wait.
-    pub fn is_replicated(&self) -> bool {
-        matches!(self, Self::Replicated(_))
+    /// A ledger on the `remote` backend, or else a local one. `bounds` apply to the counters in
+    /// this process, which a remote backend needs while it is unavailable.
+    pub(crate) fn new(
+        remote: Option<Backend>,
+        bounds: Bounds,
+        secret: KeySecret,
+        clock: Arc<dyn Clock>,
+    ) -> Self {
+        if remote.is_some() {
+            metrics::init_unavailable_answers();
+        }
+        let monotonic = clock.monotonic();
+        let time = LogClock::new(monotonic, clock.wall());
+        let local = || Backend::Local(LocalLedger::new(bounds, time.now(monotonic)));
+        let backend = remote.unwrap_or_else(local);
+        Self { backend, secret, clock, time, fallback: Fallback::new(bounds) }
     }
 
-    /// Visits every slot with its current time, one shard at a time in a fixed order. A local
-    /// ledger uses the given time.
-    pub fn visit(&self, local_now: Now, mut visit: impl FnMut(&Slot<'_>, Now)) {
-        match self {
-            Self::Local(ledger) => ledger.visit(|slot| visit(slot, local_now)),
-            Self::Replicated(ledger) => ledger.visit(&mut visit),
+    /// Executes a command. A local ledger is ready on the first poll, and ignores the deadline and
+    /// the idempotency key.
+    ///
+    /// # Errors
+    /// [`LedgerError`], also for [`Reply::Failed`].
+    pub async fn execute(
+        &self,
+        call: Call,
+        deadline: Option<Monotonic>,
+    ) -> Result<LedgerReply, LedgerError> {
+        if let Some(reply) = reply_if_empty(&call.command) {
+            return Ok(LedgerReply { reply, at: self.now(), is_replay: false });
+        }
+        let store = match &self.backend {
+            Backend::Local(local) => return Ok(local.execute(&call.command, &|| self.local_now())?),
+            Backend::Replicated(store) => store,
+            Backend::Agent(_) => return Err(LedgerError::NoLeader),
+        };
+        // A renewal has its holder's timeout, so it says nothing about availability.
+        let is_renewal = matches!(call.command, Command::Renew { .. });
+        let result = match store.submit(call, deadline).await {
+            Ok(LedgerReply { reply: Reply::Failed(error), .. }) => Err(error.into()),
+            result => result,
+        };
+        if !is_renewal {
+            self.fallback.record(result.as_ref().map(drop), &*self.clock);
+        }
+        result
+    }
+
+    /// A unique id for a reservation of these holds.
+    pub(crate) fn reservation_id(&self, holds: &[HoldOp]) -> Result<ReservationId, LedgerError> {
+        match &self.backend {
+            Backend::Local(local) => Ok(local.reservation_id(&self.secret)),
+            Backend::Replicated(store) => {
+                Ok(store.reservation_id(&Vec::from_iter(holds.iter().map(|hold| hold.op.slot))))
+            }
+            Backend::Agent(_) => Err(LedgerError::NoLeader),
         }
     }
 
-    /// Visits the leases of each shard, likewise.
-    pub fn visit_leases(&self, local_now: Now, visit: &mut dyn FnMut(&Leases, Now)) {
-        match self {
-            Self::Local(ledger) => ledger.visit_leases(|leases| visit(leases, local_now)),
-            Self::Replicated(ledger) => ledger.visit_leases(visit),
+    /// The counters, if they are in this process alone.
+    #[inline]
+    pub const fn local(&self) -> Option<&LocalLedger> {
+        if let Backend::Local(local) = &self.backend { Some(local) } else { None }
+    }
+
+    /// The nodes of an agent.
+    #[inline]
+    pub const fn nodes(&self) -> Option<&NodeClient> {
+        if let Backend::Agent(nodes) = &self.backend { Some(nodes) } else { None }
+    }
+
+    /// Whether this process is a member of a cluster.
+    pub const fn is_replicated(&self) -> bool {
+        matches!(self.backend, Backend::Replicated(_))
+    }
+
+    /// The time of a command executed now, as far as this process knows it.
+    pub(crate) fn now(&self) -> Now {
+        match &self.backend {
+            Backend::Local(_) | Backend::Agent(_) => self.local_now(),
+            Backend::Replicated(store) => store.now(),
         }
     }
 
-    /// A copy of a bucket.
-    pub fn bucket(&self, key: Key) -> Option<Bucket> {
-        match self {
-            Self::Local(ledger) => ledger.bucket(key),
-            Self::Replicated(ledger) => ledger.bucket(key),
+    /// The time for decisions that this process makes alone.
+    #[inline]
+    pub(crate) fn local_now(&self) -> Now {
+        self.time.now(self.clock.monotonic())
+    }
+
+    /// The number of nodes that share a limit when each decides alone.
+    fn voters(&self) -> u32 {
+        match &self.backend {
+            Backend::Local(_) => 1,
+            Backend::Replicated(store) => store.voters(),
+            Backend::Agent(nodes) => nodes.service().endpoints.len().try_into().unwrap_or(u32::MAX),
         }
     }
 
-    /// Hits that reservations hold of a key.
-    pub fn held(&self, key: Key, now: Now) -> u64 {
-        match self {
-            Self::Local(ledger) => ledger.held(key, now),
-            Self::Replicated(ledger) => ledger.held(key, now),
+    /// Disciplines the clock, frees this process's expired state, and returns the local time.
+    pub(crate) fn tick(&self) -> Now {
+        let monotonic = self.clock.monotonic();
+        self.time.discipline(monotonic, self.clock.wall());
+        let now = self.time.now(monotonic);
+        if let Some(local) = self.local().or(self.fallback.counters.get()) {
+            local.sweep(now);
         }
-    }
-
-    /// Up to the given number of reservations that hold hits of a key, earliest expiry first.
-    pub fn holders(&self, key: Key, max: usize, now: Now) -> Vec<ReservationId> {
-        match self {
-            Self::Local(ledger) => ledger.holders(key, max, now),
-            Self::Replicated(ledger) => ledger.holders(key, max),
-        }
-    }
-
-    /// Current totals. A local ledger does not track reservations.
-    pub fn totals(&self) -> Totals {
-        match self {
-            Self::Local(ledger) => ledger.totals(),
-            Self::Replicated(ledger) => ledger.totals(),
-        }
+        now
     }
 }
 
-/// Omits the contents.
-impl fmt::Debug for Ledger {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let kind = if self.is_replicated() { "Replicated" } else { "Local" };
-        f.debug_struct(kind).finish_non_exhaustive()
+/// The reply to a command without buckets, which succeeds even if the ledger is unavailable.
+#[inline]
+fn reply_if_empty(command: &Command) -> Option<Reply> {
+    match command {
+        Command::Charge { charges, .. } if charges.is_empty() => Some(Reply::Outcomes(Vec::new())),
+        Command::Preview { charges, .. } if charges.is_empty() => {
+            Some(Reply::Previewed { peeked: Vec::new(), outcomes: Vec::new() })
+        }
+        Command::Reset { keys } if keys.is_empty() => Some(Reply::Reset(Vec::new())),
+        Command::Renew { leases } if leases.is_empty() => Some(Reply::Granted(Vec::new())),
+        _ => None,
     }
 }

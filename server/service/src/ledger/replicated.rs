@@ -4,14 +4,11 @@
 //! the decider makes those with the same code as on a single node.
 
 use futures_util::future::BoxFuture;
-use tollgate_core::bucket::Bucket;
 use tollgate_core::command::{Call, CommandError, HashSlot, Reply};
-use tollgate_core::key::{Key, ReservationId};
-use tollgate_core::store::{Leases, Slot};
+use tollgate_core::key::ReservationId;
+use tollgate_core::replica::Replica;
 use tollgate_core::time::{Monotonic, Now};
 use tollgate_telemetry::statistics::Totals;
-
-use super::OpenReservation;
 
 /// A ledger replicated across several nodes.
 pub trait ReplicatedStore: Send + Sync {
@@ -35,33 +32,31 @@ pub trait ReplicatedStore: Send + Sync {
     /// Totals of this node's replicas.
     fn totals(&self) -> Totals;
 
-    /// A copy of a bucket, as this node knows it.
-    fn bucket(&self, key: Key) -> Option<Bucket>;
+    /// Reads this node's replicas until `test` returns true. Each is locked meanwhile, so `test`
+    /// must be quick.
+    fn any_replica(&self, test: &mut dyn FnMut(&Replica) -> bool) -> bool;
 
-    /// Hits that reservations hold of a key, as far as this node knows.
-    fn held(&self, key: Key, now: Now) -> u64;
+    /// Visits a copy of each replica on this node, in a fixed order, without blocking new entries.
+    fn visit_copies(&self, visit: &mut dyn FnMut(&Replica));
+}
 
-    /// Up to the given number of reservations that hold hits of a key in this node's replica,
-    /// earliest expiry first.
-    fn holders(&self, key: Key, max: usize) -> Vec<ReservationId>;
-
-    /// Visits the leases of each shard on this node, with its current time.
-    fn visit_leases(&self, visit: &mut dyn FnMut(&Leases, Now));
-
-    /// Visits every reservation that this node knows to be open. One that several parts of the
-    /// ledger hold comes once for each.
-    fn reservations(&self, visit: &mut dyn FnMut(&OpenReservation<'_>));
-
-    /// Visits every slot on this node in a fixed shard order, each with its current time: parts of
-    /// the ledger may have separate clocks.
-    fn visit(&self, visit: &mut dyn FnMut(&Slot<'_>, Now));
+impl dyn ReplicatedStore {
+    /// The first result from any replica.
+    pub(super) fn find<T>(&self, read: impl Fn(&Replica) -> Option<T>) -> Option<T> {
+        let mut found = None;
+        self.any_replica(&mut |replica| {
+            found = read(replica);
+            found.is_some()
+        });
+        found
+    }
 }
 
 /// The result of a call.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LedgerReply {
-    /// The ledger's response.
-    pub response: Reply,
+    /// The command's reply.
+    pub reply: Reply,
     /// The time that it was executed at.
     pub at: Now,
     /// Replayed from an earlier call with the same idempotency key; this call changed nothing.
@@ -86,7 +81,7 @@ pub enum LedgerError {
     /// No answer came in time. It may have been executed.
     #[error("no answer in time")]
     TimedOut,
-    /// It was refused.
+    /// The ledger refused the command.
     #[error(transparent)]
     Rejected(#[from] CommandError),
 }

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use tollgate_core::key::DomainTag;
 use tollgate_core::lease::{Lease, TERM};
+use tollgate_core::limit::LimitSet;
 use tollgate_core::time::Now;
 use tollgate_telemetry::metrics::{self, LimitLeases};
 
-use crate::decide::Decider;
+use super::LeaseBroker;
 
 /// Whether a holder has missed two renewals. Its hits are stranded, and will count as spent.
 pub fn is_silent(lease: &Lease, now: Now) -> bool {
@@ -16,14 +17,14 @@ pub fn is_silent(lease: &Lease, now: Now) -> bool {
     now.log.since(lease.renewed_at) > term * 3 / 8
 }
 
-impl Decider {
+impl LeaseBroker {
     /// Updates the metrics of the ledger's leases, and of this process's.
-    pub(in crate::decide) fn measure_leases(&self) {
+    pub(crate) fn measure(&self, limits: &LimitSet) {
         if let Some(holder) = &self.holder {
             holder.measure();
         }
         let mut by_limit = BTreeMap::<DomainTag, LimitLeases>::new();
-        self.ledger.visit_leases(self.local_now(), &mut |leases, now| {
+        self.ledger.visit_leases(self.ledger.local_now(), &mut |leases, now| {
             for (tag, totals) in &leases.totals {
                 by_limit.entry(*tag).or_default().totals += *totals;
             }
@@ -36,13 +37,12 @@ impl Decider {
                 }
             }
         });
-        let active = self.active();
         // A rule that counts in a named limit has its tag.
-        for (domain, limit) in active.limits.limits().filter(|(_, limit)| limit.named.is_none()) {
+        for (domain, limit) in limits.limits().filter(|(_, limit)| limit.named.is_none()) {
             if by_limit.is_empty() {
                 break;
             }
-            if let Some(leases) = by_limit.remove(&active.limits.tag(limit)) {
+            if let Some(leases) = by_limit.remove(&limits.tag(limit)) {
                 metrics::set_limit_leases(domain.name(), &limit.path, &leases);
             }
         }

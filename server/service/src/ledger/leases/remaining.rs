@@ -12,7 +12,7 @@ use super::holder::is_leased;
 /// Adds the hits in slices to the `remaining` of an allowed request. A denial keeps reporting fewer
 /// hits than it requested. `reserved` returns the hits that reservations hold of a key.
 #[inline]
-pub(in crate::decide) fn add_slices_to_remaining(
+pub(crate) fn add_slices_to_remaining(
     plan: &Plan<'_>,
     outcomes: &mut [Outcome],
     reserved: impl Fn(Key) -> u64,

@@ -11,15 +11,12 @@ use tollgate_core::decision::{Code, Decision, Modes};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::limit::OnUnavailable;
 use tollgate_core::plan::{Operation, Plan};
-use tollgate_core::store::{Bounds, StoreFullError};
+use tollgate_core::store::Bounds;
 use tollgate_core::time::{Clock, Monotonic, Now};
 use tollgate_telemetry::metrics;
 
-use super::permissions::is_named_refund;
-use super::{ChargeResult, DecideError, Decider, is_atomic};
+use super::{DecideError, Ledger, LedgerError, LocalLedger};
 use crate::events::{self, log};
-use crate::ledger::{LedgerError, LocalLedger};
-use crate::snapshot::ActiveConfig;
 
 /// The retry delay for requests denied without being counted. A leader is elected sooner.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -32,7 +29,7 @@ const RECOVERY_PERIOD: Duration = Duration::from_secs(1);
 pub(super) struct Fallback {
     bounds: Bounds,
     /// Created on first use.
-    ledger: OnceLock<LocalLedger>,
+    pub(super) counters: OnceLock<LocalLedger>,
     is_unavailable: AtomicBool,
     /// Time of the last failed call, in monotonic nanoseconds.
     failed_at: AtomicU64,
@@ -42,14 +39,7 @@ impl Fallback {
     /// Counters that hold at most `bounds`.
     pub(super) fn new(bounds: Bounds) -> Self {
         let (is_unavailable, failed_at) = (AtomicBool::new(false), AtomicU64::new(0));
-        Self { bounds, ledger: OnceLock::new(), is_unavailable, failed_at }
-    }
-
-    /// Frees expired buckets.
-    pub(super) fn sweep(&self, now: Now) {
-        if let Some(ledger) = self.ledger.get() {
-            ledger.sweep(now);
-        }
+        Self { bounds, counters: OnceLock::new(), is_unavailable, failed_at }
     }
 
     /// Records a call's result and logs changes of availability.
@@ -72,29 +62,23 @@ impl Fallback {
             None => {}
         }
     }
-
-    fn ledger(&self, now: Now) -> &LocalLedger {
-        self.ledger.get_or_init(|| LocalLedger::new(self.bounds, now))
-    }
 }
 
-impl Decider {
+impl Ledger {
     /// Decides a plan by its limits' `on_unavailable` after the ledger failed with `error`. Returns
     /// the error if any limit asks for it.
-    pub(super) fn charge_fallback<'a>(
+    pub(crate) fn charge_fallback(
         &self,
-        plan: &Plan<'a>,
-        active: &ActiveConfig,
-        voters: u32,
+        plan: &Plan<'_>,
+        modes: Modes,
         error: DecideError,
-    ) -> Result<ChargeResult<'a>, DecideError> {
-        let modes = active.responses.modes;
+    ) -> Result<(Vec<Outcome>, Now), DecideError> {
         let policies: Vec<_> = plan.operations.iter().map(|one| policy_for(one, modes)).collect();
         if policies.contains(&OnUnavailable::Error) {
             metrics::count_unavailable_answer(OnUnavailable::Error);
             return Err(error);
         }
-        let now = self.local_now();
+        let (now, voters) = (self.local_now(), self.voters());
         let local: Vec<_> = std::iter::zip(&plan.operations, &policies)
             .filter(|(_, policy)| **policy == OnUnavailable::Local)
             .map(|(one, _)| Operation { quota: one.quota.shared_by(voters), ..*one })
@@ -102,25 +86,15 @@ impl Decider {
         let merge = |local: &[Outcome]| merge_outcomes(plan, &policies, local);
         let passes =
             |local: &[Outcome]| Decision::new(plan, &merge(local), modes).overall == Code::Ok;
-        let local = self.charge_local(&local, is_atomic(plan), now, passes)?;
+        let local = if local.is_empty() {
+            Vec::new()
+        } else {
+            let Fallback { counters, bounds, .. } = &self.fallback;
+            let counters = counters.get_or_init(|| LocalLedger::new(*bounds, now));
+            counters.charge_all(&local, plan.is_atomic(), now, passes)?
+        };
         policies.iter().copied().for_each(metrics::count_unavailable_answer);
-        let outcomes = merge(&local);
-        let decision = Decision::new(plan, &outcomes, modes);
-        Ok(ChargeResult { outcomes, decision, now, is_replay: false })
-    }
-
-    fn charge_local(
-        &self,
-        local: &[Operation<'_>],
-        is_atomic: bool,
-        now: Now,
-        passes: impl FnOnce(&[Outcome]) -> bool,
-    ) -> Result<Vec<Outcome>, StoreFullError> {
-        match local {
-            [] => Ok(Vec::new()),
-            _ if is_atomic => self.fallback.ledger(now).charge_all_or_none(local, now, passes),
-            _ => local.iter().map(|one| self.fallback.ledger(now).charge(one, now)).collect(),
-        }
+        Ok((merge(&local), now))
     }
 }
 
@@ -129,7 +103,7 @@ impl Decider {
 fn policy_for(operation: &Operation<'_>, modes: Modes) -> OnUnavailable {
     let Some(limit) = operation.limit else { return OnUnavailable::Error };
     match (limit.on_unavailable, operation.charge) {
-        _ if is_named_refund(operation) => OnUnavailable::Error,
+        _ if operation.is_named_refund() => OnUnavailable::Error,
         (OnUnavailable::Error, _) if limit.shadow || modes.shadow => OnUnavailable::Allow,
         // A refund is never over the limit.
         (OnUnavailable::Deny, Charge::Refund(_)) => OnUnavailable::Allow,

@@ -16,8 +16,8 @@ use tollgate_proto::agent::DescriptorRenewal;
 use tollgate_proto::v1::RENEWALS_MAX;
 use tollgate_telemetry::metrics;
 
+use super::LeaseBroker;
 use super::holder::{LeaseHolder, LeaseTarget};
-use crate::decide::Decider;
 
 /// How long the renewer sleeps without slices; a new one wakes it.
 const IDLE: Duration = Duration::from_secs(60);
@@ -30,9 +30,9 @@ struct Pending {
     renewal: Renewal,
 }
 
-impl Decider {
+impl LeaseBroker {
     /// Keeps this process's leases renewed. Never ends.
-    pub async fn renew_leases(&self) {
+    pub async fn keep_renewed(&self) {
         let Some(holder) = &self.holder else { return std::future::pending().await };
         // Bounded by the timeout and the gap between rounds.
         let mut rounds = FuturesUnordered::new();
@@ -50,12 +50,12 @@ impl Decider {
     }
 
     /// Returns all leases, for a process that has answered its last call.
-    pub async fn return_leases(&self) {
+    pub async fn return_all(&self) {
         let Some(holder) = &self.holder else { return };
         let rounds = async {
             // The second round returns what a renewal in flight was granted.
             for _ in 0..2 {
-                holder.release_all(&*self.clock);
+                holder.release_all(&*self.ledger.clock);
                 self.renew_due(holder).await;
             }
         };
@@ -68,7 +68,7 @@ impl Decider {
         sleep(round_trip.round_gap(tables().map(|shard| shard.table.len()).sum())).await;
         loop {
             let next = tables().filter_map(|shard| shard.table.next_renewal()).min();
-            let wait = next.map_or(IDLE, |next| next.since(holder.now(&*self.clock)));
+            let wait = next.map_or(IDLE, |next| next.since(holder.now(&*self.ledger.clock)));
             if wait.is_zero() {
                 return;
             }
@@ -80,18 +80,27 @@ impl Decider {
         let (mut due, round_trip) = (Vec::new(), holder.round_trips.lock().estimate());
         for (at, shard) in holder.shards.iter().enumerate() {
             let table = &mut shard.lock().table;
-            table.expire_subleases(self.local_now().log);
-            table.renew_due(round_trip, holder.now(&*self.clock), |hash, leased, renewal| {
-                due.push(Pending { shard: at, hash, target: Arc::clone(&leased.target), renewal });
-            });
+            table.expire_subleases(self.ledger.local_now().log);
+            table.renew_due(
+                round_trip,
+                holder.now(&*self.ledger.clock),
+                |hash, leased, renewal| {
+                    due.push(Pending {
+                        shard: at,
+                        hash,
+                        target: Arc::clone(&leased.target),
+                        renewal,
+                    });
+                },
+            );
         }
         if due.is_empty() {
             return;
         }
-        let sent_at = self.clock.monotonic();
+        let sent_at = self.ledger.clock.monotonic();
         let batches = due.chunks(RENEWALS_MAX).map(|batch| self.renew_batch(holder, batch));
         let is_answered = !join_all(batches).await.contains(&false);
-        holder.round_trips.lock().record(self.clock.monotonic().since(sent_at), is_answered);
+        holder.round_trips.lock().record(self.ledger.clock.monotonic().since(sent_at), is_answered);
         // The grants have rescheduled their slices.
         holder.wake.notify_one();
     }
@@ -101,7 +110,7 @@ impl Decider {
         let results = self.send_renewals(holder, batch).await;
         let answered = results.iter().flatten().count().min(batch.len());
         metrics::count_renewals(answered, batch.len() - answered);
-        let (now, mut results) = (holder.now(&*self.clock), results.into_iter());
+        let (now, mut results) = (holder.now(&*self.ledger.clock), results.into_iter());
         for Pending { shard, hash, renewal, .. } in batch {
             let (result, mut shard) = (results.next().flatten(), holder.shards[*shard].lock());
             let Some(entry) = shard.table.find_lease(*hash, renewal.id) else { continue };
@@ -118,7 +127,7 @@ impl Decider {
         holder: &LeaseHolder,
         batch: &[Pending],
     ) -> Vec<Option<(Grant, Option<Quota>)>> {
-        if let Some(nodes) = &self.nodes {
+        if let Some(nodes) = self.ledger.nodes() {
             let lease = |Pending { target, renewal, .. }: &Pending| DescriptorRenewal {
                 renewal: Some((*renewal).into()),
                 ..target.descriptor.clone()

@@ -13,7 +13,9 @@ use tollgate_testing::block_on::BlockOn as _;
 
 use super::*;
 use crate::decide::testing::FakeLedger;
-use crate::decide::{CallOptions, RESERVATIONS_MAX, ReserveError};
+use crate::decide::{CallOptions, Decider, ReserveError};
+use crate::ledger::RESERVATIONS_MAX;
+use crate::snapshot::ActiveConfig;
 
 const SECRET: KeySecret = KeySecret::new([3; 16]);
 

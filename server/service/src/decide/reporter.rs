@@ -1,23 +1,39 @@
 //! HOT PATH: reports each decision to the node's recent activity, and to its trace if it is
 //! sampled. Its details are built only if one of them takes it.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tollgate_core::bucket::Outcome;
 use tollgate_core::decision::{Code, Decision};
 use tollgate_core::descriptor::Request;
+use tollgate_core::key::HoldKey;
 use tollgate_core::plan::{Label, Operation, Plan};
-use tollgate_core::time::Wall;
+use tollgate_core::time::{Now, Wall};
 use tollgate_telemetry::activity::{
     Activity, Api, DecisionDetails, DecisionSample, LimitOutcome, Subject, Verdict,
 };
 use tollgate_telemetry::metrics::{self, PrometheusHandle};
+use tollgate_telemetry::statistics::{LimitStats, Statistics};
 use tollgate_telemetry::trace::{OpenSpan, ParentSpan, Tracer, decision_span};
 
-use super::{ChargeResult, Decider};
+use super::ChargeResult;
+use crate::ledger::Ledger;
 use crate::snapshot::ActiveConfig;
 
-/// Who requested a decision.
+/// Reports decisions to the statistics, the recent activity and traces.
+pub(crate) struct Reporter {
+    pub(super) ledger: Arc<Ledger>,
+    pub(super) statistics: Arc<Statistics>,
+    pub(super) activity: Activity,
+    pub(super) tracer: Arc<Tracer>,
+    /// The stats of each part of a single node's open reservations. A part's label does not lead
+    /// back to them if it is truncated or its rule is gone.
+    pub(super) held: Mutex<BTreeMap<HoldKey, Vec<Arc<LimitStats>>>>,
+}
+
+/// The API and the span that requested a decision.
 #[derive(Clone, Debug)]
 pub struct CallSource {
     /// The API that the call came over.
@@ -53,27 +69,31 @@ pub struct Tightest {
     index: usize,
 }
 
-impl Decider {
-    /// The node's recent activity.
-    pub fn activity(&self) -> &Activity {
-        &self.activity
+impl Reporter {
+    pub(super) fn new(ledger: Arc<Ledger>) -> Self {
+        let (statistics, activity, tracer, held) = Default::default();
+        Self { ledger, statistics, activity, tracer, held }
     }
 
-    /// Samples and queues spans.
-    #[inline]
-    pub fn tracer(&self) -> &Arc<Tracer> {
-        &self.tracer
+    /// Collects the recent activity, and drops the stats of expired reservations.
+    pub(super) fn tick(&self, now: Now) {
+        self.activity.tick(&self.statistics, self.ledger.clock.monotonic());
+        // One entry per lock acquisition, so that a mass expiry blocks no reservation.
+        while let Some(first) = self.held.lock().first_entry()
+            && first.key().end <= now.log
+        {
+            first.remove();
+        }
     }
 
-    /// All of `/metrics`, with what is measured on demand up to date.
-    pub fn render_metrics(&self, recorder: &PrometheusHandle) -> String {
+    pub(super) fn render_metrics(&self, recorder: &PrometheusHandle) -> String {
         let dropped = self.activity.dropped();
         metrics::set_dropped("decisions", dropped.decisions);
         metrics::set_dropped("keys", dropped.keys);
         metrics::set_dropped("events", dropped.events);
         metrics::set_dropped("spans", self.tracer.dropped());
-        metrics::set_time(self.clock.wall());
-        self.statistics.render(recorder, &self.totals())
+        metrics::set_time(self.ledger.clock.wall());
+        self.statistics.render(recorder, &self.ledger.totals())
     }
 
     /// Begins a decision, and its span if it is sampled. A node's own edge has made that choice
@@ -83,8 +103,9 @@ impl Decider {
         let (api, parent) = (source.api, source.parent.as_ref());
         let span =
             if api == Api::Edge && parent.is_none() { None } else { self.tracer.start(parent) };
-        let open =
-            |ids| Box::new(DecisionSpan { ids, start: self.clock.wall(), code: tonic::Code::Ok });
+        let open = |ids| {
+            Box::new(DecisionSpan { ids, start: self.ledger.clock.wall(), code: tonic::Code::Ok })
+        };
         Observation { api, span: span.map(open) }
     }
 
@@ -113,7 +134,8 @@ impl Decider {
     ) {
         let Observation { api, span } = observation;
         let trace_id = span.as_ref().map(|span| span.ids.context.trace_id);
-        let (at, is_picked, weight) = (self.clock.wall(), weight.is_some(), weight.unwrap_or(0));
+        let (at, is_picked, weight) =
+            (self.ledger.clock.wall(), weight.is_some(), weight.unwrap_or(0));
         let sample = DecisionSample { at, api, verdict, weight, trace_id, details };
         if let Some(span) = span {
             let DecisionSpan { ids, start, code } = *span;
@@ -166,7 +188,7 @@ impl Decider {
     ) {
         let Some(mut observation) = observation else { return };
         observation.span.iter_mut().for_each(|span| span.code = code);
-        self.observe(observation, Verdict::Error, self.now().epoch, &|| {
+        self.observe(observation, Verdict::Error, self.ledger.now().epoch, &|| {
             let subject = subject(request, plan, None);
             DecisionDetails { reason, limit: None, limit_name: None, subject }
         });

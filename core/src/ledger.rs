@@ -1,0 +1,243 @@
+//! Executes ledger commands: the one implementation for single nodes, replicas and the fake.
+//!
+//! A ledger supplies its storage and locking through [`LedgerState`]. Deduplication, capacity and
+//! background sweeps are its own.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::bucket::{Bucket, Outcome};
+use crate::command::{
+    Atomicity, ChargeOp, Combiner, Command, CommandError, HoldOp, LeaseOp, Reply,
+};
+use crate::key::{HoldKey, Key, ReservationId};
+use crate::limit::Quota;
+use crate::reservation::{HOLD_MAX, HOLD_MIN, Reservation, Reservations};
+use crate::store::{
+    self, HeldHits, Part, Preview, SettleError, SettleOutcome, Shard, Shards, StoreFullError,
+};
+use crate::time::Now;
+
+/// Expired reservations swept to make room for a new one.
+const SWEEP_PER_HOLD: usize = 256;
+
+/// One command's access to a ledger's buckets and reservations.
+pub trait LedgerState {
+    /// The time of the command.
+    fn now(&self) -> Now;
+
+    /// Reads the shard of `key`.
+    fn read<R>(&self, key: Key, read: impl FnOnce(&Shard) -> R) -> Option<R>;
+
+    /// Exclusive access to the shards of `keys`, until the result is dropped.
+    fn lock(&mut self, keys: impl IntoIterator<Item = Key>) -> impl Shards;
+
+    /// Exclusive access to the reservations until the command ends, and the command's time. The
+    /// first call may advance that time, so that a wait for a lock does not shorten a hold.
+    fn reservations(&mut self) -> (&mut Reservations, Now);
+}
+
+/// Executes a command.
+///
+/// # Errors
+/// [`CommandError`] if it was refused.
+pub fn execute(state: &mut impl LedgerState, command: &Command) -> Result<Reply, CommandError> {
+    let now = state.now();
+    match command {
+        Command::Charge { charges, atomicity } => charge(state, charges, atomicity),
+        Command::Preview { charges, atomicity } => Ok(preview(state, charges, atomicity)),
+        Command::RollBack { charges, charged_at } => {
+            for_each_shard(state, charges, |shard, op| shard.roll_back(op, *charged_at, now))
+        }
+        Command::Penalize { charges } => {
+            for_each_shard(state, charges, |shard, op| shard.penalize(op, now))
+        }
+        Command::Hold { id, hold_for, holds, combiner } => {
+            hold(state, *id, *hold_for, holds, combiner)
+        }
+        Command::Describe { id } => Ok(Reply::Described(find_open(state, *id)?.1)),
+        Command::Settle { id, hits, quotas } => settle(state, *id, *hits, quotas),
+        Command::Release { id } => {
+            let (hold, parts) = find_open(state, *id)?;
+            let released = release(state, hold, &parts);
+            close(state, *id, parts, released)
+        }
+        Command::Renew { leases } => {
+            let renew = |lease: &LeaseOp| {
+                state.lock([lease.op.key]).shard(lease.op.key)?.renew_lease(lease, now)
+            };
+            Ok(Reply::Granted(leases.iter().map(renew).collect()))
+        }
+        Command::Reset { keys } => {
+            Ok(Reply::Reset(keys.iter().map(|key| reset(state, *key)).collect()))
+        }
+        // Only a replica is maintained through commands, and it applies them itself.
+        Command::SetBounds(_) | Command::Resize { .. } | Command::Tick => Ok(Reply::Done),
+    }
+}
+
+/// Removes up to `max` expired reservations and their holds, and returns their number.
+pub fn sweep_reservations(state: &mut impl LedgerState, max: usize) -> usize {
+    for swept in 0..max {
+        let (open, now) = state.reservations();
+        let Some(id) = open.next_expired(now) else { return swept };
+        expire(state, id);
+    }
+    max
+}
+
+/// A copy of the bucket that a charge of `key` would use, and its held hits.
+pub(crate) fn inspect(state: &impl LedgerState, key: Key, quota: &Quota) -> (Bucket, HeldHits) {
+    let now = state.now();
+    let found = state.read(key, |shard| shard.inspect(key, quota, now));
+    found.unwrap_or_else(|| (Bucket::new(quota, now), HeldHits::NOTHING))
+}
+
+impl From<StoreFullError> for CommandError {
+    fn from(_: StoreFullError) -> Self {
+        Self::Full
+    }
+}
+
+fn charge(
+    state: &mut impl LedgerState,
+    charges: &[ChargeOp],
+    atomicity: &Atomicity,
+) -> Result<Reply, CommandError> {
+    let now = state.now();
+    let mut shards = state.lock(charges.iter().map(|op| op.key));
+    if !matches!(atomicity, Atomicity::Independent) {
+        let passes = |outcomes: &[Outcome]| atomicity.keeps(charges, outcomes);
+        return Ok(Reply::Outcomes(store::charge_all_or_none(&mut shards, charges, now, passes)?));
+    }
+    let mut outcomes = Vec::with_capacity(charges.len());
+    for op in charges {
+        let shard = shards.shard(op.key).ok_or(StoreFullError)?;
+        outcomes.push(shard.charge(op, &[op.key], now)?);
+    }
+    Ok(Reply::Outcomes(outcomes))
+}
+
+fn preview(state: &impl LedgerState, charges: &[ChargeOp], atomicity: &Atomicity) -> Reply {
+    let inspect = |key, quota: &Quota| inspect(state, key, quota);
+    let passes = |outcomes: &[Outcome]| atomicity.keeps(charges, outcomes);
+    let Preview { peeked, outcomes } = store::preview(charges, state.now(), inspect, passes);
+    Reply::Previewed { peeked, outcomes }
+}
+
+fn for_each_shard(
+    state: &mut impl LedgerState,
+    charges: &[ChargeOp],
+    mut act: impl FnMut(&mut Shard, &ChargeOp),
+) -> Result<Reply, CommandError> {
+    for op in charges {
+        act(state.lock([op.key]).shard(op.key).ok_or(StoreFullError)?, op);
+    }
+    Ok(Reply::Done)
+}
+
+fn hold(
+    state: &mut impl LedgerState,
+    id: ReservationId,
+    hold_for: Duration,
+    holds: &[HoldOp],
+    combiner: &Combiner,
+) -> Result<Reply, CommandError> {
+    let (open, now) = state.reservations();
+    // Senders never reuse an id, so keep the open reservation.
+    if open.find(id, now).is_some() {
+        return Err(CommandError::Malformed);
+    }
+    expire(state, id);
+    let weight = Reservation::holds_weight(holds, combiner);
+    if !state.reservations().0.has_room(weight) {
+        sweep_reservations(state, SWEEP_PER_HOLD);
+        if !state.reservations().0.has_room(weight) {
+            return Err(CommandError::ReservationsFull);
+        }
+    }
+    let hold = HoldKey { end: now.log.plus(hold_for.clamp(HOLD_MIN, HOLD_MAX)), id };
+    let passes = |outcomes: &[Outcome]| combiner.passes(holds, outcomes);
+    let keys = holds.iter().map(|hold| hold.op.key);
+    let outcomes = store::hold_all_or_none(&mut state.lock(keys), holds, hold, now, passes)?;
+    let is_held = passes(&outcomes);
+    if is_held {
+        let reservation = Reservation::from_holds(hold, holds, &outcomes, combiner.clone());
+        state.reservations().0.insert(reservation);
+    }
+    Ok(Reply::Held { id, outcomes, is_held })
+}
+
+fn find_open(
+    state: &mut impl LedgerState,
+    id: ReservationId,
+) -> Result<(HoldKey, Vec<Part>), CommandError> {
+    let (open, now) = state.reservations();
+    let found = open.find(id, now).ok_or(CommandError::UnknownReservation)?;
+    Ok((found.hold_key(), found.parts.clone()))
+}
+
+fn settle(
+    state: &mut impl LedgerState,
+    id: ReservationId,
+    hits: u64,
+    quotas: &[(Key, Quota)],
+) -> Result<Reply, CommandError> {
+    let current: BTreeMap<_, _> = quotas.iter().copied().collect();
+    let (hold, mut parts) = find_open(state, id)?;
+    for part in &mut parts {
+        // A removed or caller-supplied limit keeps its original quota.
+        part.quota = current.get(&part.key).copied().unwrap_or(part.quota);
+    }
+    let (keys, now) = (parts.iter().map(|part| part.key), state.now());
+    let settled = store::settle(&mut state.lock(keys), &parts, hold, hits, now);
+    close(state, id, parts, settled)
+}
+
+fn release(
+    state: &mut impl LedgerState,
+    hold: HoldKey,
+    parts: &[Part],
+) -> Result<SettleOutcome, SettleError> {
+    let now = state.now();
+    store::release(&mut state.lock(parts.iter().map(|part| part.key)), parts, hold, now)
+}
+
+/// Removes the reservation, unless settling was refused.
+fn close(
+    state: &mut impl LedgerState,
+    id: ReservationId,
+    parts: Vec<Part>,
+    settled: Result<SettleOutcome, SettleError>,
+) -> Result<Reply, CommandError> {
+    let (open, _) = state.reservations();
+    match settled {
+        Ok(settled) => {
+            let closed = open.take(id).ok_or(CommandError::UnknownReservation)?;
+            Ok(Reply::Settled { settled, reservation: Box::new(Reservation { parts, ..closed }) })
+        }
+        Err(SettleError::Expired) => {
+            open.take_expired(id);
+            Err(CommandError::UnknownReservation)
+        }
+        Err(SettleError::Refused(refused)) => Err(refused.into()),
+    }
+}
+
+/// Removes an expired reservation and its holds.
+fn expire(state: &mut impl LedgerState, id: ReservationId) {
+    let Some(expired) = state.reservations().0.take_expired(id) else { return };
+    // The expiry error is expected.
+    drop(release(state, expired.hold_key(), &expired.parts));
+}
+
+/// Removes a bucket, and returns it with its text.
+fn reset(state: &mut impl LedgerState, key: Key) -> Option<(Bucket, Box<str>)> {
+    // A replica's shard takes new bounds when it is locked, so a miss must only read.
+    state.read(key, |shard| shard.slot(key).map(drop))??;
+    let mut shards = state.lock([key]);
+    let shard = shards.shard(key)?;
+    let previous = shard.slot(key).map(|slot| (slot.bucket.clone(), slot.text.into()));
+    shard.reset(key);
+    previous
+}

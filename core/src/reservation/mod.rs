@@ -1,0 +1,110 @@
+//! Reservations: hits that are held until their real cost is known.
+//!
+//! The holds live, and expire, in the shards of the [`store`](crate::store); this module tracks
+//! which reservation owns them. The table is bounded in reservations and parts, and drops expired
+//! ones at the next sweep.
+
+mod table;
+
+use std::time::Duration;
+
+pub use self::table::{PARTITIONS, Reservations};
+use crate::bucket::Outcome;
+use crate::decision::{LimitInfo, Modes, Status};
+use crate::descriptor::Charge;
+use crate::key::HoldKey;
+pub use crate::key::{InvalidIdError, ReservationId};
+use crate::operands::{ChargeOp, Combiner, HoldOp};
+use crate::store::{Cost, Part};
+use crate::time::LogTime;
+
+/// Minimum TTL of a reservation.
+pub const HOLD_MIN: Duration = Duration::from_secs(1);
+
+/// Maximum TTL of a reservation: longer than any response is waited for, and short enough to
+/// recover a crashed caller's holds.
+pub const HOLD_MAX: Duration = Duration::from_secs(3_600);
+
+/// Default TTL of a reservation.
+pub const HOLD_DEFAULT: Duration = Duration::from_secs(60);
+
+/// Part capacity of the table per unit of reservation capacity; a descriptor that matches no limit
+/// counts as one. Most have one or two; without this bound requests of a hundred descriptors would
+/// take a hundred times the memory.
+pub const PARTS_MEAN_MAX: usize = 4;
+
+/// An open reservation.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Reservation {
+    /// The id that its caller commits or cancels.
+    pub id: ReservationId,
+    /// When the reservation expires.
+    pub expiry: LogTime,
+    /// One part for each operation of its plan, in order.
+    pub parts: Vec<Part>,
+    /// Maps each descriptor of the request to a range of parts.
+    pub combiner: Combiner,
+}
+
+impl Reservation {
+    /// Builds a reservation from a command's holds and the outcomes of
+    /// [`hold_all_or_none`](crate::store::hold_all_or_none).
+    pub fn from_holds(
+        hold: HoldKey,
+        holds: &[HoldOp],
+        outcomes: &[Outcome],
+        combiner: Combiner,
+    ) -> Self {
+        let part = |(hold, outcome)| part(hold, outcome, combiner.modes);
+        let parts = holds.iter().zip(outcomes).map(part).collect();
+        Self { id: hold.id, expiry: hold.end, parts, combiner }
+    }
+
+    /// How many parts a reservation of these holds counts as.
+    pub fn holds_weight(holds: &[HoldOp], combiner: &Combiner) -> usize {
+        holds.len().max(combiner.items.len())
+    }
+
+    pub(crate) fn weight(&self) -> usize {
+        self.parts.len().max(self.combiner.items.len())
+    }
+
+    /// The key of its holds in the store.
+    pub fn hold_key(&self) -> HoldKey {
+        HoldKey { end: self.expiry, id: self.id }
+    }
+
+    /// The status of each descriptor, given the `outcomes` of the parts.
+    pub fn statuses(&self, outcomes: &[Outcome]) -> Vec<Status<'_>> {
+        self.combiner.statuses(&self.parts, outcomes)
+    }
+}
+
+fn part(hold: &HoldOp, outcome: &Outcome, modes: Modes) -> Part {
+    let ChargeOp { key, quota, charge, domain, shadow, quota_mode, .. } = hold.op;
+    let hits = match charge {
+        Charge::Hits(hits) => hits,
+        Charge::Refund(_) => 0,
+    };
+    Part {
+        key,
+        quota,
+        domain,
+        text: hold.op.text.clone(),
+        cost: if hold.is_fixed { Cost::Fixed(hits) } else { Cost::Variable },
+        is_held: hits > 0 && !outcome.over,
+        // Quota-mode limits may be over although the request passed; those are not enforced.
+        is_enforced: !shadow && !modes.shadow && !outcome.over,
+        name: hold.name.clone(),
+        shadow,
+        quota_mode,
+    }
+}
+
+impl<'a> From<&'a Part> for LimitInfo<'a> {
+    fn from(part: &'a Part) -> Self {
+        let Part { quota, name, shadow, quota_mode, .. } = part;
+        let (shadow, quota_mode) = (*shadow, *quota_mode);
+        Self { quota: *quota, name: name.as_ref(), shadow, quota_mode }
+    }
+}

@@ -1,0 +1,220 @@
+//! HOT PATH: decides one rate-limit request.
+//!
+//! [`Decider::check`] plans against the active limits, charges the ledger and combines the
+//! outcomes. On a local ledger it reads the clock once, is ready on the first poll, and holds one
+//! shard lock at a time (those of all its buckets in an atomic domain). On a replicated ledger it
+//! makes one call and awaits it, unless its leases cover the request. An agent calls a node.
+
+use tollgate_core::bucket::Outcome;
+use tollgate_core::command::{Atomicity, Command, Reply};
+use tollgate_core::decision::{Code, Decision};
+use tollgate_core::descriptor::Request;
+use tollgate_core::plan::Plan;
+use tollgate_core::time::{Now, saturating_nanos};
+use tollgate_proto::agent::DecideRequest;
+use tollgate_runtime::boxed::pin_in_place;
+
+use super::{CallOptions, DecideError, Decider, permissions};
+use crate::ledger::leases::add_slices_to_remaining;
+use crate::ledger::{Backend, LedgerReply, LocalLedger, NodeClient};
+use crate::snapshot::ActiveConfig;
+
+/// A decision and the plan behind it.
+#[derive(Clone, Debug)]
+pub struct CheckResult<'a> {
+    /// The limits that matched.
+    pub plan: Plan<'a>,
+    /// The overall code, and each descriptor's status.
+    pub decision: Decision<'a>,
+    /// The outcome of each of the plan's operations.
+    pub outcomes: Vec<Outcome>,
+    /// The time of the decision.
+    pub now: Now,
+}
+
+/// The outcomes of the charges and the resulting decision.
+pub(super) struct ChargeResult<'a> {
+    pub(super) outcomes: Vec<Outcome>,
+    pub(super) decision: Decision<'a>,
+    pub(super) now: Now,
+    /// Replayed from an earlier call with the same idempotency key, which was counted.
+    pub(super) is_replay: bool,
+}
+
+impl<'a> ChargeResult<'a> {
+    #[inline]
+    pub(super) fn new(
+        plan: &Plan<'a>,
+        active: &ActiveConfig,
+        outcomes: Vec<Outcome>,
+        now: Now,
+    ) -> Self {
+        let decision = Decision::new(plan, &outcomes, active.responses.modes);
+        Self { outcomes, decision, now, is_replay: false }
+    }
+
+    #[inline]
+    pub(super) fn with_plan(self, plan: Plan<'a>) -> CheckResult<'a> {
+        CheckResult { plan, decision: self.decision, outcomes: self.outcomes, now: self.now }
+    }
+}
+
+impl Decider {
+    /// Decides `request` and charges for it. Ready immediately on a local ledger.
+    ///
+    /// # Errors
+    /// [`DecideError`] if a bucket could not be charged. In a non-atomic domain, buckets that were
+    /// charged before it stay charged: a limit may be reached early, never exceeded. An unavailable
+    /// replicated ledger is an error only if a matched limit says so:
+    /// [`OnUnavailable`](tollgate_core::limit::OnUnavailable).
+    pub async fn check<'a>(
+        &self,
+        active: &'a ActiveConfig,
+        request: &Request<'a>,
+        options: CallOptions,
+    ) -> Result<CheckResult<'a>, DecideError> {
+        let observation = options.source.as_ref().map(|source| self.reporter.begin(source));
+        let mut plan = Plan::new(&active.limits, request);
+        plan.ignores_quota_mode = options.is_route;
+        let charged = match &self.ledger.backend {
+            _ if !active.can_decide(request.domain) => Err(DecideError::NotLoaded),
+            Backend::Local(_) | Backend::Replicated(_) if request.has_refund_or_override() => {
+                Box::pin(self.charge_guarded(request, &plan, active, options)).await
+            }
+            Backend::Local(local) => self.charge_local(local, &plan, active),
+            // Only the ledger can recognize a repeated request.
+            _ if options.idempotency_key.is_none()
+                && let Some((outcomes, now)) = self.leases.spend(request, &mut plan) =>
+            {
+                Ok(ChargeResult::new(&plan, active, outcomes, now))
+            }
+            // Boxed, so that a single node's future stays small.
+            Backend::Replicated(_) => {
+                pin_in_place(|| self.charge_replicated(&plan, active, options)).await
+            }
+            Backend::Agent(nodes) => {
+                Box::pin(self.charge_at_node(nodes, request, &plan, active, options)).await
+            }
+        };
+        let charged = match charged {
+            Ok(charged) => charged,
+            Err(error) => {
+                let (reason, code) = (error.reason(), error.grpc_code());
+                self.reporter.observe_error(observation, request, &plan, reason, code);
+                return Err(error);
+            }
+        };
+        if !charged.is_replay {
+            self.reporter.count_unknown_domain(&plan, request);
+            self.reporter.count(&plan, &charged, active);
+            self.reporter.observe_charged(observation, request, &plan, &charged);
+        }
+        Ok(charged.with_plan(plan))
+    }
+
+    async fn charge_guarded<'a>(
+        &self,
+        request: &Request<'_>,
+        plan: &Plan<'a>,
+        active: &ActiveConfig,
+        mut options: CallOptions,
+    ) -> Result<ChargeResult<'a>, DecideError> {
+        let credential = options.credential.take();
+        let charge = async {
+            match self.ledger.local() {
+                Some(local) => self.charge_local(local, plan, active),
+                None => self.charge_replicated(plan, active, options).await,
+            }
+        };
+        permissions::guard(request, plan, credential.as_deref(), charge).await
+    }
+
+    fn charge_local<'a>(
+        &self,
+        local: &LocalLedger,
+        plan: &Plan<'a>,
+        active: &ActiveConfig,
+    ) -> Result<ChargeResult<'a>, DecideError> {
+        let (modes, now) = (active.responses.modes, self.ledger.local_now());
+        let passes =
+            |outcomes: &[Outcome]| Decision::new(plan, outcomes, modes).overall == Code::Ok;
+        let mut outcomes = local.charge_all(&plan.operations, plan.is_atomic(), now, passes)?;
+        add_slices_to_remaining(plan, &mut outcomes, |key| self.ledger.held(key, now));
+        Ok(ChargeResult::new(plan, active, outcomes, now))
+    }
+
+    async fn charge_replicated<'a>(
+        &self,
+        plan: &Plan<'a>,
+        active: &ActiveConfig,
+        options: CallOptions,
+    ) -> Result<ChargeResult<'a>, DecideError> {
+        let atomicity = Atomicity::for_plan(plan, active.responses.modes);
+        let command = Command::Charge { charges: plan.charges(self.secret()), atomicity };
+        let LedgerReply { reply, at, is_replay } = match self.execute(command, options).await {
+            Ok(reply) => reply,
+            Err(error) => return self.fall_back(plan, active, error.into()),
+        };
+        let mut outcomes = outcomes_of(reply, plan)?;
+        add_slices_to_remaining(plan, &mut outcomes, |key| self.ledger.held(key, at));
+        Ok(ChargeResult { is_replay, ..ChargeResult::new(plan, active, outcomes, at) })
+    }
+
+    /// Has a node decide. That node counts the decision, so there are no outcomes.
+    pub(super) async fn charge_at_node<'a>(
+        &self,
+        nodes: &NodeClient,
+        request: &Request<'_>,
+        plan: &Plan<'a>,
+        active: &ActiveConfig,
+        options: CallOptions,
+    ) -> Result<ChargeResult<'a>, DecideError> {
+        let timeout = nodes.timeout(options.deadline);
+        // The agent's own permissions must not serve its callers.
+        let caller_authorization = request.has_refund_or_override().then(|| {
+            let header = options.credential.and_then(|credential| credential.authorization);
+            header.map_or_else(Vec::new, |header| header.as_bytes().to_vec())
+        });
+        let message = DecideRequest {
+            domain: request.domain.to_owned(),
+            descriptors: request.descriptors.iter().map(Into::into).collect(),
+            hits_addend: request.hits_addend,
+            timeout: saturating_nanos(timeout),
+            is_route: options.is_route,
+            caller_authorization,
+        };
+        match nodes.decide(message, timeout).await {
+            Ok(response) => {
+                let names = || plan.operations.iter().filter_map(|one| one.limit?.name.as_ref());
+                let read = response.read(|name| names().find(|own| ***own == *name));
+                let (decision, now) = read.ok_or(DecideError::Internal)?;
+                Ok(ChargeResult { outcomes: Vec::new(), decision, now, is_replay: false })
+            }
+            // An unknown domain has no `on_unavailable`, and its limits may exist at the nodes.
+            Err(error) if plan.domain.is_none() => Err(error),
+            Err(error) => self.fall_back(plan, active, error),
+        }
+    }
+
+    /// Applies `on_unavailable` if `error` is an outage.
+    fn fall_back<'a>(
+        &self,
+        plan: &Plan<'a>,
+        active: &ActiveConfig,
+        error: DecideError,
+    ) -> Result<ChargeResult<'a>, DecideError> {
+        if !error.is_unavailable() {
+            return Err(error);
+        }
+        let (outcomes, now) = self.ledger.charge_fallback(plan, active.responses.modes, error)?;
+        Ok(ChargeResult::new(plan, active, outcomes, now))
+    }
+}
+
+/// Extracts the outcomes from the reply to a charge.
+pub(super) fn outcomes_of(reply: Reply, plan: &Plan<'_>) -> Result<Vec<Outcome>, DecideError> {
+    match reply {
+        Reply::Outcomes(outcomes) if outcomes.len() == plan.operations.len() => Ok(outcomes),
+        _ => Err(DecideError::Internal),
+    }
+}
