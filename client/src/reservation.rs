@@ -20,10 +20,10 @@ pub struct Ticket {
     ends_after: Duration,
     /// How long commit and cancel wait; the client's own timeout where it is absent.
     pub(crate) timeout: Option<Duration>,
-    /// Which of the client's endpoints made it. That one is preferred; any other node of its
+    /// The endpoint that made the reservation is preferred; any other node of its
     /// cluster settles it, too.
     pub(crate) endpoint: Option<usize>,
-    /// What it counts, for probes of an endpoint that does not settle it.
+    /// The reserved subject, for probes of an endpoint that fails to settle the reservation.
     pub(crate) subject: Option<Arc<Subject>>,
 }
 

@@ -65,7 +65,7 @@ pub struct LimitedBody<B>(Source<B>);
 enum Source<B> {
     /// Boxed, because a body may be one that must not move once it was polled.
     Service(Pin<Box<B>>),
-    /// What is left to send; at the end nothing.
+    /// The bytes left to send.
     Refusal(Bytes),
 }
 

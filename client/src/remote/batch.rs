@@ -79,7 +79,7 @@ impl Batch {
         self.checks.iter().all(has_key)
     }
 
-    /// What the next attempt sends.
+    /// The checks for the next attempt.
     pub(super) fn undecided(&self) -> CheckBatchRequest {
         let mut state = self.state();
         state.has_response = false;

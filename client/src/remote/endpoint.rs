@@ -127,7 +127,7 @@ impl Endpoint {
 pub(super) struct Attempt<'a> {
     endpoint: &'a Endpoint,
     subject: Option<&'a Subject>,
-    /// When its call began, maybe with another attempt.
+    /// The start of the call, which may have had earlier attempts.
     call_start: Instant,
     started_at: Instant,
     guard: Option<InFlightGuard<'a>>,

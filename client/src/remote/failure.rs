@@ -34,16 +34,16 @@ pub(super) struct Failure {
     pub(super) error: Error,
     pub(super) retry: Retry,
     pub(super) signal: Signal,
-    /// It cost no node any work: none was reached, or the node refused it unprocessed.
+    /// The attempt cost no work: no node was reached, or the node refused it unprocessed.
     pub(super) is_free: bool,
 }
 
 /// What an attempt implies about its endpoint's health.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Signal {
-    /// It responds, even if with an error.
+    /// The endpoint responds, even if with an error.
     Healthy,
-    /// It cannot be reached, or says that it cannot decide anything now.
+    /// The endpoint is unreachable, or reports that it cannot decide now.
     Unhealthy,
     /// There was no answer in time.
     Timeout,

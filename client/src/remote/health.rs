@@ -43,9 +43,9 @@ struct FailureState {
 /// The state of an ejected endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Ejection {
-    /// When it is probed next.
+    /// The time of the next probe.
     pub(super) until: Instant,
-    /// It does not respond, so a call to it uses its whole timeout.
+    /// The endpoint does not respond, so a call to it uses its whole timeout.
     pub(super) is_silent: bool,
 }
 
@@ -100,7 +100,7 @@ impl Health {
         is_silent && self.eject(now, Duration::ZERO, true)
     }
 
-    /// It cannot be reached, or says that it cannot decide now. True if that ejects it.
+    /// Records that the endpoint is unreachable or cannot decide now. True if that ejects it.
     pub(super) fn on_failure(&self, now: Instant) -> bool {
         self.eject(now, BACKOFF_BASE, false)
     }

@@ -9,7 +9,7 @@ use std::error::Error as StdError;
 use h2::Reason;
 use tonic::Status;
 
-/// What is wrong with the address, if the call failed because its peer speaks another protocol.
+/// Explains a call that failed because its peer speaks another protocol.
 pub(super) fn explain(status: &Status, address: &str) -> Option<String> {
     let mut sources = std::iter::successors(status.source(), |&error| error.source());
     let error = sources.find_map(|error| error.downcast_ref::<h2::Error>())?;

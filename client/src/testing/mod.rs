@@ -43,7 +43,7 @@ use crate::{Algorithm, Check, Decide, Decision, Error, Reason, Reservation, Sett
 /// How many of the latest calls are recorded.
 const CALLS_MAX: usize = 10_000;
 
-/// What one check may hold: a node's defaults.
+/// The size limits of a check: a node's defaults.
 const BOUNDS: Bounds = Bounds {
     descriptors_max: 100,
     entries_max: 32,

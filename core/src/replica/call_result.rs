@@ -16,7 +16,7 @@ pub const REPLIES_BYTES_MAX: usize = 1_024 * 1_024;
 pub struct CallResult {
     /// The reply.
     pub reply: Reply,
-    /// When it was first executed.
+    /// The time of the call's first execution.
     pub at: Now,
     /// The reply is that of an earlier call with the same idempotency key; this one was not
     /// executed.

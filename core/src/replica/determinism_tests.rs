@@ -9,15 +9,15 @@ use super::fixtures::*;
 use super::*;
 use crate::command::{Command, Reply};
 
-/// What is done to a replica that must change nothing.
+/// A disturbance that must not change a replica.
 #[derive(Clone, Copy, Debug)]
 enum Perturbation {
     Nothing,
     /// A view of it is held from now on.
     View,
-    /// It continues from a view while another is held.
+    /// Continues from a view while another is held.
     FromView,
-    /// It is restored from a snapshot.
+    /// Restores from a snapshot.
     Rebuild,
 }
 

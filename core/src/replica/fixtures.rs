@@ -22,7 +22,6 @@ use crate::time::{LogTime, Now, Wall};
 pub(super) const LENGTH: u64 = 60_000_000;
 pub(super) const BOUNDS: Bounds =
     Bounds { keys_max: 10_000, bytes_max: 16 << 20, reservations_max: 8 };
-/// How many limits there are.
 pub(super) const LIMITS: u64 = 10;
 
 /// Both clocks at so many nanoseconds.

@@ -181,7 +181,7 @@ impl Replica {
         self.state.latest
     }
 
-    /// Its capacity; `None` before the first command.
+    /// The capacity; `None` before the first command.
     pub fn bounds(&self) -> Option<Bounds> {
         self.state.bounds
     }
@@ -202,7 +202,7 @@ impl Replica {
         crate::ledger::inspect(&self.state, key, quota)
     }
 
-    /// What is held of `key` at the latest time.
+    /// The held hits of `key` at the latest time.
     pub fn held(&self, key: Key) -> HeldHits {
         let now = self.state.latest;
         self.state.shards.for_key(key).map_or(HeldHits::NOTHING, |shard| shard.held(key, now))

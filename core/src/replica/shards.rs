@@ -76,7 +76,6 @@ impl Shards {
         }
     }
 
-    /// What the shards hold.
     pub(super) fn usage(&self) -> Usage {
         let (mut usage, mut cells, mut sparse) = (Usage::default(), 0, 0);
         for shard in self.iter() {
@@ -132,7 +131,6 @@ impl Shards {
         self.all.iter().map(|shard| &**shard)
     }
 
-    /// How many there are.
     pub(super) fn count(&self) -> usize {
         self.all.len()
     }

@@ -31,7 +31,7 @@ impl Deref for View {
 pub struct SessionSnapshot {
     /// The node.
     pub node: u64,
-    /// Its LRU rank; greater is more recent.
+    /// The session's LRU rank; greater is more recent.
     pub last_used: u64,
     /// Sequence numbers below this are not executed any more.
     pub next: u64,
@@ -44,11 +44,11 @@ pub struct SessionSnapshot {
 pub struct SnapshotHead {
     /// The latest time applied.
     pub latest: Now,
-    /// Its capacity; `None` before the first command.
+    /// The replica's capacity; `None` before the first command.
     pub bounds: Option<Bounds>,
     /// The weights of its limits.
     pub weights: Weights,
-    /// How many shards it has: a power of two, none without bounds.
+    /// The number of shards: a power of two, or zero without bounds.
     pub shards: usize,
     /// The next shard to be swept.
     pub shard_hand: usize,
@@ -65,7 +65,7 @@ pub struct SnapshotHead {
 pub struct ReplicaSnapshot {
     /// Scalar fields.
     pub head: SnapshotHead,
-    /// Its shards, in order.
+    /// The shards, in order.
     pub shards: Vec<Arc<Shard>>,
     /// Reservations, including expired ones not yet swept.
     pub reservations: Vec<Reservation>,
@@ -82,7 +82,7 @@ pub enum RestoreError {
     /// past it.
     #[error("{found} shards do not make a group")]
     Shards {
-        /// How many there are.
+        /// The number in the snapshot.
         found: usize,
     },
     /// A reservation or a node is there twice.
@@ -91,19 +91,19 @@ pub enum RestoreError {
     /// Too many sessions.
     #[error("{found} nodes are more than are remembered")]
     Sessions {
-        /// How many there are.
+        /// The number in the snapshot.
         found: usize,
     },
     /// Too many batches in one session.
     #[error("answers to {found} batches of a node are more than are remembered")]
     Replies {
-        /// How many there are.
+        /// The number in the snapshot.
         found: usize,
     },
     /// The idempotency cache has the wrong number of parts.
     #[error("{found} parts of idempotency keys are not what a group has")]
     IdempotencyParts {
-        /// How many there are.
+        /// The number in the snapshot.
         found: usize,
     },
     /// An idempotency key is in the wrong part, out of order, duplicated, or invalid.

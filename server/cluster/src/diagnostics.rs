@@ -21,7 +21,7 @@ impl JoinProgress {
         drop(self.0.set(cluster.clone()));
     }
 
-    /// What it waits for.
+    /// The reasons why the node is still waiting.
     pub fn problems(&self) -> Vec<String> {
         let messages = self.0.get().map(|cluster| problems(&cluster.status()));
         messages

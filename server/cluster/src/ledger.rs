@@ -129,7 +129,7 @@ impl ReplicatedLedger {
         self.cluster.status()
     }
 
-    /// What a group holds, as this node knows it.
+    /// The totals of this node's replica of a group.
     pub(super) fn totals_of(&self, id: GroupId) -> replica::Totals {
         let at = usize::try_from(id).ok().and_then(|id| id.checked_sub(1));
         let group = at.and_then(|at| self.groups.get(at));

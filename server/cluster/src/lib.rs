@@ -33,7 +33,7 @@ use self::peers::PeerTransport;
 use self::thread::ClusterThread;
 use crate::events::log;
 
-/// What the listener is called in logs and metrics.
+/// The listener's name in logs and metrics.
 const LISTENER: &str = "peer";
 
 /// Why a node could not join its cluster.
@@ -42,7 +42,7 @@ pub(crate) enum JoinError {
     /// The nodes conflict with each other or with the data directory; an operator must intervene.
     #[error("this node cannot be a member of its cluster: {0}")]
     Refused(String),
-    /// It ended before it was a member.
+    /// The thread ended before the node became a member.
     #[error("the cluster's thread ended")]
     Stopped,
 }
@@ -88,7 +88,7 @@ impl ClusterHandle {
         Ok(Some(Self { thread, ledger }))
     }
 
-    /// What the keys of the cluster are hashed with.
+    /// The secret that the cluster's keys are hashed with.
     pub fn key_secret(&self) -> KeySecret {
         self.ledger.key_secret()
     }

@@ -20,7 +20,7 @@ use crate::events::{self, log};
 // A handshake must not keep an unauthenticated connection open longer than Raft allows.
 const _: () = assert!(PEER_HANDSHAKE_MAX.as_nanos() <= AUTH_TIMEOUT.as_nanos());
 
-/// What a node needs to reach its peers and to be reached.
+/// The transport to and from a node's peers.
 pub(super) struct PeerTransport {
     listener: TcpListener,
     acceptor: TlsAcceptor,

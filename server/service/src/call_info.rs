@@ -1,4 +1,4 @@
-//! What the head of a call says about its caller.
+//! A call's deadline and trace context, from its headers.
 
 use tollgate_core::time::Monotonic;
 use tollgate_telemetry::trace::{ContextSource, ParentSpan, Tracer};

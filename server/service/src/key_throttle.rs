@@ -21,7 +21,7 @@ use tollgate_runtime::log_throttle::LogThrottle;
 use crate::events::{self, log};
 use crate::origin::Origin;
 
-/// Of 8 bytes each.
+/// A slot takes 8 bytes.
 const SLOTS: usize = 8_192;
 
 /// The most concurrently delayed responses, since each holds a connection or call. Others are
@@ -123,7 +123,7 @@ impl KeyThrottle {
     }
 }
 
-/// What one invalid key adds to a slot, and the most that a slot may hold, in nanoseconds.
+/// The cost of one invalid key, and the most that a slot may hold, in nanoseconds.
 fn step_and_end(max: InvalidKeyLimit, now: u64) -> (u64, u64) {
     let window = saturating_nanos(max.per);
     (window / u64::from(max.keys.get()), now.saturating_add(window))

@@ -1,4 +1,4 @@
-//! What nodes and agents (sidecars) exchange, beside decisions (`decide/forward.rs`).
+//! The protocol between nodes and agents (sidecars). `ledger/agent.rs` is its client.
 //!
 //! `server.rs` is the node's end of `tollgate.agent.v1`. `records.rs` keeps an agent's cache of API
 //! keys and revocations current, and checks the health of its node.

@@ -20,13 +20,13 @@ use crate::origin::Origin;
 /// The most characters logged of an untrusted value.
 const CHARS_MAX: usize = 256;
 
-/// These end the path; what follows may be a secret (`;jsessionid=…`, `?key=…`, `#access_token=…`).
+/// Delimiters before a possible secret (`;jsessionid=…`, `?key=…`, `#access_token=…`).
 pub(super) const PATH_DELIMITERS: [char; 3] = [';', '?', '#'];
 
 /// The most denials logged per second, so that they cannot flood the log.
 const DENIALS_PER_SECOND: u64 = 100;
 
-/// Those of one [`Origin`], at most: it leaves room for others.
+/// The share of one [`Origin`], which leaves room for others.
 const DENIALS_PER_ORIGIN: u64 = DENIALS_PER_SECOND / 2;
 
 /// Hash slots for origins; colliding origins share one allowance.

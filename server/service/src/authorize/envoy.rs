@@ -16,7 +16,7 @@ use tollgate_proto::authorization::{
 use super::AuthzResult;
 use super::route_version::IDENTITY_KEY;
 
-/// What Envoy calls gRPC: the client reads trailers, and no body.
+/// The content type by which Envoy detects gRPC, whose clients read trailers and no body.
 const GRPC: &[u8] = b"application/grpc";
 
 /// Extracts the request from a message.
@@ -109,7 +109,7 @@ fn is_grpc(request: &AuthRequest<'_>) -> bool {
 /// The service that a request gets before others do, where its route has several versions of one.
 pub const FIRST_KEY: &str = "first";
 
-/// What Envoy's other filters and its access log can see: `envoy.filters.http.ext_authz`.
+/// The `envoy.filters.http.ext_authz` metadata, for Envoy's other filters and its access log.
 fn metadata<'a>(
     request: &AuthRequest<'a>,
     verdict: &'a Verdict<'_>,

@@ -28,7 +28,7 @@ const STYLES: [HeaderStyle; 2] = [HeaderStyle::XRateLimitEpoch, HeaderStyle::Dra
 /// Headers of both styles and of a denial.
 const HEADERS_MAX: usize = 7;
 
-/// What the limits that a request has met so far say.
+/// The combined result of the limits that a request has met so far.
 #[derive(Default)]
 pub(super) struct LimitResult<'a> {
     pub(super) denied: Option<LimitDenial>,
@@ -47,7 +47,7 @@ pub(super) struct LimitResult<'a> {
 /// Why limits deny a request.
 #[derive(Clone, Copy)]
 pub(super) enum LimitDenial {
-    /// One is exhausted.
+    /// A limit is exhausted.
     Over(Retry),
     /// One of the limits on failed authentications is exhausted.
     FailedBefore(Retry),

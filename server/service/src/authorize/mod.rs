@@ -74,7 +74,6 @@ pub struct AuthzService {
     api: Api,
     metrics: AuthCounters,
     log: DecisionLogger,
-    /// What the calling proxy forwards unchanged.
     passthrough: Passthrough,
     /// How long a denial may be delayed.
     delay_policy: DelayPolicy,

@@ -23,16 +23,16 @@ const PROXY_HEADERS: [&str; 10] = [
     "x-real-ip",
 ];
 
-/// What a proxy forwards unchanged regardless of our response. Each level includes those before it.
+/// The request parts that a proxy cannot strip. Each level includes the earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Passthrough {
-    /// It strips everything on request.
+    /// The proxy strips everything on request.
     Nothing,
-    /// It cannot strip query parameters.
+    /// The proxy cannot strip query parameters.
     Queries,
     /// Nor a header that our response has, unless configured to copy it.
     ResponseHeaders,
-    /// It strips no header.
+    /// The proxy strips no header.
     Headers,
 }
 

@@ -41,7 +41,7 @@ pub struct SharedAuthState {
     key_sources: Mutex<Vec<(RemoteJwks, Weak<JwksSource>)>>,
     /// The edge's current route table.
     table: Mutex<Arc<RouteTable>>,
-    /// Those of the last configuration.
+    /// The tiers of the last configuration.
     tiers: Mutex<Arc<[Box<str>]>>,
     /// HTTP proxies for key fetches, read once from the environment.
     proxies: Proxies,
@@ -65,7 +65,7 @@ struct JwksSource {
 #[derive(Clone)]
 struct FallbackKeys {
     remote: Arc<RemoteKeys>,
-    /// Their expiry under the new settings; the old ones may expire them sooner.
+    /// The keys' expiry under the new settings; the old settings may expire them sooner.
     until: Monotonic,
 }
 

@@ -1,4 +1,4 @@
-//! What a caller says about one call, besides its request.
+//! The options of one call, besides its request.
 
 use tollgate_core::command::Idempotency;
 use tollgate_core::time::Monotonic;
@@ -12,7 +12,7 @@ pub struct CallOptions {
     pub deadline: Option<Monotonic>,
     /// The replicated ledger executes the call only once per key.
     pub idempotency_key: Option<Idempotency>,
-    /// Who requests the decision; `None` where it is a part of another, which is reported instead.
+    /// The call's source; `None` for a part of another decision, which is reported instead.
     pub source: Option<CallSource>,
     /// The limits are those of a route, so `ratelimit.quota_mode` does not apply.
     pub is_route: bool,

@@ -49,7 +49,7 @@ struct Admissions {
     /// Total weight per address.
     sums: BTreeMap<Origin, usize>,
     last_number: u64,
-    /// When it was last compared with the ledger.
+    /// The time of the last comparison with the ledger.
     reconciled_at: Option<Monotonic>,
 }
 

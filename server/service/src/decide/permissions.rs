@@ -18,7 +18,7 @@ use tollgate_registry::audit::{self, Action};
 use super::{ChargeResult, DecideError, audit_counter};
 use crate::snapshot::ActiveConfig;
 
-/// What a caller has presented; verified only if its request needs a permission.
+/// A caller's credential; verified only if its request needs a permission.
 #[derive(Clone, Debug)]
 pub struct Credential {
     /// Verifies it.

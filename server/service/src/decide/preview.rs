@@ -10,14 +10,14 @@ use super::{CallOptions, DecideError, Decider};
 use crate::ledger::leases::add_slices_to_remaining;
 use crate::snapshot::ActiveConfig;
 
-/// What would be decided, and why.
+/// The result of a dry run.
 #[derive(Clone, Debug)]
 pub struct PreviewResult<'a> {
     /// The limits that match.
     pub plan: Plan<'a>,
-    /// What each operation of the plan finds now: a peek at its bucket.
+    /// The current state of each operation's bucket.
     pub current: Vec<Outcome>,
-    /// What would be decided.
+    /// The decision that a check would get.
     pub decision: Decision<'a>,
 }
 

@@ -17,7 +17,7 @@ use crate::snapshot::ActiveConfig;
 /// The result of a refund.
 #[derive(Clone, Debug)]
 pub struct RefundResult<'a> {
-    /// What remains after it.
+    /// The state of the limits after the refund.
     pub checked: CheckResult<'a>,
     /// Replayed from an earlier call with the same idempotency key; nothing more was refunded.
     pub is_replay: bool,
@@ -26,7 +26,7 @@ pub struct RefundResult<'a> {
 /// A counter that was reset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResetCounter {
-    /// Its bucket's identity.
+    /// The bucket's key.
     pub key: Key,
     /// The key's text: see [`Label::to_text`](tollgate_core::plan::Label::to_text).
     pub text: Box<str>,

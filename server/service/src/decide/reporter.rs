@@ -65,7 +65,7 @@ pub struct Tightest {
     /// the limit.
     pub(crate) limit_id: Option<u32>,
     pub(crate) outcome: LimitOutcome,
-    /// Its operation's place in the plan.
+    /// The operation's index in the plan.
     index: usize,
 }
 
@@ -208,7 +208,7 @@ impl Tightest {
         Some(Self { limit_id: operation.limit.map(|limit| limit.id), outcome, index })
     }
 
-    /// Its limit's name in statistics; `active` is the configuration that decided.
+    /// The limit's name in statistics; `active` is the configuration that decided.
     pub fn limit_name<'a>(&self, active: &'a ActiveConfig) -> Option<&'a Arc<str>> {
         Some(&active.stats.get(self.limit_id? as usize)?.get()?.name)
     }

@@ -95,7 +95,7 @@ impl Decider {
     }
 
     /// [`Decider::reserve`] for a caller without credentials, within the bounds of its address.
-    /// Where it asks for more time than it may have, the response says how much it got.
+    /// A longer `hold_for` than allowed is shortened, and the result has the actual time.
     ///
     /// # Errors
     /// [`ReserveError`].

@@ -17,7 +17,7 @@ use crate::ledger::{LedgerError, LedgerReply};
 /// Why a reservation could not be committed or cancelled. Nothing was spent then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SettleError {
-    /// It was never made, or it has expired, or it was committed or cancelled.
+    /// The reservation never existed, has expired, or was committed or cancelled.
     #[error("there is no open reservation of this name")]
     Unknown,
     /// See [`DecideError`]; the reservation stays open.
@@ -25,7 +25,7 @@ pub enum SettleError {
     Unavailable(#[from] DecideError),
 }
 
-/// What became of a reservation, and what is left after it.
+/// The result of a commit or cancellation.
 #[derive(Clone, Debug)]
 pub struct Settlement {
     /// Hits that were spent.

@@ -55,7 +55,7 @@ impl EncodedCheckStream {
 
 /// A well-formed check.
 pub(super) enum EncodedCheck {
-    /// One that [`CheckView`] decodes.
+    /// A check that [`CheckView`] decodes.
     Borrowed {
         message: Bytes,
         id: u64,

@@ -28,9 +28,9 @@ pub enum DecisionApiError {
     /// A JSON body that cannot be read as the message; the field where it is known.
     #[error("{message}")]
     Unreadable {
-        /// What is wrong.
+        /// The message for the caller.
         message: String,
-        /// Where.
+        /// The invalid field, if known.
         field: Option<String>,
     },
     /// The reservation never existed, has expired, or was committed, cancelled or released by an
@@ -45,7 +45,7 @@ pub enum DecisionApiError {
     Admin {
         /// The declared code.
         code: ErrorCode,
-        /// What is wrong.
+        /// The message for the caller.
         message: String,
     },
     /// A required credential is missing, or the credential is invalid.

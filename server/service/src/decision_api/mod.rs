@@ -67,7 +67,7 @@ impl CallContext<'_> {
     }
 }
 
-/// What the adapters of all listeners share.
+/// The state that the adapters of all listeners share.
 #[derive(Clone)]
 pub struct Shared {
     /// Decides.

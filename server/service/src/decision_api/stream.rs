@@ -41,10 +41,8 @@ const IN_FLIGHT_BYTES_MAX: usize = 1_024 * 1_024;
 
 /// A check as a stream carries it.
 pub trait StreamCheck: Send + Sync + Unpin + 'static {
-    /// Its response.
     type Response: Send + Unpin;
 
-    /// How many decisions it takes.
     fn decision_count(&self) -> usize;
 
     /// The length of its message.
@@ -83,12 +81,11 @@ pub struct ResponseStream<S, C: StreamCheck> {
     slice_used: usize,
     /// Waits for the next time slice.
     next_slice: Option<BoxFuture<'static, ()>>,
-    /// How it ends once everything in flight is answered.
+    /// Closes the stream once every check in flight is answered.
     close: Option<CloseReason>,
     is_closed: bool,
 }
 
-/// How a stream ends.
 enum CloseReason {
     /// The caller closed its side.
     Finished,

@@ -22,22 +22,22 @@ pub struct EdgeInfo {
     pub instance: u64,
     /// The name that the edge reported.
     pub name: String,
-    /// Its Tollgate version.
+    /// The edge's Tollgate version.
     pub version: String,
-    /// When it attached.
+    /// When the edge attached.
     pub since: Wall,
 }
 
-/// What this node knows of an edge.
+/// An edge's last known state.
 #[derive(Clone, Debug)]
 pub struct KnownEdge {
-    /// Who it is.
+    /// The edge's identity.
     pub info: EdgeInfo,
-    /// Its newest `EdgeStatus` as JSON, unchecked. Older versions send none.
+    /// The newest `EdgeStatus` as JSON, unchecked. Older versions send none.
     pub status: Option<Bytes>,
-    /// When that came; before the first, when the edge attached.
+    /// When the status arrived; before the first, when the edge attached.
     pub updated: Monotonic,
-    /// When its stream closed.
+    /// When the edge's stream closed.
     pub closed_at: Option<Wall>,
 }
 

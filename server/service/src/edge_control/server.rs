@@ -57,7 +57,7 @@ pub struct ControlState {
     pub attached: Arc<AttachedEdges>,
     /// Authenticates edges that present a token.
     pub access: Arc<AccessControl>,
-    /// What anonymous callers may do on the listener.
+    /// The permissions of the listener's anonymous callers.
     pub listener: ListenerPermissions,
     /// The cluster secret, if there is a cluster.
     pub secret: Option<PeerSecret>,

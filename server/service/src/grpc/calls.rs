@@ -45,7 +45,7 @@ pub(super) struct Calls {
     unary: FuturesUnordered<CallTask<LocalBoxFuture<'static, ()>>>,
 }
 
-/// What answers them.
+/// The services that handle a connection's calls.
 struct Handlers {
     router: RefCell<Router>,
     unary: UnaryServices,

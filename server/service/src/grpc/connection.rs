@@ -37,7 +37,7 @@ const SEND_BUFFER_BYTES: usize = 400 << 10;
 /// its code in the cache.
 const BATCH_MAX: usize = 64;
 
-/// What one HTTP/2 connection may use.
+/// The resource limits of one HTTP/2 connection.
 #[derive(Clone, Copy, Debug)]
 pub struct Http2Bounds {
     /// Calls in flight on one connection.

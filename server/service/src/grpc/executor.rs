@@ -42,7 +42,7 @@ const ATTACH: &str = "/tollgate.edge.v1.Edges/Attach";
 /// which closes a stream cleanly.
 const STREAM_STUCK_MAX: Duration = STREAM_IDLE_MAX.saturating_mul(2);
 
-/// What the calls of one connection share.
+/// The state that the calls of one connection share.
 #[derive(Clone, Debug)]
 pub struct CallExecutor(Rc<Shared>);
 
@@ -57,7 +57,7 @@ struct Shared {
     waiting: Cell<u32>,
     /// The default source of the calls.
     peer: Option<Peer>,
-    /// Their connection, which each marks as used.
+    /// Each call marks the connection as used.
     connection: Connection,
 }
 
@@ -66,7 +66,7 @@ struct Shared {
 pub(super) enum CallTimeout {
     /// A fixed time for the message to arrive and the response to be read.
     Fixed,
-    /// This long without anything sent or read.
+    /// The longest time without anything sent or read.
     Idle(Duration),
     /// No timeout.
     Never,

@@ -45,7 +45,6 @@ pub(super) fn run<T>(test: impl Future<Output = T>) -> T {
     builder.enable_all().build_local(LocalOptions::default()).unwrap().block_on(test)
 }
 
-/// What answers by `decider`.
 pub(super) async fn router(decider: Arc<Decider>, clock: Arc<dyn Clock>) -> Router {
     let stopwatches = Stopwatches {
         rls: decider.statistics().rls.stopwatch(Arc::clone(&clock)),
@@ -94,7 +93,7 @@ pub(super) fn head(path: &str) -> Request<()> {
 /// A call's whole response.
 #[derive(Debug, Default)]
 pub(super) struct Reply {
-    /// Its headers and trailers.
+    /// Headers and trailers.
     pub(super) metadata: HeaderMap,
     pub(super) body: Vec<u8>,
 }

@@ -13,7 +13,7 @@ use tollgate_proto::rls::rate_limit_descriptor::{Entry, RateLimitOverride};
 use tollgate_proto::rls::{RateLimitDescriptor, RateLimitRequest, UInt64Value};
 use tollgate_proto::v1::{self, subject::Kind};
 
-/// What the messages ask about.
+/// The configuration that the messages refer to.
 pub(super) const CONFIG: &str = r#"
 limits:
   all: {rate: 3/m, algorithm: fixed_window}

@@ -71,7 +71,7 @@ async fn node(setup: Setup) -> Router {
 #[derive(Clone, Debug)]
 struct Call {
     encoding: Option<&'static str>,
-    /// Its DATA frames.
+    /// The request's DATA frames.
     pieces: Vec<Bytes>,
 }
 

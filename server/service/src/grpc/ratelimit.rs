@@ -29,7 +29,7 @@ pub struct RateLimit {
     bounds: Bounds,
     api: Api,
     decisions: DecisionMetrics,
-    /// That of a caller without a token. If absent, no caller has a permission.
+    /// The credential of a caller without a token. If absent, no caller has a permission.
     anonymous: Option<Credential>,
 }
 

@@ -35,7 +35,7 @@ impl RecvBody {
         None
     }
 
-    /// What [`Self::peek_complete`] has found.
+    /// The body that [`Self::peek_complete`] has found.
     pub(super) fn complete(&self) -> Option<&[u8]> {
         match &self.peeked {
             [Some(Ok(data)), None] => Some(data),

@@ -25,7 +25,7 @@ pub(super) struct Responder(SendResponse<Bytes>);
 /// Why a call ends before its handler does.
 #[derive(Debug)]
 pub(super) enum Interrupted {
-    /// It would have to wait, and the budget has no room for that.
+    /// The call would have to wait, and the memory budget is exhausted.
     OverBudget(BudgetError),
     /// The caller has cancelled it, or the connection is gone.
     Reset,

@@ -27,7 +27,7 @@ use crate::origin::Origin;
 /// The only path that needs the caller's origin; others skip that cost.
 const RESERVE: &str = "/v1/reserve";
 
-/// What one HTTP/1.1 connection may use.
+/// The resource limits of one HTTP/1.1 connection.
 #[derive(Clone, Copy, Debug)]
 pub struct Http1Bounds {
     /// Headers of a request.
@@ -84,13 +84,13 @@ pub struct Body {
 /// Why a body was not read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BodyError {
-    /// It is longer than the bound, or ended early.
+    /// The body is longer than the bound, or ended early.
     #[error("the body is incomplete or longer than {0} bytes")]
     Unreadable(usize),
     /// The in-flight memory budget is exhausted.
     #[error(transparent)]
     OverBudget(BudgetError),
-    /// It did not arrive in time.
+    /// The body did not arrive in time.
     #[error("the body did not arrive in {} seconds", .0.as_secs())]
     TooSlow(Duration),
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
 
-/// What HTTP/2 begins with (RFC 9113 §3.4); what differs from it is HTTP/1.1.
+/// The HTTP/2 preface (RFC 9113 §3.4); anything else is HTTP/1.1.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// A stream that fails with [`io::ErrorKind::TimedOut`] if its protocol is not known in time.

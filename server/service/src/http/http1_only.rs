@@ -11,7 +11,7 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// What only HTTP/2 begins with (RFC 9113, 3.4).
+/// The start of the HTTP/2 preface (RFC 9113 §3.4).
 const PRI: &[u8] = b"PRI ";
 
 const REFUSAL: &[u8] = b"HTTP/1.1 505 HTTP Version Not Supported\r\n\

@@ -26,7 +26,7 @@ use crate::respond::{self, FullResponse};
 /// Maximum length of a parse error, which echoes names and values from the body.
 const ERROR_BYTES_MAX: usize = 512;
 
-/// What a path does.
+/// The operation of a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verb {
     /// Decides and charges one request.

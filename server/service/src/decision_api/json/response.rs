@@ -208,7 +208,7 @@ impl<'a> Cancel<'a> {
 }
 
 impl Verdict {
-    /// What is not specified is not allowed.
+    /// An unspecified verdict is a denial.
     fn from_wire(verdict: v1::Verdict) -> Self {
         match verdict {
             v1::Verdict::Allowed => Self::Allowed,

@@ -35,7 +35,7 @@ pub enum ChangeError {
     /// No configuration has it.
     #[error("there is no rollout `{0}` in the configuration")]
     Unknown(String),
-    /// It was started but is no longer configured.
+    /// The rollout was started but is no longer configured.
     #[error(
         "the configuration has no rollout `{name}` from `{from}` to `{to}` any more: all that can be done with it is \
          `tollgate canary abort {name}`"
@@ -48,7 +48,7 @@ pub enum ChangeError {
         /// The canary service.
         to: String,
     },
-    /// It is configured but not started.
+    /// The rollout is configured but not started.
     #[error("the rollout `{0}` has not begun: `tollgate canary start {0}`")]
     NotStarted(String),
     /// An abort of a rollout that was not started.
@@ -57,10 +57,10 @@ pub enum ChangeError {
     /// More rollouts would not fit in one message to the edges.
     #[error("there are {ROLLOUTS_MAX} rollouts, and all are under way or configured")]
     TooMany,
-    /// It is already running.
+    /// The rollout is already running.
     #[error("the rollout `{0}` is under way: abort it first to begin anew")]
     InProgress(String),
-    /// It was already promoted.
+    /// The rollout was already promoted.
     #[error(
         "`{to}` has all requests already: make it the `service` of the routes, and take the rollout `{name}` out \
          of the configuration"
@@ -77,7 +77,7 @@ pub enum ChangeError {
     /// Every attempt lost to a concurrent write.
     #[error("it was changed concurrently")]
     Conflict,
-    /// It could not be written.
+    /// The record could not be written.
     #[error(transparent)]
     NotWritten(#[from] WriteError),
 }

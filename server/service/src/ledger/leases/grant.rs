@@ -17,7 +17,7 @@ use crate::ledger::LedgerReply;
 pub(crate) struct LeaseRequest<'a> {
     pub(crate) request: Request<'a>,
     pub(crate) plan: Plan<'a>,
-    /// Which of the plan's operations; `None` if the holder cannot lease any.
+    /// The leased operation's index in the plan; `None` if the holder cannot lease any.
     pub(crate) index: Option<usize>,
     pub(crate) renewal: Renewal,
 }

@@ -28,7 +28,7 @@ const SHARDS: usize = 16;
 /// The slices of one process.
 pub(crate) struct LeaseHolder {
     pub(super) shards: [CachePadded<Mutex<HolderShard>>; SHARDS],
-    /// What operators call this process.
+    /// The name that operators see for this process.
     pub(super) name: Box<str>,
     /// Wakes the renewer before its next scheduled round.
     pub(super) wake: Notify,
@@ -44,7 +44,7 @@ pub(super) struct HolderShard {
     missed: u64,
 }
 
-/// What a slice is a lease on.
+/// The bucket and quota that a slice is leased from.
 pub(super) struct LeasedLimit {
     pub(super) target: Arc<LeaseTarget>,
     /// The grantor's numbers, which an agent's file may not have yet.
