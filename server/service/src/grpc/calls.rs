@@ -3,7 +3,6 @@
 //! Envoy's unary calls run in the connection's own task, so a read of the socket is answered with
 //! one write and no task is made. Every other call gets a task, in which `tonic` answers it.
 
-use std::cell::RefCell;
 use std::pin::pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
@@ -21,7 +20,6 @@ use tollgate_proto::grpc::reject_non_grpc;
 use tollgate_runtime::boxed::pin_in_place;
 use tonic::Status;
 use tonic::body::Body;
-use tower::Service as _;
 
 use super::Router;
 use super::executor::{CallExecutor, CallTask, CallTimeout};
@@ -47,7 +45,7 @@ pub(super) struct Calls {
 
 /// The services that handle a connection's calls.
 struct Handlers {
-    router: RefCell<Router>,
+    router: Router,
     unary: UnaryServices,
     executor: CallExecutor,
     /// The address of a connection without other credentials.
@@ -64,7 +62,7 @@ struct Call {
 impl Calls {
     pub(super) fn new(router: Router, executor: CallExecutor, origin: Option<Origin>) -> Self {
         let unary = router.unary_services();
-        let handlers = Handlers { router: RefCell::new(router), unary, executor, origin };
+        let handlers = Handlers { router, unary, executor, origin };
         Self { handlers: Rc::new(handlers), unary: FuturesUnordered::new() }
     }
 
@@ -145,8 +143,7 @@ impl Handlers {
             CallTimeout::Idle(_) => MeteredBody::grpc_stream(body, budget),
             CallTimeout::Fixed | CallTimeout::Never => MeteredBody::grpc(body, budget),
         };
-        // The router is always ready.
-        let handler = self.router.borrow_mut().call(Request::from_parts(head, body));
+        let handler = self.router.call(Request::from_parts(head, body));
         let handlers = Rc::clone(&self);
         let call = async move {
             let response = responder.run_handler(pin!(handler), &handlers.executor).await;

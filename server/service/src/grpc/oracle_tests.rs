@@ -25,7 +25,6 @@ use tollgate_listen::budget::MemoryBudget;
 use tollgate_proto::authorization::{CheckResponse, HttpResponse};
 use tollgate_proto::v1::CheckView;
 use tollgate_registry::Registry;
-use tower::Service as _;
 
 use super::fixture::{self, BOUNDS, Client, Reply, head, run};
 use super::oracle_messages::{self as messages, CONFIG, damaged};
@@ -102,7 +101,7 @@ fn compare<T: PartialEq + std::fmt::Debug>(
     read: fn(&[u8]) -> T,
 ) {
     run(async {
-        let mut oracle = node(setup).await.without_encoded_stream();
+        let oracle = node(setup).await.without_encoded_stream();
         let server =
             fixture::server(node(setup).await, Http2Bounds::default(), MemoryBudget::new(1 << 20));
         let client = Client::connect(&server, 1 << 16).await;
@@ -114,7 +113,7 @@ fn compare<T: PartialEq + std::fmt::Debug>(
                     http::HeaderValue::from_static(name),
                 )
             }));
-            let expected = generated(&mut oracle, head.clone(), pieces.concat()).await;
+            let expected = generated(&oracle, head.clone(), pieces.concat()).await;
             let reply = client.call(head, pieces).await;
             assert_eq!(reply.metadata, expected.metadata, "{pieces:?}");
             assert_eq!(read(&reply.body), read(&expected.body), "{pieces:?}");
@@ -122,7 +121,7 @@ fn compare<T: PartialEq + std::fmt::Debug>(
     });
 }
 
-async fn generated(router: &mut Router, head: Request<()>, body: Vec<u8>) -> Reply {
+async fn generated(router: &Router, head: Request<()>, body: Vec<u8>) -> Reply {
     let response = router.call(head.map(|()| Full::<Bytes>::from(body))).await;
     let (head, body) = response.unwrap().into_parts();
     let (mut metadata, body) = (head.headers, body.collect().await.unwrap());

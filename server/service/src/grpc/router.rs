@@ -1,4 +1,6 @@
-//! Routes a gRPC call to its service by the first path segment.
+//! Routes a gRPC call to its service through a table of path prefixes.
+//!
+//! Envoy's ordinary calls bypass the table: see `unary.rs`.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -7,7 +9,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
+use bytes::Bytes;
+use futures_util::{FutureExt as _, TryFutureExt as _};
 use http::{Request, Response};
 use http_body::Body as HttpBody;
 use tollgate_core::traffic::NodeCheck;
@@ -38,122 +41,92 @@ use crate::call_info::Deadline;
 use crate::decision_api::{self, DecisionApi, LeaseService};
 use crate::edge_control;
 
-/// The packages of Tollgate's own services.
-const OWN: &str = "/tollgate.";
-const HEALTH: &str = "/grpc.health.v1.Health/";
-
-/// The control channel of standalone edges.
-const EDGES: &str = "/tollgate.edge.v1.Edges/";
+const CHECK_STREAM: &str = "/tollgate.v1.Decisions/CheckStream";
 
 /// Maximum size of an edge's report: a hundred rollouts.
 const EDGE_MESSAGE_BYTES_MAX: usize = 128 << 10;
 
-const AGENTS: &str = "/tollgate.agent.v1.Agents/";
-
 /// After this time without contact to its cluster, a member tells its callers to prefer others. It
 /// is longer than an election among distant members.
 const CUT_OFF_AFTER: Duration = Duration::from_secs(2);
-/// The native API.
-const NATIVE: &str = "/tollgate.v1.Decisions/";
 
-/// Its only streaming call.
-const CHECK_STREAM: &str = "/tollgate.v1.Decisions/CheckStream";
-
-/// The services of the decide listener.
+/// One core's routes on the decide listener.
 #[derive(Clone)]
 pub struct Router {
-    rate_limit: Arc<RateLimit>,
-    authorization: AuthorizationServer<ExtAuthz>,
+    /// The first match wins.
+    routes: Arc<[Route]>,
     unary: UnaryServices,
-    native: DecisionsServer<decision_api::Service>,
-    /// `None` in an agent, which relays checks as owned messages.
-    check_stream: Option<decision_api::EncodedCheckStream>,
-    leases: LeasesServer<LeaseService>,
-    agents: AgentsServer<AgentService>,
-    registry: Arc<Registry>,
-    edges: EdgesServer<edge_control::ControlService>,
-    health: HealthServer<HealthService>,
-    draining: DrainSignal,
-    stopwatches: Stopwatches,
-    /// Whether rate-limit calls may have to wait, and so need their deadline.
-    is_replicated: bool,
 }
 
 /// The latency timers of one core.
 #[derive(Clone)]
 pub struct Stopwatches {
-    /// Those of Envoy's service.
+    /// Times Envoy's rate limit calls.
     pub rls: Stopwatch,
-    /// Those of Envoy's external authorization.
+    /// Times Envoy's external authorization.
     pub authorization: Stopwatch,
-    /// Those of the native API; streams excepted.
+    /// Times the decision API, except its streams.
     pub native: Stopwatch,
 }
 
-/// What the decide listener answers.
+/// The services of the decide listener.
 #[derive(Clone)]
 pub struct Services {
     /// Envoy's rate limits.
     pub rate_limit: RateLimit,
     /// Envoy's external authorization.
     pub authorization: ExtAuthz,
-    /// The native API.
+    /// The decision API.
     pub native: DecisionApi,
     /// Leases for clients.
     pub leases: LeaseService,
-    /// What sidecars call.
+    /// Decisions, leases and records for agents.
     pub agents: AgentService,
     /// The control channel of standalone edges.
     pub edges: edge_control::ControlService,
-    /// Health.
+    /// The standard health service.
     pub health: HealthServer<HealthService>,
 }
 
 impl Router {
-    /// A router of one core, whose services take messages of at most `message_bytes_max`, and whose
-    /// streams end with the drain.
+    /// A router of one core, whose services take messages of at most `bytes_max`, and whose streams
+    /// end with the drain.
     pub fn new(
         services: Services,
-        message_bytes_max: usize,
+        bytes_max: usize,
         draining: DrainSignal,
         stopwatches: Stopwatches,
     ) -> Self {
-        let Services { rate_limit, authorization, native, leases, agents, edges, health } =
-            services;
-        let is_replicated = rate_limit.waits();
         let unary = UnaryServices {
-            rate_limit: rate_limit.clone(),
+            rate_limit: services.rate_limit.clone(),
             rate_limit_stopwatch: stopwatches.rls.clone(),
-            authorization: authorization.clone(),
+            authorization: services.authorization.clone(),
             authorization_stopwatch: stopwatches.authorization.clone(),
-            message_bytes_max,
+            message_bytes_max: bytes_max,
         };
-        let native = decision_api::Service::new(native, draining.clone());
-        let check_stream = decision_api::EncodedCheckStream::new(&native, message_bytes_max);
-        let authorization =
-            AuthorizationServer::new(authorization).max_decoding_message_size(message_bytes_max);
-        let rate_limit = Arc::new(rate_limit);
-        let native = DecisionsServer::new(native).max_decoding_message_size(message_bytes_max);
-        let leases = LeasesServer::new(leases).max_decoding_message_size(message_bytes_max);
-        let registry = Arc::clone(&agents.registry);
-        let agents = AgentsServer::new(agents).max_decoding_message_size(message_bytes_max);
-        let edges = EdgesServer::new(edges).max_decoding_message_size(EDGE_MESSAGE_BYTES_MAX);
-        let health = health.max_decoding_message_size(message_bytes_max);
-        Self {
-            rate_limit,
-            authorization,
-            unary,
-            native,
-            check_stream,
-            leases,
-            agents,
-            registry,
-            edges,
-            health,
-            draining,
-            stopwatches,
-            is_replicated,
-        }
+        let decisions = decision_api::Service::new(services.native, draining.clone());
+        // Absent in an agent, which relays checks as owned messages.
+        let encoded = decision_api::EncodedCheckStream::new(&decisions, bytes_max).map(|stream| {
+            Route::new(CHECK_STREAM, move |call| Box::pin(stream.clone().call(call).map(Ok)))
+                .streaming()
+        });
+        let registry = Arc::clone(&services.agents.registry);
+        let decisions = DecisionsServer::new(decisions).max_decoding_message_size(bytes_max);
+        let leases = LeasesServer::new(services.leases).max_decoding_message_size(bytes_max);
+        let agents = AgentsServer::new(services.agents).max_decoding_message_size(bytes_max);
+        let edges =
+            EdgesServer::new(services.edges).max_decoding_message_size(EDGE_MESSAGE_BYTES_MAX);
+        let routes = [
+            generated(CHECK_STREAM, decisions.clone()).streaming(),
+            generated("/tollgate.v1.Decisions/", decisions).timed(stopwatches.native),
+            generated("/tollgate.v1.Leases/", leases),
+            generated("/tollgate.agent.v1.Agents/", agents),
+            generated("/tollgate.edge.v1.Edges/", edges).streaming(),
+            rate_limit_route(services.rate_limit, bytes_max).timed(stopwatches.rls),
+            authorization_route(services.authorization, bytes_max).timed(stopwatches.authorization),
+            health_route(services.health.max_decoding_message_size(bytes_max), registry, draining),
+        ];
+        Self { routes: encoded.into_iter().chain(routes).collect(), unary }
     }
 
     /// The services that answer Envoy's calls without `tonic`.
@@ -161,120 +134,116 @@ impl Router {
         self.unary.clone()
     }
 
-    /// Leaves `CheckStream` to the generated service too.
+    /// Leaves a node's `CheckStream` to the generated service too.
     #[cfg(test)]
     pub(super) fn without_encoded_stream(self) -> Self {
-        Self { check_stream: None, ..self }
+        assert!(self.routes[..2].iter().all(|route| route.path == CHECK_STREAM));
+        Self { routes: self.routes[1..].into(), ..self }
     }
 
-    /// The generated server cannot serve this call, because its messages lack `unit_multiplier`.
-    fn call_rate_limit<B>(&self, mut request: Request<B>) -> RouterFuture
+    /// Starts a call.
+    pub(super) fn call<B>(&self, mut request: Request<B>) -> RouterFuture
     where
-        B: HttpBody + Send + Unpin + 'static,
+        B: HttpBody<Data = Bytes> + Send + Unpin + 'static,
         B::Error: Into<StdError> + Send,
     {
-        let timer = self.stopwatches.rls.start(deadline::from_headers(request.headers()));
-        if let Some(expires_at) = timer.deadline().filter(|_| self.is_replicated) {
-            request.extensions_mut().insert(Deadline(expires_at));
-        }
-        let service = Arc::clone(&self.rate_limit);
-        let method = tower::service_fn(move |call| Arc::clone(&service).should_rate_limit(call));
-        let mut grpc = Grpc::new(ProstCodec::default())
-            .max_decoding_message_size(self.unary.message_bytes_max);
-        let call = async move { Ok(grpc.unary(method, request.map(TimeoutBody::new)).await) };
-        RouterFuture { call: Box::pin(call), timer: Some(timer) }
-    }
-
-    fn call_own<B>(&mut self, request: Request<B>) -> RouterFuture
-    where
-        B: HttpBody + Send + Unpin + 'static,
-        B::Error: Into<StdError> + Send,
-    {
-        let call = match request.uri().path() {
-            path if path.starts_with(NATIVE) => return self.call_native(request),
-            path if path.starts_with(EDGES) => self.edges.call(request),
-            path if path.starts_with(AGENTS) => self.agents.call(request.map(TimeoutBody::new)),
-            // A path of no service is answered UNIMPLEMENTED by the generated code.
-            _ => self.leases.call(request.map(TimeoutBody::new)),
+        let path = request.uri().path();
+        let Some(route) = self.routes.iter().find(|route| route.matches(path)) else {
+            let response = Status::unimplemented("").into_http();
+            return RouterFuture { call: Box::pin(std::future::ready(Ok(response))), timer: None };
         };
-        RouterFuture { call, timer: None }
-    }
-
-    fn call_native<B>(&mut self, mut request: Request<B>) -> RouterFuture
-    where
-        B: HttpBody + Send + Unpin + 'static,
-        B::Error: Into<StdError> + Send,
-    {
-        if request.uri().path() == CHECK_STREAM {
-            let call = match &self.check_stream {
-                Some(check_stream) => Box::pin(check_stream.clone().call(request).map(Ok)),
-                None => self.native.call(request),
-            };
-            return RouterFuture { call, timer: None };
-        }
-        let deadline = deadline::from_headers(request.headers());
-        let timer = self.stopwatches.native.start(deadline);
-        if let Some(expires_at) = timer.deadline() {
+        let start = |watch: &Stopwatch| watch.start(deadline::from_headers(request.headers()));
+        let timer = route.stopwatch.as_ref().map(start);
+        if let Some(expires_at) = timer.as_ref().and_then(CallTimer::deadline) {
             request.extensions_mut().insert(Deadline(expires_at));
         }
-        let call = self.native.call(request.map(TimeoutBody::new));
-        RouterFuture { call, timer: Some(timer) }
+        let request = match route.is_streaming {
+            true => request.map(Body::new),
+            false => request.map(|body| Body::new(TimeoutBody::new(body))),
+        };
+        RouterFuture { call: (route.handler)(request), timer }
     }
 }
 
-impl<B> Service<Request<B>> for Router
+#[derive(Clone)]
+struct Route {
+    /// A service's prefix, which ends with a slash, or the path of one method.
+    path: &'static str,
+    handler: Arc<dyn Fn(Request<Body>) -> Call + Send + Sync>,
+    /// Exempts the request from the timeout of [`TimeoutBody`].
+    is_streaming: bool,
+    stopwatch: Option<Stopwatch>,
+}
+
+impl Route {
+    fn new(
+        path: &'static str,
+        handler: impl Fn(Request<Body>) -> Call + Send + Sync + 'static,
+    ) -> Self {
+        Self { path, handler: Arc::new(handler), is_streaming: false, stopwatch: None }
+    }
+
+    /// Measures the calls, and passes their deadline to the handler.
+    fn timed(self, stopwatch: Stopwatch) -> Self {
+        Self { stopwatch: Some(stopwatch), ..self }
+    }
+
+    fn streaming(self) -> Self {
+        Self { is_streaming: true, ..self }
+    }
+
+    fn matches(&self, path: &str) -> bool {
+        path.strip_prefix(self.path).is_some_and(|rest| rest.is_empty() || self.path.ends_with('/'))
+    }
+}
+
+/// The route to a generated server, which is always ready.
+fn generated<S>(path: &'static str, server: S) -> Route
 where
-    B: HttpBody + Send + Unpin + 'static,
-    B::Error: Into<StdError> + Send,
+    S: Service<Request<Body>, Future = Call> + Clone + Send + Sync + 'static,
 {
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = RouterFuture;
+    Route::new(path, move |request| server.clone().call(request))
+}
 
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
-    }
+/// The generated server cannot serve this call, because its messages lack `unit_multiplier`.
+fn rate_limit_route(service: RateLimit, bytes_max: usize) -> Route {
+    let service = Arc::new(service);
+    Route::new(SHOULD_RATE_LIMIT, move |request| {
+        let service = Arc::clone(&service);
+        let method = tower::service_fn(move |call| Arc::clone(&service).should_rate_limit(call));
+        let mut grpc = Grpc::new(ProstCodec::default()).max_decoding_message_size(bytes_max);
+        Box::pin(async move { Ok(grpc.unary(method, request).await) })
+    })
+}
 
-    fn call(&mut self, mut request: Request<B>) -> Self::Future {
-        if request.uri().path().starts_with(HEALTH) {
-            // A watch of health lives as long as its connection, at most until the drain.
-            let (call, draining) = (self.health.call(request), self.draining.clone());
-            let is_cut_off = self.registry.has_store() && self.registry.is_stale(CUT_OFF_AFTER);
-            let call = async move {
-                let mut response = call.await?;
-                if is_cut_off {
-                    response.headers_mut().insert(NodeCheck::CUT_OFF_HEADER, 1.into());
-                }
-                Ok(response.map(|body| Body::new(DrainBody::new(body, &draining))))
-            };
-            return RouterFuture { call: Box::pin(call), timer: None };
-        }
-        if request.uri().path().starts_with(OWN) {
-            return self.call_own(request);
-        }
-        if request.uri().path().starts_with(AUTHORIZATION) {
-            let timer =
-                self.stopwatches.authorization.start(deadline::from_headers(request.headers()));
-            // Needed on a single node too: key guessers are delayed, but within the deadline.
-            if let Some(expires_at) = timer.deadline() {
-                request.extensions_mut().insert(Deadline(expires_at));
+fn authorization_route(service: ExtAuthz, bytes_max: usize) -> Route {
+    let server = AuthorizationServer::new(service).max_decoding_message_size(bytes_max);
+    Route::new(AUTHORIZATION, move |call| Box::pin(server.clone().call(call).map_ok(deny_on_error)))
+}
+
+/// A watch of health lives as long as its connection, at most until the drain.
+fn health_route(
+    server: HealthServer<HealthService>,
+    registry: Arc<Registry>,
+    draining: DrainSignal,
+) -> Route {
+    Route::new("/grpc.health.v1.Health/", move |request| {
+        let (call, draining) = (server.clone().call(request), draining.clone());
+        let is_cut_off = registry.has_store() && registry.is_stale(CUT_OFF_AFTER);
+        Box::pin(call.map_ok(move |mut response| {
+            if is_cut_off {
+                response.headers_mut().insert(NodeCheck::CUT_OFF_HEADER, 1.into());
             }
-            let call = self.authorization.call(request.map(TimeoutBody::new));
-            let call = async move { Ok(deny_on_error(call.await?)) };
-            return RouterFuture { call: Box::pin(call), timer: Some(timer) };
-        }
-        if request.uri().path() == SHOULD_RATE_LIMIT {
-            return self.call_rate_limit(request);
-        }
-        let response = Status::unimplemented("").into_http();
-        RouterFuture { call: Box::pin(std::future::ready(Ok(response))), timer: None }
-    }
+            response.map(|body| Body::new(DrainBody::new(body, &draining)))
+        }))
+    })
+    .streaming()
 }
 
 type Call = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
 
 /// A call that is being answered.
-pub struct RouterFuture {
+pub(super) struct RouterFuture {
     call: Call,
     timer: Option<CallTimer>,
 }

@@ -45,9 +45,9 @@ async fn node() -> (Arc<FakeLedger>, Router) {
 }
 
 /// The status code of a call that fails.
-async fn error_code<B>(router: &mut Router, path: &str, body: B) -> Code
+async fn error_code<B>(router: &Router, path: &str, body: B) -> Code
 where
-    B: HttpBody + Send + Unpin + 'static,
+    B: HttpBody<Data = Bytes> + Send + Unpin + 'static,
     B::Error: Into<StdError> + Send,
 {
     let head = Request::post(path).header("content-type", "application/grpc");
@@ -61,19 +61,16 @@ fn message(message: &impl Message) -> Full<Bytes> {
 
 #[tokio::test(start_paused = true)]
 async fn unfinished_message_times_out() {
-    let (_, mut router) = node().await;
+    let (_, router) = node().await;
     for path in [SHOULD_RATE_LIMIT, CHECK] {
         let never = stream::pending::<Result<Frame<Bytes>, Infallible>>();
-        assert_eq!(
-            error_code(&mut router, path, StreamBody::new(never)).await,
-            Code::DeadlineExceeded
-        );
+        assert_eq!(error_code(&router, path, StreamBody::new(never)).await, Code::DeadlineExceeded);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn response_may_outlast_message_timeout() {
-    let (fake, mut router) = node().await;
+    let (fake, router) = node().await;
     fake.delay(Duration::from_secs(15));
     let entry = |key: &str, value: &str| Entry { key: key.into(), value: value.into() };
     let entries = vec![entry("limit", "one"), entry("user", "u")];
@@ -84,15 +81,12 @@ async fn response_may_outlast_message_timeout() {
         hits_addend: 1,
     };
     fake.fail(LedgerError::NoLeader);
-    assert_eq!(
-        error_code(&mut router, SHOULD_RATE_LIMIT, message(&request)).await,
-        Code::Unavailable
-    );
+    assert_eq!(error_code(&router, SHOULD_RATE_LIMIT, message(&request)).await, Code::Unavailable);
     let values = [("user".to_owned(), "u".to_owned())].into();
     let kind = Some(Kind::Limit(NamedLimit { name: "one".into(), values }));
     let check = CheckRequest { subject: Some(Subject { kind }), ..CheckRequest::default() };
     fake.fail(LedgerError::NoLeader);
-    assert_eq!(error_code(&mut router, CHECK, message(&check)).await, Code::Unavailable);
+    assert_eq!(error_code(&router, CHECK, message(&check)).await, Code::Unavailable);
 }
 
 #[tokio::test(start_paused = true)]
@@ -104,7 +98,7 @@ async fn key_guesser_is_delayed_within_deadline() {
     let text = "providers: {keys: {api_key: {}}}\nroutes: [{id: r, require: keys}]\n\
                 authorization: {api_keys: {wrong_keys_max: 1/d}}";
     testing::load(&decider, &sources, text);
-    let mut router = router(decider, clock).await;
+    let router = router(decider, clock).await;
     let http = HttpAttributes {
         method: "GET".to_owned(),
         host: "a".to_owned(),
@@ -125,5 +119,14 @@ async fn key_guesser_is_delayed_within_deadline() {
         // A timer ends up to a millisecond later.
         let took = started.elapsed().as_millis();
         assert!((late..late + 5).contains(&took), "{timeout}: {took} ms");
+    }
+}
+
+#[tokio::test]
+async fn unknown_paths_are_unimplemented() {
+    let (_, router) = node().await;
+    for known in ["/", "/tollgate.v1.Leases", CHECK, CHECK_STREAM, SHOULD_RATE_LIMIT] {
+        let code = error_code(&router, &format!("{known}X"), message(&())).await;
+        assert_eq!(code, Code::Unimplemented, "{known}");
     }
 }
