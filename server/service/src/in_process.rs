@@ -21,17 +21,17 @@ const LISTENER: &str = "in_process";
 /// It responds as a node does, errors included, but without retries or fallback decisions.
 #[derive(Clone)]
 pub struct InProcess {
-    native: DecisionApi,
+    api: DecisionApi,
 }
 
 impl InProcess {
-    /// Creates a client that decides with `native` and has the extra `permissions`.
+    /// Creates a client that decides with `api` and has the extra `permissions`.
     ///
-    /// The owner of `native` and its decider calls their `tick`s.
+    /// The owner of `api` and its decider calls their `tick`s.
     #[must_use]
-    pub fn new(native: &DecisionApi, permissions: PermissionSet) -> Self {
+    pub fn new(api: &DecisionApi, permissions: PermissionSet) -> Self {
         let listener = ListenerPermissions { listener: LISTENER, public: permissions };
-        Self { native: native.for_listener(listener) }
+        Self { api: api.for_listener(listener) }
     }
 }
 
@@ -47,7 +47,7 @@ const CALL: CallContext<'_> =
 impl Decide for InProcess {
     async fn check(&self, check: &Check) -> Result<Decision, Error> {
         let message = wire::check_request(check, None);
-        wire::decision(run(self.native.check(&message, CALL)).await?)
+        wire::decision(run(self.api.check(&message, CALL)).await?)
     }
 
     async fn check_batch(&self, checks: &[Check]) -> Result<Vec<Result<Decision, Error>>, Error> {
@@ -56,35 +56,35 @@ impl Decide for InProcess {
         }
         let requests = checks.iter().map(|check| wire::check_request(check, None));
         let message = CheckBatchRequest { checks: requests.collect() };
-        let response = run(self.native.check_batch(&message, CALL)).await?;
+        let response = run(self.api.check_batch(&message, CALL)).await?;
         wire::results(response, checks.len())
     }
 
     async fn peek(&self, check: &Check) -> Result<Decision, Error> {
         let message = wire::peek_request(check);
-        wire::decision(run(self.native.peek(&message, CALL)).await?)
+        wire::decision(run(self.api.peek(&message, CALL)).await?)
     }
 
     async fn reserve(&self, check: &Check) -> Result<Reservation<Self>, Error> {
         let message = wire::reserve_request(check);
-        let response = run(self.native.reserve(&message, CALL)).await?;
+        let response = run(self.api.reserve(&message, CALL)).await?;
         let (decision, ticket) = wire::reserved(response)?;
         Ok(Reservation::new(self.clone(), decision, ticket))
     }
 
     async fn commit(&self, ticket: &Ticket, hits: u64) -> Result<Settled, Error> {
         let message = wire::commit_request(ticket, hits);
-        wire::committed(run(self.native.commit(&message, CALL)).await?)
+        wire::committed(run(self.api.commit(&message, CALL)).await?)
     }
 
     async fn cancel(&self, ticket: &Ticket) -> Result<Settled, Error> {
         let message = wire::cancel_request(ticket);
-        wire::cancelled(run(self.native.cancel(&message, CALL)).await?)
+        wire::cancelled(run(self.api.cancel(&message, CALL)).await?)
     }
 
     async fn refund(&self, check: &Check) -> Result<Decision, Error> {
         let message = wire::refund_request(check);
-        wire::decision(run(self.native.refund(&message, CALL)).await?)
+        wire::decision(run(self.api.refund(&message, CALL)).await?)
     }
 }
 

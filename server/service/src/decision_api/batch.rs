@@ -86,17 +86,17 @@ mod tests {
     use tollgate_proto::v1::Verdict;
     use tollgate_proto::v1::check_result::Outcome;
 
-    use super::super::tests::{check, native};
+    use super::super::tests::{api, check};
     use super::*;
     use crate::decide::testing::{LedgerKind, on_both};
 
     /// Runs a batch; returns how many checks pass before the first denial, and how often it
     /// yielded.
     fn batch(on: LedgerKind, checks: usize) -> (usize, usize) {
-        let (_, native) = native(on, PermissionSet::NONE);
+        let (_, api) = api(on, PermissionSet::NONE);
         let message = CheckBatchRequest { checks: vec![check(1); checks] };
         let call = CallContext { authorization: None, deadline: None, origin: None, parent: None };
-        let (mut response, mut pauses) = (pin!(native.check_batch(&message, call)), 0);
+        let (mut response, mut pauses) = (pin!(api.check_batch(&message, call)), 0);
         let mut cx = Context::from_waker(Waker::noop());
         let response = loop {
             match response.as_mut().poll(&mut cx) {

@@ -33,7 +33,7 @@ pub(crate) struct EncodedCheckStream {
 impl EncodedCheckStream {
     /// `None` in an agent.
     pub(crate) fn new(service: &Service, message_bytes_max: usize) -> Option<Self> {
-        let is_node = service.native().shared.decider.nodes().is_none();
+        let is_node = service.api().shared.decider.nodes().is_none();
         is_node.then(|| Self { service: service.clone(), message_bytes_max })
     }
 
@@ -44,7 +44,7 @@ impl EncodedCheckStream {
         B::Error: Into<StdError> + Send,
     {
         let Self { service, message_bytes_max } = self;
-        let codec = PassThroughCodec(service.native().shared.bounds);
+        let codec = PassThroughCodec(service.api().shared.bounds);
         let respond = tower::service_fn(|checks| std::future::ready(Ok(service.stream(checks))));
         Grpc::new(codec)
             .max_decoding_message_size(message_bytes_max)
@@ -100,13 +100,13 @@ impl StreamCheck for EncodedCheck {
         }
     }
 
-    async fn answer(&self, native: &DecisionApi, authorization: Option<&HeaderValue>) -> Vec<u8> {
+    async fn answer(&self, api: &DecisionApi, authorization: Option<&HeaderValue>) -> Vec<u8> {
         let decoded;
         let check = match self {
             Self::Owned(check) => &**check,
             Self::Borrowed { message, .. } => {
                 let panicked = || Some(Err(DecisionApiError::Internal));
-                match catch_panic_async(native.check_encoded(message), panicked).await {
+                match catch_panic_async(api.check_encoded(message), panicked).await {
                     Some(Ok(response)) => return response,
                     Some(Err(failure)) => return self.fail(&failure),
                     // Its limit is unknown, which the owned path words.
@@ -117,7 +117,7 @@ impl StreamCheck for EncodedCheck {
             }
         };
         // Boxed, so that the future of a borrowed check stays small.
-        Box::pin(check.answer(native, authorization)).await.encode_to_vec()
+        Box::pin(check.answer(api, authorization)).await.encode_to_vec()
     }
 }
 

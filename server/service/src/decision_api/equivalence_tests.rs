@@ -9,7 +9,7 @@ use tollgate_proto::v1::{
 };
 use tollgate_testing::block_on::BlockOn as _;
 
-use super::tests::{native_with, subject};
+use super::tests::{api_with, subject};
 use super::*;
 use crate::decide::testing::LedgerKind;
 
@@ -44,17 +44,16 @@ type Step = (u8, u8, u64, u8, u16);
 /// A node, and the names of its reservations in the order in which they were made.
 struct Fixture {
     clock: Arc<ManualClock>,
-    native: DecisionApi,
+    api: DecisionApi,
     reservations: Vec<String>,
 }
 
 impl Fixture {
     fn new(on: LedgerKind) -> Self {
-        let (clock, native) =
-            native_with(PermissionSet::ALL, &FILES, |active, secret, bounds, clock| {
-                on.decider(active, secret, bounds, clock)
-            });
-        Self { clock, native, reservations: Vec::new() }
+        let (clock, api) = api_with(PermissionSet::ALL, &FILES, |active, secret, bounds, clock| {
+            on.decider(active, secret, bounds, clock)
+        });
+        Self { clock, api, reservations: Vec::new() }
     }
 
     /// The step's response, with a reservation's id replaced by its index.
@@ -64,7 +63,7 @@ impl Fixture {
         let subject = subject_of(user);
         // No key, or one of a few.
         let idempotency_key = if key < 6 { String::new() } else { format!("k{key}") };
-        let native = &self.native;
+        let api = &self.api;
         let named = |at: u64| {
             let all = &self.reservations;
             let at = usize::try_from(at).unwrap() % all.len().max(1);
@@ -75,7 +74,7 @@ impl Fixture {
                 let hits = Some(hits);
                 let message =
                     CheckRequest { subject, hits, idempotency_key, ..CheckRequest::default() };
-                render(native.check(&message, CALL).block_on())
+                render(api.check(&message, CALL).block_on())
             }
             4 => {
                 let check = |user, hits| CheckRequest {
@@ -84,14 +83,14 @@ impl Fixture {
                     ..CheckRequest::default()
                 };
                 let checks = vec![check(user, hits), check(user + 1, 3), check(user, 1)];
-                render(native.check_batch(&CheckBatchRequest { checks }, CALL).block_on())
+                render(api.check_batch(&CheckBatchRequest { checks }, CALL).block_on())
             }
-            5 => render(native.peek(&PeekRequest { subject, hits: Some(hits) }, CALL).block_on()),
+            5 => render(api.peek(&PeekRequest { subject, hits: Some(hits) }, CALL).block_on()),
             6 | 7 => {
                 let hits = Some(hits + 1);
                 let message =
                     ReserveRequest { subject, hits, idempotency_key, ..ReserveRequest::default() };
-                let mut response = native.reserve(&message, CALL).block_on();
+                let mut response = api.reserve(&message, CALL).block_on();
                 if let Ok(response) = &mut response
                     && !response.reservation.is_empty()
                 {
@@ -108,17 +107,17 @@ impl Fixture {
             8 | 9 => {
                 let reservation = named(hits);
                 let message = CommitRequest { reservation, hits, idempotency_key };
-                render(native.commit(&message, CALL).block_on())
+                render(api.commit(&message, CALL).block_on())
             }
             10 => {
                 let message = CancelRequest { reservation: named(hits), idempotency_key };
-                render(native.cancel(&message, CALL).block_on())
+                render(api.cancel(&message, CALL).block_on())
             }
             11 => {
                 let message = RefundRequest { subject, hits: Some(hits), idempotency_key };
-                render(native.refund(&message, CALL).block_on())
+                render(api.refund(&message, CALL).block_on())
             }
-            _ => render(native.reset(&ResetRequest { subject }, CALL).block_on()),
+            _ => render(api.reset(&ResetRequest { subject }, CALL).block_on()),
         }
     }
 }

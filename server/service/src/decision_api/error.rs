@@ -1,4 +1,4 @@
-//! Errors of the native API and their mapping to gRPC and HTTP.
+//! Errors of the decision API and their mapping to gRPC and HTTP.
 
 use std::collections::HashMap;
 use std::time::Duration;

@@ -29,18 +29,18 @@ pub(crate) const STREAM_IDLE_MAX: Duration = Duration::from_secs(300);
 /// The service.
 #[derive(Clone)]
 pub struct Service {
-    native: DecisionApi,
+    api: DecisionApi,
     draining: DrainSignal,
 }
 
 impl Service {
     /// A service whose streams end with the drain.
-    pub fn new(native: DecisionApi, draining: DrainSignal) -> Self {
-        Self { native, draining }
+    pub fn new(api: DecisionApi, draining: DrainSignal) -> Self {
+        Self { api, draining }
     }
 
-    pub(super) const fn native(&self) -> &DecisionApi {
-        &self.native
+    pub(super) const fn api(&self) -> &DecisionApi {
+        &self.api
     }
 
     /// Answers a stream of checks.
@@ -49,9 +49,9 @@ impl Service {
         request: Request<Streaming<C>>,
     ) -> Response<ResponseStream<Streaming<C>, C>> {
         let authorization = authorization(&request);
-        let (native, draining) = (self.native.clone(), self.draining.clone());
+        let (api, draining) = (self.api.clone(), self.draining.clone());
         let checks = request.into_inner();
-        Response::new(ResponseStream::new(native, checks, authorization, draining, STREAM_IDLE_MAX))
+        Response::new(ResponseStream::new(api, checks, authorization, draining, STREAM_IDLE_MAX))
     }
 }
 
@@ -64,10 +64,10 @@ struct CallMetadata {
 }
 
 impl CallMetadata {
-    fn from_request<M>(request: &Request<M>, native: &DecisionApi) -> Self {
+    fn from_request<M>(request: &Request<M>, api: &DecisionApi) -> Self {
         let deadline = request.extensions().get::<Deadline>().copied();
         let origin = request.extensions().get::<Origin>().copied();
-        let parent = native.parent(request.metadata().as_ref());
+        let parent = api.parent(request.metadata().as_ref());
         Self { authorization: authorization(request), deadline, origin, parent }
     }
 
@@ -96,17 +96,17 @@ impl Decisions for Service {
         &self,
         request: Request<CheckRequest>,
     ) -> Result<Response<CheckResponse>, Status> {
-        let metadata = CallMetadata::from_request(&request, &self.native);
+        let metadata = CallMetadata::from_request(&request, &self.api);
         time_slice::wait_if_large(decision_count(request.get_ref().subject.as_ref())).await;
-        respond(self.native.check(request.get_ref(), metadata.call())).await
+        respond(self.api.check(request.get_ref(), metadata.call())).await
     }
 
     async fn check_batch(
         &self,
         request: Request<CheckBatchRequest>,
     ) -> Result<Response<CheckBatchResponse>, Status> {
-        let metadata = CallMetadata::from_request(&request, &self.native);
-        respond(self.native.check_batch(request.get_ref(), metadata.call())).await
+        let metadata = CallMetadata::from_request(&request, &self.api);
+        respond(self.api.check_batch(request.get_ref(), metadata.call())).await
     }
 
     type CheckStreamStream = ResponseStream<Streaming<CheckStreamRequest>, CheckStreamRequest>;
@@ -119,51 +119,51 @@ impl Decisions for Service {
     }
 
     async fn peek(&self, request: Request<PeekRequest>) -> Result<Response<CheckResponse>, Status> {
-        let metadata = CallMetadata::from_request(&request, &self.native);
+        let metadata = CallMetadata::from_request(&request, &self.api);
         time_slice::wait_if_large(decision_count(request.get_ref().subject.as_ref())).await;
-        respond(self.native.peek(request.get_ref(), metadata.call())).await
+        respond(self.api.peek(request.get_ref(), metadata.call())).await
     }
 
     async fn reserve(
         &self,
         request: Request<ReserveRequest>,
     ) -> Result<Response<ReserveResponse>, Status> {
-        let metadata = CallMetadata::from_request(&request, &self.native);
+        let metadata = CallMetadata::from_request(&request, &self.api);
         time_slice::wait_if_large(decision_count(request.get_ref().subject.as_ref())).await;
-        respond(self.native.reserve(request.get_ref(), metadata.call())).await
+        respond(self.api.reserve(request.get_ref(), metadata.call())).await
     }
 
     async fn commit(
         &self,
         request: Request<CommitRequest>,
     ) -> Result<Response<CommitResponse>, Status> {
-        let metadata = CallMetadata::from_request(&request, &self.native);
-        respond(self.native.commit(request.get_ref(), metadata.call())).await
+        let metadata = CallMetadata::from_request(&request, &self.api);
+        respond(self.api.commit(request.get_ref(), metadata.call())).await
     }
 
     async fn cancel(
         &self,
         request: Request<CancelRequest>,
     ) -> Result<Response<CancelResponse>, Status> {
-        let metadata = CallMetadata::from_request(&request, &self.native);
-        respond(self.native.cancel(request.get_ref(), metadata.call())).await
+        let metadata = CallMetadata::from_request(&request, &self.api);
+        respond(self.api.cancel(request.get_ref(), metadata.call())).await
     }
 
     async fn refund(
         &self,
         request: Request<RefundRequest>,
     ) -> Result<Response<CheckResponse>, Status> {
-        let metadata = CallMetadata::from_request(&request, &self.native);
+        let metadata = CallMetadata::from_request(&request, &self.api);
         time_slice::wait_if_large(decision_count(request.get_ref().subject.as_ref())).await;
-        respond(self.native.refund(request.get_ref(), metadata.call())).await
+        respond(self.api.refund(request.get_ref(), metadata.call())).await
     }
 
     async fn reset(
         &self,
         request: Request<ResetRequest>,
     ) -> Result<Response<ResetResponse>, Status> {
-        let metadata = CallMetadata::from_request(&request, &self.native);
+        let metadata = CallMetadata::from_request(&request, &self.api);
         time_slice::wait_if_large(decision_count(request.get_ref().subject.as_ref())).await;
-        respond(self.native.reset(request.get_ref(), metadata.call())).await
+        respond(self.api.reset(request.get_ref(), metadata.call())).await
     }
 }

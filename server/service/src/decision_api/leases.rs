@@ -26,15 +26,15 @@ const NO_REQUEST: CoreRequest<'static> =
 /// Grants leases to clients.
 #[derive(Clone)]
 pub struct LeaseService {
-    native: DecisionApi,
+    api: DecisionApi,
     /// Networks whose callers need no token.
     lease_from: Arc<[IpNet]>,
 }
 
 impl LeaseService {
-    /// The service of the listener of `native`.
-    pub const fn new(native: DecisionApi, lease_from: Arc<[IpNet]>) -> Self {
-        Self { native, lease_from }
+    /// The service of the listener of `api`.
+    pub const fn new(api: DecisionApi, lease_from: Arc<[IpNet]>) -> Self {
+        Self { api, lease_from }
     }
 
     /// A holder that disappears strands its hits, so not everybody may be one.
@@ -44,17 +44,17 @@ impl LeaseService {
         {
             return Ok(());
         }
-        let is_agent = self.native.shared.decider.nodes().is_some();
+        let is_agent = self.api.shared.decider.nodes().is_some();
         // A token is for the nodes; an agent knows none.
         let authorization = request.metadata().as_ref().get(AUTHORIZATION).filter(|_| !is_agent);
         let call = CallContext { authorization, ..CallContext::default() };
-        self.native.authorize(Permission::Lease, call).map(drop)
+        self.api.authorize(Permission::Lease, call).map(drop)
     }
 
     async fn try_renew(&self, message: &RenewRequest) -> Result<RenewResponse, DecisionApiError> {
         let RenewRequest { holder, leases } = message;
         v1::renewals(message)?;
-        let (active, bounds) = (self.native.active()?, &self.native.shared.bounds);
+        let (active, bounds) = (self.api.active()?, &self.api.shared.bounds);
         // A check of the same subject reports what is wrong with it.
         let parse = |subject| ParsedSubject::parse(subject, None, bounds, &active.limits).ok();
         let parsed: Vec<_> = leases.iter().map(|lease| parse(lease.subject.as_ref())).collect();
@@ -68,7 +68,7 @@ impl LeaseService {
             LeaseRequest { request, plan, index, renewal: lease.renewal.unwrap_or_default().into() }
         });
         let mut requests: Vec<_> = requests.collect();
-        let grants = self.native.shared.decider.leases().grant(holder, &mut requests).await;
+        let grants = self.api.shared.decider.leases().grant(holder, &mut requests).await;
         let results = grants.into_iter().zip(&requests).map(|(grant, request)| {
             let current = request.operation().map(|operation| CurrentLimit {
                 quota: operation.quota,

@@ -1,4 +1,4 @@
-//! The native API (`proto/tollgate/v1`): one adapter that decides for gRPC and for JSON.
+//! The decision API (`proto/tollgate/v1`): one adapter that decides for gRPC and for JSON.
 //!
 //! A message is read within bounds, checked (permission, deadline, idempotency key), decided by the
 //! [`Decider`] and encoded. Only operations that need a permission read credentials.
@@ -78,7 +78,7 @@ pub struct Shared {
     pub bounds: Bounds,
 }
 
-/// Answers the messages of the native API.
+/// Answers the messages of the decision API.
 #[derive(Clone)]
 pub struct DecisionApi {
     pub(crate) shared: Shared,

@@ -1,4 +1,4 @@
-//! In an agent, calls of the native API that need the ledger go to a node as they are.
+//! In an agent, calls of the decision API that need the ledger go to a node as they are.
 //!
 //! They carry their caller's credentials, not the agent's, so the node checks permissions.
 

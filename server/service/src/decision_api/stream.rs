@@ -54,7 +54,7 @@ pub trait StreamCheck: Send + Sync + Unpin + 'static {
     /// Decides it.
     fn answer(
         &self,
-        native: &DecisionApi,
+        api: &DecisionApi,
         authorization: Option<&HeaderValue>,
     ) -> impl Future<Output = Self::Response> + Send;
 }
@@ -64,7 +64,7 @@ type Pending<R> = BoxFuture<'static, (usize, R)>;
 
 /// The answers of one stream.
 pub struct ResponseStream<S, C: StreamCheck> {
-    native: Arc<DecisionApi>,
+    api: Arc<DecisionApi>,
     checks: S,
     /// In the order of the checks; empty where none has to wait.
     pending: FuturesOrdered<Pending<C::Response>>,
@@ -97,7 +97,7 @@ enum CloseReason {
 
 impl<S, C: StreamCheck> ResponseStream<S, C> {
     pub(super) fn new(
-        native: DecisionApi,
+        api: DecisionApi,
         checks: S,
         authorization: Option<HeaderValue>,
         draining: DrainSignal,
@@ -105,7 +105,7 @@ impl<S, C: StreamCheck> ResponseStream<S, C> {
     ) -> Self {
         let drained = Box::pin(draining.started());
         Self {
-            native: Arc::new(native),
+            api: Arc::new(api),
             checks,
             pending: FuturesOrdered::new(),
             pending_bytes: 0,
@@ -124,13 +124,13 @@ impl<S, C: StreamCheck> ResponseStream<S, C> {
 
     /// Starts a check and returns its response if that is ready immediately.
     fn start_check(&mut self, check: C) -> Option<C::Response> {
-        if !self.native.may_wait() {
-            let response = check.answer(&self.native, self.authorization.as_ref()).now_or_never();
+        if !self.api.may_wait() {
+            let response = check.answer(&self.api, self.authorization.as_ref()).now_or_never();
             return Some(response.unwrap_or_else(|| check.fail(&DecisionApiError::Internal)));
         }
         let bytes = check.bytes();
-        let (native, authorization) = (Arc::clone(&self.native), self.authorization.clone());
-        let reply = || async move { (bytes, check.answer(&native, authorization.as_ref()).await) };
+        let (api, authorization) = (Arc::clone(&self.api), self.authorization.clone());
+        let reply = || async move { (bytes, check.answer(&api, authorization.as_ref()).await) };
         self.pending_bytes += bytes;
         self.pending.push_back(pin_in_place(reply));
         None
@@ -176,17 +176,17 @@ impl StreamCheck for CheckStreamRequest {
 
     async fn answer(
         &self,
-        native: &DecisionApi,
+        api: &DecisionApi,
         authorization: Option<&HeaderValue>,
     ) -> CheckStreamResponse {
         let Some(check) = &self.check else {
-            return self.fail(&native.count_error(v1::FieldErrorKind::Missing.at("check").into()));
+            return self.fail(&api.count_error(v1::FieldErrorKind::Missing.at("check").into()));
         };
         let call = CallContext { authorization, ..CallContext::default() };
-        let started = native.shared.decider.clock().monotonic();
+        let started = api.shared.decider.clock().monotonic();
         CheckStreamResponse {
             id: self.id,
-            result: Some(native.check_item(check, call, started).await),
+            result: Some(api.check_item(check, call, started).await),
         }
     }
 }

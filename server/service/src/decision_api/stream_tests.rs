@@ -10,7 +10,7 @@ use tollgate_proto::v1::Verdict;
 use tollgate_proto::v1::check_result::Outcome;
 use tollgate_runtime::drain::Drain;
 
-use super::super::tests::{check, native};
+use super::super::tests::{api, check};
 use super::*;
 use crate::decide::testing::{LedgerKind, on_both};
 
@@ -24,8 +24,8 @@ fn responses(
     drain: &Drain,
     idle_max: Duration,
 ) -> ResponseStream<Checks, CheckStreamRequest> {
-    let (_, native) = native(kind, PermissionSet::NONE);
-    ResponseStream::new(native, checks, None, drain.watch(), idle_max)
+    let (_, api) = api(kind, PermissionSet::NONE);
+    ResponseStream::new(api, checks, None, drain.watch(), idle_max)
 }
 
 fn request(id: u64) -> Result<CheckStreamRequest, Status> {

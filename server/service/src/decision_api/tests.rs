@@ -33,17 +33,14 @@ pub(super) const CALL: CallContext<'_> =
     CallContext { authorization: None, deadline: None, origin: None, parent: None };
 
 /// One limit, `hundred` a year, by `user`.
-pub(super) fn native(
-    kind: LedgerKind,
-    everybody: PermissionSet,
-) -> (Arc<ManualClock>, DecisionApi) {
-    native_with(everybody, &[], |active, secret, bounds, clock| {
+pub(super) fn api(kind: LedgerKind, everybody: PermissionSet) -> (Arc<ManualClock>, DecisionApi) {
+    api_with(everybody, &[], |active, secret, bounds, clock| {
         kind.decider(active, secret, bounds, clock)
     })
 }
 
 /// The same with these rate-limit files, on a decider of one's own.
-pub(super) fn native_with(
+pub(super) fn api_with(
     everybody: PermissionSet,
     files: &[&str],
     decider: impl FnOnce(ActiveConfig, KeySecret, store::Bounds, Arc<dyn Clock>) -> Decider,
@@ -75,41 +72,41 @@ pub(super) fn check(hits: u64) -> CheckRequest {
     CheckRequest { subject: subject("u"), hits: Some(hits), ..CheckRequest::default() }
 }
 
-fn remaining(native: &DecisionApi) -> u32 {
+fn remaining(api: &DecisionApi) -> u32 {
     let peek = PeekRequest { subject: subject("u"), hits: Some(0) };
-    native.peek(&peek, CALL).block_on().unwrap().statuses[0].remaining
+    api.peek(&peek, CALL).block_on().unwrap().statuses[0].remaining
 }
 
-pub(super) fn reserve(native: &DecisionApi, hits: u64) -> v1::ReserveResponse {
+pub(super) fn reserve(api: &DecisionApi, hits: u64) -> v1::ReserveResponse {
     let message = ReserveRequest { subject: subject("u"), hits: Some(hits), ..Default::default() };
-    native.reserve(&message, CALL).block_on().unwrap()
+    api.reserve(&message, CALL).block_on().unwrap()
 }
 
 fn check_spends_and_peek_does_not(kind: LedgerKind) {
-    let (_, native) = native(kind, PermissionSet::NONE);
+    let (_, api) = api(kind, PermissionSet::NONE);
     let peek = PeekRequest { subject: subject("u"), hits: Some(101) };
-    assert_eq!(native.peek(&peek, CALL).block_on().unwrap().verdict(), Verdict::Denied);
-    assert_eq!(native.check(&check(100), CALL).block_on().unwrap().verdict(), Verdict::Allowed);
-    let denied = native.check(&check(1), CALL).block_on().unwrap();
+    assert_eq!(api.peek(&peek, CALL).block_on().unwrap().verdict(), Verdict::Denied);
+    assert_eq!(api.check(&check(100), CALL).block_on().unwrap().verdict(), Verdict::Allowed);
+    let denied = api.check(&check(1), CALL).block_on().unwrap();
     assert_eq!(denied.verdict(), Verdict::Denied);
     assert!(denied.retry_after.is_some());
     assert_eq!(denied.statuses[0].limit.as_ref().unwrap().name, "hundred");
 }
 
 fn idempotency_key_replays_for_ten_seconds(kind: LedgerKind) {
-    let (clock, native) = native(kind, PermissionSet::NONE);
+    let (clock, api) = api(kind, PermissionSet::NONE);
     let keyed = CheckRequest { idempotency_key: "k".into(), ..check(10) };
-    let first = native.check(&keyed, CALL).block_on().unwrap();
+    let first = api.check(&keyed, CALL).block_on().unwrap();
     // It waits less long the second time.
     let timeout = Some(v1::to_duration(Duration::from_millis(5)));
     let again = CheckRequest { timeout, ..keyed.clone() };
-    assert_eq!(native.check(&again, CALL).block_on().unwrap(), first);
+    assert_eq!(api.check(&again, CALL).block_on().unwrap(), first);
     let batch = CheckBatchRequest { checks: vec![keyed.clone()] };
-    let result = native.check_batch(&batch, CALL).block_on().unwrap().results.remove(0);
+    let result = api.check_batch(&batch, CALL).block_on().unwrap().results.remove(0);
     assert_eq!(result.outcome, Some(Outcome::Response(first)));
-    assert_eq!(remaining(&native), 90);
+    assert_eq!(remaining(&api), 90);
     let other = CheckRequest { hits: Some(11), ..keyed.clone() };
-    assert_eq!(native.check(&other, CALL).block_on(), Err(DecisionApiError::IdempotencyConflict));
+    assert_eq!(api.check(&other, CALL).block_on(), Err(DecisionApiError::IdempotencyConflict));
     let of_another_verb = ReserveRequest {
         subject: subject("u"),
         hits: Some(10),
@@ -117,76 +114,73 @@ fn idempotency_key_replays_for_ten_seconds(kind: LedgerKind) {
         ..Default::default()
     };
     assert_eq!(
-        native.reserve(&of_another_verb, CALL).block_on(),
+        api.reserve(&of_another_verb, CALL).block_on(),
         Err(DecisionApiError::IdempotencyConflict)
     );
     clock.advance(Duration::from_secs(11));
-    native.check(&keyed, CALL).block_on().unwrap();
-    assert_eq!(remaining(&native), 80);
+    api.check(&keyed, CALL).block_on().unwrap();
+    assert_eq!(remaining(&api), 80);
 }
 
 fn failures_are_not_cached(kind: LedgerKind) {
-    let (_, native) = native(kind, PermissionSet::NONE);
+    let (_, api) = api(kind, PermissionSet::NONE);
     let late = CallContext { deadline: Some(Deadline(Monotonic::from_nanos(0))), ..CALL };
     let keyed = CheckRequest { idempotency_key: "k".into(), ..check(10) };
-    assert_eq!(native.check(&keyed, late).block_on(), Err(DecisionApiError::DeadlineExceeded));
-    assert_eq!(remaining(&native), 100);
-    assert_eq!(native.check(&keyed, CALL).block_on().unwrap().verdict(), Verdict::Allowed);
+    assert_eq!(api.check(&keyed, late).block_on(), Err(DecisionApiError::DeadlineExceeded));
+    assert_eq!(remaining(&api), 100);
+    assert_eq!(api.check(&keyed, CALL).block_on().unwrap().verdict(), Verdict::Allowed);
 }
 
 fn expired_deadline_changes_nothing(kind: LedgerKind) {
-    let (_, native) = native(kind, PermissionSet::ALL);
+    let (_, api) = api(kind, PermissionSet::ALL);
     let late = CallContext { deadline: Some(Deadline(Monotonic::from_nanos(0))), ..CALL };
-    let held = reserve(&native, 40).reservation;
+    let held = reserve(&api, 40).reservation;
     let deadline = DecisionApiError::DeadlineExceeded;
-    assert_eq!(native.check(&check(1), late).block_on(), Err(deadline.clone()));
+    assert_eq!(api.check(&check(1), late).block_on(), Err(deadline.clone()));
     let now = CheckRequest { timeout: Some(Default::default()), ..check(1) };
-    assert_eq!(native.check(&now, CALL).block_on(), Err(deadline.clone()));
+    assert_eq!(api.check(&now, CALL).block_on(), Err(deadline.clone()));
     let commit = CommitRequest { reservation: held.clone(), hits: 1, ..Default::default() };
-    assert_eq!(native.commit(&commit, late).block_on(), Err(deadline.clone()));
+    assert_eq!(api.commit(&commit, late).block_on(), Err(deadline.clone()));
     let cancel = CancelRequest { reservation: held, ..Default::default() };
-    assert_eq!(native.cancel(&cancel, late).block_on(), Err(deadline.clone()));
+    assert_eq!(api.cancel(&cancel, late).block_on(), Err(deadline.clone()));
     let refund = RefundRequest { subject: subject("u"), ..Default::default() };
-    assert_eq!(native.refund(&refund, late).block_on(), Err(deadline.clone()));
-    assert_eq!(
-        native.reset(&ResetRequest { subject: subject("u") }, late).block_on(),
-        Err(deadline)
-    );
-    assert_eq!(remaining(&native), 60);
+    assert_eq!(api.refund(&refund, late).block_on(), Err(deadline.clone()));
+    assert_eq!(api.reset(&ResetRequest { subject: subject("u") }, late).block_on(), Err(deadline));
+    assert_eq!(remaining(&api), 60);
 }
 
 fn reservation_commits_cancels_or_expires(kind: LedgerKind) {
-    let (clock, native) = native(kind, PermissionSet::NONE);
-    let first = reserve(&native, 100);
-    assert_eq!(remaining(&native), 0);
+    let (clock, api) = api(kind, PermissionSet::NONE);
+    let first = reserve(&api, 100);
+    assert_eq!(remaining(&api), 0);
     let commit = CommitRequest { reservation: first.reservation, hits: 37, ..Default::default() };
-    let committed = native.commit(&commit, CALL).block_on().unwrap();
-    assert_eq!((committed.charged, committed.uncharged, remaining(&native)), (37, 0, 63));
-    assert_eq!(native.commit(&commit, CALL).block_on(), Err(DecisionApiError::UnknownReservation));
-    let second = reserve(&native, 63);
-    let denied = reserve(&native, 1);
+    let committed = api.commit(&commit, CALL).block_on().unwrap();
+    assert_eq!((committed.charged, committed.uncharged, remaining(&api)), (37, 0, 63));
+    assert_eq!(api.commit(&commit, CALL).block_on(), Err(DecisionApiError::UnknownReservation));
+    let second = reserve(&api, 63);
+    let denied = reserve(&api, 1);
     assert_eq!(denied.decision.unwrap().verdict(), Verdict::Denied);
     assert_eq!((&*denied.reservation, denied.ends_after), ("", None));
     let cancel = CancelRequest { reservation: second.reservation, ..Default::default() };
-    assert_eq!(native.cancel(&cancel, CALL).block_on().unwrap().statuses[0].remaining, 63);
-    let third = reserve(&native, 63);
+    assert_eq!(api.cancel(&cancel, CALL).block_on().unwrap().statuses[0].remaining, 63);
+    let third = reserve(&api, 63);
     clock.advance(Duration::from_secs(61));
-    assert_eq!(remaining(&native), 63);
+    assert_eq!(remaining(&api), 63);
     let cancel = CancelRequest { reservation: third.reservation, ..Default::default() };
-    assert_eq!(native.cancel(&cancel, CALL).block_on(), Err(DecisionApiError::UnknownReservation));
+    assert_eq!(api.cancel(&cancel, CALL).block_on(), Err(DecisionApiError::UnknownReservation));
 }
 
 /// The header of an authenticated caller without permissions.
-fn viewer(native: &DecisionApi) -> HeaderValue {
+fn viewer(api: &DecisionApi) -> HeaderValue {
     let life = Some(Duration::from_secs(60));
     let (role, permissions) = (Some(Role::Viewer), PermissionSet::NONE);
     let spec = TokenSpec { name: "t".into(), role, permissions, ttl: life };
-    let (token, _) = native.shared.access.create_token(&spec).unwrap();
+    let (token, _) = api.shared.access.create_token(&spec).unwrap();
     format!("Bearer {}", token.reveal()).parse().unwrap()
 }
 
 fn privileged_operations_need_a_permission(kind: LedgerKind) {
-    let (_, nobody) = native(kind, PermissionSet::NONE);
+    let (_, nobody) = api(kind, PermissionSet::NONE);
     let refund = RefundRequest { subject: subject("u"), hits: Some(5), ..Default::default() };
     let reset = ResetRequest { subject: subject("u") };
     let window = Some(v1::to_duration(Duration::from_secs(60)));
@@ -217,7 +211,7 @@ fn privileged_operations_need_a_permission(kind: LedgerKind) {
     // An ordinary check ignores the header.
     assert!(nobody.check(&check(1), with_token).block_on().is_ok());
 
-    let (_, all) = native(kind, PermissionSet::ALL);
+    let (_, all) = api(kind, PermissionSet::ALL);
     all.check(&check(20), CALL).block_on().unwrap();
     assert_eq!(all.refund(&refund, CALL).block_on().unwrap().statuses[0].remaining, 85);
     assert_eq!(all.reset(&reset, CALL).block_on().unwrap().counters, 1);
@@ -229,12 +223,12 @@ fn privileged_operations_need_a_permission(kind: LedgerKind) {
 }
 
 fn refunds_and_resets_are_audit_events(kind: LedgerKind) {
-    let (_, native) = native(kind, PermissionSet::ALL);
-    native.check(&check(20), CALL).block_on().unwrap();
+    let (_, api) = api(kind, PermissionSet::ALL);
+    api.check(&check(20), CALL).block_on().unwrap();
     let refund = RefundRequest { subject: subject("u"), hits: Some(5), ..Default::default() };
     let ((), lines) = tollgate_testing::logs::capture_logs(|| {
-        native.refund(&refund, CALL).block_on().unwrap();
-        native.reset(&ResetRequest { subject: subject("u") }, CALL).block_on().unwrap();
+        api.refund(&refund, CALL).block_on().unwrap();
+        api.reset(&ResetRequest { subject: subject("u") }, CALL).block_on().unwrap();
     });
     let results: Vec<_> = lines
         .iter()
@@ -245,9 +239,9 @@ fn refunds_and_resets_are_audit_events(kind: LedgerKind) {
 }
 
 fn replay_is_not_counted_or_audited(kind: LedgerKind) {
-    let (_, native) = native(kind, PermissionSet::ALL);
+    let (_, api) = api(kind, PermissionSet::ALL);
     let stats = || {
-        let all = native.shared.decider.statistics().limits.all();
+        let all = api.shared.decider.statistics().limits.all();
         all.iter().map(|limit| limit.counters.read()).collect::<Vec<_>>()
     };
     let keyed = |key: &str, hits| CheckRequest { idempotency_key: key.into(), ..check(hits) };
@@ -262,13 +256,13 @@ fn replay_is_not_counted_or_audited(kind: LedgerKind) {
     let mut results = Vec::new();
     for _ in 0..3 {
         let ((), lines) = tollgate_testing::logs::capture_logs(|| {
-            native.check(&keyed("check", 20), CALL).block_on().unwrap();
-            native.check(&keyed("denied", 90), CALL).block_on().unwrap();
-            let reservation = native.reserve(&reserve, CALL).block_on().unwrap().reservation;
+            api.check(&keyed("check", 20), CALL).block_on().unwrap();
+            api.check(&keyed("denied", 90), CALL).block_on().unwrap();
+            let reservation = api.reserve(&reserve, CALL).block_on().unwrap().reservation;
             let idempotency_key = "commit".into();
             let commit = CommitRequest { reservation, hits: 7, idempotency_key };
-            native.commit(&commit, CALL).block_on().unwrap();
-            native.refund(&refund, CALL).block_on().unwrap();
+            api.commit(&commit, CALL).block_on().unwrap();
+            api.refund(&refund, CALL).block_on().unwrap();
         });
         results.push((lines.len(), stats()));
     }
@@ -307,11 +301,10 @@ fn uncertain_refund_or_reset_is_audited() {
 }
 
 fn batch_checks_are_decided_independently(kind: LedgerKind) {
-    let (_, native) = native(kind, PermissionSet::NONE);
+    let (_, api) = api(kind, PermissionSet::NONE);
     let wrong = CheckRequest::default();
     let checks = vec![check(60), wrong, check(60), check(40)];
-    let results =
-        native.check_batch(&CheckBatchRequest { checks }, CALL).block_on().unwrap().results;
+    let results = api.check_batch(&CheckBatchRequest { checks }, CALL).block_on().unwrap().results;
     let results: Vec<_> = results
         .iter()
         .map(|result| match result.outcome.as_ref().unwrap() {
@@ -320,18 +313,18 @@ fn batch_checks_are_decided_independently(kind: LedgerKind) {
         })
         .collect();
     assert_eq!(results, ["VERDICT_ALLOWED", "BAD_REQUEST", "VERDICT_DENIED", "VERDICT_ALLOWED"]);
-    let none = native.check_batch(&CheckBatchRequest::default(), CALL).block_on().unwrap_err();
+    let none = api.check_batch(&CheckBatchRequest::default(), CALL).block_on().unwrap_err();
     assert_eq!((none.reason(), none.field()), ("bad_request", Some("checks")));
 }
 
 /// A node whose next ledger call fails with `failure`.
 fn failing(failure: LedgerError) -> DecisionApi {
-    let (_, native) = native_with(PermissionSet::ALL, &[], |active, secret, bounds, clock| {
+    let (_, api) = api_with(PermissionSet::ALL, &[], |active, secret, bounds, clock| {
         let fake = FakeLedger::new(bounds, 1, &clock);
         fake.fail(failure);
         fake.decider(active, secret, clock)
     });
-    native
+    api
 }
 
 #[test]

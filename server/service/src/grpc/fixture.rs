@@ -49,7 +49,7 @@ pub(super) async fn router(decider: Arc<Decider>, clock: Arc<dyn Clock>) -> Rout
     let stopwatches = Stopwatches {
         rls: decider.statistics().rls.stopwatch(Arc::clone(&clock)),
         authorization: decider.statistics().authorization.stopwatch(Arc::clone(&clock)),
-        native: decider.statistics().native.stopwatch(Arc::clone(&clock)),
+        decision_api: decider.statistics().native.stopwatch(Arc::clone(&clock)),
     };
     let authorization = ExtAuthz::new(AuthzService::new(Arc::clone(&decider), Api::ExtAuthz));
     let rate_limit = RateLimit::new(Arc::clone(&decider), BOUNDS, Api::Rls);
@@ -67,9 +67,10 @@ pub(super) async fn router(decider: Arc<Decider>, clock: Arc<dyn Clock>) -> Rout
     });
     let shared = Shared { decider, access, bounds: BOUNDS };
     let agents = AgentService::new(shared.clone(), Registry::none(), listener);
-    let native = DecisionApi::new(shared, listener);
-    let leases = LeaseService::new(native.clone(), Arc::default());
-    let services = Services { rate_limit, authorization, native, leases, agents, edges, health };
+    let decision_api = DecisionApi::new(shared, listener);
+    let leases = LeaseService::new(decision_api.clone(), Arc::default());
+    let services =
+        Services { rate_limit, authorization, decision_api, leases, agents, edges, health };
     Router::new(services, MESSAGE_BYTES_MAX, draining, stopwatches)
 }
 

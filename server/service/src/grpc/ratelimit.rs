@@ -39,10 +39,10 @@ impl RateLimit {
         Self { decider, bounds, api, decisions: DecisionMetrics::new(api.name()), anonymous: None }
     }
 
-    /// An adapter on the listener of `native`, whose callers have the same permissions.
-    pub fn beside(native: &DecisionApi, api: Api) -> Self {
+    /// An adapter on the listener of `decision_api`, whose callers have the same permissions.
+    pub fn beside(decision_api: &DecisionApi, api: Api) -> Self {
         let (Shared { decider, access, bounds }, listener) =
-            (native.shared.clone(), native.listener);
+            (decision_api.shared.clone(), decision_api.listener);
         let anonymous = Some(Credential { access, listener, authorization: None });
         Self { anonymous, ..Self::new(decider, bounds, api) }
     }

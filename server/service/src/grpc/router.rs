@@ -66,7 +66,7 @@ pub struct Stopwatches {
     /// Times Envoy's external authorization.
     pub authorization: Stopwatch,
     /// Times the decision API, except its streams.
-    pub native: Stopwatch,
+    pub decision_api: Stopwatch,
 }
 
 /// The services of the decide listener.
@@ -77,7 +77,7 @@ pub struct Services {
     /// Envoy's external authorization.
     pub authorization: ExtAuthz,
     /// The decision API.
-    pub native: DecisionApi,
+    pub decision_api: DecisionApi,
     /// Leases for clients.
     pub leases: LeaseService,
     /// Decisions, leases and records for agents.
@@ -104,7 +104,7 @@ impl Router {
             authorization_stopwatch: stopwatches.authorization.clone(),
             message_bytes_max: bytes_max,
         };
-        let decisions = decision_api::Service::new(services.native, draining.clone());
+        let decisions = decision_api::Service::new(services.decision_api, draining.clone());
         // Absent in an agent, which relays checks as owned messages.
         let encoded = decision_api::EncodedCheckStream::new(&decisions, bytes_max).map(|stream| {
             Route::new(CHECK_STREAM, move |call| Box::pin(stream.clone().call(call).map(Ok)))
@@ -118,7 +118,7 @@ impl Router {
             EdgesServer::new(services.edges).max_decoding_message_size(EDGE_MESSAGE_BYTES_MAX);
         let routes = [
             generated(CHECK_STREAM, decisions.clone()).streaming(),
-            generated("/tollgate.v1.Decisions/", decisions).timed(stopwatches.native),
+            generated("/tollgate.v1.Decisions/", decisions).timed(stopwatches.decision_api),
             generated("/tollgate.v1.Leases/", leases),
             generated("/tollgate.agent.v1.Agents/", agents),
             generated("/tollgate.edge.v1.Edges/", edges).streaming(),

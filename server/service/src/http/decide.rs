@@ -37,7 +37,7 @@ pub struct DecideHttp {
     /// Measures decisions.
     pub stopwatch: Stopwatch,
     /// Everything below `/v1/`.
-    pub native: DecisionApiHttp,
+    pub decision_api: DecisionApiHttp,
     /// The state reported to health checks.
     pub state: HealthState,
     /// Authorizes requests for proxies.
@@ -55,7 +55,7 @@ impl Handler for DecideHttp {
             (openapi::PATH, &Method::GET | &Method::HEAD) => respond::openapi(),
             ("/healthcheck" | openapi::PATH, _) => respond::method_not_allowed("GET, HEAD"),
             (path, _) if path.starts_with("/v1/") => {
-                with_peer(&head, self.native.handle(&head, body)).await
+                with_peer(&head, self.decision_api.handle(&head, body)).await
             }
             // Any method: Envoy asks with that of the request.
             (path, _) if let Some(form) = ProxyKind::from_path(path) => {
@@ -124,7 +124,7 @@ impl DecideHttp {
         if !address.is_some_and(is_proxy) {
             let message = "listeners.http.forward_auth.proxies has no such proxy (on an agent: \
                            agent.http.forward_auth.proxies)";
-            let access = self.native.access();
+            let access = self.decision_api.access();
             let log = || access.log_forbidden(None, "http", &message);
             call_peer::sync_scope(head.extensions.get().copied(), log);
             return respond::error(codes::NOT_A_PROXY, message);

@@ -10,22 +10,22 @@ use crate::decision_api::json::{Json, PATHS, refuse};
 use crate::decision_api::{DecisionApi, DecisionApiError};
 use crate::respond::{self, FullResponse};
 
-/// Answers the native API over HTTP.
+/// Answers the decision API over HTTP.
 #[derive(Clone)]
 pub struct DecisionApiHttp {
-    native: DecisionApi,
+    api: DecisionApi,
     stopwatch: Stopwatch,
 }
 
 impl DecisionApiHttp {
     /// An adapter whose calls `stopwatch` measures.
-    pub fn new(native: DecisionApi, stopwatch: Stopwatch) -> Self {
-        Self { native, stopwatch }
+    pub fn new(api: DecisionApi, stopwatch: Stopwatch) -> Self {
+        Self { api, stopwatch }
     }
 
     /// Access control for privileged operations.
     pub(super) fn access(&self) -> &AccessControl {
-        self.native.access()
+        self.api.access()
     }
 
     /// Answers a call of a path below `/v1/`.
@@ -44,7 +44,7 @@ impl DecisionApiHttp {
         let reply = match body {
             Ok(body) => {
                 let origin = head.extensions.get().copied();
-                Json(&self.native).handle(*verb, &head.headers, origin, &body).await
+                Json(&self.api).handle(*verb, &head.headers, origin, &body).await
             }
             Err(BodyError::OverBudget(error)) => refuse(&error.into()),
             Err(error) => {

@@ -1,4 +1,4 @@
-//! The native API as JSON, below `/v1/` on the http listener.
+//! The decision API as JSON, below `/v1/` on the http listener.
 //!
 //! Each body mirrors a message of `proto/tollgate/v1` and goes through the same adapter as gRPC
 //! ([`DecisionApi`]). Routing and documentation share one table of paths.
@@ -90,46 +90,46 @@ impl Json<'_> {
         origin: Option<Origin>,
         body: &[u8],
     ) -> Result<FullResponse, DecisionApiError> {
-        let native = self.0;
-        let (authorization, parent) = (headers.get(AUTHORIZATION), native.parent(headers));
+        let api = self.0;
+        let (authorization, parent) = (headers.get(AUTHORIZATION), api.parent(headers));
         let call = CallContext { authorization, deadline: None, origin, parent: parent.as_ref() };
         match verb {
             Verb::Check => {
                 let message = self.read::<request::Check>(body)?.into_wire();
-                Ok(decision_response(&native.check(&self.validated(message)?, call).await?))
+                Ok(decision_response(&api.check(&self.validated(message)?, call).await?))
             }
             Verb::CheckBatch => {
                 let message = self.read::<request::Batch>(body)?.into_wire();
-                let reply = native.check_batch(&self.validated(message)?, call).await?;
+                let reply = api.check_batch(&self.validated(message)?, call).await?;
                 Ok(json_response(StatusCode::OK, &response::Batch::from_wire(&reply)))
             }
             Verb::Peek => {
                 let message = self.read::<request::Peek>(body)?.into_wire();
-                let reply = native.peek(&self.validated(message)?, call).await?;
+                let reply = api.peek(&self.validated(message)?, call).await?;
                 Ok(json_response(StatusCode::OK, &response::Check::from_wire(&reply)))
             }
             Verb::Reserve => {
                 let message = self.read::<request::Reserve>(body)?.into_wire();
-                Ok(reserve_response(&native.reserve(&self.validated(message)?, call).await?))
+                Ok(reserve_response(&api.reserve(&self.validated(message)?, call).await?))
             }
             Verb::Commit => {
                 let reply =
-                    native.commit(&self.read::<request::Commit>(body)?.into_wire(), call).await?;
+                    api.commit(&self.read::<request::Commit>(body)?.into_wire(), call).await?;
                 Ok(json_response(StatusCode::OK, &response::Commit::from_wire(&reply)))
             }
             Verb::Cancel => {
                 let reply =
-                    native.cancel(&self.read::<request::Cancel>(body)?.into_wire(), call).await?;
+                    api.cancel(&self.read::<request::Cancel>(body)?.into_wire(), call).await?;
                 Ok(json_response(StatusCode::OK, &response::Cancel::from_wire(&reply)))
             }
             Verb::Refund => {
                 let message = self.read::<request::Refund>(body)?.into_wire();
-                let reply = native.refund(&self.validated(message)?, call).await?;
+                let reply = api.refund(&self.validated(message)?, call).await?;
                 Ok(json_response(StatusCode::OK, &response::Check::from_wire(&reply)))
             }
             Verb::Reset => {
                 let message = self.read::<request::Reset>(body)?.into_wire();
-                let reply = native.reset(&self.validated(message)?, call).await?;
+                let reply = api.reset(&self.validated(message)?, call).await?;
                 Ok(json_response(StatusCode::OK, &response::Reset { counters: reply.counters }))
             }
         }
