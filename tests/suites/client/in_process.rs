@@ -1,14 +1,13 @@
-//! Runs one call sequence against a real node, an in-process decider and the client's fake. All
-//! respond alike, errors included.
+//! The in-process decider, and the sequence of ordinary calls that `ledgers.rs` compares by.
 
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::ensure;
 use tollgate_admin_api::role::{ListenerPermissions, Permission, PermissionSet};
 use tollgate_client::testing::Fake;
-use tollgate_client::{Algorithm, Check, Client, Decide, Decision, Error, Inline, Settled, Status};
+use tollgate_client::{Algorithm, Check, Decide, Decision, Error, Inline, Settled, Status};
 use tollgate_config::{Config, ResponseOptions};
 use tollgate_core::key::KeySecret;
 use tollgate_core::store;
@@ -18,13 +17,11 @@ use tollgate_service::decide::Decider;
 use tollgate_service::decision_api::{DecisionApi, Shared};
 use tollgate_service::in_process::InProcess;
 use tollgate_service::snapshot::ActiveConfig;
-use tollgate_tests::tollgate::Tollgate;
 
 /// Long enough that no hits are replenished during a test.
-const YEAR: Duration = Duration::from_secs(365 * 86_400);
-const LIMITS: &str = "limits:\n  login: { by: [user], limit: 5, window: 365d }\n  \
+pub(super) const YEAR: Duration = Duration::from_secs(365 * 86_400);
+pub(super) const LIMITS: &str = "limits:\n  login: { by: [user], limit: 5, window: 365d }\n  \
                       tokens: { by: [user], limit: 100, window: 365d }";
-const ALL: &str = "permissions: [refund, reset, inline_limits]";
 
 /// Where the fake's clock stands at first.
 const START: Wall = Wall::from_nanos(19_675 * 86_400 * NANOS_PER_SECOND);
@@ -72,7 +69,7 @@ impl Transcript {
 }
 
 /// Calls every operation of `decider`.
-async fn run_script(decider: &impl Decide, with_times: bool) -> Vec<String> {
+pub(super) async fn run_script(decider: &impl Decide, with_times: bool) -> Vec<String> {
     let mut transcript = Transcript { lines: Vec::new(), with_times };
     checks(decider, &mut transcript).await;
     reservations(decider, &mut transcript).await;
@@ -177,30 +174,16 @@ fn fake() -> Fake {
 }
 
 #[tokio::test]
-async fn all_deciders_respond_alike() -> anyhow::Result<()> {
-    let node = Tollgate::builder().sections(LIMITS).decide(ALL).start().await?;
-    let client = Client::of(format!("http://{}", node.decide_addr()))?;
-    let own = in_process(PermissionSet::ALL)?;
-    let over_the_wire = run_script(&client, false).await;
-    ensure!(over_the_wire.len() > 35, "a story that breaks off: {over_the_wire:#?}");
-    let all = compare_with_fake(&own, false).await?;
-    for (at, line) in over_the_wire.iter().enumerate() {
-        ensure!(all.get(at) == Some(line), "{at}: {line}\nnot {:?}", all.get(at));
-    }
-    ensure!(all.len() == over_the_wire.len());
-    // Those two share a clock, so that times are equal, too.
-    compare_with_fake(&in_process(PermissionSet::ALL)?, true).await.context("with times")?;
-    Ok(())
+async fn fake_reports_the_same_times() -> anyhow::Result<()> {
+    let own = run_script(&in_process(PermissionSet::ALL)?, true).await;
+    ensure_same(&own, &run_script(&fake(), true).await)
 }
 
-/// The transcript of both, which must be equal.
-async fn compare_with_fake(own: &InProcess, with_times: bool) -> anyhow::Result<Vec<String>> {
-    let (own, fake) = (run_script(own, with_times).await, run_script(&fake(), with_times).await);
-    for (at, (own, fake)) in own.iter().zip(&fake).enumerate() {
-        ensure!(own == fake, "{at}: in process {own}\nfake {fake}");
-    }
-    ensure!(own.len() == fake.len());
-    Ok(own)
+pub(super) fn ensure_same(expected: &[String], actual: &[String]) -> anyhow::Result<()> {
+    let differing: Vec<_> = expected.iter().zip(actual).filter(|(a, b)| a != b).collect();
+    ensure!(differing.is_empty(), "(in process, tested): {differing:#?}");
+    ensure!(expected.len() == actual.len());
+    Ok(())
 }
 
 #[tokio::test]

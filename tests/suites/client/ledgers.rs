@@ -1,6 +1,7 @@
-//! The client's fake and an in-process decider refuse the same malformed and odd calls, with the
-//! same messages.
+//! One suite for every ledger: a single node, a cluster, an agent and the client's fake respond
+//! like an in-process decider, with the same error messages.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::ensure;
@@ -9,10 +10,16 @@ use tollgate_client::testing::Fake;
 use tollgate_client::{
     Algorithm, Check, Decide, Decision, Descriptor, Error, Inline, Reservation, Settled, Ticket,
 };
+use tollgate_proto::v1::decisions_client::DecisionsClient;
+use tollgate_proto::v1::{NamedLimit, ResetRequest, Subject, subject};
+use tollgate_tests::agent::Agent;
+use tollgate_tests::cluster::{Cluster, ClusterOptions};
+use tollgate_tests::tollgate::Tollgate;
 
-use crate::client::in_process::in_process;
+use crate::client::in_process::{LIMITS, YEAR, ensure_same, in_process, run_script};
+use crate::client::lease_fixture::builder;
 
-const YEAR: Duration = Duration::from_secs(365 * 86_400);
+const PERMISSIONS: &str = "permissions: [agent, refund, reset, inline_limits]";
 
 fn fake() -> Fake {
     let fake = Fake::new().limit("login", 5, YEAR).limit("tokens", 100, YEAR);
@@ -20,7 +27,7 @@ fn fake() -> Fake {
 }
 
 fn login() -> Check {
-    Check::limit("login").value("user", "ann")
+    Check::limit("login").value("user", "ida")
 }
 
 fn with_descriptors(descriptors: usize, entries: usize) -> Check {
@@ -81,8 +88,8 @@ fn odd() -> Vec<Check> {
         login().hold_for(Duration::from_secs(3_601)),
         login().idempotency_key("ä"),
         login().idempotency_key("x".repeat(129)),
-        login().idempotency_key("one"),
-        Check::limit("nobody").idempotency_key("one"),
+        login().idempotency_key("odd"),
+        Check::limit("nobody").idempotency_key("odd"),
         with_descriptors(100, 32),
         with_descriptors(1, 0),
         Check::inline(bucket),
@@ -124,7 +131,7 @@ async fn run_operations(decider: &impl Decide, check: &Check) -> [String; 4] {
 
 /// Responses to commits and cancellations of known and unknown tickets.
 async fn settlements(decider: &impl Decide) -> anyhow::Result<Vec<String>> {
-    let check = Check::limit("tokens").value("user", "ann").hits(10);
+    let check = Check::limit("tokens").value("user", "ida").hits(10);
     let reservation = decider.reserve(&check).await?;
     let Some(ticket) = reservation.ticket() else { anyhow::bail!("nothing is held") };
     let Some(unknown) = Ticket::new("0".repeat(32), YEAR) else { anyhow::bail!("no ticket") };
@@ -140,34 +147,68 @@ async fn settlements(decider: &impl Decide) -> anyhow::Result<Vec<String>> {
     Ok(responses)
 }
 
-#[tokio::test]
-async fn fake_refuses_like_a_node() -> anyhow::Result<()> {
-    let (node, fake) = (in_process(PermissionSet::ALL)?, fake());
-    for check in malformed() {
-        let (from_node, from_fake) =
-            (run_operations(&node, &check).await, run_operations(&fake, &check).await);
-        ensure!(from_node == from_fake, "{check:?}\nnode {from_node:#?}\nfake {from_fake:#?}");
-        let is_refused = |response: &String| !response.starts_with("true ");
-        ensure!(from_node.iter().all(is_refused), "{check:?}\n{from_node:#?}");
+/// One line for each response to ordinary, malformed and odd calls.
+async fn transcript(decider: &impl Decide) -> anyhow::Result<Vec<String>> {
+    let mut lines = run_script(decider, false).await;
+    ensure!(lines.len() > 35, "the script ended early: {lines:#?}");
+    for (at, check) in malformed().iter().enumerate() {
+        let responses = run_operations(decider, check).await;
+        ensure!(!responses.iter().any(|line| line.starts_with("true ")), "{check:?}");
+        lines.extend(responses.map(|line| format!("malformed {at}: {line}")));
     }
+    for (at, check) in odd().iter().enumerate() {
+        lines.extend(run_operations(decider, check).await.map(|line| format!("odd {at}: {line}")));
+    }
+    lines.extend(settlements(decider).await?);
+    Ok(lines)
+}
+
+async fn run_suite(decider: &impl Decide) -> anyhow::Result<()> {
+    ensure_same(&transcript(&in_process(PermissionSet::ALL)?).await?, &transcript(decider).await?)
+}
+
+/// Runs the suite at a listener, and then a reset, which the client and its fake do not offer.
+async fn run_suite_at(address: SocketAddr) -> anyhow::Result<()> {
+    let client = builder(&[address]).build()?;
+    run_suite(&client).await?;
+    let check = Check::limit("login").value("user", "reset").hits(2);
+    ensure!(client.check(&check).await?.allowed());
+    let _held = client.reserve(&check).await?;
+    let limit =
+        NamedLimit { name: "login".into(), values: [("user".into(), "reset".into())].into() };
+    let reset = ResetRequest { subject: Some(Subject { kind: Some(subject::Kind::Limit(limit)) }) };
+    let endpoint = tonic::transport::Endpoint::from_shared(format!("http://{address}"))?;
+    let mut decisions = DecisionsClient::new(endpoint.connect().await?);
+    for counters in [1, 0] {
+        ensure!(decisions.reset(reset.clone()).await?.get_ref().counters == counters);
+    }
+    ensure!(client.check(&check).await?.remaining() == Some(1), "a reset keeps holds");
     Ok(())
 }
 
 #[tokio::test]
-async fn the_fake_decides_odd_checks_alike() -> anyhow::Result<()> {
-    let (node, fake) = (in_process(PermissionSet::ALL)?, fake());
-    for check in odd() {
-        let (from_node, from_fake) =
-            (run_operations(&node, &check).await, run_operations(&fake, &check).await);
-        ensure!(from_node == from_fake, "{check:?}\nnode {from_node:#?}\nfake {from_fake:#?}");
-    }
-    Ok(())
+async fn fake_passes_the_suite() -> anyhow::Result<()> {
+    run_suite(&fake()).await
 }
 
 #[tokio::test]
-async fn the_fake_settles_reservations_alike() -> anyhow::Result<()> {
-    let from_node = settlements(&in_process(PermissionSet::ALL)?).await?;
-    let from_fake = settlements(&fake()).await?;
-    ensure!(from_node == from_fake, "node {from_node:#?}\nfake {from_fake:#?}");
-    Ok(())
+async fn single_node_passes_the_suite() -> anyhow::Result<()> {
+    let node = Tollgate::builder().sections(LIMITS).decide(PERMISSIONS).start().await?;
+    run_suite_at(node.decide_addr()).await
+}
+
+#[tokio::test]
+async fn cluster_passes_the_suite() -> anyhow::Result<()> {
+    let (limits, decide_keys) = (crate::cluster::LIMITS, &format!(", {PERMISSIONS}"));
+    let options = ClusterOptions { limits, sections: LIMITS, decide_keys, ..Default::default() };
+    let cluster = Cluster::start_with_options(options).await?;
+    run_suite_at(cluster.nodes()[0].addresses().decide).await
+}
+
+#[tokio::test]
+async fn agent_passes_the_suite() -> anyhow::Result<()> {
+    let node = Tollgate::builder().sections(LIMITS).decide(PERMISSIONS).start().await?;
+    let dir = tempfile::tempdir()?;
+    let agent = Agent::start(dir.path(), "agent", &[node.decide_addr()], "", LIMITS).await?;
+    run_suite_at(agent.address("decide")?).await
 }
