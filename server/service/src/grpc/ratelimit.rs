@@ -129,11 +129,6 @@ impl RateLimit {
         CallOptions { deadline: call.deadline, source, ..CallOptions::default() }
     }
 
-    /// Whether an answer may have to wait for other nodes.
-    pub(super) fn waits(&self) -> bool {
-        self.decider.may_wait()
-    }
-
     /// Counts a message that is refused before it is one.
     pub fn count_error(&self, error: &CallError) {
         error.count_by_reason(&self.decisions);
