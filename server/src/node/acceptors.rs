@@ -56,7 +56,7 @@ pub(super) struct Acceptors {
     socket: Option<tollgate_admin::SocketConnections>,
     page: Option<Arc<Acceptor>>,
     api: Arc<Api>,
-    native: DecisionApi,
+    decision_api: DecisionApi,
 }
 
 impl Acceptors {
@@ -65,7 +65,7 @@ impl Acceptors {
         operators: &AdminCores,
         page: Option<Arc<Acceptor>>,
         api: Arc<Api>,
-        native: DecisionApi,
+        decision_api: DecisionApi,
         allowed: AllowLists,
     ) -> Self {
         Self {
@@ -77,7 +77,7 @@ impl Acceptors {
             edge: callers.edge.as_ref().map_or_else(Vec::new, |it| it.acceptors().to_vec()),
             socket: operators.socket.as_ref().map(SocketServer::connections),
             api,
-            native,
+            decision_api,
         }
     }
 
@@ -120,7 +120,7 @@ impl Acceptors {
 
     /// Updates the connection gauges and drops expired idempotency entries.
     pub(super) fn measure(&self) {
-        self.native.tick();
+        self.decision_api.tick();
         let socket = self.socket.as_ref().map_or(0, tollgate_admin::SocketConnections::count);
         let page = self.page.as_ref().map(|page| (telemetry::LISTENER, page.connections()));
         let open = [("admin", self.admin.connections()), ("admin_socket", socket)];

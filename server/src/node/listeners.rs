@@ -29,7 +29,7 @@ use tollgate_telemetry::metrics;
 
 use super::acceptors::{Acceptors, AllowLists};
 use super::fd_limits::FdShares;
-use super::services::{DecideServices, decide, decide_http, native};
+use super::services::{DecideServices, decide, decide_http, decision_api};
 use super::sockets::Addresses;
 use super::telemetry;
 
@@ -117,14 +117,15 @@ impl Listeners {
         let edges =
             edges(config, &addresses.edge, |name, tls| acceptor(name, tls, Protocol::Either))?;
         let edge = start_edge(config, &edges, &parts)?;
-        let native = native(config, &parts.decider, &parts.access);
+        let decision_api = decision_api(config, &parts.decider, &parts.access);
         let edges = edge_control_service(config, &parts);
         let api = admin_api(config, &parts);
         let ListenerDeps { decider, health, metrics, state, access, registry, .. } = parts;
         let ListenerDeps { page, callers, operators, admin_socket, .. } = parts;
-        let http_native = native.for_listener(at.http_access());
-        let handler = decide_http(config, &decider, http_native, state, Arc::clone(&registry));
-        let services = DecideServices { health, native: native.clone(), edges, budget, registry };
+        let http_api = decision_api.for_listener(at.http_access());
+        let handler = decide_http(config, &decider, http_api, state, Arc::clone(&registry));
+        let services =
+            DecideServices { health, decision_api: decision_api.clone(), edges, budget, registry };
         let decide = decide(config, &decider, &access, services, decide_tls, callers.clone());
         let bounds = Http1Bounds { body_bytes_max, ..Http1Bounds::default() };
         let http = HttpServer {
@@ -157,7 +158,7 @@ impl Listeners {
             &operators,
             page,
             Arc::clone(&api),
-            native,
+            decision_api,
             AllowLists::new(config),
         );
         Ok(Self { callers, operators, acceptors, api, renewals })

@@ -128,7 +128,7 @@ pub(super) async fn serve(
         served = serve_demo(demo, &addresses, &api) => served?,
         () = rollouts => {}
         () = maintain_upstreams(&decider, start.role != Role::Node) => {}
-        () = decider.renew_leases() => {}
+        () = decider.leases().keep_renewed() => {}
         () = records.run() => {}
         result = tls::renew(renewals) => result?,
         result = telemetry.run() => result?,
@@ -144,7 +144,7 @@ async fn finish(
     operators: AdminCores,
     telemetry: Telemetry,
 ) -> anyhow::Result<()> {
-    decider.return_leases().await;
+    decider.leases().return_all().await;
     shutdown.stop_admin();
     shutdown::join(signals, || operators.join()).await?;
     shutdown::wait(signals, telemetry.finish()).await?;

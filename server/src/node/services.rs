@@ -22,7 +22,7 @@ use tollgate_service::http::{DecideHttp, DecisionApiHttp};
 use tollgate_telemetry::activity::Api;
 
 /// The adapter of the decide listener.
-pub(super) fn native(
+pub(super) fn decision_api(
     config: &Config,
     decider: &Arc<Decider>,
     access: &Arc<AccessControl>,
@@ -43,7 +43,7 @@ fn shared(
 pub(super) fn decide_http(
     config: &Config,
     decider: &Arc<Decider>,
-    native: DecisionApi,
+    decision_api: DecisionApi,
     state: HealthState,
     registry: Arc<Registry>,
 ) -> DecideHttp {
@@ -51,9 +51,12 @@ pub(super) fn decide_http(
     let authorize =
         AuthzService::new(Arc::clone(decider), Api::ForwardAuth).with_registry(registry);
     DecideHttp {
-        rate_limit: RateLimit::beside(&native, Api::Json),
+        rate_limit: RateLimit::beside(&decision_api, Api::Json),
         stopwatch: statistics.json.stopwatch(Arc::clone(clock)),
-        native: DecisionApiHttp::new(native, statistics.native.stopwatch(Arc::clone(clock))),
+        decision_api: DecisionApiHttp::new(
+            decision_api,
+            statistics.native.stopwatch(Arc::clone(clock)),
+        ),
         state,
         authorize: HttpAuthz::new(&authorize, config.listeners.passes_reserved_headers)
             .with_certificate_header(config.listeners.certificate_header.clone()),
@@ -64,7 +67,7 @@ pub(super) fn decide_http(
 /// The services of the decide listener.
 pub(super) struct DecideServices {
     pub(super) health: Health,
-    pub(super) native: DecisionApi,
+    pub(super) decision_api: DecisionApi,
     pub(super) edges: edge_control::ControlService,
     pub(super) budget: MemoryBudget,
     pub(super) registry: Arc<Registry>,
@@ -75,24 +78,26 @@ pub(super) fn decide(
     config: &Config,
     decider: &Arc<Decider>,
     access: &Arc<AccessControl>,
-    DecideServices { health, native, edges, budget, registry }: DecideServices,
+    DecideServices { health, decision_api, edges, budget, registry }: DecideServices,
     acceptor: TlsAcceptor,
     draining: DrainSignal,
 ) -> impl Fn(usize) -> BoxServe + Send + Sync + 'static {
     let (age, body_bytes_max) = (config.listeners.decide_age, config.bounds.message_bytes_max);
-    let (rate_limit, health) = (RateLimit::beside(&native, Api::Rls), health.service());
+    let (rate_limit, health) = (RateLimit::beside(&decision_api, Api::Rls), health.service());
     let authorization = AuthzService::new(Arc::clone(decider), Api::ExtAuthz);
     let authorization = ExtAuthz::new(authorization.with_registry(Arc::clone(&registry)));
-    let leases = LeaseService::new(native.clone(), config.listeners.lease_from.clone().into());
+    let leases =
+        LeaseService::new(decision_api.clone(), config.listeners.lease_from.clone().into());
     let listener = config.listeners.decide_access();
     let agents = AgentService::new(shared(config, decider, access), registry, listener);
-    let services = Services { rate_limit, authorization, native, leases, agents, edges, health };
+    let services =
+        Services { rate_limit, authorization, decision_api, leases, agents, edges, health };
     let (statistics, clock) = (Arc::clone(decider.statistics()), Arc::clone(decider.clock()));
     move |_| {
         let stopwatches = Stopwatches {
             rls: statistics.rls.stopwatch(Arc::clone(&clock)),
             authorization: statistics.authorization.stopwatch(Arc::clone(&clock)),
-            native: statistics.native.stopwatch(Arc::clone(&clock)),
+            decision_api: statistics.native.stopwatch(Arc::clone(&clock)),
         };
         let (draining, acceptor) = (draining.clone(), acceptor.clone());
         let router = Router::new(services.clone(), body_bytes_max, draining.clone(), stopwatches);

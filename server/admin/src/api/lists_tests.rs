@@ -12,7 +12,6 @@ use tollgate_core::time::Wall;
 use tollgate_registry::access::Actor;
 use tollgate_service::authorize::{SharedAuthState, testing};
 use tollgate_service::decide::CallOptions;
-use tollgate_service::ledger::Ledger;
 use tollgate_telemetry::activity::{
     Api, DecisionDetails, DecisionSample, Subject, Verdict, inline_text,
 };
@@ -64,7 +63,7 @@ fn denied_client_is_limited_for_seconds() {
     // First one token is back, then both, and then the counter is freed.
     for (millis, remaining) in [(600, 1), (2_000, 2), (7_000, 2)] {
         fixture.clock.advance(Duration::from_millis(millis));
-        if let (7_000, Ledger::Local(ledger)) = (millis, fixture.decider.ledger()) {
+        if let (7_000, Some(ledger)) = (millis, fixture.decider.ledger().local()) {
             (0..30).for_each(|_| ledger.sweep(fixture.decider.now()));
             assert_eq!(ledger.totals().keys, 0);
         }

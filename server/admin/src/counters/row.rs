@@ -14,7 +14,7 @@ use tollgate_core::limit::{Domain, Quota};
 use tollgate_core::plan::Label;
 use tollgate_core::store::{FULL, LeasedBucket, Slot};
 use tollgate_core::time::Now;
-use tollgate_service::decide::is_silent;
+use tollgate_service::ledger::is_silent;
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format;
 

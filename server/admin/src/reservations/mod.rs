@@ -84,7 +84,7 @@ impl Search {
 /// One page of matching reservations, by ID.
 pub(crate) fn find(decider: &Decider, search: &Search) -> Reservations {
     let mut first = TopK::new(search.limit);
-    decider.visit_reservations(|one| {
+    decider.ledger().visit_reservations(|one| {
         let id = one.reservation.id;
         if search.after.is_none_or(|after| id > after) {
             first.offer(id, || search.matches(decider, one).then_some(id));
@@ -260,7 +260,7 @@ fn parse_origin(text: &str) -> ApiResult<Origin> {
 /// The rows of those that are open, with the holds of all groups merged.
 fn rows(decider: &Decider, ids: &BTreeSet<ReservationId>) -> Vec<ReservationRow> {
     let mut rows: BTreeMap<ReservationId, ReservationRow> = BTreeMap::new();
-    decider.visit_reservations(|one| {
+    decider.ledger().visit_reservations(|one| {
         let (reservation, now) = (one.reservation, one.now);
         if !ids.contains(&reservation.id) {
             return;

@@ -42,11 +42,11 @@ use self::reporter::Reporter;
 pub use self::reporter::{CallSource, Tightest};
 pub use self::reserve::{ReserveError, ReserveResult};
 pub use self::settle::{SettleError, Settlement};
+pub use crate::ledger::DecideError;
 use crate::ledger::{
     Backend, LeaseBroker, Ledger, LedgerError, LedgerReply, NodeClient, RESERVATIONS_MAX,
     ReplicatedStore,
 };
-pub use crate::ledger::{DecideError, is_silent};
 pub use crate::origin::Origin;
 use crate::snapshot::{ActiveConfig, ConfigStore};
 
