@@ -4,6 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use tollgate_listen::tls::ClientTls;
+use tollgate_runtime::backoff;
 use tonic::metadata::{
     AsciiMetadataKey, AsciiMetadataValue, BinaryMetadataKey, BinaryMetadataValue, MetadataMap,
 };
@@ -163,8 +164,7 @@ impl Default for Backoff {
 impl Backoff {
     /// The wait after `failures` failures in a row before this one; `fraction` is from 0 to 1.
     pub fn wait(self, failures: u32, fraction: f64) -> Duration {
-        let doubled = self.first.saturating_mul(1_u32.checked_shl(failures).unwrap_or(u32::MAX));
-        let most = doubled.min(self.longest);
+        let most = backoff::Backoff { first: self.first, max: self.longest }.delay(failures);
         if self.jitter { most.mul_f64(fraction.clamp(0.0, 1.0)) } else { most }
     }
 }

@@ -18,6 +18,7 @@ use tollgate_config::xds::Settings;
 use tollgate_config::{excerpt, truncate};
 use tollgate_core::time::Clock;
 use tollgate_proto::xds::{DiscoveryRequest, STREAM_AGGREGATED_RESOURCES};
+use tollgate_runtime::backoff::random_fraction;
 use tollgate_runtime::log_throttle::LogThrottle;
 use tollgate_service::snapshot::{Publisher, Update, XdsLimits};
 use tollgate_telemetry::metrics::{self, XdsResponse};
@@ -359,15 +360,6 @@ async fn wait_for(wait: Option<Duration>) {
     match wait {
         Some(wait) => tokio::time::sleep(wait).await,
         None => std::future::pending().await,
-    }
-}
-
-/// Any number from 0 to 1; the middle where the system has no random bytes.
-fn random_fraction() -> f64 {
-    let mut bytes = [0; 4];
-    match getrandom::fill(&mut bytes) {
-        Ok(()) => f64::from(u32::from_le_bytes(bytes)) / f64::from(u32::MAX),
-        Err(_) => 0.5,
     }
 }
 

@@ -11,17 +11,15 @@ use std::time::Duration;
 
 use tollgate_config::xds::Backoff;
 use tollgate_core::time::Monotonic;
+use tollgate_runtime::backoff;
 
 /// Between NACKs after a [`BURST`]. Kept short because many servers cannot push a fix until the
 /// next request.
 const NACK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Delay before a NACK to a server that resends refused content; doubles up to
-/// [`NACK_BACKOFF_MAX`].
-const NACK_BACKOFF_MIN: Duration = Duration::from_secs(1);
-
-/// The longest such delay.
-const NACK_BACKOFF_MAX: Duration = Duration::from_secs(10);
+/// Delay before a NACK to a server that resends refused content.
+const NACK_BACKOFF: backoff::Backoff =
+    backoff::Backoff { first: Duration::from_secs(1), max: Duration::from_secs(10) };
 
 /// A stream that lasted this long resets the backoff.
 const STABLE_AFTER: Duration = Duration::from_secs(10);
@@ -266,10 +264,9 @@ impl Stream {
 
 impl RefusedContent {
     fn next_wait(&mut self) -> Duration {
-        let doubled =
-            NACK_BACKOFF_MIN.saturating_mul(1_u32.checked_shl(self.repeats).unwrap_or(u32::MAX));
+        let wait = NACK_BACKOFF.delay(self.repeats);
         self.repeats = self.repeats.saturating_add(1);
-        doubled.min(NACK_BACKOFF_MAX)
+        wait
     }
 }
 
