@@ -29,17 +29,19 @@ pub struct AuthRequest<'a> {
     pub certificate: Option<&'a str>,
     /// Route context set by the proxy's operator, never by the client; unordered.
     pub context: Vec<(&'a str, &'a str)>,
-    /// The host and the path, if the proxy is this process's edge and has normalized them.
+    /// The result of routing, if the proxy is this process's edge.
     pub normalized: Option<NormalizedTarget<'a>>,
 }
 
-/// A request's host and path as routes and policies match them.
+/// A request's host and path as routes and policies match them, and the route that matched.
 #[derive(Clone, Copy, Debug)]
 pub struct NormalizedTarget<'a> {
     /// The host; empty if an HTTP/1.0 client named none.
     pub host: &'a str,
     /// The path that is forwarded.
     pub path: &'a NormalizedPath<'a>,
+    /// The position, among the authorizer's routes, of the route that the context names.
+    pub route_index: usize,
 }
 
 /// Headers in the order in which they came, names in lower case.

@@ -71,6 +71,8 @@ impl RouteTable {
 pub struct Route {
     /// The route's name.
     pub id: Arc<str>,
+    /// The route's position in its configuration, which is also that of its authorization rule.
+    pub index: usize,
     /// A digest of its configuration, for a remote decider; empty if there is none.
     pub hash: Arc<str>,
     /// What to do with an allowed request.

@@ -47,6 +47,7 @@ pub const ROUTE_KEY: &str = "route";
 #[derive(Default)]
 pub struct Authorizer {
     routes: Routes<Arc<Rule>>,
+    by_index: Vec<Arc<Rule>>,
     by_id: HashMap<Arc<str>, Arc<Rule>>,
     providers: Vec<Provider>,
     /// Headers that may carry credentials.
@@ -92,10 +93,11 @@ impl Authorizer {
     ) -> Result<Self, route::UnreachableRoute> {
         let by_id = routes.iter().map(|(_, rule)| (Arc::clone(&rule.id), Arc::clone(rule)));
         let by_id = by_id.collect();
+        let by_index = routes.iter().map(|(_, rule)| Arc::clone(rule)).collect();
         let carriers = CARRIERS.into_iter().chain(providers.iter().flat_map(Provider::headers));
         let carriers = carriers.map(Into::into).collect();
         let (routes, anonymous) = (Routes::new(routes)?, Arc::new(Identity::anonymous(None)));
-        Ok(Self { by_id, routes, providers, carriers, tolerated, anonymous })
+        Ok(Self { by_index, by_id, routes, providers, carriers, tolerated, anonymous })
     }
 
     /// Whether nothing at all is allowed, because there are no routes.
@@ -150,7 +152,7 @@ impl Authorizer {
     ) -> Result<Authorized<'a>, Denial> {
         let parsed;
         let (host, path) = match request.normalized {
-            Some(NormalizedTarget { host, path }) => (host, path),
+            Some(NormalizedTarget { host, path, .. }) => (host, path),
             None => {
                 parsed = self.normalize(request)?;
                 (&*parsed.0, &parsed.1)
@@ -211,8 +213,9 @@ impl Authorizer {
 
     /// Allows a request as anonymous when no node is reachable. `None` if the route requires
     /// credentials.
-    pub fn undecided(&self, route: &str) -> Option<Authorized<'_>> {
-        let rule = self.by_id.get(route).filter(|rule| rule.access == RouteAccess::Public)?;
+    pub fn undecided(&self, route_index: usize, route: &str) -> Option<Authorized<'_>> {
+        let rule =
+            self.rule_at(route_index, route).filter(|rule| rule.access == RouteAccess::Public)?;
         let identity = Arc::clone(&self.anonymous);
         let (stripped, carriers) = (Vec::new(), &self.carriers);
         Some(Authorized { rule, identity, stripped, carriers, first: None })
@@ -273,6 +276,12 @@ impl Authorizer {
         self.providers.iter().find(|provider| *provider.name == *name)
     }
 
+    /// The rule of a route that the edge matched. The id is compared so that a position from
+    /// another configuration cannot select another route's rule.
+    fn rule_at(&self, index: usize, id: &str) -> Option<&Arc<Rule>> {
+        self.by_index.get(index).filter(|rule| *rule.id == *id)
+    }
+
     fn find_rule(
         &self,
         request: &AuthRequest<'_>,
@@ -282,6 +291,9 @@ impl Authorizer {
     ) -> Result<&Rule, Denial> {
         let mut named = request.context.iter().filter(|(key, _)| *key == ROUTE_KEY);
         let found = match named.next() {
+            Some((_, id)) if let Some(target) = request.normalized => {
+                self.rule_at(target.route_index, id).ok_or(reasons::UNKNOWN_ROUTE)
+            }
             // An unknown id is an operator error; do not fall back to another route.
             Some((_, id)) => self.by_id.get(*id).ok_or(reasons::UNKNOWN_ROUTE),
             None => {

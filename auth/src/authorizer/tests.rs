@@ -223,6 +223,20 @@ fn named_route_overrides_route_table() {
 }
 
 #[test]
+fn route_index_must_agree_with_id() {
+    let (fixture, path) = (Fixture::new(), normalize("/", PathOptions::default()).unwrap());
+    let reason = |route_index, route| {
+        let normalized = Some(NormalizedTarget { host: "a", path: &path, route_index });
+        let request = AuthRequest { context: vec![(ROUTE_KEY, route)], normalized, ..request("/") };
+        fixture.authorize(&request).outcome.err().map(|denied| denied.reason)
+    };
+    assert_eq!(reason(0, "health"), None);
+    assert_eq!(reason(1, "closed"), Some("route"));
+    assert_eq!(reason(0, "closed"), Some("unknown_route"));
+    assert_eq!(reason(99, "health"), Some("unknown_route"));
+}
+
+#[test]
 fn challenges_follow_rfc_6750() {
     let fixture = Fixture::new();
     let challenges = |path, authorization: &str| {

@@ -77,8 +77,13 @@ pub(super) fn auth_request<'a>(request: &DecisionRequest<'a>) -> AuthRequest<'a>
         source: request.client,
         principal: request.principal,
         certificate: request.certificate,
+        // Policies may read `context.route`.
         context: vec![(ROUTE_KEY, &*request.route.id)],
-        normalized: Some(NormalizedTarget { host: request.normalized_host, path: request.path }),
+        normalized: Some(NormalizedTarget {
+            host: request.normalized_host,
+            path: request.path,
+            route_index: request.route.index,
+        }),
     }
 }
 
@@ -200,7 +205,8 @@ mod tests {
         };
         let file = |rule, status| {
             format!(
-                "routes: [{{id: r, require: none, allow: '{rule}', answer: {{status: {status}}}}}]"
+                "routes: [{{id: other, require: deny}}, {{id: r, match: {{methods: [GET]}}, \
+                 require: none, allow: '{rule}', answer: {{status: {status}}}}}]"
             )
         };
         testing::load(&decider, &sources, &file("false", 201));
@@ -210,7 +216,7 @@ mod tests {
             (before, "answers itself (201)", false),
             (edge.snapshot(), "answers itself (202)", true),
         ] {
-            assert_eq!(actions(&snapshot), [Some(action.to_owned())]);
+            assert_eq!(actions(&snapshot), [Some(action.to_owned()), None]);
             let request = DecisionRequest {
                 route: snapshot.routes.iter().next().unwrap().1,
                 method: "GET",

@@ -85,8 +85,8 @@ impl Decide for RemoteDecider {
                 metrics::count_undecided();
                 log!(events::UNDECIDED, %error);
                 let authorizer = &snapshot.0.authorization.authorizer;
-                let passed =
-                    request.route.fails_open.then(|| authorizer.undecided(&request.route.id));
+                let route = request.route;
+                let passed = route.fails_open.then(|| authorizer.undecided(route.index, &route.id));
                 let Some(allowed) = passed.flatten() else {
                     return unavailable(request, reasons::UNDECIDED);
                 };

@@ -65,8 +65,8 @@ pub(super) fn edge_route(
         response_headers,
         cors: raw.cors.as_ref().map(|cors| cors::validate(&field.key("cors"), cors)),
         errors: errors.map(Box::new),
-        identity: Box::default(),
         caching: CachePolicy::passthrough(),
+        ..Route::default()
     };
     if let (Some(matches), RawCacheHeaders::Protect) = (matches, raw.cache_headers) {
         let judges_callers = !raw.allow.is_empty() || raw.require != "none";

@@ -54,10 +54,10 @@ pub(super) fn validate(
     }
     let has_response_edits = built.values().any(Route::edits_responses);
     tollgate_edge::mark_short_timeouts(&mut built.values_mut().collect::<Vec<_>>());
-    let all = routes.iter().map(|(matches, rule)| {
+    let all = routes.iter().enumerate().map(|(index, (matches, rule))| {
         let route = built.remove(&*rule.id);
         let without_action = || Route { id: Arc::clone(&rule.id), ..Route::default() };
-        (matches.clone(), route.unwrap_or_else(without_action))
+        (matches.clone(), Route { index, ..route.unwrap_or_else(without_action) })
     });
     let all = all.collect();
     let edge = root.key("listeners");
