@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tollgate_core::descriptor::{Entry, Override};
 use tollgate_core::limit::{NAMED_KEY, Quota};
-use tollgate_core::route;
+use tollgate_core::route::{self, HostPattern, Match};
 
 use crate::{AuthRequest, Identity, IdentityField, QuotaOverride, UnusableClaim};
 
@@ -85,6 +85,20 @@ impl LimitAttribute {
     /// Whether the attribute is available before authentication.
     pub const fn is_pre_auth(self) -> bool {
         matches!(self, Self::Ip | Self::Host | Self::Method)
+    }
+
+    /// Whether clients choose the value freely, on the route with `matches` or before routing.
+    pub fn is_client_controlled(self, matches: Option<&Match>) -> bool {
+        let is_exact = |host: &HostPattern| matches!(host, HostPattern::Exact(_));
+        match self {
+            Self::Host => {
+                matches.is_none_or(|m| m.hosts.is_empty() || !m.hosts.iter().all(is_exact))
+            }
+            Self::Method => matches.is_none_or(|m| m.methods.is_empty()),
+            Self::Ip | Self::User | Self::Client | Self::Tier | Self::Provider | Self::Route => {
+                false
+            }
+        }
     }
 
     /// The unusable claim that would have supplied its value.

@@ -10,8 +10,8 @@
 use std::fmt;
 use std::sync::Arc;
 
-use tollgate_auth::{LimitAttribute, RouteAccess, RouteLimit};
-use tollgate_core::route::{HostPattern, Match};
+use tollgate_auth::{RouteAccess, RouteLimit};
+use tollgate_core::route::Match;
 
 use super::{Config, named_limits};
 
@@ -83,7 +83,7 @@ impl Config {
         }
         for limit in limits {
             let mut by = limit.by.iter().enumerate();
-            let controlled = by.find(|(_, (_, fact))| is_client_controlled(*fact, matches));
+            let controlled = by.find(|(_, (_, by))| by.is_client_controlled(matches));
             let Some((index, (key, _))) = controlled else { continue };
             if !found.iter().any(|other| other.limit == limit.name) {
                 let (limit, key) = (Arc::clone(&limit.name), Arc::clone(key));
@@ -98,25 +98,8 @@ impl Config {
         limits.iter().any(|limit| {
             let is_enforced =
                 named_limits::find(&self.limits, &limit.name).is_some_and(|(l, _)| !l.shadow);
-            is_enforced && !limit.by.iter().any(|(_, fact)| is_client_controlled(*fact, matches))
+            is_enforced && !limit.by.iter().any(|(_, by)| by.is_client_controlled(matches))
         })
-    }
-}
-
-/// Whether clients choose it freely; `matches` says what the route takes, if there is one.
-fn is_client_controlled(fact: LimitAttribute, matches: Option<&Match>) -> bool {
-    let is_exact = |host: &HostPattern| matches!(host, HostPattern::Exact(_));
-    match fact {
-        LimitAttribute::Host => {
-            matches.is_none_or(|m| m.hosts.is_empty() || !m.hosts.iter().all(is_exact))
-        }
-        LimitAttribute::Method => matches.is_none_or(|m| m.methods.is_empty()),
-        LimitAttribute::Ip
-        | LimitAttribute::User
-        | LimitAttribute::Client
-        | LimitAttribute::Tier
-        | LimitAttribute::Provider
-        | LimitAttribute::Route => false,
     }
 }
 
