@@ -101,6 +101,19 @@ impl LimitAttribute {
         }
     }
 
+    /// The identity field from which a counter's `value` was taken, and that field's value.
+    pub fn identity_field(self, value: &str) -> Option<(IdentityField, &str)> {
+        match self {
+            Self::Client if let Some(user) = value.strip_prefix("user:") => {
+                Some((IdentityField::User, user))
+            }
+            Self::Client => Some((IdentityField::Client, value)),
+            Self::User => Some((IdentityField::User, value)),
+            Self::Tier => (!value.is_empty()).then_some((IdentityField::Tier, value)),
+            Self::Ip | Self::Provider | Self::Route | Self::Host | Self::Method => None,
+        }
+    }
+
     /// The unusable claim that would have supplied its value.
     fn unusable(self, identity: &Identity) -> Option<&UnusableClaim> {
         identity.unusable.iter().find(|unusable| match (self, unusable.field) {
@@ -219,9 +232,12 @@ impl RouteLimit {
     /// Whether the limit is keyed by client or user, and so allows individual overrides. Other
     /// limits are shared.
     pub fn is_per_identity(&self) -> bool {
-        self.by.iter().any(|(_, attribute)| {
-            matches!(attribute, LimitAttribute::Client | LimitAttribute::User)
-        })
+        self.is_keyed_by(LimitAttribute::Client) || self.is_keyed_by(LimitAttribute::User)
+    }
+
+    /// Whether `attribute` is among the limit's keys.
+    pub fn is_keyed_by(&self, attribute: LimitAttribute) -> bool {
+        self.by.iter().any(|(_, by)| *by == attribute)
     }
 
     /// Whether this override is valid for the limit.
@@ -254,6 +270,14 @@ mod tests {
         assert_eq!(value(LimitAttribute::Client, "10.0.0.1", &user), "user:ann");
         assert_eq!(value(LimitAttribute::Client, "10.0.0.1", &anonymous), "ip:10.0.0.1");
         assert_eq!(value(LimitAttribute::User, "10.0.0.1", &user), "ann");
+    }
+
+    #[test]
+    fn counter_value_names_its_field() {
+        let field = |value| LimitAttribute::Client.identity_field(value);
+        assert_eq!(field("shop"), Some((IdentityField::Client, "shop")));
+        assert_eq!(field("user:ann"), Some((IdentityField::User, "ann")));
+        assert_eq!(LimitAttribute::Tier.identity_field(""), None);
     }
 
     #[test]

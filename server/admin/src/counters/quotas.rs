@@ -7,7 +7,7 @@
 use std::cell::RefCell;
 use std::collections::HashMap;
 
-use tollgate_auth::{ApiKey, Identity, KeyStatus, LimitAttribute, RouteLimit};
+use tollgate_auth::{ApiKey, Identity, IdentityField, KeyStatus, LimitAttribute, RouteLimit};
 use tollgate_core::descriptor::Override;
 use tollgate_core::limit::{NAMED_DOMAIN, Quota};
 use tollgate_core::plan::Label;
@@ -29,16 +29,11 @@ pub(crate) struct Owner<'a> {
 
 impl<'a> Owner<'a> {
     /// Adds a value that the limit counts by.
-    pub(crate) fn with(self, fact: LimitAttribute, value: &'a str) -> Self {
-        match fact {
-            LimitAttribute::Client => match value.strip_prefix("user:") {
-                Some(user) => Self { user: Some(user), ..self },
-                None => Self { client: Some(value), ..self },
-            },
-            LimitAttribute::User => Self { user: Some(value), ..self },
-            LimitAttribute::Tier => {
-                Self { tier: Some(value).filter(|tier| !tier.is_empty()), ..self }
-            }
+    pub(crate) fn with(self, attribute: LimitAttribute, value: &'a str) -> Self {
+        match attribute.identity_field(value) {
+            Some((IdentityField::Client, client)) => Self { client: Some(client), ..self },
+            Some((IdentityField::User, user)) => Self { user: Some(user), ..self },
+            Some((IdentityField::Tier, tier)) => Self { tier: Some(tier), ..self },
             _ => self,
         }
     }
@@ -65,7 +60,7 @@ pub(crate) fn candidates<'l>(
     let quotas = |(resolved, keys): (Option<(&RouteLimit, Owner<'_>)>, Vec<ApiKey>)| {
         let Some((limit, owner)) = resolved else { return Vec::new() };
         // A counter that all routes share was last charged by any of them.
-        let is_shared = limit.by.iter().all(|(_, fact)| *fact != LimitAttribute::Route);
+        let is_shared = !limit.is_keyed_by(LimitAttribute::Route);
         let variants = of_routes.iter().copied().filter(|one| is_shared && one.name == limit.name);
         let limits = std::iter::once(limit).chain(variants);
         limits.flat_map(|limit| quotas_for(limit, tier.or(owner.tier), &keys)).collect()
@@ -151,9 +146,9 @@ fn resolve_label<'a>(
     let has_name = |one: &&RouteLimit| *one.name == *name.value;
     let mut limit = active.authorization.named.iter().find(has_name)?;
     let mut owner = Owner::default();
-    for ((_, fact), entry) in limit.by.iter().zip(values) {
-        owner = owner.with(*fact, entry.value);
-        if *fact == LimitAttribute::Route {
+    for ((_, attribute), entry) in limit.by.iter().zip(values) {
+        owner = owner.with(*attribute, entry.value);
+        if *attribute == LimitAttribute::Route {
             // A route may have its own tier quotas.
             let of_route =
                 active.authorization.authorizer.limits(entry.value).iter().find(has_name);

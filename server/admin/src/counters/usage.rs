@@ -182,7 +182,7 @@ impl<'a> Selection<'a> {
 
     /// Whether a user is selected by the name that stands in for a missing client.
     fn is_fallback(&self) -> bool {
-        !self.shows_entry && self.limit.by.iter().all(|(_, by)| *by != LimitAttribute::User)
+        !self.shows_entry && !self.limit.is_keyed_by(LimitAttribute::User)
     }
 
     fn matches(&self, entries: &[Entry<'_>]) -> bool {

@@ -74,7 +74,7 @@ pub(crate) async fn explain(decider: &Decider, body: &[u8]) -> ApiResult<Explain
     }
     let counts_address = |counter: &PreviewedCounter| {
         let mut named = active.authorization.named.iter().filter(|one| *one.name == counter.limit);
-        named.any(|limit| limit.by.iter().any(|(_, by)| *by == LimitAttribute::Ip))
+        named.any(|limit| limit.is_keyed_by(LimitAttribute::Ip))
     };
     if auth.source.is_none() && limits.counters.iter().any(counts_address) {
         omissions.push("a limit counts by address, but none was given; pass `--client-ip`".into());
