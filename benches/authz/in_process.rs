@@ -55,7 +55,7 @@ impl AuthzFixture {
     pub(crate) fn new(issuer: &Issuer, runtime: Handle) -> anyhow::Result<Self> {
         let config = Config::parse("bench", &cases::sections(issuer)?, Path::new(""))?;
         let secret = KeySecret::new([9; 16]);
-        let bounds = store::Bounds { keys_max: 1 << 16, bytes_max: 1 << 26 };
+        let bounds = store::ShardBounds { keys_max: 1 << 16, bytes_max: 1 << 26 };
         let empty = ActiveConfig::new(Vec::new(), ResponseOptions::default(), &secret);
         let clock = Arc::new(SystemClock::start());
         let registry = Registry::in_memory(Arc::clone(&clock) as _);

@@ -3,7 +3,7 @@
 use dashmap::DashMap;
 use tollgate_core::key::Key;
 use tollgate_core::limit::Algorithm;
-use tollgate_core::store::Bounds;
+use tollgate_core::store::ShardBounds;
 
 use super::CaseStats;
 use super::cases::{Charger, measure, name};
@@ -17,7 +17,7 @@ struct Counter {
 }
 
 pub(crate) fn run(keys: u32) -> anyhow::Result<CaseStats> {
-    let names = Charger::new(Algorithm::FixedWindow, Bounds { keys_max: 1, bytes_max: 1 });
+    let names = Charger::new(Algorithm::FixedWindow, ShardBounds { keys_max: 1, bytes_max: 1 });
     let map: DashMap<Key, Counter> = DashMap::new();
     let stats = measure(keys, |number| {
         let name = name(number);

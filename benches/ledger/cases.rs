@@ -6,7 +6,7 @@ use tollgate_core::descriptor::{Charge, Entry};
 use tollgate_core::key::{DomainTag, Key, KeySecret};
 use tollgate_core::limit::{Algorithm, Quota, Unit};
 use tollgate_core::plan::{Label, Operation};
-use tollgate_core::store::Bounds;
+use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{LogTime, Now, Wall};
 use tollgate_service::ledger::LocalLedger;
 
@@ -27,7 +27,7 @@ pub(crate) struct Charger {
 }
 
 impl Charger {
-    pub(crate) fn new(algorithm: Algorithm, bounds: Bounds) -> Self {
+    pub(crate) fn new(algorithm: Algorithm, bounds: ShardBounds) -> Self {
         let quota = Quota { algorithm, ..Quota::per_unit(10, Unit::Year) };
         Self { ledger: LocalLedger::new(bounds, NOW), quota, secret: KeySecret::new([7; 16]) }
     }
@@ -75,7 +75,7 @@ pub(crate) fn run(case: Case, keys: u32) -> anyhow::Result<CaseStats> {
     let keys_max = keys as usize / 4 * 5;
     let tag = DomainTag(1);
     let mut charger = None;
-    let make = || Charger::new(algorithm, Bounds { keys_max, bytes_max: usize::MAX });
+    let make = || Charger::new(algorithm, ShardBounds { keys_max, bytes_max: usize::MAX });
     let stats = measure(keys, |number| {
         charger.get_or_insert_with(make).hit("bench", tag, &name(number));
     })?;
@@ -85,7 +85,7 @@ pub(crate) fn run(case: Case, keys: u32) -> anyhow::Result<CaseStats> {
 
 /// The cost of naming a user and hashing its key, which is part of every charge here.
 pub(crate) fn naming_nanos(keys: u32) -> anyhow::Result<f64> {
-    let charger = Charger::new(Algorithm::FixedWindow, Bounds { keys_max: 1, bytes_max: 1 });
+    let charger = Charger::new(Algorithm::FixedWindow, ShardBounds { keys_max: 1, bytes_max: 1 });
     let this = std::process::id();
     let start = usage::cpu_time(this)?;
     for at in 0..keys {

@@ -2,7 +2,7 @@
 
 use tollgate_core::key::DomainTag;
 use tollgate_core::limit::Algorithm;
-use tollgate_core::store::Bounds;
+use tollgate_core::store::ShardBounds;
 
 use super::CaseStats;
 use super::cases::{Charger, measure, name};
@@ -12,7 +12,7 @@ use crate::load::usage::{self, mib};
 const QUIET_KEYS: u32 = 1_000;
 
 pub(crate) fn run(bound: u32, keys: u32) -> anyhow::Result<CaseStats> {
-    let bounds = Bounds { keys_max: bound as usize, bytes_max: usize::MAX };
+    let bounds = ShardBounds { keys_max: bound as usize, bytes_max: usize::MAX };
     let charger = Charger::new(Algorithm::FixedWindow, bounds);
     let (loud, quiet) = (DomainTag(1), DomainTag(2));
     for number in 0..QUIET_KEYS {

@@ -13,7 +13,7 @@ use prost::Message;
 use tollgate_config::{Config, ResponseOptions};
 use tollgate_core::key::KeySecret;
 use tollgate_core::store;
-use tollgate_proto::ratelimit::Bounds;
+use tollgate_proto::ratelimit::RequestBounds;
 use tollgate_proto::rls::RateLimitResponse;
 use tollgate_runtime::clock::SystemClock;
 use tollgate_service::CallInfo;
@@ -35,7 +35,7 @@ const CALLS: u32 = 500;
 const RESPONSE_BYTES: usize = 128;
 
 /// Bounds that no case reaches.
-const BOUNDS: Bounds = Bounds {
+const BOUNDS: RequestBounds = RequestBounds {
     descriptors_max: 100,
     entries_max: 32,
     domain_bytes_max: 1_000,
@@ -80,7 +80,7 @@ pub(crate) fn decider() -> anyhow::Result<Arc<Decider>> {
     let config = Config::parse("bench", &text, files.path())?;
     let secret = KeySecret::new([9; 16]);
     let active = ActiveConfig::new(config.domains()?, ResponseOptions::default(), &secret);
-    let bounds = store::Bounds { keys_max: 1 << 20, bytes_max: 1 << 30 };
+    let bounds = store::ShardBounds { keys_max: 1 << 20, bytes_max: 1 << 30 };
     let decider = Decider::new(active, secret, bounds, Arc::new(SystemClock::start()));
     decider.activity().enable(EventQueue::new(Arc::clone(decider.clock())));
     Ok(Arc::new(decider))

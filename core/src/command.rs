@@ -120,11 +120,11 @@ pub enum Command {
     },
     /// Sets a group's capacity. The first command of every group; a repeated one has no effect,
     /// so that it cannot undo a [`Command::Resize`]. Returns [`Reply::Done`].
-    SetBounds(Bounds),
+    SetBounds(GroupBounds),
     /// Changes a group's capacity, and trims the next few shards to it. Returns [`Reply::Done`].
     Resize {
         /// The new capacity.
-        bounds: Bounds,
+        bounds: GroupBounds,
         /// Whether exhausted counters are evicted too, after all others of their limit.
         evicts_exhausted: bool,
         /// The new weights of the limits; none below feature level 8.
@@ -136,7 +136,7 @@ pub enum Command {
 
 /// A group's capacity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Bounds {
+pub struct GroupBounds {
     /// Keys.
     pub keys_max: usize,
     /// Bytes of keys.
@@ -144,6 +144,8 @@ pub struct Bounds {
     /// Open reservations.
     pub reservations_max: usize,
 }
+
+pub use GroupBounds as Bounds;
 
 /// Identifies a repeated command.
 #[derive(Clone, Debug, PartialEq, Eq)]

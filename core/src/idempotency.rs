@@ -54,7 +54,7 @@ impl<'a> IdempotencyKey<'a> {
 
 /// Capacity of the cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Bounds {
+pub struct IdempotencyBounds {
     /// Number of responses.
     pub keys_max: usize,
     /// Bytes of keys and responses.
@@ -84,7 +84,7 @@ pub struct ResponseCache<A> {
     /// Ordered by expiry.
     by_expiry: VecDeque<(LogTime, Arc<str>)>,
     bytes: usize,
-    bounds: Bounds,
+    bounds: IdempotencyBounds,
     weigh: fn(&A) -> usize,
     /// The latest time seen. Threads read the clock before they take the lock, so earlier times are
     /// clamped to keep expiries ordered.
@@ -112,7 +112,7 @@ pub struct Entry<A> {
 
 impl<A: Clone> ResponseCache<A> {
     /// Creates an empty cache. `weigh` returns a response's heap bytes.
-    pub fn new(bounds: Bounds, weigh: fn(&A) -> usize) -> Self {
+    pub fn new(bounds: IdempotencyBounds, weigh: fn(&A) -> usize) -> Self {
         let (by_key, by_expiry) = (BTreeMap::new(), VecDeque::new());
         Self { by_key, by_expiry, bytes: 0, bounds, weigh, latest: LogTime::default() }
     }
@@ -194,7 +194,7 @@ impl<A: Clone> ResponseCache<A> {
     /// Rebuilds a cache. Returns `None` if the entries are out of order, or a key is invalid or has
     /// two responses.
     pub fn from_entries(
-        bounds: Bounds,
+        bounds: IdempotencyBounds,
         weigh: fn(&A) -> usize,
         latest: LogTime,
         entries: impl IntoIterator<Item = Entry<A>>,

@@ -8,7 +8,8 @@ use super::*;
 use crate::key::KeySecret;
 use crate::time::NANOS_PER_SECOND;
 
-const LARGE: Bounds = Bounds { keys_max: 1_000, bytes_max: 1 << 20, response_bytes_max: 100 };
+const LARGE: IdempotencyBounds =
+    IdempotencyBounds { keys_max: 1_000, bytes_max: 1 << 20, response_bytes_max: 100 };
 const TEN: u64 = 10 * NANOS_PER_SECOND;
 
 fn at(nanos: u64) -> LogTime {
@@ -30,7 +31,7 @@ struct Fixture {
 }
 
 impl Fixture {
-    fn new(bounds: Bounds) -> Self {
+    fn new(bounds: IdempotencyBounds) -> Self {
         Self { cache: ResponseCache::new(bounds, String::len), executed: 0 }
     }
 
@@ -90,7 +91,7 @@ fn failures_are_not_cached() {
 
 #[test]
 fn full_cache_refuses_without_evicting() {
-    let mut fixture = Fixture::new(Bounds { keys_max: 3, ..LARGE });
+    let mut fixture = Fixture::new(IdempotencyBounds { keys_max: 3, ..LARGE });
     for name in ["a", "b", "c"] {
         fixture.call(name, "r", 5).unwrap();
     }
@@ -102,7 +103,7 @@ fn full_cache_refuses_without_evicting() {
 
 #[test]
 fn cache_is_bounded_in_bytes() {
-    let bounds = Bounds { bytes_max: 2_000, ..LARGE };
+    let bounds = IdempotencyBounds { bytes_max: 2_000, ..LARGE };
     let mut fixture = Fixture::new(bounds);
     let responses = (0..100).map(|i| fixture.call(&i.to_string(), "r", 0));
     let full = responses.filter(|response| *response == Err(IdempotencyError::Full)).count();
@@ -142,7 +143,7 @@ proptest! {
             (0..6_u8, 0..2_u8, 0..4 * NANOS_PER_SECOND, 0..NANOS_PER_SECOND, any::<bool>()), 1..200),
         keys_max in 1..5_usize,
     ) {
-        let mut fixture = Fixture::new(Bounds { keys_max, ..LARGE });
+        let mut fixture = Fixture::new(IdempotencyBounds { keys_max, ..LARGE });
         let mut model: BTreeMap<String, (u64, u8, String)> = BTreeMap::new();
         let (mut clock, mut latest) = (NANOS_PER_SECOND, 0);
         for (name, request, pause, lag, sweeps) in steps {

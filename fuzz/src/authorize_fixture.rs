@@ -22,7 +22,7 @@ const ROUTES: &str = include_str!("../rules/authorization.yaml");
 /// Within the life of [`TOKEN`].
 const NOW: Wall = Wall::from_nanos(1_700_000_003 * NANOS_PER_SECOND);
 
-const LEDGER: store::Bounds = store::Bounds { keys_max: 1 << 10, bytes_max: 1 << 20 };
+const LEDGER: store::ShardBounds = store::ShardBounds { keys_max: 1 << 10, bytes_max: 1 << 20 };
 
 /// The only valid token, for the writer `ann`. The fuzzer cannot forge another by chance.
 pub(crate) const TOKEN: &str = "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9.\

@@ -7,7 +7,7 @@ use tollgate_core::key::KeySecret;
 use tollgate_core::limit::Rules;
 use tollgate_core::store;
 use tollgate_core::time::{ManualClock, NANOS_PER_SECOND, Wall};
-use tollgate_proto::ratelimit::Bounds;
+use tollgate_proto::ratelimit::RequestBounds;
 use tollgate_proto::rls::{RateLimitRequest, RateLimitResponse};
 use tollgate_service::CallInfo;
 use tollgate_service::decide::Decider;
@@ -24,7 +24,7 @@ const RICH_RULES: &str = include_str!("../rules/rich.yaml");
 const NAMED_LIMITS: &str = include_str!("../rules/named.yaml");
 
 /// More than one input can fill.
-const LEDGER: store::Bounds = store::Bounds { keys_max: 1 << 16, bytes_max: 1 << 26 };
+const LEDGER: store::ShardBounds = store::ShardBounds { keys_max: 1 << 16, bytes_max: 1 << 26 };
 
 static BARE: LazyLock<Config> = LazyLock::new(Config::empty);
 static RICH: LazyLock<Domains> = LazyLock::new(rich);
@@ -79,7 +79,7 @@ impl Fixture {
 }
 
 /// The default bounds of a message.
-pub(crate) fn bounds() -> Bounds {
+pub(crate) fn bounds() -> RequestBounds {
     BARE.bounds.request_bounds()
 }
 

@@ -28,7 +28,7 @@ const LIMITS: &str = "limits:
 ";
 
 const START: Wall = Wall::from_nanos(1_700_000_003 * NANOS_PER_SECOND);
-const LEDGER: store::Bounds = store::Bounds { keys_max: 1 << 16, bytes_max: 1 << 26 };
+const LEDGER: store::ShardBounds = store::ShardBounds { keys_max: 1 << 16, bytes_max: 1 << 26 };
 /// So few that an input can fill it.
 const RESERVATIONS_MAX: usize = 8;
 

@@ -4,7 +4,7 @@
 //! differently. Declining a message is always right: the owned path then answers it.
 
 use prost::Message as _;
-use tollgate_proto::Bounds;
+use tollgate_proto::RequestBounds;
 use tollgate_proto::authorization::{CheckRequest, CheckRequestView};
 use tollgate_proto::ratelimit::{self, RequestView};
 use tollgate_proto::rls::RateLimitRequest;
@@ -13,7 +13,7 @@ use tollgate_proto::v1::{self, CheckStreamRequest, CheckView, ParsedSubject};
 use crate::native_fixture::limit_set;
 
 /// So small that inputs reach each of them.
-const BOUNDS: Bounds = Bounds {
+const BOUNDS: RequestBounds = RequestBounds {
     descriptors_max: 5,
     entries_max: 4,
     domain_bytes_max: 12,

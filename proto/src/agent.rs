@@ -11,7 +11,7 @@ use tollgate_core::limit::Quota;
 use tollgate_core::time::{Now, saturating_nanos};
 
 use self::descriptor::{Charge as WireCharge, LimitOverride};
-use crate::{Bounds, v1};
+use crate::{RequestBounds, v1};
 
 #[expect(missing_docs, clippy::too_many_lines, reason = "the .proto file holds the words")]
 mod generated {
@@ -43,7 +43,7 @@ impl From<&core::Descriptor<'_>> for Descriptor {
 
 impl Descriptor {
     /// The descriptor's entries; `None` if they exceed the bounds.
-    pub fn read_entries(&self, bounds: &Bounds) -> Option<Vec<Entry<'_>>> {
+    pub fn read_entries(&self, bounds: &RequestBounds) -> Option<Vec<Entry<'_>>> {
         let fits = |entry: &v1::Entry| {
             entry.key.len() <= bounds.key_bytes_max && entry.value.len() <= bounds.value_bytes_max
         };

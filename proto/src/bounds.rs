@@ -2,7 +2,7 @@
 
 /// The most that one request may hold. Texts are measured in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Bounds {
+pub struct RequestBounds {
     /// Descriptors in a request.
     pub descriptors_max: usize,
     /// Entries in a descriptor.

@@ -31,5 +31,5 @@ pub mod v1;
 #[cfg(feature = "envoy")]
 pub mod xds;
 
-pub use bounds::Bounds;
+pub use bounds::RequestBounds;
 pub use protobuf::Encoder;

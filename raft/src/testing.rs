@@ -13,7 +13,7 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::{Bounds, ChargeOp};
+use tollgate_core::command::{ChargeOp, GroupBounds};
 use tollgate_core::key::{DomainTag, KeySecret};
 use tollgate_core::replica::{Batch, Replica, Usage};
 use tollgate_core::time::{Clock, Monotonic, NANOS_PER_SECOND, Now, Wall};
@@ -272,8 +272,8 @@ pub struct MemoryCluster {
 }
 
 /// Capacity of the test groups.
-pub const BOUNDS: Bounds =
-    Bounds { keys_max: 100_000, bytes_max: 64 << 20, reservations_max: 1_000 };
+pub const BOUNDS: GroupBounds =
+    GroupBounds { keys_max: 100_000, bytes_max: 64 << 20, reservations_max: 1_000 };
 
 impl MemoryCluster {
     /// Nodes 1 to `nodes` and groups 1 to `groups`, whose leaders are the nodes in turn. Each

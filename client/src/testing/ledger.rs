@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::{Atomicity, Bounds, Call, Command, CommandError, Reply};
+use tollgate_core::command::{Atomicity, Call, Command, CommandError, GroupBounds, Reply};
 use tollgate_core::decision::{Decision as CoreDecision, Modes};
 use tollgate_core::descriptor::{Charge, HITS_ADDEND_MAX};
 use tollgate_core::idempotency::{self, IdempotencyError, IdempotencyKey, ResponseCache};
@@ -23,9 +23,13 @@ use crate::{Check, Decision, Error, Reason, Settled, Status, Ticket, wire};
 const START: u64 = 19_675 * 86_400 * NANOS_PER_SECOND;
 
 /// Bounds on keys, bytes, reservations and cached replies, far beyond what a test needs.
-const BOUNDS: Bounds = Bounds { keys_max: 1 << 17, bytes_max: 128 << 20, reservations_max: 10_000 };
-const IDEMPOTENCY_BOUNDS: idempotency::Bounds =
-    idempotency::Bounds { keys_max: 10_000, bytes_max: 64 << 20, response_bytes_max: 4096 };
+const BOUNDS: GroupBounds =
+    GroupBounds { keys_max: 1 << 17, bytes_max: 128 << 20, reservations_max: 10_000 };
+const IDEMPOTENCY_BOUNDS: idempotency::IdempotencyBounds = idempotency::IdempotencyBounds {
+    keys_max: 10_000,
+    bytes_max: 64 << 20,
+    response_bytes_max: 4096,
+};
 
 /// Test keys need no real secret.
 const SECRET: KeySecret = KeySecret::new([0; 16]);

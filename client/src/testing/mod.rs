@@ -36,7 +36,7 @@ use std::time::Duration;
 
 use ledger::Ledger;
 use tollgate_core::limit::{Algorithm as CoreAlgorithm, Quota, Window};
-use tollgate_proto::{Bounds, v1};
+use tollgate_proto::{RequestBounds, v1};
 
 use crate::{Algorithm, Check, Decide, Decision, Error, Reason, Reservation, Settled, Ticket};
 
@@ -44,7 +44,7 @@ use crate::{Algorithm, Check, Decide, Decision, Error, Reason, Reservation, Sett
 const CALLS_MAX: usize = 10_000;
 
 /// The size limits of a check: a node's defaults.
-const BOUNDS: Bounds = Bounds {
+const BOUNDS: RequestBounds = RequestBounds {
     descriptors_max: 100,
     entries_max: 32,
     domain_bytes_max: 256,

@@ -7,7 +7,7 @@ use crate::command::{ChargeOp, HashSlot, LeaseOp};
 use crate::descriptor::Charge;
 use crate::key::{DomainTag, Key};
 use crate::limit::{Algorithm, Mode, Unit};
-use crate::store::{Bounds, LEASES_MAX, Shard};
+use crate::store::{LEASES_MAX, Shard, ShardBounds};
 use crate::time::{LogTime, Monotonic, Now, Wall};
 
 const ALGORITHMS: [Algorithm; 3] =
@@ -41,7 +41,7 @@ impl Ledger {
             shadow: false,
             quota_mode: false,
         };
-        let shard = Shard::new(Bounds { keys_max: 1, bytes_max: 1 << 20 });
+        let shard = Shard::new(ShardBounds { keys_max: 1, bytes_max: 1 << 20 });
         Self { shard, op, mode: Mode::Leased }
     }
 
@@ -149,11 +149,11 @@ fn last_hits_are_not_leased() {
 #[test]
 fn full_store_keeps_spent_hits() {
     let mut ledger = Ledger::new(Algorithm::FixedWindow);
-    ledger.shard.set_bounds(Bounds { keys_max: 0, bytes_max: 0 });
+    ledger.shard.set_bounds(ShardBounds { keys_max: 0, bytes_max: 0 });
     ledger.renew(wanting(100), 0);
     ledger.renew(Renewal { seq: 2, spent: 100, ..wanting(0) }, 1);
     assert_eq!((ledger.shard.keys(), ledger.charge(0, 1)), (0, Some(900)));
-    ledger.shard.set_bounds(Bounds { keys_max: 1, bytes_max: 1 << 20 });
+    ledger.shard.set_bounds(ShardBounds { keys_max: 1, bytes_max: 1 << 20 });
     ledger.shard.expire_leases(at(2));
     assert_eq!((ledger.shard.keys(), ledger.charge(0, 2)), (1, Some(900)));
 }

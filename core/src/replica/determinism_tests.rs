@@ -56,7 +56,7 @@ proptest! {
         keys_max in prop_oneof![Just(BOUNDS.keys_max), 64..200_usize],
     ) {
         let (mut plain, mut perturbed) = (Replica::new(), Replica::new());
-        let first = batch(0, vec![call(Command::SetBounds(Bounds { keys_max, ..BOUNDS }))]);
+        let first = batch(0, vec![call(Command::SetBounds(GroupBounds { keys_max, ..BOUNDS }))]);
         plain.apply(&first);
         perturbed.apply(&first);
         let (mut now, mut views) = (0, Vec::new());
@@ -147,7 +147,7 @@ fn lowered_bounds_evict_and_refuse() {
     let mut replica = bounded();
     replica.apply(&batch(0, vec![hit(3, 7)]));
     let shards = replica.view().head().shards;
-    let fewer = Bounds { keys_max: 64, bytes_max: 1, reservations_max: 0 };
+    let fewer = GroupBounds { keys_max: 64, bytes_max: 1, reservations_max: 0 };
     let resize =
         Command::Resize { bounds: fewer, evicts_exhausted: false, weights: Default::default() };
     replica.apply(&batch(0, vec![call(resize)]));

@@ -22,7 +22,7 @@ fn charge(limit: u32, counter: u64, tracks_last_request: bool) -> Call {
 #[test]
 fn replicas_evict_the_same_counters() {
     let (mut one, mut other) = (Replica::new(), Replica::new());
-    let few = Bounds { keys_max: 640, ..BOUNDS };
+    let few = GroupBounds { keys_max: 640, ..BOUNDS };
     let bound = batch(0, vec![call(Command::SetBounds(few))]);
     one.apply(&bound);
     other.apply(&bound);
@@ -47,7 +47,7 @@ fn replicas_evict_the_same_counters() {
 fn replicas_trim_the_same_counters() {
     let (mut one, mut other) = (bounded(), bounded());
     for (round, keys_max) in (0..).zip([20_000, 640, 6_400]) {
-        let bounds = Bounds { keys_max, ..BOUNDS };
+        let bounds = GroupBounds { keys_max, ..BOUNDS };
         let weights = [(DomainTag(round), 300)].into_iter().collect();
         let resize = call(Command::Resize { bounds, evicts_exhausted: true, weights });
         let charges = (0..9_000).map(|number| charge(round + 1, number, true));

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 
 use super::{Batch, CallResult, Replica, Session, SessionSnapshot, SnapshotHead, Totals};
 use crate::command::{
-    Atomicity, Bounds, Call, ChargeOp, Combiner, Command, HoldOp, Idempotency, Reply,
+    Atomicity, Call, ChargeOp, Combiner, Command, GroupBounds, HoldOp, Idempotency, Reply,
 };
 use crate::decision::{DescriptorMatch, Modes};
 use crate::descriptor::Charge;
@@ -20,8 +20,8 @@ use crate::time::{LogTime, Now, Wall};
 
 /// The window of every limit, in nanoseconds.
 pub(super) const LENGTH: u64 = 60_000_000;
-pub(super) const BOUNDS: Bounds =
-    Bounds { keys_max: 10_000, bytes_max: 16 << 20, reservations_max: 8 };
+pub(super) const BOUNDS: GroupBounds =
+    GroupBounds { keys_max: 10_000, bytes_max: 16 << 20, reservations_max: 8 };
 pub(super) const LIMITS: u64 = 10;
 
 /// Both clocks at so many nanoseconds.
@@ -210,7 +210,7 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
         Command::Settle { id: id(number), hits, quotas: quotas.into_iter().map(changed).collect() }
     });
     let bound = (1..400_usize, 0..8_usize).prop_map(|(keys_max, reservations_max)| {
-        let bounds = Bounds { keys_max, reservations_max, ..BOUNDS };
+        let bounds = GroupBounds { keys_max, reservations_max, ..BOUNDS };
         let weights = (0..keys_max as u32 % 3).map(|tag| (DomainTag(tag), 300 << tag)).collect();
         Command::Resize { bounds, evicts_exhausted: keys_max % 2 == 0, weights }
     });

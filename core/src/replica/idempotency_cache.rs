@@ -154,9 +154,9 @@ impl Usage {
     }
 }
 
-fn bounds() -> idempotency::Bounds {
+fn bounds() -> idempotency::IdempotencyBounds {
     let response_bytes_max = REPLY_BYTES_MAX;
-    idempotency::Bounds { keys_max: KEYS_MAX, bytes_max: BYTES_MAX, response_bytes_max }
+    idempotency::IdempotencyBounds { keys_max: KEYS_MAX, bytes_max: BYTES_MAX, response_bytes_max }
 }
 
 /// Unkeyed, because every node must agree.

@@ -29,7 +29,7 @@ use self::idempotency_cache::IdempotencyCache;
 use self::sessions::Sessions;
 use self::state::State;
 use crate::bucket::Bucket;
-use crate::command::{Bounds, Call, Command, CommandError};
+use crate::command::{Call, Command, CommandError, GroupBounds};
 use crate::key::{DomainTag, HoldKey, Key, ReservationId};
 use crate::limit::Quota;
 pub use crate::reservation::PARTITIONS as RESERVATION_PARTS;
@@ -79,7 +79,7 @@ pub struct Totals {
     pub calls: u64,
 }
 
-/// How much of its [`Bounds`] a replica uses.
+/// How much of its [`GroupBounds`] a replica uses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
     /// Keys.
@@ -182,7 +182,7 @@ impl Replica {
     }
 
     /// The capacity; `None` before the first command.
-    pub fn bounds(&self) -> Option<Bounds> {
+    pub fn bounds(&self) -> Option<GroupBounds> {
         self.state.bounds
     }
 

@@ -22,7 +22,7 @@ struct Model {
 
 impl Model {
     fn new() -> Self {
-        let bounds = store::Bounds { keys_max: BOUNDS.keys_max, bytes_max: BOUNDS.bytes_max };
+        let bounds = store::ShardBounds { keys_max: BOUNDS.keys_max, bytes_max: BOUNDS.bytes_max };
         Self { shard: Shard::starting_at(at(0), bounds), open: BTreeMap::new() }
     }
 

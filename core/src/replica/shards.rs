@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{RestoreError, Usage};
-use crate::command::Bounds;
+use crate::command::GroupBounds;
 use crate::key::{DomainTag, Key};
 use crate::store::{self, Shard, Weights};
 use crate::time::Now;
@@ -31,7 +31,7 @@ pub(super) struct Shards {
     all: Vec<Arc<Shard>>,
     /// The bounds of each shard. A shard takes them with its next change, so that new bounds copy
     /// neither empty shards nor those that a view holds.
-    each: store::Bounds,
+    each: store::ShardBounds,
     /// The limits' weights, which a shard takes together with its bounds.
     pub(super) weights: Weights,
     /// The next one that is swept.
@@ -40,7 +40,7 @@ pub(super) struct Shards {
 
 impl Shards {
     /// Sets the total capacity. The first call creates the shards and marks the group's start time.
-    pub(super) fn set_bounds(&mut self, bounds: Bounds, now: Now) {
+    pub(super) fn set_bounds(&mut self, bounds: GroupBounds, now: Now) {
         if self.all.is_empty() {
             let required = bounds.keys_max.div_ceil(KEYS_PER_SHARD).clamp(SHARDS_MIN, SHARDS_MAX);
             let count = required.next_power_of_two();
@@ -160,7 +160,7 @@ impl Shards {
     /// Assembles a complete set of restored shards.
     pub(super) fn from_parts(
         all: Vec<Arc<Shard>>,
-        bounds: Option<Bounds>,
+        bounds: Option<GroupBounds>,
         weights: Weights,
         hand: usize,
     ) -> Result<Self, RestoreError> {
@@ -189,7 +189,7 @@ impl store::Shards for &mut Shards {
 #[inline]
 fn make_mut<'a>(
     shard: &'a mut Arc<Shard>,
-    bounds: store::Bounds,
+    bounds: store::ShardBounds,
     weights: &Weights,
 ) -> &'a mut Shard {
     let shard = Arc::make_mut(shard);
@@ -198,8 +198,8 @@ fn make_mut<'a>(
     shard
 }
 
-fn shard_bounds(bounds: Bounds, count: usize) -> store::Bounds {
-    store::Bounds {
+fn shard_bounds(bounds: GroupBounds, count: usize) -> store::ShardBounds {
+    store::ShardBounds {
         keys_max: bounds.keys_max.div_ceil(count.max(1)),
         bytes_max: bounds.bytes_max.div_ceil(count.max(1)),
     }

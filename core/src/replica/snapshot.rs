@@ -8,7 +8,7 @@ use super::sessions::Sessions;
 use super::shards::Shards;
 use super::state::State;
 use super::{CallResult, Replica};
-use crate::command::Bounds;
+use crate::command::GroupBounds;
 use crate::idempotency::Entry;
 use crate::reservation::{Reservation, Reservations};
 use crate::store::{Shard, ShardSnapshot, Weights};
@@ -45,7 +45,7 @@ pub struct SnapshotHead {
     /// The latest time applied.
     pub latest: Now,
     /// The replica's capacity; `None` before the first command.
-    pub bounds: Option<Bounds>,
+    pub bounds: Option<GroupBounds>,
     /// The weights of its limits.
     pub weights: Weights,
     /// The number of shards: a power of two, or zero without bounds.

@@ -1,7 +1,7 @@
 //! A replica's buckets and reservations, and the commands that maintain them.
 
 use super::shards::Shards;
-use crate::command::{Bounds, Command, CommandError, Reply};
+use crate::command::{Command, CommandError, GroupBounds, Reply};
 use crate::key::Key;
 use crate::ledger::{self, LedgerState};
 use crate::reservation::Reservations;
@@ -15,7 +15,7 @@ const SWEEP_PER_TICK: usize = 4_096;
 #[derive(Clone, Debug, Default)]
 pub(super) struct State {
     pub(super) latest: Now,
-    pub(super) bounds: Option<Bounds>,
+    pub(super) bounds: Option<GroupBounds>,
     pub(super) shards: Shards,
     pub(super) open: Reservations,
 }
@@ -51,7 +51,7 @@ impl State {
         }
     }
 
-    fn set_bounds(&mut self, bounds: Bounds, now: Now) {
+    fn set_bounds(&mut self, bounds: GroupBounds, now: Now) {
         self.bounds = Some(bounds);
         self.shards.set_bounds(bounds, now);
         self.open.set_capacity(bounds.reservations_max);

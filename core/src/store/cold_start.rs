@@ -7,7 +7,7 @@
 
 use super::charge_request::ChargeRequest;
 use super::holds::HeldHits;
-use super::shard::{Bounds, Shard};
+use super::shard::{Shard, ShardBounds};
 use super::slots::Slot;
 use crate::bucket::{Bucket, Outcome};
 use crate::descriptor::Charge;
@@ -48,7 +48,7 @@ impl Slot {
 impl Shard {
     /// An empty shard of a ledger with this start time. [`Shard::new`] creates one without a cold
     /// start.
-    pub fn starting_at(started_at: Now, bounds: Bounds) -> Self {
+    pub fn starting_at(started_at: Now, bounds: ShardBounds) -> Self {
         let mut shard = Self::new(bounds);
         shard.cold_start.at = started_at;
         shard.advance_clock(started_at);

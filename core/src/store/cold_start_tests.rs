@@ -179,7 +179,7 @@ fn reset_slot_lasts_through_cold_start() {
 #[test]
 fn denied_key_flood_causes_no_refusals() {
     for quota in all() {
-        let mut shard = Shard::starting_at(at(START), Bounds { keys_max: 20, ..BOUNDS });
+        let mut shard = Shard::starting_at(at(START), ShardBounds { keys_max: 20, ..BOUNDS });
         for number in 0..1_000 {
             let mut hit = operation(("a", quota), Charge::Hits(1));
             hit.key = Key::from_halves(0, number);

@@ -11,7 +11,7 @@ use crate::key::HashSlot;
 use crate::limit::{Quota, Unit};
 use crate::store::fixtures::at;
 
-const UNBOUNDED: Bounds = Bounds { keys_max: usize::MAX, bytes_max: usize::MAX };
+const UNBOUNDED: ShardBounds = ShardBounds { keys_max: usize::MAX, bytes_max: usize::MAX };
 /// The limit of every counter here.
 const HITS: u32 = 8;
 
@@ -41,7 +41,7 @@ fn key_count(shard: &Shard, limit: u32) -> usize {
 
 #[test]
 fn one_limit_may_use_spare_capacity() {
-    let mut shard = Shard::new(Bounds { keys_max: 100, ..UNBOUNDED });
+    let mut shard = Shard::new(ShardBounds { keys_max: 100, ..UNBOUNDED });
     for counter in 0..100 {
         hit(&mut shard, 1, counter, 1).unwrap();
     }
@@ -54,7 +54,7 @@ fn one_limit_may_use_spare_capacity() {
 
 #[test]
 fn largest_limit_is_evicted_first() {
-    let mut shard = Shard::new(Bounds { keys_max: 100, ..UNBOUNDED });
+    let mut shard = Shard::new(ShardBounds { keys_max: 100, ..UNBOUNDED });
     for (limit, counters) in [(1, 60), (2, 39), (3, 1)] {
         for counter in 0..counters {
             hit(&mut shard, limit, counter, 1).unwrap();
@@ -68,7 +68,7 @@ fn largest_limit_is_evicted_first() {
 /// Members that execute the same entry must choose alike, whatever their versions are.
 #[test]
 fn domains_have_shares_for_earlier_versions() {
-    let mut shard = Shard::new(Bounds { keys_max: 100, ..UNBOUNDED });
+    let mut shard = Shard::new(ShardBounds { keys_max: 100, ..UNBOUNDED });
     let mut hit = |domain, counter| {
         // Each domain's first counter is spent, so that domain cannot evict it.
         let hits = if counter == 0 { u64::from(HITS) } else { 1 };
@@ -87,7 +87,7 @@ fn domains_have_shares_for_earlier_versions() {
 
 #[test]
 fn expired_counters_are_evicted_first() {
-    let mut shard = Shard::new(Bounds { keys_max: 100, ..UNBOUNDED });
+    let mut shard = Shard::new(ShardBounds { keys_max: 100, ..UNBOUNDED });
     for counter in 0..100 {
         let mut op = charge_op(1, counter, 1);
         if counter % 5 == 4 {
@@ -104,7 +104,7 @@ fn expired_counters_are_evicted_first() {
 
 #[test]
 fn only_other_limits_evict_spent_counters() {
-    let mut shard = Shard::new(Bounds { keys_max: 100, ..UNBOUNDED });
+    let mut shard = Shard::new(ShardBounds { keys_max: 100, ..UNBOUNDED });
     for counter in 0..100 {
         hit(&mut shard, 1, counter, u64::from(HITS)).unwrap();
     }
@@ -120,7 +120,7 @@ fn only_other_limits_evict_spent_counters() {
 
 #[test]
 fn sparse_limit_evicts_its_own_counter() {
-    let mut shard = Shard::new(Bounds { keys_max: 2_000, ..UNBOUNDED });
+    let mut shard = Shard::new(ShardBounds { keys_max: 2_000, ..UNBOUNDED });
     for limit in 0..200 {
         for counter in 0..10 {
             hit(&mut shard, limit, counter, 4).unwrap();
@@ -134,7 +134,7 @@ fn sparse_limit_evicts_its_own_counter() {
 
 #[test]
 fn new_limit_always_gets_a_counter() {
-    let mut shard = Shard::new(Bounds { keys_max: 4, ..UNBOUNDED });
+    let mut shard = Shard::new(ShardBounds { keys_max: 4, ..UNBOUNDED });
     hit(&mut shard, 0, 0, u64::from(HITS)).unwrap();
     for limit in 1..50 {
         hit(&mut shard, limit, 0, 4).unwrap();
@@ -149,8 +149,8 @@ proptest! {
         steps in proptest::collection::vec((1..5_u32, 0..10_u64, 0..4_u64, 0..30_u64), 1..80),
         flood_hits in 1..2 * u64::from(HITS),
         bounds in prop_oneof![
-            Just(Bounds { keys_max: 100, ..UNBOUNDED }),
-            Just(Bounds { bytes_max: 12_000, ..UNBOUNDED }),
+            Just(ShardBounds { keys_max: 100, ..UNBOUNDED }),
+            Just(ShardBounds { bytes_max: 12_000, ..UNBOUNDED }),
         ],
     ) {
         let mut shard = Shard::new(bounds);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{
-    Bounds, Cost, Part, SettleError, SettleOutcome, Shard, StoreFullError, charge_all_or_none,
+    Cost, Part, SettleError, SettleOutcome, Shard, ShardBounds, StoreFullError, charge_all_or_none,
     hold_all_or_none, release, settle,
 };
 use crate::bucket::Outcome;
@@ -15,7 +15,7 @@ use crate::time::{LogTime, Now, Wall};
 
 /// The window of [`quota`], in nanoseconds.
 pub(super) const LENGTH: u64 = 60_000_000;
-pub(super) const BOUNDS: Bounds = Bounds { keys_max: 1_000, bytes_max: 1 << 20 };
+pub(super) const BOUNDS: ShardBounds = ShardBounds { keys_max: 1_000, bytes_max: 1 << 20 };
 pub(super) const ALL: [Algorithm; 3] =
     [Algorithm::FixedWindow, Algorithm::SlidingWindow, Algorithm::TokenBucket { burst: 100 }];
 const SECRET: KeySecret = KeySecret::new([1; 16]);
@@ -51,7 +51,7 @@ impl TestStore {
         Self::bounded(BOUNDS)
     }
 
-    pub(super) fn bounded(bounds: Bounds) -> Self {
+    pub(super) fn bounded(bounds: ShardBounds) -> Self {
         Self { shard: Shard::new(bounds), issued: 0 }
     }
 

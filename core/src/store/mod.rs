@@ -36,7 +36,7 @@ pub use leases::{LEASE_TOTALS_MAX, LEASES_MAX, LeasedBucket, Leases};
 pub use preview::{Preview, preview};
 pub use savepoint::Savepoint;
 pub use settle::{Cost, Part, SettleError, SettleOutcome, release, settle};
-pub use shard::{Bounds, Shard, Slot, StoreFullError};
+pub use shard::{Shard, ShardBounds, Slot, StoreFullError};
 pub use slots::FULL;
 pub use snapshot::{HoldSnapshot, InvalidShardError, ShardSnapshot, SlotSnapshot};
 pub use stats::Stats;

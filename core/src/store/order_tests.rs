@@ -15,7 +15,7 @@ use crate::plan::{Label, Operation};
 use crate::time::{LogTime, Wall};
 
 const LENGTH: u64 = 10_000_000;
-const BOUNDS: Bounds = Bounds { keys_max: 1_000, bytes_max: 1 << 20 };
+const BOUNDS: ShardBounds = ShardBounds { keys_max: 1_000, bytes_max: 1 << 20 };
 const ENTRIES: &[Entry<'_>] = &[Entry { key: "k", value: "v" }];
 
 fn at(nanos: u64) -> Now {

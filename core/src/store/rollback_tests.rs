@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::super::fixtures::{ALL, BOUNDS, LENGTH, Limit, TestStore, at, key, operation, quota};
 use crate::descriptor::Charge;
 use crate::limit::{Algorithm, Quota};
-use crate::store::{Bounds, FULL};
+use crate::store::{FULL, ShardBounds};
 
 const NOW: u64 = 4 * LENGTH;
 
@@ -46,7 +46,7 @@ fn rollback_after_reset_is_ignored() {
 #[test]
 fn rollback_after_eviction_is_ignored() {
     for algorithm in ALL {
-        let mut store = TestStore::bounded(Bounds { keys_max: 1, ..BOUNDS });
+        let mut store = TestStore::bounded(ShardBounds { keys_max: 1, ..BOUNDS });
         let (limit, other) = (("a", quota(100, algorithm)), ("b", quota(100, algorithm)));
         store.hit(limit, 6, at(NOW));
         store.hit(other, 1, at(NOW));

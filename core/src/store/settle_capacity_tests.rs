@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::super::fixtures::{ALL, BOUNDS, LENGTH, Limit, TestStore, at, key, quota};
-use super::super::{Bounds, FULL};
+use super::super::{FULL, ShardBounds};
 use super::*;
 use crate::limit::{Algorithm, Quota};
 
@@ -32,7 +32,8 @@ fn commit_persists_in_a_full_store() {
             store.commit(&open, 30, at(START)).unwrap()
         };
         commit(large, plain);
-        let mut tight = TestStore::bounded(Bounds { bytes_max: large.shard.bytes(), ..BOUNDS });
+        let mut tight =
+            TestStore::bounded(ShardBounds { bytes_max: large.shard.bytes(), ..BOUNDS });
         let settled = commit(&mut tight, strict);
         assert_eq!((settled.charged, settled.outcomes[0].remaining), (30, 70), "{limit:?}");
         assert_eq!(tight.remaining(plain, at(START)), 70, "{limit:?}");
@@ -49,7 +50,8 @@ fn denied_reservation_evicts_no_bucket() {
             store.try_reserve(&[limit, narrow], 6, START + HOUR, at(START)).unwrap()
         };
         deny(large, plain);
-        let mut tight = TestStore::bounded(Bounds { bytes_max: large.shard.bytes(), ..BOUNDS });
+        let mut tight =
+            TestStore::bounded(ShardBounds { bytes_max: large.shard.bytes(), ..BOUNDS });
         let (outcomes, open) = deny(&mut tight, strict);
         assert!(open.is_none());
         let actual: Vec<_> = outcomes.iter().map(|one| (one.over, one.remaining)).collect();

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::super::fixtures::{ALL, BOUNDS, LENGTH, Limit, TestStore, at, key, operation, quota};
-use super::super::{Bounds, FULL};
+use super::super::{FULL, ShardBounds};
 use super::*;
 use crate::descriptor::Charge;
 use crate::limit::{Algorithm, Quota};
@@ -248,7 +248,7 @@ fn reset_preserves_open_holds() {
 #[test]
 fn evicted_bucket_keeps_its_holds() {
     for_each_algorithm(|_, limit| {
-        let mut store = TestStore::bounded(Bounds { keys_max: 1, ..BOUNDS });
+        let mut store = TestStore::bounded(ShardBounds { keys_max: 1, ..BOUNDS });
         assert!(!store.hit(limit, 1, at(START)).over);
         let open = store.reserve(&[limit], 30, START + HOUR, at(START)).unwrap();
         // Takes its place.
@@ -263,7 +263,7 @@ fn evicted_bucket_keeps_its_holds() {
 #[test]
 fn refused_commit_leaves_reservation_open() {
     for_each_algorithm(|_, limit| {
-        let mut store = TestStore::bounded(Bounds { keys_max: 1, ..BOUNDS });
+        let mut store = TestStore::bounded(ShardBounds { keys_max: 1, ..BOUNDS });
         let open = store.reserve(&[limit], 30, START + HOUR, at(START)).unwrap();
         let spent = ("b", quota(1, Algorithm::FixedWindow));
         assert!(!store.hit(spent, 1, at(START)).over);

@@ -40,7 +40,7 @@ const GROWTH_MAX: usize = 4_096;
 
 /// How much a shard may hold.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Bounds {
+pub struct ShardBounds {
     /// Keys.
     pub keys_max: usize,
     /// Bytes: slots, index and texts.
@@ -78,7 +78,7 @@ pub struct Shard {
     pub(super) hand: u16,
     pub(super) texts: TextArena,
     pub(super) domains: Shares,
-    pub(super) bounds: Bounds,
+    pub(super) bounds: ShardBounds,
     pub(super) stats: Stats,
     /// The latest time of any charge or sweep; earlier times are clamped to it. Threads read the
     /// clock before locking the shard, so charges arrive slightly out of order. A later response
@@ -94,8 +94,8 @@ impl Shard {
     pub const KEYS_MAX: usize = SLOTS_MAX;
 
     /// An empty shard. It holds no more than [`Shard::KEYS_MAX`] keys, whatever the bounds say.
-    pub fn new(bounds: Bounds) -> Self {
-        let bounds = Bounds { keys_max: bounds.keys_max.min(Self::KEYS_MAX), ..bounds };
+    pub fn new(bounds: ShardBounds) -> Self {
+        let bounds = ShardBounds { keys_max: bounds.keys_max.min(Self::KEYS_MAX), ..bounds };
         Self {
             index: HashTable::with_capacity(bounds.keys_max.min(INDEX_PREALLOC)),
             slots: Slots::default(),
@@ -114,8 +114,8 @@ impl Shard {
     }
 
     /// Changes the capacity. Any excess is evicted when later charges need room.
-    pub fn set_bounds(&mut self, bounds: Bounds) {
-        self.bounds = Bounds { keys_max: bounds.keys_max.min(Self::KEYS_MAX), ..bounds };
+    pub fn set_bounds(&mut self, bounds: ShardBounds) {
+        self.bounds = ShardBounds { keys_max: bounds.keys_max.min(Self::KEYS_MAX), ..bounds };
     }
 
     /// Charges the bucket, creating it if there are hits to store. Never evicts `pinned`, the keys

@@ -14,7 +14,7 @@ use crate::store::shares::Resource;
 use crate::time::{LogTime, NANOS_PER_SECOND, Wall};
 
 const SECRET: KeySecret = KeySecret::new([1; 16]);
-const UNBOUNDED: Bounds = Bounds { keys_max: usize::MAX, bytes_max: usize::MAX };
+const UNBOUNDED: ShardBounds = ShardBounds { keys_max: usize::MAX, bytes_max: usize::MAX };
 
 fn at_second(second: u64) -> Now {
     let nanos = second * NANOS_PER_SECOND;
@@ -27,7 +27,7 @@ struct Store {
 }
 
 impl Store {
-    fn new(bounds: Bounds, limit: u32, unit: Unit) -> Self {
+    fn new(bounds: ShardBounds, limit: u32, unit: Unit) -> Self {
         Self { shard: Shard::new(bounds), quota: Quota::per_unit(limit, unit) }
     }
 
@@ -60,7 +60,7 @@ impl Store {
 
 #[test]
 fn key_flood_stays_within_bounds() {
-    let mut store = Store::new(Bounds { keys_max: 100, ..UNBOUNDED }, 10, Unit::Hour);
+    let mut store = Store::new(ShardBounds { keys_max: 100, ..UNBOUNDED }, 10, Unit::Hour);
     for i in 0..10_000 {
         store.hit(1, &i.to_string(), at_second(0)).unwrap();
         assert!(store.shard.keys() <= 100);
@@ -71,7 +71,7 @@ fn key_flood_stays_within_bounds() {
 
 #[test]
 fn store_is_bounded_in_bytes() {
-    let mut store = Store::new(Bounds { bytes_max: 20_000, ..UNBOUNDED }, 10, Unit::Hour);
+    let mut store = Store::new(ShardBounds { bytes_max: 20_000, ..UNBOUNDED }, 10, Unit::Hour);
     for i in 0..1_000 {
         let name = format!("{i}-{}", "x".repeat(i % 300));
         store.hit(1, &name, at_second(0)).unwrap();
@@ -83,7 +83,7 @@ fn store_is_bounded_in_bytes() {
 
 #[test]
 fn another_domains_buckets_survive_a_flood() {
-    let mut store = Store::new(Bounds { keys_max: 100, ..UNBOUNDED }, 10, Unit::Hour);
+    let mut store = Store::new(ShardBounds { keys_max: 100, ..UNBOUNDED }, 10, Unit::Hour);
     for i in 0..20 {
         store.hit(2, &i.to_string(), at_second(0)).unwrap();
     }
@@ -98,7 +98,7 @@ fn another_domains_buckets_survive_a_flood() {
 
 #[test]
 fn domain_never_evicts_own_spent_bucket() {
-    let mut store = Store::new(Bounds { keys_max: 100, ..UNBOUNDED }, 2, Unit::Hour);
+    let mut store = Store::new(ShardBounds { keys_max: 100, ..UNBOUNDED }, 2, Unit::Hour);
     store.hit(1, "spent", at_second(0)).unwrap();
     store.hit(1, "spent", at_second(0)).unwrap();
     for i in 0..10_000 {
@@ -109,7 +109,7 @@ fn domain_never_evicts_own_spent_bucket() {
 
 #[test]
 fn fully_spent_store_refuses_new_keys() {
-    let mut store = Store::new(Bounds { keys_max: 10, ..UNBOUNDED }, 1, Unit::Hour);
+    let mut store = Store::new(ShardBounds { keys_max: 10, ..UNBOUNDED }, 1, Unit::Hour);
     for i in 0..10 {
         store.hit(1, &i.to_string(), at_second(0)).unwrap();
     }
@@ -120,7 +120,7 @@ fn fully_spent_store_refuses_new_keys() {
 
 #[test]
 fn small_domain_may_evict_spent_buckets() {
-    let mut store = Store::new(Bounds { keys_max: 10, ..UNBOUNDED }, 1, Unit::Hour);
+    let mut store = Store::new(ShardBounds { keys_max: 10, ..UNBOUNDED }, 1, Unit::Hour);
     for i in 0..10 {
         store.hit(1, &i.to_string(), at_second(0)).unwrap();
     }
@@ -186,7 +186,7 @@ proptest! {
         steps in proptest::collection::vec((0..60_u16, 0..4_u32, 1..4_u64, 0..3_u64), 1..300),
         algorithm in prop_oneof![Just(Algorithm::FixedWindow), Just(Algorithm::SlidingWindow)],
     ) {
-        let bounds = Bounds { keys_max: 12, bytes_max: 1_400 };
+        let bounds = ShardBounds { keys_max: 12, bytes_max: 1_400 };
         let mut store = Store::new(bounds, 9, Unit::Minute);
         store.quota.algorithm = algorithm;
         let mut second = 0;
@@ -213,7 +213,7 @@ proptest! {
     }
 }
 
-fn sliding(bounds: Bounds, limit: u32) -> Store {
+fn sliding(bounds: ShardBounds, limit: u32) -> Store {
     let mut store = Store::new(bounds, limit, Unit::Hour);
     store.quota.algorithm = Algorithm::SlidingWindow;
     store
@@ -221,7 +221,7 @@ fn sliding(bounds: Bounds, limit: u32) -> Store {
 
 #[test]
 fn growing_bucket_never_evicts_itself() {
-    let mut store = sliding(Bounds { bytes_max: 700, ..UNBOUNDED }, 100);
+    let mut store = sliding(ShardBounds { bytes_max: 700, ..UNBOUNDED }, 100);
     let hits = |store: &mut Store| store.hit(1, "a", at_second(0));
     let admitted = (0..1_000).filter(|_| hits(&mut store).is_ok_and(|outcome| !outcome.over));
     assert!(admitted.count() <= 100);
@@ -230,7 +230,7 @@ fn growing_bucket_never_evicts_itself() {
 
 #[test]
 fn large_tenant_cannot_starve_others() {
-    let mut store = sliding(Bounds { bytes_max: 100_000, keys_max: 4_000 }, 128);
+    let mut store = sliding(ShardBounds { bytes_max: 100_000, keys_max: 4_000 }, 128);
     let mut spent = 0;
     // Domain 1 fills the shard with spent windows, each with 128 remembered hits.
     for name in 0..200 {
@@ -254,7 +254,7 @@ fn large_tenant_cannot_starve_others() {
 
 #[test]
 fn request_never_evicts_its_own_buckets() {
-    let mut store = Store::new(Bounds { keys_max: 1, ..UNBOUNDED }, 10, Unit::Hour);
+    let mut store = Store::new(ShardBounds { keys_max: 1, ..UNBOUNDED }, 10, Unit::Hour);
     store.hit(1, "a", at_second(0)).unwrap();
     let a = store.shard.slots().next().unwrap().key;
     let entries = [Entry { key: "k", value: "b" }];

@@ -7,7 +7,7 @@
 use super::cold_start::{ColdStart, SlotOrigin};
 use super::holds::Holds;
 use super::leases::Leases;
-use super::shard::{Bounds, Shard};
+use super::shard::{Shard, ShardBounds};
 use super::shares::Shares;
 use super::slots::{SLOTS_MAX, Slot};
 use super::stats::Stats;
@@ -20,7 +20,7 @@ use crate::time::{LogTime, Now};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShardSnapshot {
     /// The shard's capacity.
-    pub bounds: Bounds,
+    pub bounds: ShardBounds,
     /// The latest time that the shard has seen.
     pub latest: Now,
     /// See [`Shard::roll_back`].

@@ -14,7 +14,7 @@ use crate::limit::{Algorithm, ColdStartMode, Quota};
 use crate::store::{Part, charge_all_or_none, hold_all_or_none, release, settle};
 
 /// So tight that most insertions must evict.
-const TIGHT: Bounds = Bounds { keys_max: 9, bytes_max: 1_500 };
+const TIGHT: ShardBounds = ShardBounds { keys_max: 9, bytes_max: 1_500 };
 
 /// When the ledger began, and the first step is taken.
 const START: u64 = 4 * fixtures::LENGTH;
@@ -112,7 +112,7 @@ fn passes(outcomes: &[Outcome]) -> bool {
 }
 
 impl Fixture {
-    fn new(bounds: Bounds) -> Self {
+    fn new(bounds: ShardBounds) -> Self {
         Self { shard: Shard::new(bounds), open: Vec::new() }
     }
 
@@ -232,7 +232,7 @@ fn lowered_bound_evicts_on_next_insert() {
         fixture.apply(0, &Step::Charge { name, hits: 1, domain: 0 }, at(fixtures::LENGTH));
     }
     let keys = fixture.shard.keys();
-    fixture.shard.set_bounds(Bounds { keys_max: 3, ..TIGHT });
+    fixture.shard.set_bounds(ShardBounds { keys_max: 3, ..TIGHT });
     assert_eq!(fixture.shard.keys(), keys);
     fixture.apply(0, &Step::Charge { name: 15, hits: 1, domain: 0 }, at(fixtures::LENGTH));
     assert_eq!(fixture.shard.keys(), 3);

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use hashbrown::HashTable;
 
 use super::cold_start::SlotOrigin;
-use super::shard::{Bounds, Shard};
+use super::shard::{Shard, ShardBounds};
 use super::shares::{Resource, ShareId, Usage};
 use super::slots::{CHUNK, FULL};
 use super::weights::Weights;
@@ -18,9 +18,9 @@ impl Shard {
     /// Changes the capacity, but not to less than the shard holds: a new key would have to evict
     /// the whole excess, and would be refused.
     #[inline]
-    pub(crate) fn approach_bounds(&mut self, bounds: Bounds) {
+    pub(crate) fn approach_bounds(&mut self, bounds: ShardBounds) {
         if self.bounds != bounds {
-            self.set_bounds(Bounds {
+            self.set_bounds(ShardBounds {
                 keys_max: bounds.keys_max.max(self.keys().min(self.bounds.keys_max)),
                 bytes_max: bounds.bytes_max.max(self.bytes.min(self.bounds.bytes_max)),
             });
@@ -39,7 +39,7 @@ impl Shard {
     }
 
     /// Evicts the least used buckets of the largest limits until the shard fits `bounds`.
-    pub(crate) fn trim(&mut self, bounds: Bounds, evicts_exhausted: bool, now: Now) {
+    pub(crate) fn trim(&mut self, bounds: ShardBounds, evicts_exhausted: bool, now: Now) {
         if self.exceeded(bounds).is_none() {
             return;
         }
@@ -80,7 +80,7 @@ impl Shard {
         self.compact_texts();
     }
 
-    fn exceeded(&self, bounds: Bounds) -> Option<Resource> {
+    fn exceeded(&self, bounds: ShardBounds) -> Option<Resource> {
         let keys = (self.keys() > bounds.keys_max).then_some(Resource::Keys);
         keys.or((self.bytes > bounds.bytes_max).then_some(Resource::Bytes))
     }

@@ -6,7 +6,7 @@ use super::canary_analysis::{self, COMPARISONS, Finding, SLOW_QUANTILE};
 use super::canary_clients::{ClientId, OTHER_REQUESTS_MIN};
 use super::rollout_plan::Plan;
 use super::stats::IntervalStats;
-use super::verdict::{Concern, Share, Verdict};
+use super::verdict::{CanaryVerdict, Concern, Share};
 
 /// The evidence that triggers a rollback, as the natural logarithm of odds: 1 in 5,000. A run has
 /// several verdicts, and errors often come in groups, each of which counts as if it were more
@@ -34,21 +34,27 @@ const TOLERATED_DOUBTS: f64 = 0.05;
 const TOLERATED_SHARED_DOUBTS: f64 = 0.01;
 
 /// The verdict on an interval, given the intervals before it.
-pub(super) fn evaluate(plan: &Plan, past: &[IntervalStats], interval: &IntervalStats) -> Verdict {
+pub(super) fn evaluate(
+    plan: &Plan,
+    past: &[IntervalStats],
+    interval: &IntervalStats,
+) -> CanaryVerdict {
     let has_control = plan.has_control(interval);
     if !plan.has_enough_requests(interval) {
         // Requests that never end would otherwise keep a stalled canary from any verdict.
         let is_stalled = has_control && interval.canary.duration.total() >= plan.requests_min;
         let verdict = is_stalled.then(|| compare_to_stable(plan, past, interval)).flatten();
-        let rollback = verdict.filter(|verdict| matches!(verdict, Verdict::RollBack(_)));
-        return rollback.unwrap_or(Verdict::Wait);
+        let rollback = verdict.filter(|verdict| matches!(verdict, CanaryVerdict::RollBack(_)));
+        return rollback.unwrap_or(CanaryVerdict::Wait);
     }
     let verdict = match (has_control, past) {
         (true, _) => compare_to_stable(plan, past, interval),
         (false, []) => evaluate_without_baseline(interval),
-        (false, _) => compare_to_past(plan, past, interval).map(Verdict::Hold),
+        (false, _) => compare_to_past(plan, past, interval).map(CanaryVerdict::Hold),
     };
-    verdict.or_else(|| outage_concern(interval).map(Verdict::Hold)).unwrap_or(Verdict::Promote)
+    verdict
+        .or_else(|| outage_concern(interval).map(CanaryVerdict::Hold))
+        .unwrap_or(CanaryVerdict::Promote)
 }
 
 /// Compares the versions over the same time; `None` if the canary does as well.
@@ -56,7 +62,7 @@ fn compare_to_stable(
     plan: &Plan,
     past: &[IntervalStats],
     interval: &IntervalStats,
-) -> Option<Verdict> {
+) -> Option<CanaryVerdict> {
     let intervals: Vec<_> = past.iter().chain([interval]).collect();
     let all = findings(&intervals);
     let without = |id| {
@@ -70,7 +76,7 @@ fn compare_to_stable(
     };
     // The first one: errors say more than the slow responses that come with them.
     if let Some((_, (_, concern))) = all.iter().enumerate().find(is_shared) {
-        return Some(Verdict::RollBack(*concern));
+        return Some(CanaryVerdict::RollBack(*concern));
     }
     let concern = match strongest(all) {
         Some(finding) if is_clear(&finding) => Some(finding.1.of_one_client()),
@@ -78,7 +84,7 @@ fn compare_to_stable(
         // One client can also hide a defect, with errors of the stable version or many successes.
         _ => clearest(others.into_iter().flatten()).or_else(|| doubt(interval, &ids)),
     };
-    concern.map(Verdict::Hold)
+    concern.map(CanaryVerdict::Hold)
 }
 
 /// The clients to leave out in turn. The stable version's only client stays, as the control.
@@ -141,7 +147,7 @@ fn compare_to_past(
     (evidence >= HOLD_EVIDENCE).then_some(concern)
 }
 
-fn evaluate_without_baseline(interval: &IntervalStats) -> Option<Verdict> {
+fn evaluate_without_baseline(interval: &IntervalStats) -> Option<CanaryVerdict> {
     let (hold, roll_back) = NO_BASELINE_PERCENT;
     let stats = &interval.canary;
     let concern = Concern::NoBaseline { canary: stats.error_share() };
@@ -154,15 +160,17 @@ fn evaluate_without_baseline(interval: &IntervalStats) -> Option<Verdict> {
         let is_shared =
             interval.only_source().is_some() || clients.all(|client| others_fail(client.id));
         return Some(match is_shared {
-            true => Verdict::RollBack(concern),
-            false => Verdict::Hold(concern.of_one_client()),
+            true => CanaryVerdict::RollBack(concern),
+            false => CanaryVerdict::Hold(concern.of_one_client()),
         });
     }
     if stats.error_share().is_at_least(hold) {
-        return Some(Verdict::Hold(concern));
+        return Some(CanaryVerdict::Hold(concern));
     }
     let canary = Share::new(stats.refusals.saturating_add(stats.abandoned), stats.requests);
-    canary.is_at_least(UNSERVED_PERCENT).then_some(Verdict::Hold(Concern::Unserved { canary }))
+    canary
+        .is_at_least(UNSERVED_PERCENT)
+        .then_some(CanaryVerdict::Hold(Concern::Unserved { canary }))
 }
 
 /// The concern raised while both versions fail.

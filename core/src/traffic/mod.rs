@@ -40,7 +40,7 @@ pub use self::rollout_plan::Plan;
 pub use self::silence::Witnesses;
 pub use self::split::choose;
 pub use self::stats::{Histogram, IntervalStats, VersionStats};
-pub use self::verdict::{Concern, Share, Verdict};
+pub use self::verdict::{CanaryVerdict, Concern, Share};
 pub use self::weight::Weight;
 
 #[cfg(test)]

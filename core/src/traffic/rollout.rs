@@ -11,7 +11,7 @@ use super::stats::IntervalStats;
 use super::weight::Weight;
 
 pub use super::rollout_plan::Plan;
-pub use super::verdict::{Concern, Verdict};
+pub use super::verdict::{CanaryVerdict, Concern};
 
 /// Past intervals retained; a few are enough to resolve an inconclusive one.
 pub const PAST_MAX: usize = 3;
@@ -65,10 +65,10 @@ impl Rollout {
     /// Without stable traffic, the canary is compared with the stable version's past intervals.
     /// That cannot distinguish a worse version from a worse hour, so it may hold but never rolls
     /// back. Without past intervals either, a canary with 50 % errors is rolled back.
-    pub fn evaluate(&self, plan: &Plan, interval: &IntervalStats) -> Verdict {
+    pub fn evaluate(&self, plan: &Plan, interval: &IntervalStats) -> CanaryVerdict {
         match self.phase {
             Phase::Progressing => canary_verdict::evaluate(plan, &self.past, interval),
-            _ => Verdict::Wait,
+            _ => CanaryVerdict::Wait,
         }
     }
 
@@ -78,11 +78,17 @@ impl Rollout {
     }
 
     /// Replaces a verdict that keeps the step by a rollback, if the deadline has passed.
-    pub fn enforce_deadline(&self, verdict: Verdict, deadline: Option<Duration>) -> Verdict {
+    pub fn enforce_deadline(
+        &self,
+        verdict: CanaryVerdict,
+        deadline: Option<Duration>,
+    ) -> CanaryVerdict {
         let is_overdue = deadline.is_some_and(|deadline| self.held_for >= deadline);
         match verdict {
-            Verdict::Wait | Verdict::Hold(_) if is_overdue && self.phase == Phase::Progressing => {
-                Verdict::RollBack(Concern::Deadline)
+            CanaryVerdict::Wait | CanaryVerdict::Hold(_)
+                if is_overdue && self.phase == Phase::Progressing =>
+            {
+                CanaryVerdict::RollBack(Concern::Deadline)
             }
             verdict => verdict,
         }
@@ -94,7 +100,7 @@ impl Rollout {
     pub fn apply_verdict(
         &self,
         plan: &Plan,
-        verdict: &Verdict,
+        verdict: &CanaryVerdict,
         interval: IntervalStats,
     ) -> Option<Self> {
         if self.phase != Phase::Progressing {
@@ -102,16 +108,16 @@ impl Rollout {
         }
         let has_control = plan.has_control(&interval);
         let mut next = match verdict {
-            Verdict::Wait => return None,
+            CanaryVerdict::Wait => return None,
             _ if plan.is_dry_run => self.next(),
-            Verdict::Hold(_) if has_control => self.next(),
-            Verdict::Hold(_) => self.stepped_back(plan),
-            Verdict::Promote => self.promoted(plan),
-            Verdict::RollBack(_) => self.rolled_back(),
+            CanaryVerdict::Hold(_) if has_control => self.next(),
+            CanaryVerdict::Hold(_) => self.stepped_back(plan),
+            CanaryVerdict::Promote => self.promoted(plan),
+            CanaryVerdict::RollBack(_) => self.rolled_back(),
         };
         match verdict {
-            Verdict::Hold(_) => next.held_step = self.held_step.max(self.step),
-            Verdict::Promote if self.step < self.held_step => {}
+            CanaryVerdict::Hold(_) => next.held_step = self.held_step.max(self.step),
+            CanaryVerdict::Promote if self.step < self.held_step => {}
             _ => next = next.released(),
         }
         if has_control {

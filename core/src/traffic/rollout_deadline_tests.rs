@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use super::{Change, Concern, IntervalStats, Phase, Plan, Rollout, Verdict};
+use super::{CanaryVerdict, Change, Concern, IntervalStats, Phase, Plan, Rollout};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const DEADLINE: Option<Duration> = Some(Duration::from_secs(4 * 60));
-const HOLD: Verdict = Verdict::Hold(Concern::OneClient { problem: "errors" });
+const HOLD: CanaryVerdict = CanaryVerdict::Hold(Concern::OneClient { problem: "errors" });
 
 /// The record after one interval of a minute for each verdict.
-fn after(mut rollout: Rollout, verdicts: &[Verdict]) -> Rollout {
+fn after(mut rollout: Rollout, verdicts: &[CanaryVerdict]) -> Rollout {
     for verdict in verdicts {
         let mut interval = IntervalStats::default();
         interval.stable.requests = u64::from(rollout.weight.rest().basis_points());
@@ -26,7 +26,7 @@ fn started() -> Rollout {
 
 #[test]
 fn held_or_waiting_step_rolls_back() {
-    for verdict in [HOLD, Verdict::Wait] {
+    for verdict in [HOLD, CanaryVerdict::Wait] {
         assert_eq!(after(started(), &[verdict; 3]).phase, Phase::Progressing);
         assert_eq!(after(started(), &[verdict; 4]).phase, Phase::RolledBack);
     }
@@ -35,15 +35,15 @@ fn held_or_waiting_step_rolls_back() {
 
 #[test]
 fn each_step_has_the_whole_deadline() {
-    let step = [HOLD, HOLD, HOLD, Verdict::Promote];
+    let step = [HOLD, HOLD, HOLD, CanaryVerdict::Promote];
     let third = after(started(), &step.repeat(2));
     assert_eq!((third.phase, third.step, third.held_for), (Phase::Progressing, 2, Duration::ZERO));
 }
 
 #[test]
 fn stepping_back_and_forth_is_no_advance() {
-    let last = after(started(), &[Verdict::Promote; 3]);
-    let again = after(last, &[HOLD, Verdict::Promote, HOLD, Verdict::Promote]);
+    let last = after(started(), &[CanaryVerdict::Promote; 3]);
+    let again = after(last, &[HOLD, CanaryVerdict::Promote, HOLD, CanaryVerdict::Promote]);
     assert_eq!((again.phase, again.step), (Phase::Progressing, 3));
     assert_eq!(after(again, &[HOLD]).phase, Phase::RolledBack);
 }
@@ -52,6 +52,6 @@ fn stepping_back_and_forth_is_no_advance() {
 fn pause_suspends_and_restarts_the_deadline() {
     let plan = Plan::default();
     let paused = after(started(), &[HOLD; 3]).change(&plan, Change::Pause).unwrap();
-    let resumed = after(paused, &[Verdict::Wait; 9]).change(&plan, Change::Resume).unwrap();
+    let resumed = after(paused, &[CanaryVerdict::Wait; 9]).change(&plan, Change::Resume).unwrap();
     assert_eq!(after(resumed, &[HOLD; 3]).phase, Phase::Progressing);
 }

@@ -6,8 +6,8 @@ use proptest::prelude::*;
 
 use super::rollout::PAST_MAX;
 use super::{
-    Change, ClientId, ClientStats, Concern, Histogram, IntervalStats, Phase, PhaseError, Plan,
-    Rollout, Share, Verdict, VersionStats, Weight,
+    CanaryVerdict, Change, ClientId, ClientStats, Concern, Histogram, IntervalStats, Phase,
+    PhaseError, Plan, Rollout, Share, VersionStats, Weight,
 };
 
 fn percent(percent: f64) -> Weight {
@@ -25,7 +25,7 @@ fn interval(stable: VersionStats, canary: VersionStats) -> IntervalStats {
 }
 
 /// The verdict on an interval and the record after it.
-fn step(rollout: &Rollout, plan: &Plan, interval: IntervalStats) -> (Verdict, Rollout) {
+fn step(rollout: &Rollout, plan: &Plan, interval: IntervalStats) -> (CanaryVerdict, Rollout) {
     let verdict = rollout.evaluate(plan, &interval);
     (verdict, rollout.apply_verdict(plan, &verdict, interval).unwrap())
 }
@@ -39,7 +39,7 @@ fn a_good_version_takes_every_step() {
         assert_eq!(rollout.phase, Phase::Progressing);
         let stats = interval(version(stable, stable / 100), version(canary, canary / 100));
         let (verdict, next) = step(&rollout, &plan, stats);
-        assert_eq!((verdict, next.epoch), (Verdict::Promote, rollout.epoch + 1));
+        assert_eq!((verdict, next.epoch), (CanaryVerdict::Promote, rollout.epoch + 1));
         rollout = next;
         weights.push(rollout.weight);
     }
@@ -52,7 +52,7 @@ fn bad_version_rolls_back_with_reason() {
     let plan = Plan::default();
     let rollout = Rollout::start(&plan, 1);
     let (verdict, next) = step(&rollout, &plan, interval(version(1_900, 8), version(100, 13)));
-    let Verdict::RollBack(concern) = verdict else { panic!("{verdict:?}") };
+    let CanaryVerdict::RollBack(concern) = verdict else { panic!("{verdict:?}") };
     let message = "13.0% of the canary's answers are errors, 0.4% of the stable version's";
     assert_eq!(concern.to_string(), message);
     assert_eq!((next.phase, next.weight), (Phase::RolledBack, Weight::NONE));
@@ -60,7 +60,7 @@ fn bad_version_rolls_back_with_reason() {
     let mut slow = interval(version(1_900, 8), version(100, 0));
     slow.canary.latency = Histogram::from_counts(&slow_half(24));
     let (verdict, _) = step(&rollout, &plan, slow);
-    let Verdict::RollBack(concern) = verdict else { panic!("{verdict:?}") };
+    let CanaryVerdict::RollBack(concern) = verdict else { panic!("{verdict:?}") };
     let message =
         "50.0% of the canary's answers took longer than 1ms, 0.0% of the stable version's";
     assert_eq!(concern.to_string(), message);
@@ -86,11 +86,11 @@ fn only_noticeable_slowdown_rolls_back() {
         rollout.evaluate(&plan, &stats)
     };
     for (stable, canary) in [(1, 3), (1, 9), (100, 110), (131, 150), (2_000, 2_300)] {
-        assert_eq!(verdict(stable, canary), Verdict::Promote, "{stable} to {canary} ms");
+        assert_eq!(verdict(stable, canary), CanaryVerdict::Promote, "{stable} to {canary} ms");
     }
     for (stable, canary) in [(1, 20), (20, 50), (131, 245), (2_000, 3_000)] {
         let verdict = verdict(stable, canary);
-        assert!(matches!(verdict, Verdict::RollBack(Concern::Latency { .. })), "{verdict:?}");
+        assert!(matches!(verdict, CanaryVerdict::RollBack(Concern::Latency { .. })), "{verdict:?}");
     }
 }
 
@@ -103,13 +103,13 @@ fn excess_refusals_hold_the_rollout() {
         (stats.stable.refusals, stats.canary.refusals) = (stable, canary);
         rollout.evaluate(&plan, &stats)
     };
-    let Verdict::Hold(concern) = verdict(19, 100) else { panic!("promoted") };
+    let CanaryVerdict::Hold(concern) = verdict(19, 100) else { panic!("promoted") };
     let message =
         "100.0% of the canary's answers are 4xx or other refusals, 1.0% of the stable version's";
     assert_eq!(concern.to_string(), message);
     // A client that asks for what was never there, and what both refuse.
     for (stable, canary) in [(19, 9), (950, 60), (0, 0), (1_900, 100)] {
-        assert_eq!(verdict(stable, canary), Verdict::Promote, "{stable} and {canary}");
+        assert_eq!(verdict(stable, canary), CanaryVerdict::Promote, "{stable} and {canary}");
     }
 }
 
@@ -118,11 +118,11 @@ fn doubt_neither_promotes_nor_rolls_back() {
     let plan = Plan::default();
     let rollout = Rollout::start(&plan, 1);
     let (verdict, next) = step(&rollout, &plan, interval(version(1_900, 19), version(100, 6)));
-    assert!(matches!(verdict, Verdict::Hold(Concern::Errors { .. })), "{verdict:?}");
+    assert!(matches!(verdict, CanaryVerdict::Hold(Concern::Errors { .. })), "{verdict:?}");
     assert_eq!((next.phase, next.weight, next.past.len()), (Phase::Progressing, percent(5.0), 1));
     // A repeat is significant.
     let (verdict, _) = step(&next, &plan, interval(version(1_900, 19), version(100, 7)));
-    assert!(matches!(verdict, Verdict::RollBack(_)), "{verdict:?}");
+    assert!(matches!(verdict, CanaryVerdict::RollBack(_)), "{verdict:?}");
 }
 
 #[test]
@@ -130,10 +130,10 @@ fn few_requests_are_waited_for() {
     let plan = Plan::default();
     let rollout = Rollout::start(&plan, 1);
     let few = interval(version(1_881, 0), version(99, 99));
-    assert_eq!(rollout.evaluate(&plan, &few), Verdict::Wait);
-    assert_eq!(rollout.apply_verdict(&plan, &Verdict::Wait, few), None);
+    assert_eq!(rollout.evaluate(&plan, &few), CanaryVerdict::Wait);
+    assert_eq!(rollout.apply_verdict(&plan, &CanaryVerdict::Wait, few), None);
     let none = IntervalStats::default();
-    assert_eq!(rollout.evaluate(&Plan { requests_min: 0, ..plan }, &none), Verdict::Wait);
+    assert_eq!(rollout.evaluate(&Plan { requests_min: 0, ..plan }, &none), CanaryVerdict::Wait);
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn inconclusive_last_step_steps_back() {
     let past = vec![interval(version(1_000, 10), version(1_000, 10))];
     let last = Rollout { step: 3, weight: Weight::ALL, past, ..Rollout::start(&plan, 9) };
     let (verdict, compared) = step(&last, &plan, interval(version(0, 0), version(2_000, 400)));
-    assert!(matches!(verdict, Verdict::Hold(_)), "{verdict:?}");
+    assert!(matches!(verdict, CanaryVerdict::Hold(_)), "{verdict:?}");
     assert_eq!((compared.step, compared.weight), (2, percent(50.0)));
 
     let shared = interval(version(1_000, 150), version(1_000, 150));
@@ -172,7 +172,7 @@ fn missing_baseline_holds_unserved_requests() {
     let plan = Plan { steps: vec![Weight::ALL], ..Plan::default() };
     let canary = VersionStats { refusals: 500, abandoned: 450, ..version(1_000, 0) };
     let verdict = Rollout::start(&plan, 1).evaluate(&plan, &interval(version(0, 0), canary));
-    assert!(matches!(verdict, Verdict::Hold(Concern::Unserved { .. })), "{verdict:?}");
+    assert!(matches!(verdict, CanaryVerdict::Hold(Concern::Unserved { .. })), "{verdict:?}");
 }
 
 #[test]
@@ -195,7 +195,7 @@ fn comparison_avoids_simpsons_paradox() {
     let rollout = Rollout { past, ..Rollout::start(&plan, 1) };
     assert_eq!(
         rollout.evaluate(&plan, &interval(version(1_000, 150), version(1_000, 150))),
-        Verdict::Promote
+        CanaryVerdict::Promote
     );
 }
 
@@ -204,7 +204,7 @@ fn nobody_is_promoted_during_an_outage() {
     let plan = Plan::default();
     let outage = interval(version(1_000, 400), version(1_000, 400));
     let (verdict, next) = step(&Rollout::start(&plan, 1), &plan, outage.clone());
-    assert!(matches!(verdict, Verdict::Hold(_)), "{verdict:?}");
+    assert!(matches!(verdict, CanaryVerdict::Hold(_)), "{verdict:?}");
     assert_eq!(next.weight, percent(5.0));
     // At the end the new one alone is still broken, and its past was no better.
     let last = Rollout { step: 3, weight: Weight::ALL, past: vec![outage; 3], ..next };
@@ -221,7 +221,7 @@ fn dry_run_evaluates_without_changes() {
     for (errors, is_good) in [(1, true), (50, false)] {
         let (verdict, next) =
             step(&rollout, &plan, interval(version(1_900, 19), version(100, errors)));
-        assert_eq!(verdict == Verdict::Promote, is_good, "{verdict:?}");
+        assert_eq!(verdict == CanaryVerdict::Promote, is_good, "{verdict:?}");
         assert_eq!((next.phase, next.step), (Phase::Progressing, 0));
         assert_eq!((next.weight, next.epoch), (Weight::NONE, 2));
     }
@@ -236,9 +236,9 @@ fn operator_can_pause_and_resume() {
     assert_eq!((set.phase, set.step, set.weight), (Phase::Paused, 2, percent(60.0)));
     assert_eq!(
         set.evaluate(&plan, &interval(version(1_000, 0), version(1_000, 1_000))),
-        Verdict::Wait
+        CanaryVerdict::Wait
     );
-    assert_eq!(set.apply_verdict(&plan, &Verdict::Promote, IntervalStats::default()), None);
+    assert_eq!(set.apply_verdict(&plan, &CanaryVerdict::Promote, IntervalStats::default()), None);
     let resumed = change(&set, Change::Resume);
     assert_eq!((resumed.phase, resumed.weight), (Phase::Progressing, percent(60.0)));
     assert_eq!(change(&resumed, Change::Promote).weight, Weight::ALL);
@@ -264,7 +264,7 @@ fn invalid_change_reports_the_phase() {
 #[derive(Clone, Debug)]
 enum Event {
     Evaluated(Box<IntervalStats>),
-    Forced(Verdict),
+    Forced(CanaryVerdict),
     Changed(Change),
 }
 
@@ -281,8 +281,12 @@ fn stats() -> impl Strategy<Value = VersionStats> {
 fn event() -> impl Strategy<Value = Event> {
     let share = Share::new(1, 2);
     let concern = Concern::Errors { canary: share, stable: share };
-    let verdicts =
-        [Verdict::Wait, Verdict::Hold(concern), Verdict::Promote, Verdict::RollBack(concern)];
+    let verdicts = [
+        CanaryVerdict::Wait,
+        CanaryVerdict::Hold(concern),
+        CanaryVerdict::Promote,
+        CanaryVerdict::RollBack(concern),
+    ];
     let weight = (0..=10_000_u64).prop_map(|weight| Weight::from_basis_points(weight).unwrap());
     prop_oneof![
         (stats(), stats())
@@ -313,9 +317,9 @@ proptest! {
         for event in events {
             let may_grow = match &event {
                 Event::Changed(change) => !matches!(change, Change::Pause | Change::Abort),
-                Event::Forced(verdict) => *verdict == Verdict::Promote && !plan.is_dry_run,
+                Event::Forced(verdict) => *verdict == CanaryVerdict::Promote && !plan.is_dry_run,
                 Event::Evaluated(stats) => {
-                    rollout.evaluate(&plan, stats) == Verdict::Promote && !plan.is_dry_run
+                    rollout.evaluate(&plan, stats) == CanaryVerdict::Promote && !plan.is_dry_run
                 }
             };
             let is_aborted = matches!(event, Event::Changed(Change::Abort));
@@ -345,7 +349,9 @@ proptest! {
         let mut rollout = Rollout::start(&plan, 1);
         for _ in &plan.steps {
             prop_assert_eq!(rollout.phase, Phase::Progressing);
-            rollout = rollout.apply_verdict(&plan, &Verdict::Promote, IntervalStats::default()).unwrap();
+            rollout = rollout
+                .apply_verdict(&plan, &CanaryVerdict::Promote, IntervalStats::default())
+                .unwrap();
         }
         prop_assert_eq!(rollout.phase, Phase::Promoted);
     }

@@ -8,7 +8,7 @@ mod version_tests;
 
 use std::fmt;
 
-use super::{IntervalStats, Phase, Plan, Rollout, Verdict};
+use super::{CanaryVerdict, IntervalStats, Phase, Plan, Rollout};
 use simulator::{ReportFaults, Simulator};
 
 /// More intervals than any progressing rollout needs.
@@ -63,7 +63,7 @@ impl Rates {
             (rollout, interval) = (next, IntervalStats::default());
             sim.start_epoch();
             self.verdicts += 1;
-            self.held += u32::from(matches!(verdict, Verdict::Hold(_)));
+            self.held += u32::from(matches!(verdict, CanaryVerdict::Hold(_)));
             verdicts_bad += u32::from(sim.is_bad);
             if rollout.phase != Phase::Progressing {
                 break;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 /// The verdict on a canary after an interval.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum CanaryVerdict {
     /// Too few requests yet: the interval goes on.
     Wait,
     /// Inconclusive: the share does not grow, and another interval is evaluated.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use tollgate_core::command::{
-    Atomicity, Bounds, Call, ChargeOp, Combiner, Command, DescriptorMatch, HashSlot, HoldOp,
+    Atomicity, Call, ChargeOp, Combiner, Command, DescriptorMatch, GroupBounds, HashSlot, HoldOp,
     Idempotency, SLOTS,
 };
 use tollgate_core::decision::Modes;
@@ -16,8 +16,8 @@ use tollgate_core::replica::{Batch, Session};
 use tollgate_core::time::{LogTime, Now, Wall};
 
 pub(super) const SECOND: u64 = 1_000_000_000;
-pub(super) const BOUNDS: Bounds =
-    Bounds { keys_max: 1_000, bytes_max: 1 << 20, reservations_max: 20 };
+pub(super) const BOUNDS: GroupBounds =
+    GroupBounds { keys_max: 1_000, bytes_max: 1 << 20, reservations_max: 20 };
 
 /// Both clocks at so many nanoseconds.
 pub(super) fn at(nanos: u64) -> Now {
@@ -145,7 +145,7 @@ fn command() -> impl Strategy<Value = Command> {
                 Command::Reset { keys: all.into_iter().map(|one| one.key).collect() }
             }),
             1 => (1..2_000_usize, 0..20_usize).prop_map(|(keys_max, reservations_max)| {
-                let bounds = Bounds { keys_max, reservations_max, ..BOUNDS };
+                let bounds = GroupBounds { keys_max, reservations_max, ..BOUNDS };
                 let weights = (0..keys_max as u32 % 3).map(|tag| (DomainTag(tag), 300 << tag)).collect();
     Command::Resize { bounds, evicts_exhausted: keys_max % 2 == 0, weights }
             }),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tollgate_core::command::Bounds;
+use tollgate_core::command::GroupBounds;
 use tollgate_core::key::{DomainTag, Key, ReservationId};
 use tollgate_core::limit::{Algorithm, ColdStartMode, Quota, Window};
 use tollgate_core::store::Weights;
@@ -48,9 +48,9 @@ impl From<wire::Key> for Key {
     }
 }
 
-impl From<Bounds> for wire::Bounds {
-    fn from(bounds: Bounds) -> Self {
-        let Bounds { keys_max, bytes_max, reservations_max } = bounds;
+impl From<GroupBounds> for wire::Bounds {
+    fn from(bounds: GroupBounds) -> Self {
+        let GroupBounds { keys_max, bytes_max, reservations_max } = bounds;
         let number = |value: usize| u64::try_from(value).unwrap_or(u64::MAX);
         Self {
             keys_max: number(keys_max),
@@ -60,7 +60,7 @@ impl From<Bounds> for wire::Bounds {
     }
 }
 
-impl TryFrom<wire::Bounds> for Bounds {
+impl TryFrom<wire::Bounds> for GroupBounds {
     type Error = MalformedError;
 
     fn try_from(bounds: wire::Bounds) -> Result<Self, MalformedError> {

@@ -9,7 +9,7 @@ mod read;
 mod view;
 mod write;
 
-pub use crate::Bounds;
+pub use crate::RequestBounds;
 pub use headers::{HeaderNames, add_headers, encode_headers};
 pub use metadata::dynamic_metadata;
 pub use read::{RequestError, descriptors, entries};

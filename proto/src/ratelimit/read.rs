@@ -5,7 +5,7 @@ use std::time::Duration;
 use tollgate_core::descriptor::{Charge, Descriptor, Entry, Override};
 use tollgate_core::limit::{Unit, Window};
 
-use crate::Bounds;
+use crate::RequestBounds;
 use crate::rls::{RateLimitDescriptor, RateLimitRequest};
 
 /// Why a request is invalid.
@@ -64,7 +64,7 @@ impl RequestError {
 /// The first [`RequestError`] that holds, in the order: domain empty, no descriptors, sizes.
 pub fn entries<'a>(
     request: &'a RateLimitRequest,
-    bounds: &Bounds,
+    bounds: &RequestBounds,
 ) -> Result<Vec<Entry<'a>>, RequestError> {
     if request.domain.is_empty() {
         return Err(RequestError::EmptyDomain);
@@ -107,7 +107,7 @@ pub fn descriptors<'a>(
 fn read_entries<'a>(
     index: usize,
     descriptor: &'a RateLimitDescriptor,
-    bounds: &Bounds,
+    bounds: &RequestBounds,
     all: &mut Vec<Entry<'a>>,
 ) -> Result<(), RequestError> {
     let count = descriptor.entries.len();

@@ -7,7 +7,7 @@ use crate::ratelimit::RequestView;
 use crate::rls::UInt64Value;
 use crate::rls::rate_limit_descriptor::{Entry as WireEntry, RateLimitOverride};
 
-const BOUNDS: Bounds = Bounds {
+const BOUNDS: RequestBounds = RequestBounds {
     descriptors_max: 3,
     entries_max: 2,
     domain_bytes_max: 8,

@@ -3,7 +3,7 @@
 use tollgate_core::descriptor::{Descriptor, Entry, Override, Request};
 
 use super::read::{charge, unit, window};
-use crate::Bounds;
+use crate::RequestBounds;
 use crate::protobuf::{for_each_field, set_once, string_pair};
 
 /// Room for the entries of most requests.
@@ -31,7 +31,7 @@ struct DescriptorFields {
 impl<'a> RequestView<'a> {
     /// Decodes a request. `None` if it is malformed, invalid or unusually encoded: `prost` and
     /// [`entries`](super::entries) then give the verdict.
-    pub fn decode(message: &'a [u8], bounds: &Bounds) -> Option<Self> {
+    pub fn decode(message: &'a [u8], bounds: &RequestBounds) -> Option<Self> {
         let mut view = Self { entries: Vec::with_capacity(ENTRIES), ..Self::default() };
         for_each_field(message, |number, field| {
             match number {
@@ -63,7 +63,7 @@ impl<'a> RequestView<'a> {
         Request { domain: self.domain, descriptors, hits_addend: self.hits_addend }
     }
 
-    fn add_descriptor(&mut self, message: &'a [u8], bounds: &Bounds) -> Option<()> {
+    fn add_descriptor(&mut self, message: &'a [u8], bounds: &RequestBounds) -> Option<()> {
         let mut fields = DescriptorFields::default();
         for_each_field(message, |number, field| {
             match number {

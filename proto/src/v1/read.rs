@@ -13,7 +13,7 @@ use tollgate_core::limit::{Quota, Window};
 use super::subject::Kind;
 use super::{Algorithm, CheckBatchRequest, Descriptors, InlineLimit, NamedLimit, Subject};
 use super::{FieldError, FieldErrorKind, RequestError, duration};
-use crate::Bounds;
+use crate::RequestBounds;
 
 /// Checks in one batch.
 pub const BATCH_MAX: usize = 1_000;
@@ -56,7 +56,7 @@ impl<'a> ParsedSubject<'a> {
     pub fn parse(
         subject: Option<&'a Subject>,
         hits: Option<u64>,
-        bounds: &Bounds,
+        bounds: &RequestBounds,
         set: &'a LimitSet,
     ) -> Result<Self, RequestError> {
         let hits = read_hits(hits, "hits")?.unwrap_or(1);
@@ -100,7 +100,7 @@ impl<'a> ParsedSubject<'a> {
     fn with_named_limit(
         mut self,
         limit: &'a NamedLimit,
-        bounds: &Bounds,
+        bounds: &RequestBounds,
         set: &'a LimitSet,
     ) -> Result<Self, RequestError> {
         const VALUES: &str = "subject.limit.values";
@@ -128,7 +128,7 @@ impl<'a> ParsedSubject<'a> {
     fn with_descriptors(
         mut self,
         all: &'a Descriptors,
-        bounds: &Bounds,
+        bounds: &RequestBounds,
     ) -> Result<Self, FieldError> {
         const DOMAIN: &str = "subject.descriptors.domain";
         const ALL: &str = "subject.descriptors.descriptors";
@@ -168,7 +168,7 @@ impl<'a> ParsedSubject<'a> {
     fn with_inline_limit(
         mut self,
         limit: &'a InlineLimit,
-        bounds: &Bounds,
+        bounds: &RequestBounds,
     ) -> Result<Self, FieldError> {
         let is_name = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-');
         let name = &limit.name;
@@ -185,7 +185,7 @@ impl<'a> ParsedSubject<'a> {
     fn inline_values(
         &mut self,
         values: &'a BTreeMap<String, String>,
-        bounds: &Bounds,
+        bounds: &RequestBounds,
     ) -> Result<(), FieldError> {
         const VALUES: &str = "subject.inline.values";
         FieldErrorKind::check_count(bounds.entries_max, values.len())

@@ -10,7 +10,7 @@ use tollgate_core::plan::Plan;
 use super::*;
 use crate::v1::{Descriptor as WireDescriptor, Entry as WireEntry};
 
-const BOUNDS: Bounds = Bounds {
+const BOUNDS: RequestBounds = RequestBounds {
     descriptors_max: 3,
     entries_max: 2,
     domain_bytes_max: 8,

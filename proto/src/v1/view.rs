@@ -8,7 +8,7 @@ use tollgate_core::limit::{LimitSet, NAMED_DOMAIN, NAMED_KEY};
 
 use super::write::{algorithm, exceeds_limit, retry_after, verdict};
 use super::{ParsedSubject, duration};
-use crate::Bounds;
+use crate::RequestBounds;
 use crate::protobuf::{Encoder, for_each_field, set_once, string_pair};
 
 /// A check of a named limit or of descriptors, without an idempotency key.
@@ -30,7 +30,7 @@ pub struct CheckView<'a> {
 impl<'a> CheckView<'a> {
     /// Decodes a check. `None` if it is of another kind, malformed, beyond `bounds` or unusually
     /// encoded: `prost` and [`ParsedSubject::parse`] then give the verdict.
-    pub fn decode(message: &'a [u8], bounds: &Bounds) -> Option<Self> {
+    pub fn decode(message: &'a [u8], bounds: &RequestBounds) -> Option<Self> {
         let mut view = Self::default();
         let (mut check, mut subject, mut kind) = (None, None, None);
         for_each_field(message, |number, field| match number {
@@ -83,7 +83,7 @@ impl<'a> CheckView<'a> {
         Some(ParsedSubject { domain: NAMED_DOMAIN, entries: ordered, parts, inline: None, hits })
     }
 
-    fn read_named_limit(&mut self, message: &'a [u8], bounds: &Bounds) -> Option<()> {
+    fn read_named_limit(&mut self, message: &'a [u8], bounds: &RequestBounds) -> Option<()> {
         for_each_field(message, |number, field| match number {
             1 => field.string().map(|name| self.name = name),
             2 if self.entries.len() >= bounds.entries_max => None,
@@ -92,7 +92,7 @@ impl<'a> CheckView<'a> {
         })
     }
 
-    fn read_descriptors(&mut self, message: &'a [u8], bounds: &Bounds) -> Option<()> {
+    fn read_descriptors(&mut self, message: &'a [u8], bounds: &RequestBounds) -> Option<()> {
         let mut parts = Vec::new();
         for_each_field(message, |number, field| match number {
             1 => field.string().map(|domain| self.name = domain),
@@ -107,7 +107,7 @@ impl<'a> CheckView<'a> {
     fn read_descriptor(
         &mut self,
         message: &'a [u8],
-        bounds: &Bounds,
+        bounds: &RequestBounds,
     ) -> Option<(usize, Option<u64>)> {
         let (before, mut own_hits) = (self.entries.len(), None);
         for_each_field(message, |number, field| match number {
@@ -119,7 +119,7 @@ impl<'a> CheckView<'a> {
         Some((self.entries.len() - before, own_hits))
     }
 
-    fn add_entry(&mut self, message: &'a [u8], bounds: &Bounds) -> Option<()> {
+    fn add_entry(&mut self, message: &'a [u8], bounds: &RequestBounds) -> Option<()> {
         let (key, value) = string_pair(message)?;
         let fits = key.len() <= bounds.key_bytes_max && value.len() <= bounds.value_bytes_max;
         fits.then(|| self.entries.push(Entry { key, value }))

@@ -36,7 +36,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use tollgate_core::command::{Bounds, Call, Command, CommandError, HashSlot, Reply};
+use tollgate_core::command::{Call, Command, CommandError, GroupBounds, HashSlot, Reply};
 use tollgate_core::key::{KeySecret, ReservationId};
 use tollgate_core::time::{Clock, Monotonic, Now};
 use tollgate_runtime::boxed::pin_in_place;
@@ -139,7 +139,7 @@ pub struct GatewayParts {
     /// The node's timeouts.
     pub timing: Arc<Timing>,
     /// A group's equal part of the store's capacity.
-    pub bounds: Bounds,
+    pub bounds: GroupBounds,
     /// Reads the cluster's feature level.
     pub level: ReadLevel,
     /// The secret for deriving reservation ids.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::{Bounds, ChargeOp};
+use tollgate_core::command::{ChargeOp, GroupBounds};
 use tollgate_core::key::DomainTag;
 use tollgate_core::replica::Usage;
 use tollgate_core::store::Weights;
@@ -57,7 +57,7 @@ pub trait GroupHandle: Send + Sync + 'static {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupSummary {
     /// The group's bounds, once they are set.
-    pub bounds: Option<Bounds>,
+    pub bounds: Option<GroupBounds>,
     /// How much of its bounds the group uses.
     pub usage: Usage,
     /// The weights of the group's limits.

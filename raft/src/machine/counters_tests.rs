@@ -8,7 +8,7 @@ use futures_util::stream;
 use openraft::EntryPayload;
 use openraft::storage::RaftStateMachine as _;
 use parking_lot::Mutex;
-use tollgate_core::command::{Atomicity, Bounds, Call, ChargeOp, Command, HashSlot};
+use tollgate_core::command::{Atomicity, Call, ChargeOp, Command, GroupBounds, HashSlot};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::{DomainTag, Key};
 use tollgate_core::limit::{Algorithm, Quota, Window};
@@ -66,7 +66,7 @@ fn batch(millis: u64, commands: Vec<Command>) -> Bytes {
 }
 
 fn bound() -> Bytes {
-    let bounds = Bounds { keys_max: 100_000, bytes_max: 64 << 20, reservations_max: 100 };
+    let bounds = GroupBounds { keys_max: 100_000, bytes_max: 64 << 20, reservations_max: 100 };
     batch(0, vec![Command::SetBounds(bounds)])
 }
 

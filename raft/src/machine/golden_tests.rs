@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tollgate_core::command::{Atomicity, Bounds, Call, ChargeOp, Command, HashSlot, LeaseOp};
+use tollgate_core::command::{Atomicity, Call, ChargeOp, Command, GroupBounds, HashSlot, LeaseOp};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::{DomainTag, Key};
 use tollgate_core::lease::{LeaseId, Renewal, RoundTrip};
@@ -59,7 +59,7 @@ fn charging(number: u64, charge: Charge) -> ChargeOp {
 
 /// The batches that a leader of this level may write.
 fn batches(level: u32) -> Vec<Batch> {
-    let bounds = Bounds { keys_max: 1_000, bytes_max: 1 << 20, reservations_max: 10 };
+    let bounds = GroupBounds { keys_max: 1_000, bytes_max: 1 << 20, reservations_max: 10 };
     let leveled = |number, charge| {
         let mut charging = charging(number, charge);
         charging.quota.tracks_last_request = level >= LEVEL_OF_NOTED_REQUESTS;
@@ -114,9 +114,9 @@ fn batches(level: u32) -> Vec<Batch> {
 }
 
 /// All keys are in one shard, which grows, and is then trimmed and compacted.
-fn resizes(level: u32, bounds: Bounds) -> Vec<Command> {
+fn resizes(level: u32, bounds: GroupBounds) -> Vec<Command> {
     let resize = |keys_max, evicts_exhausted, weight: Option<u32>| Command::Resize {
-        bounds: Bounds { keys_max, ..bounds },
+        bounds: GroupBounds { keys_max, ..bounds },
         evicts_exhausted,
         weights: weight.map(|weight| (DomainTag(2), weight)).into_iter().collect(),
     };

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use tollgate_core::command::{Bounds, HashSlot};
+use tollgate_core::command::{GroupBounds, HashSlot};
 use tollgate_core::key::KeySecret;
 
 use super::feature_level::LEVEL_MIN;
@@ -59,7 +59,7 @@ pub struct ClusterSpec {
     pub(super) cluster: ClusterId,
     pub(super) key_secret: [u8; 16],
     pub(super) groups: u32,
-    pub(super) bounds: Bounds,
+    pub(super) bounds: GroupBounds,
     pub(super) members: Vec<Incarnation>,
     pub(super) epoch: u64,
     pub(super) revision: u64,
@@ -74,7 +74,7 @@ impl ClusterSpec {
         cluster: ClusterId,
         key_secret: [u8; 16],
         groups: u32,
-        bounds: Bounds,
+        bounds: GroupBounds,
         members: Vec<Incarnation>,
     ) -> Option<Self> {
         let invited = BTreeSet::new();
@@ -172,7 +172,7 @@ impl ClusterSpec {
     }
 
     /// The capacity of each counter group.
-    pub fn bounds(&self) -> Bounds {
+    pub fn bounds(&self) -> GroupBounds {
         self.bounds
     }
 
@@ -246,7 +246,7 @@ pub(crate) mod tests {
     }
 
     pub(crate) fn three_members(cluster: u128) -> ClusterSpec {
-        let bounds = Bounds { keys_max: 1_000, bytes_max: 1 << 20, reservations_max: 10 };
+        let bounds = GroupBounds { keys_max: 1_000, bytes_max: 1 << 20, reservations_max: 10 };
         let members = vec![incarnation(3, "c"), incarnation(1, "a"), incarnation(2, "b")];
         ClusterSpec::new(ClusterId(cluster), [7; 16], 3, bounds, members).unwrap()
     }

@@ -1,6 +1,6 @@
 //! Protobuf conversion of a [`ClusterSpec`].
 
-use tollgate_core::command::Bounds;
+use tollgate_core::command::GroupBounds;
 use tollgate_proto::peer as message;
 
 use super::feature_level::LEVEL_MIN;
@@ -54,7 +54,7 @@ impl ClusterSpec {
 
     pub(crate) fn from_message(spec: message::Spec) -> Result<Self, SpecError> {
         let count = |number: u64| usize::try_from(number).map_err(|_| SpecError::Bound);
-        let bounds = Bounds {
+        let bounds = GroupBounds {
             keys_max: count(spec.keys_max)?,
             bytes_max: count(spec.bytes_max)?,
             reservations_max: count(spec.reservations_max)?,

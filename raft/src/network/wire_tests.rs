@@ -207,7 +207,8 @@ fn forwarder_of(from: u64, address: &str, other: u64) -> Forwarder {
         id,
         member: crate::types::Member { name: name.into(), address: address.into() },
     };
-    let bounds = tollgate_core::command::Bounds { keys_max: 1, bytes_max: 1, reservations_max: 1 };
+    let bounds =
+        tollgate_core::command::GroupBounds { keys_max: 1, bytes_max: 1, reservations_max: 1 };
     let members = vec![incarnation(from, "a", "127.0.0.1:1"), incarnation(other, "b", address)];
     let spec = ClusterSpec::new(crate::meta::ClusterId(1), [0; 16], 1, bounds, members).unwrap();
     let membership =

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use openraft::Config;
-use tollgate_core::command::Bounds;
+use tollgate_core::command::GroupBounds;
 use tollgate_core::time::Clock;
 
 use super::data_dir::DataOptions;
@@ -38,7 +38,7 @@ pub struct NodeOptions {
     /// that exists keeps its own.
     pub groups: u32,
     /// The capacity of each counter group, if this node bootstraps the cluster.
-    pub bounds: Bounds,
+    pub bounds: GroupBounds,
     /// How fast a lost leader is noticed.
     pub timers: Timers,
     /// The members that lead the groups while they can; all members if empty.

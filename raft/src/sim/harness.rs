@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
-use tollgate_core::command::Bounds;
+use tollgate_core::command::GroupBounds;
 use tollgate_core::key::KeySecret;
 
 use super::bugs::{self, InjectedBug};
@@ -34,7 +34,8 @@ use crate::types::NodeId;
 pub(super) const GROUPS: u32 = 2;
 
 /// Group capacity: more than any run needs, because an evicted bucket could admit hits again.
-const BOUNDS: Bounds = Bounds { keys_max: 32_768, bytes_max: 16 << 20, reservations_max: 1_000 };
+const BOUNDS: GroupBounds =
+    GroupBounds { keys_max: 32_768, bytes_max: 16 << 20, reservations_max: 1_000 };
 
 /// An action on hosts, executed by the simulation loop.
 #[derive(Clone, Copy, Debug)]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use tollgate_core::command::Bounds;
+use tollgate_core::command::GroupBounds;
 
 use super::*;
 use crate::machine::{GroupState, StateView};
@@ -21,7 +21,7 @@ fn state() -> (SnapshotMeta, StateView) {
     let mut meta = MetaState::new();
     let initial_members =
         members().into_iter().map(|(id, member)| Incarnation { id, member }).collect();
-    let bounds = Bounds { keys_max: 1_000, bytes_max: 1 << 20, reservations_max: 10 };
+    let bounds = GroupBounds { keys_max: 1_000, bytes_max: 1 << 20, reservations_max: 10 };
     let spec =
         ClusterSpec::new(OWNER.cluster, [7; 16], 3, bounds, initial_members).expect("a spec");
     meta.apply(&MetaState::bootstrap_entry(&spec));

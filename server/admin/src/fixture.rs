@@ -20,7 +20,7 @@ use tollgate_config::{IssueSettings, ResponseOptions};
 use tollgate_core::descriptor::{Charge, Descriptor, Entry};
 use tollgate_core::key::KeySecret;
 use tollgate_core::limit::{Bound, Limit, Node, Options, Quota, Rules, Unit};
-use tollgate_core::store::Bounds;
+use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{Clock, ManualClock, NANOS_PER_SECOND, Wall};
 use tollgate_core::traffic::{Plan, Rollout};
 use tollgate_listen::budget::MemoryBudget;
@@ -71,7 +71,7 @@ impl Fixture {
     pub(crate) fn named(name: &str) -> Self {
         let wall = Wall::from_nanos(1_700_000_003 * NANOS_PER_SECOND);
         let clock = Arc::new(ManualClock::starting_at(wall));
-        let bounds = Bounds { keys_max: 1_000, bytes_max: 1 << 24 };
+        let bounds = ShardBounds { keys_max: 1_000, bytes_max: 1 << 24 };
         let decider =
             Arc::new(Decider::new(active(), SECRET, bounds, Arc::clone(&clock) as Arc<dyn Clock>));
         let access =

@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use tollgate_config::{Cluster, Config, cluster};
-use tollgate_core::command::Bounds;
+use tollgate_core::command::GroupBounds;
 use tollgate_core::key::KeySecret;
 use tollgate_core::time::Clock;
 use tollgate_raft::network::ClusterSecret;
@@ -117,7 +117,7 @@ fn options(cluster: &Cluster, name: &str, config: &Config) -> anyhow::Result<Nod
         peers: cluster.members.iter().map(address).collect(),
         secret,
         groups: cluster.groups,
-        bounds: Bounds {
+        bounds: GroupBounds {
             keys_max: each(config.ledger.keys_max),
             bytes_max: each(config.ledger.bytes_max),
             reservations_max: each(config.ledger.reservations_max),

@@ -156,8 +156,8 @@ pub struct Ledger {
 
 impl SizeLimits {
     /// The limits that apply to a decoded rate-limit request.
-    pub fn request_bounds(&self) -> tollgate_proto::ratelimit::Bounds {
-        tollgate_proto::ratelimit::Bounds {
+    pub fn request_bounds(&self) -> tollgate_proto::ratelimit::RequestBounds {
+        tollgate_proto::ratelimit::RequestBounds {
             descriptors_max: self.descriptors_max,
             entries_max: self.entries_max,
             domain_bytes_max: self.domain_bytes_max,

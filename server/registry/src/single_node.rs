@@ -13,7 +13,7 @@ use anyhow::Context as _;
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
-use tollgate_core::command::Bounds;
+use tollgate_core::command::GroupBounds;
 use tollgate_core::time::Clock;
 use tollgate_raft::durable::{Durability, boot_id};
 use tollgate_raft::machine::{ApplyWatcher, NoopWatcher};
@@ -122,7 +122,7 @@ async fn start(
         peers: BTreeMap::from([(NAME.to_owned(), "alone:1".to_owned())]),
         secret: ClusterSecret::new(secret.to_vec()).context("no secret")?,
         groups: 1,
-        bounds: Bounds { keys_max: 1, bytes_max: 1, reservations_max: 0 },
+        bounds: GroupBounds { keys_max: 1, bytes_max: 1, reservations_max: 0 },
         timers: TIMERS,
         preferred_leaders: Vec::new(),
         data: dir.map(|dir| DataOptions { dir, durability: Durability::Disk }),

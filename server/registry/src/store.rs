@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use tollgate_core::command::Bounds;
+use tollgate_core::command::GroupBounds;
 use tollgate_raft::machine::ApplyWatcher;
 use tollgate_raft::meta::{
     ClusterId, ClusterSpec, Incarnation, LEVEL_MAX, MetaState, Precondition, Record, RecordWrite,
@@ -74,7 +74,7 @@ impl MemoryStore {
     pub(super) fn new(watcher: Arc<dyn ApplyWatcher>) -> Self {
         let mut meta = MetaState::new();
         let member = Member { name: "alone".into(), address: "alone:1".into() };
-        let bounds = Bounds { keys_max: 1, bytes_max: 1, reservations_max: 0 };
+        let bounds = GroupBounds { keys_max: 1, bytes_max: 1, reservations_max: 0 };
         let members = vec![Incarnation { id: 1, member }];
         let spec = ClusterSpec::new(ClusterId(1), [0; 16], 1, bounds, members);
         spec.iter().for_each(|spec| drop(meta.apply(&MetaState::bootstrap_entry(spec))));

@@ -4,7 +4,7 @@ use std::fs;
 use std::time::Duration;
 
 use tollgate_core::key::KeySecret;
-use tollgate_core::store::Bounds;
+use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{ManualClock, Wall};
 use tollgate_service::decide::Decider;
 use tollgate_service::snapshot::ActiveConfig;
@@ -37,7 +37,7 @@ impl Fixture {
         let LoadedConfig { config, domains, origin, .. } = load::load(&file).unwrap();
         let clock = Arc::new(ManualClock::starting_at(Wall::from_nanos(1_000)));
         let active = ActiveConfig::unloaded(config.responses.clone(), &SECRET);
-        let bounds = Bounds { keys_max: 1_000, bytes_max: 1 << 20 };
+        let bounds = ShardBounds { keys_max: 1_000, bytes_max: 1 << 20 };
         let decider = Arc::new(Decider::new(active, SECRET, bounds, Arc::clone(&clock) as _));
         let publisher =
             origin.start_publisher(&decider, &config, domains, &SharedAuthState::none());

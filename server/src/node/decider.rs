@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use tollgate_cluster::{ClusterHandle, ReplicatedLedger};
 use tollgate_config::{Config, Ledger};
 use tollgate_core::key::KeySecret;
-use tollgate_core::store::Bounds;
+use tollgate_core::store::ShardBounds;
 use tollgate_core::time::Clock;
 use tollgate_reload::Role;
 use tollgate_service::decide::Decider;
@@ -51,7 +51,7 @@ pub(super) fn build(
 ) -> anyhow::Result<Decider> {
     let active = ActiveConfig::unloaded(config.responses.clone(), &secret);
     let Ledger { keys_max, bytes_max, reservations_max, anonymous } = config.ledger;
-    let bounds = Bounds { keys_max, bytes_max };
+    let bounds = ShardBounds { keys_max, bytes_max };
     let (decider, kind) = match counters {
         Counters::Own => (
             Decider::new(active, secret, bounds, clock).with_reservations_max(reservations_max),
@@ -61,7 +61,7 @@ pub(super) fn build(
             (Decider::replicated(active, secret, ledger, bounds, clock), "node")
         }
         Counters::Nodes(nodes) => {
-            let bounds = Bounds { keys_max: keys_max.min(AGENT_KEYS_MAX), ..bounds };
+            let bounds = ShardBounds { keys_max: keys_max.min(AGENT_KEYS_MAX), ..bounds };
             (Decider::agent(active, secret, nodes, bounds, clock), "agent")
         }
     };

@@ -160,7 +160,7 @@ pub(super) fn in_process(permissions: PermissionSet) -> anyhow::Result<InProcess
     let secret = KeySecret::new([5; 16]);
     let active = ActiveConfig::new(domains, ResponseOptions::default(), &secret);
     let clock: Arc<dyn Clock> = Arc::new(ManualClock::starting_at(START));
-    let capacity = store::Bounds { keys_max: 1 << 16, bytes_max: 1 << 26 };
+    let capacity = store::ShardBounds { keys_max: 1 << 16, bytes_max: 1 << 26 };
     let decider = Arc::new(Decider::new(active, secret, capacity, Arc::clone(&clock)));
     let access = Arc::new(AccessControl::empty(clock));
     let bounds = config.bounds.request_bounds();

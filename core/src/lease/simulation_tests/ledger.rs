@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::rng::{MILLI, Rng, SECOND};
 use crate::bucket::Outcome;
-use crate::command::{Atomicity, Bounds, Call, ChargeOp, Command, HashSlot, LeaseOp, Reply};
+use crate::command::{Atomicity, Call, ChargeOp, Command, GroupBounds, HashSlot, LeaseOp, Reply};
 use crate::descriptor::Charge;
 use crate::key::{DomainTag, Key};
 use crate::lease::defects::{self, Defect};
@@ -41,7 +41,7 @@ impl Ledger {
         let (replica, last) = (Replica::new(), Default::default());
         let mut ledger =
             Self { replica, quota, mode, clock, slow_ppm: 0, wall_origin, last, is_up: true };
-        let bounds = Bounds { keys_max: 64, bytes_max: 1 << 22, reservations_max: 0 };
+        let bounds = GroupBounds { keys_max: 64, bytes_max: 1 << 22, reservations_max: 0 };
         ledger.execute(Command::SetBounds(bounds), 0);
         ledger
     }

@@ -8,8 +8,8 @@ use std::time::Duration;
 use super::simulator::Rng;
 use crate::time::Monotonic;
 use crate::traffic::{
-    ClientId, EmergencyBrake, IntervalStats, Observation, Phase, Plan, RequestResult, Rollout,
-    Tally, Verdict, Weight,
+    CanaryVerdict, ClientId, EmergencyBrake, IntervalStats, Observation, Phase, Plan,
+    RequestResult, Rollout, Tally, Weight,
 };
 
 /// Requests in a second, over all edges.
@@ -103,8 +103,11 @@ pub(super) fn run(seed: u64, clients: Clients, respond: &dyn Fn(&Request) -> Res
             stats.add(&report);
         }
         stats.retain_influential_clients();
-        let verdict =
-            if now - since < interval { Verdict::Wait } else { rollout.evaluate(&plan, &stats) };
+        let verdict = if now - since < interval {
+            CanaryVerdict::Wait
+        } else {
+            rollout.evaluate(&plan, &stats)
+        };
         if let Some(next) = rollout.apply_verdict(&plan, &verdict, stats) {
             (rollout, since) = (next, now);
             edges.iter_mut().for_each(|edge| edge.tally = Tally::default());

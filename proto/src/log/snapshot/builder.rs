@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use prost::bytes::Bytes;
-use tollgate_core::command::{Bounds, Idempotency};
+use tollgate_core::command::{GroupBounds, Idempotency};
 use tollgate_core::idempotency::Entry;
 use tollgate_core::replica::{CallResult, Replica, ReplicaSnapshot, SessionSnapshot, SnapshotHead};
 use tollgate_core::time::{LogTime, Now};
@@ -205,7 +205,7 @@ impl Builder {
 fn read_head(head: &wire::Head) -> Result<SnapshotHead, MalformedError> {
     Ok(SnapshotHead {
         latest: required("the time of a snapshot", head.latest)?.into(),
-        bounds: head.bounds.map(Bounds::try_from).transpose()?,
+        bounds: head.bounds.map(GroupBounds::try_from).transpose()?,
         weights: read_weights(&head.weights)?,
         shards: head.shards as usize,
         shard_hand: head.shard_hand as usize,

@@ -2,7 +2,7 @@
 
 use tollgate_core::key::{DomainTag, Key};
 use tollgate_core::store::{
-    Bounds, ColdStart, HoldSnapshot, InvalidShardError, Shard, ShardSnapshot, SlotOrigin,
+    ColdStart, HoldSnapshot, InvalidShardError, Shard, ShardBounds, ShardSnapshot, SlotOrigin,
     SlotSnapshot, Stats,
 };
 use tollgate_core::time::{LogTime, Now};
@@ -81,7 +81,7 @@ impl ShardBuilder {
         }
         let wire::Shard { expired, evicted_live, evicted_over_limit, refused, .. } = record;
         let snapshot = ShardSnapshot {
-            bounds: Bounds {
+            bounds: ShardBounds {
                 keys_max: read_size("number of keys", record.keys_max)?,
                 bytes_max: read_size("number of bytes", record.bytes_max)?,
             },

@@ -107,7 +107,8 @@ fn an_empty_replica_is_one_chunk() {
 #[test]
 fn chunks_are_bounded_and_self_contained() {
     let mut replica = Replica::new();
-    let bounds = tollgate_core::command::Bounds { keys_max: 100_000, bytes_max: 1 << 30, ..BOUNDS };
+    let bounds =
+        tollgate_core::command::GroupBounds { keys_max: 100_000, bytes_max: 1 << 30, ..BOUNDS };
     replica.apply(&batch(0, vec![call(Command::SetBounds(bounds))]));
     let quota = Quota::per_unit(5, Unit::Hour);
     let keys = 30_000;

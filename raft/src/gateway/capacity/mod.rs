@@ -10,7 +10,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use tollgate_core::command::{Bounds, Command};
+use tollgate_core::command::{Command, GroupBounds};
 use tollgate_core::key::DomainTag;
 use tollgate_core::replica::Usage;
 use tollgate_core::store::Weights;
@@ -34,7 +34,7 @@ const CHECK_BYTES_MIN: usize = 2_048;
 /// The capacity of the whole store.
 pub(super) struct Capacity {
     /// A group's equal part.
-    pub(super) part: Bounds,
+    pub(super) part: GroupBounds,
     groups: Vec<Arc<dyn GroupHandle>>,
     level: ReadLevel,
 }
@@ -62,7 +62,7 @@ impl Capacity {
 
 /// Resizes the first of `groups`.
 fn resize(
-    part: Bounds,
+    part: GroupBounds,
     level: u32,
     groups: &[GroupSummary],
     by_limit: impl FnOnce() -> Vec<BTreeMap<DomainTag, Usage>>,
@@ -83,7 +83,7 @@ fn resize(
     let keys = resource(part.keys_max, 1, |usage| usage.keys);
     let bytes = resource(part.bytes_max, KEY_BYTES, |usage| usage.bytes);
     let reservations = resource(part.reservations_max, 1, |usage| usage.reservations);
-    let bounds = Bounds {
+    let bounds = GroupBounds {
         keys_max: keys.bound(),
         bytes_max: bytes.bound(),
         // Reservations cannot be evicted.

@@ -13,9 +13,10 @@ use crate::gateway::fixture::{each, hits, per_hour};
 use crate::gateway::group_handle::summarize;
 use crate::meta::LEVEL_MAX;
 
-const BY_KEYS: Bounds = Bounds { keys_max: 8_000, bytes_max: 1 << 30, reservations_max: 100 };
+const BY_KEYS: GroupBounds =
+    GroupBounds { keys_max: 8_000, bytes_max: 1 << 30, reservations_max: 100 };
 /// Room for as many keys, of 48 bytes each.
-const BY_BYTES: Bounds = Bounds { keys_max: 60_000, bytes_max: 8_000 * 48, ..BY_KEYS };
+const BY_BYTES: GroupBounds = GroupBounds { keys_max: 60_000, bytes_max: 8_000 * 48, ..BY_KEYS };
 /// A limit that one hit exhausts, and one that it hardly uses.
 const EXHAUSTED: u32 = 1;
 const AMPLE: u32 = 100;
@@ -27,14 +28,14 @@ const SPREADS: [&[usize]; 5] = [&[0], &[1], &[0, 1], &[0, 0, 0, 1, 2], &[0, 1, 2
 const KEYS_MAX: usize = 24_480;
 
 struct Store {
-    part: Bounds,
+    part: GroupBounds,
     level: u32,
     groups: [Replica; 3],
     added: u64,
 }
 
 impl Store {
-    fn new(part: Bounds) -> Self {
+    fn new(part: GroupBounds) -> Self {
         let mut store = Self { part, level: LEVEL_MAX, groups: Default::default(), added: 0 };
         (0..3).for_each(|group| store.apply(group, Command::SetBounds(part)));
         store
@@ -99,7 +100,7 @@ impl Store {
 
 #[test]
 fn store_with_room_evicts_nobody() {
-    let tiny = Bounds { keys_max: 334, ..BY_KEYS };
+    let tiny = GroupBounds { keys_max: 334, ..BY_KEYS };
     for (part, keys) in [(BY_KEYS, 20_000), (BY_BYTES, 20_000), (tiny, 600)] {
         for groups in [&[1][..], &[0, 2], &[0, 0, 0, 1], &[0, 1, 2]] {
             let mut store = Store::new(part);
@@ -153,7 +154,8 @@ fn flood_spares_limit_within_its_share() {
 #[test]
 fn small_shards_spare_a_small_limit() {
     // `keys_max` sets the number of shards, so each has room for only about 20 keys.
-    let mut store = Store::new(Bounds { keys_max: 333_334, bytes_max: 16_000 * 48, ..BY_KEYS });
+    let mut store =
+        Store::new(GroupBounds { keys_max: 333_334, bytes_max: 16_000 * 48, ..BY_KEYS });
     store.add(&[0, 1, 2], 3_000, EXHAUSTED);
     for (groups, flood) in [&[0][..], &[0, 1, 2], &[2]].into_iter().zip(AMPLE..) {
         store.add(groups, 50_000, flood);
@@ -214,7 +216,7 @@ fn weights_wait_for_their_level() {
 
 #[test]
 fn even_flood_reopens_no_counter() {
-    let mut store = Store::new(Bounds { keys_max: 334, ..BY_KEYS });
+    let mut store = Store::new(GroupBounds { keys_max: 334, ..BY_KEYS });
     store.add(&[0, 1, 2], 5_000, EXHAUSTED);
     for stats in store.groups.iter().map(|group| group.totals().stats) {
         assert!(stats.refused > 0 && stats.evicted_over_limit == 0, "{stats:?}");

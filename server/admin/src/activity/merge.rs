@@ -7,7 +7,7 @@ use tollgate_admin_api::view::{
     Activity, BreakerRow, EdgeRow, EdgeStatus, EndpointRow, KeyHits, LimitTraffic, NearCounter,
     TrafficRow,
 };
-use tollgate_telemetry::activity::{LATENCY_BOUNDS, Verdict};
+use tollgate_telemetry::activity::{LATENCY_BOUNDS, SampleVerdict};
 
 use super::cursor::Cursor;
 use super::query::{ActivityQuery, Topic};
@@ -181,7 +181,7 @@ fn drop_replaced_edges(edges: &mut Vec<EdgeRow>) {
 /// Keeps denials before allowed decisions, and orders the rest by time.
 fn cut_decisions(all: &mut Activity, rows: usize) {
     sort(&mut all.decisions, |one, other| other.at.cmp(&one.at));
-    let allow = Verdict::Allow.name();
+    let allow = SampleVerdict::Allow.name();
     let denials = all.decisions.iter().filter(|row| row.verdict != allow).count().min(rows);
     let (mut room, before) = ([denials, rows - denials], all.decisions.len());
     all.decisions.retain(|row| {

@@ -1,7 +1,7 @@
 //! The parameters of `GET /v1/activity`.
 
 use tollgate_admin_api::query::encode;
-use tollgate_telemetry::activity::{Api, Verdict};
+use tollgate_telemetry::activity::{Api, SampleVerdict};
 
 use super::cursor::Cursor;
 use crate::error::{ApiError, ApiResult};
@@ -58,7 +58,7 @@ pub(crate) struct ActivityQuery {
     /// Text in a counter's label, in a decision or in an event.
     pub(super) contains: String,
     /// Empty for all.
-    pub(super) verdicts: Vec<Verdict>,
+    pub(super) verdicts: Vec<SampleVerdict>,
     /// Empty for all.
     pub(super) apis: Vec<Api>,
     pub(super) after: Cursor,
@@ -83,7 +83,7 @@ impl ActivityQuery {
             topics: if topics.is_empty() { Topic::DEFAULT.to_vec() } else { topics },
             limit: filter("limit")?,
             contains: filter("contains")?,
-            verdicts: list(&query, "verdict", &Verdict::ALL.map(|one| (one, one.name())))?,
+            verdicts: list(&query, "verdict", &SampleVerdict::ALL.map(|one| (one, one.name())))?,
             apis: list(&query, "api", &Api::ALL.map(|one| (one, one.name())))?,
             after: Cursor::parse(query.text("after").unwrap_or_default())?,
             rows: query.count("rows", ROWS_DEFAULT, ROWS_MAX)?,

@@ -13,7 +13,7 @@ use tollgate_registry::access::Actor;
 use tollgate_service::authorize::{SharedAuthState, testing};
 use tollgate_service::decide::CallOptions;
 use tollgate_telemetry::activity::{
-    Api, DecisionDetails, DecisionSample, Subject, Verdict, inline_text,
+    Api, DecisionDetails, DecisionSample, SampleVerdict, Subject, inline_text,
 };
 use tollgate_testing::block_on::BlockOn as _;
 
@@ -161,7 +161,7 @@ fn denied_row_is_explained_as_its_caller() {
     let (line, identity) = (inline_text(&["GET a/"]), Some(Arc::new(identity)));
     let subject = Subject::Request { route: None, line, identity, address: None };
     let details = DecisionDetails { reason: "limit", limit: None, limit_name: None, subject };
-    let (at, api, verdict) = (Wall::default(), Api::Edge, Verdict::Deny);
+    let (at, api, verdict) = (Wall::default(), Api::Edge, SampleVerdict::Deny);
     let sample = DecisionSample { at, api, verdict, weight: 1, trace_id: None, details };
     fixture.decider.activity().record_decision(sample);
     let row = activity(&fixture, "show=decisions&contains=acme").decisions.remove(0);

@@ -38,7 +38,7 @@ pub struct ApiParts {
     /// The source of limits and counters.
     pub decider: Arc<Decider>,
     /// The most that a request to explain may hold.
-    pub bounds: ratelimit::Bounds,
+    pub bounds: ratelimit::RequestBounds,
     /// The most that the ledger may hold.
     pub ledger: tollgate_config::Ledger,
     /// Whether the node takes traffic.
@@ -60,7 +60,7 @@ pub struct Api {
     pub(crate) node: Arc<LocalNode>,
     pub(crate) feed: Arc<Feed>,
     access: Arc<AccessControl>,
-    bounds: ratelimit::Bounds,
+    bounds: ratelimit::RequestBounds,
 }
 
 impl Api {

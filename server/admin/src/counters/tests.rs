@@ -8,7 +8,7 @@ use tollgate_config::ResponseOptions;
 use tollgate_core::descriptor::{Charge, Descriptor, Entry, Request};
 use tollgate_core::key::KeySecret;
 use tollgate_core::limit::{Bound, Limit, Node, Options, Quota, Rules, Unit};
-use tollgate_core::store::Bounds;
+use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{Clock, ManualClock, NANOS_PER_SECOND, Wall};
 use tollgate_registry::access::Actor;
 use tollgate_service::decide::CallOptions;
@@ -37,7 +37,7 @@ fn active(domains: &[&str], number: u32) -> ActiveConfig {
 fn decider() -> (Arc<ManualClock>, Decider) {
     let wall = Wall::from_nanos(1_700_000_003 * NANOS_PER_SECOND);
     let clock = Arc::new(ManualClock::starting_at(wall));
-    let bounds = Bounds { keys_max: 100_000, bytes_max: 1 << 28 };
+    let bounds = ShardBounds { keys_max: 100_000, bytes_max: 1 << 28 };
     let active = active(&["d", "e"], 3);
     let decider = Decider::new(active, SECRET, bounds, Arc::clone(&clock) as Arc<dyn Clock>);
     (clock, decider)
@@ -146,7 +146,7 @@ fn rows_follow_limit_changes() {
 fn replicated_counter_uses_group_time() {
     let clock =
         Arc::new(ManualClock::starting_at(Wall::from_nanos(1_700_000_003 * NANOS_PER_SECOND)));
-    let bounds = Bounds { keys_max: 1_000, bytes_max: 1 << 20 };
+    let bounds = ShardBounds { keys_max: 1_000, bytes_max: 1 << 20 };
     let shared = Arc::clone(&clock) as Arc<dyn Clock>;
     let decider = LedgerKind::Replicated.decider(active(&["d"], 3), SECRET, bounds, shared);
     hit(&decider, "d", "alice", 1);

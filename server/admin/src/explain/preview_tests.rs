@@ -16,7 +16,7 @@ use tollgate_core::limit::{
     Quota, Rules, Unit, Window,
 };
 use tollgate_core::reservation::ReservationId;
-use tollgate_core::store::Bounds;
+use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{Clock, ManualClock, NANOS_PER_SECOND, Wall};
 use tollgate_service::decide::testing::{LedgerKind, on_both};
 use tollgate_service::decide::{CallOptions, Credential, Decider};
@@ -28,7 +28,7 @@ use crate::fixture::unrelated_access;
 const RULE_SETS: u64 = 50;
 const REQUESTS: usize = 200;
 const SECRET: KeySecret = KeySecret::new([9; 16]);
-const LARGE: Bounds = Bounds { keys_max: 1_000_000, bytes_max: 1 << 30 };
+const LARGE: ShardBounds = ShardBounds { keys_max: 1_000_000, bytes_max: 1 << 30 };
 const KEYS: [&str; 3] = ["a", "b", "c"];
 const VALUES: [&str; 5] = ["x", "xy", "xz", "y", ""];
 

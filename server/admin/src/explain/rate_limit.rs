@@ -9,7 +9,7 @@ use tollgate_core::descriptor::{Charge, Descriptor, Entry, Request};
 use tollgate_core::limit::{Domain, Node};
 use tollgate_core::plan::{Item, Operation};
 use tollgate_proto::json;
-use tollgate_proto::ratelimit::{self, Bounds};
+use tollgate_proto::ratelimit::{self, RequestBounds};
 use tollgate_service::decide::{CallOptions, DecideError, Decider};
 use tollgate_telemetry::time_format;
 
@@ -20,7 +20,7 @@ use crate::limits;
 /// Explains the request in `body`, a `RateLimitRequest` in JSON.
 pub(crate) async fn explain(
     decider: &Decider,
-    bounds: &Bounds,
+    bounds: &RequestBounds,
     body: &[u8],
 ) -> ApiResult<Explained> {
     let refuse = |refusal: ratelimit::RequestError| ApiError::bad_request(refusal.to_string());

@@ -8,7 +8,7 @@ use tollgate_core::decision::Code;
 use tollgate_core::descriptor::{Descriptor, Entry, Request};
 use tollgate_core::key::KeySecret;
 use tollgate_core::limit::{Bound, Limit, Node, Options, Quota, Rules, Unit};
-use tollgate_core::store::Bounds;
+use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{Clock, ManualClock, Wall};
 use tollgate_service::decide::testing::{LedgerKind, on_both};
 use tollgate_service::snapshot::ActiveConfig;
@@ -27,7 +27,7 @@ fn decider(on: LedgerKind) -> Decider {
     let domains = vec![(Arc::from("d"), rules, Options::default())];
     let active = ActiveConfig::new(domains, ResponseOptions::default(), &SECRET);
     let clock = Arc::new(ManualClock::starting_at(Wall::from_nanos(1_700_000_000_000_000_000)));
-    let bounds = Bounds { keys_max: 10_000, bytes_max: 1 << 24 };
+    let bounds = ShardBounds { keys_max: 10_000, bytes_max: 1 << 24 };
     on.decider(active, SECRET, bounds, clock as Arc<dyn Clock>)
 }
 

@@ -4,7 +4,7 @@ use prost::Message as _;
 use tollgate_config::ResponseOptions;
 use tollgate_config::xds::{Backoff, Headers, Target};
 use tollgate_core::key::KeySecret;
-use tollgate_core::store::Bounds;
+use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{ManualClock, Wall};
 use tollgate_proto::xds::{
     Any, DiscoveryResponse, RATE_LIMIT_CONFIG, RateLimitConfig, RateLimitDescriptor,
@@ -28,7 +28,7 @@ impl Fixture {
     async fn serving(domains: &[&str]) -> Self {
         let clock = Arc::new(ManualClock::starting_at(Wall::from_nanos(1_000)));
         let nothing = ActiveConfig::unloaded(ResponseOptions::default(), &SECRET);
-        let bounds = Bounds { keys_max: 1_000, bytes_max: 1 << 20 };
+        let bounds = ShardBounds { keys_max: 1_000, bytes_max: 1 << 20 };
         let decider = Decider::new(nothing, SECRET, bounds, Arc::clone(&clock) as _);
         let settings = Settings {
             target: Target { host: "127.0.0.1".into(), port: 1 },

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tollgate_auth::{AuthRequest, DenialKind};
 use tollgate_core::time::Wall;
-use tollgate_telemetry::activity::{DecisionDetails, Subject, Verdict, inline_text};
+use tollgate_telemetry::activity::{DecisionDetails, SampleVerdict, Subject, inline_text};
 use tollgate_telemetry::trace::{ContextSource, ParentSpan};
 
 use super::decision_log::PATH_DELIMITERS;
@@ -34,14 +34,16 @@ impl AuthzService {
         let AuthzResult { verdict, tightest, .. } = result;
         let is_over = tightest.is_some_and(|tightest| tightest.outcome.retry_after.is_some());
         let (outcome, reason) = match &verdict.outcome {
-            Ok(_) if is_over => (Verdict::Shadow, "limit"),
+            Ok(_) if is_over => (SampleVerdict::Shadow, "limit"),
             Ok(_) if verdict.shadow.is_some_and(|shadow| !shadow.is_allowed()) => {
-                (Verdict::Shadow, "policy")
+                (SampleVerdict::Shadow, "policy")
             }
-            Ok(_) => (Verdict::Allow, ""),
+            Ok(_) => (SampleVerdict::Allow, ""),
             Err(denied) => match denied.kind {
-                DenialKind::Unavailable | DenialKind::Internal => (Verdict::Error, denied.reason),
-                _ => (Verdict::Deny, denied.reason),
+                DenialKind::Unavailable | DenialKind::Internal => {
+                    (SampleVerdict::Error, denied.reason)
+                }
+                _ => (SampleVerdict::Deny, denied.reason),
             },
         };
         self.decider.reporter.observe(observation, outcome, now, &|| {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tollgate_config::{Config, ResponseOptions};
 use tollgate_core::key::KeySecret;
-use tollgate_core::store::Bounds;
+use tollgate_core::store::ShardBounds;
 use tollgate_core::time::Clock;
 
 use super::{SharedAuthState, authorization};
@@ -17,7 +17,7 @@ const SECRET: KeySecret = KeySecret::new([3; 16]);
 /// A decider without a configuration.
 pub fn decider(clock: Arc<dyn Clock>) -> Arc<Decider> {
     let nothing = ActiveConfig::new(Vec::new(), ResponseOptions::default(), &SECRET);
-    let bounds = Bounds { keys_max: 1_000, bytes_max: 1 << 20 };
+    let bounds = ShardBounds { keys_max: 1_000, bytes_max: 1 << 20 };
     Arc::new(Decider::new(nothing, SECRET, bounds, clock))
 }
 

@@ -14,12 +14,12 @@ use super::testing::{LedgerKind, on_both};
 use super::*;
 
 const SECRET: KeySecret = KeySecret::new([3; 16]);
-const LARGE: Bounds = Bounds { keys_max: 1_000_000, bytes_max: 1 << 30 };
+const LARGE: ShardBounds = ShardBounds { keys_max: 1_000_000, bytes_max: 1 << 30 };
 
 /// One limit an hour for each key, in a domain that charges all or none.
 fn decider(
     kind: LedgerKind,
-    bounds: Bounds,
+    bounds: ShardBounds,
     limits: &[(&str, Quota)],
 ) -> (Arc<ManualClock>, Decider) {
     let mut rules = Rules::default();
@@ -127,7 +127,7 @@ fn concurrent_requests_spend_exactly_what_passes(kind: LedgerKind) {
 }
 
 fn a_full_ledger_charges_nothing(kind: LedgerKind) {
-    let bounds = Bounds { keys_max: 128, bytes_max: 1 << 30 };
+    let bounds = ShardBounds { keys_max: 128, bytes_max: 1 << 30 };
     let names: Vec<String> = (0..200).map(|i| format!("k{i}")).collect();
     let limits: Vec<_> =
         names.iter().map(|name| (&**name, quota(1, Algorithm::FixedWindow))).collect();

@@ -22,7 +22,7 @@ use arc_swap::Guard;
 use tollgate_config::OriginBounds;
 use tollgate_core::command::{Call, Command};
 use tollgate_core::key::KeySecret;
-use tollgate_core::store::Bounds;
+use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{Clock, Now};
 use tollgate_telemetry::activity::Activity;
 use tollgate_telemetry::metrics::PrometheusHandle;
@@ -65,7 +65,7 @@ impl Decider {
     pub fn new(
         active: ActiveConfig,
         secret: KeySecret,
-        bounds: Bounds,
+        bounds: ShardBounds,
         clock: Arc<dyn Clock>,
     ) -> Self {
         Self::with_ledger(active, Ledger::new(None, bounds, secret, clock))
@@ -77,7 +77,7 @@ impl Decider {
         active: ActiveConfig,
         secret: KeySecret,
         ledger: Arc<dyn ReplicatedStore>,
-        fallback: Bounds,
+        fallback: ShardBounds,
         clock: Arc<dyn Clock>,
     ) -> Self {
         let backend = Some(Backend::Replicated(ledger));
@@ -90,7 +90,7 @@ impl Decider {
         active: ActiveConfig,
         secret: KeySecret,
         nodes: NodeClient,
-        fallback: Bounds,
+        fallback: ShardBounds,
         clock: Arc<dyn Clock>,
     ) -> Self {
         Self::with_ledger(active, Ledger::new(Some(Backend::Agent(nodes)), fallback, secret, clock))

@@ -9,7 +9,7 @@ use tollgate_core::descriptor::{Descriptor, Entry};
 use tollgate_core::key::KeySecret;
 use tollgate_core::limit::{Bound, Limit, Node, Options, Quota, Rules, Unit};
 use tollgate_core::reservation::HOLD_MAX;
-use tollgate_core::store::Bounds;
+use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{Clock, ManualClock, Wall};
 use tollgate_testing::block_on::BlockOn as _;
 
@@ -31,7 +31,7 @@ fn decider(kind: LedgerKind, max: usize, bounds: OriginBounds) -> (Arc<ManualClo
     let domains = vec![(Arc::from("d"), rules, Options::default())];
     let active = ActiveConfig::new(domains, ResponseOptions::default(), &SECRET);
     let clock = Arc::new(ManualClock::starting_at(Wall::from_nanos(1_700_000_000_000_000_000)));
-    let capacity = Bounds { keys_max: 10_000, bytes_max: 1 << 24 };
+    let capacity = ShardBounds { keys_max: 10_000, bytes_max: 1 << 24 };
     let decider = kind.decider(active, SECRET, capacity, Arc::clone(&clock) as Arc<dyn Clock>);
     (clock, decider.with_origin_bounds(max, bounds))
 }

@@ -12,7 +12,7 @@ use tollgate_core::key::HoldKey;
 use tollgate_core::plan::{Label, Operation, Plan};
 use tollgate_core::time::{Now, Wall};
 use tollgate_telemetry::activity::{
-    Activity, Api, DecisionDetails, DecisionSample, LimitOutcome, Subject, Verdict,
+    Activity, Api, DecisionDetails, DecisionSample, LimitOutcome, SampleVerdict, Subject,
 };
 use tollgate_telemetry::metrics::{self, PrometheusHandle};
 use tollgate_telemetry::statistics::{LimitStats, Statistics};
@@ -114,7 +114,7 @@ impl Reporter {
     pub(crate) fn observe(
         &self,
         observation: Observation,
-        verdict: Verdict,
+        verdict: SampleVerdict,
         now: Wall,
         details: &dyn Fn() -> DecisionDetails,
     ) {
@@ -128,7 +128,7 @@ impl Reporter {
     fn record(
         &self,
         observation: Observation,
-        verdict: Verdict,
+        verdict: SampleVerdict,
         weight: Option<u32>,
         details: DecisionDetails,
     ) {
@@ -162,7 +162,7 @@ impl Reporter {
             let tightest = Tightest::find(plan, outcomes);
             let operation = tightest.and_then(|tightest| plan.operations.get(tightest.index));
             let reason = match (verdict, plan.domain, operation) {
-                (Verdict::Deny | Verdict::Shadow, ..) => "limit",
+                (SampleVerdict::Deny | SampleVerdict::Shadow, ..) => "limit",
                 (_, None, None) => "unknown_domain",
                 (_, _, None) => "no_limit",
                 _ => "",
@@ -188,7 +188,7 @@ impl Reporter {
     ) {
         let Some(mut observation) = observation else { return };
         observation.span.iter_mut().for_each(|span| span.code = code);
-        self.observe(observation, Verdict::Error, self.ledger.now().epoch, &|| {
+        self.observe(observation, SampleVerdict::Error, self.ledger.now().epoch, &|| {
             let subject = subject(request, plan, None);
             DecisionDetails { reason, limit: None, limit_name: None, subject }
         });
@@ -215,14 +215,14 @@ impl Tightest {
 }
 
 #[inline]
-fn verdict(plan: &Plan<'_>, outcomes: &[Outcome], decision: &Decision<'_>) -> Verdict {
+fn verdict(plan: &Plan<'_>, outcomes: &[Outcome], decision: &Decision<'_>) -> SampleVerdict {
     let mut charges = outcomes.iter().zip(&plan.operations);
     if decision.overall == Code::OverLimit {
-        Verdict::Deny
+        SampleVerdict::Deny
     } else if decision.shadowed || charges.any(|(outcome, one)| outcome.over && is_shadow(one)) {
-        Verdict::Shadow
+        SampleVerdict::Shadow
     } else {
-        Verdict::Allow
+        SampleVerdict::Allow
     }
 }
 

@@ -15,7 +15,7 @@ use super::testing::{LedgerKind, on_both, with_reservations_max};
 use super::*;
 
 const SECRET: KeySecret = KeySecret::new([3; 16]);
-const LARGE: Bounds = Bounds { keys_max: 1_000_000, bytes_max: 1 << 30 };
+const LARGE: ShardBounds = ShardBounds { keys_max: 1_000_000, bytes_max: 1 << 30 };
 const MINUTE: Duration = Duration::from_secs(60);
 const ALL: [Algorithm; 3] =
     [Algorithm::FixedWindow, Algorithm::SlidingWindow, Algorithm::TokenBucket { burst: 100 }];

@@ -10,7 +10,7 @@ use tollgate_core::descriptor::{Charge, Descriptor, Entry};
 use tollgate_core::hit_stats::HitStats;
 use tollgate_core::key::KeySecret;
 use tollgate_core::limit::{Algorithm, Bound, Node, Options, Quota, Rules, Unit};
-use tollgate_core::store::Bounds;
+use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{Clock, ManualClock, NANOS_PER_SECOND, Wall};
 use tollgate_testing::block_on::BlockOn as _;
 
@@ -19,7 +19,7 @@ use crate::decide::testing::{LedgerKind, on_both};
 use crate::decide::{CallOptions, Decider};
 
 const SECRET: KeySecret = KeySecret::new([3; 16]);
-const LARGE: Bounds = Bounds { keys_max: 1_000_000, bytes_max: 1 << 30 };
+const LARGE: ShardBounds = ShardBounds { keys_max: 1_000_000, bytes_max: 1 << 30 };
 const TEN: u32 = 10;
 
 /// One rule for each algorithm, a shadow, and one whose name shows the request.

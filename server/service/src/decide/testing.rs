@@ -38,7 +38,7 @@ impl LedgerKind {
         self,
         active: ActiveConfig,
         secret: KeySecret,
-        bounds: store::Bounds,
+        bounds: store::ShardBounds,
         clock: Arc<dyn Clock>,
     ) -> Decider {
         match self {
@@ -53,7 +53,7 @@ impl LedgerKind {
 /// Sets the decider's maximum open reservations.
 pub fn with_reservations_max(decider: Decider, max: usize) -> Decider {
     let (keys_max, bytes_max) = (1 << 20, 1 << 30);
-    let bounds = command::Bounds { keys_max, bytes_max, reservations_max: max };
+    let bounds = command::GroupBounds { keys_max, bytes_max, reservations_max: max };
     let command = Command::Resize { bounds, evicts_exhausted: false, weights: Default::default() };
     let call = Call { idempotency: None, command };
     assert_eq!(decider.ledger().execute(call, None).block_on().unwrap().reply, Reply::Done);
@@ -90,7 +90,7 @@ pub struct FakeLedger {
 impl FakeLedger {
     /// An empty replica.
     pub fn new(
-        bounds: store::Bounds,
+        bounds: store::ShardBounds,
         reservations_max: usize,
         clock: &Arc<dyn Clock>,
     ) -> Arc<Self> {
@@ -104,8 +104,8 @@ impl FakeLedger {
             failures: Arc::default(),
             delay: Mutex::default(),
         };
-        let store::Bounds { keys_max, bytes_max } = bounds;
-        let bounds = command::Bounds { keys_max, bytes_max, reservations_max };
+        let store::ShardBounds { keys_max, bytes_max } = bounds;
+        let bounds = command::GroupBounds { keys_max, bytes_max, reservations_max };
         let reply = fake.execute(Call { idempotency: None, command: Command::SetBounds(bounds) });
         assert_eq!(reply.reply, Reply::Done);
         Arc::new(fake)
@@ -118,7 +118,7 @@ impl FakeLedger {
         secret: KeySecret,
         clock: Arc<dyn Clock>,
     ) -> Decider {
-        let fallback = store::Bounds { keys_max: 1_000, bytes_max: 1 << 20 };
+        let fallback = store::ShardBounds { keys_max: 1_000, bytes_max: 1 << 20 };
         Decider::replicated(active, secret, self, fallback, clock)
     }
 

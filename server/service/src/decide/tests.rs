@@ -15,7 +15,7 @@ use super::testing::{LedgerKind, on_both};
 use super::*;
 
 const SECRET: KeySecret = KeySecret::new([3; 16]);
-const LARGE: Bounds = Bounds { keys_max: 1_000_000, bytes_max: 1 << 30 };
+const LARGE: ShardBounds = ShardBounds { keys_max: 1_000_000, bytes_max: 1 << 30 };
 
 fn active(limit: u32, unit: Unit) -> ActiveConfig {
     active_of(Quota::per_unit(limit, unit))
@@ -33,7 +33,11 @@ fn active_of(quota: Quota) -> ActiveConfig {
     )
 }
 
-fn decider(kind: LedgerKind, active: ActiveConfig, bounds: Bounds) -> (Arc<ManualClock>, Decider) {
+fn decider(
+    kind: LedgerKind,
+    active: ActiveConfig,
+    bounds: ShardBounds,
+) -> (Arc<ManualClock>, Decider) {
     let wall = Wall::from_nanos(1_700_000_003 * NANOS_PER_SECOND);
     let clock = Arc::new(ManualClock::starting_at(wall));
     let decider = kind.decider(active, SECRET, bounds, Arc::clone(&clock) as Arc<dyn Clock>);
@@ -82,7 +86,7 @@ fn wall_clock_steps_leave_windows_unchanged(kind: LedgerKind) {
 
 fn full_ledger_is_an_error(kind: LedgerKind) {
     // Each key has its limit spent.
-    let bounds = Bounds { keys_max: 256, bytes_max: 1 << 30 };
+    let bounds = ShardBounds { keys_max: 256, bytes_max: 1 << 30 };
     let (_, decider) = decider(kind, active(1, Unit::Day), bounds);
     let results: Vec<_> = (0..4_096).map(|i| check(&decider, &i.to_string())).collect();
     let allowed = results.iter().filter(|result| **result == Ok(Code::Ok)).count();
@@ -95,7 +99,7 @@ fn full_ledger_is_an_error(kind: LedgerKind) {
 #[test]
 fn small_ledger_evicts_nobody_early() {
     for keys_max in [1_000, 12_000] {
-        let bounds = Bounds { keys_max, ..LARGE };
+        let bounds = ShardBounds { keys_max, ..LARGE };
         let (_, decider) = decider(LedgerKind::Local, active(5, Unit::Day), bounds);
         let keys = keys_max / 4 * 3;
         assert!((0..keys).all(|i| check(&decider, &i.to_string()).is_ok()));

@@ -9,7 +9,7 @@ use http_body::Body as HttpBody;
 use prost::Message as _;
 use tollgate_core::decision::Code;
 use tollgate_proto::v1::{self, CheckStreamRequest, CheckView};
-use tollgate_proto::{Bounds, Encoder};
+use tollgate_proto::{Encoder, RequestBounds};
 use tollgate_telemetry::catch_panic::catch_panic_async;
 use tonic::Status;
 use tonic::body::Body;
@@ -66,7 +66,7 @@ pub(super) enum EncodedCheck {
 
 impl EncodedCheck {
     /// Fails with the status of the generated service.
-    pub(super) fn decode(message: Bytes, bounds: &Bounds) -> Result<Self, Status> {
+    pub(super) fn decode(message: Bytes, bounds: &RequestBounds) -> Result<Self, Status> {
         match CheckView::decode(&message, bounds).map(|view| (view.id, view.decision_count())) {
             Some((id, decision_count)) => Ok(Self::Borrowed { message, id, decision_count }),
             None => CheckStreamRequest::decode(message)
@@ -148,7 +148,7 @@ impl DecisionApi {
 
 /// Hands `tonic`'s buffers over without decoding them into messages.
 #[derive(Clone, Copy)]
-struct PassThroughCodec(Bounds);
+struct PassThroughCodec(RequestBounds);
 
 impl Codec for PassThroughCodec {
     type Encode = Vec<u8>;

@@ -12,7 +12,9 @@ use parking_lot::Mutex;
 use prost::Message;
 use tollgate_core::command::Idempotency;
 use tollgate_core::descriptor::Entry;
-use tollgate_core::idempotency::{Bounds, IdempotencyError, IdempotencyKey, ResponseCache};
+use tollgate_core::idempotency::{
+    IdempotencyBounds, IdempotencyError, IdempotencyKey, ResponseCache,
+};
 use tollgate_core::key::{Fingerprint, KeySecret, Shape};
 use tollgate_core::time::LogTime;
 
@@ -39,7 +41,7 @@ pub(super) struct ShardedCache {
 
 impl Default for ShardedCache {
     fn default() -> Self {
-        Self::new(Bounds {
+        Self::new(IdempotencyBounds {
             keys_max: KEYS_MAX,
             bytes_max: BYTES_MAX,
             response_bytes_max: RESPONSE_BYTES_MAX,
@@ -48,8 +50,8 @@ impl Default for ShardedCache {
 }
 
 impl ShardedCache {
-    fn new(bounds: Bounds) -> Self {
-        let shard = Bounds {
+    fn new(bounds: IdempotencyBounds) -> Self {
+        let shard = IdempotencyBounds {
             keys_max: bounds.keys_max.div_ceil(SHARDS),
             bytes_max: bounds.bytes_max.div_ceil(SHARDS),
             ..bounds

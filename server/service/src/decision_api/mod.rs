@@ -22,7 +22,7 @@ use http::{HeaderMap, HeaderValue};
 use tollgate_admin_api::role::{ListenerPermissions, Permission};
 use tollgate_core::descriptor::Request;
 use tollgate_core::time::Monotonic;
-use tollgate_proto::Bounds;
+use tollgate_proto::RequestBounds;
 use tollgate_proto::v1::subject::Kind;
 use tollgate_proto::v1::{
     self, CheckRequest, CheckResponse, CheckResult, ParsedSubject, PeekRequest, Subject, Verdict,
@@ -75,7 +75,7 @@ pub struct Shared {
     /// Access control for privileged operations.
     pub access: Arc<AccessControl>,
     /// The most that one request may hold.
-    pub bounds: Bounds,
+    pub bounds: RequestBounds,
 }
 
 /// Answers the messages of the decision API.

@@ -21,7 +21,7 @@ use super::*;
 use crate::decide::testing::{FakeLedger, LedgerKind, on_both};
 use crate::ledger::LedgerError;
 
-const BOUNDS: Bounds = Bounds {
+const BOUNDS: RequestBounds = RequestBounds {
     descriptors_max: 100,
     entries_max: 32,
     domain_bytes_max: 100,
@@ -43,7 +43,7 @@ pub(super) fn api(kind: LedgerKind, everybody: PermissionSet) -> (Arc<ManualCloc
 pub(super) fn api_with(
     everybody: PermissionSet,
     files: &[&str],
-    decider: impl FnOnce(ActiveConfig, KeySecret, store::Bounds, Arc<dyn Clock>) -> Decider,
+    decider: impl FnOnce(ActiveConfig, KeySecret, store::ShardBounds, Arc<dyn Clock>) -> Decider,
 ) -> (Arc<ManualClock>, DecisionApi) {
     let text = "limits:\n  hundred: { by: [user], limit: 100, window: 365d }\n";
     let config = Config::parse("tested", text, Path::new("")).unwrap();
@@ -55,7 +55,7 @@ pub(super) fn api_with(
     }
     let active = ActiveConfig::new(domains, ResponseOptions::default(), &secret);
     let clock = Arc::new(ManualClock::starting_at(Wall::from_nanos(1_700_000_000_000_000_000)));
-    let bounds = store::Bounds { keys_max: 1 << 20, bytes_max: 1 << 30 };
+    let bounds = store::ShardBounds { keys_max: 1 << 20, bytes_max: 1 << 30 };
     let shared: Arc<dyn Clock> = Arc::clone(&clock) as _;
     let decider = Arc::new(decider(active, secret, bounds, Arc::clone(&shared)));
     let access = Arc::new(AccessControl::open(None, Vec::new(), shared).unwrap());

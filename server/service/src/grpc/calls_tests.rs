@@ -34,7 +34,8 @@ async fn client(delay: Duration, bounds: Http2Bounds, budget: MemoryBudget, wind
     let secret = KeySecret::new([9; 16]);
     let active = ActiveConfig::new(config.domains().unwrap(), ResponseOptions::default(), &secret);
     let clock: Arc<dyn Clock> = Arc::new(ManualClock::default());
-    let fake = FakeLedger::new(store::Bounds { keys_max: 1_000, bytes_max: 1 << 20 }, 1, &clock);
+    let fake =
+        FakeLedger::new(store::ShardBounds { keys_max: 1_000, bytes_max: 1 << 20 }, 1, &clock);
     fake.delay(delay);
     let decider = Arc::new(fake.decider(active, secret, Arc::clone(&clock)));
     let server = fixture::server(fixture::router(decider, clock).await, bounds, budget);

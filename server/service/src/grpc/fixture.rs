@@ -13,7 +13,7 @@ use tollgate_admin_api::role::{ListenerPermissions, PermissionSet};
 use tollgate_core::time::Clock;
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::tls::TlsAcceptor;
-use tollgate_proto::Bounds;
+use tollgate_proto::RequestBounds;
 use tollgate_registry::Registry;
 use tollgate_registry::access::AccessControl;
 use tollgate_runtime::connections::Connection;
@@ -31,7 +31,7 @@ use crate::edge_control;
 
 const MESSAGE_BYTES_MAX: usize = 1_000;
 
-pub(super) const BOUNDS: Bounds = Bounds {
+pub(super) const BOUNDS: RequestBounds = RequestBounds {
     descriptors_max: 10,
     entries_max: 10,
     domain_bytes_max: 100,

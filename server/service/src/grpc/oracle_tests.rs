@@ -61,7 +61,7 @@ async fn node(setup: Setup) -> Router {
     let active = ActiveConfig::new(config.domains().unwrap(), options, &secret);
     let active = active.with_authorization(Arc::new(routes));
     let clock: Arc<dyn Clock> = Arc::new(ManualClock::default());
-    let bounds = store::Bounds { keys_max: 1 << 12, bytes_max: 1 << 22 };
+    let bounds = store::ShardBounds { keys_max: 1 << 12, bytes_max: 1 << 22 };
     let decider = ledger.decider(active, secret, bounds, Arc::clone(&clock));
     fixture::router(Arc::new(decider), clock).await
 }

@@ -8,7 +8,7 @@ use tollgate_config::UnitMultiplier;
 use tollgate_core::decision::Code;
 use tollgate_core::descriptor::{Descriptor, Override, Request};
 use tollgate_proto::Encoder;
-use tollgate_proto::ratelimit::{self, Bounds, RequestView};
+use tollgate_proto::ratelimit::{self, RequestBounds, RequestView};
 use tollgate_proto::rls::{RateLimitRequest, RateLimitResponse};
 use tollgate_runtime::time_slice;
 use tollgate_telemetry::activity::Api;
@@ -26,7 +26,7 @@ use crate::error::CallError;
 #[derive(Clone)]
 pub struct RateLimit {
     decider: Arc<Decider>,
-    bounds: Bounds,
+    bounds: RequestBounds,
     api: Api,
     decisions: DecisionMetrics,
     /// The credential of a caller without a token. If absent, no caller has a permission.
@@ -35,7 +35,7 @@ pub struct RateLimit {
 
 impl RateLimit {
     /// An adapter that counts its answers under `api`.
-    pub fn new(decider: Arc<Decider>, bounds: Bounds, api: Api) -> Self {
+    pub fn new(decider: Arc<Decider>, bounds: RequestBounds, api: Api) -> Self {
         Self { decider, bounds, api, decisions: DecisionMetrics::new(api.name()), anonymous: None }
     }
 

@@ -39,7 +39,8 @@ async fn node() -> (Arc<FakeLedger>, Router) {
     let secret = KeySecret::new([9; 16]);
     let active = ActiveConfig::new(config.domains().unwrap(), ResponseOptions::default(), &secret);
     let clock: Arc<dyn Clock> = Arc::new(ManualClock::default());
-    let fake = FakeLedger::new(store::Bounds { keys_max: 1_000, bytes_max: 1 << 20 }, 1, &clock);
+    let fake =
+        FakeLedger::new(store::ShardBounds { keys_max: 1_000, bytes_max: 1 << 20 }, 1, &clock);
     let decider = Arc::new(Arc::clone(&fake).decider(active, secret, Arc::clone(&clock)));
     (fake, router(decider, clock).await)
 }

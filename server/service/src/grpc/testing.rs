@@ -13,7 +13,7 @@ use crate::decide::testing::LedgerKind;
 use crate::snapshot::ActiveConfig;
 
 /// Bounds that no test meets by accident.
-const BOUNDS: Bounds = Bounds {
+const BOUNDS: RequestBounds = RequestBounds {
     descriptors_max: 100,
     entries_max: 32,
     domain_bytes_max: 1_000,
@@ -36,7 +36,7 @@ pub(super) fn service<'a>(
     let config = Config::parse("tested", &text, dir.path()).unwrap();
     let secret = KeySecret::new([9; 16]);
     let active = ActiveConfig::new(config.domains().unwrap(), options, &secret);
-    let bounds = store::Bounds { keys_max: 1 << 20, bytes_max: 1 << 30 };
+    let bounds = store::ShardBounds { keys_max: 1 << 20, bytes_max: 1 << 30 };
     let clock = Arc::new(ManualClock::starting_at(now));
     let decider = Arc::new(kind.decider(active, secret, bounds, clock));
     RateLimit::new(decider, BOUNDS, Api::Rls)

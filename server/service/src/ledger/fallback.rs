@@ -11,7 +11,7 @@ use tollgate_core::decision::{Code, Decision, Modes};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::limit::OnUnavailable;
 use tollgate_core::plan::{Operation, Plan};
-use tollgate_core::store::Bounds;
+use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{Clock, Monotonic, Now};
 use tollgate_telemetry::metrics;
 
@@ -27,7 +27,7 @@ const RECOVERY_PERIOD: Duration = Duration::from_secs(1);
 
 /// Node-local counters and the replicated ledger's availability.
 pub(super) struct Fallback {
-    bounds: Bounds,
+    bounds: ShardBounds,
     /// Created on first use.
     pub(super) counters: OnceLock<LocalLedger>,
     is_unavailable: AtomicBool,
@@ -37,7 +37,7 @@ pub(super) struct Fallback {
 
 impl Fallback {
     /// Counters that hold at most `bounds`.
-    pub(super) fn new(bounds: Bounds) -> Self {
+    pub(super) fn new(bounds: ShardBounds) -> Self {
         let (is_unavailable, failed_at) = (AtomicBool::new(false), AtomicU64::new(0));
         Self { bounds, counters: OnceLock::new(), is_unavailable, failed_at }
     }

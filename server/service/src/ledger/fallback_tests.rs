@@ -54,7 +54,7 @@ fn fixture(atomic: bool, modes: Modes) -> Fixture {
     let wall = Wall::from_nanos(1_700_000_000 * NANOS_PER_SECOND);
     let clock = Arc::new(ManualClock::starting_at(wall));
     let shared: Arc<dyn Clock> = Arc::clone(&clock) as _;
-    let bounds = Bounds { keys_max: 1 << 20, bytes_max: 1 << 30 };
+    let bounds = ShardBounds { keys_max: 1 << 20, bytes_max: 1 << 30 };
     let fake = FakeLedger::new(bounds, RESERVATIONS_MAX, &shared);
     let decider = Arc::clone(&fake).decider(active, SECRET, shared);
     Fixture { clock, fake, decider }

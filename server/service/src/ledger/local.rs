@@ -13,7 +13,7 @@ use tollgate_core::key::{Key, KeySecret, ReservationId};
 use tollgate_core::ledger::{self, LedgerState};
 use tollgate_core::plan::Operation;
 use tollgate_core::reservation::Reservations;
-use tollgate_core::store::{self, Bounds, Shard, Shards, StoreFullError};
+use tollgate_core::store::{self, Shard, ShardBounds, Shards, StoreFullError};
 use tollgate_core::time::Now;
 use tollgate_telemetry::statistics::Totals;
 
@@ -31,7 +31,7 @@ const SHARDS_USUAL: usize = 256;
 
 /// The least capacity of a shard. Smaller shards fill so unevenly that the fullest would evict from
 /// a half-empty ledger.
-const SHARD_MIN: Bounds = Bounds { keys_max: 250, bytes_max: 32 << 10 };
+const SHARD_MIN: ShardBounds = ShardBounds { keys_max: 250, bytes_max: 32 << 10 };
 
 /// Maximum shards, which bounds the memory of an empty ledger.
 const SHARDS_MAX: usize = 16_384;
@@ -51,14 +51,14 @@ pub struct LocalLedger {
 impl LocalLedger {
     /// An empty ledger that holds at most `bounds`, divided evenly over its shards, and begins now:
     /// what was spent before is forgotten.
-    pub fn new(bounds: Bounds, now: Now) -> Self {
+    pub fn new(bounds: ShardBounds, now: Now) -> Self {
         // Half full shards leave room for an uneven spread.
         let needed = bounds.keys_max.div_ceil(Shard::KEYS_MAX / 2);
         let count = needed.clamp(SHARDS_USUAL, SHARDS_MAX).next_power_of_two();
         let fitting =
             (bounds.keys_max / SHARD_MIN.keys_max).min(bounds.bytes_max / SHARD_MIN.bytes_max);
         let count = count.min(fitting).max(1);
-        let each = Bounds {
+        let each = ShardBounds {
             keys_max: bounds.keys_max.div_ceil(count),
             bytes_max: bounds.bytes_max.div_ceil(count),
         };

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use tollgate_core::command::{Call, Command, HoldOp, Reply};
 use tollgate_core::key::{KeySecret, ReservationId};
-use tollgate_core::store::Bounds;
+use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{Clock, LogClock, Monotonic, Now};
 use tollgate_telemetry::metrics;
 
@@ -50,7 +50,7 @@ impl Ledger {
     /// this process, which a remote backend needs while it is unavailable.
     pub(crate) fn new(
         remote: Option<Backend>,
-        bounds: Bounds,
+        bounds: ShardBounds,
         secret: KeySecret,
         clock: Arc<dyn Clock>,
     ) -> Self {

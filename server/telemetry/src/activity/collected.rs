@@ -6,7 +6,7 @@ use super::events::Event;
 use super::history::History;
 use super::limits::LimitTable;
 use super::ring::Ring;
-use super::sample::{DecisionSample, KeySample, Verdict};
+use super::sample::{DecisionSample, KeySample, SampleVerdict};
 use super::watchlist::Watchlist;
 use super::window::{SLOT_SECONDS, SLOTS};
 
@@ -63,7 +63,7 @@ impl Collected {
     pub(super) fn add_decision(&mut self, mut sample: DecisionSample) {
         sample.details.subject.shrink();
         self.newest += 1;
-        let is_allowed = sample.verdict == Verdict::Allow;
+        let is_allowed = sample.verdict == SampleVerdict::Allow;
         if is_allowed { &mut self.allowed } else { &mut self.denied }.push(self.newest, sample);
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tollgate_core::time::Monotonic;
 
-use super::sample::{Api, Verdict};
+use super::sample::{Api, SampleVerdict};
 use crate::statistics::{BOUNDS, CallTotals};
 
 /// Seconds that are kept.
@@ -25,7 +25,7 @@ pub struct History(VecDeque<Reading>);
 pub(super) struct Reading {
     pub(super) at: Monotonic,
     /// By API and verdict.
-    pub(super) decisions: [[u64; Verdict::ALL.len()]; Api::ALL.len()],
+    pub(super) decisions: [[u64; SampleVerdict::ALL.len()]; Api::ALL.len()],
     /// By API. Boxed, because few readers need them.
     pub(super) calls: Box<[CallTotals; Api::ALL.len()]>,
 }
@@ -52,7 +52,7 @@ impl History {
         if first.decisions[at] == last.decisions[at] {
             return None;
         }
-        let per_second = |verdicts: &[Verdict]| -> Vec<u64> {
+        let per_second = |verdicts: &[SampleVerdict]| -> Vec<u64> {
             let total = |reading: &Reading| -> u64 {
                 verdicts.iter().map(|verdict| reading.decisions[at][*verdict as usize]).sum()
             };
@@ -66,10 +66,10 @@ impl History {
         let minute_ago = self.0.get(self.0.len().saturating_sub(MINUTE + 1))?;
         let (before, after) = (&minute_ago.calls[at], &last.calls[at]);
         let buckets = after.latency.buckets.iter().zip(before.latency.buckets);
-        let errors = |reading: &Reading| reading.decisions[at][Verdict::Error as usize];
+        let errors = |reading: &Reading| reading.decisions[at][SampleVerdict::Error as usize];
         Some(ApiHistory {
-            allowed: per_second(&[Verdict::Allow, Verdict::Shadow]),
-            denied: per_second(&[Verdict::Deny]),
+            allowed: per_second(&[SampleVerdict::Allow, SampleVerdict::Shadow]),
+            denied: per_second(&[SampleVerdict::Deny]),
             errors: errors(last) - errors(minute_ago),
             late: after.late - before.late,
             latency: buckets.map(|(after, before)| after - before).collect(),

@@ -38,7 +38,7 @@ pub use self::history::{ApiHistory, LATENCY_BOUNDS};
 pub use self::limits::LimitActivity;
 use self::sample::KeySample;
 pub use self::sample::{
-    Api, DecisionDetails, DecisionSample, LimitOutcome, Subject, Verdict, inline_text,
+    Api, DecisionDetails, DecisionSample, LimitOutcome, SampleVerdict, Subject, inline_text,
 };
 pub use self::top_keys::{TopKey, TopKeys};
 pub use self::watchlist::Watched;
@@ -87,7 +87,7 @@ struct Recording {
 #[derive(Debug, Default)]
 struct ApiCounters {
     /// By verdict.
-    decisions: [AtomicU64; Verdict::ALL.len()],
+    decisions: [AtomicU64; SampleVerdict::ALL.len()],
     /// One sampler for allowed decisions, and one for all others.
     samplers: [Sampler; 2],
 }
@@ -137,11 +137,11 @@ impl Activity {
 
     /// HOT PATH: counts a decision, and returns its weight if it is to be recorded.
     #[inline]
-    pub fn count_decision(&self, api: Api, verdict: Verdict, now: Wall) -> Option<u32> {
+    pub fn count_decision(&self, api: Api, verdict: SampleVerdict, now: Wall) -> Option<u32> {
         let recording = self.0.get()?;
         let counters = &recording.apis[api as usize];
         let sequence = counters.decisions[verdict as usize].fetch_add(1, Ordering::Relaxed);
-        let is_allowed = verdict == Verdict::Allow;
+        let is_allowed = verdict == SampleVerdict::Allow;
         let budget = || match recording.focus.load(Ordering::Relaxed) {
             0 if is_allowed => ALLOWED_BUDGET,
             0 => DENIED_BUDGET,

@@ -54,7 +54,7 @@ impl Api {
 
 /// How a request ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum SampleVerdict {
     /// The request was allowed.
     Allow,
     /// The request was allowed, and a shadow limit or policy would have denied it.
@@ -65,7 +65,7 @@ pub enum Verdict {
     Error,
 }
 
-impl Verdict {
+impl SampleVerdict {
     /// All variants, in the order of their discriminants.
     pub const ALL: [Self; 4] = [Self::Allow, Self::Shadow, Self::Deny, Self::Error];
 
@@ -91,7 +91,7 @@ pub struct DecisionSample {
     /// The API that was called.
     pub api: Api,
     /// The decision's result.
-    pub verdict: Verdict,
+    pub verdict: SampleVerdict,
     /// The number of decisions that this sample represents.
     pub weight: u32,
     /// The trace id, if the decision has a span.

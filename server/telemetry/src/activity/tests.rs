@@ -109,13 +109,14 @@ fn full_queue_counts_dropped_decisions() {
     let activity = enabled();
     let subject = Subject::Descriptor { domain: None, label: inline_text(&["d"]) };
     let details = DecisionDetails { reason: "", limit: None, limit_name: None, subject };
-    let (at, api, verdict) = (Wall::default(), Api::Rls, Verdict::Deny);
+    let (at, api, verdict) = (Wall::default(), Api::Rls, SampleVerdict::Deny);
     let sample = DecisionSample { at, api, verdict, weight: 1, trace_id: None, details };
     (0..QUEUE_MAX + 5).for_each(|_| activity.record_decision(sample.clone()));
     assert_eq!(activity.dropped().decisions, 5);
     activity.read(START, |_| ());
     (0..5_000).for_each(|_| {
-        activity.record_decision(DecisionSample { verdict: Verdict::Allow, ..sample.clone() });
+        activity
+            .record_decision(DecisionSample { verdict: SampleVerdict::Allow, ..sample.clone() });
         activity.read(START, |_| ());
     });
     let kept = activity.read(START, |collected| collected.denied.newer_than(0).count());
@@ -127,7 +128,9 @@ fn filter_raises_the_budget_briefly() {
     let (activity, statistics) = (enabled(), Statistics::default());
     let picked = |second: u64| {
         let now = Wall::default().plus(Duration::from_secs(10 * second));
-        (0..1_000).filter_map(|_| activity.count_decision(Api::Rls, Verdict::Allow, now)).count()
+        (0..1_000)
+            .filter_map(|_| activity.count_decision(Api::Rls, SampleVerdict::Allow, now))
+            .count()
     };
     assert!(picked(1) < 100);
     activity.focus();
@@ -141,7 +144,7 @@ fn history_has_exact_rates_per_api() {
     let (activity, statistics) = (enabled(), Statistics::default());
     for (second, denied) in [(0, 0), (1, 500), (3, 40)] {
         for _ in 0..denied {
-            activity.count_decision(Api::Edge, Verdict::Deny, Wall::default());
+            activity.count_decision(Api::Edge, SampleVerdict::Deny, Wall::default());
         }
         activity.tick(&statistics, START.plus(Duration::from_secs(second)));
     }

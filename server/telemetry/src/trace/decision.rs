@@ -8,7 +8,7 @@ use opentelemetry::trace::SpanKind;
 use tollgate_core::time::Wall;
 
 use super::{OpenSpan, Span, grpc};
-use crate::activity::{Api, DecisionDetails, DecisionSample, Subject, Verdict};
+use crate::activity::{Api, DecisionDetails, DecisionSample, SampleVerdict, Subject};
 
 const RLS: &str = "envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit";
 const EXT_AUTHZ: &str = "envoy.service.auth.v3.Authorization/Check";
@@ -33,7 +33,7 @@ pub fn decision_span(
         KeyValue::new("tollgate.api", decision.api.name()),
         KeyValue::new("tollgate.verdict", decision.verdict.name()),
     ];
-    let mut error = (decision.verdict == Verdict::Error).then_some(*reason);
+    let mut error = (decision.verdict == SampleVerdict::Error).then_some(*reason);
     if matches!(decision.api, Api::Rls | Api::ExtAuthz) {
         attributes.push(KeyValue::new("rpc.system.name", "grpc"));
         attributes.push(KeyValue::new("rpc.method", name));

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::join3;
 use tokio::time::{sleep, timeout};
 use tollgate_core::time::Monotonic;
-use tollgate_core::traffic::{Concern, IntervalStats, Phase, Rollout, Verdict};
+use tollgate_core::traffic::{CanaryVerdict, Concern, IntervalStats, Phase, Rollout};
 use tollgate_edge::RouteTable;
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent};
@@ -215,8 +215,8 @@ impl RolloutController {
             (state.aged(interval.observed), self.registry.reported_stats(name, state.epoch));
         let analysis = match state.evaluate(plan, &stats) {
             // Only a new epoch releases the brake, and lets that edge's requests count again.
-            Verdict::Wait | Verdict::Promote if is_any_braked => {
-                Verdict::Hold(Concern::OneClient { problem: "errors" })
+            CanaryVerdict::Wait | CanaryVerdict::Promote if is_any_braked => {
+                CanaryVerdict::Hold(Concern::OneClient { problem: "errors" })
             }
             verdict => verdict,
         };
@@ -300,7 +300,7 @@ pub fn audit_change(
     });
 }
 
-fn log_verdict(rollout: &RolloutRecord, verdict: &Verdict, reason: &str, held_for: Duration) {
+fn log_verdict(rollout: &RolloutRecord, verdict: &CanaryVerdict, reason: &str, held_for: Duration) {
     let (name, dry_run) = (&*rollout.name, rollout.plan.is_dry_run);
     if !dry_run {
         metrics::count_verdict(name, verdict_name(verdict));
@@ -312,7 +312,7 @@ fn log_verdict(rollout: &RolloutRecord, verdict: &Verdict, reason: &str, held_fo
         dry_run,
         "{reason}"
     );
-    if *verdict == Verdict::RollBack(Concern::Deadline) && !dry_run {
+    if *verdict == CanaryVerdict::RollBack(Concern::Deadline) && !dry_run {
         log!(
             events::ROLLOUT_DEADLINE_EXCEEDED,
             rollout = name,
@@ -326,24 +326,24 @@ fn table(decider: &Decider) -> Arc<RouteTable> {
     Arc::clone(&decider.active().authorization.table)
 }
 
-const fn verdict_name(verdict: &Verdict) -> &'static str {
+const fn verdict_name(verdict: &CanaryVerdict) -> &'static str {
     match verdict {
-        Verdict::Wait => "wait",
-        Verdict::Hold(_) => "hold",
-        Verdict::Promote => "promote",
-        Verdict::RollBack(_) => ROLL_BACK,
+        CanaryVerdict::Wait => "wait",
+        CanaryVerdict::Hold(_) => "hold",
+        CanaryVerdict::Promote => "promote",
+        CanaryVerdict::RollBack(_) => ROLL_BACK,
     }
 }
 
-fn reason(verdict: &Verdict, stats: &IntervalStats, requests_min: u64) -> String {
+fn reason(verdict: &CanaryVerdict, stats: &IntervalStats, requests_min: u64) -> String {
     let IntervalStats { stable, canary, .. } = stats;
     match verdict {
-        Verdict::Hold(concern) | Verdict::RollBack(concern) => concern.to_string(),
-        Verdict::Wait => format!(
+        CanaryVerdict::Hold(concern) | CanaryVerdict::RollBack(concern) => concern.to_string(),
+        CanaryVerdict::Wait => format!(
             "{} requests of the new version are too few for a verdict (requests_min: {requests_min})",
             canary.requests
         ),
-        Verdict::Promote => format!(
+        CanaryVerdict::Promote => format!(
             "{} requests of the new version with {} errors, {} of the stable one with {}",
             canary.requests,
             canary.error_share(),
