@@ -19,6 +19,7 @@ use tollgate_config::{excerpt, truncate};
 use tollgate_core::time::Clock;
 use tollgate_proto::xds::{DiscoveryRequest, STREAM_AGGREGATED_RESOURCES};
 use tollgate_runtime::backoff::random_fraction;
+use tollgate_runtime::connect::error_chain;
 use tollgate_runtime::log_throttle::LogThrottle;
 use tollgate_service::snapshot::{Publisher, Update, XdsLimits};
 use tollgate_telemetry::metrics::{self, XdsResponse};
@@ -26,7 +27,7 @@ use tonic::Status;
 use tonic::client::Grpc;
 
 use super::build::{BuildOutput, Digests, build};
-use super::connect::{connect, error_chain};
+use super::connect::connect;
 use super::grace::Grace;
 use super::protocol::{BuildResult, ResponseMeta, Step, Subscription};
 use super::refused_domains::{RefusedDomains, log_refused, merge_reports};

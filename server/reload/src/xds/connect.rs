@@ -5,8 +5,7 @@ use std::time::Duration;
 use http::Uri;
 use hyper_util::rt::TokioIo;
 use tollgate_config::xds::Settings;
-use tollgate_runtime::connect::Connector;
-pub(super) use tollgate_runtime::connect::error_chain;
+use tollgate_runtime::connect::{Connector, error_chain};
 use tonic::transport::{Channel, Endpoint};
 
 /// The timeout for resolving, connecting and the handshakes together.
