@@ -37,8 +37,8 @@ pub use self::api_key::{
 };
 pub use self::authn_result::{AuthnResult, CredentialError};
 pub use self::authorizer::{
-    Authorized, Authorizer, LimitAttribute, Provider, ProviderKind, ROUTE_KEY, RouteAccess,
-    RouteLimit, Rule, Tier, Verdict,
+    AuthVerdict, Authorized, Authorizer, LimitAttribute, Provider, ProviderKind, ROUTE_KEY,
+    RouteAccess, RouteLimit, Rule, Tier,
 };
 pub use self::certificate::{
     CertificateSettings, CertificateSource, Certificates, Fingerprint, NamePart, TrustedNameError,

@@ -62,7 +62,7 @@ const CARRIERS: [&str; 3] = ["authorization", "cookie", "x-api-key"];
 
 /// The result of authorizing a request.
 #[derive(Debug)]
-pub struct Verdict<'a> {
+pub struct AuthVerdict<'a> {
     /// The matched route, if any.
     pub route: Option<&'a Arc<str>>,
     /// The caller's identity, if known.
@@ -73,7 +73,7 @@ pub struct Verdict<'a> {
     pub outcome: Result<Authorized<'a>, Denial>,
 }
 
-impl Verdict<'_> {
+impl AuthVerdict<'_> {
     #[inline]
     fn undecided() -> Self {
         let outcome = Err(Denial::new(reasons::NOT_JUDGED));
@@ -112,7 +112,7 @@ impl Authorizer {
 
     /// Authorizes a request that the proxy forwards unchanged. Waits only, and briefly, for a
     /// provider's keys.
-    pub async fn authorize<'a>(&'a self, request: &AuthRequest<'a>, now: Wall) -> Verdict<'a> {
+    pub async fn authorize<'a>(&'a self, request: &AuthRequest<'a>, now: Wall) -> AuthVerdict<'a> {
         self.authorize_with(self, request, now).await
     }
 
@@ -123,8 +123,8 @@ impl Authorizer {
         newer: &'a Self,
         request: &AuthRequest<'a>,
         now: Wall,
-    ) -> Verdict<'a> {
-        let mut verdict = Verdict::undecided();
+    ) -> AuthVerdict<'a> {
+        let mut verdict = AuthVerdict::undecided();
         verdict.outcome = self.run_checks(newer, request, None, now, &mut verdict).await;
         verdict
     }
@@ -136,8 +136,8 @@ impl Authorizer {
         identity: &Arc<Identity>,
         request: &AuthRequest<'a>,
         now: Wall,
-    ) -> Verdict<'a> {
-        let mut verdict = Verdict::undecided();
+    ) -> AuthVerdict<'a> {
+        let mut verdict = AuthVerdict::undecided();
         verdict.outcome = self.run_checks(self, request, Some(identity), now, &mut verdict).await;
         verdict
     }
@@ -148,7 +148,7 @@ impl Authorizer {
         request: &AuthRequest<'a>,
         assumed: Option<&Arc<Identity>>,
         now: Wall,
-        verdict: &mut Verdict<'a>,
+        verdict: &mut AuthVerdict<'a>,
     ) -> Result<Authorized<'a>, Denial> {
         let parsed;
         let (host, path) = match request.normalized {

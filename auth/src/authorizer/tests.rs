@@ -117,7 +117,7 @@ impl Fixture {
         Self { corp, partner, authorizer: authorizer.unwrap() }
     }
 
-    fn authorize<'a>(&'a self, request: &AuthRequest<'a>) -> Verdict<'a> {
+    fn authorize<'a>(&'a self, request: &AuthRequest<'a>) -> AuthVerdict<'a> {
         self.authorizer.authorize(request, at(NOW)).now_or_never().unwrap()
     }
 

@@ -1,7 +1,7 @@
 //! Views of the edge's upstreams: which are failing, and which a request would get.
 
 use tollgate_admin_api::view::{ChosenView, LegView, ServerOutView, ServiceView};
-use tollgate_auth::{AuthRequest, Verdict};
+use tollgate_auth::{AuthRequest, AuthVerdict};
 use tollgate_core::time::Monotonic;
 use tollgate_core::traffic::State;
 use tollgate_edge::{
@@ -38,7 +38,7 @@ pub(crate) fn failing(table: &RouteTable, now: Monotonic) -> Vec<ServiceView> {
 pub(crate) fn selected(
     table: &RouteTable,
     request: &AuthRequest<'_>,
-    verdict: &Verdict<'_>,
+    verdict: &AuthVerdict<'_>,
     now: Monotonic,
 ) -> Option<ChosenView> {
     let allowed = verdict.outcome.as_ref().ok()?;
@@ -72,7 +72,7 @@ pub(crate) fn selected(
 pub(crate) fn legs(
     table: &RouteTable,
     request: &AuthRequest<'_>,
-    verdict: &Verdict<'_>,
+    verdict: &AuthVerdict<'_>,
     now: Monotonic,
 ) -> Vec<LegView> {
     let Ok(allowed) = &verdict.outcome else { return Vec::new() };

@@ -7,8 +7,8 @@ use tollgate_admin_api::view::{
     CallerView, ExplainInput, ExplainedRequest, HeaderView, IdentityView, MetCounter, ProviderSays,
 };
 use tollgate_auth::{
-    AuthRequest, AuthnResult, CredentialError, Fingerprint, Headers, Identity, LimitAttribute,
-    ROUTE_KEY, Verdict,
+    AuthRequest, AuthVerdict, AuthnResult, CredentialError, Fingerprint, Headers, Identity,
+    LimitAttribute, ROUTE_KEY,
 };
 use tollgate_edge::Route;
 use tollgate_service::authorize::{LimitPreview, PreviewedCounter, preview_limits};
@@ -134,7 +134,7 @@ fn split_url(url: &str) -> ApiResult<(&str, &str, &str)> {
 
 fn explain_verdict(
     auth: &AuthRequest<'_>,
-    verdict: &Verdict<'_>,
+    verdict: &AuthVerdict<'_>,
     providers: Vec<(&str, AuthnResult)>,
 ) -> ExplainedRequest {
     let denied = verdict.outcome.as_ref().err();
@@ -166,7 +166,7 @@ fn explain_verdict(
     }
 }
 
-fn omissions(verdict: &Verdict<'_>, route: Option<&Route>) -> Vec<String> {
+fn omissions(verdict: &AuthVerdict<'_>, route: Option<&Route>) -> Vec<String> {
     let variables = route.map_or(&[][..], |route| &route.identity);
     let unusable = verdict.identity.iter().flat_map(|identity| &identity.unusable);
     let omitted = verdict.outcome.iter().flat_map(|allowed| allowed.omissions(variables));

@@ -1,7 +1,7 @@
 //! Authorization in an agent, which has only the API keys and revocations that it has fetched.
 
 use tollgate_auth::reasons;
-use tollgate_auth::{AuthRequest, Authorizer, Denial, Verdict};
+use tollgate_auth::{AuthRequest, AuthVerdict, Authorizer, Denial};
 use tollgate_core::time::Monotonic;
 use tollgate_registry::RecordCache;
 
@@ -21,7 +21,7 @@ impl AuthzService {
         newest: &'a Authorizer,
         request: &'a AuthRequest<'a>,
         deadline: Option<Monotonic>,
-    ) -> Verdict<'a> {
+    ) -> AuthVerdict<'a> {
         for _ in 0..ROUNDS_MAX {
             let evaluation = routes.authorize_with(newest, request, self.decider.clock().wall());
             let (verdict, missing) = RecordCache::track_misses(evaluation).await;

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use tollgate_auth::{AuthRequest, PolicyResult, Verdict};
+use tollgate_auth::{AuthRequest, AuthVerdict, PolicyResult};
 use tollgate_config::authorization::DecisionLog;
 use tollgate_core::limit::headers::{POLICY, RATE_LIMIT};
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
@@ -90,7 +90,7 @@ impl DecisionLogger {
         now: Wall,
         id: DecisionId,
         request: &AuthRequest<'_>,
-        verdict: &Verdict<'_>,
+        verdict: &AuthVerdict<'_>,
         headers: &Headers,
     ) {
         let is_shadowed =

@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 
 use tollgate_auth::reasons;
-use tollgate_auth::{AuthRequest, Denial, HeaderSource, Headers, Identity, Verdict};
+use tollgate_auth::{AuthRequest, AuthVerdict, Denial, HeaderSource, Headers, Identity};
 use tollgate_core::error_code::ErrorCode;
 use tollgate_edge::parse_address;
 use tollgate_proto::authorization::{
@@ -112,7 +112,7 @@ pub const FIRST_KEY: &str = "first";
 /// The `envoy.filters.http.ext_authz` metadata, for Envoy's other filters and its access log.
 fn metadata<'a>(
     request: &AuthRequest<'a>,
-    verdict: &'a Verdict<'_>,
+    verdict: &'a AuthVerdict<'_>,
     id: &'a str,
 ) -> Vec<TextPair<'a>> {
     let identity = verdict.identity.as_deref();

@@ -46,7 +46,7 @@ fn authorizer() -> Authorizer {
         .unwrap()
 }
 
-fn respond(request: &AuthRequest<'_>, verdict: Verdict<'_>) -> CheckResponse {
+fn respond(request: &AuthRequest<'_>, verdict: AuthVerdict<'_>) -> CheckResponse {
     let headers = vec![("RateLimit", "1".into())];
     let result = AuthzResult { tightest: None, verdict, headers, id: DecisionId(1) };
     response(request, &result, |view| view.to_message())

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 use tollgate_auth::reasons;
-use tollgate_auth::{AuthRequest, Denial, DenialKind, Identity, RouteLimit, Verdict};
+use tollgate_auth::{AuthRequest, AuthVerdict, Denial, DenialKind, Identity, RouteLimit};
 use tollgate_core::decision::{Code, Decision};
 use tollgate_core::descriptor::{Charge, Request};
 use tollgate_core::limit::{HeaderStyle, NAMED_DOMAIN, headers as names};
@@ -165,7 +165,11 @@ impl<'a> RequestLimits<'a> {
     }
 
     /// Applies the limits that follow from the verdict.
-    pub(super) async fn after_auth(&self, verdict: &'a Verdict<'_>, result: &mut LimitResult<'a>) {
+    pub(super) async fn after_auth(
+        &self,
+        verdict: &'a AuthVerdict<'_>,
+        result: &mut LimitResult<'a>,
+    ) {
         let allowed = match &verdict.outcome {
             Ok(allowed) if allowed.limits().is_empty() => return,
             Ok(allowed) => allowed,

@@ -1,7 +1,7 @@
 //! Request authorization for Envoy's ext_authz and forward-auth, independent of the protocol.
 //!
 //! `envoy.rs` and `forward_auth.rs` parse requests and encode verdicts; this module decides, counts
-//! and logs. Only a [`Verdict`] can allow a request.
+//! and logs. Only a [`AuthVerdict`] can allow a request.
 
 #[cfg(test)]
 mod attacks_tests;
@@ -26,7 +26,7 @@ pub mod testing;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tollgate_auth::{AuthRequest, Denial, DenialKind, Verdict};
+use tollgate_auth::{AuthRequest, AuthVerdict, Denial, DenialKind};
 use tollgate_core::error_code::ErrorCode;
 use tollgate_core::time::Monotonic;
 use tollgate_proto::limit_headers::Retry;
@@ -59,7 +59,7 @@ pub use crate::snapshot::Authorization;
 /// A verdict, with its response headers and decision id.
 pub struct AuthzResult<'a> {
     /// Whether the request is allowed or denied.
-    pub verdict: Verdict<'a>,
+    pub verdict: AuthVerdict<'a>,
     /// Rate limit headers.
     pub headers: Headers,
     /// The counter that denied the request, or that has the least left.
@@ -235,7 +235,7 @@ impl AuthzService {
         authorization: &Authorization,
         request: &AuthRequest<'_>,
         deadline: Option<Monotonic>,
-        verdict: &mut Verdict<'_>,
+        verdict: &mut AuthVerdict<'_>,
         headers: &mut Headers,
     ) -> Option<Delay> {
         let denied = verdict.outcome.as_mut().err().filter(|denied| denied.is_wrong_key)?;
@@ -266,6 +266,6 @@ async fn after_delay<R>(response: R, delay: Option<Delay>) -> R {
 }
 
 /// The verdict for a request denied before evaluation.
-const fn early_denial(denied: Denial) -> Verdict<'static> {
-    Verdict { route: None, identity: None, shadow: None, outcome: Err(denied) }
+const fn early_denial(denied: Denial) -> AuthVerdict<'static> {
+    AuthVerdict { route: None, identity: None, shadow: None, outcome: Err(denied) }
 }

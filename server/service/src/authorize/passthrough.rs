@@ -1,7 +1,7 @@
 //! Refuses requests with headers or credentials that a forward-auth proxy cannot strip.
 
 use tollgate_auth::reasons;
-use tollgate_auth::{AuthRequest, Authorized, Denial, DenialKind, Verdict};
+use tollgate_auth::{AuthRequest, AuthVerdict, Authorized, Denial, DenialKind};
 
 use super::{AuthzService, ProxyKind};
 
@@ -41,8 +41,8 @@ impl Passthrough {
     pub(super) fn enforce<'a>(
         self,
         request: &AuthRequest<'_>,
-        verdict: Verdict<'a>,
-    ) -> Verdict<'a> {
+        verdict: AuthVerdict<'a>,
+    ) -> AuthVerdict<'a> {
         let Ok(allowed) = &verdict.outcome else { return verdict };
         let denied = if self >= Self::Queries && allowed.stripped_parameters().next().is_some() {
             Denial::new(reasons::CREDENTIAL_IN_QUERY)
@@ -59,7 +59,7 @@ impl Passthrough {
         } else {
             return verdict;
         };
-        Verdict { outcome: Err(denied), ..verdict }
+        AuthVerdict { outcome: Err(denied), ..verdict }
     }
 
     /// A reserved header that would reach the upstream as its client sent it.

@@ -3,7 +3,7 @@
 //! It runs the steps of a decision, and only replaces each charge by a preview.
 
 use parking_lot::Mutex;
-use tollgate_auth::{AuthRequest, Denial, DenialKind, RouteLimit, Verdict};
+use tollgate_auth::{AuthRequest, AuthVerdict, Denial, DenialKind, RouteLimit};
 use tollgate_core::decision::Code;
 use tollgate_core::descriptor::{Charge, Descriptor, Request};
 use tollgate_core::limit::NAMED_DOMAIN;
@@ -48,7 +48,7 @@ pub async fn preview_limits(
     decider: &Decider,
     active: &ActiveConfig,
     request: &AuthRequest<'_>,
-    verdict: &Verdict<'_>,
+    verdict: &AuthVerdict<'_>,
 ) -> Result<LimitPreview, DecideError> {
     let log = PreviewLog::default();
     let (previous, deadline, preview) = (None, None, Some(&log));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use metrics::{Counter, counter, gauge};
-use tollgate_auth::{DenialKind, PolicyResult, Verdict};
+use tollgate_auth::{AuthVerdict, DenialKind, PolicyResult};
 
 use crate::declare_metrics;
 
@@ -69,7 +69,7 @@ impl AuthCounters {
     }
 
     /// Counts an answer.
-    pub fn count(&self, verdict: &Verdict<'_>) {
+    pub fn count(&self, verdict: &AuthVerdict<'_>) {
         match &verdict.outcome {
             Ok(_) => self.allowed.increment(1),
             Err(denied) => self.count_denied(denied.kind),
