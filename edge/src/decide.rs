@@ -93,8 +93,8 @@ pub struct Allowed {
     pub user: Option<Arc<str>>,
     /// The application or customer that it acts for.
     pub client: Option<Arc<str>>,
-    /// The service version to which it gets early access, if the route has several.
-    pub first: Option<Arc<str>>,
+    /// The service version to which the request gets early access, if the route has several.
+    pub preferred_version: Option<Arc<str>>,
     /// The available values of [`Route::identity`].
     pub identity: Vec<(Arc<str>, Box<str>)>,
 }

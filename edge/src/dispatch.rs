@@ -90,7 +90,7 @@ impl<D: Decide> Edge<D> {
             client: allowed.client.as_deref(),
             address: ctx.client,
             headers: &HeaderLines(headers),
-            first: allowed.first.as_deref(),
+            preferred_version: allowed.preferred_version.as_deref(),
         };
         let Some(chosen) = versions.choose(&sender, self.upstreams.next_random()) else {
             return &forward.service;

@@ -16,7 +16,7 @@ pub struct Authorized<'a> {
     pub(super) identity: Arc<Identity>,
     pub(super) stripped: Vec<Carrier<'a>>,
     pub(super) carriers: &'a NameSet,
-    pub(super) first: Option<&'a Arc<str>>,
+    pub(super) preferred_version: Option<&'a Arc<str>>,
 }
 
 impl<'a> Authorized<'a> {
@@ -31,8 +31,8 @@ impl<'a> Authorized<'a> {
     }
 
     /// The service version to which this request gets early access, if the route has several.
-    pub fn first(&self) -> Option<&'a Arc<str>> {
-        self.first
+    pub fn preferred_version(&self) -> Option<&'a Arc<str>> {
+        self.preferred_version
     }
 
     /// The caller's identity.

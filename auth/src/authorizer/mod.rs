@@ -189,8 +189,8 @@ impl Authorizer {
             PolicyResult::Error(reason) => return Err(Denial::new(reason)),
         }
         let first = rule.first.iter().find(|(_, policy)| evaluate(policy).is_allowed());
-        let first = first.map(|(service, _)| service);
-        Ok(Authorized { rule, identity, stripped, carriers: &self.carriers, first })
+        let preferred_version = first.map(|(service, _)| service);
+        Ok(Authorized { rule, identity, stripped, carriers: &self.carriers, preferred_version })
     }
 
     /// The host and the path of a request that its proxy forwards as it is.
@@ -218,7 +218,7 @@ impl Authorizer {
             self.rule_at(route_index, route).filter(|rule| rule.access == RouteAccess::Public)?;
         let identity = Arc::clone(&self.anonymous);
         let (stripped, carriers) = (Vec::new(), &self.carriers);
-        Some(Authorized { rule, identity, stripped, carriers, first: None })
+        Some(Authorized { rule, identity, stripped, carriers, preferred_version: None })
     }
 
     /// The result of each of the route's providers, for diagnostics.

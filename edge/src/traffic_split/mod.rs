@@ -55,7 +55,7 @@ pub struct Sender<'a> {
     /// The request's headers.
     pub headers: &'a dyn HeaderLookup,
     /// The service version to which it gets early access.
-    pub first: Option<&'a str>,
+    pub preferred_version: Option<&'a str>,
 }
 
 /// The version that a request gets.
@@ -75,8 +75,9 @@ impl Versions {
         let key = || self.sticky.key(sender, random);
         match &self.mode {
             SplitMode::Split(services) => {
-                let is_first =
-                    |(service, _): &&(Arc<Service>, u32)| Some(&*service.name) == sender.first;
+                let is_first = |(service, _): &&(Arc<Service>, u32)| {
+                    Some(&*service.name) == sender.preferred_version
+                };
                 if let Some((service, _)) = services.iter().find(is_first) {
                     return Some(VersionChoice { service, is_first: true, rollout: None });
                 }
@@ -86,7 +87,7 @@ impl Versions {
             }
             SplitMode::Rollout { rollout, stable, canary } => {
                 let Directive { weight, admits_first, .. } = rollout.directive();
-                let is_first = admits_first && sender.first == Some(&*canary.name);
+                let is_first = admits_first && sender.preferred_version == Some(&*canary.name);
                 let is_canary = is_first
                     || match weight {
                         Weight::NONE => false,

@@ -24,7 +24,7 @@ fn directive(epoch: u64, percent: f64) -> Directive {
 }
 
 const ANONYMOUS: Sender<'_> =
-    Sender { user: None, client: None, address: None, headers: &(), first: None };
+    Sender { user: None, client: None, address: None, headers: &(), preferred_version: None };
 
 /// The users, out of a thousand, who get the canary.
 fn canaries(versions: &Versions) -> Vec<usize> {
@@ -57,7 +57,7 @@ fn canary_users_stay_as_weight_grows() {
 #[test]
 fn early_access_users_get_canary() {
     let (versions, rollout) = rollout(Sticky::User);
-    let employee = Sender { user: Some("ann"), first: Some("shop-next"), ..ANONYMOUS };
+    let employee = Sender { user: Some("ann"), preferred_version: Some("shop-next"), ..ANONYMOUS };
     let service = |sender| versions.choose(sender, 0).unwrap().service.name.to_string();
     assert_eq!(service(&employee), "shop");
     rollout.apply(directive(1, 0.0));
@@ -176,7 +176,13 @@ fn affinity_key_falls_back_to_address() {
     }
     let address = Some("2001:db8::1:2:3:4".parse().unwrap());
     let headers: &dyn HeaderLookup = &Headers;
-    let sender = Sender { user: Some("ann"), client: Some("app"), address, headers, first: None };
+    let sender = Sender {
+        user: Some("ann"),
+        client: Some("app"),
+        address,
+        headers,
+        preferred_version: None,
+    };
     let network: &[u8] = &[0x20, 1, 0xd, 0xb8, 0, 0, 0, 0];
     for (sticky, expected) in [
         (Sticky::User, &b"ann"[..]),

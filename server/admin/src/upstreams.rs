@@ -50,7 +50,7 @@ pub(crate) fn selected(
         client: identity.client.as_deref(),
         address: request.source,
         headers: &request.headers,
-        first: allowed.first().map(|first| &**first),
+        preferred_version: allowed.preferred_version().map(|name| &**name),
     };
     let versions = forward.versions.as_ref();
     let found = versions.and_then(|versions| Some((versions, versions.choose(&sender, 0)?)));

@@ -138,7 +138,7 @@ pub(super) fn to_allowed(
         is_private: !allowed.identity().is_anonymous,
         user: allowed.identity().user.as_deref().map(Arc::from),
         client: allowed.identity().client.as_deref().map(Arc::from),
-        first: allowed.first().cloned(),
+        preferred_version: allowed.preferred_version().cloned(),
         identity: identity_values(request.route.identity.iter().cloned(), allowed.identity())
             .map(|(name, value)| (name, value.into()))
             .collect(),

@@ -152,7 +152,7 @@ fn check_request(request: &DecisionRequest<'_>, name: &str) -> CheckRequest {
 fn verdict(request: &DecisionRequest<'_>, response: CheckResponse) -> EdgeVerdict {
     let code = response.status.as_ref().map(|status| status.code);
     let metadata = |name: &str| metadata_text(&response, name);
-    let [user, client, first] =
+    let [user, client, preferred_version] =
         ["user", "client", FIRST_KEY].map(|name| metadata(name).map(Arc::<str>::from));
     let identity = request.route.identity.iter();
     let identity = identity.filter_map(|name| Some((Arc::clone(name), metadata(name)?.into())));
@@ -171,7 +171,7 @@ fn verdict(request: &DecisionRequest<'_>, response: CheckResponse) -> EdgeVerdic
             is_private,
             user,
             client,
-            first,
+            preferred_version,
             identity,
         }),
         Some(HttpResponse::DeniedResponse(denied)) => {

@@ -124,7 +124,12 @@ fn metadata<'a>(
         ("tier", identity.and_then(|identity| identity.tier.as_deref())),
         (
             FIRST_KEY,
-            verdict.outcome.as_ref().ok().and_then(|allowed| allowed.first()).map(|it| &**it),
+            verdict
+                .outcome
+                .as_ref()
+                .ok()
+                .and_then(|allowed| allowed.preferred_version())
+                .map(|it| &**it),
         ),
         ("reason", verdict.outcome.as_ref().err().map(|denied| denied.reason)),
         ("decision_id", Some(id)),
