@@ -28,13 +28,13 @@ pub(crate) struct ListRequest<'a> {
     pub(crate) takes_limit: bool,
     /// The most rows that the user wants.
     pub(crate) rows_max: Option<u32>,
-    /// Where the user wants to start.
+    /// The cursor after which the list starts.
     pub(crate) after: Option<&'a str>,
     /// How to see the missing rows, if the node offers no next page.
     pub(crate) remedy: &'a str,
 }
 
-/// What a response says about its list. Each endpoint has some of these fields.
+/// A list response's paging fields. Each endpoint has some of them.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct ListState {
@@ -117,7 +117,7 @@ impl<'a> ListRequest<'a> {
 }
 
 impl ListState {
-    /// What follows "there are more"; `None` if the list is complete.
+    /// The text after "there are more"; `None` if the list is complete.
     fn notice(&self, remedy: &str) -> Option<String> {
         match &self.next {
             Some(next) => Some(format!(": continue with --after {next}")),
