@@ -8,6 +8,7 @@ use tollgate_tests::agent::Agent;
 use tollgate_tests::http;
 use tollgate_tests::rls::{RateLimitServiceClient, request};
 use tollgate_tests::tollgate::Tollgate;
+use tollgate_tests::wait::{self, Probe};
 
 use crate::config::xds_node::{TIMEOUT, domain, wait_requests};
 
@@ -22,6 +23,7 @@ const LOCAL: &str =
 
 async fn start(ads: &FakeAds, sections: &str) -> anyhow::Result<Tollgate> {
     let node = Tollgate::builder().edge("").sections(sections).limits("local.yaml", LOCAL);
+    let node = node.decide("permissions: [agent]");
     node.env("CONFIG_GRPC_XDS_SERVER_URL", &ads.address().to_string()).start().await
 }
 
@@ -112,7 +114,13 @@ async fn agent_leaves_xds_to_its_nodes() -> anyhow::Result<()> {
     let mut node = start(&ads, SECTIONS).await?;
     wait_loads(&node, 2).await?;
     let agent = Agent::start(node.dir(), "agent", &[node.decide_addr()], "", SECTIONS).await?;
-    ensure!(limit_at(agent.endpoint()?, "d").await? == Some(5));
+    let endpoint = agent.endpoint()?;
+    // The node's health check passes up to a second after its limits have arrived.
+    let probe = async || match limit_at(endpoint.clone(), "d").await {
+        Ok(limit) => Probe::Ready(limit),
+        Err(error) => Probe::NotYet(error.to_string()),
+    };
+    ensure!(wait::until("a decision", TIMEOUT, probe).await? == Some(5));
     drop(agent);
     node.stop().await
 }
