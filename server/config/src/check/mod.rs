@@ -4,8 +4,6 @@
 //! together, whether the directory is named or each of them, as a shell's `limits/*` does it;
 //! nothing is started and nothing is changed.
 
-mod preflight;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::fs;
@@ -14,10 +12,10 @@ use std::sync::Arc;
 
 use tollgate_core::limit::Rules;
 
-pub use self::preflight::{HostProblem, InspectHost};
 use super::cardinality::UnboundedLimit;
 use super::document::KeyPath;
 use super::exposure::{Remedy, SERVES_NOBODY, nodes_without_tls};
+use super::preflight::{self, InspectHost};
 use super::ratelimit::{self, LoadedFiles, Options};
 use super::report::{Issue, Issues, Report};
 use super::{
