@@ -216,7 +216,8 @@ mod tests {
             (before, "answers itself (201)", false),
             (edge.snapshot(), "answers itself (202)", true),
         ] {
-            assert_eq!(actions(&snapshot), [Some(action.to_owned()), None]);
+            let expected = [action, "answers itself (403)"].map(|text| Some(text.to_owned()));
+            assert_eq!(actions(&snapshot), expected);
             let request = DecisionRequest {
                 route: snapshot.routes.iter().next().unwrap().1,
                 method: "GET",
