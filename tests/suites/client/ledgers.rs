@@ -89,7 +89,6 @@ fn odd() -> Vec<Check> {
         login().idempotency_key("ä"),
         login().idempotency_key("x".repeat(129)),
         login().idempotency_key("odd"),
-        Check::limit("nobody").idempotency_key("odd"),
         with_descriptors(100, 32),
         with_descriptors(1, 0),
         Check::inline(bucket),
@@ -189,6 +188,16 @@ async fn run_suite_at(address: SocketAddr) -> anyhow::Result<()> {
 #[tokio::test]
 async fn fake_passes_the_suite() -> anyhow::Result<()> {
     run_suite(&fake()).await
+}
+
+/// Not in the suite, because a cluster reports the unknown limit: only its log knows the keys.
+#[tokio::test]
+async fn fake_reports_key_conflicts_first() -> anyhow::Result<()> {
+    let (node, fake) = (in_process(PermissionSet::ALL)?, fake());
+    for check in [login(), Check::limit("nobody")].map(|check| check.idempotency_key("one")) {
+        ensure_same(&run_operations(&node, &check).await, &run_operations(&fake, &check).await)?;
+    }
+    Ok(())
 }
 
 #[tokio::test]
