@@ -126,7 +126,15 @@ async fn healthy_canary_is_promoted_stepwise() -> anyhow::Result<()> {
     node.run_json(&["canary", "start", "orders-2"])?;
     let status = || node.run_json(&["canary", "status"]);
     until("the end", status, |one| one["phase"] == "promoted").await?;
-    let weights: Vec<_> = startup::events(node.process(), "audit")
+    let process = node.process();
+    wait::until("the promotion's audit event", TIMEOUT, async || {
+        match startup::events(process, "audit").pop() {
+            Some(last) if last["after"].to_string().contains("promoted") => Probe::Ready(()),
+            last => Probe::NotYet(format!("{last:?}")),
+        }
+    })
+    .await?;
+    let weights: Vec<_> = startup::events(process, "audit")
         .iter()
         .filter(|event| event["action"] == "rollout_changed")
         .filter_map(|event| Some(event["after"].as_str()?.split(',').next()?.to_owned()))
