@@ -145,8 +145,6 @@ pub struct GroupBounds {
     pub reservations_max: usize,
 }
 
-pub use GroupBounds as Bounds;
-
 /// Identifies a repeated command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Idempotency {

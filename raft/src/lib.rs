@@ -19,7 +19,8 @@ pub mod runtime;
 pub mod snapshot;
 pub mod status;
 mod task;
-pub mod testing;
+#[cfg(test)]
+mod testing;
 mod timing;
 mod transfer;
 pub mod types;

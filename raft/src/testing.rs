@@ -31,14 +31,14 @@ use crate::types::NodeId;
 
 /// A clock that moves with the runtime's time, which a test may pause.
 #[derive(Clone, Copy, Debug)]
-pub struct RuntimeClock {
+pub(crate) struct RuntimeClock {
     origin: tokio::time::Instant,
 }
 
 impl RuntimeClock {
     /// Starts a clock at monotonic time zero and a wall time in 2023.
     #[expect(clippy::disallowed_methods, reason = "it is the runtime's time, not the machine's")]
-    pub fn start() -> Self {
+    pub(crate) fn start() -> Self {
         Self { origin: tokio::time::Instant::now() }
     }
 }
@@ -57,7 +57,7 @@ impl Clock for RuntimeClock {
 
 /// A fault that affects the next proposed batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fault {
+pub(crate) enum Fault {
     /// Not appended; the outcome is reported as unknown.
     LoseEntry,
     /// Appended; the outcome is reported as unknown.
@@ -71,7 +71,7 @@ pub enum Fault {
 }
 
 /// A group that all nodes of a test share.
-pub struct MemoryGroup {
+pub(crate) struct MemoryGroup {
     id: GroupId,
     clock: Arc<dyn Clock>,
     state: Mutex<State>,
@@ -97,7 +97,7 @@ struct State {
 
 impl MemoryGroup {
     /// Starts a new term with `leader`, or without a leader.
-    pub fn set_leader(&self, leader: Option<NodeId>) {
+    pub(crate) fn set_leader(&self, leader: Option<NodeId>) {
         let mut state = self.state.lock();
         state.term += 1;
         let term = state.term;
@@ -105,7 +105,7 @@ impl MemoryGroup {
     }
 
     /// Changes the leader without notifying watchers, as when a leader has reached its majority.
-    pub fn set_leader_silently(&self, leader: NodeId) {
+    pub(crate) fn set_leader_silently(&self, leader: NodeId) {
         let mut state = self.state.lock();
         state.term += 1;
         let term = state.term;
@@ -116,27 +116,27 @@ impl MemoryGroup {
     }
 
     /// Queues faults for the next proposals, one each.
-    pub fn inject(&self, faults: impl IntoIterator<Item = Fault>) {
+    pub(crate) fn inject(&self, faults: impl IntoIterator<Item = Fault>) {
         self.state.lock().faults.extend(faults);
     }
 
     /// Sets how long an entry takes to be committed.
-    pub fn delay(&self, delay: Duration) {
+    pub(crate) fn delay(&self, delay: Duration) {
         self.state.lock().delay = delay;
     }
 
     /// Looks at the state.
-    pub fn read<T>(&self, inspect: impl FnOnce(&Replica) -> T) -> T {
+    pub(crate) fn read<T>(&self, inspect: impl FnOnce(&Replica) -> T) -> T {
         inspect(&self.state.lock().replica)
     }
 
     /// Every batch that was applied, in order.
-    pub fn log(&self) -> Vec<Batch> {
+    pub(crate) fn log(&self) -> Vec<Batch> {
         self.state.lock().log.clone().unwrap_or_default()
     }
 
     /// Sets whether batches are recorded for [`Self::log`], which costs memory.
-    pub fn keep_log(&self, keep: bool) {
+    pub(crate) fn keep_log(&self, keep: bool) {
         self.state.lock().log = keep.then(Vec::new);
     }
 
@@ -265,20 +265,20 @@ impl GroupHandle for MemoryGroupHandle {
 }
 
 /// Nodes that share groups in memory.
-pub struct MemoryCluster {
+pub(crate) struct MemoryCluster {
     groups: Vec<Arc<MemoryGroup>>,
     nodes: Mutex<BTreeMap<NodeId, Arc<Gateway>>>,
     cut_off: Mutex<BTreeSet<NodeId>>,
 }
 
 /// Capacity of the test groups.
-pub const BOUNDS: GroupBounds =
+pub(crate) const BOUNDS: GroupBounds =
     GroupBounds { keys_max: 100_000, bytes_max: 64 << 20, reservations_max: 1_000 };
 
 impl MemoryCluster {
     /// Nodes 1 to `nodes` and groups 1 to `groups`, whose leaders are the nodes in turn. Each
     /// node's tasks are to be run by the caller.
-    pub fn start(
+    pub(crate) fn start(
         nodes: u64,
         groups: GroupId,
         clock: &Arc<dyn Clock>,
@@ -333,12 +333,12 @@ impl MemoryCluster {
         clippy::expect_used,
         reason = "it serves tests only, which name groups that they made"
     )]
-    pub fn group(&self, id: GroupId) -> &Arc<MemoryGroup> {
+    pub(crate) fn group(&self, id: GroupId) -> &Arc<MemoryGroup> {
         self.groups.get(id as usize - 1).expect("a group of the test")
     }
 
     /// Cuts a node off from others, or connects it again.
-    pub fn cut_off(&self, node: NodeId, is_cut_off: bool) {
+    pub(crate) fn cut_off(&self, node: NodeId, is_cut_off: bool) {
         let mut cut_off = self.cut_off.lock();
         if is_cut_off {
             cut_off.insert(node)

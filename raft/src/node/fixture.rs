@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 use futures_util::stream::{self, StreamExt as _};
-use tollgate_core::command::Bounds;
+use tollgate_core::command::GroupBounds;
 use tollgate_core::time::{Clock, Monotonic, Wall, saturating_nanos};
 use turmoil::net::{TcpListener, TcpStream};
 
@@ -90,7 +90,7 @@ pub(super) fn options(name: &str) -> NodeOptions {
         peers: NAMES.map(|name| (name.to_owned(), format!("{name}:{PORT}"))).into(),
         secret: ClusterSecret::new(vec![1; 16]).unwrap(),
         groups: 2,
-        bounds: Bounds { keys_max: 1_000, bytes_max: 1 << 20, reservations_max: 10 },
+        bounds: GroupBounds { keys_max: 1_000, bytes_max: 1 << 20, reservations_max: 10 },
         timers: Timers::default(),
         preferred_leaders: Vec::new(),
         data: None,
@@ -179,11 +179,22 @@ pub(super) async fn advance(time: Duration) {
 /// Runs `test` beside three nodes with the given options.
 pub(super) fn simulate<F>(
     seed: u64,
-    options_for: impl Fn(&str) -> NodeOptions + Clone + 'static,
+    options_for: impl Fn(&str) -> NodeOptions + 'static,
     test: impl FnOnce(Nodes) -> F,
 ) where
     F: Future<Output = ()> + 'static,
 {
+    // Boxed, so that the simulation is compiled once and not for each test.
+    let nodes = Nodes::default();
+    run(seed, &(Rc::new(options_for) as _), &nodes, Box::pin(test(nodes.clone())));
+}
+
+fn run(
+    seed: u64,
+    options_for: &Rc<dyn Fn(&str) -> NodeOptions>,
+    nodes: &Nodes,
+    test: LocalBoxFuture<'static, ()>,
+) {
     let mut sim = turmoil::Builder::new()
         .simulation_duration(Duration::from_secs(600))
         .tick_duration(Duration::from_millis(1))
@@ -191,7 +202,6 @@ pub(super) fn simulate<F>(
         .max_message_latency(Duration::from_millis(2))
         .rng_seed(seed)
         .build();
-    let nodes = Nodes::default();
     let starts = Rc::new(RefCell::new(0_u64));
     for name in NAMES {
         let (nodes, options_for, starts) = (nodes.clone(), options_for.clone(), Rc::clone(&starts));
@@ -217,7 +227,6 @@ pub(super) fn simulate<F>(
             }
         });
     }
-    let test = test(nodes.clone());
     sim.client("test", async move {
         test.await;
         Ok(())

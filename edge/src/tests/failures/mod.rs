@@ -37,6 +37,11 @@ enum ClientFault {
 }
 
 fn run(test: impl Future<Output = ()>) {
+    run_boxed(Box::pin(test));
+}
+
+/// Not generic, so that the runtime is compiled once.
+fn run_boxed(test: futures_util::future::LocalBoxFuture<'_, ()>) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async { timeout(Duration::from_secs(60), test).await.unwrap() });
 }

@@ -69,6 +69,11 @@ impl TestEdge {
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
 fn run(test: impl Future<Output = ()>) {
+    run_boxed(Box::pin(test));
+}
+
+/// Not generic, so that the runtime is compiled once.
+fn run_boxed(test: futures_util::future::LocalBoxFuture<'_, ()>) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async { timeout(WAIT_MAX, test).await.unwrap() });
 }
