@@ -1,6 +1,5 @@
 //! Third-party proxies: their binaries and equivalent configurations.
 
-use std::env;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -10,7 +9,7 @@ use tempfile::TempDir;
 use tollgate_tests::envoy_authz::ExtAuthz;
 use tollgate_tests::envoy_bootstrap::Bootstrap;
 use tollgate_tests::envoy_route::{Route, request_header};
-use tollgate_tests::proxy::{Kind, file};
+use tollgate_tests::proxy::file;
 
 use crate::load::program::Program;
 
@@ -41,12 +40,9 @@ pub(crate) struct OtherProxy {
 
 const ENVOY: Program = Program { name: "envoy", variable: "TOLLGATE_ENVOY" };
 
-/// nginx and HAProxy come from the distribution: the nginx that the tests install is
+/// nginx and HAProxy come from the distribution: the nginx from PyPI is
 /// built for size, and needs nearly twice the CPU time.
 pub(crate) fn all() -> [OtherProxy; 5] {
-    let own = env::current_exe().ok();
-    let target = own.as_deref().and_then(Path::parent).and_then(Path::parent);
-    let installed = |kind: Kind| Some(target?.join("tools/proxies").join(kind.program()));
     let system = |name| Some(Path::new("/usr/sbin").join(name));
     let peer = |name, variable, fallback, version, prepare: Prepare| OtherProxy {
         name,
@@ -58,8 +54,8 @@ pub(crate) fn all() -> [OtherProxy; 5] {
         peer("nginx", "TOLLGATE_NGINX", system("nginx"), "-v", nginx),
         peer("haproxy", "TOLLGATE_HAPROXY", system("haproxy"), "-v", haproxy),
         peer(ENVOY.name, ENVOY.variable, None, "--version", envoy),
-        peer("traefik", "TOLLGATE_TRAEFIK", installed(Kind::Traefik), "version", traefik),
-        peer("caddy", "TOLLGATE_CADDY", installed(Kind::Caddy), "version", caddy),
+        peer("traefik", "TOLLGATE_TRAEFIK", None, "version", traefik),
+        peer("caddy", "TOLLGATE_CADDY", None, "version", caddy),
     ]
 }
 

@@ -8,10 +8,10 @@ use std::process::{Command, ExitCode};
 use anyhow::Result;
 
 use crate::process::{self, cargo};
-use crate::test::binary;
+use crate::programs::binary;
 use crate::usage;
 use crate::workspace::Workspace;
-use crate::{build_time, setup};
+use crate::{build_time, setup, test_tools};
 
 /// The subcommands of the program `bench`.
 const DRIVERS: [&str; 11] = [
@@ -57,12 +57,12 @@ pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
     let mut driver = Command::new(binary(workspace, "release", "bench"));
     driver.arg(name).args(args).env("TOLLGATE_BIN", binary(workspace, "release", "tollgate"));
     if name == "edge" || name == "peers" {
-        // The driver knows where these are installed, and names those that it lacks.
+        // The driver names the peers that it lacks.
         match setup::envoy(workspace) {
             Ok(envoy) => drop(driver.env("TOLLGATE_ENVOY", envoy)),
             Err(error) => eprintln!("xtask: without Envoy: {error:#}"),
         }
-        let _ = setup::proxies(workspace);
+        driver.envs(["traefik", "caddy"].iter().filter_map(|it| test_tools::proxy(workspace, it)));
     }
     process::run(&mut driver)?;
     Ok(ExitCode::SUCCESS)

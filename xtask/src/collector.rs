@@ -3,13 +3,13 @@
 //! The Collector is built from its Go modules, which takes too long for `ci`. The checks are in
 //! `tests/suites/telemetry/otlp/collector.rs`.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
 
 use crate::workspace::Workspace;
-use crate::{process, test};
+use crate::{process, programs, setup};
 
 /// Names a Collector to use instead.
 const VARIABLE: &str = "TOLLGATE_COLLECTOR";
@@ -19,14 +19,10 @@ const SOURCE: &str = "tests/suites/telemetry/otlp/collector";
 
 /// Builds the Collector and runs the tests that need it.
 pub(crate) fn run(workspace: &Workspace) -> Result<()> {
-    let collector = match std::env::var_os(VARIABLE).filter(|path| !path.is_empty()) {
-        Some(given) => test::absolute(Path::new(&given), VARIABLE)?,
-        None => build(workspace)?,
-    };
-    test::build()?;
-    let mut tests = Command::new(test::program(&["--test", "suites"], "suites")?);
+    let collector = setup::given(VARIABLE)?.map_or_else(|| build(workspace), Ok)?;
+    let mut tests = programs::build_suites()?.command(workspace);
     tests.arg("telemetry::otlp::collector::").env(VARIABLE, collector);
-    process::run(tests.env("TOLLGATE_BIN", test::binary(workspace, "debug", "tollgate")))
+    process::run(&mut tests)
 }
 
 fn build(workspace: &Workspace) -> Result<PathBuf> {

@@ -3,13 +3,10 @@
 //! The checks are tests of the suites, so that they have their harness: `tests/suites/released/`.
 //! They need a folder of earlier versions, and a new version is a folder more there.
 
-use std::path::{Path, PathBuf};
-use std::process::Command;
-
 use anyhow::{Context as _, Result, bail};
 
 use crate::workspace::Workspace;
-use crate::{process, test};
+use crate::{process, programs, setup};
 
 /// Names the folder of earlier versions.
 const VARIABLE: &str = "TOLLGATE_RELEASED";
@@ -22,30 +19,22 @@ const TESTS: &str = "released::";
 
 /// Runs them; a missing folder is an error.
 pub(crate) fn run(workspace: &Workspace) -> Result<()> {
-    match run_ci(workspace)? {
+    match run_ci(workspace, &programs::build_suites()?)? {
         None => Ok(()),
         Some(reason) => bail!(reason),
     }
 }
 
 /// Runs them, or returns why they were skipped.
-pub(crate) fn run_ci(workspace: &Workspace) -> Result<Option<String>> {
-    let Some(versions) = versions(workspace)? else {
+pub(crate) fn run_ci(workspace: &Workspace, suites: &programs::Program) -> Result<Option<String>> {
+    let default = || workspace.root.join(DEFAULT_DIR).canonicalize().ok();
+    let Some(versions) = setup::given(VARIABLE)?.or_else(default) else {
         return Ok(Some(format!("{VARIABLE} names no folder of earlier versions")));
     };
-    test::build()?;
-    let mut tests = Command::new(test::program(&["--test", "suites"], "suites")?);
+    let mut tests = suites.command(workspace);
     // One after the other: a compiler beside them would take the time that a cluster under load
     // needs.
     tests.args([TESTS, "--ignored", "--test-threads=1"]).env(VARIABLE, versions);
-    tests.env("TOLLGATE_BIN", test::binary(workspace, "debug", "tollgate"));
     process::run(&mut tests).context("a promise to users of an earlier version is broken")?;
     Ok(None)
-}
-
-fn versions(workspace: &Workspace) -> Result<Option<PathBuf>> {
-    if let Some(given) = std::env::var_os(VARIABLE).filter(|path| !path.is_empty()) {
-        return test::absolute(Path::new(&given), VARIABLE).map(Some);
-    }
-    Ok(workspace.root.join(DEFAULT_DIR).canonicalize().ok())
 }

@@ -5,14 +5,13 @@
 //! and runs it in two processes at a time. A broken seed prints what happened and how to run it
 //! again. It does not decide what must hold: that is `raft/src/sim/invariants`.
 
-use std::path::Path;
 use std::process::{Child, Command, ExitCode};
 
 use anyhow::{Context as _, Result, bail};
 
 use crate::stopwatch::Stopwatch;
 use crate::workspace::Workspace;
-use crate::{test, usage};
+use crate::{programs, usage};
 
 /// The default number of seeds: a minute's work.
 const SEEDS: u64 = 200;
@@ -42,27 +41,27 @@ struct Options {
 }
 
 /// Runs the seeds that `args` name.
-pub(crate) fn run(_workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
+pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
     match parse_args(args) {
-        Ok(options) => run_seeds(&options).map(|()| ExitCode::SUCCESS),
+        Ok(options) => run_seeds(workspace, &options).map(|()| ExitCode::SUCCESS),
         Err(problem) => Ok(usage(&problem)),
     }
 }
 
 /// Runs the seeds for CI.
-pub(crate) fn run_ci() -> Result<()> {
-    run_seeds(&Options { from: 1, seeds: SEEDS_CI, is_single: false, is_leases: false })
+pub(crate) fn run_ci(workspace: &Workspace) -> Result<()> {
+    run_seeds(workspace, &Options { from: 1, seeds: SEEDS_CI, is_single: false, is_leases: false })
 }
 
-fn run_seeds(options: &Options) -> Result<()> {
-    let program = test::program(
-        &["--lib"],
+fn run_seeds(workspace: &Workspace, options: &Options) -> Result<()> {
+    let program = programs::build_one(
+        &["--tests"],
         if options.is_leases { "tollgate_core" } else { "tollgate_raft" },
     )?;
     let watch = Stopwatch::start();
     let mut running = Vec::new();
     for (from, seeds) in shares(options) {
-        running.push((from, seeds, start(&program, from, seeds, options)?));
+        running.push((from, seeds, start(program.command(workspace), from, seeds, options)?));
     }
     let mut broken = Vec::new();
     for (from, seeds, mut child) in running {
@@ -89,8 +88,7 @@ fn shares(options: &Options) -> Vec<(u64, u64)> {
     shares.filter(|(_, seeds)| *seeds > 0).collect()
 }
 
-fn start(program: &Path, from: u64, seeds: u64, options: &Options) -> Result<Child> {
-    let mut test = Command::new(program);
+fn start(mut test: Command, from: u64, seeds: u64, options: &Options) -> Result<Child> {
     test.args([
         "--quiet",
         if options.is_leases { LEASES_TEST } else { TEST },

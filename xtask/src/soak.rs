@@ -5,12 +5,12 @@
 //! this builds it and says for how long. What must hold is in `tests/suites/cluster/soak.rs`.
 
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 
 use anyhow::{Context as _, Result, bail};
 
 use crate::workspace::Workspace;
-use crate::{test, usage};
+use crate::{programs, usage};
 
 /// The default duration.
 const MINUTES: u64 = 10;
@@ -40,11 +40,9 @@ pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
         Err(problem) => return Ok(usage(&problem)),
     };
     let seed = seed.unwrap_or_else(|| RandomState::new().build_hasher().finish());
-    test::build()?;
-    let mut soak = Command::new(test::program(&["--test", "suites"], "suites")?);
+    let mut soak = programs::build_suites()?.command(workspace);
     let test = if handovers.is_some() { HANDOVERS_TEST } else { TEST };
     soak.args(["--quiet", test, "--exact", "--nocapture"])
-        .env("TOLLGATE_BIN", test::binary(workspace, "debug", "tollgate"))
         .env("TOLLGATE_SEED", seed.to_string())
         .env("TOLLGATE_SOAK_SECONDS", (minutes * 60).to_string())
         .env("TOLLGATE_SOAK_DURABILITY", &durability);

@@ -1,107 +1,149 @@
-//! `cargo xtask test`: what the tests need, then the tests themselves.
+//! `cargo xtask test`: installs the tests' tools, then builds and runs the tests.
 //!
 //! The tests start real processes; they find them through the environment that is set here and
 //! never search for them. Arguments go to `cargo test` as they are.
 
 use std::ffi::OsString;
-use std::io::IsTerminal as _;
-use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::io::{IsTerminal as _, Write as _};
+use std::panic::resume_unwind;
+use std::process::Command;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::{iter, thread};
 
-use anyhow::{Context as _, Result, anyhow};
-use serde_json::Value;
+use anyhow::{Context as _, Result, anyhow, ensure};
 
 use crate::process::{self, cargo};
+use crate::programs::{self, Program};
+use crate::stages::{self, Plan};
 use crate::workspace::Workspace;
-use crate::{failures, setup, skips, test_tools};
+use crate::{failures, skips, test_tools};
 
-/// Runs the tests and then says what they skipped.
-pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
-    skips::clear(workspace)?;
-    let outcome = run_tests(workspace, args);
-    skips::print(&skips::read(workspace)?);
-    outcome
+/// The tests of one run, and the results of its build stages.
+pub(crate) struct Tests<'a> {
+    workspace: &'a Workspace,
+    variables: OnceLock<Vec<(&'static str, OsString)>>,
+    suites: OnceLock<Program>,
+    /// All other test programs; `None` if they do not compile.
+    units: OnceLock<Option<Vec<Program>>>,
 }
 
-/// Runs the tests; the caller clears the log of skips before and reads it after.
-pub(crate) fn run_tests(workspace: &Workspace, args: &[String]) -> Result<()> {
-    let vectors = vectors()?;
-    let tools = install_tools(workspace)?;
-    build()?;
-    let mut tests = cargo();
-    tests.arg("test");
-    if !picks_packages(args) {
-        tests.arg("--workspace");
+/// Runs the tests and then lists what they skipped.
+pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
+    let tests = Tests::new(workspace);
+    if !args.is_empty() {
+        skips::clear(workspace)?;
+        tests.install_tools()?;
+        programs::build(&["--bins", "--examples"])?;
+        let outcome = tests.cargo_test(args);
+        skips::print(&skips::read(workspace)?);
+        return outcome;
     }
-    tests.arg("--locked").args(args);
-    tests
-        .env("TOLLGATE_BIN", binary(workspace, "debug", "tollgate"))
-        .env("TOLLGATE_SKIP_LOG", skips::log(workspace))
-        .envs(tools);
-    if let Some(vectors) = vectors {
-        tests.env("TOLLGATE_VECTORS", vectors);
+    let plan = Plan {
+        first: &[("build", &|| tests.build_suites())],
+        foreground: &[("suites", &|| tests.run_suites()), ("unit", &|| tests.run_units())],
+        background: &[
+            ("unit-build", &|| tests.build_units()),
+            ("doctests", &|| tests.cargo_test(&["--doc".into()]).map(|()| None)),
+        ],
+    };
+    stages::run(workspace, &plan)
+}
+
+impl<'a> Tests<'a> {
+    pub(crate) const fn new(workspace: &'a Workspace) -> Self {
+        Self {
+            workspace,
+            variables: OnceLock::new(),
+            suites: OnceLock::new(),
+            units: OnceLock::new(),
+        }
     }
-    // A terminal shows the end of the run, with colours that a pipe would take away.
-    if std::io::stdout().is_terminal() {
-        return process::run(&mut tests);
+
+    /// Builds the suites, and installs the tools meanwhile.
+    pub(crate) fn build_suites(&self) -> Result<Option<String>> {
+        thread::scope(|scope| {
+            let tools = scope.spawn(|| self.install_tools());
+            let _ = self.suites.set(programs::build_suites()?);
+            tools.join().unwrap_or_else(|panic| resume_unwind(panic)).map(|()| None)
+        })
     }
+
+    pub(crate) fn suites(&self) -> Result<&Program> {
+        self.suites.get().context("the suites are not built")
+    }
+
+    pub(crate) fn run_suites(&self) -> Result<Option<String>> {
+        run_quoting_failures(self.with_tools(self.suites()?.command(self.workspace))).map(|()| None)
+    }
+
+    /// Must be the first stage of its lane, because [`Self::run_units`] waits for it.
+    pub(crate) fn build_units(&self) -> Result<Option<String>> {
+        let mut built = programs::build(&["--tests"]);
+        let _ = self.units.set(built.as_mut().ok().map(std::mem::take));
+        built.map(|_| None)
+    }
+
+    /// Runs the programs two at a time: most end with one long test, which uses one core.
+    pub(crate) fn run_units(&self) -> Result<Option<String>> {
+        let Some(units) = self.units.wait() else { return Ok(Some("not compiled".into())) };
+        let next = AtomicUsize::new(0);
+        let work = || -> String {
+            iter::from_fn(|| units.get(next.fetch_add(1, Ordering::Relaxed)))
+                .filter(|program| program.name != programs::SUITES)
+                .filter_map(|program| Some(format!("\n{:#}", self.run_unit(program).err()?)))
+                .collect()
+        };
+        let failures = thread::scope(|scope| {
+            let other = scope.spawn(work);
+            work() + &other.join().unwrap_or_else(|panic| resume_unwind(panic))
+        });
+        ensure!(failures.is_empty(), "{failures}");
+        Ok(None)
+    }
+
+    pub(crate) fn cargo_test(&self, args: &[String]) -> Result<()> {
+        let mut tests = self.with_tools(cargo());
+        tests.args(["test", "--locked"]).args((!picks_packages(args)).then_some("--workspace"));
+        tests.args(args).env("TOLLGATE_BIN", programs::binary(self.workspace, "debug", "tollgate"));
+        // A pipe would take a terminal's colours away.
+        if std::io::stdout().is_terminal() {
+            process::run(&mut tests)
+        } else {
+            run_quoting_failures(tests)
+        }
+    }
+
+    /// Prints the program's output at its end, so that it does not mix with another's.
+    fn run_unit(&self, program: &Program) -> Result<()> {
+        let name = &program.name;
+        eprintln!("xtask: testing {name}");
+        let output = self.with_tools(program.command(self.workspace)).output();
+        let output = output.with_context(|| format!("cannot start the tests of {name}"))?;
+        let printed = String::from_utf8_lossy(&output.stdout);
+        std::io::stderr().write_all(&output.stderr)?;
+        print!("xtask: results of {name}:{printed}");
+        let status = output.status;
+        ensure!(status.success(), "{name} failed ({status}){}", failures::summarize(&printed));
+        Ok(())
+    }
+
+    fn install_tools(&self) -> Result<()> {
+        let _ = self.variables.set(test_tools::variables(self.workspace)?);
+        Ok(())
+    }
+
+    fn with_tools(&self, mut command: Command) -> Command {
+        command.env("TOLLGATE_SKIP_LOG", skips::log(self.workspace));
+        command.envs(self.variables.get().into_iter().flatten().cloned());
+        command
+    }
+}
+
+/// The error repeats the output of the failed tests, which later output may have buried.
+fn run_quoting_failures(mut tests: Command) -> Result<()> {
     let (outcome, output) = process::run_tee(&mut tests)?;
     outcome.map_err(|error| anyhow!("{error:#}{}", failures::summarize(&output)))
-}
-
-/// Installs the tools that the tests run, and returns the variables that name them.
-pub(crate) fn install_tools(workspace: &Workspace) -> Result<Vec<(&'static str, OsString)>> {
-    let tools = [
-        ("TOLLGATE_ENVOY", Some(setup::envoy(workspace)?)),
-        ("TOLLGATE_PYTHON", setup::python(workspace)),
-        ("TOLLGATE_PROXIES", setup::proxies(workspace)),
-        ("TOLLGATE_OLDER_ENVOY", setup::older_envoy(workspace)),
-        ("TOLLGATE_OLDER_CADDY", setup::older_caddy(workspace)),
-    ];
-    let found = tools.into_iter().filter_map(|(variable, path)| Some((variable, path?.into())));
-    Ok(found.chain(test_tools::variables(workspace)).collect())
-}
-
-/// Builds these test targets of the whole workspace, so that dependencies have the features of
-/// every other test run and are not built once more, and returns the test program of the target
-/// `name`.
-pub(crate) fn program(targets: &[&str], name: &str) -> Result<PathBuf> {
-    let mut build = cargo();
-    build.args(["test", "--workspace", "--locked", "--no-run", "--message-format=json"]);
-    let messages = process::output(build.args(targets).stderr(Stdio::inherit()))?;
-    let found = messages.lines().find_map(|message| program_in(message, name));
-    found.with_context(|| format!("cargo built no tests of {name}"))
-}
-
-/// The executable in a cargo message, if it is this target's tests.
-fn program_in(message: &str, name: &str) -> Option<PathBuf> {
-    let message: Value = serde_json::from_str(message).ok()?;
-    let is_match = message["target"]["name"] == name && message["profile"]["test"] == true;
-    is_match.then(|| message["executable"].as_str().map(PathBuf::from)).flatten()
-}
-
-/// Builds the programs of this workspace; with the examples, because then dependencies have the
-/// features that the tests want, and are built once.
-pub(crate) fn build() -> Result<()> {
-    process::run(cargo().args(["build", "--workspace", "--bins", "--examples", "--locked"]))
-}
-
-/// Where cargo leaves a binary of this workspace.
-pub(crate) fn binary(workspace: &Workspace, profile: &str, name: &str) -> PathBuf {
-    workspace.target.join(profile).join(name).with_extension(std::env::consts::EXE_EXTENSION)
-}
-
-/// A relative path would mean another folder to each test: cargo starts them in their package's.
-fn vectors() -> Result<Option<PathBuf>> {
-    let given = std::env::var_os("TOLLGATE_VECTORS").filter(|path| !path.is_empty());
-    given.map(|path| absolute(Path::new(&path), "TOLLGATE_VECTORS")).transpose()
-}
-
-/// The absolute form of a path that a variable names and that must exist.
-pub(crate) fn absolute(path: &Path, variable: &str) -> Result<PathBuf> {
-    path.canonicalize().with_context(|| {
-        format!("{variable} names {}, which is not there; correct or unset it", path.display())
-    })
 }
 
 /// `-p` and `--workspace` contradict each other, and the narrower one wins.
