@@ -45,7 +45,7 @@ tollgate_core::declare_errors! {
         /// A limit is exhausted, or the address has sent too many invalid API keys. `Retry-After`
         /// has the wait.
         Limited = 429 "rate_limited",
-        /// A JWKS, the counter store or the nodes are unavailable. For counters, `on_unavailable`
+        /// A JWKS, the ledger or the nodes are unavailable. For counters, `on_unavailable`
         /// of the limit and the route applies.
         Unavailable = 503 "unavailable",
         /// Tollgate has a bug.

@@ -198,7 +198,7 @@ reasons! {
     AddressFull = "address_full", "ADDRESS_FULL";
     /// Calls in flight have reached the node's memory bound.
     NoRoom = "no_room", "NO_ROOM";
-    /// The node's counter store is full.
+    /// The node's ledger is full.
     LedgerFull = "ledger_full", "LEDGER_FULL";
     /// The maximum number of calls is waiting for the node's cluster.
     Overloaded = "overloaded", "OVERLOADED";

@@ -16,7 +16,7 @@ tollgate_runtime::declare_events! {
         pub(crate) ALIVE = INFO "alive" [address],
         /// The listeners have stopped accepting connections and finish the requests in flight.
         pub(crate) CLOSING = INFO "closing" [connections],
-        /// The counter store started empty. `limits_spent` counts the limits that start exhausted
+        /// The ledger started empty. `limits_spent` counts the limits that start exhausted
         /// because of their `cold_start`.
         pub(crate) COLD_START = INFO "cold_start" [limits_spent],
         /// Shutdown is complete.

@@ -19,7 +19,7 @@ const TARGET: &str = "/v1/status";
 
 const AFTER_HELP: &str = "\
 The output covers the version, cluster problems, listeners, certificates,
-configuration, upstreams, standalone edges and the counter store. It includes
+configuration, upstreams, standalone edges and the ledger. It includes
 the configuration's warnings, and the reason if the newest configuration was
 rejected. `-o name` prints the names of the listeners.
 

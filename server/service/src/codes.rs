@@ -12,7 +12,7 @@ declare_errors! {
         BAD_REPLY = 500 "internal",
         /// The deadline passed before the call was sent to the cluster.
         NOT_SENT = 503 "deadline_exceeded",
-        /// The counter store is full and cannot evict a counter. Raise `ledger.keys_max` or
+        /// The ledger is full and cannot evict a counter. Raise `ledger.keys_max` or
         /// `ledger.bytes_max`.
         LEDGER_FULL = 503 "ledger_full",
         /// The agent reaches no node that serves it. Check `agent.nodes` and `agent.token`.

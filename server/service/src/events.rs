@@ -13,9 +13,9 @@ tollgate_runtime::declare_events! {
         /// the caller an admin token, or raise `ledger.anonymous_reservations_percent`.
         pub(crate) ANONYMOUS_RESERVATION_REFUSED = WARN "anonymous_reservation_refused"
             [origin, number],
-        /// The counter store is available again. Action: None.
+        /// The ledger is available again. Action: None.
         pub(crate) LEDGER_IN_REACH = WARN "ledger_in_reach" [],
-        /// The counter store became unavailable. Limits follow their `on_unavailable`. Action:
+        /// The ledger became unavailable. Limits follow their `on_unavailable`. Action:
         /// Check `tollgate cluster status`, or `tollgate status` on an agent.
         pub(crate) LEDGER_OUT_OF_REACH = WARN "ledger_out_of_reach" [reason],
     }

@@ -109,17 +109,17 @@ declare_metrics! {
     pub PANICS: Counter = "tollgate_call_panics_total";
     /// 1 if this node started with empty counters. In a cluster only the first leader counts it.
     COLD_STARTS: Counter = "tollgate_cold_starts_total";
-    /// Counters in the counter store.
+    /// Counters in the ledger.
     KEYS: Gauge = "tollgate_ledger_keys";
     /// Bytes of those counters, with their index and labels.
     BYTES: Gauge = "tollgate_ledger_bytes";
     /// Counters freed after they expired.
     EXPIRED: Counter = "tollgate_ledger_expired_total";
-    /// Active counters evicted from a full counter store.
+    /// Active counters evicted from a full ledger.
     EVICTED: Counter = "tollgate_ledger_evicted_total" {
         reason: "`full`, `over_limit` (the counter was exhausted)",
     };
-    /// Operations rejected because the counter store was full and could evict nothing.
+    /// Operations rejected because the ledger was full and could evict nothing.
     REFUSED: Counter = "tollgate_ledger_refused_total";
     /// Open reservations.
     RESERVATIONS: Gauge = "tollgate_reservations";

@@ -178,7 +178,7 @@ pub struct KeyHits {
     pub hits: u64,
 }
 
-/// A counter at or near its limit, with its current values from the counter store.
+/// A counter at or near its limit, with its current values from the ledger.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]

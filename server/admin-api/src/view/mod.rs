@@ -73,7 +73,7 @@ pub struct LimitRow {
     /// The decision mode: `exact`, `leased` or `auto`. Absent if unlimited.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mode: Option<String>,
-    /// The initial state of counters after a start with an empty counter store: `fresh` or `spent`.
+    /// The initial state of counters after a start with an empty ledger: `fresh` or `spent`.
     /// Null if unlimited.
     pub cold_start: Option<String>,
 }
@@ -214,7 +214,7 @@ pub struct Status {
     /// Standalone edges that receive rollout state from this node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub edges: Vec<EdgeView>,
-    /// The nodes that this process calls, if it is an agent. An agent's own counter store is empty.
+    /// The nodes that this process calls, if it is an agent. An agent's own ledger is empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub agent_nodes: Vec<String>,
     /// The state and distance of each member, if this process is a member of a cluster.
@@ -223,7 +223,7 @@ pub struct Status {
     /// The health and distance of each node, if this process is an agent or a standalone edge.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<NodeView>,
-    /// The state of the counter store.
+    /// The state of the ledger.
     pub ledger: LedgerView,
 }
 
@@ -317,7 +317,7 @@ pub struct ServerView {
     pub failure: Option<String>,
 }
 
-/// The state of the counter store.
+/// The state of the ledger.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LedgerView {

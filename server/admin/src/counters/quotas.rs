@@ -1,6 +1,6 @@
 //! Finds a counter's effective quota: the limit's own, a tier's, or an API key's.
 //!
-//! A counter stores no quota, so it survives quota changes. Its label names the owner, whose API
+//! A ledgers no quota, so it survives quota changes. Its label names the owner, whose API
 //! keys give the possible quotas. Without a key the tier may have come from a JWT, and a route may
 //! have its own tiers. Of several possible quotas, the one consistent with the last charge is used.
 

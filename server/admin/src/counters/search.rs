@@ -76,7 +76,7 @@ impl Search {
     }
 }
 
-/// The label as the counter store has it; `None` if it is truncated.
+/// The label as the ledger has it; `None` if it is truncated.
 fn label(row: &NearCounter) -> Option<Box<str>> {
     let entries = row.entries.iter().map(|entry| Entry { key: &entry.key, value: &entry.value });
     let entries: Vec<_> = entries.collect();

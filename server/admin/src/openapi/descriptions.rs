@@ -104,7 +104,7 @@ pub(super) const OPERATIONS: &[(&str, &str)] = &[
     ),
     (
         "stats",
-        "Returns `name: value` lines about the process, the counter store, the configuration \
+        "Returns `name: value` lines about the process, the ledger, the configuration \
          and connections, followed by the counters that are sent to statsd.",
     ),
     (

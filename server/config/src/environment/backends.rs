@@ -13,7 +13,7 @@ pub(super) const BACKENDS: &[Variable] = &[
     variable(
         "CACHE_KEY_PREFIX",
         "",
-        Ignored("the counter store is not shared with other services"),
+        Ignored("the ledger is not shared with other services"),
     ),
     variable(
         "STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT",

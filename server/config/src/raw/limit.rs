@@ -63,7 +63,7 @@ pub(crate) struct RawLimit {
     /// Result of a check while the cluster cannot decide. Default: `error`.
     ///
     /// Operations other than checks fail during that time. The key has no effect on a single node.
-    /// A full counter store is always an error.
+    /// A full ledger is always an error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawOnUnavailable"))]
     pub(crate) on_unavailable: Option<RawOnUnavailable>,
@@ -90,7 +90,7 @@ pub(crate) struct RawLimit {
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawMode {
-    /// The counter store decides every hit.
+    /// The ledger decides every hit.
     Exact,
     /// Every counter is leased from its first hit. Use it for a few busy counters.
     Leased,

@@ -144,7 +144,7 @@ pub(super) struct RawConfig {
     /// a file. An agent needs the same limits, providers, routes and peppers as the nodes. Changes
     /// in this section need a restart.
     pub(super) agent: RawAgent,
-    /// Capacity of the counter store.
+    /// Capacity of the ledger.
     ///
     /// See `docs/limits.md#a-full-ledger`.
     ///
@@ -290,7 +290,7 @@ impl Default for RawBounds {
     }
 }
 
-/// Capacity of the counter store.
+/// Capacity of the ledger.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]

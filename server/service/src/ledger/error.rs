@@ -12,7 +12,7 @@ use crate::codes;
 /// A decision could not be made; the caller's failure mode applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecideError {
-    /// The counter store is full and cannot evict a counter.
+    /// The ledger is full and cannot evict a counter.
     #[error("the ledger is full: raise ledger.keys_max or ledger.bytes_max")]
     LedgerFull,
     /// The node has not loaded a valid configuration yet.

@@ -39,7 +39,7 @@ declare_metrics! {
     };
     /// Calls without a decision.
     pub(crate) ERRORS: Counter = "ratelimit_service_should_rate_limit_error" {
-        err_type: "`service_error`, `redis_error` (the counter store is full or unavailable)",
+        err_type: "`service_error`, `redis_error` (the ledger is full or unavailable)",
     };
     /// Calls that got a response.
     pub(crate) TOTAL_REQUESTS: Counter = "ratelimit_service_total_requests" {
