@@ -2,7 +2,7 @@
 //!
 //! One Tollgate runs as a child process on loopback; the client is this process, on one thread. The
 //! baseline in each round is the rate-limit protocol, called through `tonic` as the client crate
-//! calls the native one: what is above it is the price of the native API and of the crate.
+//! calls the native one: what is above it is the price of the decision API and of the crate.
 
 mod cases;
 

@@ -38,7 +38,7 @@ const ROUTES: usize = 100;
 pub(crate) enum Api {
     /// The rate-limit protocol, a call a decision.
     Rls,
-    /// `CheckStream` of the native API.
+    /// `CheckStream` of the decision API.
     Stream,
 }
 

@@ -33,7 +33,7 @@ use crate::load::runner::{self, in_turn, is_selected, seconds};
 /// group (leaders), and all nodes alike. Each is measured at full load and then at half of the rate
 /// that it reached, where latency counts from when a call was due.
 ///
-/// Cases: `rls` uses the rate-limit protocol, and `stream` CheckStream of the native API. A
+/// Cases: `rls` uses the rate-limit protocol, and `stream` CheckStream of the decision API. A
 /// decision charges one limit, or four atomically (client, route, address, global), for one of
 /// 100,000 clients or (`hot`) always the same one. `flood` counts the log entries that the denials
 /// of one client cause.

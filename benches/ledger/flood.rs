@@ -27,7 +27,8 @@ pub(crate) fn run(bound: u32, keys: u32) -> anyhow::Result<CaseStats> {
     })?;
     let end = usage::resident_bytes(std::process::id())?;
     let intact = (0..QUIET_KEYS)
-        .filter(|number| charger.ledger.bucket(charger.key("quiet", &name(*number))).is_some())
+        .map(|number| charger.key("quiet", &name(number)))
+        .filter(|&key| charger.ledger.read(key, |shard| shard.slot(key).is_some()) == Some(true))
         .count();
     let totals = charger.ledger.totals();
     let notes = vec![

@@ -1,4 +1,4 @@
-//! Fuzzes sequences of native API messages, handled as by the decide listener, with time advancing
+//! Fuzzes sequences of decision API messages, handled as by the decide listener, with time advancing
 //! between them.
 
 use std::future::Future;

@@ -1,4 +1,4 @@
-//! Fuzzes native API JSON bodies, one per line, handled as by the http listener.
+//! Fuzzes decision API JSON bodies, one per line, handled as by the http listener.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Wire formats: protobuf types, their JSON form, and the only code that turns them into the core's
 //! types and back.
 //!
-//! The native API's types are generated from `proto/tollgate/v1`; Envoy's come from
+//! The decision API's types are generated from `proto/tollgate/v1`; Envoy's come from
 //! `envoy-types` and `rls` (feature `envoy`). They stop here and in the thin adapters of server and
 //! client, so that the core never learns the wire.
 

@@ -92,7 +92,7 @@ struct State {
     /// Every node's denial cache.
     denials: Vec<Arc<DenialCache>>,
     /// Every batch that was applied; none, if they are not kept.
-    log: Option<Vec<Batch>>,
+    log: Vec<Batch>,
 }
 
 impl MemoryGroup {
@@ -132,12 +132,7 @@ impl MemoryGroup {
 
     /// Every batch that was applied, in order.
     pub(crate) fn log(&self) -> Vec<Batch> {
-        self.state.lock().log.clone().unwrap_or_default()
-    }
-
-    /// Sets whether batches are recorded for [`Self::log`], which costs memory.
-    pub(crate) fn keep_log(&self, keep: bool) {
-        self.state.lock().log = keep.then(Vec::new);
+        self.state.lock().log.clone()
     }
 
     fn propose(&self, me: NodeId, term: u64, data: Bytes) -> ProposalResult {
@@ -186,9 +181,7 @@ impl MemoryGroup {
         for denials in &state.denials {
             denials.invalidate(self.id, index, &keys);
         }
-        if let Some(log) = &mut state.log {
-            log.push(batch);
-        }
+        state.log.push(batch);
         Committed { index, reply: log::encode_replies(&responses) }
     }
 }
@@ -230,7 +223,7 @@ impl GroupHandle for MemoryGroupHandle {
                 ProposalResult::Never => std::future::pending().await,
                 ProposalResult::After(delay, committed) => {
                     if !delay.is_zero() {
-                        tokio::time::sleep(delay).await;
+                        tokio::time::sleep(delay).await; // tidy: virtual time
                     }
                     Ok(committed)
                 }
@@ -286,7 +279,7 @@ impl MemoryCluster {
     ) -> (Arc<Self>, Vec<(Arc<Gateway>, GatewayTasks)>) {
         let group = |id: GroupId| {
             let leader = (1 + u64::from(id - 1) % nodes.max(1), 1);
-            let state = Mutex::new(State { term: 1, log: Some(Vec::new()), ..State::default() });
+            let state = Mutex::new(State { term: 1, ..State::default() });
             let leader = watch::Sender::new(Some(leader));
             Arc::new(MemoryGroup { id, clock: Arc::clone(clock), state, leader })
         };
@@ -329,10 +322,6 @@ impl MemoryCluster {
     ///
     /// # Panics
     /// If there is none of this name.
-    #[expect(
-        clippy::expect_used,
-        reason = "it serves tests only, which name groups that they made"
-    )]
     pub(crate) fn group(&self, id: GroupId) -> &Arc<MemoryGroup> {
         self.groups.get(id as usize - 1).expect("a group of the test")
     }

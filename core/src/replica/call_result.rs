@@ -20,12 +20,12 @@ pub struct CallResult {
     pub at: Now,
     /// The reply is that of an earlier call with the same idempotency key; this one was not
     /// executed.
-    pub is_repeated: bool,
+    pub is_replay: bool,
 }
 
 impl CallResult {
     pub(super) fn failed(error: CommandError, at: Now) -> Self {
-        Self { reply: Reply::Failed(error), at, is_repeated: false }
+        Self { reply: Reply::Failed(error), at, is_replay: false }
     }
 }
 

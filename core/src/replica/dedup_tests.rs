@@ -117,8 +117,8 @@ fn idempotency_key_deduplicates_across_nodes() {
     let first = replica.apply(&session_batch(1, 1, 5, vec![call.clone()]));
     assert!(passed(&first[0]));
     let second = replica.apply(&session_batch(2, 1, 9 * SECOND, vec![call.clone()]));
-    assert_eq!(second[..], [CallResult { is_repeated: true, ..first[0].clone() }]);
-    assert_eq!((second[0].at, first[0].is_repeated), (at(5), false));
+    assert_eq!(second[..], [CallResult { is_replay: true, ..first[0].clone() }]);
+    assert_eq!((second[0].at, first[0].is_replay), (at(5), false));
     // The same batch is the same call, which was executed.
     assert_eq!(replica.apply(&session_batch(1, 1, 9 * SECOND, vec![call.clone()])), first);
     let other =
@@ -126,7 +126,7 @@ fn idempotency_key_deduplicates_across_nodes() {
     assert_eq!(first_error(&other), Some(CommandError::Conflict));
     // Ten seconds later it is another request.
     let third = replica.apply(&session_batch(2, 3, 11 * SECOND, vec![call]));
-    assert_eq!((third[0].at, third[0].is_repeated), (at(11 * SECOND), false));
+    assert_eq!((third[0].at, third[0].is_replay), (at(11 * SECOND), false));
 }
 
 #[test]

@@ -148,18 +148,18 @@ impl Replica {
 
     fn execute_one(&mut self, call: &Call, now: Now) -> CallResult {
         let Self { state, idempotency, calls, .. } = self;
-        let mut is_repeated = true;
+        let mut is_replay = true;
         let mut run = || {
             *calls += 1;
-            is_repeated = false;
-            let result = |reply| CallResult { reply, at: now, is_repeated: false };
+            is_replay = false;
+            let result = |reply| CallResult { reply, at: now, is_replay: false };
             state.execute(&call.command).map(result)
         };
         let executed = match &call.idempotency {
             None => run(),
             Some(once) => idempotency.get_or_execute(once, now.log, run),
         };
-        let executed = executed.map(|result| CallResult { is_repeated, ..result });
+        let executed = executed.map(|result| CallResult { is_replay, ..result });
         if call.command == Command::Tick {
             idempotency.sweep(now);
         }

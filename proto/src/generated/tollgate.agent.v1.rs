@@ -48,7 +48,7 @@ pub mod descriptor {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DecideResponse {
-    /// Why there is no decision, as a reason of the native API in lower case; else empty.
+    /// Why there is no decision, as a reason of the decision API in lower case; else empty.
     #[prost(string, tag = "1")]
     pub error: ::prost::alloc::string::String,
     #[prost(bool, tag = "2")]

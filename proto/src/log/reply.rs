@@ -43,15 +43,15 @@ pub fn decode_replies(replies: &[u8]) -> Result<Vec<CallResult>, MalformedError>
 
 /// Encodes one result with its own time.
 pub(super) fn write_result(result: &CallResult) -> wire::Reply {
-    let CallResult { reply, at, is_repeated } = result;
-    wire::Reply { at: Some((*at).into()), reply: Some(reply.into()), is_repeated: *is_repeated }
+    let CallResult { reply, at, is_replay } = result;
+    wire::Reply { at: Some((*at).into()), reply: Some(reply.into()), is_repeated: *is_replay }
 }
 
 /// Decodes one result; its time defaults to `at`.
 pub(super) fn read_result(message: wire::Reply, at: Now) -> Result<CallResult, MalformedError> {
     let reply = required("an answer that is known", message.reply)?.try_into()?;
     let at = message.at.map_or(at, Now::from);
-    Ok(CallResult { reply, at, is_repeated: message.is_repeated })
+    Ok(CallResult { reply, at, is_replay: message.is_repeated })
 }
 
 impl From<&Reply> for Kind {

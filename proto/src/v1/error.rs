@@ -1,11 +1,11 @@
-//! Validation errors of the native API, with the offending field.
+//! Validation errors of the decision API, with the offending field.
 
 use std::time::Duration;
 
 /// Maximum bytes of caller input quoted in an error.
 const QUOTED_BYTES_MAX: usize = 80;
 
-/// Why a message of the native API is refused.
+/// Why a message of the decision API is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
     /// A field is malformed or exceeds a bound.

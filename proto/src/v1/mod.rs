@@ -1,4 +1,4 @@
-//! The native API, package `tollgate.v1`, as generated from `proto/tollgate/v1`, and its messages
+//! The decision API, package `tollgate.v1`, as generated from `proto/tollgate/v1`, and its messages
 //! to core types and back.
 //!
 //! Reading validates everything that the core takes for granted and says which field is wrong. A

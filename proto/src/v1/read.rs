@@ -1,4 +1,4 @@
-//! Converts native API requests to the core's borrowed types.
+//! Converts decision API requests to the core's borrowed types.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

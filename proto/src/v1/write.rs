@@ -1,4 +1,4 @@
-//! Converts the core's decisions to native API responses.
+//! Converts the core's decisions to decision API responses.
 
 use tollgate_core::decision::{Code, CurrentLimit, Decision, Status};
 use tollgate_core::limit::Algorithm as CoreAlgorithm;

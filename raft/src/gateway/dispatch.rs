@@ -31,20 +31,20 @@ pub(super) struct GroupReply {
     pub(super) at: Now,
     pub(super) index: u64,
     pub(super) may_be_duplicate: bool,
-    pub(super) is_repeated: bool,
+    pub(super) is_replay: bool,
 }
 
 impl From<GroupReply> for CallResponse {
     fn from(reply: GroupReply) -> Self {
-        let GroupReply { response, at, index, is_repeated, .. } = reply;
-        Self { response, at, index, is_repeated }
+        let GroupReply { response, at, index, is_replay, .. } = reply;
+        Self { response, at, index, is_replay }
     }
 }
 
 impl CallResponse {
     /// A response produced locally.
     fn from_cache(outcomes: Vec<Outcome>, at: Now) -> Self {
-        Self { response: Reply::Outcomes(outcomes), at, index: 0, is_repeated: false }
+        Self { response: Reply::Outcomes(outcomes), at, index: 0, is_replay: false }
     }
 }
 
@@ -71,13 +71,11 @@ impl Gateway {
         // A stopped batcher drops the sender.
         let CallReply { executed, index, may_be_duplicate } =
             batched_wake(receiver).await.unwrap_or(Err(CallError::TimedOut))?;
-        let replica::CallResult { reply: response, at, is_repeated } = executed;
+        let replica::CallResult { reply: response, at, is_replay } = executed;
         match response {
             Reply::Failed(CommandError::ReplyExpired) => Err(CallError::TimedOut),
             Reply::Failed(reason) => Err(reason.into()),
-            response => {
-                Ok(GroupReply { group, response, at, index, may_be_duplicate, is_repeated })
-            }
+            response => Ok(GroupReply { group, response, at, index, may_be_duplicate, is_replay }),
         }
     }
 

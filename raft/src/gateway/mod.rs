@@ -76,7 +76,7 @@ pub struct CallResponse {
     pub index: u64,
     /// Whether this replays the response to an earlier call with the same idempotency key; nothing
     /// changed.
-    pub is_repeated: bool,
+    pub is_replay: bool,
 }
 
 /// Why a call failed.

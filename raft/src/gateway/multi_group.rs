@@ -270,8 +270,8 @@ pub(super) fn merge_responses(response: Reply, results: &[PartResult]) -> CallRe
         .filter_map(|(_, reply)| reply.as_ref().ok())
         .max_by_key(|reply| reply.at.log);
     let (at, index) = last.map(|reply| (reply.at, reply.index)).unwrap_or_default();
-    let is_repeated = results.iter().flat_map(|(_, reply)| reply).all(|reply| reply.is_repeated);
-    CallResponse { response, at, index, is_repeated }
+    let is_replay = results.iter().flat_map(|(_, reply)| reply).all(|reply| reply.is_replay);
+    CallResponse { response, at, index, is_replay }
 }
 
 /// The error of a partly failed call. It says "nothing was executed" only if no part was.

@@ -21,6 +21,7 @@ use tollgate_core::time::Now;
 
 pub(crate) use self::chunks::StateChunks;
 pub use self::compaction::{COMPACTION_INTERVAL, configure, run_compaction};
+#[cfg(test)]
 pub(crate) use self::counters::collect_invalidated;
 pub use self::membership::ClusterMembership;
 pub(crate) use self::store::SnapshotStore;

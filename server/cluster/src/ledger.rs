@@ -209,8 +209,8 @@ impl ReplicatedStore for ReplicatedLedger {
         let reply = Arc::clone(&self.gateway).execute_boxed(call, deadline);
         Box::pin(async move {
             let reply = reply.await.map_err(map_unavailable)?;
-            let gateway::CallResponse { response, at, is_repeated, .. } = reply;
-            Ok(LedgerReply { reply: response, at, is_replay: is_repeated })
+            let gateway::CallResponse { response, at, is_replay, .. } = reply;
+            Ok(LedgerReply { reply: response, at, is_replay })
         })
     }
 

@@ -55,7 +55,7 @@ pub(super) fn decide_http(
         stopwatch: statistics.json.stopwatch(Arc::clone(clock)),
         decision_api: DecisionApiHttp::new(
             decision_api,
-            statistics.native.stopwatch(Arc::clone(clock)),
+            statistics.decision_api.stopwatch(Arc::clone(clock)),
         ),
         state,
         authorize: HttpAuthz::new(&authorize, config.listeners.passes_reserved_headers)
@@ -97,7 +97,7 @@ pub(super) fn decide(
         let stopwatches = Stopwatches {
             rls: statistics.rls.stopwatch(Arc::clone(&clock)),
             authorization: statistics.authorization.stopwatch(Arc::clone(&clock)),
-            decision_api: statistics.native.stopwatch(Arc::clone(&clock)),
+            decision_api: statistics.decision_api.stopwatch(Arc::clone(&clock)),
         };
         let (draining, acceptor) = (draining.clone(), acceptor.clone());
         let router = Router::new(services.clone(), body_bytes_max, draining.clone(), stopwatches);

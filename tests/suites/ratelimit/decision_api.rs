@@ -1,4 +1,4 @@
-//! The native API: each verb over gRPC and JSON, exactness across transports, idempotent retries,
+//! The decision API: each verb over gRPC and JSON, exactness across transports, idempotent retries,
 //! and the end of streams.
 
 use std::sync::Arc;

@@ -26,7 +26,7 @@ const OTHER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 /// The longest wait from what one node of a cluster did until all know it.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Calls the native API from an address of this machine.
+/// Calls the decision API from an address of this machine.
 async fn post_from(
     from: Ipv4Addr,
     at: SocketAddr,

@@ -52,7 +52,7 @@ const PANELS: &[Panel] = &[
     Panel {
         kind: TimeSeries,
         title: "Rate-limit decisions",
-        description: "Over RLS, JSON and the native API.",
+        description: "Over RLS, JSON and the decision API.",
         unit: PerSecond,
         queries: &[(
             "{{api}} {{verdict}}",

@@ -26,7 +26,7 @@ pub(super) fn check(replayed: &ReplayedLog, violations: &mut Vec<Violation>) {
             let Some(first) = firsts.insert(key, logged) else { continue };
             let is_within_ttl = logged.at.log.since(first.at.log) < KEY_TTL;
             let is_replayed =
-                logged.is_repeated && (first.at, &first.reply) == (logged.at, &logged.reply);
+                logged.is_replay && (first.at, &first.reply) == (logged.at, &logged.reply);
             if is_within_ttl && !is_replayed {
                 let detail = format!(
                     "{} is executed anew at {} of group {}",

@@ -10,11 +10,7 @@ pub(super) const BACKENDS: &[Variable] = &[
     variable("BACKEND_TYPE", "redis", Ignored("counters are kept in the node's memory")),
     variable("EXPIRATION_JITTER_MAX_SECONDS", "300", Ignored("counters expire with their window")),
     variable("LOCAL_CACHE_SIZE_IN_BYTES", "0", Ignored("all counters are already local")),
-    variable(
-        "CACHE_KEY_PREFIX",
-        "",
-        Ignored("the ledger is not shared with other services"),
-    ),
+    variable("CACHE_KEY_PREFIX", "", Ignored("the ledger is not shared with other services")),
     variable(
         "STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT",
         "false",

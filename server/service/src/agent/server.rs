@@ -100,7 +100,7 @@ impl Agents for AgentService {
             CoreRequest { domain: &message.domain, descriptors, hits_addend: message.hits_addend };
         let deadline =
             Some(decider.clock().monotonic().plus(Duration::from_nanos(message.timeout)));
-        let source = Some(CallSource { api: Api::Native, parent: None });
+        let source = Some(CallSource { api: Api::Decision, parent: None });
         let authorization = match message.caller_authorization.as_deref() {
             None => own.cloned(),
             Some([]) => None,

@@ -106,7 +106,7 @@ impl FakeLedger {
         };
         let store::ShardBounds { keys_max, bytes_max } = bounds;
         let bounds = command::GroupBounds { keys_max, bytes_max, reservations_max };
-        let reply = fake.execute(Call { idempotency: None, command: Command::SetBounds(bounds) });
+        let reply = fake.execute(&Call { idempotency: None, command: Command::SetBounds(bounds) });
         assert_eq!(reply.reply, Reply::Done);
         Arc::new(fake)
     }
@@ -132,14 +132,14 @@ impl FakeLedger {
         *self.delay.lock() = delay;
     }
 
-    fn execute(&self, call: Call) -> LedgerReply {
+    fn execute(&self, call: &Call) -> LedgerReply {
         execute(&self.replica, self.now(), call)
     }
 }
 
-fn execute(replica: &Mutex<Replica>, at: Now, call: Call) -> LedgerReply {
-    let CallResult { reply, at, is_repeated } = replica.lock().apply_call(&call, at);
-    LedgerReply { reply, at, is_replay: is_repeated }
+fn execute(replica: &Mutex<Replica>, at: Now, call: &Call) -> LedgerReply {
+    let CallResult { reply, at, is_replay } = replica.lock().apply_call(call, at);
+    LedgerReply { reply, at, is_replay }
 }
 
 impl ReplicatedStore for FakeLedger {
@@ -155,7 +155,7 @@ impl ReplicatedStore for FakeLedger {
             // Execute in call order, and never reply on the first poll.
             let reply = match failure {
                 Some(failure) => Err(failure),
-                None => Ok(execute(&replica, time.now(clock.monotonic()), call)),
+                None => Ok(execute(&replica, time.now(clock.monotonic()), &call)),
             };
             tokio::task::yield_now().await;
             tokio::task::yield_now().await;
@@ -183,7 +183,7 @@ impl ReplicatedStore for FakeLedger {
     fn totals(&self) -> Totals {
         // Tick as the leader does every second, until the sweep is complete.
         for _ in 0..TICKS {
-            self.execute(Call { idempotency: None, command: Command::Tick });
+            self.execute(&Call { idempotency: None, command: Command::Tick });
         }
         let mut totals = Totals::default();
         totals += self.replica.lock().totals();

@@ -62,7 +62,7 @@ impl CallContext<'_> {
     /// The options for the ledger call.
     fn options(&self) -> CallOptions {
         let deadline = self.deadline.map(|Deadline(end)| end);
-        let source = Some(CallSource { api: Api::Native, parent: self.parent.cloned() });
+        let source = Some(CallSource { api: Api::Decision, parent: self.parent.cloned() });
         CallOptions { deadline, source, ..CallOptions::default() }
     }
 }

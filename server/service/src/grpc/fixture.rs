@@ -49,7 +49,7 @@ pub(super) async fn router(decider: Arc<Decider>, clock: Arc<dyn Clock>) -> Rout
     let stopwatches = Stopwatches {
         rls: decider.statistics().rls.stopwatch(Arc::clone(&clock)),
         authorization: decider.statistics().authorization.stopwatch(Arc::clone(&clock)),
-        decision_api: decider.statistics().native.stopwatch(Arc::clone(&clock)),
+        decision_api: decider.statistics().decision_api.stopwatch(Arc::clone(&clock)),
     };
     let authorization = ExtAuthz::new(AuthzService::new(Arc::clone(&decider), Api::ExtAuthz));
     let rate_limit = RateLimit::new(Arc::clone(&decider), BOUNDS, Api::Rls);

@@ -117,7 +117,7 @@ impl LocalLedger {
     }
 
     /// Reads the shard of `key`.
-    pub(super) fn read<R>(&self, key: Key, read: impl FnOnce(&Shard) -> R) -> Option<R> {
+    pub fn read<R>(&self, key: Key, read: impl FnOnce(&Shard) -> R) -> Option<R> {
         self.shard(key).map(|shard| read(&shard.lock()))
     }
 

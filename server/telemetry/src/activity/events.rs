@@ -166,7 +166,7 @@ mod tests {
     fn floods_are_bounded_and_counted() {
         let long = "x".repeat(5_000);
         let queue = capture(|| {
-            (0..300).for_each(|_| tracing::event!(tracing::Level::INFO, event = "flood", long))
+            (0..300).for_each(|_| tracing::event!(tracing::Level::INFO, event = "flood", long));
         });
         assert_eq!(queue.dropped(), 300 - QUEUE_MAX as u64);
         assert!(queue.drain().all(|event| event.text.len() == TEXT_BYTES_MAX));

@@ -267,7 +267,7 @@ fn call_totals(statistics: &Statistics, api: Api) -> CallTotals {
     match api {
         Api::Rls => statistics.rls.totals(),
         Api::Json => statistics.json.totals(),
-        Api::Native => statistics.native.totals(),
+        Api::Decision => statistics.decision_api.totals(),
         Api::ExtAuthz => statistics.authorization.totals(),
         Api::ForwardAuth => CallTotals::default(),
         Api::Edge => statistics.edge.totals(),

@@ -24,8 +24,8 @@ pub enum Api {
     Rls,
     /// Envoy's rate limit service as JSON over HTTP.
     Json,
-    /// The native API.
-    Native,
+    /// The decision API.
+    Decision,
     /// Envoy's external authorization, which standalone edges use too.
     ExtAuthz,
     /// Forward auth.
@@ -37,14 +37,14 @@ pub enum Api {
 impl Api {
     /// All variants, in the order of their discriminants.
     pub const ALL: [Self; 6] =
-        [Self::Rls, Self::Json, Self::Native, Self::ExtAuthz, Self::ForwardAuth, Self::Edge];
+        [Self::Rls, Self::Json, Self::Decision, Self::ExtAuthz, Self::ForwardAuth, Self::Edge];
 
     /// The API's name, as in the label `api` of metrics.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Rls => "rls",
             Self::Json => "json",
-            Self::Native => "native",
+            Self::Decision => "native",
             Self::ExtAuthz => "ext_authz",
             Self::ForwardAuth => "forward_auth",
             Self::Edge => "edge",

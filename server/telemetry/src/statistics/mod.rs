@@ -51,8 +51,8 @@ pub struct Statistics {
     pub json: CallStats,
     /// Calls of Envoy's external authorization, over gRPC.
     pub authorization: CallStats,
-    /// Calls of the native API, over gRPC and HTTP.
-    pub native: CallStats,
+    /// Calls of the decision API, over gRPC and HTTP.
+    pub decision_api: CallStats,
     /// Edge requests, timed until the response starts.
     pub edge: CallStats,
     /// The legs of composed routes.

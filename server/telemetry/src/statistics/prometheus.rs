@@ -22,7 +22,7 @@ pub(crate) fn write(page: &mut Page, statistics: &Statistics) {
         ("rls", statistics.rls.totals()),
         ("json", statistics.json.totals()),
         ("ext_authz", statistics.authorization.totals()),
-        ("native", statistics.native.totals()),
+        ("native", statistics.decision_api.totals()),
     ];
     let edge = ("edge", statistics.edge.totals());
     latencies(page, &apis.iter().copied().chain([edge]).collect::<Vec<_>>());

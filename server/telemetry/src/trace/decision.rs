@@ -25,7 +25,7 @@ pub fn decision_span(
     let (name, kind) = match decision.api {
         Api::Rls => (RLS, SpanKind::Server),
         Api::ExtAuthz => (EXT_AUTHZ, SpanKind::Server),
-        Api::Json | Api::Native => ("tollgate.check", SpanKind::Server),
+        Api::Json | Api::Decision => ("tollgate.check", SpanKind::Server),
         Api::ForwardAuth => ("tollgate.authorize", SpanKind::Server),
         Api::Edge => ("tollgate.authorize", SpanKind::Internal),
     };
