@@ -202,7 +202,7 @@ impl Cores {
     }
 
     /// Waits for every core to end; call after the drain has started and the acceptor has ended.
-    /// What was accepted until then is served.
+    /// Connections accepted until then are served.
     pub fn join(self) {
         self.closing.cancel();
         for thread in self.threads {

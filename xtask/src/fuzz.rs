@@ -30,7 +30,7 @@ const RSS_MIB_MAX: u64 = 1_024;
 /// Bytes of an input: enough for every construct several times, small enough to try many.
 const INPUT_BYTES_MAX: usize = 8 << 10;
 
-/// What cargo-fuzz builds for: it passes this to cargo even where it is the machine's own.
+/// The target triple, which cargo-fuzz passes to cargo even if it is the machine's own.
 const TRIPLE: &str = "x86_64-unknown-linux-gnu";
 
 /// The parsed arguments.

@@ -31,7 +31,7 @@ pub(crate) fn clear(workspace: &Workspace) -> Result<()> {
     fs::write(&log, "").with_context(|| format!("cannot write {}", log.display()))
 }
 
-/// What the tests said they skipped, in the order of their names, each once.
+/// The skipped tests, sorted by name and without duplicates.
 pub(crate) fn read(workspace: &Workspace) -> Result<Vec<Skip>> {
     let log = log(workspace);
     let bytes = fs::read(&log).with_context(|| format!("cannot read {}", log.display()))?;

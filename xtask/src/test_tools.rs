@@ -13,7 +13,7 @@ use anyhow::{Context as _, Result, ensure};
 use crate::workspace::Workspace;
 use crate::{process, setup};
 
-/// They drive the browser, check accessibility in it, and serve as an upstream.
+/// These packages drive the browser, check accessibility in it, and serve as an upstream.
 const NODE_PACKAGES: [&str; 3] = ["playwright-core@1.66.1", "axe-core@4.14.1", "express@5.3.0"];
 
 const BROWSERS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];

@@ -15,7 +15,7 @@ const DRIFT_DIVISOR: u32 = 100;
 /// twice in a term.
 const TERM_MARGIN: Duration = Duration::from_millis(2);
 /// A slice covers the demand of this many intervals: a second, which outlasts an election.
-/// It also covers that of a few round trips.
+/// A slice also covers the demand of a few round trips.
 const INTERVALS_COVERED: u32 = 4;
 /// Demand is averaged over at least this long, so that two quick hits do not look like a flood.
 const SAMPLE_MIN: Duration = Duration::from_millis(50);

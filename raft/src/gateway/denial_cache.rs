@@ -59,10 +59,10 @@ pub struct DenialCache {
 struct Denial {
     quota: Quota,
     hits: u64,
-    /// It answers requests for more hits, too.
+    /// The denial answers requests for more hits, too.
     covers_more: bool,
     outcome: Outcome,
-    /// What the ledger's time was.
+    /// The ledger's time at the denial.
     at: Now,
     received: Monotonic,
     expires_at: Monotonic,

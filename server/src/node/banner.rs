@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use super::sockets::Addresses;
 use crate::demo::DemoKeys;
 
-/// What listens where, requests worth trying, and what comes next.
+/// The listeners' addresses, example requests and next steps.
 pub(super) fn text(addresses: &Addresses, keys: &DemoKeys, link: &str) -> String {
     let Addresses { decide, http, admin, edge, has_admin_socket } = addresses;
     let decide = decide.as_deref().unwrap_or("");

@@ -68,7 +68,7 @@ pub(super) struct ListenerDeps {
     pub(super) admin_socket: DrainSignal,
     /// The attached standalone edges.
     pub(super) attached: Arc<AttachedEdges>,
-    /// Who decides for the edge. If others do, there is nothing but the edge.
+    /// The edge's decider. With a remote one, the process serves only the edge.
     pub(super) decided_by: DecidedBy,
 }
 

@@ -77,7 +77,7 @@ fn malformed() -> Vec<Check> {
     checks
 }
 
-/// These are decided, or refused by some operations only.
+/// Checks that are decided, or refused by some operations only.
 fn odd() -> Vec<Check> {
     let bucket = inline("bucket").algorithm(Algorithm::TokenBucket).burst(7);
     vec![

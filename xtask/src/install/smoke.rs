@@ -32,7 +32,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A server process, killed on drop.
 pub(crate) struct Server {
     child: Child,
-    /// Its stdout and stderr.
+    /// The process's stdout and stderr.
     log: NamedTempFile,
 }
 

@@ -15,7 +15,7 @@ pub(super) const TOKEN_BYTES: usize = PREFIX.len() + 1 + REST_BYTES;
 
 /// A plaintext token.
 ///
-/// Its text is secret: nothing shows it but `Token::reveal`.
+/// The token's text is secret: only `Token::reveal` returns it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Token {
     text: String,
