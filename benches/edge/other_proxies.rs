@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use tollgate_tests::envoy_authz::ExtAuthz;
 use tollgate_tests::envoy_bootstrap::Bootstrap;
 use tollgate_tests::envoy_route::{Route, request_header};
-use tollgate_tests::proxy::file;
+use tollgate_tests::proxy::{NGINX_IN_FOREGROUND, file};
 
 use crate::load::program::Program;
 
@@ -68,7 +68,7 @@ fn nginx(dir: &TempDir, at: SocketAddr, setup: ProxySetup) -> anyhow::Result<Vec
     // It ends idle connections as soon as no more than a sixteenth of them all is free.
     let most = connections_max + connections_max / 8;
     let config = format!(
-        "daemon off; master_process off; worker_processes 1; pid {own}/pid; error_log stderr error;
+        "{NGINX_IN_FOREGROUND} worker_processes 1; pid {own}/pid; error_log stderr error;
 events {{ worker_connections {most}; }}
 http {{
   access_log off; client_body_temp_path {own}; proxy_temp_path {own};

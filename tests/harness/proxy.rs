@@ -17,6 +17,10 @@ use crate::process::Process;
 use crate::tool;
 use crate::wait::{self, Probe};
 
+/// Directives that keep nginx one process, which never changes its user. As root it still looks the
+/// user up, and the default of conda-forge's build has no group on Debian.
+pub const NGINX_IN_FOREGROUND: &str = "daemon off; master_process off; user root;";
+
 /// From the start of the process to its first answer.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 

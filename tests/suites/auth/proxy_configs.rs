@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use anyhow::{Context as _, ensure};
 use tempfile::TempDir;
-use tollgate_tests::proxy::file;
+use tollgate_tests::proxy::{NGINX_IN_FOREGROUND, file};
 
 const DOCUMENT: &str = include_str!("../../../docs/proxies.md");
 
@@ -50,7 +50,7 @@ pub(crate) fn nginx(dir: &TempDir, at: ProxyAddresses) -> anyhow::Result<Vec<Str
     let (locations, cookies) =
         (doc_example("auth_request", &changes)?, doc_example("map $http_cookie", &[])?);
     let text = format!(
-        "daemon off; master_process off; pid nginx.pid; error_log stderr;
+        "{NGINX_IN_FOREGROUND} pid nginx.pid; error_log stderr;
 events {{}}
 http {{
 access_log off;

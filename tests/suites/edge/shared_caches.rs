@@ -8,7 +8,7 @@ use anyhow::ensure;
 use serde_json::json;
 use tollgate_tests::http;
 use tollgate_tests::issuer::{AUDIENCE, ISSUER, Issuer};
-use tollgate_tests::proxy::{Kind, Proxy, file};
+use tollgate_tests::proxy::{Kind, NGINX_IN_FOREGROUND, Proxy, file};
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::upstream::Upstream;
 
@@ -99,7 +99,7 @@ upstreams:
 async fn caching_nginx(program: &Path, edge: SocketAddr) -> anyhow::Result<Proxy> {
     let started = Proxy::start(program, |dir, address| {
         let text = format!(
-            "daemon off; master_process off; pid nginx.pid; error_log stderr;
+            "{NGINX_IN_FOREGROUND} pid nginx.pid; error_log stderr;
 events {{}}
 http {{
 access_log off;
