@@ -234,3 +234,16 @@ impl Shards for LockedShards<'_> {
         self.shards.iter_mut().find(|(at, _)| *at == index).map(|(_, shard)| &mut **shard)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reservation_ids_are_never_reused() {
+        let (ledger, secret) =
+            (LocalLedger::new(SHARD_MIN, Now::default()), KeySecret::new([3; 16]));
+        // The first reservation was denied, and never stored.
+        assert_ne!(ledger.reservation_id(&secret), ledger.reservation_id(&secret));
+    }
+}
