@@ -103,7 +103,7 @@ fn server_text(server: &ServerView, is_loaded: bool, style: &Style) -> String {
     let why = server.failure.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
     let mut text = format!("  server {state}{}\n", sanitize(&format!("{since}{why}")));
     if !is_loaded {
-        text.push_str("  no limits have come yet: no call is answered\n");
+        text.push_str("  no limits received yet; calls that need them fail\n");
     }
     text
 }
@@ -310,7 +310,7 @@ mod tests {
             server_text(&lost, true, &Style::default()),
             "  server NOT CONNECTED since 1970: no route\n"
         );
-        assert!(server_text(&lost, false, &Style::default()).contains("no call is answered"));
+        assert!(server_text(&lost, false, &Style::default()).contains("no limits received"));
         let serving = ServerView { connected: true, failure: None, ..lost };
         assert_eq!(
             server_text(&serving, true, &Style::default()),

@@ -135,7 +135,7 @@ impl Client {
         let retry_in_ms = wait.as_millis() as u64;
         let then = match self.publisher.active().is_loaded() {
             true => "the active limits stay",
-            false => "no call is answered until limits have come",
+            false => "calls that need its limits fail until they arrive",
         };
         log!(events::XDS_DISCONNECTED, server, number, error, retry_in_ms, "{then}");
     }
