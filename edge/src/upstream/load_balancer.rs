@@ -196,7 +196,7 @@ impl Service {
                 let turn = members.rotation.fetch_add(1, Relaxed) % endpoints.len() as u64;
                 endpoints.get(turn as usize).filter(|one| eligible(one))
             }),
-            (balance, None) => {
+            (balance @ (Balance::Fastest | Balance::LeastRequests | Balance::Hash(_)), None) => {
                 let is_other = |one: &Arc<Endpoint>| !Arc::ptr_eq(one, first) && eligible(one);
                 let second = draw(endpoints, (ctx.random >> 32) as u32, is_other);
                 let by_latency = *balance == Balance::Fastest;
