@@ -74,7 +74,7 @@ Benchmarks
 Fuzzing and fault injection
   fuzz [TARGET…] [--minutes N]
                      coverage-guided fuzzing of what reads sockets and files, ten minutes a
-                     target: rls, json, ratelimit, config, xds, native, native_json. Needs a nightly
+                     target; fuzz/run has one file for each. Needs a nightly
                      toolchain; installs cargo-fuzz into target/. Writes fuzz/corpus, and to fuzz/regressions any
                      failing inputs; ordinary tests replay both.
 
