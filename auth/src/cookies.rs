@@ -1,5 +1,10 @@
 //! Request cookies: reads a credential cookie and strips it from the rest.
 
+use std::borrow::Cow;
+
+use tollgate_core::lenient_name::is_read_as;
+use tollgate_core::query::decode;
+
 use crate::Headers;
 
 /// The values of the cookies of this name.
@@ -7,6 +12,17 @@ pub(crate) fn values_of<'a>(headers: &Headers<'a>, name: &str) -> impl Iterator<
     let is_separator = separator_of(headers);
     let cookies = headers.all("cookie").flat_map(move |line| line.split(is_separator));
     cookies.filter_map(move |cookie| value(cookie, name))
+}
+
+/// The values of the cookies that some server reads under this name.
+pub(crate) fn read_as<'a>(headers: &Headers<'a>, name: &str) -> impl Iterator<Item = Cow<'a, str>> {
+    let is_separator = separator_of(headers);
+    let cookies = headers.all("cookie").flat_map(move |line| line.split(is_separator));
+    cookies.filter_map(move |cookie| {
+        let (sent, value) = cookie.split_at(cookie.iter().position(|byte| *byte == b'=')?);
+        let is_named = is_read_as(&decode(&String::from_utf8_lossy(sent.trim_ascii())), name);
+        is_named.then(|| String::from_utf8_lossy(value[1..].trim_ascii()))
+    })
 }
 
 /// The request's cookies in one line, without those of these names. Empty, if there are no others.

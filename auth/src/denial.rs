@@ -1,6 +1,7 @@
 //! The response to a denied request.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use tollgate_core::error_code::ErrorCode;
 
@@ -22,13 +23,40 @@ pub struct Denial {
     pub token: Option<jwt::JwtError>,
     /// Values of `WWW-Authenticate` (RFC 9110 §11.6.1), one for each authentication scheme.
     pub challenges: Vec<Cow<'static, str>>,
+    /// Replaces the response that the kind has.
+    pub response: Option<Arc<CustomResponse>>,
 }
+
+/// A response with a status, message or body of its own.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CustomResponse {
+    /// The HTTP status.
+    pub status: u16,
+    /// The message for gRPC clients, which read no body.
+    pub message: Box<str>,
+    /// The body.
+    pub body: Box<str>,
+    /// The body's media type.
+    pub content_type: Box<str>,
+}
+
+impl CustomResponse {
+    /// The usual JSON error of `kind`, with another message.
+    pub fn new(kind: DenialKind, message: &str) -> Self {
+        let (code, quoted) = (kind.code(), serde_json::Value::from(message));
+        let body = format!(r#"{{"error":"{code}","message":{quoted}}}"#).into();
+        Self { status: kind.status(), message: message.into(), body, content_type: JSON.into() }
+    }
+}
+
+const JSON: &str = "application/json";
 
 tollgate_core::declare_errors! {
     /// Kinds of denial, each with a status and an error code.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum DenialKind {
-        /// The path or the credentials are ambiguous, or the proxy's check request is malformed.
+        /// The path or the credentials are ambiguous, a limit cannot count the request, or the
+        /// proxy's check request is malformed.
         Invalid = 400 "invalid_request",
         /// The request has a header that only the proxy may set, or names one in `Connection`. The
         /// message names the header.
@@ -130,11 +158,42 @@ impl Denial {
             is_wrong_key: false,
             token: None,
             challenges: Vec::new(),
+            response: None,
         }
     }
 
-    /// The JSON response body.
+    /// A denial that tells the client what to correct.
+    pub fn with_message(reason: ErrorCode, message: &str) -> Self {
+        let denial = Self::new(reason);
+        Self { response: Some(Arc::new(CustomResponse::new(denial.kind, message))), ..denial }
+    }
+
+    /// The HTTP status.
+    pub fn status(&self) -> u16 {
+        self.response.as_ref().map_or(self.kind.status(), |response| response.status)
+    }
+
+    /// The code of gRPC and of `google.rpc.Status`; never 0.
+    pub fn grpc_code(&self) -> u8 {
+        let is_unavailable = self.status() == DenialKind::Unavailable.status();
+        if is_unavailable { DenialKind::Unavailable.grpc_code() } else { self.kind.grpc_code() }
+    }
+
+    /// The human-readable message.
+    pub fn message(&self) -> &str {
+        self.response.as_ref().map_or(self.kind.message(), |response| &response.message)
+    }
+
+    /// The media type of [`Self::body`].
+    pub fn content_type(&self) -> &str {
+        self.response.as_ref().map_or(JSON, |response| &response.content_type)
+    }
+
+    /// The response body.
     pub fn body(&self) -> String {
+        if let Some(response) = &self.response {
+            return response.body.to_string();
+        }
         // None has a character that JSON would need escaped: a test proves it, and a header's name
         // has no quote.
         let (code, message) = (self.kind.code(), self.kind.message());

@@ -17,6 +17,8 @@ pub struct Identity {
     pub email: Option<Box<str>>,
     /// The application or the customer that limits are counted for.
     pub client: Option<Box<str>>,
+    /// The ID of the API key that was presented.
+    pub key: Option<Box<str>>,
     /// The tier that selects the client's quotas.
     pub tier: Option<Box<str>>,
     /// In the provider's order.
@@ -81,8 +83,29 @@ impl fmt::Display for UnusableClaim {
 pub struct QuotaOverride {
     /// The limit's name.
     pub limit: Box<str>,
-    /// Hits in each window.
-    pub hits: u32,
-    /// The window. The override is ignored if the limit's window has changed.
-    pub per: Duration,
+    /// The quota that applies instead.
+    pub quota: KeyQuota,
+}
+
+/// An API key's own quota for a limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyQuota {
+    /// Other numbers.
+    Rate {
+        /// Hits in each window.
+        hits: u32,
+        /// The window. The quota is ignored if the limit's window has changed.
+        per: Duration,
+        /// The capacity of a token bucket.
+        burst: Option<u32>,
+    },
+    /// Hits are counted, but never denied.
+    Unlimited,
+}
+
+impl KeyQuota {
+    /// A rate that leaves the burst to the limit.
+    pub const fn rate(hits: u32, per: Duration) -> Self {
+        Self::Rate { hits, per, burst: None }
+    }
 }

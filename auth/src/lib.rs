@@ -19,6 +19,7 @@ mod identity;
 mod issuer;
 pub mod jwks;
 pub mod jwt;
+mod limit;
 pub mod minted;
 mod policy;
 pub mod reasons;
@@ -37,8 +38,7 @@ pub use self::api_key::{
 };
 pub use self::authn_result::{AuthnResult, CredentialError};
 pub use self::authorizer::{
-    AuthVerdict, Authorized, Authorizer, LimitAttribute, Provider, ProviderKind, ROUTE_KEY,
-    RouteAccess, RouteLimit, Rule, Tier,
+    AuthVerdict, Authorized, Authorizer, Provider, ProviderKind, ROUTE_KEY, RouteAccess, Rule,
 };
 pub use self::certificate::{
     CertificateSettings, CertificateSource, Certificates, Fingerprint, NamePart, TrustedNameError,
@@ -46,10 +46,16 @@ pub use self::certificate::{
 };
 pub use self::claim::{Claims, ValueError, has_stray_bracket};
 pub use self::credential::{Carrier, CredentialSource};
-pub use self::denial::{Denial, DenialKind};
-pub use self::identity::{Identity, IdentityField, QuotaOverride, UnusableClaim};
+pub use self::denial::{CustomResponse, Denial, DenialKind};
+pub use self::identity::{Identity, IdentityField, KeyQuota, QuotaOverride, UnusableClaim};
 pub use self::issuer::Issuer;
-pub use self::policy::{Policy, PolicyContext, PolicyError, PolicyResult};
+pub use self::limit::{
+    BODY_KEY, Cost, LimitAttribute, LimitInput, Location, OnMissing, RouteLimit, Tier, Uncounted,
+    ValueSource, body_context_value,
+};
+pub use self::policy::{
+    Expression, Inputs, Policy, PolicyContext, PolicyError, PolicyResult, ResultType,
+};
 pub use self::request::{AuthRequest, Headers, NormalizedTarget};
 pub use self::requirement::{AuthnOutcome, Requirement};
 pub use self::trusted_proxy::{TrustedProxy, network_contains, parse_network};

@@ -5,6 +5,8 @@ use tollgate_core::declare_errors;
 declare_errors! {
     /// All of these reasons.
     pub list ALL {
+        /// A value that a limit counts by occurs with different contents, or is a list.
+        AMBIGUOUS_VALUE = 400 "ambiguous_value",
         /// The client certificate's name has a control character.
         CERTIFICATE_NAME_CONTROL = 400 "certificate_name_control",
         /// The client certificate's name is too long.
@@ -30,6 +32,13 @@ declare_errors! {
         HEADER_TWICE = 400 "header_twice",
         /// The request's host is missing or invalid.
         HOST = 400 "host",
+        /// A limit's `cost` failed, or is not a whole number from 0 to 1000000000.
+        INVALID_COST = 400 "invalid_cost",
+        /// A limit counts by an expression that failed, or by a member of a body that is not JSON,
+        /// or in which that member is an object, a list or longer than 4 KiB.
+        INVALID_VALUE = 400 "invalid_value",
+        /// The request lacks a value that a limit with `on_missing: deny` counts by.
+        MISSING_VALUE = 400 "missing_value",
         /// `Connection` names an identity header, so the proxy would remove Tollgate's value.
         NAMED_IN_CONNECTION = 400 "named_in_connection",
         /// The proxy sent no `X-Forwarded-Host`, or no `Host` to `/auth/envoy`.
@@ -72,6 +81,11 @@ declare_errors! {
         REVOKED_KEY_UNAUTHENTICATED = 401 "revoked_key",
         /// No API key matches, or its secret was rotated out. Check `tollgate keys list`.
         UNKNOWN_KEY = 401 "unknown_key",
+        /// The client's address, user or client ID is blocked. `tollgate explain` names the block,
+        /// and `tollgate blocks delete` ends it.
+        BLOCKED = 403 "blocked",
+        /// The client's address is unknown, or not in the route's `allow_from`.
+        CLIENT_IP = 403 "client_ip",
         /// The `allow` policy failed with an evaluation error, such as a division by zero.
         POLICY_FAILED = 403 "failed",
         /// The `allow` policy read a claim, header or element that the request lacks. Test for it
@@ -101,7 +115,7 @@ declare_errors! {
         /// credentials are rejected too.
         FAILED_BEFORE = 429 "failed_before",
         /// A limit of the route or of `authorization.limits` is exhausted. `tollgate explain` names
-        /// it, and `tollgate counters reset` clears its counter.
+        /// it, and `tollgate counters reset` clears its counter. The limit's `status` may be 503 instead.
         LIMIT = 429 "limit",
         /// The route refers to a provider that does not exist. Report a bug.
         NO_PROVIDER = 500 "no_provider",
@@ -138,5 +152,8 @@ declare_errors! {
         /// The standalone edge cannot interpret the node's response. Check that `decision_service`
         /// names Tollgate nodes.
         UNREADABLE_RESPONSE = 503 "unreadable",
+        /// A limit counts by the request body, which the proxy did not supply. Only Tollgate's edge
+        /// does, and a standalone edge only if its version and configuration know the limit.
+        VALUE_UNAVAILABLE = 503 "value_unavailable",
     }
 }

@@ -33,6 +33,13 @@ pub struct AuthRequest<'a> {
     pub normalized: Option<NormalizedTarget<'a>>,
 }
 
+impl<'a> AuthRequest<'a> {
+    /// The context's value for a key.
+    pub fn context_value(&self, key: &str) -> Option<&'a str> {
+        self.context.iter().find(|(name, _)| *name == key).map(|(_, value)| *value)
+    }
+}
+
 /// A request's host and path as routes and policies match them, and the route that matched.
 #[derive(Clone, Copy, Debug)]
 pub struct NormalizedTarget<'a> {

@@ -37,6 +37,9 @@ pub(crate) struct Arguments {
     pair: pair::Options,
     #[command(flatten)]
     options: Options,
+    /// Compares a limit by `ip` with one by a header, instead of the usual requests.
+    #[arg(long, requires = "against")]
+    keys: bool,
 }
 
 #[derive(Debug, clap::Args)]

@@ -31,6 +31,22 @@ routes:
     Ok(NodeSpec { listener: "edge", ..node(issuer, &edge, &routes)? })
 }
 
+/// A node with an edge whose two routes differ only in the key of their limit.
+pub(crate) fn by_keys(upstream: SocketAddr) -> NodeSpec {
+    let sections = format!(
+        "upstreams: {{origin: {{endpoints: ['{upstream}']}}}}
+limits:
+  a: {{by: [ip], rate: 1000000/s}}
+  b: {{by: ['header:x-tenant'], rate: 1000000/s}}
+routes:
+  - {{id: a, match: {{path: /a/*}}, auth: none, limits: [a], upstream: origin}}
+  - {{id: b, match: {{path: /b/*}}, auth: none, limits: [b], upstream: origin}}
+"
+    );
+    let edge = format!("{DECIDE}, edge: {{address: '127.0.0.1:0'}}");
+    NodeSpec { listener: "edge", ..NodeSpec::new(NonZeroUsize::MIN, &edge, &sections) }
+}
+
 /// A node that a proxy calls twice per request: for authorization and for rate limits.
 pub(crate) fn decision_node(issuer: &Issuer) -> anyhow::Result<NodeSpec> {
     let routes = "routes:

@@ -2,7 +2,7 @@
 
 use tollgate_tests::issuer::Issuer;
 
-use super::servers::{Case, Scenario, origin, scenarios};
+use super::servers::{Case, Scenario, key_scenarios, origin, scenarios};
 use super::{Arguments, Options, load, nodes};
 use crate::load::callers::{Pace, RunLength};
 use crate::load::measurement::Sample;
@@ -24,9 +24,13 @@ pub(crate) async fn measure(arguments: &Arguments, report: &mut Report) -> anyho
     let options = &arguments.options;
     let upstream = origin().await?;
     let issuer = Issuer::rsa("bench")?;
-    let node = nodes::edge(&issuer, upstream.address(), "")?;
+    let (node, scenarios) = if arguments.keys {
+        (nodes::by_keys(upstream.address()), key_scenarios().into())
+    } else {
+        (nodes::edge(&issuer, upstream.address(), "")?, Vec::from(scenarios(&issuer)?))
+    };
     let pair = Pair::new(&options.binary.path, node, &arguments.pair, report)?;
-    for scenario in scenarios(&issuer)? {
+    for scenario in scenarios {
         pair.measure(&EdgeWorkload { scenario, options }, options.rounds, report).await?;
     }
     Ok(())

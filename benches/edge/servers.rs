@@ -102,6 +102,16 @@ pub(crate) fn scenarios(issuer: &Issuer) -> anyhow::Result<[Scenario; 4]> {
     ])
 }
 
+/// The same request, counted by its address and by a header.
+pub(crate) fn key_scenarios() -> [Scenario; 2] {
+    let scenario = |name, path| Scenario {
+        name,
+        request: request(path, "x-tenant: acme-corp\r\n"),
+        status: 200,
+    };
+    [scenario("tollgate: limit by ip", "/a/x"), scenario("tollgate: limit by header", "/b/x")]
+}
+
 /// Starts this program as the upstream.
 pub(crate) async fn origin() -> anyhow::Result<Proxy> {
     Proxy::start(&env::current_exe()?, |_, at| Ok(vec!["origin".into(), at.to_string()])).await

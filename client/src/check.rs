@@ -115,6 +115,25 @@ impl Check {
         self
     }
 
+    /// Applies the quota that this tier has for a named limit. The node requires the permission
+    /// `tiers`, and rejects an unknown tier. Other kinds of check have no tiers, and ignore it.
+    #[must_use]
+    pub fn tier(mut self, tier: impl Into<String>) -> Self {
+        let kind = self.request.subject.as_mut().and_then(|subject| subject.kind.as_mut());
+        if let Some(Kind::Limit(limit)) = kind {
+            limit.tier = tier.into();
+        }
+        self
+    }
+
+    /// Accepts a delay of at most `max` instead of a denial, on a limit that has `wait`. Wait for
+    /// [`Decision::delay`](crate::Decision::delay) before you do the work; the tower layer does so.
+    #[must_use]
+    pub fn max_wait(mut self, max: Duration) -> Self {
+        self.request.max_wait = Some(v1::to_duration(max));
+        self
+    }
+
     pub(crate) fn has_key(&self) -> bool {
         !self.request.idempotency_key.is_empty()
     }

@@ -15,6 +15,7 @@ pub struct Decision {
     pub(crate) retry_after: Option<Duration>,
     pub(crate) shadowed: bool,
     pub(crate) exceeds_limit: bool,
+    pub(crate) delay: Duration,
     pub(crate) local: Option<Error>,
 }
 
@@ -35,6 +36,12 @@ impl Decision {
     /// Nodes of earlier versions do not report this.
     pub fn exceeds_limit(&self) -> bool {
         self.exceeds_limit
+    }
+
+    /// How long to wait before the allowed work. Zero unless the check has
+    /// [`max_wait`](crate::Check::max_wait).
+    pub fn delay(&self) -> Duration {
+        self.delay
     }
 
     /// The status of each descriptor, in the order of the check; one for a named or inline limit.
@@ -74,6 +81,7 @@ impl Decision {
             retry_after,
             shadowed: false,
             exceeds_limit: false,
+            delay: Duration::ZERO,
             local: Some(error),
         }
     }
@@ -110,6 +118,8 @@ pub struct CountedLimit {
     pub algorithm: Option<Algorithm>,
     /// Hits that can pass at once.
     pub burst: u32,
+    /// Whether response headers must omit the limit: it has `headers: false`, or is in shadow mode.
+    pub is_hidden: bool,
 }
 
 /// The result of settling a reservation.

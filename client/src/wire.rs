@@ -58,6 +58,7 @@ pub fn decision(response: v1::CheckResponse) -> Result<Decision, Error> {
         retry_after: duration(response.retry_after),
         shadowed: response.shadowed,
         exceeds_limit: response.exceeds_limit,
+        delay: duration(response.delay).unwrap_or_default(),
         local: None,
     })
 }
@@ -158,9 +159,9 @@ pub(crate) fn counted_limit(limit: v1::CountedLimit) -> CountedLimit {
         v1::Algorithm::SlidingWindow => Some(Algorithm::SlidingWindow),
         v1::Algorithm::TokenBucket => Some(Algorithm::TokenBucket),
     };
-    let v1::CountedLimit { name, limit, window, burst, .. } = limit;
+    let v1::CountedLimit { name, limit, window, burst, hidden, .. } = limit;
     let window = duration(window).unwrap_or_default();
-    CountedLimit { name, limit, window, algorithm, burst }
+    CountedLimit { name, limit, window, algorithm, burst, is_hidden: hidden }
 }
 
 fn check_error(error: v1::CheckError) -> Error {

@@ -45,6 +45,8 @@ pub struct CurrentLimit<'a> {
     pub name: Option<&'a Arc<str>>,
     /// Time until the bucket has fully reset; for a denied request, until it would pass.
     pub reset_after: Duration,
+    /// Whether response headers omit the limit.
+    pub is_hidden: bool,
 }
 
 /// Modes that change how every descriptor is combined.
@@ -110,6 +112,13 @@ impl<'a> Decision<'a> {
         Self { overall, shadowed: over && modes.shadow, statuses, retry_after, exceeds_limit }
     }
 
+    /// How long an allowed request must wait: the longest delay of the limits that queued it.
+    pub fn delay(&self) -> Duration {
+        let enforced = self.statuses.iter().filter(|status| !status.shadow);
+        let delays = enforced.filter_map(|it| it.current).map(|it| it.quota.delay(it.reset_after));
+        delays.max().filter(|_| self.overall == Code::Ok).unwrap_or_default()
+    }
+
     /// Turns the result of a peek at named limits into the decision that one more hit would get.
     /// A peek alone passes a fixed window that is exactly full, as in envoyproxy/ratelimit.
     pub fn deny_if_exhausted(&mut self, modes: Modes) {
@@ -172,6 +181,10 @@ impl Status<'_> {
         self.current.as_ref().map_or(Duration::ZERO, |current| current.reset_after)
     }
 
+    fn unlimited() -> Self {
+        Self { remaining: u32::MAX, available: u32::MAX, ..Self::without_limit(false) }
+    }
+
     fn without_limit(quota_mode: bool) -> Self {
         Self {
             code: Code::Ok,
@@ -191,6 +204,7 @@ pub(crate) struct LimitInfo<'a> {
     pub(crate) name: Option<&'a Arc<str>>,
     pub(crate) shadow: bool,
     pub(crate) quota_mode: bool,
+    pub(crate) is_hidden: bool,
 }
 
 impl<'a> From<&Operation<'a>> for LimitInfo<'a> {
@@ -201,6 +215,7 @@ impl<'a> From<&Operation<'a>> for LimitInfo<'a> {
             name: limit.and_then(|limit| limit.name.as_ref()),
             shadow: limit.is_some_and(|limit| limit.shadow),
             quota_mode: limit.is_some_and(|limit| limit.quota_mode),
+            is_hidden: limit.is_some_and(|limit| limit.is_hidden),
         }
     }
 }
@@ -214,9 +229,7 @@ pub(crate) fn status<'a, I: Iterator<Item = LimitInfo<'a>>>(
 ) -> Status<'a> {
     match matched {
         DescriptorMatch::Unmatched => Status::without_limit(modes.quota),
-        DescriptorMatch::Unlimited => {
-            Status { remaining: u32::MAX, available: u32::MAX, ..Status::without_limit(false) }
-        }
+        DescriptorMatch::Unlimited => Status::unlimited(),
         DescriptorMatch::Counted(range) => {
             let outcomes = outcomes.get(range.clone()).unwrap_or_default();
             tightest(limits(range.clone()), outcomes, modes)
@@ -250,8 +263,11 @@ fn tightest<'a>(
 }
 
 fn limit_status<'a>(limit: LimitInfo<'a>, outcome: Option<&Outcome>, modes: Modes) -> Status<'a> {
-    let LimitInfo { quota, name, shadow, quota_mode } = limit;
+    let LimitInfo { quota, name, shadow, quota_mode, is_hidden } = limit;
     let over = outcome.is_none_or(|outcome| outcome.over);
+    if quota.is_unlimited() && !over {
+        return Status::unlimited();
+    }
     let reset_after = outcome
         .map_or(Duration::ZERO, |outcome| outcome.retry_after.unwrap_or(outcome.reset_after));
     // A bucket of a limit of zero holds hits that nobody gets.
@@ -259,7 +275,7 @@ fn limit_status<'a>(limit: LimitInfo<'a>, outcome: Option<&Outcome>, modes: Mode
         outcome.map_or(0, |outcome| if quota.limit == 0 { 0 } else { outcome.remaining });
     Status {
         code: if over && !shadow { Code::OverLimit } else { Code::Ok },
-        current: Some(CurrentLimit { quota, name, reset_after }),
+        current: Some(CurrentLimit { quota, name, reset_after, is_hidden }),
         remaining: if over { 0 } else { outcome.map_or(0, |outcome| outcome.remaining) },
         available,
         quota_mode: modes.quota || quota_mode,

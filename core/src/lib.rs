@@ -20,6 +20,7 @@ pub mod idempotency;
 pub mod key;
 pub mod lease;
 pub mod ledger;
+pub mod lenient_name;
 pub mod limit;
 pub mod metadata;
 pub mod name_set;

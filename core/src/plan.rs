@@ -4,12 +4,15 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use arrayvec::ArrayString;
 
 use crate::descriptor::{Charge, Descriptor, Entry, INLINE_DOMAIN, Override, Request};
 use crate::key::{DomainTag, Key};
-use crate::limit::{Bound, Domain, Limit, LimitSet, NAMED_DOMAIN, NamedLimitRef, Quota, RuleMatch};
+use crate::limit::{
+    Bound, Domain, Excess, Limit, LimitSet, NAMED_DOMAIN, NamedLimitRef, Quota, RuleMatch,
+};
 
 /// Maximum length of a stored label, in bytes.
 pub const LABEL_BYTES_MAX: usize = 256;
@@ -243,6 +246,16 @@ impl<'a> Plan<'a> {
     #[inline]
     pub fn is_atomic(&self) -> bool {
         self.domain.is_some_and(|domain| domain.options.atomic)
+    }
+
+    /// Lets limits that have a `wait` queue the request, for at most `max`.
+    #[cold]
+    pub fn allow_waiting(&mut self, max: Duration) {
+        for Operation { quota, limit, .. } in &mut self.operations {
+            if let Some(limit) = limit.filter(|_| !quota.is_unlimited()) {
+                quota.excess = Excess::queue(limit.wait.min(max));
+            }
+        }
     }
 
     /// Plans each descriptor against its inline limit; one without a limit is denied.

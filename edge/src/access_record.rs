@@ -65,6 +65,10 @@ pub struct AccessRecord {
     pub subject: Option<Arc<str>>,
     /// The matched route.
     pub route: Option<Arc<str>>,
+    /// The values, conditions and costs of the route's limits, unless all are plain.
+    pub limits: Option<Box<str>>,
+    /// The delay that a limit imposed.
+    pub queued: Option<Duration>,
     /// The upstream service.
     pub service: Option<Arc<str>>,
     /// The last endpoint tried.
@@ -183,6 +187,8 @@ impl AccessRecord {
             client: downstream.peer,
             subject: None,
             route: None,
+            limits: None,
+            queued: None,
             service: None,
             endpoint: None,
             attempts: 0,

@@ -99,6 +99,9 @@ declare_errors! {
         BUFFERS_FULL = 503 "overflow",
         /// The upstream has `max_requests` requests in flight. `Retry-After` is 1.
         OVERFLOW = 503 "overflow",
+        /// The edge is shutting down, and a limit's queue would hold the request for too long.
+        /// `Retry-After` is 1.
+        SHUTTING_DOWN = 503 "shutting_down",
         /// None of the upstream's names exists in DNS. See the event `upstream_unknown`.
         UPSTREAM_UNKNOWN = 503 "upstream_unknown",
         /// The upstream did not respond before the client's own deadline.

@@ -82,16 +82,17 @@ pub async fn serve<D: Decide>(
         forwarded,
         body_timeout,
         head_bytes_max,
+        draining,
         interim,
         tunnel,
     });
     let stalled = if protocol == Protocol::Http2 { settings.http2 } else { STALL_TIMEOUTS };
     let stream = conn.interim.stream(TimeoutStream::new(stream, stalled));
     let result = match protocol {
-        Protocol::Http1 => http1::serve(edge, stream, &conn, timer, &draining).await,
+        Protocol::Http1 => http1::serve(edge, stream, &conn, timer, &conn.draining).await,
         // Boxed like the tunnel, so that an idle HTTP/1 connection has no room for it.
         Protocol::Http2 => {
-            Box::pin(http2::serve(edge, stream, &conn, stalled.write, &draining)).await
+            Box::pin(http2::serve(edge, stream, &conn, stalled.write, &conn.draining)).await
         }
     };
     let tunnel = conn.tunnel.take();

@@ -3,6 +3,8 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
+use tollgate_runtime::drain::DrainSignal;
+
 use crate::client::Downstream;
 use crate::framing::InterimWriter;
 use crate::headers::forwarded::ForwardedInfo;
@@ -18,6 +20,8 @@ pub(crate) struct ConnectionContext {
     pub(crate) body_timeout: Option<Duration>,
     /// Bytes of the head of each request, at most.
     pub(crate) head_bytes_max: usize,
+    /// Whether the process is shutting down.
+    pub(crate) draining: DrainSignal,
     /// Sends interim responses to the client.
     pub(crate) interim: InterimWriter,
     /// The tunnel after a protocol upgrade.

@@ -1,8 +1,11 @@
 //! The edge's interface to a local or remote decider.
 
+use std::cell::Cell;
+use std::fmt;
 use std::net::IpAddr;
 use std::ops::Deref;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Response};
@@ -58,6 +61,39 @@ pub struct DecisionRequest<'a> {
     pub certificate: Option<&'a str>,
     /// The request's trace, if it is sampled. `headers` then name the edge's span as the parent.
     pub trace: Option<&'a RequestTrace>,
+    /// Present on a route with an [`Admission`](crate::Admission).
+    pub admission: Option<&'a AdmissionState>,
+}
+
+/// The edge's input for a request's limits, and the decider's output.
+#[derive(Default)]
+pub struct AdmissionState {
+    /// The members of the body that limits count by.
+    pub body: Vec<BodyValues>,
+    /// Whether the edge can hold the request back.
+    pub may_wait: bool,
+    /// Whether the edge logs [`Self::applied`].
+    pub is_logged: bool,
+    /// Output: how long the allowed request must wait.
+    pub delay: Cell<Duration>,
+    /// Output: the limits with the values, conditions and costs that applied.
+    pub applied: Cell<Option<Box<str>>>,
+}
+
+/// Omits the body's values, which may be secret.
+impl fmt::Debug for AdmissionState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("AdmissionState").field("may_wait", &self.may_wait).finish_non_exhaustive()
+    }
+}
+
+/// One member of a request's JSON body.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BodyValues {
+    /// The decider's name for the member.
+    pub key: Arc<str>,
+    /// The value of each occurrence; `None` if the body or the member is unreadable.
+    pub values: Option<Vec<String>>,
 }
 
 /// The decision on a request.

@@ -22,6 +22,7 @@ use tollgate_core::route;
 use tollgate_core::time::Clock;
 
 use crate::access_record::{AccessRecord, RequestObserver};
+use crate::admission_bounds::AdmissionBounds;
 use crate::buffer::BufferBudget;
 use crate::client::Downstream;
 use crate::codes;
@@ -51,6 +52,7 @@ pub struct Edge<D> {
     pub(crate) decide: D,
     pub(crate) upstreams: Upstreams,
     pub(crate) buffers: BufferBudget,
+    pub(crate) admission: AdmissionBounds,
     pub(crate) ids: IdGenerator,
     pub(crate) clock: Arc<dyn Clock>,
     observer: Rc<dyn RequestObserver>,
@@ -63,7 +65,7 @@ pub(crate) struct RequestParts {
     pub(crate) hop_options: hop_by_hop::HopOptions,
     /// The client's pending protocol upgrade.
     pub(crate) upgrade: Option<OnUpgrade>,
-    /// The body, if its route has changed it.
+    /// The body, if its route has read or changed it.
     pub(crate) edited: Option<Upload>,
 }
 
@@ -94,6 +96,7 @@ impl<D: Decide> Edge<D> {
             decide,
             upstreams,
             buffers,
+            admission: AdmissionBounds::default(),
             ids: IdGenerator::new(secret),
             clock,
             observer,
@@ -213,7 +216,7 @@ impl<D: Decide> Edge<D> {
         let raw_host = authority.to_str().map_err(|_| NO_HOST)?;
         let normalized_host = &*routing_host(raw_host, version)?;
         downstream.check_host(normalized_host)?;
-        let (client, source) = client_address(downstream, table, &headers);
+        let (client, source) = client_address(downstream, table, &mut headers);
         exchange.record.client = client;
         let found = routing::find_route(table, normalized_host, &path, &method, &headers, client);
         let matched = found.as_ref().ok().map(|(matches, _)| *matches);
@@ -320,7 +323,7 @@ fn routing_host(raw_host: &str, version: Version) -> Result<Cow<'_, str>, EdgeEr
 fn client_address(
     downstream: &Downstream,
     table: &RouteTable,
-    headers: &HeaderMap,
+    headers: &mut HeaderMap,
 ) -> (Option<IpAddr>, ClientSource) {
     let Some(peer) = downstream.peer else { return (None, ClientSource::Connection) };
     let (client, source) = downstream.trusted_proxies(table).resolve_client(peer, headers);

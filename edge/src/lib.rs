@@ -10,6 +10,8 @@
 //! [`RouteTable`]. A connection and its upstream connections stay on one core.
 
 mod access_record;
+mod admission;
+mod admission_bounds;
 mod buffer;
 mod cache_policy;
 mod caching;
@@ -65,7 +67,7 @@ pub use self::client::{CertificateHosts, Downstream, HttpsRedirect};
 pub use self::compose::{LEGS_MAX, Preview};
 pub use self::connection::{Settings, serve};
 pub use self::cors::Cors;
-pub use self::decide::{Allowed, Decide, DecisionRequest, EdgeVerdict};
+pub use self::decide::{AdmissionState, Allowed, BodyValues, Decide, DecisionRequest, EdgeVerdict};
 pub use self::exchange::Edge;
 pub use self::framing::{ReadTimeouts, RefusedHead};
 pub use self::headers::edits::HeaderEdits;
@@ -78,7 +80,7 @@ pub use self::redirect::{DirectResponse, Redirect};
 pub use self::request_trace::{AttemptSpan, CollectedSpans, RequestTrace};
 pub use self::rewrite::{Rewrite, RewriteError};
 pub use self::route_table::{
-    Action, Composition, Fallback, Forward, Leg, ResponseTimeout, Route, RouteTable,
+    Action, Admission, Composition, Fallback, Forward, Leg, ResponseTimeout, Route, RouteTable,
 };
 pub use self::short_timeouts::mark_short_timeouts;
 pub use self::supervisor::maintain;

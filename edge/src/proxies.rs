@@ -4,6 +4,7 @@
 
 use std::net::IpAddr;
 
+use http::HeaderName;
 use ipnet::IpNet;
 
 /// Proxies in front of the edge that are trusted to report the client address.
@@ -16,7 +17,7 @@ pub struct TrustedProxies {
 }
 
 /// The headers in which trusted proxies report the client address.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum ClientFrom {
     /// `X-Forwarded-For`, or `Forwarded` where that is not there.
     #[default]
@@ -25,6 +26,8 @@ pub enum ClientFrom {
     XForwardedFor,
     /// `Forwarded` alone: whatever `X-Forwarded-…` says, a client has written.
     Forwarded,
+    /// A header that holds one address, such as `CF-Connecting-IP`.
+    Header(HeaderName),
 }
 
 /// Where the client address was taken from.

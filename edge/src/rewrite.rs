@@ -6,13 +6,14 @@ use std::fmt;
 use percent_encoding::{
     AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode, utf8_percent_encode,
 };
+use tollgate_core::lenient_name::is_read_as;
 use tollgate_core::path::{NormalizedPath, PathOptions, normalize};
 use tollgate_core::query::decode;
 use tollgate_core::route::PathPattern;
 
 use crate::codes;
 use crate::failure::EdgeError;
-use crate::parameter_name::{escape_semicolons, is_read_as};
+use crate::parameter_name::escape_semicolons;
 use crate::request_context::RequestContext;
 
 /// Percent-encodes all but the unreserved characters (RFC 3986 §2.3).

@@ -6,7 +6,7 @@ use http::header::{CONTENT_LENGTH, ORIGIN};
 use http::{HeaderMap, Response};
 
 use crate::cors::{Cors, UpstreamHeaders};
-use crate::decide::{Decide, DecisionRequest, EdgeVerdict};
+use crate::decide::{AdmissionState, Decide, DecisionRequest, EdgeVerdict};
 use crate::entity_tag;
 use crate::exchange::{Edge, Exchange, RequestParts, error_response, finalize, finalize_response};
 use crate::failure::{BODY_TOO_LONG, EdgeError};
@@ -63,7 +63,7 @@ impl<D: Decide> Edge<D> {
         &self,
         ctx: &RoutedRequest<'_>,
         mut parts: RequestParts,
-        exchange: Exchange<'_, D::Snapshot>,
+        mut exchange: Exchange<'_, D::Snapshot>,
     ) -> Result<Response<ResponseBody>, EdgeError> {
         if let Action::None = ctx.route.action {
             return Err(NO_ROUTE);
@@ -73,9 +73,16 @@ impl<D: Decide> Edge<D> {
         {
             return Err(BODY_TOO_LONG);
         }
-        let trace = exchange.record.trace.as_deref();
-        let verdict = self.decide(ctx, &parts.headers, exchange.snapshot, trace).await;
-        if let Some(trace) = trace {
+        let verdict = match &ctx.route.admission {
+            None => {
+                let trace = exchange.record.trace.as_deref();
+                self.decide(ctx, &parts.headers, exchange.snapshot, trace, None).await
+            }
+            Some(admission) => {
+                Box::pin(self.admit(admission, ctx, &mut parts, &mut exchange)).await?
+            }
+        };
+        if let Some(trace) = &exchange.record.trace {
             let allowed =
                 if let EdgeVerdict::Allowed(allowed) = &verdict { Some(allowed) } else { None };
             let identity = allowed.into_iter().flat_map(|allowed| &allowed.identity);
@@ -115,12 +122,13 @@ impl<D: Decide> Edge<D> {
         }
     }
 
-    async fn decide(
+    pub(crate) async fn decide(
         &self,
         ctx: &RoutedRequest<'_>,
         headers: &HeaderMap,
         snapshot: &D::Snapshot,
         trace: Option<&RequestTrace>,
+        admission: Option<&AdmissionState>,
     ) -> EdgeVerdict {
         let path = &*ctx.path.path;
         let target = match (ctx.unchanged_target, ctx.path.query) {
@@ -141,6 +149,7 @@ impl<D: Decide> Edge<D> {
             principal: ctx.downstream.principal.as_deref(),
             certificate: ctx.downstream.certificate.as_deref(),
             trace,
+            admission,
         };
         self.decide.decide(snapshot, &request).await
     }

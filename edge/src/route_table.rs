@@ -91,6 +91,19 @@ pub struct Route {
     pub identity: Box<[Arc<str>]>,
     /// What shared caches must know about its responses.
     pub caching: CachePolicy,
+    /// The edge's part in its limits, if it has one.
+    pub admission: Option<Box<Admission>>,
+}
+
+/// The edge's part in a route's limits.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Admission {
+    /// The members of the JSON body that limits count by, each with the decider's name for it.
+    pub body_members: Vec<(Arc<str>, Pointer)>,
+    /// Whether a limit can queue requests.
+    pub queues: bool,
+    /// Whether the access log shows how the limits applied.
+    pub is_logged: bool,
 }
 
 impl Route {

@@ -9,7 +9,9 @@ use bytes::Bytes;
 use http::header::{ACCEPT_ENCODING, CONTENT_TYPE, IF_NONE_MATCH};
 use http::{HeaderMap, Method, Response, StatusCode};
 
-use crate::buffer::{BufferError, BufferedBody, Encoding, READ_TIMEOUT, decompress, gzip};
+use crate::buffer::{
+    BufferBudget, BufferError, BufferedBody, Encoding, READ_TIMEOUT, decompress, gzip,
+};
 use crate::caching;
 use crate::codes;
 use crate::decide::{Allowed, Decide};
@@ -100,7 +102,8 @@ impl<D: Decide> Edge<D> {
         vars: &TemplateVars<'_>,
         exchange: &mut Exchange<'_, D::Snapshot>,
     ) -> Result<(), EdgeError> {
-        let is_empty = exchange.unread.as_ref().is_none_or(http_body::Body::is_end_stream);
+        let is_empty = message.edited.is_none()
+            && exchange.unread.as_ref().is_none_or(http_body::Body::is_end_stream);
         if is_empty || !is_json(&message.headers) && edits.passes_non_json {
             return Ok(());
         }
@@ -111,8 +114,8 @@ impl<D: Decide> Edge<D> {
         let encoding = Encoding::from_headers(&message.headers);
         let encoding =
             encoding.map_err(|error| TransformError::Buffer(error).to_request_error())?;
-        let buffered =
-            self.read_request(exchange, edits.bytes_max.min(forward.body_bytes_max)).await?;
+        let max = edits.bytes_max.min(forward.body_bytes_max);
+        let buffered = self.read_request(message.edited.take(), exchange, max).await?;
         if buffered.bytes.is_empty() {
             return Ok(());
         }
@@ -129,9 +132,23 @@ impl<D: Decide> Edge<D> {
         Ok(())
     }
 
-    /// Reads the whole request body, up to the given size.
+    /// Reads the whole request body, up to the given size. `read` is the body, if limits have
+    /// already read it.
     pub(crate) async fn read_request(
         &self,
+        read: Option<Upload>,
+        exchange: &mut Exchange<'_, D::Snapshot>,
+        max: u64,
+    ) -> Result<BufferedBody, EdgeError> {
+        let Some(read) = read else { return self.read_upload(&self.buffers, exchange, max).await };
+        let buffered = self.buffers.read(&mut read.body(), max, READ_TIMEOUT).await;
+        buffered.map_err(|error| TransformError::Buffer(error).to_request_error())
+    }
+
+    /// Reads the whole request body from the client into `buffers`.
+    pub(crate) async fn read_upload(
+        &self,
+        buffers: &BufferBudget,
         exchange: &mut Exchange<'_, D::Snapshot>,
         max: u64,
     ) -> Result<BufferedBody, EdgeError> {
@@ -139,12 +156,12 @@ impl<D: Decide> Edge<D> {
         let upload =
             exchange.unread.take().map(|body| Upload::new(body, max, &self.clock, body_timeout));
         let upload = &*exchange.upload.insert(upload.unwrap_or_else(Upload::empty));
-        self.buffers.read(&mut upload.body(), max, READ_TIMEOUT).await.map_err(|error| match upload
-            .error()
-        {
-            Some(failed) => failed.into(),
-            None if error == BufferError::Timeout => EdgeError::framing(codes::REQUEST_TIMEOUT),
-            None => TransformError::Buffer(error).to_request_error(),
+        buffers.read(&mut upload.body(), max, READ_TIMEOUT).await.map_err(|error| {
+            match upload.error() {
+                Some(failed) => failed.into(),
+                None if error == BufferError::Timeout => EdgeError::framing(codes::REQUEST_TIMEOUT),
+                None => TransformError::Buffer(error).to_request_error(),
+            }
         })
     }
 

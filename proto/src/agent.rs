@@ -21,6 +21,16 @@ mod generated {
 /// Records in one call.
 pub const RECORDS_MAX: usize = 2_048;
 
+/// The newest feature level that brought records which an agent enforces.
+pub const FEATURE_LEVEL: u32 = 9;
+
+impl ReadRecordsRequest {
+    /// An agent's request for these records.
+    pub const fn new(records: Vec<KnownRecord>) -> Self {
+        Self { records, feature_level: FEATURE_LEVEL }
+    }
+}
+
 /// An inline limit has no form here: agents relay such calls as they are.
 impl From<&core::Descriptor<'_>> for Descriptor {
     fn from(descriptor: &core::Descriptor<'_>) -> Self {
@@ -87,6 +97,7 @@ impl DecideResponse {
             available: status.available,
             quota_mode: status.quota_mode,
             shadow: status.shadow,
+            hidden: status.current.is_some_and(|current| current.is_hidden),
         };
         Self {
             error: String::new(),
@@ -108,11 +119,12 @@ impl DecideResponse {
     ) -> Option<(Decision<'a>, Now)> {
         let code = |allowed| if allowed { Code::Ok } else { Code::OverLimit };
         let status = |status: &Status| {
-            let Status { remaining, available, quota_mode, shadow, .. } = *status;
+            let Status { remaining, available, quota_mode, shadow, hidden: is_hidden, .. } =
+                *status;
             let (name, reset_after) =
                 (find_name(&status.name), Duration::from_nanos(status.reset_after));
             let quota = status.quota.map(Quota::try_from).transpose().ok()?;
-            let current = quota.map(|quota| CurrentLimit { quota, name, reset_after });
+            let current = quota.map(|quota| CurrentLimit { quota, name, reset_after, is_hidden });
             let code = code(status.allowed);
             Some(decision::Status { code, current, remaining, available, quota_mode, shadow })
         };

@@ -48,10 +48,10 @@ pub struct LimitState<'a> {
 }
 
 impl<'a> LimitState<'a> {
-    /// The state of the status at `index`; `None` if it has no limit.
+    /// The state of the status at `index`; `None` if it has no limit, or a hidden one.
     #[inline]
     pub fn new(index: usize, status: &Status<'a>) -> Option<Self> {
-        let current = status.current.as_ref()?;
+        let current = status.current.as_ref().filter(|current| !current.is_hidden)?;
         Some(Self {
             name: current.name.map_or("", |name| name),
             index,
@@ -66,10 +66,12 @@ impl<'a> LimitState<'a> {
         })
     }
 
-    /// The states of all limits of a decision.
-    pub fn all(decision: &Decision<'a>) -> Vec<Self> {
+    /// The states of the limits of a decision that `style` shows. A client would obey a limit in
+    /// shadow mode too, so only the style of envoyproxy/ratelimit has those.
+    pub fn all(decision: &Decision<'a>, style: HeaderStyle) -> Vec<Self> {
         let mut all = Vec::with_capacity(decision.statuses.len());
         let statuses = decision.statuses.iter().enumerate();
+        let statuses = statuses.filter(|(_, it)| !it.shadow || style == HeaderStyle::RateLimit);
         all.extend(statuses.filter_map(|(index, status)| Self::new(index, status)));
         all
     }
@@ -189,8 +191,7 @@ fn reference_choice<'l, 'a>(limits: &'l [LimitState<'a>]) -> Option<&'l LimitSta
     last_denial.or_else(|| limits.iter().min_by_key(|one| one.usable()))
 }
 
-/// A structured-field list (RFC 9651) with an item for each limit. A client would obey a limit in
-/// shadow mode too, so those are left out beside enforced ones.
+/// A structured-field list (RFC 9651) with an item for each limit.
 fn list(
     limits: &[LimitState<'_>],
     tightest: &LimitState<'_>,
@@ -199,9 +200,6 @@ fn list(
     let (first, rest) = limits.split_at(limits.len().min(ITEMS_MAX));
     let mut list = String::with_capacity(ITEM_BYTES * first.len());
     for limit in first.iter().chain(rest.iter().find(|one| *one == tightest)) {
-        if limit.is_shadow && !tightest.is_shadow {
-            continue;
-        }
         list.push_str(if list.is_empty() { "\"" } else { ", \"" });
         match limit.name {
             "" => push(&mut list, "limit-", limit.index as u64),

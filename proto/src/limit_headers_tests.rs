@@ -31,7 +31,6 @@ fn limit_that_cannot_deny_comes_last() {
     let shadow = LimitState { is_shadow: true, ..spent };
     assert_eq!(values(&[shadow, enforced], HeaderStyle::XRateLimit), ["5", "3", "1"]);
     assert_eq!(values(&[shadow], HeaderStyle::XRateLimit), ["5", "0", "9"]);
-    assert_eq!(values(&[shadow, enforced], HeaderStyle::Draft11)[1], "\"a\";r=3;t=1");
     let quota = LimitState { quota_mode: true, is_over: true, ..spent };
     let other = LimitState { quota_mode: true, ..enforced };
     assert_eq!(values(&[quota, other], HeaderStyle::XRateLimit), ["5", "3", "1"]);

@@ -181,6 +181,29 @@ async function explainKeepsIdentity(page) {
   await assertAccessible(page, "a request with its identity");
 }
 
+async function blockLimitedClient(page) {
+  const created = await page.evaluate(async () => {
+    const { call } = await import("./api.js");
+    return call("POST", "keys", { client: "mallory", limits: { plan: "1/m" } });
+  });
+  const headers = { "x-api-key": created.key };
+  const status = async () => (await fetch(`http://${scenario.edge}/account`, { headers })).status;
+  assert.deepEqual([await status(), await status()], [200, 429]);
+  await go(page, "Counters");
+  await button(page, "Block mallory").first().click();
+  await page.getByRole("dialog").getByLabel("Reason").fill(HOSTILE);
+  await audit(page, "block-dialog", scenario.screenshots);
+  await button(page.getByRole("dialog"), "Block").click();
+  await banner(page, "good", "client mallory");
+  while ((await status()) !== 403);
+  await go(page, "Blocks");
+  await shown(page, "onerror");
+  await audit(page, "blocks", scenario.screenshots);
+  await button(page, "Delete client mallory").click();
+  await button(page.getByRole("dialog"), "Delete").click();
+  await shown(page, "Nobody is blocked");
+}
+
 async function auditEveryPage(page) {
   for (const path of Array(5).fill(["/orders", "/flaky", "/account"]).flat())
     await fetch(`http://${scenario.edge}${path}`);
@@ -278,6 +301,7 @@ async function main() {
     await steerRollout(page, "Pause", "paused");
     await workByKeyboard(page);
     await explainKeepsIdentity(page);
+    await blockLimitedClient(page);
     await auditEveryPage(page);
     await go(page, "Rollouts");
     await steerRollout(page, "Abort", "rolled_back");

@@ -30,7 +30,7 @@ const ALLOWED_DEPS: &[(&str, Allowed)] = &[
     ("base2histogram", Only(&[])),
     ("auth", Only(&["core", "runtime"])),
     ("client", Only(&["core", "proto"])),
-    ("json", Only(&[])),
+    ("json", Only(&["core"])),
     ("edge", Only(&["core", "json", "runtime"])),
     ("testing", Only(&[])),
     ("admin-api", Only(&["auth", "core", "runtime"])),

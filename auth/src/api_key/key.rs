@@ -123,6 +123,7 @@ impl ApiKey {
             provider: Arc::clone(provider),
             user: self.user.clone(),
             client: Some(self.client.clone()),
+            key: Some(self.id.clone()),
             tier: self.tier.clone(),
             roles: self.roles.clone(),
             scopes: self.scopes.clone(),

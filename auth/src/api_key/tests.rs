@@ -8,7 +8,7 @@ use tollgate_core::error_code::ErrorCode;
 
 use super::*;
 use crate::reasons;
-use crate::{QuotaOverride, minted};
+use crate::{KeyQuota, QuotaOverride, minted};
 
 /// Simulated cost of a clock read and of a key read, in nanoseconds.
 const CLOCK_READ_NANOS: u64 = 10;
@@ -111,7 +111,8 @@ fn with_another_secret(text: &str) -> String {
 #[test]
 fn valid_key_identifies_its_client() {
     let fixture = fixture();
-    let number = QuotaOverride { limit: "plan".into(), hits: 7, per: Duration::from_secs(60) };
+    let number =
+        QuotaOverride { limit: "plan".into(), quota: KeyQuota::rate(7, Duration::from_secs(60)) };
     let text = fixture.add(|key| {
         key.tier = Some("pro".into());
         key.overrides = vec![number.clone()];

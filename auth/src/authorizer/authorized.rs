@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use tollgate_core::name_set::NameSet;
 
-use super::route_limit::RouteLimit;
 use super::rule::Rule;
-use crate::{AuthRequest, Carrier, HeaderMutations, HeaderSource, Identity, cookies};
+use crate::{AuthRequest, Carrier, HeaderMutations, HeaderSource, Identity, RouteLimit, cookies};
 
 /// An allowed request.
 #[derive(Debug)]

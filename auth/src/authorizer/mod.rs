@@ -3,6 +3,7 @@
 //! ```text
 //! path and host   normalized, or refused (400)
 //! route           named by the proxy's operator, or found in the table (404)
+//! client address  one that the route allows (403)
 //! credentials     those that the route requires (400, 401, 503)
 //! scopes, policy  whether this identity is authorized (403)
 //! ```
@@ -11,7 +12,6 @@ mod authorized;
 mod provider;
 #[cfg(test)]
 mod provider_tests;
-mod route_limit;
 mod rule;
 #[cfg(test)]
 mod strip_tests;
@@ -31,13 +31,12 @@ use tollgate_core::time::Wall;
 pub use self::authorized::Authorized;
 use self::provider::{AuthnAttempt, carriers_to_strip, deduplicate};
 pub use self::provider::{Provider, ProviderKind};
-pub use self::route_limit::{LimitAttribute, RouteLimit, Tier};
 pub use self::rule::{RouteAccess, Rule};
 use crate::denial::{Denial, DenialKind};
 use crate::reasons;
 use crate::{
     AuthRequest, AuthnResult, Carrier, CredentialError, Identity, NormalizedTarget, Policy,
-    PolicyContext, PolicyResult, jwt,
+    PolicyContext, PolicyResult, RouteLimit, jwt,
 };
 
 /// The context key with which a proxy names a request's route.
@@ -69,6 +68,8 @@ pub struct AuthVerdict<'a> {
     pub identity: Option<Arc<Identity>>,
     /// The shadow policy's result, if any, for logs and metrics.
     pub shadow: Option<PolicyResult>,
+    /// The route's limits, if the request is authorized. They may still deny it.
+    pub limits: &'a [RouteLimit],
     /// Allowed or denied.
     pub outcome: Result<Authorized<'a>, Denial>,
 }
@@ -77,7 +78,7 @@ impl AuthVerdict<'_> {
     #[inline]
     fn undecided() -> Self {
         let outcome = Err(Denial::new(reasons::NOT_JUDGED));
-        Self { route: None, identity: None, shadow: None, outcome }
+        Self { route: None, identity: None, shadow: None, limits: &[], outcome }
     }
 }
 
@@ -161,6 +162,9 @@ impl Authorizer {
         let readings = path.alternatives().map_err(deny_ambiguous)?;
         let rule = self.find_rule(request, host, path, &readings)?;
         verdict.route = Some(&rule.id);
+        if !rule.allows_source(request.source) {
+            return Err(Denial::new(reasons::CLIENT_IP));
+        }
         let (identity, stripped) = match (assumed, &rule.access) {
             (Some(assumed), RouteAccess::Required { .. }) => (Arc::clone(assumed), Vec::new()),
             _ => self.authenticate(rule, newer, request, now).await?,
@@ -183,12 +187,15 @@ impl Authorizer {
         };
         let evaluate = |policy: &Arc<Policy>| evaluate_policy(policy, &context, &readings);
         verdict.shadow = rule.shadow.as_ref().map(evaluate);
-        match rule.allow.as_ref().map_or(PolicyResult::Allow, evaluate) {
-            PolicyResult::Allow => {}
-            PolicyResult::Deny => return Err(Denial::new(reasons::POLICY)),
-            PolicyResult::Error(reason) => return Err(Denial::new(reason)),
+        for policy in &rule.allow {
+            match evaluate(policy) {
+                PolicyResult::Allow => {}
+                PolicyResult::Deny => return Err(Denial::new(reasons::POLICY)),
+                PolicyResult::Error(reason) => return Err(Denial::new(reason)),
+            }
         }
         let first = rule.first.iter().find(|(_, policy)| evaluate(policy).is_allowed());
+        verdict.limits = &rule.limits;
         let preferred_version = first.map(|(service, _)| service);
         Ok(Authorized { rule, identity, stripped, carriers: &self.carriers, preferred_version })
     }
@@ -209,16 +216,6 @@ impl Authorizer {
             host => route::normalize_host(host).ok_or(Denial::new(reasons::HOST))?,
         };
         Ok((host, path))
-    }
-
-    /// Allows a request as anonymous when no node is reachable. `None` if the route requires
-    /// credentials.
-    pub fn undecided(&self, route_index: usize, route: &str) -> Option<Authorized<'_>> {
-        let rule =
-            self.rule_at(route_index, route).filter(|rule| rule.access == RouteAccess::Public)?;
-        let identity = Arc::clone(&self.anonymous);
-        let (stripped, carriers) = (Vec::new(), &self.carriers);
-        Some(Authorized { rule, identity, stripped, carriers, preferred_version: None })
     }
 
     /// The result of each of the route's providers, for diagnostics.

@@ -1,22 +1,26 @@
 //! Per-route authorization rules.
 
 use std::borrow::Cow;
+use std::net::IpAddr;
 use std::sync::Arc;
 
-use super::RouteLimit;
-use crate::{HeaderPolicy, Policy, Requirement};
+use ipnet::IpNet;
+
+use crate::{HeaderPolicy, Policy, Requirement, RouteLimit, network_contains};
 
 /// The authorization rule of one route.
 #[derive(Debug)]
 pub struct Rule {
     /// Identifies the route in logs, metrics and proxy requests.
     pub id: Arc<str>,
+    /// The only networks that may use the route; all, if there are none.
+    pub allow_from: Box<[IpNet]>,
     /// The required authentication.
     pub access: RouteAccess,
     /// Scopes that the credential must all have.
     pub scopes: Vec<Box<str>>,
-    /// Must hold for a request to be allowed.
-    pub allow: Option<Arc<Policy>>,
+    /// All must hold for a request to be allowed.
+    pub allow: Box<[Arc<Policy>]>,
     /// Evaluated and reported, but not enforced.
     pub shadow: Option<Arc<Policy>>,
     /// Header mutations for the upstream.
@@ -48,6 +52,12 @@ pub enum RouteAccess {
 }
 
 impl Rule {
+    /// Whether a client at this address may use the route.
+    pub(super) fn allows_source(&self, source: Option<IpAddr>) -> bool {
+        let is_listed = |source| self.allow_from.iter().any(|it| network_contains(it, source));
+        self.allow_from.is_empty() || source.is_some_and(is_listed)
+    }
+
     /// The `WWW-Authenticate` values for a missing or invalid credential.
     pub(super) fn challenges(&self, error: Option<&str>) -> Vec<Cow<'static, str>> {
         let RouteAccess::Required { schemes, .. } = &self.access else { return Vec::new() };

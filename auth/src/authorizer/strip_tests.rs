@@ -25,12 +25,13 @@ fn authorizer(providers: Vec<ProviderKind>, is_optional: bool) -> Authorizer {
         id: "all".into(),
         access: RouteAccess::Required { requirement, providers: indexes, schemes: Box::default() },
         scopes: Vec::new(),
-        allow: None,
+        allow: Box::default(),
         shadow: None,
         header_policy: HeaderPolicy::new(&ReservedHeaders::default(), Vec::new()).unwrap(),
         limits: Box::default(),
         fails_open: false,
         first: Box::default(),
+        allow_from: Box::default(),
     };
     let named = |(at, kind): (usize, ProviderKind)| Provider { name: at.to_string().into(), kind };
     let providers = providers.into_iter().enumerate().map(named).collect();

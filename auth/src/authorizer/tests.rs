@@ -58,12 +58,13 @@ pub(super) fn rule(id: &str, access: RouteAccess) -> Rule {
         id: id.into(),
         access,
         scopes: Vec::new(),
-        allow: None,
+        allow: Box::default(),
         shadow: None,
         header_policy,
         limits: Box::default(),
         fails_open: false,
         first: Box::default(),
+        allow_from: Box::default(),
     }
 }
 
@@ -102,11 +103,14 @@ impl Fixture {
             ("/mesh", rule("mesh", require(mesh.clone()))),
             ("/both", rule("both", require(Requirement::All(vec![mesh, either()])))),
             ("/write", write),
-            ("/own", Rule { allow: own, ..rule("own", require(either())) }),
+            ("/own", Rule { allow: own.into_iter().collect(), ..rule("own", require(either())) }),
             ("/trial", Rule { shadow: trial, ..rule("trial", require(either())) }),
             (
                 "/claims",
-                Rule { allow: policy("claims.org == 1"), ..rule("claims", require(either())) },
+                Rule {
+                    allow: policy("claims.org == 1").into_iter().collect(),
+                    ..rule("claims", require(either()))
+                },
             ),
         ];
         let routes = rules.into_iter().map(|(path, rule)| {

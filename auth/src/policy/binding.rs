@@ -15,6 +15,7 @@ use regex::Regex;
 
 use super::cel_env::{OVER, Opaque};
 use super::error::{ErrorKind, PolicyError};
+use super::expression::Inputs;
 use super::parsing::ParsedExpr;
 use super::variables::{ROOTS, Table};
 
@@ -32,6 +33,7 @@ pub(super) struct BoundExpr {
     tree: IdedExpr,
     patterns: Vec<Opaque<Regex>>,
     selection: [Selection; Table::COUNT],
+    pub(super) inputs: Inputs,
 }
 
 /// Which entries of a table an expression can see.
@@ -66,8 +68,8 @@ impl BoundExpr {
         let ParsedExpr { mut tree, source } = parsed;
         let mut binder = Binder::new(&source);
         binder.node(&mut tree)?;
-        let Binder { patterns, selection, .. } = binder;
-        Ok(Self { tree, patterns, selection })
+        let Binder { patterns, selection, inputs, .. } = binder;
+        Ok(Self { tree, patterns, selection, inputs })
     }
 
     pub(super) fn expression(&self) -> &IdedExpr {
@@ -88,6 +90,7 @@ pub(super) struct Binder<'s> {
     source: &'s SourceInfo,
     pub(super) patterns: Vec<Opaque<Regex>>,
     selection: [Selection; Table::COUNT],
+    inputs: Inputs,
     /// The variables of the loops around the node, the innermost last.
     loops: Vec<String>,
     nodes: usize,
@@ -97,7 +100,8 @@ pub(super) struct Binder<'s> {
 impl<'s> Binder<'s> {
     fn new(source: &'s SourceInfo) -> Self {
         let selection = [const { Selection::Named(Vec::new()) }; Table::COUNT];
-        Self { source, patterns: Vec::new(), selection, loops: Vec::new(), nodes: 0, depth: 0 }
+        let (patterns, loops, inputs) = (Vec::new(), Vec::new(), Inputs::default());
+        Self { source, patterns, selection, inputs, loops, nodes: 0, depth: 0 }
     }
 
     pub(super) fn error(&self, id: u64, error: ErrorKind) -> PolicyError {
@@ -148,6 +152,7 @@ impl<'s> Binder<'s> {
         }
         match ROOTS.iter().find(|(root, _)| *root == name) {
             Some((_, [])) => {
+                self.inputs.add(&name);
                 if let Some(table) = Table::from_name(&name) {
                     self.selection[table as usize] = Selection::All;
                 }
@@ -163,6 +168,7 @@ impl<'s> Binder<'s> {
         let SelectExpr { mut operand, field, test } = select;
         if !self.entry(&mut operand, &field)? {
             if let Some(variable) = self.variable(id, &operand, &field)? {
+                self.inputs.add(&variable);
                 return match Table::from_name(&variable) {
                     _ if test => Ok(Expr::Ident(variable + "?")),
                     Some(table) => {
@@ -211,6 +217,7 @@ impl<'s> Binder<'s> {
         {
             names.push(name.into());
         }
+        self.inputs.add(table.name());
         node.expr = Expr::Ident(table.name().to_owned());
         Ok(true)
     }

@@ -6,16 +6,19 @@ use cel::common::types::CelBool;
 use regex::RegexBuilder;
 
 use super::binding::{Binder, call, meter};
-use super::cel_env::{ADD, MATCHES, Opaque};
+use super::cel_env::{ADD, CONTAINS_IP, MATCHES, Opaque};
 use super::error::{ErrorKind, PolicyError, excerpt};
 use super::variables::Table;
+use crate::trusted_proxy::parse_network;
 
 /// Loops, which the parser knows.
 pub(super) const MACROS: &[&str] = &["exists", "all", "exists_one", "filter"];
 /// Supported methods.
-pub(super) const METHODS: &[&str] = &["size", "contains", "startsWith", "endsWith", "matches"];
+pub(super) const METHODS: &[&str] =
+    &["size", "contains", "startsWith", "endsWith", "matches", "containsIP"];
 /// Supported global functions.
-pub(super) const FUNCTIONS: &[&str] = &["has", "size", "matches", "int", "double", "string"];
+pub(super) const FUNCTIONS: &[&str] =
+    &["has", "size", "matches", "int", "double", "string", "isIP", "ip", "cidr", "network"];
 
 const OPERATORS: [&str; 19] = [
     op::CONDITIONAL,
@@ -57,6 +60,8 @@ impl Binder<'_> {
         match name {
             "matches" => return self.matches(id, expr),
             op::ADD => return self.add(id, expr.args),
+            "containsIP" => return self.contains_ip(id, expr),
+            "cidr" => return Err(self.error(id, ErrorKind::Network)),
             _ => {}
         }
         if matches!(name, op::INDEX | op::IN) && self.bind_lookup(&mut expr)? {
@@ -135,6 +140,24 @@ impl Binder<'_> {
         self.patterns.push(Opaque(compiled));
         self.node(searched)?;
         Ok(call(MATCHES, args))
+    }
+
+    /// `cidr('network').containsIP(address)`, as in Kubernetes. A mistake in the network would
+    /// otherwise show only in requests.
+    fn contains_ip(&mut self, id: u64, expr: CallExpr) -> Result<Expr, PolicyError> {
+        let mut args = match expr.target.map(|target| target.expr) {
+            Some(Expr::Call(cidr)) if cidr.func_name == "cidr" && cidr.target.is_none() => {
+                cidr.args
+            }
+            _ => Vec::new(),
+        };
+        let is_literal = |node| string_literal(node).and_then(parse_network).is_some();
+        if !matches!(&*args, [network] if is_literal(network)) || expr.args.len() != 1 {
+            return Err(self.error(id, ErrorKind::Network));
+        }
+        args.extend(expr.args);
+        args.iter_mut().try_for_each(|argument| self.node(argument))?;
+        Ok(call(CONTAINS_IP, args))
     }
 
     /// Refuses comparing a string with a header's value list: they are never equal, so `!=` would

@@ -1,6 +1,6 @@
-//! The CEL environment, with extra functions that bound evaluation cost.
+//! The CEL environment, with functions for addresses, and others that bound evaluation cost.
 //!
-//! Their names begin with `@`, which no expression can spell; `binding` puts them in.
+//! The latter's names begin with `@`, which no expression can spell; `binding` puts them in.
 
 use std::any::Any;
 use std::fmt::Debug;
@@ -13,6 +13,7 @@ use cel::{Env, ExecutionError};
 use regex::Regex;
 
 use super::Policy;
+use super::networks::{contains_ip, ip, is_ip, network};
 
 /// `@over(@meter, list, steps)` is the list, once a loop over it is paid for.
 pub(super) const OVER: &str = "@over";
@@ -20,6 +21,9 @@ pub(super) const OVER: &str = "@over";
 pub(super) const ADD: &str = "@add";
 /// `@matches(text, pattern)`, with a pattern that is compiled already.
 pub(super) const MATCHES: &str = "@matches";
+
+/// `@containsIP(network, address)`.
+pub(super) const CONTAINS_IP: &str = "@containsIP";
 
 /// Bytes of text that are one step.
 pub(super) const STEP_BYTES: usize = 64;
@@ -31,6 +35,10 @@ pub(super) static CEL_ENV: LazyLock<Arc<Env>> = LazyLock::new(|| {
         env.add_overload(OVER, OVER, vec![DYN_TYPE, DYN_TYPE, INT_TYPE], over),
         env.add_overload(ADD, ADD, vec![DYN_TYPE, DYN_TYPE, DYN_TYPE], add),
         env.add_overload(MATCHES, MATCHES, vec![STRING_TYPE, DYN_TYPE], matches),
+        env.add_overload(CONTAINS_IP, CONTAINS_IP, vec![STRING_TYPE, STRING_TYPE], contains_ip),
+        env.add_overload("isIP", "isIP", vec![STRING_TYPE], is_ip),
+        env.add_overload("ip", "ip", vec![STRING_TYPE], ip),
+        env.add_overload("network", "network", vec![STRING_TYPE, INT_TYPE, INT_TYPE], network),
     ];
     // Fails only for a name that is there twice; without its functions a policy would only deny.
     debug_assert!(declared.iter().all(Result::is_ok));
@@ -126,7 +134,7 @@ pub(super) fn cel_bool(flag: bool) -> &'static CelBool {
     if flag { &CelBool::TRUE } else { &CelBool::FALSE }
 }
 
-fn exactly<'b, 'v, const N: usize>(
+pub(super) fn exactly<'b, 'v, const N: usize>(
     arguments: Vec<CowVal<'b, 'v>>,
 ) -> Result<[CowVal<'b, 'v>; N], ExecutionError> {
     let actual = arguments.len();

@@ -100,15 +100,20 @@ pub(super) enum ErrorKind {
     Pattern,
     #[error("invalid regular expression in `matches`: {0}")]
     Regex(String),
-    #[error("header names in a policy must be in lower case: write `{}`", .0.to_ascii_lowercase())]
+    #[error("header names in an expression must be in lower case: write `{}`", .0.to_ascii_lowercase())]
     UpperCase(String),
     #[error(
         "`{0}` holds a list of values for each name, and a list never equals a string: write \
          `'text' in {0}['name']`"
     )]
     Values(&'static str),
-    #[error("the expression must evaluate to a boolean, found type `{0}`")]
-    NotBool(String),
+    #[error("the expression must evaluate to {expected}, found type `{found}`")]
+    WrongType { expected: &'static str, found: String },
+    #[error(
+        "`containsIP` must be called on `cidr` of a literal network, as in \
+         `cidr('10.0.0.0/8').containsIP(request.source_ip)`"
+    )]
+    Network,
     #[error("the expression fails for every request: {0}")]
     AlwaysFails(String),
 }

@@ -14,6 +14,8 @@ mod calls;
 mod cel_env;
 mod context;
 mod error;
+mod expression;
+mod networks;
 mod parsing;
 #[cfg(test)]
 mod policy_tests;
@@ -33,6 +35,8 @@ use self::binding::BoundExpr;
 use self::cel_env::CEL_ENV;
 pub use self::context::PolicyContext;
 pub use self::error::PolicyError;
+pub(crate) use self::expression::EvaluationError;
+pub use self::expression::{Expression, Inputs, ResultType};
 use self::variables::Variables;
 use crate::reasons;
 
@@ -75,11 +79,25 @@ impl Policy {
     /// gives neither true nor false for any sample of a request is refused, unless it only lacks
     /// something that samples cannot have, such as a claim.
     pub fn compile(source: &str) -> Result<Self, PolicyError> {
+        Self::compile_for(source, &["bool"], "a boolean")
+    }
+
+    /// Compiles an expression whose result must have one of CEL's `types`, which `expected` names.
+    fn compile_for(
+        source: &str,
+        types: &[&str],
+        expected: &'static str,
+    ) -> Result<Self, PolicyError> {
         parsing::parse_on_thread(source, |parsed| {
             let policy = Self { source: source.into(), bound: BoundExpr::bind(parsed)? };
-            samples::check(&policy)?;
+            samples::check(&policy, types, expected)?;
             Ok(policy)
         })
+    }
+
+    /// The kinds of variables that the expression reads.
+    pub const fn inputs(&self) -> Inputs {
+        self.bound.inputs
     }
 
     /// The expression's source text.
@@ -117,6 +135,12 @@ impl Policy {
             Ok(value) => then(Ok(value.as_ref())),
             Err(error) => then(Err(EvalError::from_cel(error))),
         }
+    }
+}
+
+impl PartialEq for Policy {
+    fn eq(&self, other: &Self) -> bool {
+        self.source == other.source
     }
 }
 

@@ -216,7 +216,8 @@ fn errors_give_position_and_hint() {
 #[test]
 fn never_boolean_expression_is_refused() {
     for (source, found) in [("request.path", "string"), ("identity.roles", "list")] {
-        assert_eq!(compile_error(source).kind, ErrorKind::NotBool(found.to_owned()));
+        let (expected, found) = ("a boolean", found.to_owned());
+        assert_eq!(compile_error(source).kind, ErrorKind::WrongType { expected, found });
     }
     for source in [
         "request.path + 1 == 'a'",

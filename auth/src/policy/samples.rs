@@ -1,4 +1,4 @@
-//! Runs expressions on sample requests at compile time, so one that can never be boolean fails for
+//! Runs expressions on sample requests at compile time, so one that never has its type fails for
 //! its author instead of for every client.
 
 use std::net::Ipv4Addr;
@@ -15,7 +15,7 @@ use crate::{AuthRequest, Headers, Identity};
 
 /// The result for one sample.
 enum SampleResult {
-    Bool,
+    Expected,
     /// Something else, by its type.
     Other(String),
     /// The policy failed for a reason that does not depend on the sample.
@@ -24,9 +24,13 @@ enum SampleResult {
     Inconclusive,
 }
 
-/// Refuses a policy that gives neither true nor false for any sample, unless something was missing
+/// Refuses a policy that gives none of `types` for any sample, unless something was missing
 /// in all of them.
-pub(super) fn check(policy: &Policy) -> Result<(), PolicyError> {
+pub(super) fn check(
+    policy: &Policy,
+    types: &[&str],
+    expected: &'static str,
+) -> Result<(), PolicyError> {
     let samples = SampleRequests::new(policy);
     let (bare, full) = (samples.bare(), samples.full());
     let found =
@@ -40,13 +44,15 @@ pub(super) fn check(policy: &Policy) -> Result<(), PolicyError> {
                 route: "r",
                 now,
             };
-            run_sample(policy, &context)
+            run_sample(policy, &context, types)
         });
     let mut error = None;
     for found in found {
         match found {
-            SampleResult::Bool => return Ok(()),
-            SampleResult::Other(name) => error = error.or(Some(ErrorKind::NotBool(name))),
+            SampleResult::Expected => return Ok(()),
+            SampleResult::Other(found) => {
+                error = error.or(Some(ErrorKind::WrongType { expected, found }));
+            }
             SampleResult::AlwaysFails(reason) => {
                 error = error.or(Some(ErrorKind::AlwaysFails(reason)));
             }
@@ -56,9 +62,9 @@ pub(super) fn check(policy: &Policy) -> Result<(), PolicyError> {
     error.map_or(Ok(()), |error| Err(error.into()))
 }
 
-fn run_sample(policy: &Policy, context: &PolicyContext<'_>) -> SampleResult {
+fn run_sample(policy: &Policy, context: &PolicyContext<'_>, types: &[&str]) -> SampleResult {
     policy.run(context, |found| match found {
-        Ok(value) if value.get_type().name() == "bool" => SampleResult::Bool,
+        Ok(value) if types.contains(&value.get_type().name()) => SampleResult::Expected,
         Ok(value) => SampleResult::Other(value.get_type().name().to_owned()),
         Err(EvalError::Type(error)) => SampleResult::AlwaysFails(excerpt(&error.to_string())),
         // Too costly for a sample means too costly for every request.

@@ -72,7 +72,7 @@ fn slack(headers: &HeaderMap) -> Option<(u64, Reverse<Option<u64>>)> {
 }
 
 fn state(index: usize, status: &Status) -> Option<LimitState<'_>> {
-    let limit = status.limit.as_ref()?;
+    let limit = status.limit.as_ref().filter(|limit| !limit.is_hidden)?;
     Some(LimitState {
         name: &limit.name,
         index,
@@ -97,7 +97,14 @@ mod tests {
 
     fn status(name: &str, allowed: bool, remaining: u32) -> Status {
         let window = Duration::from_secs(60);
-        let limit = CountedLimit { name: name.into(), limit: 5, window, algorithm: None, burst: 7 };
+        let limit = CountedLimit {
+            name: name.into(),
+            limit: 5,
+            window,
+            algorithm: None,
+            burst: 7,
+            is_hidden: false,
+        };
         let reset_after = Duration::from_millis(1500);
         Status { allowed, limit: Some(limit), remaining, reset_after, quota_mode: false }
     }
@@ -110,6 +117,7 @@ mod tests {
             retry_after: None,
             shadowed: false,
             exceeds_limit: false,
+            delay: Duration::ZERO,
             local: None,
         }
     }

@@ -207,6 +207,9 @@ where
                 };
                 return Ok(response.map(M::refusal));
             }
+            if !decision.delay().is_zero() {
+                tokio::time::sleep(decision.delay()).await;
+            }
             let mut response = inner.call(request).await?;
             headers::add(response.headers_mut(), &decision, rules.style);
             Ok(forwarded(response))

@@ -28,7 +28,7 @@ impl FakeConfig {
         secret: &KeySecret,
     ) -> Result<LimitSet, DuplicateKeyError> {
         let mut rules = Rules::default();
-        if let Some(Kind::Limit(v1::NamedLimit { name, values })) =
+        if let Some(Kind::Limit(v1::NamedLimit { name, values, .. })) =
             subject.and_then(|subject| subject.kind.as_ref())
             && let Some(quota) = self.limits.get(name)
         {

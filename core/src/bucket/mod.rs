@@ -98,6 +98,9 @@ impl Bucket {
         if quota.tracks_last_request {
             self.record_request(quota, now);
         }
+        if quota.is_unlimited() {
+            return Outcome { over: false, remaining: u32::MAX, retry_after: None, ..outcome };
+        }
         outcome
     }
 
@@ -247,5 +250,7 @@ impl PlainBucket {
 
 #[cfg(test)]
 mod algorithm_tests;
+#[cfg(test)]
+mod excess_tests;
 #[cfg(test)]
 mod rollback_tests;

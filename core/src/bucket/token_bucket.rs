@@ -8,6 +8,9 @@
 //! most one nanosecond a hit: one part in a million at a thousand hits a second, a thousandth at a
 //! million.
 //!
+//! With [`Excess::Queue`] the deficit may exceed the bucket's size by the longest delay. That debt is
+//! the queue: each admitted hit is due when the bucket would have held it, so hits leave in order.
+//!
 //! On a rule change, the deficit in hits is preserved and refills at the new rate. A lower rate
 //! applies from the first hit it admits. A higher rate applies from the last request if that is
 //! tracked, else from now. No response was given in between, and the effective rate never exceeds
@@ -20,7 +23,7 @@ use std::time::Duration;
 use super::Outcome;
 use super::compact::{Compact, Kind, PackedDuration};
 use crate::descriptor::Charge;
-use crate::limit::Quota;
+use crate::limit::{Excess, Quota};
 use crate::time::{LogTime, Now, saturating_nanos};
 
 /// A token bucket.
@@ -46,7 +49,7 @@ impl TokenBucket {
 
     /// Applies `charge` for a bucket that holds `burst` hits.
     pub fn charge(&mut self, quota: &Quota, burst: u32, charge: Charge, now: Now) -> Outcome {
-        let interval = emission_interval(quota, quota.limit);
+        let interval = quota.interval(quota.limit);
         let size = interval.saturating_mul(u64::from(burst));
         let is_raised = quota.limit > self.limit;
         let since = if is_raised { self.last_request(now) } else { now.log };
@@ -57,6 +60,9 @@ impl TokenBucket {
         }
         let before = deficit.div_ceil(interval);
         let (updated, over) = match charge {
+            Charge::Hits(hits) if quota.excess != Excess::Deny => {
+                Self::exceed(quota, hits, deficit, size)
+            }
             // A peek asks whether a hit would pass.
             Charge::Hits(0) => (None, deficit.saturating_add(interval) > size),
             Charge::Hits(hits) => {
@@ -68,7 +74,9 @@ impl TokenBucket {
                 (Some(deficit.saturating_sub(interval.saturating_mul(hits))), false)
             }
         };
-        let retry_after = over.then(|| self.retry_after(quota, charge, interval, size, now));
+        let retry_after = over.then(|| {
+            self.retry_after(quota, charge, interval, size, now).saturating_sub(quota.excess.wait())
+        });
         if let Some(updated) = updated {
             *self = Self::full_in(updated, quota, now.log);
         }
@@ -84,19 +92,35 @@ impl TokenBucket {
         }
     }
 
+    /// The new deficit, and whether `hits` are over a quota that admits some of its excess.
+    #[cold]
+    fn exceed(quota: &Quota, hits: u64, deficit: u64, size: u64) -> (Option<u64>, bool) {
+        let spent = deficit.saturating_add(quota.interval(quota.limit).saturating_mul(hits.max(1)));
+        let updated = if quota.is_unlimited() {
+            Some(spent.min(size.max(deficit)))
+        } else {
+            let fits = spent <= size.saturating_add(saturating_nanos(quota.excess.wait()));
+            (fits && !quota.is_exceeded_by(Charge::Hits(hits))).then_some(spent)
+        };
+        (updated.filter(|_| hits > 0), updated.is_none())
+    }
+
     /// Rolls back hits admitted at `charged_at`, less what may have refilled since.
     ///
     /// Compare with a bucket that never saw the hits. The deficit here starts out larger by their
     /// emission intervals, and the difference, like the deficit, shrinks no faster than time
     /// passes. So the intervals minus the elapsed time never exceed the difference. The same holds
-    /// for several rollbacks.
+    /// for several rollbacks. Queued hits stay spent while others may wait behind them, or the next
+    /// hit would be due together with the last.
     pub fn roll_back(&mut self, quota: &Quota, hits: u64, charged_at: Now, now: Now) {
-        let Some(spent) = emission_interval(quota, quota.limit).checked_mul(hits) else { return };
+        let Some(spent) = quota.interval(quota.limit).checked_mul(hits) else { return };
         let deficit = saturating_nanos(self.full_at.since(now.log));
         let owed = spent.saturating_sub(saturating_nanos(now.log.since(charged_at.log)));
         // The difference is unknown after a rate change or a saturated timestamp.
         let is_known = self.limit == quota.limit && self.full_at.as_nanos() < u64::MAX;
-        if is_known && deficit > 0 {
+        let has_queue = !quota.delay(Duration::from_nanos(deficit)).is_zero();
+        // An unlimited hit may have found the bucket empty, and spent nothing.
+        if is_known && deficit > 0 && !has_queue && !quota.is_unlimited() {
             *self = Self::full_in(deficit.saturating_sub(owed), quota, now.log);
         }
     }
@@ -119,7 +143,7 @@ impl TokenBucket {
         if self.limit == quota.limit {
             return nanos;
         }
-        let own = emission_interval(quota, self.limit);
+        let own = quota.interval(self.limit);
         u64::try_from(scale(nanos.into(), own.into())).unwrap_or(u64::MAX)
     }
 
@@ -162,11 +186,6 @@ impl From<Compact> for TokenBucket {
         let Compact { at, number: limit, full_after, .. } = compact;
         Self { full_at: LogTime::from_nanos(at), limit, full_after }
     }
-}
-
-/// Nanoseconds per hit at `limit` hits per window; never zero.
-fn emission_interval(quota: &Quota, limit: u32) -> u64 {
-    quota.window.nanos().div_ceil(u64::from(limit.max(1))).max(1)
 }
 
 #[cfg(test)]

@@ -13,11 +13,12 @@ mod tree;
 mod unit;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 pub use algorithm::Algorithm;
 pub use mode::Mode;
 pub use pattern::Pattern;
-pub use quota::{ColdStartMode, Quota, Window};
+pub use quota::{ColdStartMode, Excess, Quota, Window};
 pub use set::{Domain, HeaderStyle, LimitSet, Options};
 pub use tree::{DuplicateKeyError, Node, RuleMatch, Rules, level};
 pub use unit::Unit;
@@ -46,6 +47,10 @@ pub struct Limit {
     pub on_unavailable: OnUnavailable,
     /// Whether the limit's hits may be decided from leases.
     pub mode: Mode,
+    /// The longest delay that a caller may get instead of a denial.
+    pub wait: Duration,
+    /// Whether response headers omit the limit.
+    pub is_hidden: bool,
     /// Counts in the buckets of a named limit instead of its own.
     pub named: Option<NamedLimitRef>,
     /// Whether the limit's name in statistics depends on the request: see
@@ -100,6 +105,8 @@ impl Limit {
             metadata: None,
             on_unavailable: OnUnavailable::default(),
             mode: Mode::default(),
+            wait: Duration::ZERO,
+            is_hidden: false,
             named: None,
             has_dynamic_stats: false,
             id: 0,

@@ -29,6 +29,40 @@ impl ColdStartMode {
     }
 }
 
+/// What happens to hits beyond a quota.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum Excess {
+    /// They are denied.
+    #[default]
+    Deny,
+    /// A token bucket goes into debt for those that are due within this time, and their caller
+    /// waits until then: [`Quota::delay`].
+    Queue {
+        /// The longest delay, in milliseconds.
+        millis: u16,
+    },
+    /// They are allowed: the quota is unlimited, and only counts.
+    Allow,
+}
+
+impl Excess {
+    /// Queues for at most `wait`, rounded down.
+    pub fn queue(wait: Duration) -> Self {
+        match u16::try_from(wait.as_millis()).unwrap_or(u16::MAX) {
+            0 => Self::Deny,
+            millis => Self::Queue { millis },
+        }
+    }
+
+    /// The longest delay.
+    pub const fn wait(self) -> Duration {
+        match self {
+            Self::Queue { millis } => Duration::from_millis(millis as u64),
+            Self::Deny | Self::Allow => Duration::ZERO,
+        }
+    }
+}
+
 /// The length of a window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Window {
@@ -89,6 +123,8 @@ pub struct Quota {
     /// Whether buckets track the time and limit of their last request. If so, a raised limit
     /// applies from that request, otherwise from the next.
     pub tracks_last_request: bool,
+    /// What happens to hits beyond the limit.
+    pub excess: Excess,
 }
 
 impl Quota {
@@ -107,6 +143,7 @@ impl Quota {
             penalty_max: None,
             cold_start: ColdStartMode::default(),
             tracks_last_request: true,
+            excess: Excess::Deny,
         }
     }
 
@@ -117,6 +154,49 @@ impl Quota {
             self.algorithm.map_burst(|burst| if burst == self.limit { limit } else { burst });
         let is_countable = !algorithm.refills_steadily() || u64::from(limit) <= self.window.nanos();
         is_countable.then_some(Self { limit, algorithm, ..self })
+    }
+
+    /// Replaces a token bucket's capacity. Returns `None` for another algorithm.
+    pub fn with_burst(self, burst: u32) -> Option<Self> {
+        self.algorithm.burst()?;
+        Some(Self { algorithm: self.algorithm.map_burst(|_| burst), ..self })
+    }
+
+    /// A quota that counts in the same bucket and denies nothing. A token bucket keeps its numbers,
+    /// and stops counting while it is empty, or a later tier would inherit an endless debt.
+    pub fn unlimited(self) -> Self {
+        let counting = if self.algorithm.refills_steadily() { self } else { self.unbounded() };
+        let (excess, cold_start) = (Excess::Allow, ColdStartMode::Fresh);
+        Self { excess, cold_start, penalty_max: None, ..counting }
+    }
+
+    /// Whether it denies nothing.
+    #[inline]
+    pub const fn is_unlimited(&self) -> bool {
+        matches!(self.excess, Excess::Allow)
+    }
+
+    /// The nearest quota that denies its excess, for replicas that know no other kind.
+    pub fn without_excess(self) -> Self {
+        let plain = Self { excess: Excess::Deny, ..self };
+        let fastest = u32::try_from(self.window.nanos()).unwrap_or(u32::MAX);
+        if self.is_unlimited() && self.algorithm.refills_steadily() {
+            return Self { limit: fastest, ..plain.unbounded() };
+        }
+        plain
+    }
+
+    /// How long the caller of admitted hits must wait, if the bucket resets fully after
+    /// `reset_after`: the time until it would have held them.
+    pub fn delay(&self, reset_after: Duration) -> Duration {
+        let size = self.interval(self.limit).saturating_mul(self.burst().into());
+        reset_after.saturating_sub(Duration::from_nanos(size)).min(self.excess.wait())
+    }
+
+    /// Nanoseconds per hit at `limit` hits per window, rounded up; never zero.
+    #[inline]
+    pub(crate) fn interval(&self, limit: u32) -> u64 {
+        self.window.nanos().div_ceil(u64::from(limit.max(1))).max(1)
     }
 
     /// A quota that counts in the same bucket at the same rate, with the largest capacity.
@@ -139,9 +219,15 @@ impl Quota {
         self.algorithm.burst().unwrap_or(self.limit)
     }
 
+    /// The count at which hits are denied: the [burst](Self::burst), unless it is unlimited.
+    pub fn ceiling(&self) -> u32 {
+        if self.is_unlimited() { u32::MAX } else { self.burst() }
+    }
+
     /// Whether a charge needs more hits than can ever pass at once. A peek counts as one hit.
     pub fn is_exceeded_by(&self, charge: Charge) -> bool {
         match charge {
+            Charge::Hits(_) if self.is_unlimited() => false,
             Charge::Hits(hits) => self.limit == 0 || hits.max(1) > u64::from(self.burst()),
             Charge::Refund(_) => false,
         }

@@ -45,6 +45,7 @@ impl AsRef<ChargeOp> for HoldOp {
 impl<'a> From<&'a ChargeOp> for LimitInfo<'a> {
     fn from(op: &'a ChargeOp) -> Self {
         let ChargeOp { quota, shadow, quota_mode, .. } = op;
-        Self { quota: *quota, name: None, shadow: *shadow, quota_mode: *quota_mode }
+        let (name, is_hidden) = (None, false);
+        Self { quota: *quota, name, shadow: *shadow, quota_mode: *quota_mode, is_hidden }
     }
 }

@@ -29,11 +29,14 @@ impl CallResult {
     }
 }
 
+/// The size of a [`Part`] in released versions, with which replicas must agree.
+const PART_BYTES: usize = 120;
+
 /// Approximate memory size of a result; equal for equal results.
 pub fn weight(result: &CallResult) -> usize {
     let parts = |parts: &[Part]| -> usize {
         let texts = |part: &Part| part.text.len() + part.name.as_ref().map_or(0, |name| name.len());
-        size_of_val(parts) + parts.iter().map(texts).sum::<usize>()
+        parts.len() * PART_BYTES + parts.iter().map(texts).sum::<usize>()
     };
     let bucket = |found: &Option<(Bucket, Box<str>)>| {
         found.as_ref().map_or(0, |(bucket, text)| bucket.heap_bytes() + text.len())

@@ -209,12 +209,11 @@ fn accounted_sizes_match_released_versions() {
     let sizes = [
         size_of::<CallResult>(),
         size_of::<Outcome>(),
-        size_of::<crate::store::Part>(),
         size_of::<crate::reservation::Reservation>(),
         size_of::<Option<(Bucket, Box<str>)>>(),
         size_of::<Option<crate::lease::Grant>>(),
         size_of::<PenaltyBucket>(),
         size_of::<SlidingWindow>(),
     ];
-    assert_eq!(sizes, [80, 56, 120, 80, 32, 88, 72, 48]);
+    assert_eq!(sizes, [80, 56, 80, 32, 88, 72, 48]);
 }

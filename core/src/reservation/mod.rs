@@ -105,6 +105,6 @@ impl<'a> From<&'a Part> for LimitInfo<'a> {
     fn from(part: &'a Part) -> Self {
         let Part { quota, name, shadow, quota_mode, .. } = part;
         let (shadow, quota_mode) = (*shadow, *quota_mode);
-        Self { quota: *quota, name: name.as_ref(), shadow, quota_mode }
+        Self { quota: *quota, name: name.as_ref(), shadow, quota_mode, is_hidden: false }
     }
 }

@@ -181,6 +181,12 @@ impl PathPattern {
         }
     }
 
+    /// Whether the pattern matches only one path.
+    pub fn is_literal(&self) -> bool {
+        matches!(&self.0, Pattern::Segments { segments, is_prefix: false }
+            if segments.iter().all(|segment| matches!(segment, Segment::Literal(_))))
+    }
+
     /// Whether the pattern ends with `*`.
     pub const fn has_rest(&self) -> bool {
         matches!(self.0, Pattern::Segments { is_prefix: true, .. })
@@ -194,7 +200,7 @@ impl PathPattern {
     }
 
     /// The sort key for matching: exact patterns first, then by specificity.
-    pub(super) fn precedence(&self) -> (u8, Reverse<usize>, Vec<u8>) {
+    pub fn precedence(&self) -> (u8, Reverse<usize>, Vec<u8>) {
         match &self.0 {
             Pattern::Segments { segments, is_prefix } => {
                 let class = match (is_prefix, segments.is_empty()) {

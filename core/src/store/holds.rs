@@ -13,7 +13,7 @@ use std::time::Duration;
 use crate::bucket::{Bucket, Outcome};
 use crate::descriptor::Charge;
 use crate::key::{HoldKey, Key, ReservationId};
-use crate::limit::Quota;
+use crate::limit::{Excess, Quota};
 use crate::time::{LogTime, Now};
 
 /// Holds that a [`HeldHits`] tracks individually. A wait for more of them is rounded up to the last
@@ -197,7 +197,8 @@ impl HeldHits {
                 if hits.saturating_add(self.total) <= u64::from(peeked.remaining) {
                     return self.deduct_holds(bucket.charge(quota, charge, now));
                 }
-                let quota = Quota { counts_refused: false, ..*quota };
+                // No hit is due at a known time while a holder may still spend the bucket.
+                let quota = Quota { counts_refused: false, excess: Excess::Deny, ..*quota };
                 let mut unheld = bucket.clone();
                 let trial = unheld.charge(&quota, charge, now);
                 if trial.over {

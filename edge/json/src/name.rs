@@ -12,16 +12,6 @@ pub fn quote(text: &str) -> String {
     serde_json::to_string(text).unwrap_or_else(|_| "\"\"".to_owned())
 }
 
-/// A name as the most lenient parser compares it.
-///
-/// Go's `encoding/json` applies Unicode case folding, so U+212A (Kelvin) is `K` and U+017F (long s)
-/// is `S`. Java and .NET also take the Turkish `İ` and `ı` for `I`, and parsers in C stop at NUL.
-pub fn fold_case(name: &str) -> impl Iterator<Item = char> {
-    let letters = name.chars().take_while(|letter| *letter != '\0');
-    let letters = letters.map(|letter| if letter == 'İ' { 'I' } else { letter });
-    letters.flat_map(char::to_lowercase).flat_map(char::to_uppercase)
-}
-
 /// Decodes a JSON string; leaves it as written if it has lone surrogates.
 pub(super) fn unquote(text: &str) -> Cow<'_, str> {
     let inner = text.get(1..text.len().saturating_sub(1)).unwrap_or_default();

@@ -4,8 +4,10 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 use std::fmt;
 
+use tollgate_core::lenient_name::fold_case;
+
 use super::BudgetError;
-use super::name::{Name, fold_case, unquote};
+use super::name::{Name, unquote};
 use super::parse::{elements, members};
 use super::pointer::Token;
 

@@ -29,7 +29,7 @@ pub(crate) struct BufferBudget(Arc<AtomicUsize>);
 
 /// A share of the core's budget.
 #[derive(Debug)]
-struct BufferPermit {
+pub(crate) struct BufferPermit {
     held: Arc<AtomicUsize>,
     bytes: usize,
 }
@@ -61,11 +61,15 @@ impl BufferBudget {
         BufferPermit { held: Arc::clone(&self.0), bytes: 0 }
     }
 
+    /// Accounts for bytes that are stored elsewhere.
+    pub(crate) fn reserve(&self, bytes: usize) -> Result<BufferPermit, BufferError> {
+        let mut permit = self.permit();
+        permit.resize(bytes).map(|()| permit)
+    }
+
     /// Accounts for a locally built body.
     pub(crate) fn hold(&self, bytes: Vec<u8>) -> Result<BufferedBody, BufferError> {
-        let mut permit = self.permit();
-        permit.resize(bytes.len())?;
-        Ok(BufferedBody { bytes, permit })
+        Ok(BufferedBody { permit: self.reserve(bytes.len())?, bytes })
     }
 
     /// Reads a body within the given size and time.

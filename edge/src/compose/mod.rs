@@ -48,6 +48,7 @@ use crate::response::ResponseBody;
 use crate::route_table::{Composition, Leg, RouteTable};
 use crate::routing::RoutedRequest;
 use crate::transform::TransformError;
+use crate::upstream::Upload;
 
 const PARTIAL: HeaderName = HeaderName::from_static("x-partial");
 
@@ -106,14 +107,14 @@ impl<D: Decide> Edge<D> {
         &self,
         ctx: &RoutedRequest<'_>,
         compose: &Composition,
-        request: RequestParts,
+        mut request: RequestParts,
         allowed: Allowed,
         mut exchange: Exchange<'_, D::Snapshot>,
     ) -> Result<Response<ResponseBody>, EdgeError> {
         let Some(first) = compose.legs.first() else {
             return Err(crate::request_context::NO_ROUTE);
         };
-        let body = self.read_leg_body(ctx, compose, &mut exchange).await;
+        let body = self.read_leg_body(request.edited.take(), ctx, compose, &mut exchange).await;
         let body = body.map_err(|error| finalize_error(error, ctx, &allowed.limit_headers))?;
         let RequestParts { mut headers, hop_options, .. } = request;
         let trailers = hop_options.trailers;
@@ -165,6 +166,7 @@ impl<D: Decide> Edge<D> {
     /// Checks the request's method, and reads its body if a leg sends it.
     async fn read_leg_body(
         &self,
+        read: Option<Upload>,
         ctx: &RoutedRequest<'_>,
         compose: &Composition,
         exchange: &mut Exchange<'_, D::Snapshot>,
@@ -177,7 +179,7 @@ impl<D: Decide> Edge<D> {
         if !compose.legs.iter().any(|leg| leg.sends_body(ctx.method)) {
             return Ok(None);
         }
-        let buffered = self.read_request(exchange, compose.body_bytes_max).await?;
+        let buffered = self.read_request(read, exchange, compose.body_bytes_max).await?;
         Ok(Some(Bytes::from(buffered)).filter(|body| !body.is_empty()))
     }
 }

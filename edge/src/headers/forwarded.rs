@@ -104,17 +104,28 @@ impl TrustedProxies {
         self.trusted.iter().any(|network| network.contains(&address))
     }
 
-    /// The client address of a request from `peer`, and its source.
+    /// The client address of a request from `peer`, and its source. Removes a
+    /// [`ClientFrom::Header`] that an untrusted peer sent, because an upstream may read it too.
     pub(crate) fn resolve_client(
         &self,
         peer: IpAddr,
-        headers: &HeaderMap,
+        headers: &mut HeaderMap,
     ) -> (IpAddr, ClientSource) {
         let peer = peer.to_canonical();
         if !self.contains(peer) {
+            if let ClientFrom::Header(name) = &self.client_from {
+                headers.remove(name);
+            }
             return (peer, ClientSource::Connection);
         }
-        let name = match self.client_from {
+        let name = match &self.client_from {
+            ClientFrom::Header(name) => 'header: {
+                // A proxy that appends puts its own value last.
+                let last = lossy_lines(headers, name).last();
+                let client = last.and_then(|line| parse_address(line.rsplit(',').next()?.trim()));
+                let Some(client) = client else { break 'header FOR };
+                return (client, ClientSource::XForwardedFor);
+            }
             ClientFrom::Any if headers.contains_key(FOR) => FOR,
             ClientFrom::Any | ClientFrom::Forwarded => FORWARDED,
             ClientFrom::XForwardedFor => FOR,

@@ -86,7 +86,7 @@ fn no_client_chooses_its_address() {
         (ClientFrom::Forwarded, format!("{for_}forwarded: for=10.1.1.1\r\n"), "10.1.1.1"),
         (ClientFrom::Forwarded, for_.to_owned(), "127.0.0.1"),
     ] {
-        let echoed = echoed_head(&behind_proxies(client_from).get("/", &lines));
+        let echoed = echoed_head(&behind_proxies(client_from.clone()).get("/", &lines));
         assert_eq!(header(&echoed, "x-user-id"), Some(client), "{client_from:?} {lines}: {echoed}");
         assert_eq!(header(&echoed, "x-real-ip"), Some(client), "{client_from:?} {lines}: {echoed}");
         assert!(!echoed.contains("6.6.6.6"), "{client_from:?} {lines}: {echoed}");

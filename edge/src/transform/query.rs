@@ -4,9 +4,10 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use percent_encoding::utf8_percent_encode;
+use tollgate_core::lenient_name::is_read_as;
 use tollgate_core::query::decode;
 
-use crate::parameter_name::{escape_semicolons, is_read_as};
+use crate::parameter_name::escape_semicolons;
 use crate::rewrite::ENCODED;
 use crate::template::{TemplateVars, TextTemplate};
 

@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::cell::RefCell;
 use std::fmt;
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -34,6 +35,8 @@ struct Source {
     /// The data received so far, unless it exceeded the bound.
     buffer: Vec<Bytes>,
     is_replayable: bool,
+    /// Whether `buffer` keeps all of the body, because it is read ahead.
+    keeps_all: bool,
     /// Whether the last of it was handed to a connection.
     is_sent: bool,
     /// Why the body ended early.
@@ -164,6 +167,15 @@ impl Upload {
         ReplayBody { upload: self.clone(), next: 0 }
     }
 
+    /// Buffers the body before its first attempt, which may begin at any time.
+    pub(crate) async fn read_ahead(&self) -> Result<(), UpstreamError> {
+        let Some(source) = &self.0 else { return Ok(()) };
+        source.borrow_mut().keeps_all = true;
+        let mut next = 0;
+        while let Some(Ok(_)) = poll_fn(|cx| source.borrow_mut().poll(cx, &mut next)).await {}
+        self.error().map_or(Ok(()), Err)
+    }
+
     /// Notes that a task sends the rest of the body, until the guard is dropped.
     pub(super) fn continue_in_task(&self) -> ContinuationGuard {
         self.0.iter().for_each(|source| source.borrow_mut().is_continuing = true);
@@ -208,6 +220,7 @@ impl Source {
             received: 0,
             buffer,
             is_replayable: true,
+            keeps_all: false,
             is_sent: false,
             error: None,
             timer: None,
@@ -258,7 +271,7 @@ impl Source {
                 )));
             }
         }
-        self.is_replayable &= self.received <= REPLAY_BYTES_MAX as u64;
+        self.is_replayable &= self.keeps_all || self.received <= REPLAY_BYTES_MAX as u64;
         if self.is_replayable {
             self.buffer.push(data.clone());
             *next += 1;

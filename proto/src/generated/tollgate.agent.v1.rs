@@ -17,6 +17,9 @@ pub struct DecideRequest {
     /// overrides need that caller's permissions, or the agent's own if this is absent.
     #[prost(bytes = "vec", optional, tag = "6")]
     pub caller_authorization: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// The longest delay that the agent's caller accepts instead of a denial.
+    #[prost(uint64, tag = "7")]
+    pub max_wait: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Descriptor {
@@ -87,6 +90,9 @@ pub struct Status {
     pub quota_mode: bool,
     #[prost(bool, tag = "8")]
     pub shadow: bool,
+    /// Whether response headers must omit the limit.
+    #[prost(bool, tag = "9")]
+    pub hidden: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RenewRequest {
@@ -130,6 +136,9 @@ pub struct ReadRecordsRequest {
     /// At most 2048 records.
     #[prost(message, repeated, tag = "1")]
     pub records: ::prost::alloc::vec::Vec<KnownRecord>,
+    /// The newest feature level whose records the agent enforces; 0 below level 9.
+    #[prost(uint32, tag = "2")]
+    pub feature_level: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KnownRecord {
@@ -154,6 +163,9 @@ pub struct ReadRecordsResponse {
     pub has_imported_keys: bool,
     #[prost(bool, tag = "5")]
     pub has_revocations: bool,
+    /// The XOR of the digests of all partitions of blocks.
+    #[prost(fixed64, tag = "6")]
+    pub blocks_digest: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Record {
@@ -163,6 +175,32 @@ pub struct Record {
     /// Empty if the agent already has this revision.
     #[prost(bytes = "vec", tag = "2")]
     pub value: ::prost::alloc::vec::Vec<u8>,
+}
+/// Blocks are divided into 256 partitions by the first byte of their IDs. A partition's digest is
+/// the XOR, over its blocks, of the first 8 bytes of the SHA-256 of the ID and `until` (big-endian,
+/// all ones if unset).
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadBlocksRequest {
+    /// The digest of each of the agent's partitions.
+    #[prost(fixed64, repeated, tag = "1")]
+    pub digests: ::prost::alloc::vec::Vec<u64>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReadBlocksResponse {
+    /// The partitions whose digests differ, as far as they fit into one message.
+    #[prost(message, repeated, tag = "1")]
+    pub partitions: ::prost::alloc::vec::Vec<BlockPartition>,
+    /// Whether more partitions differ.
+    #[prost(bool, tag = "2")]
+    pub has_more: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BlockPartition {
+    #[prost(uint32, tag = "1")]
+    pub index: u32,
+    /// Each is an encoded `tollgate.records.v1.Block`, without its reason.
+    #[prost(bytes = "vec", repeated, tag = "2")]
+    pub blocks: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 /// Generated client implementations.
 pub mod agents_client {
@@ -313,6 +351,31 @@ pub mod agents_client {
                 .insert(GrpcMethod::new("tollgate.agent.v1.Agents", "ReadRecords"));
             self.inner.unary(req, path, codec).await
         }
+        /// Reads the blocks that differ from the agent's.
+        pub async fn read_blocks(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReadBlocksRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReadBlocksResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tollgate.agent.v1.Agents/ReadBlocks",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tollgate.agent.v1.Agents", "ReadBlocks"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -344,6 +407,14 @@ pub mod agents_server {
             request: tonic::Request<super::ReadRecordsRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ReadRecordsResponse>,
+            tonic::Status,
+        >;
+        /// Reads the blocks that differ from the agent's.
+        async fn read_blocks(
+            &self,
+            request: tonic::Request<super::ReadBlocksRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReadBlocksResponse>,
             tonic::Status,
         >;
     }
@@ -539,6 +610,49 @@ pub mod agents_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReadRecordsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tollgate.agent.v1.Agents/ReadBlocks" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadBlocksSvc<T: Agents>(pub Arc<T>);
+                    impl<T: Agents> tonic::server::UnaryService<super::ReadBlocksRequest>
+                    for ReadBlocksSvc<T> {
+                        type Response = super::ReadBlocksResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReadBlocksRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agents>::read_blocks(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadBlocksSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -131,6 +131,12 @@ pub struct Quota {
     /// shared out per limit. Otherwise it is shared out per domain.
     #[prost(bool, tag = "8")]
     pub tracks_last_request: bool,
+    /// A token bucket also admits hits that are due within this many milliseconds.
+    #[prost(uint32, tag = "9")]
+    pub wait_millis: u32,
+    /// If true, hits are counted but never denied.
+    #[prost(bool, tag = "10")]
+    pub unlimited: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Combiner {

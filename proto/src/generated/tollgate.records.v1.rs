@@ -40,6 +40,12 @@ pub struct QuotaOverride {
     /// The length of the limit's window.
     #[prost(uint64, tag = "3")]
     pub window_nanos: u64,
+    /// The capacity of a token bucket. From feature level 9, like `unlimited`.
+    #[prost(uint32, optional, tag = "4")]
+    pub burst: ::core::option::Option<u32>,
+    /// If true, the other numbers are 0.
+    #[prost(bool, tag = "5")]
+    pub unlimited: bool,
 }
 /// A stored secret: HMAC-SHA-256 under a pepper.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -86,6 +92,36 @@ pub mod revocation {
         /// Revokes all JWTs with this `sub` that were issued before `issued_before`.
         #[prost(string, tag = "3")]
         User(::prost::alloc::string::String),
+    }
+}
+/// Denies all requests of a network, a user or a client. From feature level 9.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Block {
+    /// With `user`: the `iss` of the JWTs that are blocked. If empty, the user of every provider.
+    #[prost(string, tag = "4")]
+    pub issuer: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub reason: ::prost::alloc::string::String,
+    /// In seconds since the UNIX epoch.
+    #[prost(uint64, tag = "6")]
+    pub created: u64,
+    /// When the block ends, in nanoseconds since the UNIX epoch. If unset, it lasts until deleted.
+    #[prost(uint64, optional, tag = "7")]
+    pub until: ::core::option::Option<u64>,
+    #[prost(oneof = "block::Target", tags = "1, 2, 3")]
+    pub target: ::core::option::Option<block::Target>,
+}
+/// Nested message and enum types in `Block`.
+pub mod block {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Target {
+        /// A network in CIDR notation.
+        #[prost(string, tag = "1")]
+        Network(::prost::alloc::string::String),
+        #[prost(string, tag = "2")]
+        User(::prost::alloc::string::String),
+        #[prost(string, tag = "3")]
+        Client(::prost::alloc::string::String),
     }
 }
 /// A token of the admin and decision APIs, or its tombstone. Its ID is in the record's key.

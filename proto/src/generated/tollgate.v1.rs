@@ -33,6 +33,10 @@ pub struct NamedLimit {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// Applies the quota of this entry of the top-level `tiers`. An unknown tier is an error. Requires
+    /// the permission `tiers`.
+    #[prost(string, tag = "3")]
+    pub tier: ::prost::alloc::string::String,
 }
 /// Descriptors of one domain.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -103,6 +107,10 @@ pub struct CheckRequest {
     /// there is no timeout.
     #[prost(message, optional, tag = "4")]
     pub timeout: ::core::option::Option<::prost_types::Duration>,
+    /// The longest delay that the caller accepts instead of a denial, on a limit that has `wait`. The
+    /// caller must then wait for the response's `delay`. Default: no delay.
+    #[prost(message, optional, tag = "5")]
+    pub max_wait: ::core::option::Option<::prost_types::Duration>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CheckResponse {
@@ -122,13 +130,17 @@ pub struct CheckResponse {
     /// help and `retry_after` is unset.
     #[prost(bool, tag = "5")]
     pub exceeds_limit: bool,
+    /// How long the caller must wait before it does the allowed work. Set only if the request has
+    /// `max_wait` and was queued. The hits are spent, even if the caller gives up.
+    #[prost(message, optional, tag = "6")]
+    pub delay: ::core::option::Option<::prost_types::Duration>,
 }
 /// The result for one descriptor.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LimitStatus {
     #[prost(enumeration = "Verdict", tag = "1")]
     pub verdict: i32,
-    /// The limit that was applied. Unset if no rule matched or the rule is unlimited, in which case
+    /// The limit that was applied. Unset if no rule matched or the quota is unlimited, in which case
     /// the descriptor is allowed.
     #[prost(message, optional, tag = "2")]
     pub limit: ::core::option::Option<CountedLimit>,
@@ -160,6 +172,9 @@ pub struct CountedLimit {
     /// The maximum number of hits allowed at once.
     #[prost(uint32, tag = "5")]
     pub burst: u32,
+    /// Whether response headers must omit the limit: it has `headers: false`, or is in shadow mode.
+    #[prost(bool, tag = "6")]
+    pub hidden: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CheckBatchRequest {
@@ -1597,7 +1612,8 @@ pub struct CreateApiKeyRequest {
     pub roles: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "6")]
     pub scopes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Quota overrides for limits that are keyed by `client` or `user`, such as `{"plan": "500/m"}`.
+    /// Quota overrides for limits that are keyed by `client`, `user` or `key`. Each is a rate such as
+    /// `500/m`, a rate with a burst such as `500/m,burst=50`, or `unlimited`.
     #[prost(btree_map = "string, string", tag = "7")]
     pub limits: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,

@@ -11,7 +11,7 @@ use tollgate_core::command::{
 use tollgate_core::decision::Modes;
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::{DomainTag, Fingerprint, Key, ReservationId};
-use tollgate_core::limit::{Algorithm, ColdStartMode, Quota, Window};
+use tollgate_core::limit::{Algorithm, ColdStartMode, Excess, Quota, Window};
 use tollgate_core::replica::{Batch, Session};
 use tollgate_core::time::{LogTime, Now, Wall};
 
@@ -79,6 +79,11 @@ pub(super) fn any_charge_op() -> impl Strategy<Value = ChargeOp> {
                     ColdStartMode::Spent
                 },
                 tracks_last_request: quota_mode,
+                excess: match number % 4 {
+                    2 => Excess::Queue { millis: 300 },
+                    3 if shadow => Excess::Allow,
+                    _ => Excess::Deny,
+                },
             };
             let charge = if refund && shadow { Charge::Refund(hits) } else { Charge::Hits(hits) };
             let slot = HashSlot(slot % SLOTS);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tollgate_core::command::GroupBounds;
 use tollgate_core::key::{DomainTag, Key, ReservationId};
-use tollgate_core::limit::{Algorithm, ColdStartMode, Quota, Window};
+use tollgate_core::limit::{Algorithm, ColdStartMode, Excess, Quota, Window};
 use tollgate_core::store::Weights;
 use tollgate_core::time::{LogTime, Now, Wall, saturating_nanos};
 
@@ -88,6 +88,12 @@ impl From<&Quota> for wire::Quota {
             penalty_max: quota.penalty_max.map(saturating_nanos),
             cold_start_spent: quota.cold_start == ColdStartMode::Spent,
             tracks_last_request: quota.tracks_last_request,
+            wait_millis: if let Excess::Queue { millis } = quota.excess {
+                millis.into()
+            } else {
+                0
+            },
+            unlimited: quota.is_unlimited(),
         }
     }
 }
@@ -117,6 +123,11 @@ impl TryFrom<wire::Quota> for Quota {
                 ColdStartMode::Fresh
             },
             tracks_last_request: quota.tracks_last_request,
+            excess: if quota.unlimited {
+                Excess::Allow
+            } else {
+                Excess::queue(Duration::from_millis(quota.wait_millis.into()))
+            },
         })
     }
 }

@@ -73,9 +73,10 @@ fn for_each_header<'n>(
         return;
     }
     let (limits, names) =
-        (LimitState::all(decision), [&*names.limit, &*names.remaining, &*names.reset]);
+        (LimitState::all(decision, style), [&*names.limit, &*names.remaining, &*names.reset]);
     limit_headers::write(&limits, style, names, now.epoch, &mut add);
-    if let Some(retry) = Retry::for_decision(decision).filter(|_| !limits.is_empty()) {
+    let has_limit = || decision.statuses.iter().any(|status| status.current.is_some());
+    if let Some(retry) = Retry::for_decision(decision).filter(|_| has_limit()) {
         retry.write(add);
     }
 }

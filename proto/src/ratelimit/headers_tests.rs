@@ -20,6 +20,7 @@ fn headers_named(style: HeaderStyle, names: &HeaderNames, over: bool) -> Vec<(St
             quota: Quota::per_unit(number, Unit::Minute),
             name,
             reset_after: Duration::from_millis(36_100),
+            is_hidden: false,
         }),
         remaining,
         available: remaining,

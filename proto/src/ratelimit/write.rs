@@ -132,6 +132,7 @@ mod tests {
             quota: Quota::per_unit(5, Unit::Minute),
             name: Some(&name),
             reset_after: Duration::from_millis(36_001),
+            is_hidden: false,
         };
         let counted = Status {
             code: Code::OverLimit,

@@ -90,6 +90,9 @@ pub enum FieldErrorKind {
     /// A burst for an algorithm that has none.
     #[error("`burst` requires the token bucket algorithm")]
     UnexpectedBurst,
+    /// The configuration has no tier of this name.
+    #[error("unknown tier; define it under `tiers`, where `NAME: {{}}` keeps the default quotas")]
+    UnknownTier,
     /// A named limit counts by a key that the request has no value for.
     #[error("missing value for `{0}`, which is in the limit's `by` list")]
     KeyMissing(String),

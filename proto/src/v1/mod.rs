@@ -15,7 +15,9 @@ pub use duration::{duration, to_duration};
 pub use error::{FieldError, FieldErrorKind, RequestError};
 pub use generated::*;
 pub use lease::{LEASED_SUBJECT_BYTES_MAX, RENEWALS_MAX, renewals};
-pub use read::{BATCH_MAX, ParsedSubject, batch, hold_for, idempotency_key, reservation, timeout};
+pub use read::{
+    BATCH_MAX, ParsedSubject, batch, hold_for, idempotency_key, max_wait, reservation, timeout,
+};
 pub use view::{CheckView, encode_stream_response};
 pub use write::{batch_error, counted_limit, response, statuses};
 

@@ -104,7 +104,7 @@ impl<'a> ParsedSubject<'a> {
         set: &'a LimitSet,
     ) -> Result<Self, RequestError> {
         const VALUES: &str = "subject.limit.values";
-        let NamedLimit { name, values } = limit;
+        let NamedLimit { name, values, .. } = limit;
         if name.is_empty() {
             return Err(FieldErrorKind::Missing.at("subject.limit.name").into());
         }
@@ -229,6 +229,14 @@ pub fn hold_for(wire: Option<&prost_types::Duration>) -> Result<Duration, FieldE
 /// [`FieldError`] if it is invalid.
 pub fn timeout(wire: Option<&prost_types::Duration>) -> Result<Option<Duration>, FieldError> {
     wire.map(|wire| duration(wire).map_err(|fault| fault.at("timeout"))).transpose()
+}
+
+/// The longest delay that the caller accepts.
+///
+/// # Errors
+/// [`FieldError`] if it is invalid.
+pub fn max_wait(wire: Option<&prost_types::Duration>) -> Result<Duration, FieldError> {
+    wire.map_or(Ok(Duration::ZERO), |wire| duration(wire).map_err(|fault| fault.at("max_wait")))
 }
 
 /// The idempotency key, if there is one.

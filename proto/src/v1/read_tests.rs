@@ -45,7 +45,11 @@ fn subject_of(kind: Kind) -> Subject {
 }
 
 fn named(name: &str, pairs: &[(&str, &str)]) -> Subject {
-    subject_of(Kind::Limit(NamedLimit { name: name.to_owned(), values: values(pairs) }))
+    subject_of(Kind::Limit(NamedLimit {
+        name: name.to_owned(),
+        values: values(pairs),
+        tier: String::new(),
+    }))
 }
 
 fn with_descriptors(domain: &str, descriptors: &[&[(&str, &str)]]) -> Subject {

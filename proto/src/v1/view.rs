@@ -11,7 +11,7 @@ use super::{ParsedSubject, duration};
 use crate::RequestBounds;
 use crate::protobuf::{Encoder, for_each_field, set_once, string_pair};
 
-/// A check of a named limit or of descriptors, without an idempotency key.
+/// A check of a named limit or of descriptors, without an idempotency key, a tier or `max_wait`.
 #[derive(Debug, Default)]
 pub struct CheckView<'a> {
     /// The id that the caller gave this check.
@@ -41,7 +41,7 @@ impl<'a> CheckView<'a> {
         for_each_field(check?, |number, field| match number {
             1 => set_once(&mut subject, field.bytes()?),
             2 => hits(field.varint()?).map(|hits| view.hits = Some(hits)),
-            3 => None,
+            3 | 5 => None,
             4 => set_once(&mut view.timeout, timeout(field.bytes()?)?),
             _ => Some(()),
         })?;
@@ -55,6 +55,11 @@ impl<'a> CheckView<'a> {
             _ => return None,
         }
         (!view.name.is_empty()).then_some(view)
+    }
+
+    /// The name of its named limit, if it has one.
+    pub fn limit(&self) -> Option<&'a str> {
+        self.descriptors.is_none().then_some(self.name)
     }
 
     /// The number of decisions that the check needs.
@@ -88,6 +93,7 @@ impl<'a> CheckView<'a> {
             1 => field.string().map(|name| self.name = name),
             2 if self.entries.len() >= bounds.entries_max => None,
             2 => self.add_entry(field.bytes()?, bounds),
+            3 => None,
             _ => Some(()),
         })
     }
@@ -158,6 +164,7 @@ fn encode_response(decision: &Decision<'_>, response: &mut Encoder<'_>) {
                     limit.duration(3, Duration::from_nanos(current.quota.window.nanos()));
                     limit.varint(4, algorithm(current.quota.algorithm) as u32);
                     limit.varint(5, current.quota.burst());
+                    limit.varint(6, current.is_hidden || status.shadow);
                 });
             }
             wire.varint(3, status.available);

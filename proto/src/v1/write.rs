@@ -17,6 +17,7 @@ pub fn response(decision: &Decision<'_>, subject: Option<&Subject>) -> CheckResp
         retry_after: retry_after(decision).map(to_duration),
         shadowed: decision.shadowed,
         exceeds_limit: exceeds_limit(decision),
+        delay: Some(decision.delay()).filter(|delay| !delay.is_zero()).map(to_duration),
     }
 }
 
@@ -47,7 +48,10 @@ pub fn batch_error(error: CheckError) -> CheckResult {
 fn status(status: &Status<'_>, inline: &str) -> LimitStatus {
     LimitStatus {
         verdict: verdict(status.code).into(),
-        limit: status.current.as_ref().map(|current| counted_limit(current, inline)),
+        limit: status.current.as_ref().map(|current| CountedLimit {
+            hidden: current.is_hidden || status.shadow,
+            ..counted_limit(current, inline)
+        }),
         remaining: status.available,
         reset_after: status.current.as_ref().map(|current| to_duration(current.reset_after)),
         quota_mode: status.quota_mode,
@@ -64,6 +68,7 @@ pub fn counted_limit(current: &CurrentLimit<'_>, inline: &str) -> CountedLimit {
         window: Some(to_duration(window)),
         algorithm: algorithm(quota.algorithm).into(),
         burst: quota.burst(),
+        hidden: current.is_hidden,
     }
 }
 

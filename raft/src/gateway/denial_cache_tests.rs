@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use tollgate_core::bucket::Bucket;
 use tollgate_core::command::HashSlot;
 use tollgate_core::key::DomainTag;
-use tollgate_core::limit::{Algorithm, ColdStartMode, Unit, Window};
+use tollgate_core::limit::{Algorithm, ColdStartMode, Excess, Unit, Window};
 
 use super::*;
 
@@ -228,6 +228,7 @@ fn quotas() -> impl Strategy<Value = Quota> {
                 penalty_max,
                 cold_start,
                 tracks_last_request: notes_requests,
+                excess: Excess::Deny,
             }
         },
     )

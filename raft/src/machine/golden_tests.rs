@@ -12,7 +12,7 @@ use tollgate_core::command::{Atomicity, Call, ChargeOp, Command, GroupBounds, Ha
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::{DomainTag, Key};
 use tollgate_core::lease::{LeaseId, Renewal, RoundTrip};
-use tollgate_core::limit::{Algorithm, ColdStartMode, Mode, Quota, Window};
+use tollgate_core::limit::{Algorithm, ColdStartMode, Excess, Mode, Quota, Window};
 use tollgate_core::replica::{Batch, Session};
 use tollgate_core::time::{LogTime, Now, Wall};
 use tollgate_proto::log::{decode_batch, encode_batch};
@@ -20,9 +20,9 @@ use tollgate_proto::log::{decode_batch, encode_batch};
 use super::{Effects, GroupState};
 use crate::meta::tests::{incarnation, three_members};
 use crate::meta::{
-    ClusterId, LEVEL_MAX, LEVEL_OF_COLD_STARTS, LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS,
-    LEVEL_OF_RECORDS, LEVEL_OF_RESIZING, LEVEL_OF_ROUND_TRIPS, LEVEL_OF_WEIGHTS, META_GROUP,
-    MetaState, Precondition, RecordWrite,
+    ClusterId, LEVEL_MAX, LEVEL_OF_BLOCKS, LEVEL_OF_COLD_STARTS, LEVEL_OF_LEASES,
+    LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_RECORDS, LEVEL_OF_RESIZING, LEVEL_OF_ROUND_TRIPS,
+    LEVEL_OF_WEIGHTS, META_GROUP, MetaState, Precondition, RecordWrite,
 };
 use crate::snapshot::{GroupRef, SnapshotDecoder, SnapshotEncoder};
 use crate::types::{SnapshotMeta, log_id};
@@ -48,6 +48,7 @@ fn charging(number: u64, charge: Charge) -> ChargeOp {
             penalty_max,
             cold_start: ColdStartMode::Fresh,
             tracks_last_request: false,
+            excess: Excess::Deny,
         },
         charge,
         domain: DomainTag(1),
@@ -101,6 +102,9 @@ fn batches(level: u32) -> Vec<Batch> {
     if level >= LEVEL_OF_RESIZING {
         commands.extend(resizes(level, bounds));
     }
+    if level >= LEVEL_OF_BLOCKS {
+        commands.push(each(excessive().collect()));
+    }
     let at = |position: usize| {
         let nanos = 1_700_000_000_000_000_000 + position as u64 * 1_000_000;
         Now { log: LogTime::from_nanos(nanos), epoch: Wall::from_nanos(nanos + 5) }
@@ -111,6 +115,21 @@ fn batches(level: u32) -> Vec<Batch> {
         calls: vec![Call { idempotency: None, command }],
     };
     commands.into_iter().enumerate().map(batch).collect()
+}
+
+/// Charges beyond their quotas: a token bucket that queues, and each algorithm unlimited.
+fn excessive() -> impl Iterator<Item = ChargeOp> {
+    let mut queued = charging(602, Charge::Hits(1));
+    queued.quota = Quota {
+        algorithm: Algorithm::TokenBucket { burst: 1 },
+        excess: Excess::Queue { millis: 60_000 },
+        ..queued.quota
+    };
+    let unlimited = (603..606).map(|number| {
+        let op = charging(number, Charge::Hits(1_000));
+        ChargeOp { quota: op.quota.unlimited(), ..op }
+    });
+    std::iter::repeat_n(queued, 20).chain(unlimited)
 }
 
 /// All keys are in one shard, which grows, and is then trimmed and compacted.

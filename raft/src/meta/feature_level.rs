@@ -16,7 +16,8 @@
 /// | 6 | leases |
 /// | 7 | groups that share the store's capacity; renewals that name their round trip |
 /// | 8 | weights, by which a full group finds the largest limits of the whole store |
-pub const LEVEL_MAX: u32 = 8;
+/// | 9 | queued and unlimited quotas; blocks; API keys with a burst or an unlimited quota |
+pub const LEVEL_MAX: u32 = 9;
 
 /// The first level.
 pub const LEVEL_MIN: u32 = 1;
@@ -49,3 +50,7 @@ pub const LEVEL_OF_ROUND_TRIPS: u32 = 7;
 
 /// The first level at which a resize names the weights of the group's limits.
 pub(crate) const LEVEL_OF_WEIGHTS: u32 = 8;
+
+/// The first level at which a quota may queue or allow its excess, and at which all members enforce
+/// blocks and every form of an API key's quota.
+pub const LEVEL_OF_BLOCKS: u32 = 9;

@@ -35,10 +35,10 @@ pub enum WriteError {
     /// A key, a value or all of them together are beyond their bounds, or a key is duplicated.
     #[error("the change is too large to store, or writes the same record twice")]
     TooLong,
-    /// Not all members know of records yet.
+    /// Not all members know of such records yet.
     #[error(
-        "the cluster's feature level is too low to store API keys, tokens and rollouts; \
-             upgrade all members"
+        "the cluster's feature level is too low for this change; upgrade all members, and \
+         remove `cluster.max_feature_level`"
     )]
     LevelTooLow,
     /// There is no room for more records.

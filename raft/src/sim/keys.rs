@@ -5,7 +5,7 @@ use std::time::Duration;
 use tollgate_core::command::{ChargeOp, HashSlot, HoldOp};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::{DomainTag, Key};
-use tollgate_core::limit::{Algorithm, ColdStartMode, Quota, Window};
+use tollgate_core::limit::{Algorithm, ColdStartMode, Excess, Quota, Window};
 
 use super::rng::SimRng;
 
@@ -79,6 +79,7 @@ pub(super) fn quota(limit: u32, millis: u64, algorithm: Algorithm) -> Quota {
         penalty_max: None,
         cold_start: ColdStartMode::Fresh,
         tracks_last_request: true,
+        excess: Excess::Deny,
     }
 }
 

@@ -63,12 +63,21 @@ pub enum Permission {
     Lease,
     /// Attach as an agent: hold leases, choose any tier, and read API key digests and revocations.
     Agent,
+    /// Name the tier whose quota applies to a named limit.
+    Tiers,
 }
 
 impl Permission {
     /// All permissions.
-    pub const ALL: [Self; 6] =
-        [Self::InlineLimits, Self::Refund, Self::Reset, Self::Edge, Self::Lease, Self::Agent];
+    pub const ALL: [Self; 7] = [
+        Self::InlineLimits,
+        Self::Refund,
+        Self::Reset,
+        Self::Edge,
+        Self::Lease,
+        Self::Agent,
+        Self::Tiers,
+    ];
 
     /// The name in configuration, APIs and logs.
     pub const fn name(self) -> &'static str {
@@ -79,6 +88,7 @@ impl Permission {
             Self::Edge => "edge",
             Self::Lease => "lease",
             Self::Agent => "agent",
+            Self::Tiers => "tiers",
         }
     }
 

@@ -8,6 +8,7 @@ import { el, patch } from "./dom.js";
 import { capitalize } from "./format.js";
 import { health, stale } from "./health.js";
 import { callerLabel } from "./labels.js";
+import blocks from "./pages/blocks.js";
 import cluster from "./pages/cluster.js";
 import configuration from "./pages/configuration.js";
 import counters from "./pages/counters.js";
@@ -45,6 +46,7 @@ const PAGES = {
   upstreams,
   rollouts,
   keys,
+  blocks,
   configuration,
 };
 const ROLES = ["viewer", "operator", "admin"];

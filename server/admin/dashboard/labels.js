@@ -27,10 +27,12 @@ const STATES = {
 /** The reasons of decisions, as in docs/reference/errors.md. Some codes have two causes. */
 export const REASONS = {
   algorithm: "JWT algorithm not allowed",
+  ambiguous_value: "conflicting values for a limit's key",
   audience: "JWT audience not allowed",
   backslash: "backslash in the path",
   binding_mismatch: "JWT is bound to another client certificate",
   binding_without_certificate: "JWT requires a client certificate",
+  blocked: "caller is blocked",
   certificate_name_control: "control character in the client certificate's name",
   certificate_name_too_long: "client certificate name too long",
   certificate_not_base64: "Client-Cert header is not base64",
@@ -42,6 +44,7 @@ export const REASONS = {
   certificate_without_name: "client certificate has no URI or DNS name",
   certificate_xfcc: "malformed X-Forwarded-Client-Cert header",
   client: "JWT client not allowed",
+  client_ip: "client address not allowed",
   control_character: "control character or space in the path",
   credential_in_query: "credential must be in a header, not the query",
   deadline_exceeded: "deadline exceeded",
@@ -63,6 +66,8 @@ export const REASONS = {
   header_twice: "duplicate forwarding header",
   host: "missing or invalid host",
   internal: "internal error",
+  invalid_cost: "invalid cost",
+  invalid_value: "unreadable value for a limit's key",
   issuer: "JWT has no valid issuer",
   json: "invalid JSON",
   keys_not_fetched: "JWKS not fetched yet",
@@ -76,6 +81,7 @@ export const REASONS = {
   member: "invalid JWT claim or header parameter",
   missing: "policy reads a missing claim or header",
   missing_claim: "required JWT claim missing",
+  missing_value: "no value for a limit's key",
   named_in_connection: "Connection header names an identity header",
   no_attributes: "Envoy sent no request attributes",
   no_host: "proxy sent no host header",
@@ -129,6 +135,7 @@ export const REASONS = {
   unreadable_header: "forwarding header is not UTF-8",
   unsupported_binding: "unsupported JWT binding",
   unusable_claim: "JWT claim cannot be used for a limit",
+  value_unavailable: "proxy did not supply the body",
 };
 
 /** @param {string} code */

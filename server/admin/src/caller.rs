@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use tollgate_admin_api::view::CallerView;
 use tollgate_auth::{Identity, QuotaOverride};
-use tollgate_config::{Rate, excerpt};
+use tollgate_config::{KeyQuotaText, excerpt};
 
 use crate::error::{ApiError, ApiResult};
 
@@ -27,7 +27,7 @@ pub(crate) fn texts(texts: &[Box<str>]) -> Vec<String> {
 
 /// Quota overrides as rates such as `600/m`, by the name of their limit.
 pub(crate) fn rates(overrides: &[QuotaOverride]) -> BTreeMap<String, String> {
-    let rate = |own: &QuotaOverride| Rate { hits: own.hits, per: own.per }.to_string();
+    let rate = |own: &QuotaOverride| KeyQuotaText(own.quota).to_string();
     overrides.iter().map(|own| (own.limit.to_string(), rate(own))).collect()
 }
 
@@ -36,10 +36,10 @@ pub(crate) fn identity(caller: &CallerView) -> ApiResult<Identity> {
     let text = |text: &Option<String>| text.as_deref().filter(|it| !it.is_empty()).map(Box::from);
     let texts = |texts: &[String]| texts.iter().map(|text| text.as_str().into()).collect();
     let quota = |(limit, text): (&String, &String)| {
-        let Rate { hits, per } = text.parse::<Rate>().map_err(|message| {
+        let KeyQuotaText(quota) = text.parse().map_err(|message: String| {
             ApiError::bad_request(message).at(&format!("caller.limits.{}", excerpt(limit)))
         })?;
-        Ok(QuotaOverride { limit: limit.as_str().into(), hits, per })
+        Ok(QuotaOverride { limit: limit.as_str().into(), quota })
     };
     Ok(Identity {
         provider: caller.provider.as_deref().unwrap_or_default().into(),

@@ -21,6 +21,8 @@ declare_errors! {
         NO_COUNTER = 404 "no_counter",
         /// No API key has this ID.
         NO_KEY = 404 "no_key",
+        /// No block has this ID, target or reason. See `tollgate blocks list`.
+        NO_BLOCK = 404 "no_block",
         /// No revocation has this ID. See `tollgate revocations list`.
         NO_REVOCATION = 404 "no_revocation",
         /// The configuration has no rollout with this name.

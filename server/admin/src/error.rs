@@ -2,7 +2,7 @@
 
 use tollgate_core::error_code::ErrorCode;
 use tollgate_raft::node::WriteError;
-use tollgate_registry::KeyError;
+use tollgate_registry::{BlockError, KeyError};
 use tollgate_service::decide::DecideError;
 use tollgate_service::decision_api::DecisionApiError;
 use tollgate_service::respond::{self, FullResponse};
@@ -84,6 +84,15 @@ impl From<KeyError> for ApiError {
             }
             KeyError::NotWritten(error) => error.into(),
             KeyError::Random(_) => Self::internal(message),
+        }
+    }
+}
+
+impl From<BlockError> for ApiError {
+    fn from(error: BlockError) -> Self {
+        match error {
+            BlockError::Full => Self::new(codes::RECORDS_FULL, error.to_string()),
+            BlockError::NotWritten(error) => error.into(),
         }
     }
 }

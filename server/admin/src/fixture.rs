@@ -27,7 +27,7 @@ use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::state::HealthState;
 use tollgate_listen::tls::TlsAcceptor;
 use tollgate_registry::access::{AccessControl, PeerIdentity, TokenSpec};
-use tollgate_registry::{Registry, RevocationRecord, RolloutRecord, Subject};
+use tollgate_registry::{Block, BlockTarget, Registry, RevocationRecord, RolloutRecord, Subject};
 use tollgate_reload::ConfigStatus;
 use tollgate_runtime::drain::Drain;
 use tollgate_runtime::stream::Peer;
@@ -147,6 +147,12 @@ impl Fixture {
             }
             AdminOp::Revoke => (path(""), r#"{"issuer": "i", "token": "t"}"#.to_owned()),
             AdminOp::Unrevoke => (path(&self.revoke()), String::new()),
+            AdminOp::CreateBlock => (path(""), r#"{"user": "a", "reason": "r"}"#.to_owned()),
+            AdminOp::ImportBlocks => {
+                (path(""), r#"{"targets": ["192.0.2.1"], "reason": "r"}"#.to_owned())
+            }
+            AdminOp::DeleteBlock => (path(&self.block()), String::new()),
+            AdminOp::DeleteBlocks => (path(&self.block()), r#"{"client": "gone"}"#.to_owned()),
             AdminOp::ChangeRollout => {
                 let body = r#"{"change": "set_weight", "weight_percent": 5}"#;
                 (path(&self.rollout()), body.to_owned())
@@ -183,6 +189,14 @@ impl Fixture {
             assert!(self.registry.write_rollout(&rollout).block_on().unwrap());
         }
         name.to_owned()
+    }
+
+    /// Blocks a client and returns the block's ID.
+    fn block(&self) -> String {
+        let (target, now) = (BlockTarget::Client("gone".into()), Wall::default());
+        let blocks = [Block { target, reason: "r".into(), created: now, until: None }];
+        self.registry.block(&blocks, now).block_on().unwrap();
+        blocks[0].target.id().to_string()
     }
 
     /// Revokes a JWT and returns the revocation's ID.

@@ -6,6 +6,7 @@
 
 mod activity;
 mod api;
+mod blocks;
 mod caller;
 mod cluster;
 pub mod codes;

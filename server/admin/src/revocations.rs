@@ -73,7 +73,8 @@ impl RevocationHandler<'_> {
         let is_cut = found.len() > count;
         found.truncate(count);
         let next = found.last().filter(|_| is_cut).map(|last| last.id.clone());
-        let warning = issuer.and_then(|issuer| warnings::issuer(&self.decider.active(), issuer));
+        let warning = issuer
+            .and_then(|issuer| warnings::issuer(&self.decider.active(), "revocations", issuer));
         let (revocations, warnings) = (found.iter().map(row).collect(), Vec::from_iter(warning));
         Ok(Revocations { revocations, is_cut, next, warnings })
     }
@@ -95,7 +96,7 @@ impl RevocationHandler<'_> {
         let expires = Duration::from_secs(request.expires_seconds);
         let until = (request.expires_seconds > 0).then(|| now.plus(expires));
         let warnings = [
-            warnings::issuer(&self.decider.active(), &request.issuer),
+            warnings::issuer(&self.decider.active(), "revocations", &request.issuer),
             request.issued_before.and_then(|seconds| warnings::issued_before(seconds, now)),
             warnings::lifetime(request.expires_seconds),
         ];

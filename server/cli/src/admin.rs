@@ -137,7 +137,7 @@ enum TokenCommand {
 enum TokenRole {
     /// Read everything on the admin API
     Viewer,
-    /// Also change counters, API keys, revocations and rollouts; has every permission
+    /// Also change counters, API keys, revocations, blocks and rollouts; has every permission
     Operator,
     /// Also create and revoke admin tokens
     Admin,

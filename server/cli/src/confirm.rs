@@ -37,6 +37,11 @@ pub(super) enum RunMode {
 }
 
 impl ConfirmArgs {
+    /// Whether to preview a change that needs no confirmation.
+    pub(super) const fn is_dry_run(self) -> bool {
+        self.dry_run
+    }
+
     /// Decides whether to preview or apply a change. `change` says what it will do ("reset
     /// counter …"), `word` is what a person types to agree, `command` is the command line without
     /// these flags.

@@ -30,6 +30,8 @@ pub mod next {
     pub(crate) const KEYS: &str = "tollgate keys list";
     /// Lists revocations.
     pub(crate) const REVOCATIONS: &str = "tollgate revocations list";
+    /// Lists blocks.
+    pub(crate) const BLOCKS: &str = "tollgate blocks list";
     /// Lists limits.
     pub(crate) const LIMITS: &str = "tollgate limits list";
     /// Lists rollouts.
@@ -47,7 +49,7 @@ pub mod next {
     pub const CHECK_ENVIRONMENT: &str = "tollgate check --env";
 
     #[cfg(test)]
-    pub(crate) const ALL: [&str; 16] = [
+    pub(crate) const ALL: [&str; 17] = [
         CLUSTER,
         SERVE,
         STATUS,
@@ -57,6 +59,7 @@ pub mod next {
         TOKENS,
         KEYS,
         REVOCATIONS,
+        BLOCKS,
         LIMITS,
         ROLLOUTS,
         TOKEN,

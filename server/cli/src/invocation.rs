@@ -9,12 +9,13 @@ use clap::{CommandFactory as _, Parser as _};
 use super::Cli;
 
 /// The default subcommand of each group.
-const DEFAULT_SUBCOMMANDS: [(&str, &str); 10] = [
+const DEFAULT_SUBCOMMANDS: [(&str, &str); 11] = [
     ("tollgate limits", "list"),
     ("tollgate counters", "top"),
     ("tollgate reservations", "list"),
     ("tollgate keys", "list"),
     ("tollgate revocations", "list"),
+    ("tollgate blocks", "list"),
     ("tollgate canary", "status"),
     ("tollgate cluster", "status"),
     ("tollgate admin", "whoami"),

@@ -61,6 +61,7 @@ pub(super) fn limit() -> LimitRow {
         named: some(),
         on_unavailable: some(),
         cold_start: some(),
+        wait_seconds: None,
     }
 }
 
@@ -232,6 +233,7 @@ fn an_explained_request_has_its_fields() {
         remaining: 1,
         reset_after_seconds: 1.0,
         is_over: true,
+        unlimited: false,
     };
     let explained = ExplainedRequest {
         allowed: true,
@@ -251,6 +253,9 @@ fn an_explained_request_has_its_fields() {
         limits: vec![text()],
         counters: vec![counter],
         upstream_headers: vec![header],
+        block: None,
+        delay_seconds: None,
+        limit_uses: Vec::new(),
     };
     let expected = "allowed counters counters[].hits counters[].is_over counters[].limit \
                     counters[].number counters[].remaining counters[].reset_after_seconds \

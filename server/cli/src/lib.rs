@@ -3,6 +3,7 @@
 //! the formats, `client/` the admin API client, `confirm.rs` the confirmation of changes.
 
 mod admin;
+mod blocks;
 mod canary;
 mod check;
 mod client;
@@ -143,6 +144,8 @@ enum Command {
     Keys(keys::KeysArgs),
     /// Revoke JWTs before they expire
     Revocations(revocations::RevocationsArgs),
+    /// Deny all requests of a network, a user or a client
+    Blocks(blocks::BlocksArgs),
     /// Show the used and remaining quota of a client or user
     Usage(usage::UsageArgs),
     /// Start, inspect and control canary rollouts
@@ -237,6 +240,7 @@ pub fn run(
         Some(Command::Counters(counters)) => counters.run(),
         Some(Command::Keys(keys)) => keys.run(),
         Some(Command::Reservations(reservations)) => reservations.run(),
+        Some(Command::Blocks(blocks)) => blocks.run(),
         Some(Command::Revocations(revocations)) => revocations.run(),
         Some(Command::Usage(usage)) => usage.run(),
         Some(Command::Canary(canary)) => canary.run(),

@@ -166,6 +166,7 @@ fn show(limit: &LimitRow, style: &Style) -> String {
             if algorithm.and_then(Algorithm::burst).is_some() {
                 line("burst", cell(limit.burst));
             }
+            limit.wait_seconds.into_iter().for_each(|wait| line("max wait", human_time(wait)));
             line("max penalty", limit.penalty_max_seconds.map_or("none".to_owned(), human_time));
         }
     }
@@ -226,6 +227,7 @@ mod tests {
             named: None,
             on_unavailable: Some("allow".into()),
             cold_start: Some("spent".into()),
+            wait_seconds: None,
         }
     }
 

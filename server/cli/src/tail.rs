@@ -178,6 +178,7 @@ fn decision(row: &DecisionRow, style: &Style) -> String {
         ("address", row.address.clone()),
         ("reason", Some(reason).filter(|reason| !reason.is_empty())),
         ("limit", row.limit.as_deref().map(|path| limit_name(path).to_owned())),
+        ("applied", row.applied.as_ref().map(|text| format!("[{text}]"))),
         ("remaining", row.remaining.map(|left| left.to_string())),
         ("retry_after", row.retry_after_seconds.map(countdown)),
         ("key", row.key.clone().filter(|_| style.wide)),

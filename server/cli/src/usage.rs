@@ -16,7 +16,7 @@ const OLD_ROWS_MAX: usize = 1_000;
 
 const AFTER_HELP: &str = "\
 Without `--client` or `--user`, the command lists all clients and users that
-have their own counter. It shows only limits with `client` or `user` in `by`.
+have their own counter. It shows only limits by `client`, `user` or `key`.
 
 A limit by `client` counts a user under the client of the user's API key, or as
 `user:NAME` if the credential names no client. For a JWT that names one, use
@@ -115,12 +115,12 @@ fn text(usage: &Usage, style: &Style) -> String {
         table.row([
             Cell::from(format!("{}{shadow}", row.limit)),
             cell(Some(&row.of).filter(|entries| !entries.is_empty())).into(),
-            row.number.to_string().into(),
+            if row.unlimited { "unlimited".to_owned() } else { row.number.to_string() }.into(),
             human_time(row.window_seconds).into(),
-            cell(row.burst).into(),
+            cell(row.burst.filter(|_| !row.unlimited)).into(),
             row.hits.to_string().into(),
             row.held.to_string().into(),
-            Cell::toned(cell(Some(row.remaining)), over),
+            Cell::toned(cell((!row.unlimited).then_some(row.remaining)), over),
             countdown(row.reset_after_seconds).into(),
         ]);
     }

@@ -18,7 +18,8 @@ use tollgate_raft::gateway::{self, CallError, Gateway};
 use tollgate_raft::group::{Group, GroupId, GroupStatus};
 use tollgate_raft::machine::StateView;
 use tollgate_raft::meta::{
-    LEVEL_OF_COLD_STARTS, LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_ROUND_TRIPS,
+    LEVEL_OF_BLOCKS, LEVEL_OF_COLD_STARTS, LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS,
+    LEVEL_OF_ROUND_TRIPS,
 };
 use tollgate_raft::node::{ChangeError, Cluster, ClusterChange, Inspection};
 use tollgate_raft::status::ClusterStatus;
@@ -208,7 +209,7 @@ impl ReplicatedStore for ReplicatedLedger {
         {
             leases.iter_mut().for_each(|lease| lease.renewal.round_trip = None);
         }
-        if level < LEVEL_OF_NOTED_REQUESTS {
+        if level < LEVEL_OF_BLOCKS {
             downgrade(level, &self.secret, &mut call.command);
         }
         let reply = Arc::clone(&self.gateway).execute_boxed(call, deadline);
@@ -261,7 +262,8 @@ impl ReplicatedStore for ReplicatedLedger {
 /// and would diverge; it also shares a full ledger among domains, not limits.
 fn downgrade(level: u32, secret: &KeySecret, command: &mut Command) {
     let change = |quota: &mut Quota| {
-        quota.tracks_last_request = false;
+        *quota = quota.without_excess();
+        quota.tracks_last_request &= level >= LEVEL_OF_NOTED_REQUESTS;
         if level < LEVEL_OF_COLD_STARTS {
             quota.cold_start = ColdStartMode::Fresh;
         }
@@ -269,7 +271,7 @@ fn downgrade(level: u32, secret: &KeySecret, command: &mut Command) {
     let charge = |charging: &mut ChargeOp| {
         change(&mut charging.quota);
         let domain = Label::domain_of(&charging.text);
-        if domain != INLINE_LABEL {
+        if domain != INLINE_LABEL && level < LEVEL_OF_NOTED_REQUESTS {
             charging.domain = secret.domain_tag(domain);
         }
     };

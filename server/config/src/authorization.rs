@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ipnet::IpNet;
 use rustls::ClientConfig;
 use tollgate_auth::jwks::{self, StaticKeys};
 use tollgate_auth::jwt::{self, Revocation};
@@ -27,6 +28,8 @@ pub struct Authorization {
     pub routes: Vec<(Match, Arc<Rule>)>,
     /// The edge's view of the routes: their actions and upstreams.
     pub table: Arc<RouteTable>,
+    /// The networks of all proxies that are trusted to name their clients.
+    pub trusted_proxies: Vec<IpNet>,
     /// Forms of paths that pass.
     pub tolerated: PathOptions,
     /// Limits charged for every request before authentication.

@@ -1,7 +1,7 @@
 //! Finds limits of unbounded cardinality, for which one client can create any number of counters.
 //!
 //! A limit has one counter per key value. Clients cannot choose addresses or identities, but they
-//! do choose host and method. Only another limit on the same requests bounds that: a denied request
+//! do choose the host, method, path, headers and body. Only another limit on the same requests bounds that: a denied request
 //! creates no counter.
 //!
 //! Only routes say who chooses a value. What proxies and services send as descriptors is theirs to
@@ -10,7 +10,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use tollgate_auth::{RouteAccess, RouteLimit};
+use tollgate_auth::{Cost, OnMissing, RouteAccess, RouteLimit};
 use tollgate_core::route::Match;
 
 use super::{Config, named_limits};
@@ -37,8 +37,8 @@ impl fmt::Display for UnboundedLimit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "limit `{}` counts by `{}`, which clients can choose freely, so one client can fill \
-             the counter store through {}",
+            "limit `{}` counts by `{}`, which clients can choose freely, so one client can get a \
+             fresh quota for each value and fill the counter store through {}",
             self.limit, self.key, self.scope
         )
     }
@@ -98,7 +98,13 @@ impl Config {
         limits.iter().any(|limit| {
             let is_enforced =
                 named_limits::find(&self.limits, &limit.name).is_some_and(|(l, _)| !l.shadow);
-            is_enforced && !limit.by.iter().any(|(_, by)| by.is_client_controlled(matches))
+            let may_skip = limit.when.is_some()
+                || limit.route_when.is_some()
+                || limit.on_missing == OnMissing::Skip
+                || !matches!(limit.cost, Cost::One | Cost::Fixed(1..));
+            is_enforced
+                && !may_skip
+                && !limit.by.iter().any(|(_, by)| by.is_client_controlled(matches))
         })
     }
 }

@@ -26,6 +26,7 @@ pub mod ratelimit;
 mod raw;
 mod report;
 mod rollout;
+mod route_defaults;
 mod schema;
 mod service;
 mod snippet;
@@ -52,7 +53,7 @@ pub use self::document::{Document, KeyPath};
 pub use self::exposure::{Remedy, SERVES_NOBODY, nodes_without_tls};
 pub use self::listeners::{EdgeConnectionConfig, EdgeListenerConfig, Listeners, LogTarget};
 pub use self::preflight::{HostProblem, InspectHost};
-pub use self::quantity::{HumanDuration, Rate};
+pub use self::quantity::{HumanDuration, KeyQuotaText, Rate};
 pub use self::raw::LEEWAY_MAX;
 pub use self::report::{ISSUES_MAX, Issue, Issues, Report, excerpt, truncate};
 pub use self::rollout::Rollout;
@@ -251,6 +252,14 @@ impl Config {
 /// The file cannot be read or parsed.
 pub fn read_tree(path: &Path) -> Result<serde_json::Value, Report> {
     Ok(read_document(path)?.root.to_json())
+}
+
+/// Reads a text file of at most 4 MiB, in UTF-8 or in UTF-16 with a byte order mark.
+///
+/// # Errors
+/// The file cannot be read.
+pub fn read_text(path: &Path) -> Result<String, Report> {
+    Ok(document::read(path)?)
 }
 
 /// Like [`read_tree`], with source positions.

@@ -4,6 +4,7 @@
 //! end: a request matches it with the descriptor `limit=login, ip=…, route=…`.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tollgate_core::descriptor::Entry;
 use tollgate_core::limit::{
@@ -17,6 +18,8 @@ pub(super) struct LimitOptions {
     pub(super) shadow: bool,
     pub(super) on_unavailable: OnUnavailable,
     pub(super) mode: Mode,
+    pub(super) wait: Duration,
+    pub(super) is_hidden: bool,
 }
 
 /// Adds the limit `name`, which counts by the keys `by`, to the domain's rules.
@@ -28,7 +31,7 @@ pub(super) fn add(
     name: &str,
     by: &[String],
     quota: Quota,
-    LimitOptions { shadow, on_unavailable, mode }: LimitOptions,
+    LimitOptions { shadow, on_unavailable, mode, wait, is_hidden }: LimitOptions,
 ) -> Result<(), DuplicateKeyError> {
     let mut path = format!("{NAMED_DOMAIN}.{NAMED_KEY}_{name}");
     for key in by {
@@ -40,6 +43,8 @@ pub(super) fn add(
         shadow,
         on_unavailable,
         mode,
+        wait,
+        is_hidden,
         ..Limit::new(Bound::Limited(quota), Arc::from(path))
     };
     let keys = by.iter().map(|key| (key.as_str(), ""));

@@ -136,6 +136,11 @@ impl Report {
         Self { issues: self.issues.into_iter().map(change).collect(), ..self }
     }
 
+    /// Changes or drops each issue.
+    pub(crate) fn filter_map(self, change: impl FnMut(Issue) -> Option<Issue>) -> Self {
+        Self { issues: self.issues.into_iter().filter_map(change).collect(), ..self }
+    }
+
     /// Attaches the text of the one file that all issues are about.
     pub(crate) fn with_text(self, text: &SourceText) -> Self {
         self.map(|issue| Issue { text: text.clone(), ..issue })

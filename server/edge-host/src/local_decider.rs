@@ -6,18 +6,23 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, COOKIE, HeaderName, WWW_AUTHENTICATE};
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use tollgate_auth::reasons;
-use tollgate_auth::{AuthRequest, Authorized, Denial, Headers, NormalizedTarget, ROUTE_KEY};
+use tollgate_auth::{
+    AuthRequest, Authorized, Denial, Headers, NormalizedTarget, ROUTE_KEY, body_context_value,
+};
 use tollgate_core::limit::headers as limit_headers;
-use tollgate_edge::{Allowed, Decide, DecisionRequest, EdgeVerdict, RouteTable};
-use tollgate_service::authorize::{AuthzResult, AuthzService, identity_values};
+use tollgate_edge::{AdmissionState, Allowed, Decide, DecisionRequest, EdgeVerdict, RouteTable};
+use tollgate_service::authorize::{
+    AuthzResult, AuthzService, LOGS_LIMITS_KEY, MAY_WAIT_KEY, identity_values,
+};
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::catch_panic::catch_panic_async;
 use tollgate_telemetry::trace::ParentSpan;
 
 const GRPC: &str = "application/grpc";
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
-const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
+pub(super) const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
 
 /// Headers of a denial besides those of its limits: its type, a challenge and the request ID.
 const DENIAL_HEADERS: usize = 3;
@@ -45,10 +50,16 @@ impl Decide for LocalDecider {
     }
 
     async fn decide(&self, snapshot: &Snapshot, request: &DecisionRequest<'_>) -> EdgeVerdict {
-        let auth = auth_request(request);
+        let admission = admission_context(request.admission);
+        let auth = auth_request(request, &admission);
         let on_result = |result: AuthzResult<'_>| {
             if let (Some(trace), Some(tightest)) = (request.trace, &result.tightest) {
                 tightest.limit_name(&snapshot.0).into_iter().for_each(|name| trace.set_limit(name));
+            }
+            if let Some(admission) = request.admission {
+                admission.delay.set(result.delay);
+                let applied = admission.is_logged.then(|| result.applied_limits(&auth));
+                admission.applied.set(applied.flatten().map(Into::into));
             }
             verdict(request, &auth, result)
         };
@@ -64,8 +75,26 @@ impl Decide for LocalDecider {
     }
 }
 
-/// Converts the edge's request for the authorizer.
-pub(super) fn auth_request<'a>(request: &DecisionRequest<'a>) -> AuthRequest<'a> {
+/// The context entries that carry the edge's input for limits.
+pub(super) fn admission_context(state: Option<&AdmissionState>) -> Vec<(&str, String)> {
+    let Some(state) = state else { return Vec::new() };
+    let abilities = [(MAY_WAIT_KEY, state.may_wait), (LOGS_LIMITS_KEY, state.is_logged)];
+    let abilities =
+        abilities.into_iter().filter(|(_, has)| *has).map(|(key, _)| (key, String::new()));
+    let body = state.body.iter().map(|it| (&*it.key, body_context_value(it.values.as_deref())));
+    abilities.chain(body).collect()
+}
+
+/// Converts the edge's request for the authorizer; `admission` is its [`admission_context`].
+pub(super) fn auth_request<'a>(
+    request: &DecisionRequest<'a>,
+    admission: &'a [(&str, String)],
+) -> AuthRequest<'a> {
+    // Policies may read `context.route`.
+    let mut context = vec![(ROUTE_KEY, &*request.route.id)];
+    if !admission.is_empty() {
+        context.extend(admission.iter().map(|(key, value)| (*key, &**value)));
+    }
     let lines = request.headers.iter();
     let lines = lines.map(|(name, value)| (name.as_str(), value.as_bytes()));
     AuthRequest {
@@ -77,8 +106,7 @@ pub(super) fn auth_request<'a>(request: &DecisionRequest<'a>) -> AuthRequest<'a>
         source: request.client,
         principal: request.principal,
         certificate: request.certificate,
-        // Policies may read `context.route`.
-        context: vec![(ROUTE_KEY, &*request.route.id)],
+        context,
         normalized: Some(NormalizedTarget {
             host: request.normalized_host,
             path: request.path,
@@ -149,6 +177,18 @@ fn header(name: &str, value: &str) -> Option<(HeaderName, HeaderValue)> {
     Some((HeaderName::try_from(name).ok()?, HeaderValue::from_str(value).ok()?))
 }
 
+/// The denial's own message, or else its error code.
+fn grpc_message(denied: &Denial) -> HeaderValue {
+    let own = denied.response.as_ref().and_then(|response| encode_grpc_message(&response.message));
+    own.unwrap_or_else(|| HeaderValue::from_static(denied.kind.code()))
+}
+
+/// Percent-encodes a message for `grpc-message`, as the gRPC protocol requires.
+pub(super) fn encode_grpc_message(message: &str) -> Option<HeaderValue> {
+    const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
+    utf8_percent_encode(message, ESCAPED).to_string().try_into().ok()
+}
+
 /// Builds the response for a denial, with further headers. gRPC clients get a 200 with the status
 /// in headers.
 pub(super) fn denial_response(
@@ -161,13 +201,15 @@ pub(super) fn denial_response(
     let mut kinds = request.headers.get_all(CONTENT_TYPE).iter();
     if kinds.any(|kind| kind.as_bytes().starts_with(GRPC.as_bytes())) {
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(GRPC));
-        headers.insert(GRPC_STATUS, u16::from(denied.kind.grpc_code()).into());
-        headers.insert(GRPC_MESSAGE, HeaderValue::from_static(denied.kind.code()));
+        headers.insert(GRPC_STATUS, u16::from(denied.grpc_code()).into());
+        headers.insert(GRPC_MESSAGE, grpc_message(denied));
     } else {
-        let status = StatusCode::from_u16(denied.kind.status());
+        let status = StatusCode::from_u16(denied.status());
         *response.status_mut() = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         *response.body_mut() = denied.body().into();
-        headers.insert(CONTENT_TYPE, const { HeaderValue::from_static("application/json") });
+        let own_type = denied.response.as_ref().and_then(|it| it.content_type.parse().ok());
+        let json = const { HeaderValue::from_static("application/json") };
+        headers.insert(CONTENT_TYPE, own_type.unwrap_or(json));
         let challenges = denied.challenges.iter().filter_map(|it| HeaderValue::from_str(it).ok());
         for challenge in challenges {
             headers.append(WWW_AUTHENTICATE, challenge);
@@ -230,6 +272,7 @@ mod tests {
                 principal: None,
                 certificate: None,
                 trace: None,
+                admission: None,
             };
             let verdict = edge.decide(&snapshot, &request).now_or_never().unwrap();
             assert_eq!(matches!(verdict, EdgeVerdict::Allowed(_)), is_allowed, "{verdict:?}");

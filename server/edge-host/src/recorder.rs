@@ -54,6 +54,12 @@ struct LogEntry<'a> {
     user: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     route: Option<&'a str>,
+    /// Each limit's values, condition and cost, unless all count one hit by the caller or route.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    limits: Option<&'a str>,
+    /// The delay that a limit imposed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    queued_ms: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     service: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -116,6 +122,9 @@ impl RequestObserver for RequestRecorder {
         if record.attempts > 1 {
             metrics::count_retries(record.service.as_deref().unwrap_or(""), record.attempts - 1);
         }
+        if record.queued.is_some() {
+            metrics::count_queued(record.route.as_deref().unwrap_or(""));
+        }
         self.legs.count(record);
         if let Some(trace) = &record.trace {
             self.tracer.finish_request(record, trace);
@@ -148,6 +157,8 @@ fn log_entry(record: &AccessRecord) -> LogEntry<'_> {
         reason: record.reason,
         user: record.subject.as_deref().map(truncate),
         route: record.route.as_deref(),
+        limits: record.limits.as_deref(),
+        queued_ms: record.queued.map(millis),
         service: record.service.as_deref(),
         endpoint: record.endpoint.as_deref(),
         tries: record.attempts,

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderMap, RETRY_AFTER};
@@ -20,11 +21,15 @@ use tollgate_proto::authorization::{
     HttpAttributes, HttpResponse, ValueKind,
 };
 use tollgate_service::authorize::{
-    AuthzService, EDGE_KEY, FIRST_KEY, IDENTITY_KEY, ROUTE_HASH_KEY,
+    AuthzService, DELAY_METADATA, EDGE_KEY, FIRST_KEY, IDENTITY_KEY, LIMITS_METADATA,
+    ROUTE_HASH_KEY,
 };
 use tollgate_telemetry::metrics;
 
-use super::local_decider::{Snapshot, auth_request, denial_response, to_allowed};
+use super::local_decider::{
+    GRPC_MESSAGE, Snapshot, admission_context, auth_request, denial_response, encode_grpc_message,
+    to_allowed,
+};
 use crate::events::{self, log};
 
 const PATH: &str = "/envoy.service.auth.v3.Authorization/Check";
@@ -32,11 +37,15 @@ const PATH: &str = "/envoy.service.auth.v3.Authorization/Check";
 /// Reasons of denials that show a problem of the node, which another node may not have.
 const NODE_FAILURES: [&str; 5] = ["no_leader", "timed_out", "not_loaded", "removed", "overloaded"];
 
+/// No limit has a longer `wait`.
+const DELAY_MAX: Duration = Duration::from_secs(60);
+
 /// Asks nodes for decisions about requests of the edge's own routes.
 pub(super) struct RemoteDecider {
     /// Has the routes, and decides nothing.
     local: AuthzService,
     caller: GrpcClient,
+    clock: Arc<dyn Clock>,
     /// The name that nodes report for this edge.
     name: Arc<str>,
 }
@@ -44,7 +53,7 @@ pub(super) struct RemoteDecider {
 impl RemoteDecider {
     /// Creates one core's decider.
     pub(super) fn new(local: AuthzService, clock: Arc<dyn Clock>, name: Arc<str>) -> Self {
-        Self { local, caller: GrpcClient::new(clock), name }
+        Self { local, caller: GrpcClient::new(Arc::clone(&clock)), clock, name }
     }
 
     async fn check(
@@ -65,6 +74,31 @@ impl RemoteDecider {
             }
         }
         Err(GrpcError::Unavailable)
+    }
+
+    /// Decides on a route without credentials while no node responds. `allow_from` and the policies
+    /// need no node, and identity headers from the client are still stripped.
+    async fn decide_alone(
+        &self,
+        snapshot: &Snapshot,
+        request: &DecisionRequest<'_>,
+    ) -> EdgeVerdict {
+        let (auth, authorizer) = (auth_request(request, &[]), &snapshot.0.authorization.authorizer);
+        match authorizer.authorize(&auth, self.clock.wall()).await.outcome {
+            Ok(allowed) => {
+                let degraded = HeaderName::try_from(DEGRADED).ok();
+                let degraded = degraded.map(|name| (name, HeaderValue::from_static("1")));
+                let limit_headers = degraded.into_iter().collect();
+                EdgeVerdict::Allowed(Allowed {
+                    limit_headers,
+                    ..to_allowed(request, &auth, &allowed)
+                })
+            }
+            Err(denial) => {
+                let response = denial_response(request, &denial, Vec::new());
+                EdgeVerdict::Denied { response, reason: denial.reason }
+            }
+        }
     }
 }
 
@@ -88,20 +122,10 @@ impl Decide for RemoteDecider {
                     %error,
                     "cannot get an authorization decision from any node"
                 );
-                let authorizer = &snapshot.0.authorization.authorizer;
-                let route = request.route;
-                let passed = route.fails_open.then(|| authorizer.undecided(route.index, &route.id));
-                let Some(allowed) = passed.flatten() else {
+                if !request.route.fails_open {
                     return unavailable(request, reasons::UNDECIDED);
-                };
-                let degraded = HeaderName::try_from(DEGRADED).ok();
-                let degraded = degraded.map(|name| (name, HeaderValue::from_static("1")));
-                // Identity headers from the client are still stripped.
-                let grant = to_allowed(request, &auth_request(request), &allowed);
-                EdgeVerdict::Allowed(Allowed {
-                    limit_headers: degraded.into_iter().collect(),
-                    ..grant
-                })
+                }
+                self.decide_alone(snapshot, request).await
             }
         }
     }
@@ -143,6 +167,8 @@ fn check_request(request: &DecisionRequest<'_>, name: &str) -> CheckRequest {
         context.insert(IDENTITY_KEY.to_owned(), listed.join(","));
         context.extend(apart.iter().map(|name| (format!("{IDENTITY_KEY}:{name}"), String::new())));
     }
+    let admission = admission_context(request.admission).into_iter();
+    context.extend(admission.map(|(key, value)| (key.to_owned(), value)));
     let attributes = AttributeContext {
         source: Some(source),
         request: Some(wire::Request { http: Some(http), ..wire::Request::default() }),
@@ -156,6 +182,11 @@ fn check_request(request: &DecisionRequest<'_>, name: &str) -> CheckRequest {
 fn verdict(request: &DecisionRequest<'_>, response: CheckResponse) -> EdgeVerdict {
     let code = response.status.as_ref().map(|status| status.code);
     let metadata = |name: &str| metadata_text(&response, name);
+    if let Some(admission) = request.admission {
+        let micros = metadata(DELAY_METADATA).and_then(|micros| micros.parse().ok());
+        admission.delay.set(Duration::from_micros(micros.unwrap_or(0)).min(DELAY_MAX));
+        admission.applied.set(metadata(LIMITS_METADATA).map(Into::into));
+    }
     let [user, client, preferred_version] =
         ["user", "client", FIRST_KEY].map(|name| metadata(name).map(Arc::<str>::from));
     let identity = request.route.identity.iter();
@@ -181,9 +212,11 @@ fn verdict(request: &DecisionRequest<'_>, response: CheckResponse) -> EdgeVerdic
         Some(HttpResponse::DeniedResponse(denied)) => {
             let status = denied.status.and_then(|status| u16::try_from(status.code).ok());
             let status = status.and_then(|status| StatusCode::from_u16(status).ok());
-            let headers: HeaderMap = headers(denied.headers).collect();
+            let mut headers: HeaderMap = headers(denied.headers).collect();
             // A gRPC client gets a 200 with the status in headers.
             let is_grpc = headers.contains_key("grpc-status");
+            let message = is_grpc.then(|| encode_grpc_message(&denied.body)).flatten();
+            headers.extend(message.map(|message| (GRPC_MESSAGE, message)));
             let body = if is_grpc { Bytes::new() } else { denied.body.into() };
             let mut response = Response::new(body);
             *response.headers_mut() = headers;
@@ -242,6 +275,7 @@ mod tests {
             principal: None,
             certificate: None,
             trace: None,
+            admission: None,
         };
         match unavailable(&request, reasons::UNDECIDED) {
             EdgeVerdict::Denied { response, .. } => response,

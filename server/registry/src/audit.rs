@@ -85,6 +85,13 @@ declare_actions! {
     /// A revocation of JWTs was removed. If unknown: Run `tollgate revocations list`. Repeating the
     /// command is safe.
     TokensRestored = "tokens_restored" "JWT revocation deleted",
+    /// A network, user or client was blocked. If unknown: Run `tollgate blocks list`. Repeating the
+    /// command is safe.
+    BlockCreated = "block_created" "block created",
+    /// Blocks were imported. If unknown: Repeating the command is safe.
+    BlocksImported = "blocks_imported" "blocks imported",
+    /// Blocks were deleted. If unknown: Run `tollgate blocks list`. Repeating the command is safe.
+    BlocksDeleted = "blocks_deleted" "blocks deleted",
     /// A rollout's weight changed, or it was paused or ended. If unknown: Run
     /// `tollgate canary status`.
     RolloutChanged = "rollout_changed" "rollout updated",

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use prost::Message as _;
-use tollgate_auth::{ApiKey, KeySecret, KeyStatus, PepperId, QuotaOverride, SecretHash};
+use tollgate_auth::{ApiKey, KeyQuota, KeySecret, KeyStatus, PepperId, QuotaOverride, SecretHash};
 use tollgate_core::time::{NANOS_PER_SECOND, Wall, saturating_nanos};
 use tollgate_proto::records as message;
 
@@ -29,10 +29,13 @@ fn texts(texts: Vec<String>) -> Vec<Box<str>> {
 pub(super) fn encode_key(key: &ApiKey) -> Vec<u8> {
     let optional = |text: &Option<Box<str>>| text.as_deref().unwrap_or_default().to_owned();
     let texts = |texts: &[Box<str>]| texts.iter().map(|text| text.to_string()).collect();
-    let number = |number: &QuotaOverride| message::QuotaOverride {
-        limit: number.limit.to_string(),
-        hits: number.hits,
-        window_nanos: saturating_nanos(number.per),
+    let number = |own: &QuotaOverride| {
+        let limit = own.limit.to_string();
+        let KeyQuota::Rate { hits, per, burst } = own.quota else {
+            return message::QuotaOverride { limit, unlimited: true, ..Default::default() };
+        };
+        let window_nanos = saturating_nanos(per);
+        message::QuotaOverride { limit, hits, window_nanos, burst, unlimited: false }
     };
     let secret = |secret: &KeySecret| message::Secret {
         pepper: secret.hash.pepper.0,
@@ -65,10 +68,13 @@ pub(super) fn encode_key(key: &ApiKey) -> Vec<u8> {
 /// Decodes a key record. A corrupt one gives `None` and authenticates nobody.
 pub(super) fn decode_key(id: &str, value: &[u8]) -> Option<ApiKey> {
     let key = message::ApiKey::decode(value).ok()?;
-    let number = |number: message::QuotaOverride| QuotaOverride {
-        limit: number.limit.into(),
-        hits: number.hits,
-        per: Duration::from_nanos(number.window_nanos),
+    let number = |own: message::QuotaOverride| {
+        let message::QuotaOverride { limit, hits, window_nanos, burst, unlimited } = own;
+        let rate = KeyQuota::Rate { hits, per: Duration::from_nanos(window_nanos), burst };
+        QuotaOverride {
+            limit: limit.into(),
+            quota: if unlimited { KeyQuota::Unlimited } else { rate },
+        }
     };
     let secret = |secret: message::Secret| {
         Some(KeySecret {

@@ -15,13 +15,18 @@ use tollgate_raft::machine::ApplyWatcher;
 use tollgate_raft::meta::{Record, RecordWrite, Records};
 
 use super::record_key::RecordKind;
+use crate::blocks::{Block, BlockId, BlockTable};
 
 /// Enough shards that a writer, or a shard that grows, blocks few readers.
 const SHARDS: usize = 64;
 
-/// Records by key. Clones share the table.
+/// Records by key. Clones share the tables.
 #[derive(Clone, Default)]
-pub(super) struct Index(Arc<ArcSwap<Table>>);
+pub(super) struct Index {
+    table: Arc<ArcSwap<Table>>,
+    /// Blocks are found by address and name instead.
+    pub(super) blocks: Arc<BlockTable>,
+}
 
 /// The records and their count by kind. Replaced whole when a leader's snapshot is installed.
 struct Table {
@@ -55,17 +60,18 @@ impl Eq for ByKey {}
 impl Index {
     /// The record of this key.
     pub(super) fn find(&self, key: &[u8]) -> Option<Record> {
-        self.0.load().find(key)
+        self.table.load().find(key)
     }
 
     /// How many records there are of a kind.
     pub(super) fn count(&self, kind: RecordKind) -> usize {
-        self.0.load().counts[kind as usize].load(Ordering::Relaxed)
+        self.table.load().counts[kind as usize].load(Ordering::Relaxed)
     }
 
     /// Forgets everything: another group begins.
     pub(super) fn clear(&self) {
-        self.0.store(Arc::default());
+        self.table.store(Arc::default());
+        self.blocks.replace(std::iter::empty());
     }
 }
 
@@ -118,9 +124,15 @@ impl ApplyWatcher for Index {
     fn on_snapshot_installed(&self, _index: u64) {}
 
     fn on_records_written(&self, _index: u64, records: &Records, writes: &[RecordWrite]) {
-        let table = self.0.load();
+        let table = self.table.load();
         for RecordWrite { key, .. } in writes {
             match records.get(key) {
+                record if let Some(id) = block_id(key) => self.blocks.update(|blocks| match record
+                    .and_then(|record| Block::decode(record.value()))
+                {
+                    Some(block) => blocks.insert(block),
+                    None => blocks.remove(id),
+                }),
                 Some(record) => table.put(record.clone()),
                 None => table.remove(key),
             }
@@ -129,7 +141,15 @@ impl ApplyWatcher for Index {
 
     fn on_records_restored(&self, records: &Records) {
         let table = Table::with_capacity(records.len());
-        records.iter().for_each(|record| table.put(record.clone()));
-        self.0.store(Arc::new(table));
+        let others = records.iter().filter(|record| block_id(record.key()).is_none());
+        others.for_each(|record| table.put(record.clone()));
+        self.table.store(Arc::new(table));
+        let blocks = records.with_prefix(RecordKind::Block.prefix());
+        self.blocks.replace(blocks.filter_map(|record| Block::decode(record.value())));
     }
+}
+
+/// The ID in a block's record key.
+fn block_id(key: &[u8]) -> Option<BlockId> {
+    key.strip_prefix(RecordKind::Block.prefix())?.try_into().ok().map(BlockId)
 }

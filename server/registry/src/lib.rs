@@ -1,5 +1,5 @@
-//! Cluster-wide state besides counters: API keys, JWT revocations, admin tokens and rollouts. All
-//! of it is stored in the records of group 0, on a single node too.
+//! Cluster-wide state besides counters: API keys, JWT revocations, blocks, admin tokens and rollouts.
+//! All of it is stored in the records of group 0, on a single node too.
 //!
 //! ```text
 //! admin ─▶ keys, revocations ─▶ Cluster::write ─▶ the log of group 0 ─▶ index ◀─ every request
@@ -12,6 +12,8 @@
 pub mod access;
 mod admin_tokens;
 pub mod audit;
+mod block_writes;
+mod blocks;
 mod codec;
 pub mod events;
 mod index;
@@ -38,14 +40,17 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tollgate_auth::{ApiKeyStore, CachedKey, SecretHash};
+use tollgate_auth::{ApiKeyStore, CachedKey, KeyQuota, QuotaOverride, SecretHash};
 use tollgate_core::time::{Clock, ManualClock, Monotonic, saturating_nanos};
 use tollgate_raft::machine::ApplyWatcher;
-use tollgate_raft::meta::{Record, RecordWrite, Records};
+use tollgate_raft::meta::{LEVEL_OF_BLOCKS, Record, RecordWrite, Records};
 use tollgate_raft::node::WriteError;
 use tollgate_telemetry::metrics;
 
 pub(crate) use self::admin_tokens::AdminTokenWrite;
+pub use self::block_writes::{BLOCKS_MAX, BlockError};
+use self::blocks::OutdatedAgents;
+pub use self::blocks::{Block, BlockId, BlockTable, BlockTarget};
 use self::index::Index;
 use self::key_cache::KeyCache;
 pub use self::key_spec::{KeySpec, KeyUpdate};
@@ -80,6 +85,7 @@ pub struct Registry {
     /// In an agent, requests read this instead of the index.
     record_cache: Option<RecordCache>,
     key_cache: KeyCache,
+    outdated_agents: OutdatedAgents,
     /// The record store, once this node is a member.
     store: OnceLock<Box<dyn RecordStore>>,
     clock: Arc<dyn Clock>,
@@ -102,6 +108,7 @@ impl Registry {
             index: Index::default(),
             record_cache: None,
             key_cache: KeyCache::default(),
+            outdated_agents: OutdatedAgents::default(),
             store: OnceLock::new(),
             clock,
             synced_at: AtomicU64::new(NEVER),
@@ -126,6 +133,21 @@ impl Registry {
     /// An agent's cache.
     pub const fn record_cache(&self) -> Option<&RecordCache> {
         self.record_cache.as_ref()
+    }
+
+    /// All blocks, in an agent too.
+    pub const fn blocks(&self) -> &Arc<BlockTable> {
+        &self.index.blocks
+    }
+
+    /// Notes a call from an agent that cannot enforce blocks.
+    pub fn note_outdated_agent(&self, address: String) {
+        self.outdated_agents.note(address, self.now());
+    }
+
+    /// The addresses of this node's agents that cannot enforce blocks.
+    pub fn outdated_agents(&self) -> Vec<String> {
+        self.outdated_agents.list(self.now())
     }
 
     /// The record of a key, for a request.
@@ -216,6 +238,11 @@ impl Registry {
         self.store.get().is_some()
     }
 
+    /// Whether all members enforce blocks, queues and unlimited quotas.
+    pub fn has_level_9(&self) -> bool {
+        self.store.get().is_none_or(|store| store.level() >= LEVEL_OF_BLOCKS)
+    }
+
     /// Whether the records survive a restart.
     pub const fn is_durable(&self) -> bool {
         self.is_durable
@@ -261,9 +288,25 @@ impl Registry {
 
     async fn write(&self, writes: Vec<RecordWrite>) -> Result<u64, WriteError> {
         match self.store.get() {
+            Some(_) if !self.has_level_9() && writes.iter().any(is_of_level_9) => {
+                Err(WriteError::LevelTooLow)
+            }
             Some(store) => store.write(writes).await,
             None => Err(WriteError::NoResponse),
         }
+    }
+}
+
+/// Whether an older member would store this record, but not enforce all of it.
+fn is_of_level_9(write: &RecordWrite) -> bool {
+    let Some(value) = &write.value else { return false };
+    let is_new = |own: &QuotaOverride| !matches!(own.quota, KeyQuota::Rate { burst: None, .. });
+    match RecordKind::from_key(&write.key) {
+        Some(RecordKind::Block) => true,
+        Some(RecordKind::ApiKey) => {
+            codec::decode_key("", value).is_some_and(|key| key.overrides.iter().any(is_new))
+        }
+        _ => false,
     }
 }
 

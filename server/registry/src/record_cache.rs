@@ -53,7 +53,7 @@ impl RecordCache {
         let tracked = async { (lookups.await, MISSES.with(RefCell::take)) };
         let (result, keys) = MISSES.scope(RefCell::default(), tracked).await;
         let unknown = |key: Bytes| KnownRecord { key: key.into(), revision: 0 };
-        (result, ReadRecordsRequest { records: keys.into_iter().map(unknown).collect() })
+        (result, ReadRecordsRequest::new(keys.into_iter().map(unknown).collect()))
     }
 
     /// The entries that were not confirmed at this revision.
@@ -134,6 +134,7 @@ impl Registry {
             age: tollgate_core::time::saturating_nanos(age),
             has_imported_keys: has(Imported),
             has_revocations: has(Revocation),
+            blocks_digest: self.blocks().digest(),
         })
     }
 }

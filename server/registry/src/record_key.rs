@@ -19,16 +19,19 @@ pub(super) enum RecordKind {
     Rollout,
     /// The stats reported for rollouts.
     RolloutReport,
+    /// Blocks, by their IDs.
+    Block,
 }
 
 impl RecordKind {
-    pub(super) const ALL: [Self; 6] = [
+    pub(super) const ALL: [Self; 7] = [
         Self::ApiKey,
         Self::Imported,
         Self::Revocation,
         Self::AdminToken,
         Self::Rollout,
         Self::RolloutReport,
+        Self::Block,
     ];
 
     pub(super) const fn prefix(self) -> &'static [u8] {
@@ -39,6 +42,7 @@ impl RecordKind {
             Self::AdminToken => b"a",
             Self::Rollout => b"v",
             Self::RolloutReport => b"s",
+            Self::Block => b"b",
         }
     }
 
@@ -56,6 +60,11 @@ pub(super) fn api_key(id: &str) -> Bytes {
 /// The record key of a token of the admin API.
 pub(super) fn admin_token(id: &str) -> Bytes {
     [RecordKind::AdminToken.prefix(), id.as_bytes()].concat().into()
+}
+
+/// The record key of a block.
+pub(super) fn block(id: &[u8; 16]) -> Bytes {
+    [RecordKind::Block.prefix(), id].concat().into()
 }
 
 /// The record key of a rollout.

@@ -24,6 +24,11 @@ pub trait RecordStore: Send + Sync {
         self.records().is_full_with(more)
     }
 
+    /// The feature level that all members support.
+    fn level(&self) -> u32 {
+        LEVEL_MAX
+    }
+
     /// Time since the records were last known to be complete.
     fn age(&self) -> Option<Duration>;
 
@@ -44,6 +49,10 @@ pub trait RecordStore: Send + Sync {
 impl RecordStore for Cluster {
     fn records(&self) -> Records {
         Self::records(self).unwrap_or_default()
+    }
+
+    fn level(&self) -> u32 {
+        self.spec().map_or(0, |spec| spec.level())
     }
 
     fn age(&self) -> Option<Duration> {

@@ -3,6 +3,7 @@
 use std::sync::atomic::AtomicBool;
 
 use futures_util::future::BoxFuture;
+use tollgate_auth::KeyQuota;
 use tollgate_auth::jwt::{RevocationKey as Token, Revocations as _};
 use tollgate_auth::minted::MintedToken;
 use tollgate_auth::{
@@ -24,8 +25,10 @@ pub(super) fn issuing() -> IssueSettings {
 }
 
 pub(super) fn key_spec(client: &str) -> KeySpec {
-    let numbers =
-        vec![QuotaOverride { limit: "plan".into(), hits: 5, per: Duration::from_secs(60) }];
+    let numbers = vec![QuotaOverride {
+        limit: "plan".into(),
+        quota: KeyQuota::rate(5, Duration::from_secs(60)),
+    }];
     KeySpec { client: client.into(), tier: Some("pro".into()), numbers, ..KeySpec::default() }
 }
 

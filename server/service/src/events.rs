@@ -37,12 +37,14 @@ tollgate_runtime::declare_events! {
         /// - `route`: the ID of the matched route.
         /// - `method`, `host`, `path` and `source`: the request and the client's address.
         /// - `provider`, `user`, `client` and `tier`: the authenticated identity.
+        /// - `applied`: each limit's values, condition and cost, unless all count one hit by the
+        ///   caller or route.
         /// - `limits` and `left`: the `RateLimit-Policy` and `RateLimit` headers that the client
         ///   received.
         /// - `suppressed`: the denials that were not logged since the previous line.
         pub(crate) DECISION = INFO "decision"
             [id, api, result, reason, header, detail, shadow_denied, route, method, host, path,
-             source, suppressed, provider, user, client, tier, limits, left],
+             source, suppressed, provider, user, client, tier, applied, limits, left],
         /// A JWKS was not fetched in time at startup. Its provider's JWTs are rejected until it is.
         /// Action: Check the issuer and the provider's `keys.url`.
         pub(crate) KEYS_AWAITED = WARN "keys_awaited" [],

@@ -30,7 +30,8 @@ pub use self::config::{
 pub use self::connections::{refused_peers, set_connections, set_connections_max};
 pub(crate) use self::edge::{LEG_SECONDS, ROUTE_MISMATCHES};
 pub use self::edge::{
-    count_lost_lines, count_retries, count_undecided, edge_leg_requests, edge_requests,
+    count_lost_lines, count_queued, count_retries, count_undecided, edge_leg_requests,
+    edge_requests,
 };
 pub use self::leases::{
     LimitLeases, count_renewals, set_agent_connected, set_limit_leases, set_slices,

@@ -295,7 +295,7 @@ impl Call {
 /// A listener's access levels, lowest first, each with its probes.
 fn levels(listener: Listener) -> Vec<(&'static str, Vec<Call>)> {
     let values = [("user".to_owned(), "u".to_owned())].into();
-    let limit = NamedLimit { name: "many".into(), values };
+    let limit = NamedLimit { name: "many".into(), values, tier: String::new() };
     let subject = Some(Subject { kind: Some(subject::Kind::Limit(limit)) });
     let named = json!({"subject": {"limit": {"name": "many", "values": {"user": "u"}}}});
     let post = |path| Call::Http(Method::POST, path, named.clone());

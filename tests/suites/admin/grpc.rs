@@ -31,7 +31,9 @@ async fn start() -> anyhow::Result<Tollgate> {
 
 fn subject(user: u32) -> Option<Subject> {
     let values = [("user".to_owned(), user.to_string())].into();
-    Some(Subject { kind: Some(Kind::Limit(NamedLimit { name: "hundred".into(), values })) })
+    Some(Subject {
+        kind: Some(Kind::Limit(NamedLimit { name: "hundred".into(), values, tier: String::new() })),
+    })
 }
 
 async fn over_tcp(node: &Tollgate) -> anyhow::Result<AdminClient<Channel>> {

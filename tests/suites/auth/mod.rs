@@ -3,6 +3,7 @@
 mod api_key_guessing;
 pub(crate) mod api_keys;
 mod attacks;
+mod blocks;
 mod claims;
 mod ext_authz;
 pub(crate) mod fixture;
@@ -11,5 +12,6 @@ mod identity_headers;
 mod jwks;
 mod jwt_differential;
 mod proxy_configs;
+mod recipes;
 mod route_limits;
 mod token_binding;

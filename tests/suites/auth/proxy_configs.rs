@@ -136,7 +136,8 @@ pub(crate) fn envoy(
     } else {
         doc_example("grpc_service:", &[timeout])?
     };
-    let filters = indented(&filters, 10);
+    let replies = if is_http { doc_example("local_reply_config:", &[])? } else { String::new() };
+    let (filters, replies) = (indented(&filters, 10), indented(&replies, 10));
     let cluster = |name: &str, address: SocketAddr, protocol: &str| {
         let (ip, port) = (address.ip(), address.port());
         format!(
@@ -171,6 +172,7 @@ static_resources:
           stat_prefix: edge
           use_remote_address: true
           route_config: {{virtual_hosts: [{{name: all, domains: ['*'], routes: [{{match: {{prefix: /}}, route: {{cluster: api}}}}]}}]}}
+{replies}
           http_filters:
 {filters}
           - name: envoy.filters.http.router

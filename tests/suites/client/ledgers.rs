@@ -173,8 +173,11 @@ async fn run_suite_at(address: SocketAddr) -> anyhow::Result<()> {
     let check = Check::limit("login").value("user", "reset").hits(2);
     ensure!(client.check(&check).await?.allowed());
     let _held = client.reserve(&check).await?;
-    let limit =
-        NamedLimit { name: "login".into(), values: [("user".into(), "reset".into())].into() };
+    let limit = NamedLimit {
+        name: "login".into(),
+        values: [("user".into(), "reset".into())].into(),
+        tier: String::new(),
+    };
     let reset = ResetRequest { subject: Some(Subject { kind: Some(subject::Kind::Limit(limit)) }) };
     let endpoint = tonic::transport::Endpoint::from_shared(format!("http://{address}"))?;
     let mut decisions = DecisionsClient::new(endpoint.connect().await?);

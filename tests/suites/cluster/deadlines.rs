@@ -36,7 +36,7 @@ const CLIENTS: usize = 8;
 /// Whether a check over gRPC is allowed.
 async fn over_grpc(at: Addresses, client: usize) -> anyhow::Result<bool> {
     let values = [("client".to_owned(), client.to_string())].into();
-    let limit = NamedLimit { name: "costly".into(), values };
+    let limit = NamedLimit { name: "costly".into(), values, tier: String::new() };
     let subject = Some(Subject { kind: Some(Kind::Limit(limit)) });
     let check = CheckRequest { subject, ..CheckRequest::default() };
     let mut raw = RawGrpc::connect(at.decide).await?;

@@ -9,7 +9,7 @@ mod deadlines;
 mod diagnostics;
 mod durable;
 pub(crate) mod faults;
-mod feature_levels;
+pub(crate) mod feature_levels;
 mod handover;
 mod host_faults;
 mod ledger_skew;

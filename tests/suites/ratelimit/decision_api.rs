@@ -40,7 +40,9 @@ async fn start() -> anyhow::Result<(Tollgate, Client)> {
 
 fn subject(user: &str) -> Option<Subject> {
     let values = [("user".to_owned(), user.to_owned())].into();
-    Some(Subject { kind: Some(Kind::Limit(NamedLimit { name: "hundred".into(), values })) })
+    Some(Subject {
+        kind: Some(Kind::Limit(NamedLimit { name: "hundred".into(), values, tier: String::new() })),
+    })
 }
 
 fn check(user: &str, hits: u64) -> CheckRequest {

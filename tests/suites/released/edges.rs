@@ -4,12 +4,16 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use tempfile::TempDir;
 use tollgate_tests::cluster::{Cluster, ClusterOptions};
+use tollgate_tests::process::Process;
 use tollgate_tests::released::versions;
-use tollgate_tests::tollgate::ADMIN_SOCKET_VARIABLE;
+use tollgate_tests::tollgate::{ADMIN_SOCKET_VARIABLE, Tollgate};
 use tollgate_tests::upstream::Upstream;
+use tollgate_tests::wait::{self, Probe};
 use tollgate_tests::{binary, http};
 
 use super::records::{summary, wait_everywhere};
@@ -33,6 +37,30 @@ upstreams:
     )
 }
 
+async fn start_edge(
+    program: Option<&Path>,
+    nodes: &[SocketAddr],
+    sections: &str,
+) -> anyhow::Result<(StandaloneEdge, TempDir)> {
+    let endpoints = nodes.iter().map(|node| format!("\"{node}\""));
+    let endpoints = endpoints.collect::<Vec<_>>().join(", ");
+    let dir = tempfile::tempdir()?;
+    let config = format!(
+        "listeners:
+  admin: {{address: \"127.0.0.1:0\"}}
+  edge: {{address: \"127.0.0.1:0\", decided_by: nodes}}
+telemetry: {{log_format: json}}
+{sections}  nodes: {{endpoints: [{endpoints}], protocol: http2}}
+"
+    );
+    let file = dir.path().join("edge.yaml");
+    fs::write(&file, config)?;
+    let mut command = binary::command_for(program)?;
+    command.env(ADMIN_SOCKET_VARIABLE, dir.path().join("admin.sock"));
+    command.arg("edge").arg("--config").arg(file);
+    Ok((StandaloneEdge::start_with(command).await?, dir))
+}
+
 /// Runs an edge of one binary against nodes of the other. `None` is the build under test.
 async fn expect_decided(edge: Option<&Path>, nodes: Option<&Path>) -> anyhow::Result<()> {
     let upstream = Upstream::start().await?;
@@ -48,23 +76,8 @@ async fn expect_decided(edge: Option<&Path>, nodes: Option<&Path>) -> anyhow::Re
         cluster.nodes()[0].run_json(&["keys", "create", "--client", "acme", "--user", "ann"])?;
     let key = created["key"].as_str().context("no key")?;
     wait_everywhere(&cluster, &[summary(&created["issued"])]).await?;
-    let endpoints = cluster.nodes().iter().map(|node| format!("\"{}\"", node.addresses().decide));
-    let endpoints = endpoints.collect::<Vec<_>>().join(", ");
-    let dir = tempfile::tempdir()?;
-    let config = format!(
-        "listeners:
-  admin: {{address: \"127.0.0.1:0\"}}
-  edge: {{address: \"127.0.0.1:0\", decided_by: nodes}}
-telemetry: {{log_format: json}}
-{sections}  nodes: {{endpoints: [{endpoints}], protocol: http2}}
-"
-    );
-    let file = dir.path().join("edge.yaml");
-    fs::write(&file, config)?;
-    let mut command = binary::command_for(edge)?;
-    command.env(ADMIN_SOCKET_VARIABLE, dir.path().join("admin.sock"));
-    command.arg("edge").arg("--config").arg(file);
-    let edge = StandaloneEdge::start_with(command).await?;
+    let nodes: Vec<_> = cluster.nodes().iter().map(|node| node.addresses().decide).collect();
+    let (edge, _dir) = start_edge(edge, &nodes, &sections).await?;
     let get = async |path: &str, headers: &[(&str, &str)]| {
         let response = http::get(edge.address, path, headers).await?;
         anyhow::Ok((response.status.as_u16(), response))
@@ -109,4 +122,47 @@ async fn new_edge_works_with_old_nodes() -> anyhow::Result<()> {
         expect_decided(None, Some(&version.binary())).await.with_context(|| version.name)?;
     }
     Ok(())
+}
+
+/// An old edge reads no body, so its nodes cannot count by one.
+#[tokio::test]
+#[ignore = "`cargo xtask released` runs it"]
+async fn old_edge_enforces_blocks_and_refuses_body_limits() -> anyhow::Result<()> {
+    let upstream = Upstream::start().await?;
+    let old = sections(upstream.address());
+    let new = old.replace("by: [client]", "by: ['body:/name']");
+    for version in versions()? {
+        let node = Tollgate::builder().sections(&new).start().await?;
+        let edge = start_edge(Some(&version.binary()), &[node.decide_addr()], &old).await?;
+        let created = node.run_json(&["keys", "create", "--client", "acme"])?;
+        let key = [("x-api-key", created["key"].as_str().context("no key")?)];
+        let status = async |path| anyhow::Ok(http::get(edge.0.address, path, &key).await?.status);
+        ensure!(status("/orders/1").await? == 503 && status("/open").await? == 200);
+        node.run_json(&["blocks", "create", "--ip", "127.0.0.1", "--reason", "test"])?;
+        ensure!(status("/open").await? == 403, "{}", version.name);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "`cargo xtask released` runs it"]
+async fn status_names_an_old_agent() -> anyhow::Result<()> {
+    let Some(version) = versions()?.pop() else { return Ok(()) };
+    let node = Tollgate::builder().decide("permissions: [agent, lease]").start().await?;
+    let config = format!(
+        "agent: {{nodes: ['{}'], address: '127.0.0.1:0', admin: {{address: '127.0.0.1:0'}}}}",
+        node.decide_addr()
+    );
+    let file = node.dir().join("agent.yaml");
+    fs::write(&file, config)?;
+    let mut command = binary::command_for(Some(&version.binary()))?;
+    command.env(ADMIN_SOCKET_VARIABLE, node.dir().join("agent.sock"));
+    let _agent = Process::start("old agent", command.arg("agent").arg("--config").arg(file))?;
+    wait::until("the agent in the status", Duration::from_secs(20), async || {
+        match node.run_json(&["status"]).map(|status| status.to_string()) {
+            Ok(status) if status.contains("blocks") => Probe::Ready(()),
+            other => Probe::NotYet(format!("{other:?}")),
+        }
+    })
+    .await
 }

@@ -102,8 +102,8 @@ impl Leases {
             let reset_after = retry_after.unwrap_or_else(|| entry.slice.reset_after(now));
             let statuses =
                 [Status { allowed, limit, remaining, reset_after, quota_mode: false }].into();
-            let (shadowed, exceeds_limit, local) = (false, false, None);
-            Some(Decision { allowed, statuses, retry_after, shadowed, exceeds_limit, local })
+            let (shadowed, exceeds_limit, delay, local) = (false, false, Duration::ZERO, None);
+            Some(Decision { allowed, statuses, retry_after, shadowed, exceeds_limit, delay, local })
         })?
     }
 

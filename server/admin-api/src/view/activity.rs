@@ -253,6 +253,9 @@ pub struct DecisionRow {
     /// The client's IP address.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
+    /// Each limit's values, condition and cost, unless all count one hit by the caller or route.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub applied: Option<String>,
     /// The limit that denied the request, or else the limit with the fewest hits left.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limit: Option<String>,

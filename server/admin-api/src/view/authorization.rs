@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::EntryView;
+use super::blocks::BlockRow;
 use super::traffic::ChosenView;
 
 /// The body of `POST /v1/explain/request`: an HTTP request, as a proxy would submit it for
@@ -18,6 +20,9 @@ pub struct ExplainInput {
     pub url: String,
     /// The request headers.
     pub headers: Vec<HeaderInput>,
+    /// The JSON request body, for limits that count by a member of it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub body: Option<String>,
     /// The client's IP address, as the proxy reports it.
     pub client_ip: Option<String>,
     /// The principal of the client certificate, as the proxy reports it.
@@ -124,6 +129,15 @@ pub struct ExplainedRequest {
     pub shadow_denied: Option<bool>,
     /// The named limits that the request would be charged against.
     pub limits: Vec<String>,
+    /// How each limit would apply, including those before authentication.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub limit_uses: Vec<LimitUseView>,
+    /// How long the edge would queue the request. Absent if it would not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delay_seconds: Option<f64>,
+    /// The block that would deny the request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub block: Option<BlockRow>,
     /// The counters of those limits, and whether each would allow the request.
     #[serde(default)]
     pub counters: Vec<MetCounter>,
@@ -175,6 +189,32 @@ pub struct MetCounter {
     /// Whether the limit only counts, because of `shadow` or `ratelimit.shadow_mode`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub shadow: bool,
+    /// Whether the caller's tier or API key is unlimited, so that `number` does not apply.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unlimited: bool,
+}
+
+/// How a limit would apply to a request.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct LimitUseView {
+    /// The limit's name.
+    pub limit: String,
+    /// The request's value for each key of `by`, as the counter's label has it.
+    pub values: Vec<EntryView>,
+    /// The hits that the request would spend. Absent if it would not be counted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cost: Option<u64>,
+    /// Whether the limit would apply because the evaluation of a `when` fails.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub when_failed: bool,
+    /// Why the limit would not apply: `exempt`, `when`, `on_missing` or `cost`. For a shadow limit,
+    /// also the reason code with which an enforced one would reject the request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub skipped: Option<String>,
+    /// The message with which the limit would reject the request, because it cannot count it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rejected: Option<String>,
 }
 
 /// A provider's result for a request.

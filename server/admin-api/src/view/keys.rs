@@ -217,4 +217,7 @@ pub struct UsageRow {
     /// Whether the limit or the node is in shadow mode, which allows hits over the limit.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub shadow: bool,
+    /// Whether the tier or API key is unlimited, so that `number` and `remaining` do not apply.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unlimited: bool,
 }

@@ -4,6 +4,7 @@
 
 mod activity;
 mod authorization;
+mod blocks;
 mod cluster;
 mod counters;
 mod keys;
@@ -19,7 +20,10 @@ pub use self::activity::{
 };
 pub use self::authorization::{
     CallerView, ExplainInput, ExplainedRequest, HeaderInput, HeaderView, IdentityView, LegView,
-    MetCounter, ProviderSays,
+    LimitUseView, MetCounter, ProviderSays,
+};
+pub use self::blocks::{
+    BlockCreated, BlockRow, Blocks, BlocksDeleted, BlocksImported, RefusedBlock,
 };
 pub use self::cluster::{
     ClusterChanged, ClusterHealth, ClusterView, GatewayView, GroupView, MemberView,
@@ -59,11 +63,15 @@ pub struct LimitRow {
     pub burst: Option<u32>,
     /// The longest penalty for a client that retries too early. Null without a penalty.
     pub penalty_max_seconds: Option<f64>,
+    /// The longest time for which the limit queues a request. Absent if it does not queue.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wait_seconds: Option<f64>,
     /// Whether the limit is in shadow mode: counted and reported, but not enforced.
     pub shadow: bool,
     /// Whether the limit denies a request only if all quota limits of the request are exceeded.
     pub quota_mode: bool,
-    /// Whether the rule allows every request without counting it.
+    /// Whether the rule allows every request without counting it. For a counter: whether its tier
+    /// or API key is unlimited.
     pub unlimited: bool,
     /// The named limit whose counters this limit shares.
     pub named: Option<String>,

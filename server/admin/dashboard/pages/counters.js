@@ -1,6 +1,7 @@
 // Counters: who is limited now, who is close, and any counter by its label.
 
 import { call, query } from "../api.js";
+import { block, callerOf } from "../block-dialog.js";
 import { confirm } from "../dialog.js";
 import { el } from "../dom.js";
 import { NONE, counterName, duration, number, shortLabel } from "../format.js";
@@ -38,7 +39,10 @@ export default function counters(context) {
   const actions = context.may("operator") && {
     title: "Action",
     kind: "actions",
-    cell: (row) => button("Reset", shortLabel(row.label), () => reset(row, search)),
+    cell: (row) => [
+      button("Reset", shortLabel(row.label), () => reset(row, search)),
+      callerOf(row) && button("Block", callerOf(row).name, () => block(callerOf(row)), "danger"),
+    ],
   };
   return {
     stream: { show: "counters", contains, rows: ROWS },
@@ -124,8 +128,10 @@ function nearTable(title, rows, actions, empty, note) {
 }
 
 function foundTable({ counters: rows, next }, actions) {
-  const used = ({ limit, remaining }) =>
-    meter(limit.burst - remaining, limit.burst, undefined, remaining === 0 ? "bad" : "all");
+  const used = ({ limit, remaining, hits }) =>
+    limit.unlimited
+      ? `${number(hits)} of unlimited`
+      : meter(limit.burst - remaining, limit.burst, undefined, remaining === 0 ? "bad" : "all");
   return table({
     title: "Search results",
     note: `Search again to refresh.${next ? ` Showing ${ROWS} per page.` : ""}`,

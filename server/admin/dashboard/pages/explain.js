@@ -1,6 +1,7 @@
 // Explain: what a request would get and why, without spending anything.
 
 import { call } from "../api.js";
+import { blocked } from "../block-dialog.js";
 import { el, patch } from "../dom.js";
 import { NONE, duration, number, plural, shellWord } from "../format.js";
 import { reasonLabel, stateLabel } from "../labels.js";
@@ -53,6 +54,7 @@ export default function explain({ search }) {
       field("Method", "method", { value: search.method ?? "GET", required: true }),
       field("Client IP", "client_ip", { value: search.client_ip }),
       field("Headers (name: value per line)", "headers", { rows: 3 }),
+      field("JSON body", "body", { rows: 2 }),
       // Only a link from a recorded request has these.
       search.route && field("Route", "route", { value: search.route }),
       hasCaller && [
@@ -120,18 +122,20 @@ function callerOf(values) {
   return { caller: given.length > 0 ? caller : undefined, flags };
 }
 
-async function explainRequest({ url, method, client_ip, route, headers: text = "", ...others }) {
+async function explainRequest(values) {
+  const { url, method, client_ip, route, body, headers: text = "", ...others } = values;
   const { caller, flags } = callerOf(others);
   const headers = pairs(text, ":").map(([name, value]) => ({ name, value: value.trim() }));
   const result = await call("POST", "explain/request", {
     url,
     method,
     headers,
+    body: body || undefined,
     client_ip: client_ip || null,
     route: route || null,
     caller,
   });
-  const { identity, service, providers = [], counters = [] } = result;
+  const { identity, service, providers = [], counters = [], limit_uses: uses = [] } = result;
   const way = facts([
     ["Route", result.route ?? "No matching route"],
     [
@@ -157,14 +161,37 @@ async function explainRequest({ url, method, client_ip, route, headers: text = "
     ["Subrequests to upstreams", result.legs?.map((leg) => leg.name).join(", ")],
     ["Transformations", result.changes?.join("; ")],
     ["Detail", result.detail],
+    ["Block", result.block && code(`${blocked(result.block)}: ${result.block.reason}`)],
+    ["Queued for", result.delay_seconds && duration(result.delay_seconds)],
+    [
+      "Failed conditions",
+      uses
+        .filter((use) => use.when_failed)
+        .map((use) => use.limit)
+        .join("; "),
+    ],
+    [
+      "Not counted by",
+      uses
+        .filter((use) => use.cost == null)
+        .map((use) => `${use.limit} (${use.rejected ?? use.skipped})`)
+        .join("; "),
+    ],
   ]);
   const providerColumns = [
     { title: "Provider", cell: (row) => row.provider },
     { title: "Credential", cell: (row) => stateLabel(row.says) },
     { title: "Reason", kind: "text", cell: (row) => row.detail ?? reasonLabel(row.reason ?? NONE) },
   ];
+  const useOf = (row) => uses.findLast((use) => use.limit === row.limit) ?? { values: [] };
   const limitColumns = [
     { title: "Limit", cell: (row) => row.limit },
+    {
+      title: "Counted by",
+      kind: "text",
+      cell: (row) => code(useOf(row).values.map(({ key, value }) => `${key}=${value}`).join(" ")),
+    },
+    { title: "Cost", kind: "number", cell: (row) => number(useOf(row).cost) },
     {
       title: "Decision",
       cell: (row) => badge(row.is_over ? (row.shadow ? "shadow" : "deny") : "allow"),
@@ -184,6 +211,7 @@ async function explainRequest({ url, method, client_ip, route, headers: text = "
       method,
       ...(client_ip ? ["--client-ip", client_ip] : []),
       ...(route ? ["--route", route] : []),
+      ...(body ? ["--body", body] : []),
       ...flags,
       ...headers.flatMap(({ name, value }) => ["-H", `${name}: ${value}`]),
     ],
@@ -208,9 +236,9 @@ async function explainRequest({ url, method, client_ip, route, headers: text = "
 }
 
 const COUNTER_COLUMNS = [
-  { title: "Quota", kind: "number", cell: (row) => number(row.number) },
+  { title: "Quota", kind: "number", cell: (row) => (row.unlimited ? "Unlimited" : number(row.number)) },
   { title: "Used", kind: "number", cell: (row) => number(row.hits) },
-  { title: "Remaining", kind: "number", cell: (row) => number(row.remaining) },
+  { title: "Remaining", kind: "number", cell: (row) => (row.unlimited ? NONE : number(row.remaining)) },
   { title: "Resets in", kind: "number", cell: (row) => duration(row.reset_after_seconds) },
 ];
 

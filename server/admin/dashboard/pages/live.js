@@ -82,7 +82,14 @@ function columns(hasNodes) {
       ],
     },
     { title: "Request", kind: "text", cell: (row) => [code(shortLabel(row.subject)), origin(row)] },
-    { title: "Limit", kind: "text", cell: (row) => limitLink(row.limit) },
+    {
+      title: "Limit",
+      kind: "text",
+      cell: (row) => [
+        limitLink(row.limit),
+        row.applied && el("small", { class: "line" }, el("bdi", {}, row.applied)),
+      ],
+    },
     { title: "Remaining", kind: "number", cell: (row) => number(row.remaining) },
     { title: "Retry after", kind: "number", cell: (row) => duration(row.retry_after_seconds) },
     { title: "API", cell: (row) => API_NAMES[row.api] ?? row.api },

@@ -44,6 +44,7 @@ pub(super) fn near(
         let denied_recently = watched.is_denied_recently(monotonic) && !was_reset;
         // A limit of zero has nothing left for anybody, so it shows those who try.
         let is_near = match quota.limit {
+            _ if quota.is_unlimited() => false,
             0 => over > 0,
             _ => denied_recently || spent >= number as f32 * active.responses.near_limit_ratio,
         };

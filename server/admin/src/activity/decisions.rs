@@ -47,10 +47,10 @@ fn is_match(sample: &DecisionSample, query: &ActivityQuery) -> bool {
 fn mentions(sample: &DecisionSample, text: &str) -> bool {
     let is_in_subject = match &sample.details.subject {
         Subject::Descriptor { label, .. } => label_contains(label, text),
-        Subject::Request { route, line, identity, address } => {
+        Subject::Request { route, line, identity, address, limits } => {
             let names =
                 identity.iter().flat_map(|one| [one.user.as_deref(), one.client.as_deref()]);
-            [route.as_deref(), Some(line.as_str())]
+            [route.as_deref(), Some(line.as_str()), limits.as_deref()]
                 .into_iter()
                 .chain(names)
                 .flatten()
@@ -86,12 +86,13 @@ fn row(sample: &DecisionSample, node: &str) -> DecisionRow {
                 row.entries = entries.into_iter().map(EntryView::from).collect();
             }
         }
-        Subject::Request { route, line, identity, address } => {
+        Subject::Request { route, line, identity, address, limits } => {
             row.subject = Label::printable(line);
             row.route = route.as_deref().map(str::to_owned);
             let identity = identity.as_deref().filter(|identity| !identity.is_anonymous);
             let name = identity.and_then(|one| one.user.as_deref().or(one.client.as_deref()));
             row.identity = name.map(Label::printable);
+            row.applied = limits.as_deref().map(Label::printable);
             row.caller = identity.map(caller::view);
             row.address = address.map(|address| address.to_string());
         }

@@ -25,6 +25,11 @@ const KEY_CHANGE: &str = "any of the API key fields `name`, `tier`, `roles`, `sc
     `expires_seconds` and `status`";
 const RELEASE: &str = "the field `ids`, or any of the filters `contains`, `key`, `address` and \
     `lasts_seconds`";
+const BLOCK: &str = "the field `reason`, one of `ip`, `user` and `client`, and optionally \
+    `issuer` and `expires_seconds`";
+const BLOCKS: &str = "the fields `targets` and `reason`, and optionally `expires_seconds`";
+const UNBLOCK: &str =
+    "one of the fields `ip`, `user`, `client` and `reason`, and optionally `issuer`";
 const ROTATION: &str = "the optional field `overlap_seconds`";
 const REVOCATION: &str = "the field `issuer`, either `token` or `user`, and optionally \
     `issued_before` and `expires_seconds`";
@@ -51,18 +56,22 @@ struct Call<'a> {
     caller: &'a Caller,
 }
 
+const fn takes_parameters(op: AdminOp) -> bool {
+    use AdminOp as Op;
+    !matches!(op, Op::ShowCounter | Op::ShowKey | Op::Explain | Op::ExplainRequest)
+        && !matches!(op, Op::Status | Op::Whoami | Op::ListTokens)
+}
+
 impl Call<'_> {
     async fn dispatch(&self) -> ApiResult<FullResponse> {
         use AdminOp as Op;
         let Self { api, op, id, query, body, caller } = *self;
         api.refuse_at_agent(op)?;
-        if matches!(op, Op::ShowCounter | Op::ShowKey | Op::Explain | Op::ExplainRequest)
-            || matches!(op, Op::Status | Op::Whoami | Op::ListTokens)
-        {
-            // These calls take no parameters.
+        if !takes_parameters(op) {
             Query::parse(query, &[])?;
         }
         let (decider, access, keys) = (&api.node.decider, &api.access, api.keys());
+        let (revocations, blocks, write) = (api.revocations(), api.blocks(), || self.write());
         Ok(match op {
             Op::ListLimits => json(&limits::find(&decider.active(), query)?),
             Op::FindCounters => json(&api.find_counters(Search::parse(query)?).await),
@@ -76,7 +85,7 @@ impl Call<'_> {
             Op::ListReservations => json(&reservations::list(decider, query)?),
             Op::Release => {
                 let request = parse_body(body, RELEASE)?;
-                json(&reservations::release(decider, self.write()?, request).await?)
+                json(&reservations::release(decider, write()?, request).await?)
             }
             Op::Explain => json(&rate_limit::explain(decider, &api.bounds, body).await?),
             Op::ExplainRequest => json(&request::explain(decider, body).await?),
@@ -87,37 +96,38 @@ impl Call<'_> {
                 json(&api.cluster()?.view(with_hashes))
             }
             Op::ChangeCluster => {
-                let write = self.write()?;
+                let write = write()?;
                 json(&cluster::change(api.cluster()?, write, body).await?)
             }
             Op::Whoami => json(&tokens::whoami(caller)),
             Op::ListTokens => json(&tokens::list(access)),
-            Op::CreateToken => json_no_store(&tokens::create(access, self.write()?, body).await?),
-            Op::RevokeToken => json(&tokens::revoke(access, self.write()?, id).await?),
+            Op::CreateToken => json_no_store(&tokens::create(access, write()?, body).await?),
+            Op::RevokeToken => json(&tokens::revoke(access, write()?, id).await?),
             Op::CreateDashboardLink => {
-                let link = dashboard_links::create(access, api.listeners(), self.write()?, body)?;
+                let link = dashboard_links::create(access, api.listeners(), write()?, body)?;
                 json_no_store(&link)
             }
             Op::ListKeys => json(&keys.list(&KeyFilter::parse(query)?)),
             Op::ShowKey => json(&keys.show(id)?),
-            Op::CreateKey => {
-                json_no_store(&keys.create(self.write()?, parse_body(body, KEY)?).await?)
-            }
-            Op::ImportKeys => json(&keys.import(self.write()?, body).await?),
-            Op::ChangeKey => {
-                json(&keys.update(self.write()?, id, parse_body(body, KEY_CHANGE)?).await?)
-            }
+            Op::CreateKey => json_no_store(&keys.create(write()?, parse_body(body, KEY)?).await?),
+            Op::ImportKeys => json(&keys.import(write()?, body).await?),
+            Op::ChangeKey => json(&keys.update(write()?, id, parse_body(body, KEY_CHANGE)?).await?),
             Op::RotateKey => {
-                json_no_store(&keys.rotate(self.write()?, id, parse_body(body, ROTATION)?).await?)
+                json_no_store(&keys.rotate(write()?, id, parse_body(body, ROTATION)?).await?)
             }
-            Op::DeleteKey => json(&keys.delete(self.write()?, id).await?),
-            Op::ListRevocations => json(&api.revocations().list(query)?),
-            Op::Revoke => {
-                json(&api.revocations().create(self.write()?, parse_body(body, REVOCATION)?).await?)
+            Op::DeleteKey => json(&keys.delete(write()?, id).await?),
+            Op::ListRevocations => json(&revocations.list(query)?),
+            Op::Revoke => json(&revocations.create(write()?, parse_body(body, REVOCATION)?).await?),
+            Op::Unrevoke => json(&revocations.delete(write()?, id).await?),
+            Op::ListBlocks => json(&blocks.list(query)?),
+            Op::CreateBlock => json(&blocks.create(write()?, parse_body(body, BLOCK)?).await?),
+            Op::ImportBlocks => json(&blocks.import(write()?, parse_body(body, BLOCKS)?).await?),
+            Op::DeleteBlock => json(&blocks.delete(write()?, id).await?),
+            Op::DeleteBlocks => {
+                json(&blocks.delete_matching(write()?, parse_body(body, UNBLOCK)?).await?)
             }
-            Op::Unrevoke => json(&api.revocations().delete(self.write()?, id).await?),
             Op::ListRollouts => json(&api.rollouts().list(query)?),
-            Op::ChangeRollout => json(&api.rollouts().change(self.write()?, id, body).await?),
+            Op::ChangeRollout => json(&api.rollouts().change(write()?, id, body).await?),
         })
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::json;
 use tollgate_admin_api::query::parse_key;
 use tollgate_admin_api::view::{Activity, CounterRow};
-use tollgate_auth::{Identity, QuotaOverride};
+use tollgate_auth::{Identity, KeyQuota, QuotaOverride};
 use tollgate_core::descriptor::{Descriptor, Entry, Request};
 use tollgate_core::time::Wall;
 use tollgate_registry::access::Actor;
@@ -151,7 +151,8 @@ fn responses_escape_terminal_controls() {
 fn denied_row_is_explained_as_its_caller() {
     let fixture = loaded("a");
     hit(&fixture, "acme", 1);
-    let own = QuotaOverride { limit: "plan".into(), hits: 1, per: Duration::from_secs(1) };
+    let own =
+        QuotaOverride { limit: "plan".into(), quota: KeyQuota::rate(1, Duration::from_secs(1)) };
     let identity = Identity {
         user: Some("ann".into()),
         client: Some("acme".into()),
@@ -160,7 +161,7 @@ fn denied_row_is_explained_as_its_caller() {
         ..Identity::default()
     };
     let (line, identity) = (inline_text(&["GET a/"]), Some(Arc::new(identity)));
-    let subject = Subject::Request { route: None, line, identity, address: None };
+    let subject = Subject::Request { route: None, line, identity, address: None, limits: None };
     let details = DecisionDetails { reason: "limit", limit: None, limit_name: None, subject };
     let (at, api, verdict) = (Wall::default(), Api::Edge, SampleVerdict::Deny);
     let sample = DecisionSample { at, api, verdict, weight: 1, trace_id: None, details };

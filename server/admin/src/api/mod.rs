@@ -21,6 +21,7 @@ use tollgate_service::decide::Decider;
 use tollgate_service::edge_control::AttachedEdges;
 
 use crate::activity::{self, Feed};
+use crate::blocks::BlockHandler;
 use crate::cluster::ClusterAdmin;
 use crate::counters::{CounterHandler, Search};
 use crate::endpoints::AdminOp;
@@ -117,6 +118,10 @@ impl Api {
 
     pub(crate) fn revocations(&self) -> RevocationHandler<'_> {
         RevocationHandler { decider: &self.node.decider, registry: &self.node.registry }
+    }
+
+    pub(crate) fn blocks(&self) -> BlockHandler<'_> {
+        BlockHandler { decider: &self.node.decider, registry: &self.node.registry }
     }
 
     pub(crate) fn rollouts(&self) -> RolloutHandler<'_> {

@@ -1,6 +1,6 @@
 //! Finds a counter's effective quota: the limit's own, a tier's, or an API key's.
 //!
-//! A ledgers no quota, so it survives quota changes. Its label names the owner, whose API
+//! A counter stores no quota, so it survives quota changes. Its label names the owner, whose API
 //! keys give the possible quotas. Without a key the tier may have come from a JWT, and a route may
 //! have its own tiers. Of several possible quotas, the one consistent with the last charge is used.
 
@@ -20,27 +20,31 @@ use tollgate_service::snapshot::ActiveConfig;
 const KEYS_MAX: usize = 8;
 
 /// The client, user or tier that a counter belongs to.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Owner<'a> {
     client: Option<&'a str>,
     user: Option<&'a str>,
     tier: Option<&'a str>,
+    /// The ID of an API key.
+    key: Option<&'a str>,
 }
 
 impl<'a> Owner<'a> {
     /// Adds a value that the limit counts by.
-    pub(crate) fn with(self, attribute: LimitAttribute, value: &'a str) -> Self {
+    pub(crate) fn with(self, attribute: &LimitAttribute, value: &'a str) -> Self {
         match attribute.identity_field(value) {
             Some((IdentityField::Client, client)) => Self { client: Some(client), ..self },
             Some((IdentityField::User, user)) => Self { user: Some(user), ..self },
             Some((IdentityField::Tier, tier)) => Self { tier: Some(tier), ..self },
+            _ if *attribute == LimitAttribute::Key => Self { key: Some(value), ..self },
             _ => self,
         }
     }
 
-    fn owns(&self, key: &ApiKey) -> bool {
+    pub(crate) fn owns(&self, key: &ApiKey) -> bool {
         self.client.is_none_or(|client| *key.client == *client)
             && self.user.is_none_or(|user| key.user.as_deref() == Some(user))
+            && self.key.is_none_or(|id| *key.id == *id)
     }
 }
 
@@ -60,7 +64,7 @@ pub(crate) fn candidates<'l>(
     let quotas = |(resolved, keys): (Option<(&RouteLimit, Owner<'_>)>, Vec<ApiKey>)| {
         let Some((limit, owner)) = resolved else { return Vec::new() };
         // A counter that all routes share was last charged by any of them.
-        let is_shared = !limit.is_keyed_by(LimitAttribute::Route);
+        let is_shared = !limit.is_keyed_by(&LimitAttribute::Route);
         let variants = of_routes.iter().copied().filter(|one| is_shared && one.name == limit.name);
         let limits = std::iter::once(limit).chain(variants);
         limits.flat_map(|limit| quotas_for(limit, tier.or(owner.tier), &keys)).collect()
@@ -85,14 +89,14 @@ pub(crate) fn newest_keys(
 ) -> Vec<Vec<ApiKey>> {
     let mut by_name: HashMap<&str, Vec<usize>> = HashMap::new();
     for (at, owner) in owners.iter().enumerate() {
-        if let Some(name) = owner.client.or(owner.user) {
+        if let Some(name) = owner.key.or(owner.client).or(owner.user) {
             by_name.entry(name).or_default().push(at);
         }
     }
     let newest = RefCell::new(vec![Vec::new(); owners.len()]);
     let note = |key: &ApiKey| {
         let mut newest = newest.borrow_mut();
-        let names = [Some(&*key.client), key.user.as_deref()];
+        let names = [Some(&*key.client), key.user.as_deref(), Some(&*key.id)];
         for &at in names.iter().flatten().filter_map(|name| by_name.get(name)).flatten() {
             if owners[at].owns(key) {
                 insert(&mut newest[at], key);
@@ -129,7 +133,8 @@ fn route_variants(active: &ActiveConfig) -> Vec<&RouteLimit> {
     let routes = authorization.table.routes.iter();
     let mut variants = Vec::new();
     for limit in routes.flat_map(|(_, route)| authorization.authorizer.limits(&route.id)) {
-        if !authorization.named.contains(limit) && !variants.contains(&limit) {
+        let is_alike = |other: &RouteLimit| other.name == limit.name && other.tiers == limit.tiers;
+        if !authorization.named.iter().chain(variants.iter().copied()).any(is_alike) {
             variants.push(limit);
         }
     }
@@ -147,7 +152,7 @@ fn resolve_label<'a>(
     let mut limit = active.authorization.named.iter().find(has_name)?;
     let mut owner = Owner::default();
     for ((_, attribute), entry) in limit.by.iter().zip(values) {
-        owner = owner.with(*attribute, entry.value);
+        owner = owner.with(attribute, entry.value);
         if *attribute == LimitAttribute::Route {
             // A route may have its own tier quotas.
             let of_route =

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use tollgate_admin_api::view::CounterRow;
+use tollgate_auth::KeyQuota;
 use tollgate_auth::QuotaOverride;
 use tollgate_config::IssueSettings;
 use tollgate_core::descriptor::{Charge, Descriptor, Request};
@@ -33,7 +34,8 @@ fn fixture() -> Fixture {
 
 fn create_key(fixture: &Fixture, client: &str, tier: Option<&str>, number: Option<u32>) {
     let per = Duration::from_secs(3_600);
-    let number = number.map(|hits| QuotaOverride { limit: "plan".into(), hits, per });
+    let number =
+        number.map(|hits| QuotaOverride { limit: "plan".into(), quota: KeyQuota::rate(hits, per) });
     let (client, tier, numbers) =
         (client.into(), tier.map(Box::from), number.into_iter().collect());
     let spec = KeySpec { client, tier, numbers, ..KeySpec::default() };

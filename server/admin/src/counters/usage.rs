@@ -11,12 +11,13 @@ use tollgate_core::key::Key;
 use tollgate_core::limit::{NAMED_DOMAIN, NAMED_KEY};
 use tollgate_core::plan::{LABEL_BYTES_MAX, Label};
 use tollgate_service::decide::{CallOptions, Decider};
+use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format::seconds;
 
 use super::quotas::{self, Owner};
 use super::{CounterHandler, Search, label_contains};
 use crate::error::{ApiError, ApiResult};
-use crate::request::{Query, parse_counter_key};
+use crate::request::{Query, ROWS_MAX, parse_counter_key};
 use crate::warnings;
 
 /// Live counters of one page. Each page scans all counters and API keys, so pages are large.
@@ -41,8 +42,8 @@ pub(crate) async fn page(
     let (client, user, tier) = (query.text("client"), query.text("user"), query.text("tier"));
     let after = query.text("after").map(parse_counter_key).transpose()?;
     let owner = match (client, user) {
-        (Some(client), None) => Owner::default().with(LimitAttribute::Client, client),
-        (None, Some(user)) => Owner::default().with(LimitAttribute::User, user),
+        (Some(client), None) => Owner::default().with(&LimitAttribute::Client, client),
+        (None, Some(user)) => Owner::default().with(&LimitAttribute::User, user),
         (None, None) => Owner::default(),
         _ => {
             let message = "`client` cannot be combined with `user`";
@@ -57,15 +58,24 @@ pub(crate) async fn page(
     let mut clients: Vec<_> = keys.iter().map(|key| &*key.client).collect();
     clients.sort_unstable();
     clients.dedup();
+    let key_ids = owned_key_ids(counters, &active, owner);
     let (mut always, mut if_live) = (Vec::new(), Vec::new());
     for limit in &active.authorization.personal {
-        let by = |fact, value| Selection::by(limit, fact, value);
+        let by = |fact: &_, value| Selection::by(limit, fact, value);
         let selections = match (client, user) {
-            (Some(client), _) => Vec::from_iter(by(LimitAttribute::Client, client)),
-            (_, Some(user)) if let Some(own) = by(LimitAttribute::User, user) => vec![own],
+            (Some(client), _) if let Some(own) = by(&LimitAttribute::Client, client) => vec![own],
+            _ if limit.is_keyed_by(&LimitAttribute::Key)
+                && (client.is_some() || user.is_some()) =>
+            {
+                let of_keys = key_ids.iter().filter_map(|id| by(&LimitAttribute::Key, id));
+                if_live.extend(of_keys.map(|one| Selection { shows_entry: true, ..one }));
+                continue;
+            }
+            (Some(_), _) => continue,
+            (_, Some(user)) if let Some(own) = by(&LimitAttribute::User, user) => vec![own],
             (_, Some(_)) => {
-                let own = fallback.as_deref().and_then(|name| by(LimitAttribute::Client, name));
-                let of_keys = clients.iter().filter_map(|name| by(LimitAttribute::Client, name));
+                let own = fallback.as_deref().and_then(|name| by(&LimitAttribute::Client, name));
+                let of_keys = clients.iter().filter_map(|name| by(&LimitAttribute::Client, name));
                 of_keys.map(|one| Selection { shows_entry: true, ..one }).chain(own).collect()
             }
             (None, None) => vec![Selection { limit, entry: None, shows_entry: true }],
@@ -83,6 +93,20 @@ pub(crate) async fn page(
     usage.warnings.extend(tier.and_then(|tier| warnings::tier(&active, tier)));
     let (client, user) = (client.map(str::to_owned), user.map(str::to_owned));
     Ok(Usage { client, user, tier: identity.tier.map(String::from), ..usage })
+}
+
+/// The IDs of the owner's API keys, if a limit counts by key.
+fn owned_key_ids(
+    counters: CounterHandler<'_>,
+    active: &ActiveConfig,
+    owner: Owner<'_>,
+) -> Vec<Box<str>> {
+    let mut limits = active.authorization.personal.iter();
+    if owner == Owner::default() || !limits.any(|limit| limit.is_keyed_by(&LimitAttribute::Key)) {
+        return Vec::new();
+    }
+    let (keys, _) = counters.registry.list_keys(None, ROWS_MAX, |key| owner.owns(key));
+    keys.into_iter().map(|key| key.id).collect()
 }
 
 /// A row for each selection of exactly one counter, even if nothing is counted in it.
@@ -120,6 +144,7 @@ async fn single_usage(
                 burst: Some(quota.burst()),
                 held: held(counters.decider, operation.key),
                 shadow: is_shadow || active.responses.modes.shadow,
+                unlimited: quota.is_unlimited(),
             }));
         }
     }
@@ -175,14 +200,14 @@ fn live_usage(
 
 impl<'a> Selection<'a> {
     /// The counters in which `fact` has this value; `None` if the limit does not count by it.
-    fn by(limit: &'a RouteLimit, fact: LimitAttribute, value: &'a str) -> Option<Self> {
-        let (key, _) = limit.by.iter().find(|(_, by)| *by == fact)?;
+    fn by(limit: &'a RouteLimit, fact: &LimitAttribute, value: &'a str) -> Option<Self> {
+        let (key, _) = limit.by.iter().find(|(_, by)| by == fact)?;
         Some(Self { limit, entry: Some(Entry { key, value }), shows_entry: false })
     }
 
     /// Whether a user is selected by the name that stands in for a missing client.
     fn is_fallback(&self) -> bool {
-        !self.shows_entry && !self.limit.is_keyed_by(LimitAttribute::User)
+        !self.shows_entry && !self.limit.is_keyed_by(&LimitAttribute::User)
     }
 
     fn matches(&self, entries: &[Entry<'_>]) -> bool {
@@ -213,6 +238,7 @@ impl<'a> Selection<'a> {
             burst: limit.burst,
             held: row.held.saturating_add(row.leased),
             shadow: row.shadow,
+            unlimited: limit.unlimited,
         })
     }
 }

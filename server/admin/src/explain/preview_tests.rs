@@ -12,8 +12,8 @@ use tollgate_core::decision::Code;
 use tollgate_core::descriptor::{Charge, Descriptor, Entry, Override, Request};
 use tollgate_core::key::{Key, KeySecret};
 use tollgate_core::limit::{
-    Algorithm, Bound, ColdStartMode, Limit, NAMED_DOMAIN, NAMED_KEY, NamedLimitRef, Node, Options,
-    Quota, Rules, Unit, Window,
+    Algorithm, Bound, ColdStartMode, Excess, Limit, NAMED_DOMAIN, NAMED_KEY, NamedLimitRef, Node,
+    Options, Quota, Rules, Unit, Window,
 };
 use tollgate_core::reservation::ReservationId;
 use tollgate_core::store::ShardBounds;
@@ -282,6 +282,7 @@ fn quota(rng: &mut Rng) -> Quota {
         penalty_max: (rng.below(4) == 0).then_some(Duration::from_secs(30)),
         cold_start: rng.pick([ColdStartMode::Fresh, ColdStartMode::Spent]),
         tracks_last_request: true,
+        excess: Excess::Deny,
     }
 }
 

@@ -5,19 +5,24 @@ use std::sync::Arc;
 
 use http::Uri;
 use tollgate_admin_api::view::{
-    CallerView, ExplainInput, ExplainedRequest, HeaderView, IdentityView, MetCounter, ProviderSays,
+    CallerView, EntryView, ExplainInput, ExplainedRequest, HeaderView, IdentityView, LimitUseView,
+    MetCounter, ProviderSays,
 };
 use tollgate_auth::{
     AuthRequest, AuthVerdict, AuthnResult, CredentialError, Fingerprint, Headers, Identity,
-    LimitAttribute, ROUTE_KEY,
+    LimitAttribute, ROUTE_KEY, Uncounted, body_context_value,
 };
-use tollgate_edge::Route;
-use tollgate_service::authorize::{LimitPreview, PreviewedCounter, preview_limits};
+use tollgate_core::time::Wall;
+use tollgate_edge::{BodyValues, Route};
+use tollgate_service::authorize::{
+    LimitPreview, LimitReport, MAY_WAIT_KEY, PreviewedCounter, preview_limits,
+};
 use tollgate_service::decide::Decider;
+use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format;
 
 use crate::error::{ApiError, ApiResult};
-use crate::{caller, upstreams, warnings};
+use crate::{blocks, caller, upstreams, warnings};
 
 /// Explains the request in `body`, a [`ExplainInput`] in JSON.
 pub(crate) async fn explain(decider: &Decider, body: &[u8]) -> ApiResult<ExplainedRequest> {
@@ -47,7 +52,7 @@ pub(crate) async fn explain(decider: &Decider, body: &[u8]) -> ApiResult<Explain
     let active = decider.active();
     let (authorizer, now) = (&active.authorization.authorizer, decider.clock().wall());
     let assumed = input.caller.as_ref().map(caller::identity).transpose()?.map(Arc::new);
-    let verdict = match &assumed {
+    let mut verdict = match &assumed {
         Some(identity) => authorizer.authorize_as(identity, &auth, now).await,
         None => authorizer.authorize(&auth, now).await,
     };
@@ -55,25 +60,22 @@ pub(crate) async fn explain(decider: &Decider, body: &[u8]) -> ApiResult<Explain
         Some(route) => authorizer.explain(route, &auth, now).await,
         None => Vec::new(),
     };
-    let limits = preview_limits(decider, &active, &auth, &verdict).await?;
     let route = active.authorization.table.routes.iter();
     let mut route = route.filter(|(_, route)| Some(&route.id) == verdict.route);
     let route = route.next().map(|(_, route)| route);
+    let limits =
+        preview_at_edge(decider, &active, &auth, &mut verdict, route, input.body.as_deref())
+            .await?;
     let edge = route.and_then(|route| route.action.describe());
     let changes = route.map(Route::changes).unwrap_or_default();
     let table = &active.authorization.table;
     let service = upstreams::selected(table, &auth, &verdict, decider.clock().monotonic());
     let legs = upstreams::legs(table, &auth, &verdict, decider.clock().monotonic());
     let mut omissions = omissions(&verdict, route);
-    if let Some(identity) = &assumed {
-        let tier = identity.tier.as_deref().filter(|_| !active.authorization.tiers.is_empty());
-        omissions.extend(tier.and_then(|tier| warnings::tier(&active, tier)));
-        omissions
-            .extend(identity.overrides.iter().filter_map(|own| warnings::own_rate(&active, own)));
-    }
+    omissions.extend(assumed.iter().flat_map(|identity| assumptions(&active, identity, now)));
     let counts_address = |counter: &PreviewedCounter| {
         let mut named = active.authorization.named.iter().filter(|one| *one.name == counter.limit);
-        named.any(|limit| limit.is_keyed_by(LimitAttribute::Ip))
+        named.any(|limit| limit.is_keyed_by(&LimitAttribute::Ip))
     };
     if auth.source.is_none() && limits.counters.iter().any(counts_address) {
         omissions
@@ -88,6 +90,48 @@ pub(crate) async fn explain(decider: &Decider, body: &[u8]) -> ApiResult<Explain
         ..explain_verdict(&auth, &verdict, providers)
     };
     Ok(apply_limits(explained, limits))
+}
+
+/// Notes on an identity that the operator describes.
+fn assumptions(active: &ActiveConfig, identity: &Identity, now: Wall) -> Vec<String> {
+    let tier = identity.tier.as_deref().filter(|_| !active.authorization.tiers.is_empty());
+    let tier = tier.and_then(|tier| warnings::tier(active, tier));
+    let block = blocks::with_issuer(&active.authorization.blocks, identity, now);
+    let rates = identity.overrides.iter().filter_map(|own| warnings::own_rate(active, own));
+    tier.into_iter().chain(block).chain(rates).collect()
+}
+
+/// Previews the limits with what the edge would add to the request, if it serves the route.
+async fn preview_at_edge(
+    decider: &Decider,
+    active: &ActiveConfig,
+    request: &AuthRequest<'_>,
+    verdict: &mut AuthVerdict<'_>,
+    route: Option<&Route>,
+    body: Option<&str>,
+) -> ApiResult<LimitPreview> {
+    let served = route.filter(|route| route.action.describe().is_some());
+    let admission = served.and_then(|route| route.admission.as_deref());
+    let members = admission.map(|it| it.read(Some(body.unwrap_or_default().as_bytes())));
+    let entry = |member: BodyValues| (member.key, body_context_value(member.values.as_deref()));
+    let members: Vec<_> = members.into_iter().flatten().map(entry).collect();
+    let mut request = request.clone();
+    request.context.extend(members.iter().map(|(key, value)| (&**key, &**value)));
+    request.context.extend(admission.filter(|it| it.queues).map(|_| (MAY_WAIT_KEY, "")));
+    Ok(preview_limits(decider, active, &request, verdict).await?)
+}
+
+fn limit_use(report: LimitReport) -> LimitUseView {
+    let LimitReport { limit, values, cost, has_failing_condition: when_failed } = report;
+    let values = values.into_iter().map(|(key, value)| EntryView { key, value }).collect();
+    let view = LimitUseView { limit, values, when_failed, ..LimitUseView::default() };
+    match cost {
+        Ok(cost) => LimitUseView { cost: Some(cost), ..view },
+        Err(Uncounted::Skipped(why)) => LimitUseView { skipped: Some(why.to_owned()), ..view },
+        Err(Uncounted::Refused(denial)) => {
+            LimitUseView { rejected: Some(denial.message().to_owned()), ..view }
+        }
+    }
 }
 
 fn parse_client_ip(text: &str) -> ApiResult<IpAddr> {
@@ -105,13 +149,20 @@ fn apply_limits(explained: ExplainedRequest, limits: LimitPreview) -> ExplainedR
         reset_after_seconds: time_format::seconds(counter.reset_after),
         is_over: counter.is_over,
         shadow: counter.is_shadow,
+        unlimited: counter.is_unlimited,
     };
     let counters = limits.counters.into_iter().map(counter).collect();
-    let explained = ExplainedRequest { counters, ..explained };
+    let explained = ExplainedRequest {
+        counters,
+        limit_uses: limits.reports.into_iter().map(limit_use).collect(),
+        delay_seconds: (!limits.delay.is_zero()).then(|| time_format::seconds(limits.delay)),
+        block: limits.block.as_deref().map(blocks::row),
+        ..explained
+    };
     let Some(denied) = limits.denied else { return explained };
     ExplainedRequest {
         allowed: false,
-        status: denied.kind.status(),
+        status: denied.status(),
         result: denied.kind.code().to_owned(),
         reason: Some(denied.reason.to_owned()),
         detail: None,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use tollgate_admin_api::view::{KeyIssued, KeyRow, RevocationChanged};
 use tollgate_auth::KeyStatus;
-use tollgate_config::{Rate, excerpt};
+use tollgate_config::{KeyQuotaText, excerpt};
 use tollgate_proto::v1::{
     self, ApiKey, ApiKeyIssued, ApiKeyStatus, CreateApiKeyRequest, ForgetApiKeyRequest,
     GetApiKeyRequest, ListApiKeysRequest, ListApiKeysResponse, Revocation, RevokeTokensRequest,
@@ -121,9 +121,9 @@ pub(super) async fn revoke(
     })
 }
 
-fn rates(texts: BTreeMap<String, String>) -> ApiResult<BTreeMap<String, Rate>> {
+fn rates(texts: BTreeMap<String, String>) -> ApiResult<BTreeMap<String, KeyQuotaText>> {
     let rate = |(limit, text): (String, String)| {
-        let rate = text.parse::<Rate>().map_err(|message| {
+        let rate = text.parse::<KeyQuotaText>().map_err(|message| {
             ApiError::bad_request(message).at(&format!("limits.{}", excerpt(&limit)))
         });
         Ok((limit, rate?))

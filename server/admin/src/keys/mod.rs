@@ -10,7 +10,7 @@ use std::time::Duration;
 use tollgate_admin_api::keys::ROTATION_OVERLAP_MAX;
 use tollgate_admin_api::view::{KeyChanged, KeyIssued, KeyRow, Keys, SecretRow};
 use tollgate_auth::{ApiKey, KeyStatus, QuotaOverride};
-use tollgate_config::Rate;
+use tollgate_config::KeyQuotaText;
 use tollgate_core::time::Wall;
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
@@ -238,8 +238,8 @@ fn describe(key: &ApiKey) -> String {
     for (name, value) in tier.chain(lists).chain(expires) {
         text.push_str(&format!(" {name}={}", quote(&value)));
     }
-    for QuotaOverride { limit, hits, per } in &key.overrides {
-        text.push_str(&format!(" {limit}={}", Rate { hits: *hits, per: *per }));
+    for QuotaOverride { limit, quota } in &key.overrides {
+        text.push_str(&format!(" {limit}={}", KeyQuotaText(*quota)));
     }
     text
 }

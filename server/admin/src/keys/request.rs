@@ -7,8 +7,8 @@ use serde::Deserialize;
 #[cfg(test)]
 use tollgate_admin_api::keys::ROTATION_OVERLAP_MAX;
 use tollgate_admin_api::keys::{validate_count, validate_field};
-use tollgate_auth::{KeyStatus, QuotaOverride, RouteLimit};
-use tollgate_config::Rate;
+use tollgate_auth::{KeyQuota, KeyStatus, QuotaOverride, RouteLimit};
+use tollgate_config::{KeyQuotaText, Rate};
 use tollgate_core::time::Wall;
 use tollgate_registry::{KeySpec, KeyUpdate};
 
@@ -32,9 +32,9 @@ pub(crate) struct CreateKeyRequest {
     pub(crate) roles: Vec<String>,
     /// The key's scopes.
     pub(crate) scopes: Vec<String>,
-    /// Rates that override named limits which count by `client` or `user`, such as
-    /// `{"plan": "500/m"}`.
-    pub(crate) limits: BTreeMap<String, Rate>,
+    /// Quotas that override named limits which count by `client`, `user` or `key`, such as
+    /// `{"plan": "500/m"}`. A quota can also be `500/m,burst=50` or `unlimited`.
+    pub(crate) limits: BTreeMap<String, KeyQuotaText>,
     /// Time until the key expires. Default: 0, which means never.
     pub(crate) expires_seconds: u64,
 }
@@ -53,7 +53,7 @@ pub(crate) struct UpdateKeyRequest {
     /// Replaces all scopes.
     pub(crate) scopes: Option<Vec<String>>,
     /// Replaces all rate overrides.
-    pub(crate) limits: Option<BTreeMap<String, Rate>>,
+    pub(crate) limits: Option<BTreeMap<String, KeyQuotaText>>,
     /// Time from now until the key expires. 0 means never.
     pub(crate) expires_seconds: Option<u64>,
     /// `active`, `suspended` or `revoked`. Revocation is permanent.
@@ -169,18 +169,26 @@ impl KeyValidator<'_> {
         (seconds > 0).then(|| self.now.plus(Duration::from_secs(seconds)))
     }
 
-    fn numbers(&self, limits: BTreeMap<String, Rate>) -> ApiResult<Vec<QuotaOverride>> {
+    fn numbers(&self, limits: BTreeMap<String, KeyQuotaText>) -> ApiResult<Vec<QuotaOverride>> {
         check_count("limits", limits.len())?;
-        let number = |(limit, Rate { hits, per }): (String, Rate)| {
+        let number = |(limit, KeyQuotaText(quota)): (String, KeyQuotaText)| {
             let Some(charged) = self.personal.iter().find(|one| *one.name == *limit) else {
                 let names: Vec<_> = self.personal.iter().map(|one| &*one.name).collect();
                 let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
                 return Err(ApiError::bad_request(format!(
-                    "cannot override limit `{limit}`: expected a limit with `client` or `user` in \
-                     its `by` (available: {names})"
+                    "cannot override limit `{limit}`: expected a limit with `client`, `user` or `key` \
+                     in its `by` (available: {names})"
                 )));
             };
-            let number = QuotaOverride { limit: limit.into(), hits, per };
+            let number = QuotaOverride { limit: limit.into(), quota };
+            let KeyQuota::Rate { hits, per, burst } = quota else { return Ok(number) };
+            if burst.is_some() && charged.quota.is_some_and(|own| own.algorithm.burst().is_none()) {
+                let message = format!(
+                    "`burst` requires a token bucket, but limit `{}` is a window",
+                    number.limit
+                );
+                return Err(ApiError::bad_request(message));
+            }
             if !charged.accepts(&number) {
                 let window =
                     charged.quota.map_or(per, |quota| Duration::from_nanos(quota.window.nanos()));

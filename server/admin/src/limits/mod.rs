@@ -36,7 +36,7 @@ fn list(set: &LimitSet, domain: Option<&str>, path: Option<&str>) -> Limits {
 /// A limit's row with a counter's effective quota.
 pub(crate) fn row_with_quota(domain: &str, limit: &Limit, quota: &Quota) -> LimitRow {
     let (number, burst) = (Some(quota.limit), Some(quota.burst()));
-    LimitRow { limit: number, burst, ..row(domain, limit) }
+    LimitRow { limit: number, burst, unlimited: quota.is_unlimited(), ..row(domain, limit) }
 }
 
 /// One limit in full.
@@ -56,6 +56,7 @@ fn row(domain: &str, limit: &Limit) -> LimitRow {
         unit: quota.and_then(|quota| Some(quota.window.whole_unit()?.name().to_lowercase())),
         burst: quota.map(|quota| quota.burst()),
         penalty_max_seconds: quota.and_then(|quota| quota.penalty_max).map(time_format::seconds),
+        wait_seconds: (!limit.wait.is_zero()).then(|| time_format::seconds(limit.wait)),
         shadow: limit.shadow,
         quota_mode: limit.quota_mode,
         unlimited: quota.is_none(),

@@ -6,14 +6,13 @@ use tollgate_admin_api::view;
 
 use super::operation::{Operation, STALE_TOKENS, Security, json_response};
 use super::schemas::Schemas;
-use super::{activity, explain};
+use super::{activity, blocks, explain, revocations};
 use crate::cluster::ClusterRequest;
 use crate::endpoints::{AdminOp, ENDPOINTS, Endpoint};
 use crate::keys::request::{
     CreateKeyRequest, ImportKeysRequest, RotateKeyRequest, UpdateKeyRequest,
 };
 use crate::reservations::ReleaseRequest;
-use crate::revocations::RevokeRequest;
 use crate::rollouts::RolloutRequest;
 use crate::tokens::CreateTokenRequest;
 
@@ -77,7 +76,14 @@ impl OperationBuilder<'_> {
                 self.returning::<view::Whoami>("whoami", "Returns the caller's identity and role.")
             }
             AdminOp::ListTokens | AdminOp::CreateToken | AdminOp::RevokeToken => tokens(self),
-            AdminOp::ListRevocations | AdminOp::Revoke | AdminOp::Unrevoke => revocations(self),
+            AdminOp::ListRevocations | AdminOp::Revoke | AdminOp::Unrevoke => {
+                revocations::operation(self)
+            }
+            AdminOp::ListBlocks
+            | AdminOp::CreateBlock
+            | AdminOp::ImportBlocks
+            | AdminOp::DeleteBlock
+            | AdminOp::DeleteBlocks => blocks::operation(self),
             AdminOp::Usage => usage(self),
             AdminOp::ListRollouts | AdminOp::ChangeRollout => rollouts(self),
             AdminOp::Activity | AdminOp::CreateDashboardLink => activity::operation(self),
@@ -225,32 +231,6 @@ fn reservations(builder: OperationBuilder<'_>) -> Operation {
         .query("limit", "Rows per page. Default: 100.", &rows())
 }
 
-fn revocations(builder: OperationBuilder<'_>) -> Operation {
-    let operation = match builder.verb.op {
-        AdminOp::ListRevocations => builder
-            .returning::<view::Revocations>("listRevocations", "Lists JWT revocations.")
-            .query("issuer", "Filters by issuer.", &text())
-            .query("token", "Filters by `jti`.", &text())
-            .query("user", "Filters by `sub`.", &text())
-            .query(
-                "after",
-                "The `next` value of the previous page.",
-                &json!({ "type": "string", "pattern": "^([0-9a-fA-F]{64})?$" }),
-            )
-            .query("limit", "Rows per page. Default: 100.", &rows()),
-        AdminOp::Revoke => {
-            let about = "Revokes one JWT, or all JWTs of a user.";
-            builder.with_body::<RevokeRequest, view::RevocationChanged>("revoke", about).dry_run()
-        }
-        _ => builder
-            .returning::<view::RevocationChanged>("unrevoke", "Deletes a JWT revocation.")
-            .path_param("The revocation's ID.", &text())
-            .error(404, "`no_revocation`: no revocation has this ID.")
-            .dry_run(),
-    };
-    with_write_errors(operation)
-}
-
 fn rollouts(builder: OperationBuilder<'_>) -> Operation {
     if builder.verb.op == AdminOp::ListRollouts {
         return builder
@@ -305,7 +285,7 @@ fn usage(builder: OperationBuilder<'_>) -> Operation {
 }
 
 /// Adds the errors of a write to the cluster's records.
-fn with_write_errors(operation: Operation) -> Operation {
+pub(super) fn with_write_errors(operation: Operation) -> Operation {
     let no_leader = "`no_leader` or `no_room`: the cluster cannot store the change now.";
     let conflict = "`conflict`: the current state or a concurrent write prevents the change.";
     operation.error(409, conflict).error(503, no_leader).error(503, REMOVED)
@@ -347,7 +327,7 @@ impl Operation {
     }
 
     /// Describes the path parameter.
-    fn path_param(self, about: &str, schema: &Value) -> Self {
+    pub(super) fn path_param(self, about: &str, schema: &Value) -> Self {
         let open = self.path.split_once('{').and_then(|(_, rest)| rest.split_once('}'));
         let name = open.map_or("", |(name, _)| name).to_owned();
         self.parameter("path", &name, about, schema)
@@ -373,7 +353,7 @@ fn path(verb: &Endpoint) -> String {
     format!("{before}{{{}}}{behind}", open.to_ascii_lowercase())
 }
 
-fn text() -> Value {
+pub(super) fn text() -> Value {
     json!({ "type": "string" })
 }
 
@@ -390,6 +370,6 @@ fn optional_key() -> Value {
     json!({ "type": "string", "pattern": "^([0-9a-fA-F]{32})?$" })
 }
 
-fn rows() -> Value {
+pub(super) fn rows() -> Value {
     json!({ "type": "integer", "minimum": 1, "maximum": 1_000 })
 }

@@ -6,11 +6,13 @@
 
 mod activity;
 mod admin;
+mod blocks;
 mod decisions;
 mod descriptions;
 mod explain;
 mod operation;
 mod plain;
+mod revocations;
 mod schemas;
 
 use serde::Serialize;

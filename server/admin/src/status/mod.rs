@@ -21,6 +21,9 @@ pub use self::listeners::{ListenerInfo, ListenerRegistry};
 use crate::cluster::ClusterAdmin;
 use crate::upstreams;
 
+/// Outdated agents that a status names.
+const AGENTS_SHOWN_MAX: usize = 20;
+
 /// The process that serves the API, and the sources of its status.
 pub(crate) struct LocalNode {
     pub(crate) name: String,
@@ -93,12 +96,45 @@ impl LocalNode {
 
     /// Problems between this node or agent and its cluster, or with a single node's disk.
     pub(crate) fn problems(&self) -> Vec<String> {
+        let outdated = self.outdated_agents();
         if let Some(cluster) = &self.cluster {
-            return cluster.view(false).troubles;
+            return cluster
+                .view(false)
+                .troubles
+                .into_iter()
+                .chain(outdated)
+                .chain(self.idle_queue())
+                .collect();
         }
         let describe = |error| format!("this node cannot write to its data directory: {error}");
         let disk = self.registry.disk_fault().map(describe);
-        disk.into_iter().chain(nodes::problems(&self.decider)).collect()
+        disk.into_iter().chain(nodes::problems(&self.decider)).chain(outdated).collect()
+    }
+
+    /// Names a limit whose `wait` the cluster cannot apply yet.
+    fn idle_queue(&self) -> Option<String> {
+        let active = self.decider.snapshot();
+        let mut limits = active.authorization.named.iter().filter(|_| !self.registry.has_level_9());
+        let name = &limits.find(|limit| !limit.wait.is_zero())?.name;
+        Some(format!(
+            "limit `{name}` denies requests instead of queueing them, because `wait` needs feature \
+             level 9; upgrade all members, and remove `cluster.max_feature_level`"
+        ))
+    }
+
+    /// Names this node's agents that are too old for blocks. Edges of any age enforce them, because
+    /// nodes decide their requests.
+    fn outdated_agents(&self) -> Option<String> {
+        let agents = self.registry.outdated_agents();
+        let shown = agents.iter().take(AGENTS_SHOWN_MAX).map(String::as_str).collect::<Vec<_>>();
+        let more = if agents.len() > shown.len() { ", …" } else { "" };
+        (!agents.is_empty()).then(|| {
+            format!(
+                "agents of an older version cannot enforce blocks, or an API key's burst or \
+                 unlimited quota; upgrade those at {}{more}",
+                shown.join(", ")
+            )
+        })
     }
 
     /// The lines of `/stats`; `rendered` are all metrics as text.

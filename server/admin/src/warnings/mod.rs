@@ -3,7 +3,7 @@
 //!
 //! They are not errors, because the configuration that defines a name may be loaded later.
 
-use tollgate_auth::{Issuer, QuotaOverride};
+use tollgate_auth::{Issuer, KeyQuota, QuotaOverride};
 use tollgate_config::{LEEWAY_MAX, did_you_mean, excerpt, truncate};
 use tollgate_core::plan::INLINE_LABEL;
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
@@ -44,13 +44,15 @@ pub(crate) fn own_rate(active: &ActiveConfig, own: &QuotaOverride) -> Option<Str
 
 /// Warns of a key's own rate that keeps the explicit burst of its limit.
 pub(crate) fn burst(active: &ActiveConfig, own: &QuotaOverride) -> Option<String> {
-    let QuotaOverride { limit, hits, .. } = own;
+    let QuotaOverride { limit, quota: KeyQuota::Rate { hits, burst: None, .. } } = own else {
+        return None;
+    };
     let quota = active.authorization.personal.iter().find(|one| *one.name == **limit)?.quota?;
     let burst = quota.burst();
     (burst != quota.limit && ![0, quota.limit].contains(hits)).then(|| {
         format!(
             "the API key overrides the rate of limit `{limit}`, but the burst stays {burst}; to \
-             change the burst, use a tier with `{{rate: …, burst: …}}`"
+             change the burst, append `,burst=N` to the rate"
         )
     })
 }
@@ -80,7 +82,7 @@ pub(crate) fn limit_filter(active: &ActiveConfig, filter: &str) -> Option<String
 }
 
 /// Warns of an issuer whose tokens no provider accepts.
-pub(crate) fn issuer(active: &ActiveConfig, issuer: &str) -> Option<String> {
+pub(crate) fn issuer(active: &ActiveConfig, records: &str, issuer: &str) -> Option<String> {
     let issuers = &active.authorization.issuers;
     if issuers.iter().any(|known| known.matches(issuer)) {
         return None;
@@ -91,7 +93,7 @@ pub(crate) fn issuer(active: &ActiveConfig, issuer: &str) -> Option<String> {
         help.unwrap_or_else(|| "replace the placeholder in the issuer with a tenant ID".to_owned());
     let issuer = truncate(issuer);
     Some(format!(
-        "revocations for issuer `{issuer}` have no effect because no JWT provider has that \
+        "{records} for issuer `{issuer}` have no effect because no JWT provider has that \
          issuer; {help}"
     ))
 }

@@ -29,13 +29,14 @@ use super::exit::Cause;
 use super::output::{JsonOutput, Output, Style, print_err, print_out, sanitize};
 
 /// The command to suggest for an unknown name, by request path.
-const LISTS: [(&str, &str); 8] = [
+const LISTS: [(&str, &str); 9] = [
     ("/v1/counters", next::COUNTERS),
     ("/v1/reservations", next::RESERVATIONS),
     ("/v1/limits", next::LIMITS),
     ("/v1/tokens", next::TOKENS),
     ("/v1/keys", next::KEYS),
     ("/v1/revocations", next::REVOCATIONS),
+    ("/v1/blocks", next::BLOCKS),
     ("/v1/rollouts", next::ROLLOUTS),
     ("/v1/cluster", next::CLUSTER),
 ];

@@ -42,7 +42,10 @@ pub(super) fn list(page: &Counters, style: &Style) -> String {
             format!("{}{mark}", counter_label(&row.label)).into(),
             cell(row.domain.clone()).into(),
             cell(limit.map(|limit| limit_name(&limit.path))).into(),
-            cell(limit.and_then(|limit| limit.limit)).into(),
+            limit
+                .filter(|it| it.unlimited)
+                .map_or_else(|| cell(limit.and_then(|it| it.limit)), |_| "unlimited".to_owned())
+                .into(),
             cell(limit.and_then(|limit| limit.window_seconds).map(human_time)).into(),
             cell(row.hits).into(),
             row.held.to_string().into(),
@@ -70,6 +73,7 @@ pub(super) fn show(row: &CounterRow, style: &Style) -> String {
     match &row.limit {
         Some(limit) => {
             let quota = cell(limit.limit.map(|hits| quota(hits, limit.window_seconds)));
+            let quota = if limit.unlimited { "unlimited".to_owned() } else { quota };
             line("limit", format!("{}, {quota}", sanitize(&limit_title(&limit.path))));
         }
         None => line("limit", format!("unknown: {NO_LIMIT}")),

@@ -8,7 +8,8 @@ use clap::Args;
 use serde_json::json;
 use tollgate_admin_api::denial_reason;
 use tollgate_admin_api::view::{
-    ChosenView, ExplainInput, ExplainedRequest, HeaderInput, LegView, MetCounter, ProviderSays,
+    ChosenView, ExplainInput, ExplainedRequest, HeaderInput, LegView, LimitUseView, MetCounter,
+    ProviderSays,
 };
 
 use super::super::output::{Style, Tone, countdown, sanitize};
@@ -29,6 +30,9 @@ pub(super) struct RequestArgs {
     /// Request header; repeatable. Credentials are not printed
     #[arg(short = 'H', long = "header", value_name = "NAME: VALUE", value_parser = header, requires = "url")]
     headers: Vec<HeaderInput>,
+    /// JSON request body, for limits that count by a member of it
+    #[arg(long, value_name = "JSON", requires = "url")]
+    body: Option<String>,
     /// Client address, as the proxy would report it
     #[arg(long, value_name = "IP", requires = "url")]
     client_ip: Option<IpAddr>,
@@ -69,6 +73,7 @@ impl RequestArgs {
             method: self.method.clone(),
             url: url.to_owned(),
             headers: self.headers.clone(),
+            body: self.body.clone(),
             client_ip: self.client_ip.map(|address| address.to_string()),
             principal: self.principal.clone(),
             certificate: self.certificate.clone(),
@@ -123,18 +128,16 @@ pub(super) fn text(explained: &ExplainedRequest, style: &Style) -> String {
         let verdict = if is_denied { "deny" } else { "allow" };
         line("shadow", &format!("the shadow policy would {verdict} this request"));
     }
-    for counter in &explained.counters {
-        let MetCounter { limit, number, hits, remaining, .. } = counter;
-        let left = if counter.is_over {
-            ", over the limit".to_owned()
-        } else {
-            format!(", {remaining} remaining after this request")
-        };
-        let reset = countdown(counter.reset_after_seconds);
-        let reset = if reset == "0s" { String::new() } else { format!(", resets in {reset}") };
-        let shadow = if counter.shadow { " (shadow)" } else { "" };
-        line("limit", &format!("{limit}{shadow}: {hits} of {number} used{left}{reset}"));
+    if let Some(block) = &explained.block {
+        let end = block.ends_at.as_deref().unwrap_or("deleted");
+        line("block", &format!("{block}, until {end}: {} ({})", block.reason, block.id));
     }
+    for counter in &explained.counters {
+        let mut uses = explained.limit_uses.iter();
+        line("limit", &counter_text(counter, uses.rfind(|it| it.limit == counter.limit)));
+    }
+    explained.limit_uses.iter().filter_map(uncounted_text).for_each(|text| line("limit", &text));
+    explained.delay_seconds.iter().for_each(|delay| line("queued", &format!("for {delay:.3}s")));
     for header in &explained.upstream_headers {
         let text = match &*header.value {
             "" => format!("{} is removed from the upstream request", header.name),
@@ -143,6 +146,39 @@ pub(super) fn text(explained: &ExplainedRequest, style: &Style) -> String {
         line("header", &text);
     }
     text
+}
+
+fn counter_text(counter: &MetCounter, applied: Option<&LimitUseView>) -> String {
+    let MetCounter { limit, number, hits, remaining, .. } = counter;
+    let state = match counter {
+        MetCounter { unlimited: true, .. } => format!("{hits} used, unlimited"),
+        MetCounter { is_over: true, .. } => format!("{hits} of {number} used, over the limit"),
+        _ => format!("{hits} of {number} used, {remaining} remaining after this request"),
+    };
+    let reset = countdown(counter.reset_after_seconds);
+    let reset = if reset == "0s" { String::new() } else { format!(", resets in {reset}") };
+    let shadow = if counter.shadow { " (shadow)" } else { "" };
+    let values =
+        applied.iter().flat_map(|it| &it.values).map(|it| format!("{}={}", it.key, it.value));
+    let cost = applied.and_then(|it| it.cost).filter(|cost| *cost != 1);
+    let failed = applied.filter(|it| it.when_failed).map(|_| "when=failed".to_owned());
+    let details: Vec<_> = values.chain(failed).chain(cost.map(|it| format!("cost={it}"))).collect();
+    let details =
+        if details.is_empty() { String::new() } else { format!("  [{}]", details.join(" ")) };
+    format!("{limit}{shadow}: {state}{reset}{details}")
+}
+
+/// Why a limit would not count the request, if it would not.
+fn uncounted_text(LimitUseView { limit, skipped, rejected, .. }: &LimitUseView) -> Option<String> {
+    let why = match skipped.as_deref() {
+        None => return Some(format!("{limit}: rejects the request: {}", rejected.as_ref()?)),
+        Some("exempt") => "the client's address is exempt",
+        Some("when") => "`when` is false",
+        Some("on_missing") => "a value is missing, and `on_missing` is `skip`",
+        Some("cost") => "the cost is 0",
+        Some(other) => &reason_text(other),
+    };
+    Some(format!("{limit}: skipped, because {why}"))
 }
 
 /// A denial reason's sentence, with the code that logs and metrics have.

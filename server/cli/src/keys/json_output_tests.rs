@@ -70,6 +70,7 @@ fn revocations_and_usage_have_their_fields() {
         burst: Some(1),
         held: 1,
         shadow: true,
+        unlimited: false,
     };
     let usage = Usage {
         client: some(),

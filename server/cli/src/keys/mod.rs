@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use tollgate_admin_api::keys::ROTATION_OVERLAP_MAX;
 use tollgate_admin_api::query::encode;
 use tollgate_admin_api::view::{KeyChanged, KeyIssued, KeyRow, Keys};
-use tollgate_config::Rate;
+use tollgate_config::KeyQuotaText;
 
 use self::help::{
     AFTER_HELP, CREATE_HELP, DELETE_HELP, IMPORT_HELP, LIST_HELP, RESUME_HELP, REVOKE_HELP,
@@ -150,8 +150,8 @@ struct KeyAttributes {
     /// Scope that routes can require; repeatable
     #[arg(long = "scope", value_name = "SCOPE")]
     scopes: Vec<String>,
-    /// Rate override, such as `plan=500/m`, for a limit keyed by `client` or `user`;
-    /// repeatable
+    /// Quota for a limit keyed by `client`, `user` or `key`: `plan=500/m`,
+    /// `plan=500/m,burst=50` or `plan=unlimited`; repeatable
     #[arg(long = "limit", value_name = "LIMIT=RATE", value_parser = parse_quota)]
     limits: Vec<(String, String)>,
     /// Lifetime from now, such as `12h` or `90d`, or `never`
@@ -184,7 +184,9 @@ impl KeyAttributes {
     /// The fields of a body, without those that are not given.
     fn fields(&self) -> Result<Value, CliError> {
         // Not in `parse_quota`: the released exit code of an invalid rate is 1, not 2.
-        if let Some(error) = self.limits.iter().find_map(|(_, rate)| rate.parse::<Rate>().err()) {
+        if let Some(error) =
+            self.limits.iter().find_map(|(_, rate)| rate.parse::<KeyQuotaText>().err())
+        {
             let message = format!("invalid `--limit`: {error}");
             return Err(CliError::new(Cause::Other, message, "tollgate limits list"));
         }

@@ -175,7 +175,8 @@ fn check_one(
     } else {
         FileRole::Other
     };
-    let routes = config.authorization.routes.len();
+    // A route has one entry for each of its paths.
+    let routes = config.authorization.routes.chunk_by(|one, next| one.1.id == next.1.id).count();
     let upstreams = config.authorization.table.services.len();
     Ok((Summary { routes, upstreams, ..summary(FileKind::Tollgate, loaded) }, role))
 }

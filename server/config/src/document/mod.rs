@@ -32,10 +32,10 @@ pub(crate) const FILE_BYTES_MAX: usize = 4 << 20;
 
 /// Maximum nodes per file after expanding aliases and merges, which could otherwise multiply
 /// without bound.
-const NODES_MAX: usize = 1_000_000;
+pub(crate) const NODES_MAX: usize = 1_000_000;
 
 /// Maximum scalar bytes per file after expanding aliases, because consumers copy the strings.
-const TEXT_BYTES_MAX: usize = 4 * FILE_BYTES_MAX;
+pub(crate) const TEXT_BYTES_MAX: usize = 4 * FILE_BYTES_MAX;
 
 /// Maximum nesting depth, the root included. Keeps every walk that recurses within a small part of
 /// a thread's stack; enough for 31 levels of descriptors.

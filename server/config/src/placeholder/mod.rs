@@ -30,7 +30,7 @@ pub(crate) enum Syntax {
 }
 
 /// The syntax of the values at and below a key path; `*` is any key or index.
-const SYNTAX_BY_PATH: [(&str, Syntax); 36] = [
+const SYNTAX_BY_PATH: [(&str, Syntax); 42] = [
     ("agent.nodes", Syntax::Expanded),
     ("agent.token", Syntax::Expanded),
     ("authorization.api_keys.peppers", Syntax::Expanded),
@@ -60,6 +60,12 @@ const SYNTAX_BY_PATH: [(&str, Syntax); 36] = [
     ("routes.*.direct_response.body", Syntax::Prose),
     ("routes.*.compose.requests.*.default", Syntax::Prose),
     ("routes.*.upstream.fallback.direct_response.body", Syntax::Prose),
+    ("limits.*.body", Syntax::Prose),
+    ("limits.*.message", Syntax::Prose),
+    ("limits.*.when", Syntax::Code),
+    ("routes.*.limits.*.cost", Syntax::Code),
+    ("routes.*.limits.*.values", Syntax::Code),
+    ("routes.*.limits.*.when", Syntax::Code),
     ("rollouts.*.match", Syntax::Code),
     ("routes.*.allow", Syntax::Code),
     ("routes.*.shadow_allow", Syntax::Code),
@@ -125,7 +131,13 @@ impl Form {
 
 /// The syntax of a value in `tollgate.yaml`.
 pub(crate) fn config_syntax(key_path: &KeyPath<'_>, text: &str) -> Syntax {
-    let steps = key_path.steps();
+    let mut steps = key_path.steps();
+    // A default has the syntax of the same key in a route.
+    let routes = KeyPath::Key(&KeyPath::Root, "routes");
+    let route = routes.index(0);
+    if matches!(steps.first(), Some(KeyPath::Key(_, "route_defaults"))) {
+        steps.splice(..1, [&routes, &route]);
+    }
     let is_below = |pattern: &str| {
         pattern.split('.').enumerate().all(|(index, part)| match steps.get(index) {
             Some(KeyPath::Key(_, name)) => part == "*" || part == *name,

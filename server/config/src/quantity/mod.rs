@@ -2,12 +2,15 @@
 //!
 //! Each form has one parser and one formatter here. The fields check their own ranges.
 
+mod key_quota;
+
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
+pub use self::key_quota::KeyQuotaText;
 use crate::report::excerpt;
 
 /// Units of a duration, longest first: the order in which they may follow each other.

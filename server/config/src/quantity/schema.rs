@@ -59,10 +59,9 @@ impl JsonSchema for Rate {
     }
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        let (units, lengths) = (time_units(&RATE_UNITS), time_units(&DURATION_UNITS));
         json_schema!({
             "type": "string",
-            "pattern": format!("^[0-9]+r?/({units}|([0-9]+({lengths}))+)$"),
+            "pattern": format!("^{}$", rate_pattern()),
             "examples": ["600/m", "50000/s", "100/15s"],
         })
     }
@@ -89,4 +88,27 @@ impl JsonSchema for ByteSize {
             "examples": [65536, "64KiB", "512MiB"],
         })
     }
+}
+
+impl JsonSchema for KeyQuotaText {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        "KeyQuota".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({
+            "type": "string",
+            "pattern": format!("^({}(,burst=[0-9]+)?|unlimited)$", rate_pattern()),
+            "examples": ["600/m", "600/m,burst=20", "unlimited"],
+        })
+    }
+}
+
+fn rate_pattern() -> String {
+    let (units, lengths) = (time_units(&RATE_UNITS), time_units(&DURATION_UNITS));
+    format!("[0-9]+r?/({units}|([0-9]+({lengths}))+)")
 }

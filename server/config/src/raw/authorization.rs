@@ -38,16 +38,20 @@ pub(crate) struct RawAuthorization {
     /// `double_encoding` and `empty_segments`, policies must allow every interpretation of the
     /// path.
     pub(crate) allow_path_forms: Vec<RawPathTolerance>,
-    /// Named limits charged for every request, before authentication. They can count by `ip`,
-    /// `host` and `method`. Default: none. Range: at most 16 entries.
+    /// Named limits charged for every request, before routing and authentication. They cannot read
+    /// the identity, the route, path parameters or the body. Default: none. Range: at most 16
+    /// entries.
     pub(crate) limits: Vec<String>,
-    /// Named limits charged for each invalid credential. They can count by `ip`, `host` and
-    /// `method`. Default: none. Range: at most 16 entries.
+    /// Named limits charged for each invalid credential. They can read the same values as
+    /// `limits`. Default: none. Range: at most 16 entries.
     ///
     /// A client that reaches one is rejected even with a valid credential. Many clients can share
     /// an address, so set these limits generously. Concurrent requests can each get one extra
     /// attempt.
     pub(crate) failed_limits: Vec<String>,
+    /// Client addresses and networks that no limit of a route or of this section counts. Blocks
+    /// still apply. Default: none. Range: at most 1000 entries.
+    pub(crate) exempt: Vec<String>,
     /// Creation, storage and brute-force protection of API keys.
     pub(crate) api_keys: RawApiKeys,
     /// Time without contact to the cluster after which a node rejects API keys and admin tokens
@@ -90,6 +94,7 @@ impl Default for RawAuthorization {
             allow_path_forms: Vec::new(),
             limits: Vec::new(),
             failed_limits: Vec::new(),
+            exempt: Vec::new(),
             api_keys: RawApiKeys::default(),
             max_staleness: HumanDuration(Duration::from_secs(10)),
             revoked: Vec::new(),

@@ -47,6 +47,14 @@ pub(crate) struct RawEdgeListener {
     /// `X-Forwarded-For`. Set `x_forwarded_for` if your proxies omit both headers from some
     /// requests.
     pub(crate) client_address_from: RawClientIpSource,
+    /// Another header in which trusted proxies send the client's address, such as
+    /// `CF-Connecting-IP`. Needs `trusted_proxies`, and replaces `client_address_from`. Default:
+    /// none.
+    ///
+    /// Without a valid address in this header, `X-Forwarded-For` applies. The edge removes the
+    /// header from the requests of other peers. Addresses with their own `trusted_proxies` need a
+    /// restart to apply a change.
+    pub(crate) client_address_header: String,
     /// Requires a PROXY protocol header (version 1 or 2) at the start of each connection. Needs
     /// `trusted_proxies`. Default: false.
     ///
@@ -137,6 +145,7 @@ impl Default for RawEdgeListener {
             tls: RawTls::default(),
             trusted_proxies: Vec::new(),
             client_address_from: RawClientIpSource::default(),
+            client_address_header: String::new(),
             proxy_protocol: false,
             redirect_to_https: false,
             https_port: 0,

@@ -1,6 +1,7 @@
 //! Raw named limits, and the limit settings shared with rate-limit files.
 
 use serde::{Deserialize, Serialize};
+use tollgate_auth::OnMissing;
 use tollgate_core::limit::{ColdStartMode, Mode, OnUnavailable};
 
 use crate::quantity::{HumanDuration, Rate};
@@ -14,10 +15,14 @@ use crate::quantity::{HumanDuration, Rate};
     { "required": ["limit", "window"], "properties": { "rate": false } },
 ])))]
 pub(crate) struct RawLimit {
-    /// Descriptor keys to count by. Each combination of values has its own counter; an empty list
-    /// means one shared counter. Default: none. Range: fewer entries than `bounds.max_entries`.
+    /// Keys to count by. Each combination of values has its own counter; an empty list means one
+    /// shared counter. Default: none. Range: fewer entries than `bounds.max_entries`.
     ///
-    /// Keys must be unique and cannot contain `*`.
+    /// Routes supply `ip`, `user`, `client`, `key`, `tier`, `provider`, `route`, `host`, `method`,
+    /// `path`, `header:NAME`, `query:NAME`, `cookie:NAME`, `path:NAME`, `claim:NAME`,
+    /// `body:/POINTER` and `cel:EXPRESSION`; see `docs/counting.md#keys`. Any other key needs the
+    /// route's `values`, or a caller of the decision API. Keys must be unique and cannot contain
+    /// `*`.
     #[serde(default)]
     pub(crate) by: Vec<String>,
     /// Hits per period, such as `600/min`, `10r/s` or `100/15s`. Replaces `limit` and `window`. A
@@ -84,6 +89,75 @@ pub(crate) struct RawLimit {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawMode"))]
     pub(crate) mode: Option<RawMode>,
+    /// Handling of a request on a route that lacks a value of `by`, or has an empty one. Default:
+    /// `share`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "RawOnMissing"))]
+    pub(crate) on_missing: Option<RawOnMissing>,
+    /// Counts values that differ in letter case, encoding or padding apart. Default: false.
+    ///
+    /// Set it only if the upstream tells such values apart too. See `docs/counting.md#spellings`.
+    #[serde(default)]
+    pub(crate) exact_values: bool,
+    /// CEL condition under which routes apply the limit. If the evaluation fails, the limit
+    /// applies. Default: none.
+    #[serde(default)]
+    pub(crate) when: String,
+    /// Client addresses and networks that routes do not count. Default: none. Range: at most 1000
+    /// entries.
+    #[serde(default)]
+    pub(crate) exempt: Vec<String>,
+    /// Longest time for which a token bucket queues a request instead of denying it. Default: none.
+    /// Range: 1ms to 1m.
+    ///
+    /// Only the edge and callers of the decision API that set `max_wait` queue. It needs
+    /// `mode: exact`, and in a cluster feature level 9. See `docs/limits.md#queue-requests`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "HumanDuration"))]
+    pub(crate) wait: Option<HumanDuration>,
+    /// HTTP status with which routes deny a request that is over the limit: 429 or 503. Default:
+    /// 429.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "u32", extend("enum" = [429, 503])))]
+    pub(crate) status: Option<u16>,
+    /// The `message` in the JSON error of such a denial, and for gRPC clients. Default: none.
+    /// Range: at most 1KiB.
+    #[serde(default)]
+    pub(crate) message: String,
+    /// The whole body of such a denial. Default: none. Range: at most 2KiB.
+    #[serde(default)]
+    pub(crate) body: String,
+    /// Media type of `body`. Default: `application/json` if `body` is JSON, else `text/plain`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "String"))]
+    pub(crate) content_type: Option<String>,
+    /// Whether rate-limit headers show the limit. A denial has `Retry-After` either way. Default:
+    /// true.
+    #[serde(default = "super::yes")]
+    pub(crate) headers: bool,
+}
+
+/// Handling of a request that lacks a value to count by.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum RawOnMissing {
+    /// All such requests share the counter of the empty value.
+    Share,
+    /// The limit does not apply, so a client can evade it by omitting the value.
+    Skip,
+    /// The request gets 400.
+    Deny,
+}
+
+impl From<RawOnMissing> for OnMissing {
+    fn from(raw: RawOnMissing) -> Self {
+        match raw {
+            RawOnMissing::Share => Self::Share,
+            RawOnMissing::Skip => Self::Skip,
+            RawOnMissing::Deny => Self::Deny,
+        }
+    }
 }
 
 /// Where hits are decided.

@@ -13,10 +13,12 @@ mod compose;
 mod edge;
 mod jwks;
 mod limit;
+mod limit_use;
 mod listeners;
 mod provider;
 mod ratelimit;
 mod route;
+mod route_defaults;
 mod telemetry;
 mod tier;
 mod traffic;
@@ -53,6 +55,7 @@ pub(super) use self::jwks::{REFRESH, RawKeys, STALE_MAX, TIMEOUT};
 pub(super) use self::limit::{
     RawAlgorithm, RawColdStart, RawLimit, RawMode, RawOnUnavailable, RawPenalty,
 };
+pub(super) use self::limit_use::{RawCost, RawLimitUse};
 pub(super) use self::listeners::{
     ALLOW_FROM_MAX, OFF, RawAdminListener, RawClientAuth, RawListeners, RawTls,
 };
@@ -63,14 +66,15 @@ pub(super) use self::provider::{
 };
 pub(super) use self::ratelimit::{RawHeaderNames, RawHeaderStyle, RawRatelimit};
 pub(super) use self::route::{
-    ROUTES_MAX, RawCacheHeaders, RawMatch, RawRoute, RawRouteUnavailable,
+    ROUTES_MAX, RawCacheHeaders, RawMatch, RawPaths, RawRoute, RawRouteUnavailable,
 };
+pub(super) use self::route_defaults::RawRouteDefaults;
 pub(super) use self::telemetry::{
     FLUSH_INTERVAL, RawRatelimitPrometheus, RawStatsd, RawStatsdProtocol, RawTelemetry,
     RawTimeUnit, STATSD_PORT,
 };
 pub use self::telemetry::{LogFormat, LogLevel};
-pub(super) use self::tier::{RawTierBucket, RawTiers};
+pub(super) use self::tier::{RawTierBucket, RawTierQuota, RawTiers};
 pub(super) use self::traffic::{
     FAILURES, INTERVAL, OPEN_MAX, REQUESTS_MAX, REQUESTS_MIN, ROLLOUT_DEADLINE, ROLLOUTS_MAX,
     RawBreaker, RawFallback, RawOutliers, RawRollout, STEPS_MAX, VERSIONS_MAX, WEIGHTS, WINDOW,
@@ -90,6 +94,10 @@ pub(super) struct Range {
 
 const fn range(min: u64, max: u64) -> Range {
     Range { min, max }
+}
+
+const fn yes() -> bool {
+    true
 }
 
 pub(super) const WORKERS: Range = range(0, 1_024);
@@ -127,7 +135,7 @@ pub(super) struct RawConfig {
     /// accepts IPv4.
     ///
     /// Changes in this section need a restart, except for `admin.roles`, `edge.trusted_proxies`,
-    /// `edge.client_address_from` and `edge.decision_service`.
+    /// `edge.client_address_from`, `edge.client_address_header` and `edge.decision_service`.
     pub(super) listeners: RawListeners,
     /// Size limits for decision requests. A request that exceeds one is rejected, never truncated.
     ///
@@ -177,13 +185,18 @@ pub(super) struct RawConfig {
     /// Requirements can nest up to 8 levels deep. One requirement can expand to at most 16
     /// providers and 64 names.
     pub(super) requirements: BTreeMap<String, RawRequirement>,
-    /// Rates that replace those of named limits for clients in a tier, by tier and limit name:
-    /// `{pro: {plan: 10000/m}}` or `{pro: {plan: {rate: 10000/m, burst: 500}}}`. Default: none.
+    /// Quotas that replace those of named limits for clients in a tier, by tier and limit name:
+    /// `{pro: {plan: 10000/m}}`. Default: none.
     ///
-    /// Tiers apply to the `limits` of routes. A rate must use the window of its limit. Clients
-    /// without a listed tier get the limit's own rate. A client that changes tier keeps its
-    /// counter.
+    /// A quota is a rate with the window of its limit, a number of hits in that window,
+    /// `{rate: 10000/m, burst: 500}`, or `unlimited`. Tiers apply on routes, and to callers of the
+    /// decision API that name one. Clients without a listed tier get the limit's own quota. A
+    /// client that changes tier keeps its counter.
     pub(super) tiers: RawTiers,
+    /// Settings that every route inherits, unless it has `inherit: false`.
+    ///
+    /// See `docs/routes.md#defaults`.
+    pub(super) route_defaults: RawRouteDefaults,
     /// Routes for the edge and for external proxies (`ext_authz`, forward auth). A request that
     /// matches no route is denied. Default: none. Range: at most 10000 entries.
     ///

@@ -1,9 +1,12 @@
 //! The raw `routes` section.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de};
 
+use super::limit_use::RawLimitUse;
+use super::route_defaults::RawRouteDefaults;
 use super::tier::RawTiers;
 use super::{
     RawBodyEdits, RawCompose, RawCors, RawDeprecated, RawErrorFormat, RawForward, RawHeaderEdits,
@@ -27,8 +30,16 @@ pub(crate) struct RawRoute {
     #[serde(default, rename = "match")]
     pub(crate) matches: RawMatch,
     /// Name of a provider or requirement, `none` to allow all requests, or `deny` to deny all.
-    /// Required.
+    /// Required unless it is inherited. Default: `route_defaults.auth`.
+    #[cfg_attr(test, schemars(default, skip_serializing_if = "String::is_empty"))]
     pub(crate) auth: String,
+    /// Whether the route takes the settings of `route_defaults`. Default: true.
+    #[serde(default = "super::yes")]
+    pub(crate) inherit: bool,
+    /// The only client addresses and networks that may use the route. Other and unknown addresses
+    /// get 403, before authentication. Default: none. Range: at most 1000 entries.
+    #[serde(default)]
+    pub(crate) allow_from: Vec<String>,
     /// Scopes that the credential must all have. Default: none.
     #[serde(default)]
     pub(crate) scopes: Vec<String>,
@@ -43,9 +54,9 @@ pub(crate) struct RawRoute {
     /// Named limits charged for each allowed request. Either all are charged or none. Default:
     /// none. Range: at most 16 entries.
     ///
-    /// See `docs/routes.md#limits`.
+    /// `plan` is short for `{name: plan}`. See `docs/counting.md`.
     #[serde(default)]
-    pub(crate) limits: Vec<String>,
+    pub(crate) limits: Vec<RawLimitUse>,
     /// Forwards requests to an upstream. `upstream: shop` is short for `upstream: {service: shop}`.
     /// Default: none.
     #[serde(default)]
@@ -145,6 +156,21 @@ pub(crate) struct RawRoute {
     pub(crate) identity_headers: BTreeMap<String, String>,
 }
 
+impl RawRoute {
+    /// Whether the edge serves the route.
+    pub(crate) const fn has_action(&self) -> bool {
+        self.upstream.is_some()
+            || self.compose.is_some()
+            || self.redirect.is_some()
+            || self.direct_response.is_some()
+    }
+
+    /// The policy that the route inherits from `defaults`; empty if there is none.
+    pub(crate) fn inherited_allow<'a>(&self, defaults: &'a RawRouteDefaults) -> &'a str {
+        if self.inherit { &defaults.allow } else { "" }
+    }
+}
+
 /// Handling of a response's cache headers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
@@ -179,14 +205,15 @@ pub(crate) struct RawMatch {
     /// every host. Default: none.
     pub(crate) hosts: Vec<String>,
     /// Path pattern: exact (`/orders`), with parameters (`/users/:id`), a prefix (`/static/*`), or
-    /// a regular expression after `~`. Default: `/*`.
+    /// a regular expression after `~`. A list of up to 64 patterns matches any of them. Default:
+    /// `/*`.
     ///
     /// See `docs/routes.md#matching`.
     ///
     /// `:id(int)` matches up to 19 digits, and `:id(uuid)` a UUID. `:id(slug)` matches lower-case
     /// letters and digits with single hyphens between them. The named groups of a regular
     /// expression become parameters.
-    pub(crate) path: String,
+    pub(crate) path: RawPaths,
     /// Methods, in upper case. An empty list matches every method. Default: none.
     ///
     /// The edge returns 405 with `Allow` if only the method prevents a match. It always rejects
@@ -206,7 +233,8 @@ pub(crate) struct RawMatch {
     pub(crate) cookies: BTreeMap<String, String>,
     /// Client addresses and networks. An empty list matches every client. Default: none.
     ///
-    /// Requests from other or unknown addresses fall through to the next best route.
+    /// Requests from other or unknown addresses fall through to the next best route. To deny them,
+    /// use the route's `allow_from` instead.
     pub(crate) client_ips: Vec<String>,
 }
 
@@ -214,12 +242,45 @@ impl Default for RawMatch {
     fn default() -> Self {
         Self {
             hosts: Vec::new(),
-            path: "/*".to_owned(),
+            path: RawPaths::One("/*".to_owned()),
             methods: Vec::new(),
             headers: BTreeMap::new(),
             query: BTreeMap::new(),
             cookies: BTreeMap::new(),
             client_ips: Vec::new(),
         }
+    }
+}
+
+/// One path pattern, or several.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(untagged)]
+pub(crate) enum RawPaths {
+    One(String),
+    Several(Vec<String>),
+}
+
+/// By hand, because an untagged enum loses the position and cause of an error.
+impl<'de> Deserialize<'de> for RawPaths {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Visitor;
+
+        impl<'de> de::Visitor<'de> for Visitor {
+            type Value = RawPaths;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a path such as `/api/*`, or a list of paths")
+            }
+
+            fn visit_str<E: de::Error>(self, text: &str) -> Result<RawPaths, E> {
+                Ok(RawPaths::One(text.to_owned()))
+            }
+
+            fn visit_seq<A: de::SeqAccess<'de>>(self, list: A) -> Result<RawPaths, A::Error> {
+                Vec::deserialize(de::value::SeqAccessDeserializer::new(list)).map(RawPaths::Several)
+            }
+        }
+        deserializer.deserialize_any(Visitor)
     }
 }

@@ -12,13 +12,24 @@ use crate::quantity::Rate;
 /// Quotas by tier and limit name: `{pro: {plan: 10000/m}}`.
 pub(crate) type RawTiers = BTreeMap<String, BTreeMap<String, RawTierQuota>>;
 
-/// A rate such as `10000/m`, or a rate with a burst.
+/// A rate such as `10000/m`, the hits in the limit's window, a rate with a burst, or `unlimited`.
 #[derive(Clone, Copy, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(untagged)]
 pub(crate) enum RawTierQuota {
     Rate(Rate),
+    Hits(#[cfg_attr(test, schemars(range(min = 0, max = u32::MAX)))] u32),
     Bucket(RawTierBucket),
+    Unlimited(RawUnlimited),
+}
+
+/// The word `unlimited`.
+#[derive(Clone, Copy, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum RawUnlimited {
+    /// Hits are counted, but never denied.
+    Unlimited,
 }
 
 /// A tier's rate and burst.
@@ -26,22 +37,15 @@ pub(crate) enum RawTierQuota {
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawTierBucket {
-    /// Hits per period, in the window of the limit. Required.
-    pub(crate) rate: Rate,
+    /// Hits per period, in the window of the limit. Default: the limit's rate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Rate"))]
+    pub(crate) rate: Option<Rate>,
     /// Capacity of the token bucket. Default: the limit's `burst` if that differs from the hits in
     /// its rate, else the hits in this `rate`. Range: 1 to 4294967295.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "u32", range(min = 1, max = u32::MAX)))]
     pub(crate) burst: Option<u32>,
-}
-
-impl From<RawTierQuota> for RawTierBucket {
-    fn from(quota: RawTierQuota) -> Self {
-        match quota {
-            RawTierQuota::Rate(rate) => Self { rate, burst: None },
-            RawTierQuota::Bucket(bucket) => bucket,
-        }
-    }
 }
 
 /// By hand, because an untagged enum loses the position and cause of an error.
@@ -53,11 +57,21 @@ impl<'de> Deserialize<'de> for RawTierQuota {
             type Value = RawTierQuota;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a rate such as `600/m`, or `{rate: 600/m, burst: 20}`")
+                f.write_str(
+                    "a rate such as `600/m`, a number, `{rate: 600/m, burst: 20}` or `unlimited`",
+                )
             }
 
             fn visit_str<E: de::Error>(self, text: &str) -> Result<Self::Value, E> {
+                if text == "unlimited" {
+                    return Ok(RawTierQuota::Unlimited(RawUnlimited::Unlimited));
+                }
                 Rate::deserialize(StrDeserializer::new(text)).map(RawTierQuota::Rate)
+            }
+
+            fn visit_u64<E: de::Error>(self, hits: u64) -> Result<Self::Value, E> {
+                let too_large = |_| E::custom(format!("a quota must be at most {}", u32::MAX));
+                u32::try_from(hits).map(RawTierQuota::Hits).map_err(too_large)
             }
 
             fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Self::Value, A::Error> {

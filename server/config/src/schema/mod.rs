@@ -27,7 +27,7 @@ pub(crate) fn summary(path: &KeyPath<'_>) -> Option<&'static str> {
         }
         _ => &schema["items"],
     });
-    Some(schema["description"].as_str()?.split_once(". Required.")?.0)
+    Some(schema["description"].as_str()?.split_once(". Required")?.0)
 }
 
 /// The innermost key of `path` that is not a name of the user's choice, and the section that holds

@@ -24,7 +24,11 @@ pub(super) fn published() -> Value {
         }
     }
     for (pattern, _) in aliases::SHORT_FORMS {
-        allow_string(&mut schema.pointer_mut(&pointers(&documented, pattern)[0]).unwrap()["type"]);
+        // One entry can stand for a list, too.
+        for pattern in std::iter::once(*pattern).chain(pattern.strip_suffix(".*")) {
+            let pointer = &pointers(&documented, pattern)[0];
+            allow_string(&mut schema.pointer_mut(pointer).unwrap()["type"]);
+        }
     }
     schema["patternProperties"] = json!({format!("^{EXTENSION_PREFIX}"): true});
     schema
@@ -115,6 +119,8 @@ fn schema_and_loader_agree_on_spellings() {
         ("routes: [{id: a, auth: none, x-a: 1}]", false),
         ("limits: {a: {rate: 10r/min, cold_start: spent}}", true),
         ("limits: {a: {rate: 10/day}}", false),
+        ("limits: {a: {rate: 1/s}}\nroutes: [{id: a, auth: none, limits: a}]", true),
+        ("route_defaults: {auth: none}\nroutes: [{id: a, match: {path: [/a, /b]}}]", true),
         ("x-any: {thing: [1]}", true),
     ] {
         let text =

@@ -110,9 +110,15 @@ fn example_lists_every_property_with_default() {
     for path in &all {
         // Members need a secret, and the others have no value that means their default: only
         // configuration.md has them.
-        if [".cluster.members.*.", ".cluster.election", ".agent.tls"]
-            .iter()
-            .any(|prefix| path.starts_with(prefix))
+        if [
+            ".cluster.members.*.",
+            ".cluster.election",
+            ".agent.tls",
+            ".route_defaults.cors.",
+            ".route_defaults.error_format.",
+        ]
+        .iter()
+        .any(|prefix| path.starts_with(prefix))
         {
             continue;
         }
@@ -155,9 +161,8 @@ fn schema_and_loader_reject_alike() {
         "limits: {a: {rate: 600/m, penalty: {}}}",
         "providers: {a: {}}",
         "providers: {a: {jwt: {audiences: [x]}}}",
-        "routes: [{id: a}]",
         "routes: [{id: a, require: none, paths: []}]",
-        "tiers: {pro: {plan: 600}}",
+        "tiers: {pro: {plan: -1}}",
         "authorization: {log: some}",
         "ratelimit: {near_limit_ratio: 0}",
         "ratelimit: {near_limit_ratio: 1.5}",

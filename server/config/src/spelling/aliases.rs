@@ -58,6 +58,7 @@ pub(crate) const KEYS: &[(&[&str], &[Alias])] = &[
         &["routes.*"],
         &[("require", "auth"), ("answer", "direct_response"), ("headers", "identity_headers")],
     ),
+    (&["route_defaults"], &[("require", "auth")]),
     (&["routes.*.match"], &[("sources", "client_ips")]),
     (
         &["routes.*.upstream"],
@@ -129,8 +130,12 @@ pub(crate) const VALUES: &[Alias] = &[
 ];
 
 /// Mappings that may be written as the value of one key: `upstream: shop`.
-pub(crate) const SHORT_FORMS: &[(&str, &str)] =
-    &[("routes.*.upstream", "service"), ("routes.*.upstream.fallback", "service")];
+pub(crate) const SHORT_FORMS: &[(&str, &str)] = &[
+    ("routes.*.upstream", "service"),
+    ("routes.*.upstream.fallback", "service"),
+    ("routes.*.limits.*", "name"),
+    ("route_defaults.limits.*", "name"),
+];
 
 /// The addresses on which a process listens, which may be written as `:8000` or `localhost:8000`.
 pub(crate) const LISTEN_ADDRESSES: &[&str] = &[

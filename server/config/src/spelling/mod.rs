@@ -41,6 +41,15 @@ pub(crate) fn normalize(document: &mut Document, issues: &mut Issues) -> UsedAli
             .retain(|(key, _)| !key.as_text().is_some_and(|key| key.starts_with(EXTENSION_PREFIX)));
     }
     for (pattern, key) in aliases::SHORT_FORMS {
+        // One name can stand for a list of names.
+        let is_word = |text: &str| !text.is_empty() && !text.contains([',', ' ']);
+        if let Some(list) = pattern.strip_suffix(".*") {
+            visit(root, list, &KeyPath::Root, &mut |node, _| {
+                if node.as_text().is_some_and(is_word) && !node.is_null() {
+                    node.kind = Kind::Sequence(vec![node.clone()]);
+                }
+            });
+        }
         visit(root, pattern, &KeyPath::Root, &mut |node, _| {
             if node.as_text().is_some() && !node.is_null() {
                 let key = Node { kind: text(key), ..*node };

@@ -32,6 +32,8 @@ pub(super) struct RouteContext<'a> {
     pub(super) id: &'a str,
     /// `None` if the match is invalid. Templates that refer to it are not checked then.
     pub(super) matches: Option<&'a Match>,
+    /// The policy of `route_defaults`, if the route inherits one.
+    pub(super) inherited_allow: &'a str,
     pub(super) services: &'a Services,
     pub(super) rollouts: &'a Rollouts,
 }
@@ -50,7 +52,7 @@ pub(super) fn edge_route(
     if let Some(deprecated) = &raw.deprecated {
         deprecate(&field.key("deprecated"), deprecated, &mut response_headers);
     }
-    let hash = field.check(route_hash(raw)).unwrap_or_default();
+    let hash = field.check(route_hash(raw, context.inherited_allow)).unwrap_or_default();
     check_transform_upstream(field, raw);
     let errors = raw.error_format.as_ref().zip(path);
     let errors =
@@ -69,7 +71,8 @@ pub(super) fn edge_route(
         ..Route::default()
     };
     if let (Some(matches), RawCacheHeaders::Protect) = (matches, raw.cache_headers) {
-        let judges_callers = !raw.allow.is_empty() || raw.auth != "none";
+        let has_policy = !raw.allow.is_empty() || !context.inherited_allow.is_empty();
+        let judges_callers = has_policy || !raw.allow_from.is_empty() || raw.auth != "none";
         route.caching = CachePolicy::for_route(matches, judges_callers, &route);
     }
     warn_about_route(field, raw, &route);
@@ -117,7 +120,7 @@ fn forward_action(
     raw: &RawForward,
     context: RouteContext<'_>,
 ) -> Option<Forward> {
-    let RouteContext { id: route, matches, services, rollouts } = context;
+    let RouteContext { id: route, matches, services, rollouts, .. } = context;
     let bytes = field.key("max_body_size").size(raw.max_body_size, BODY_BYTES);
     let target = path_rewrite(&field.key("path"), &raw.path, matches);
     let host = exact_host(&field.key("host"), &raw.host);

@@ -82,7 +82,7 @@ fn follow_on_errors_are_suppressed() {
         ("'127.0.0.1:2'", "[2]", "listeners.edge.address"),
         ("id: orders", "idd: orders", "routes[1].idd"),
         ("match: {path: '/orders/:id'}", "macth: {path: '/orders/:id'}", "routes[1].macth"),
-        ("{path: '/rpc/*'}", "{path: [rpc]}", "routes[2].match.path"),
+        ("{path: '/rpc/*'}", "{path: [rpc]}", "routes[2].match.path[0]"),
         ("{path: /old}", "{path: '/*', hosts: ['a:1']}", "routes[3].match.hosts[0]"),
         ("limits: [plan]", "limits: [[]]", "routes[1].limits[0]"),
         ("redirect: {path: /new}", "redirect: {paht: /new}", "routes[3].redirect.paht"),

@@ -11,7 +11,7 @@ use std::time::Duration;
 use crate::decode::PartialDocument;
 use crate::document::KeyPath;
 use crate::quantity::{ByteSize, HumanDuration};
-use crate::raw::Range;
+use crate::raw::{Range, RawPaths};
 use crate::report::{Issue, Issues, Report, excerpt};
 use crate::spelling::foreign_keys::section_advice;
 use crate::suggest::did_you_mean;
@@ -75,6 +75,14 @@ impl<'a> Field<'a> {
     /// Pairs each element of this list with its field.
     pub(super) fn items<'b, T>(&self, list: &'b [T]) -> impl Iterator<Item = (Field<'_>, &'b T)> {
         list.iter().enumerate().map(|(index, item)| (self.index(index), item))
+    }
+
+    /// Pairs each pattern of this path key with its field.
+    pub(super) fn paths<'b>(&self, paths: &'b RawPaths) -> Vec<(Field<'_>, &'b String)> {
+        match paths {
+            RawPaths::One(path) => vec![(*self, path)],
+            RawPaths::Several(paths) => self.items(paths).collect(),
+        }
     }
 
     pub(super) fn document(&self) -> &PartialDocument<'a> {

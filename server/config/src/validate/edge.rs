@@ -110,7 +110,7 @@ fn extra_listener(
     let config = edge_listener(field, &options, base_dir);
     let trusted_proxies = own.map(|own| TrustedProxies {
         trusted: proxy_networks(&field.key("trusted_proxies"), own),
-        client_from: client_from(first.client_address_from),
+        client_from: client_from(first),
     });
     EdgeListenerConfig { trusted_proxies, ..config }
 }

@@ -122,20 +122,42 @@ pub(super) fn protected_header(name: &HeaderName) -> &'static str {
 }
 
 /// Tollgate's name for what another gateway counts requests by.
-pub(super) fn limit_attribute(key: &str) -> Option<&'static str> {
-    let key = key.to_ascii_lowercase().replace(['$', '_', '-', '.'], "");
-    Some(match &*key {
+pub(super) fn limit_attribute(written: &str) -> Option<String> {
+    // nginx's variables, and the spellings of expressions.
+    let prefixes = [
+        ("http_", "header"),
+        ("request.headers.", "header"),
+        ("headers.", "header"),
+        ("header.", "header"),
+        ("arg_", "query"),
+        ("query.", "query"),
+        ("cookie_", "cookie"),
+        ("cookie.", "cookie"),
+        ("jwt_claim_", "claim"),
+        ("claims.", "claim"),
+    ];
+    let named = prefixes.into_iter().find_map(|(prefix, kind)| {
+        let name = written.trim_start_matches('$').strip_prefix(prefix)?;
+        Some(format!(
+            "{kind}:{}",
+            if kind == "header" { name.replace('_', "-") } else { name.into() }
+        ))
+    });
+    let key = written.to_ascii_lowercase().replace(['$', '_', '-', '.'], "");
+    let plain = match &*key {
         "remoteaddr" | "binaryremoteaddr" | "remoteaddress" | "clientip" | "sourceip"
         | "address" | "httpxforwardedfor" | "httpxrealip" => "ip",
-        "consumer" | "consumername" | "credential" | "apikey" | "key" | "clientid"
-        | "httpxapikey" | "httpapikey" | "identityclient" => "client",
+        "consumer" | "consumername" | "credential" | "apikey" | "clientid" | "httpxapikey"
+        | "httpapikey" | "identityclient" => "client",
         "sub" | "userid" | "remoteuser" | "identityuser" | "claimssub" => "user",
         "consumergroup" | "plan" => "tier",
         "routeid" => "route",
         "servername" | "httphost" | "requesthost" => "host",
         "requestmethod" => "method",
-        _ => return None,
-    })
+        "uri" | "requesturi" | "requestpath" | "url" => "path",
+        _ => return named,
+    };
+    Some(plain.to_owned())
 }
 
 /// Help for an unknown name in a route's `auth` that stands for a kind of authentication.

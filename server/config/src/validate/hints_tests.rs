@@ -40,7 +40,7 @@ fn foreign_route_value_names_the_key() {
         ("redirect: {path: 'https://a.example/'}", "redirect.path: `scheme`"),
         ("request_headers: {set: {Host: $host}}", "request_headers.set.Host: `upstream.host`"),
         ("request_headers: {set: {a: '{claims.a}'}}", "request_headers.set.a: `identity_headers`"),
-        ("allow: 10.0.0.0/8", "allow: `match.client_ips`"),
+        ("allow: 10.0.0.0/8", "allow: `allow_from`"),
         ("upstream: {service: s, timeout: 1h}", "upstream.timeout: 1h, `timeout: off`"),
         ("identity_headers: {X-A: b}", "identity_headers.X-A: `request_headers.set`"),
     ] {

@@ -111,7 +111,7 @@ fn warn_of_empty_audiences(root: &Field<'_>, raw: &RawConfig) {
 
 fn warn_of_unserved_route(field: &Field<'_>, route: &RawRoute, has_only_edge: bool) {
     let forwards = route.upstream.is_some() || route.compose.is_some();
-    let has_action = forwards || route.redirect.is_some() || route.direct_response.is_some();
+    let has_action = route.has_action();
     if !has_action && has_only_edge && route.auth != "deny" {
         let message = format!(
             "route `{}` has no action, so the edge does not serve its requests",
@@ -140,28 +140,9 @@ fn warn_of_unserved_route(field: &Field<'_>, route: &RawRoute, has_only_edge: bo
 
 /// Values that no request has.
 fn warn_of_unmatched_values(field: &Field<'_>, route: &RawRoute) {
-    if route.matches.path.strip_prefix('~').is_some_and(cannot_match_path) {
-        field.key("match").key("path").warn(
-            "the regular expression never matches, because it must match the whole path, \
-             including the leading `/`",
-            "start the expression with `/` or `.*`, directly after the `~`",
-        );
-    }
-    let (section, path) = (field.key("match"), &route.matches.path);
-    if !path.starts_with('~') && (path.contains('|') || path.contains(".+") || path.ends_with('$'))
-    {
-        section.key("path").warn(
-            format!("path `{}` is matched literally, not as a regular expression", excerpt(path)),
-            "start a regular expression with `~`, as in `\"~/api/(a|b)(/.*)?\"`; percent-encode \
-             the character if you mean it literally",
-        );
-    }
-    // In nginx and Kong, an expression that is anchored only at its start matches a prefix.
-    if path.starts_with("~^/") && !path.ends_with(['$', '*', '+', '?']) {
-        section.key("path").warn(
-            "the regular expression must match the whole path, not only its start",
-            "append `.*` to match a prefix, or `$` if you mean the whole path",
-        );
+    let section = field.key("match");
+    for (field, path) in section.key("path").paths(&route.matches.path) {
+        warn_of_path(&field, path);
     }
     // These are nginx's notations for the default server, and for a domain with its subdomains.
     for (field, host) in section.key("hosts").items(&route.matches.hosts) {
@@ -171,6 +152,31 @@ fn warn_of_unmatched_values(field: &Field<'_>, route: &RawRoute) {
                 "write `*.example.com` for subdomains, or omit `hosts` to match every host",
             );
         }
+    }
+}
+
+fn warn_of_path(field: &Field<'_>, path: &str) {
+    if path.strip_prefix('~').is_some_and(cannot_match_path) {
+        field.warn(
+            "the regular expression never matches, because it must match the whole path, \
+             including the leading `/`",
+            "start the expression with `/` or `.*`, directly after the `~`",
+        );
+    }
+    if !path.starts_with('~') && (path.contains('|') || path.contains(".+") || path.ends_with('$'))
+    {
+        field.warn(
+            format!("path `{}` is matched literally, not as a regular expression", excerpt(path)),
+            "start a regular expression with `~`, as in `\"~/api/(a|b)(/.*)?\"`; percent-encode \
+             the character if you mean it literally",
+        );
+    }
+    // In nginx and Kong, an expression that is anchored only at its start matches a prefix.
+    if path.starts_with("~^/") && !path.ends_with(['$', '*', '+', '?']) {
+        field.warn(
+            "the regular expression must match the whole path, not only its start",
+            "append `.*` to match a prefix, or `$` if you mean the whole path",
+        );
     }
 }
 

@@ -1,6 +1,7 @@
 //! Validates named limits and converts them to rules.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use tollgate_core::limit::{Quota, Rules};
 
@@ -8,11 +9,14 @@ use super::{Field, LIST_LEN_MAX};
 use crate::named_limits::{self, LimitOptions};
 use crate::quantity::HumanDuration;
 use crate::quota::{QuotaField, QuotaSpec};
-use crate::raw::{ENTRIES, RawAlgorithm, RawConfig, RawLimit};
+use crate::raw::{ENTRIES, RawAlgorithm, RawConfig, RawLimit, RawMode};
 use crate::report::excerpt;
 
 /// Bytes of a limit's name: it is repeated in paths, statistics and every request.
 const LIMIT_NAME_BYTES_MAX: usize = 64;
+
+/// The longest `wait`. Clients and load balancers commonly give up after a minute.
+const WAIT_MAX: Duration = Duration::from_secs(60);
 
 pub(super) fn validate(root: &Field<'_>, raw: &RawConfig, entries_max: usize) -> Rules {
     let section = root.key("limits");
@@ -32,6 +36,8 @@ pub(super) fn validate(root: &Field<'_>, raw: &RawConfig, entries_max: usize) ->
             shadow: limit.shadow,
             on_unavailable: limit.on_unavailable.map(Into::into).unwrap_or_default(),
             mode: limit.mode.map(Into::into).unwrap_or_default(),
+            wait: wait(&field.key("wait"), limit, &quota),
+            is_hidden: !limit.headers,
         };
         if let Some(message) = options.mode.conflict(&quota) {
             field.key("mode").error(message);
@@ -44,6 +50,25 @@ pub(super) fn validate(root: &Field<'_>, raw: &RawConfig, entries_max: usize) ->
         }
     }
     rules
+}
+
+/// The longest delay; zero if the limit does not queue.
+fn wait(field: &Field<'_>, raw: &RawLimit, quota: &Quota) -> Duration {
+    let Some(written) = raw.wait else { return Duration::ZERO };
+    let wait = field.duration_in(written, Duration::from_millis(1)..=WAIT_MAX);
+    if quota.algorithm.burst().is_none() {
+        field.reject("`wait` requires a token bucket", "write the limit as `rate: 10/s`");
+    } else if raw.mode.is_some_and(|mode| mode != RawMode::Exact) {
+        field.reject("`wait` requires `mode: exact`", "remove `mode` or `wait`");
+    } else if quota.limit > 0
+        && wait.as_nanos() * u128::from(quota.limit) < quota.window.nanos().into()
+    {
+        field.warn(
+            format!("`wait: {written}` is shorter than the time between two hits, so hardly any request queues"),
+            "to queue N requests, set `wait` to N divided by the rate",
+        );
+    }
+    wait
 }
 
 fn limit_name(field: &Field<'_>, name: &str) {
@@ -64,6 +89,9 @@ fn check_by_keys(field: &Field<'_>, keys: &[String], entries_max: usize) -> bool
     for (index, key) in keys.iter().enumerate() {
         let message = if key.is_empty() {
             "an entry of `by` is empty".to_owned()
+        } else if key.contains('*') && key.starts_with("cel:") {
+            "a key of `by` cannot contain `*`; give the key a name, and write the expression in the \
+             route's `values`".to_owned()
         } else if key.contains('*') {
             format!("invalid key `{}` in `by`: wildcards are not supported", excerpt(key))
         } else if !seen.insert(key) {

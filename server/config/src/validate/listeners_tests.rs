@@ -159,7 +159,7 @@ fn client_address_needs_trusted_proxies() {
     ] {
         let config = read(keys).unwrap();
         let proxies = &config.authorization.table.proxies;
-        assert_eq!((proxies.trusted.len(), proxies.client_from), (1, client_from), "{keys}");
+        assert_eq!((proxies.trusted.len(), &proxies.client_from), (1, &client_from), "{keys}");
     }
     let expected = "listeners.edge.client_address_from: `trusted_proxies`";
     assert_issues(&read("client_address_from: forwarded").unwrap_err(), &[expected]);

@@ -47,6 +47,7 @@ use super::raw::{self, RawConfig};
 use super::report::{Issue, Issues, Report};
 use super::spelling::{self, UsedAliases};
 use super::{Config, Ledger, Node, SizeLimits, placeholder, ratelimit};
+use crate::route_defaults;
 use crate::{OriginBounds, ResponseOptions};
 
 /// Maximum named limits, and file or directory paths. Far more than a person writes; locating their
@@ -67,12 +68,20 @@ pub(super) fn config(
 ) -> Result<(Config, UsedAliases), Report> {
     let mut issues = Issues::default();
     let aliases = spelling::normalize(document, &mut issues);
-    let mut config = normalized_config(document, base_dir, issues)
-        .map_err(|report| report.map(|issue| aliases.restore(issue)))?;
-    let unresolved = config.unresolved.iter_mut().map(|reference| &mut reference.issue);
-    for issue in config.warnings.iter_mut().chain(unresolved) {
-        *issue = aliases.restore(issue.clone());
-    }
+    let (merged, mut defaults) = route_defaults::apply(document)?.unzip();
+    let mut restore = |issue| {
+        let issue = match &mut defaults {
+            Some(defaults) => defaults.relocate(issue)?,
+            None => issue,
+        };
+        Some(aliases.restore(issue))
+    };
+    let mut config = normalized_config(merged.as_ref().unwrap_or(document), base_dir, issues)
+        .map_err(|report| report.filter_map(&mut restore))?;
+    config.warnings = config.warnings.into_iter().filter_map(&mut restore).collect();
+    config.unresolved.retain_mut(|reference| {
+        restore(reference.issue.clone()).map(|issue| reference.issue = issue).is_some()
+    });
     Ok((config, aliases))
 }
 
@@ -146,6 +155,7 @@ fn sections(root: &Field<'_>, raw: &RawConfig, inputs: &mut Inputs) -> Config {
     let bounds = bounds(root, &raw.bounds);
     let listeners = listeners::validate(root, &raw.listeners, &inputs.base_dir);
     let limits = limits::validate(root, raw, bounds.entries_max);
+    let authorization = Arc::new(authorization::validate(root, raw, &limits, &listeners, inputs));
     Config {
         node: node(root, raw, &inputs.base_dir),
         bounds,
@@ -159,7 +169,7 @@ fn sections(root: &Field<'_>, raw: &RawConfig, inputs: &mut Inputs) -> Config {
         merge_domains: raw.ratelimit.merge_domains,
         uses_xds: raw.ratelimit.xds,
         responses: response_options(root, &raw.ratelimit),
-        authorization: Arc::new(authorization::validate(root, raw, &limits, inputs)),
+        authorization,
         limits,
         warnings: Vec::new(),
         unresolved: mem::take(&mut inputs.unresolved),

@@ -1,8 +1,8 @@
 //! Hash of a route's configuration. Nodes use it to tell which of their configurations a standalone
 //! edge has.
 //!
-//! It covers `match`, `auth`, `scopes`, `allow`, `limits` and `upstream` as written on the
-//! route, but not what they refer to (a limit's numbers, a provider, an upstream's endpoints),
+//! It covers `match`, `allow_from`, `auth`, `scopes`, `allow`, `limits` and `upstream` as written on
+//! the route or inherited, but not what they refer to (a limit's numbers, a provider, an upstream's endpoints),
 //! because the node has the newest of those. Edges and nodes of different versions compare it, so
 //! the format is fixed:
 //!
@@ -12,7 +12,8 @@
 //!    size that is no whole number of KiB is a number. Of `upstream`, how requests are divided and
 //!    what happens when the service fails is left out, because no decision uses it: `split` is
 //!    the names of its services. `auth` is spelled `require`; `FORMAT_NAMES` has the other keys
-//!    that keep their first names.
+//!    that keep their first names. An entry of `limits` that has only a name is that name. The
+//!    `allow` of `route_defaults` is `inherited_allow`.
 //! 2. SHA-256 of `tollgate-route-1`, a line feed and that text.
 //! 3. `1-` and the first 16 bytes in hexadecimal digits.
 //!
@@ -26,7 +27,7 @@ use std::sync::Arc;
 use aws_lc_rs::digest;
 use serde_json::{Map, Value, json};
 
-use crate::raw::{RawForward, RawMatch, RawRoute};
+use crate::raw::{RawForward, RawLimitUse, RawMatch, RawRoute};
 
 /// The format version, which prefixes the hash.
 const FORMAT_PREFIX: &str = "1-";
@@ -43,10 +44,10 @@ const BYTES: usize = 16;
 ///
 /// # Errors
 /// A value cannot be written as JSON; all of today's can.
-pub(super) fn route_hash(route: &RawRoute) -> serde_json::Result<Arc<str>> {
+pub(super) fn route_hash(route: &RawRoute, inherited_allow: &str) -> serde_json::Result<Arc<str>> {
     let mut context = digest::Context::new(&digest::SHA256);
     context.update(DOMAIN_SEPARATOR);
-    context.update(canonical_json(route)?.as_bytes());
+    context.update(canonical_json(route, inherited_allow)?.as_bytes());
     let mut hash = String::with_capacity(FORMAT_PREFIX.len() + 2 * BYTES);
     hash.push_str(FORMAT_PREFIX);
     for byte in context.finish().as_ref().iter().take(BYTES) {
@@ -57,8 +58,13 @@ pub(super) fn route_hash(route: &RawRoute) -> serde_json::Result<Arc<str>> {
 }
 
 /// The text that is hashed.
-fn canonical_json(route: &RawRoute) -> serde_json::Result<String> {
-    let RawRoute { matches, auth, scopes, allow, limits, upstream, .. } = route;
+fn canonical_json(route: &RawRoute, inherited_allow: &str) -> serde_json::Result<String> {
+    let RawRoute { matches, allow_from, auth, scopes, allow, limits, upstream, .. } = route;
+    let limits = limits.iter().map(|entry| -> serde_json::Result<_> {
+        let unset = serde_json::to_value(RawLimitUse::default())?;
+        let set = without_defaults(serde_json::to_value(entry)?, &unset);
+        Ok(if set == json!({"name": entry.name}) { json!(entry.name) } else { set })
+    });
     let upstream = upstream.as_ref().map(|forward| -> serde_json::Result<_> {
         let mut configured = serde_json::to_value(forward)?;
         if let Value::Object(configured) = &mut configured {
@@ -77,11 +83,14 @@ fn canonical_json(route: &RawRoute) -> serde_json::Result<String> {
         "require": auth,
         "scopes": scopes,
         "allow": allow,
-        "limits": limits,
+        "allow_from": allow_from,
+        "inherited_allow": inherited_allow,
+        "limits": limits.collect::<serde_json::Result<Vec<_>>>()?,
         "upstream": upstream.transpose()?,
     });
     let empty = json!({
         "match": {}, "scopes": [], "allow": "", "limits": [], "upstream": null,
+        "allow_from": [], "inherited_allow": "",
     });
     let mut text = String::new();
     write(&without_defaults(configured, &empty), &mut text);
@@ -103,7 +112,12 @@ fn write(value: &Value, text: &mut String) {
     match value {
         Value::Object(map) => write_object(map, text),
         Value::Array(list) => {
-            let mut all: Vec<_> = list.iter().map(Value::to_string).collect();
+            let element = |value| {
+                let mut text = String::new();
+                write(value, &mut text);
+                text
+            };
+            let mut all: Vec<_> = list.iter().map(element).collect();
             all.sort_unstable();
             all.dedup();
             text.push('[');

@@ -132,6 +132,10 @@ fn every_relevant_key_changes_the_hash() {
         "auth: keys, allow: 'false'",
         "auth: keys, limits: [plan]",
         "auth: keys, limits: [all]",
+        "auth: keys, limits: [{name: all, cost: 2}]",
+        "auth: keys, limits: [{name: all, when: 'false'}]",
+        "auth: keys, allow_from: [10.0.0.0/8]",
+        "auth: keys, match: {path: [/a, /b]}",
         "auth: none, upstream: {service: shop}",
     ];
     let routes =

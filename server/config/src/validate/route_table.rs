@@ -1,16 +1,17 @@
 //! Builds the edge's routing table.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tollgate_auth::Rule;
+use tollgate_auth::{BODY_KEY, RouteLimit, Rule};
 use tollgate_core::path::PathOptions;
 use tollgate_core::route::{Match, Routes};
 use tollgate_edge::{
-    ClientFrom, NodeSettings, Protocol, Route, RouteTable, Service, TrustedProxies,
+    Admission, ClientFrom, NodeSettings, Protocol, Route, RouteTable, Service, TrustedProxies,
 };
+use tollgate_json::Pointer;
 
 use super::actions::{RouteContext, edge_route, find_service};
 use super::ineffective::drop_identity_edits;
@@ -30,6 +31,7 @@ pub(super) fn validate(
     root: &Field<'_>,
     raw: &RawConfig,
     routes: &[(Match, Arc<Rule>)],
+    before_auth: &[RouteLimit],
     tolerated: PathOptions,
     inputs: &mut Inputs,
 ) -> (RouteTable, Arc<[Rollout]>) {
@@ -39,23 +41,35 @@ pub(super) fn validate(
     }
     let rollouts = rollouts(root, raw, &services);
     let section = root.key("routes");
-    let by_id: HashMap<_, _> = routes.iter().map(|pair| (&*pair.1.id, pair)).collect();
+    let by_route = routes.chunk_by(|(_, one), (_, other)| Arc::ptr_eq(one, other));
+    let by_id: HashMap<_, _> = by_route.map(|paths| (&*paths[0].1.id, paths)).collect();
     let mut built = HashMap::new();
     for (index, route) in raw.routes.iter().enumerate().take(ROUTES_MAX) {
-        let (field, pair) = (section.index(index), by_id.get(&*route.id));
-        let matches = pair.map(|(matches, _)| matches);
-        let context =
-            RouteContext { id: &route.id, matches, services: &services, rollouts: &rollouts };
+        let (field, paths) = (section.index(index), by_id.get(&*route.id).copied());
+        let mut paths = paths.unwrap_or_default().iter();
+        let (first, errors) = (paths.next(), root.error_count());
+        let context = RouteContext {
+            id: &route.id,
+            matches: first.map(|(matches, _)| matches),
+            inherited_allow: route.inherited_allow(&raw.route_defaults),
+            services: &services,
+            rollouts: &rollouts,
+        };
         let mut one = edge_route(&field, route, context, inputs);
-        if let Some((_, rule)) = pair {
+        // All paths share the route, with its breakers. Each must have the parameters that it uses.
+        for (matches, _) in paths.take_while(|_| root.error_count() == errors) {
+            edge_route(&field, route, RouteContext { matches: Some(matches), ..context }, inputs);
+        }
+        if let Some((_, rule)) = first {
             drop_identity_edits(&field, route, &mut one, rule.header_policy.reserved());
+            one.admission = admission(&rule.limits, before_auth, &raw.listeners.edge);
         }
         built.insert(Arc::clone(&one.id), one);
     }
     let has_response_edits = built.values().any(Route::edits_responses);
     tollgate_edge::mark_short_timeouts(&mut built.values_mut().collect::<Vec<_>>());
     let all = routes.iter().enumerate().map(|(index, (matches, rule))| {
-        let route = built.remove(&*rule.id);
+        let route = built.get(&*rule.id).cloned();
         let without_action = || Route { id: Arc::clone(&rule.id), ..Route::default() };
         (matches.clone(), Route { index, ..route.unwrap_or_else(without_action) })
     });
@@ -75,12 +89,41 @@ pub(super) fn validate(
     (route_table, rollouts.plans.into())
 }
 
+/// The edge's part in a route's limits, if it has one.
+fn admission(
+    limits: &[RouteLimit],
+    before_auth: &[RouteLimit],
+    edge: &RawEdgeListener,
+) -> Option<Box<Admission>> {
+    let keys: BTreeSet<_> = limits.iter().flat_map(RouteLimit::body_keys).collect();
+    let member =
+        |key: &Arc<str>| Some((Arc::clone(key), Pointer::parse(key.strip_prefix(BODY_KEY)?).ok()?));
+    let admission = Admission {
+        body_members: keys.into_iter().filter_map(member).collect(),
+        queues: limits.iter().any(|limit| !limit.wait.is_zero()),
+        is_logged: !edge.access_log.is_empty()
+            && !limits.iter().chain(before_auth).all(RouteLimit::is_plain),
+    };
+    (admission != Admission::default()).then(|| Box::new(admission))
+}
+
 /// The trusted proxies in front of the edge.
 fn proxies(edge: &Field<'_>, raw: &RawEdgeListener) -> TrustedProxies {
-    let client_from = client_from(raw.client_address_from);
+    let (client_from, header) = (client_from(raw), &raw.client_address_header);
+    let key = if header.is_empty() { "client_address_from" } else { "client_address_header" };
     let has_none = raw.trusted_proxies.is_empty() && !edge.key("trusted_proxies").is_reported();
-    if client_from != ClientFrom::Any && has_none {
-        edge.key("client_address_from").requires("trusted_proxies");
+    if !header.is_empty() && raw.client_address_from != RawClientIpSource::Any {
+        let message = "`client_address_header` and `client_address_from` cannot be used together";
+        edge.key(key).reject(message, "remove one of them");
+    } else if ["x-forwarded-for", "forwarded"].iter().any(|it| it.eq_ignore_ascii_case(header)) {
+        edge.key(key).reject(
+            format!("`{header}` lists several addresses"),
+            "remove `client_address_header`: the edge reads this header by default",
+        );
+    } else if !header.is_empty() && client_from == ClientFrom::Any {
+        edge.key(key).expected("an HTTP header name", header);
+    } else if client_from != ClientFrom::Any && has_none {
+        edge.key(key).requires("trusted_proxies");
     }
     let trusted = proxy_networks(&edge.key("trusted_proxies"), &raw.trusted_proxies);
     TrustedProxies { trusted, client_from }
@@ -110,8 +153,9 @@ fn decided_by(field: &Field<'_>, raw: &RawConfig, services: &Services) -> Option
     Some(service)
 }
 
-pub(super) const fn client_from(raw: RawClientIpSource) -> ClientFrom {
-    match raw {
+pub(super) fn client_from(raw: &RawEdgeListener) -> ClientFrom {
+    match raw.client_address_from {
+        _ if let Ok(name) = raw.client_address_header.parse() => ClientFrom::Header(name),
         RawClientIpSource::Any => ClientFrom::Any,
         RawClientIpSource::XForwardedFor => ClientFrom::XForwardedFor,
         RawClientIpSource::Forwarded => ClientFrom::Forwarded,

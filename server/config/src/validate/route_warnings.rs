@@ -4,8 +4,8 @@ use std::collections::HashMap;
 
 use ipnet::IpNet;
 use serde_json::Value;
+use tollgate_core::lenient_name::fold_case;
 use tollgate_edge::Route;
-use tollgate_json::fold_case;
 
 use super::Field;
 use super::listeners::networks;

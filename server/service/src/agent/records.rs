@@ -23,6 +23,9 @@ const NODE_AGE_MAX: Duration = Duration::from_secs(1);
 /// Failed polls in a row before that is logged; fewer are a node that goes.
 const FAILURES_LOGGED: u32 = 3;
 
+/// Calls for blocks in one poll. Each brings at least one of their 256 partitions.
+const BLOCK_CALLS_MAX: usize = 256;
+
 /// Keeps an agent connected and its cached records current. In a node it does nothing.
 pub struct RecordFollower {
     decider: Arc<Decider>,
@@ -92,13 +95,23 @@ impl RecordFollower {
     async fn refresh(&self, nodes: &NodeClient, connection: &NodeConnection) -> Result<(), Status> {
         let Some(cache) = self.registry.record_cache() else { return Ok(()) };
         let timeout = connection.node.health().call_timeout(POLL_TIMEOUT);
-        let (sent_at, probe) = (self.decider.clock().monotonic(), ReadRecordsRequest::default());
+        let (sent_at, probe) =
+            (self.decider.clock().monotonic(), ReadRecordsRequest::new(Vec::new()));
         let status = nodes.read_records(&probe, timeout).await?;
         let age = checked_age(&status, connection)?;
         cache.store(&probe, &status);
         for records in cache.unconfirmed(status.revision).chunks(RECORDS_MAX) {
-            let request = ReadRecordsRequest { records: records.to_vec() };
+            let request = ReadRecordsRequest::new(records.to_vec());
             cache.store(&request, &nodes.read_records(&request, timeout).await?);
+        }
+        let blocks = self.registry.blocks();
+        let is_behind = blocks.digest() != status.blocks_digest;
+        for _ in (0..BLOCK_CALLS_MAX).filter(|_| is_behind) {
+            let changes = nodes.read_blocks(&blocks.changes_request(), timeout).await?;
+            blocks.apply_changes(&changes);
+            if !changes.has_more {
+                break;
+            }
         }
         self.registry.set_synced(sent_at, age);
         Ok(())

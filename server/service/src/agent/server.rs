@@ -8,14 +8,16 @@ use http::header::AUTHORIZATION;
 use tollgate_admin_api::role::{ListenerPermissions, Permission};
 use tollgate_core::descriptor::{Descriptor, Entry, INLINE_DOMAIN, Request as CoreRequest};
 use tollgate_core::plan::Plan;
+use tollgate_listen::call_peer;
 use tollgate_proto::agent::agents_server::Agents;
 use tollgate_proto::agent::{
-    self, DecideRequest, DecideResponse, RECORDS_MAX, ReadRecordsRequest, ReadRecordsResponse,
-    RenewRequest, RenewResponse, RenewResult,
+    self, DecideRequest, DecideResponse, RECORDS_MAX, ReadBlocksRequest, ReadBlocksResponse,
+    ReadRecordsRequest, ReadRecordsResponse, RenewRequest, RenewResponse, RenewResult,
 };
 use tollgate_proto::v1::RENEWALS_MAX;
 use tollgate_registry::Registry;
 use tollgate_registry::access::{AccessError, AuthnError, ForbiddenError};
+use tollgate_runtime::stream::Peer;
 use tollgate_runtime::time_slice;
 use tollgate_telemetry::activity::Api;
 use tollgate_telemetry::catch_panic::catch_panic_async;
@@ -80,6 +82,10 @@ fn missing_permission(error: DecideError) -> Option<Permission> {
     })
 }
 
+fn cut_off() -> Status {
+    Status::unavailable("the node has lost contact with its cluster")
+}
+
 fn malformed() -> Status {
     Status::invalid_argument("the request is malformed or exceeds a size limit of this node")
 }
@@ -111,7 +117,9 @@ impl Agents for AgentService {
             Box::new(Credential { access, listener: self.listener, authorization })
         });
         let (active, is_route) = (decider.active(), message.is_route);
-        let options = CallOptions { deadline, idempotency_key: None, source, is_route, credential };
+        let (idempotency_key, wait_max) = (None, Duration::from_nanos(message.max_wait));
+        let options =
+            CallOptions { deadline, idempotency_key, source, is_route, credential, wait_max };
         let decide = async {
             let checked = decider.check(&active, &request, options).await?;
             Ok(DecideResponse::new(&checked.decision, checked.now))
@@ -166,7 +174,22 @@ impl Agents for AgentService {
         if request.get_ref().records.len() > RECORDS_MAX {
             return Err(malformed());
         }
-        let response = self.registry.read_records(request.get_ref()).map(Response::new);
-        response.ok_or_else(|| Status::unavailable("the node has lost contact with its cluster"))
+        if request.get_ref().feature_level < agent::FEATURE_LEVEL {
+            self.registry.note_outdated_agent(match call_peer::current() {
+                Some(Peer::Address(address)) => address.ip().to_canonical().to_string(),
+                _ => "Unix socket".to_owned(),
+            });
+        }
+        self.registry.read_records(request.get_ref()).map(Response::new).ok_or_else(cut_off)
+    }
+
+    async fn read_blocks(
+        &self,
+        request: Request<ReadBlocksRequest>,
+    ) -> Result<Response<ReadBlocksResponse>, Status> {
+        self.authorize(&request)?;
+        // A node that is loading its records would make the agent forget its blocks.
+        self.registry.read_records(&ReadRecordsRequest::default()).ok_or_else(cut_off)?;
+        Ok(Response::new(self.registry.blocks().changes(request.get_ref())))
     }
 }

@@ -11,8 +11,7 @@ use tollgate_proto::authorization::{
 };
 
 use super::{
-    Authorization, AuthzResult, DecisionId, SharedAuthState, authorization, parse_envoy_request,
-    response,
+    Authorization, AuthzResult, SharedAuthState, authorization, parse_envoy_request, response,
 };
 
 /// The key is that of RFC 7515 A.3.
@@ -92,8 +91,9 @@ impl Fixture {
         let verdict =
             self.0.authorizer.authorize(&request, Wall::default()).now_or_never().unwrap();
         let status = verdict.outcome.as_ref().map_or_else(|denied| denied.kind.status(), |_| 200);
+        let authorization = crate::snapshot::Authorization::default();
         let result =
-            AuthzResult { tightest: None, verdict, headers: Vec::new(), id: DecisionId(1) };
+            AuthzResult { headers: Vec::new(), ..AuthzResult::of(verdict, &authorization) };
         let reply = response(&request, &result, |view| view.to_message());
         assert_eq!(reply.status.unwrap().code == 0, status == 200);
         status

@@ -5,13 +5,16 @@ use std::time::Duration;
 
 use tollgate_auth::jwks::{KeyStore, log_skipped_key};
 use tollgate_auth::jwt::{self, RevocationKey, RevocationList, Revocations};
-use tollgate_auth::{ApiKeyStore as _, ApiKeys, Authorizer, Provider, ProviderKind};
+use tollgate_auth::{
+    ApiKeyStore as _, ApiKeys, Authorizer, LimitAttribute, Provider, ProviderKind,
+};
 use tollgate_config::authorization::{KeySource, ProviderSettings};
 use tollgate_edge::Route;
 use tollgate_registry::Registry;
 
 use super::{Authorization, SharedAuthState};
 use crate::events::{self, log};
+use crate::snapshot::ValueSources;
 
 /// Builds the state for `config`; keys come from `sources`.
 pub fn authorization(
@@ -53,10 +56,13 @@ pub fn authorization(
         authorizer,
         hashes: table.routes.iter().map(|(_, route)| hash(route)).collect(),
         table,
+        trusted_proxies: config.trusted_proxies.clone(),
+        blocks: Arc::clone(sources.registry.blocks()),
         before,
         failed,
         personal: config.named.iter().filter(|limit| limit.is_per_identity()).cloned().collect(),
         named: config.named.clone(),
+        value_sources: value_sources(config),
         tiers: Arc::clone(&config.tiers),
         issuers: config.providers.iter().filter_map(issuer).collect(),
         issuing: config.issuing.clone(),
@@ -66,6 +72,20 @@ pub fn authorization(
         log: config.log,
         rollouts: Arc::clone(&config.rollouts),
     }
+}
+
+fn value_sources(config: &tollgate_config::authorization::Authorization) -> ValueSources {
+    let of_routes = config.routes.iter().flat_map(|(_, rule)| &rule.limits);
+    let mut all = ValueSources::new();
+    for limit in of_routes.chain(&config.before).chain(&config.failed) {
+        for (key, attribute) in &limit.by {
+            if let LimitAttribute::Value(source) = attribute {
+                let keys = all.entry(Arc::clone(&limit.name)).or_default();
+                keys.entry(Arc::clone(key)).or_insert_with(|| Arc::clone(source));
+            }
+        }
+    }
+    all
 }
 
 /// Builds one authentication provider.

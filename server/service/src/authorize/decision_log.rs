@@ -7,13 +7,13 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use tollgate_auth::{AuthRequest, AuthVerdict, PolicyResult};
+use tollgate_auth::{AuthRequest, PolicyResult};
 use tollgate_config::authorization::DecisionLog;
 use tollgate_core::limit::headers::{POLICY, RATE_LIMIT};
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 
-use super::DecisionId;
 use super::limits::Headers;
+use super::{AuthzResult, DecisionId};
 use crate::events::{self, log};
 use crate::origin::Origin;
 
@@ -84,15 +84,9 @@ impl DecisionLogger {
     }
 
     /// Logs a decision if the mode and the throttle allow.
-    pub(super) fn write(
-        &self,
-        mode: DecisionLog,
-        now: Wall,
-        id: DecisionId,
-        request: &AuthRequest<'_>,
-        verdict: &AuthVerdict<'_>,
-        headers: &Headers,
-    ) {
+    pub(super) fn write(&self, request: &AuthRequest<'_>, decided: &AuthzResult<'_>) {
+        let AuthzResult { verdict, headers, id, .. } = decided;
+        let (mode, now) = (decided.authorization.log, decided.now);
         let is_shadowed =
             verdict.shadow.is_some_and(|judgement: PolicyResult| !judgement.is_allowed());
         let is_logged = match (mode, &verdict.outcome) {
@@ -131,6 +125,7 @@ impl DecisionLogger {
             user = identity.and_then(|identity| identity.user.as_deref()).map(truncate),
             client = identity.and_then(|identity| identity.client.as_deref()).map(truncate),
             tier = identity.and_then(|identity| identity.tier.as_deref()).map(truncate),
+            applied = decided.applied_limits(request).as_deref(),
             // As sent to the client.
             limits = value(headers, POLICY),
             left = value(headers, RATE_LIMIT),
@@ -169,7 +164,7 @@ mod tests {
     use tollgate_testing::logs::capture_logs;
 
     use super::*;
-    use crate::authorize::early_denial;
+    use crate::authorize::{Authorization, early_denial};
 
     #[test]
     fn denial_logs_address_and_suppressed_count() {
@@ -181,10 +176,11 @@ mod tests {
             source,
             ..AuthRequest::default()
         };
-        let verdict = early_denial(Denial::new(reasons::UNKNOWN_KEY));
+        let authorization = Authorization { log: DecisionLog::Denied, ..Authorization::default() };
         let deny = |second: u64| {
             let now = Wall::from_nanos(second * NANOS_PER_SECOND);
-            log.write(DecisionLog::Denied, now, log.next_id(), &request, &verdict, &Vec::new());
+            let verdict = early_denial(Denial::new(reasons::UNKNOWN_KEY));
+            log.write(&request, &AuthzResult { now, ..AuthzResult::of(verdict, &authorization) });
         };
         let ((), lines) = capture_logs(|| {
             (0..60).for_each(|_| deny(1));

@@ -14,7 +14,7 @@ use tollgate_proto::authorization::{
 };
 
 use super::AuthzResult;
-use super::route_version::IDENTITY_KEY;
+use super::context_keys::{DELAY_METADATA, IDENTITY_KEY, LIMITS_METADATA, LOGS_LIMITS_KEY};
 
 /// The content type by which Envoy detects gRPC, whose clients read trailers and no body.
 const GRPC: &[u8] = b"application/grpc";
@@ -52,7 +52,13 @@ pub(crate) fn response<R>(
     encode: impl FnOnce(&CheckResponseView<'_>) -> R,
 ) -> R {
     let id = result.id.to_text();
-    let metadata = metadata(request, &result.verdict, &id);
+    let mut metadata = metadata(request, &result.verdict, &id);
+    if !result.delay.is_zero() {
+        metadata.push((DELAY_METADATA, result.delay.as_nanos().div_ceil(1_000).to_string().into()));
+    }
+    if request.context_value(LOGS_LIMITS_KEY).is_some() {
+        metadata.extend(result.applied_limits(request).map(|text| (LIMITS_METADATA, text.into())));
+    }
     let limit_headers = result.headers.iter().map(|(name, value)| (*name, Cow::from(&**value)));
     let allowed = match &result.verdict.outcome {
         Ok(allowed) => allowed,
@@ -89,17 +95,17 @@ fn deny<'a>(
     denial: &'a Denial,
     limit_headers: impl Iterator<Item = TextPair<'a>>,
 ) -> HttpResponseView<'a> {
-    let (kind, code) = (denial.kind, denial.kind.grpc_code());
+    let (kind, code) = (denial.kind, denial.grpc_code());
     let (format, body) = if is_grpc(request) {
         // Envoy would derive another code from the HTTP status: for 429, one that clients retry.
-        (("grpc-status", code.to_string().into()), kind.message().into())
+        (("grpc-status", code.to_string().into()), denial.message().into())
     } else {
-        (("content-type", "application/json".into()), denial.body().into())
+        (("content-type", denial.content_type().into()), denial.body().into())
     };
     let challenges =
         denial.challenges.iter().map(|value| ("www-authenticate", Cow::from(&**value)));
     let headers = challenges.chain([format]).chain(limit_headers).collect();
-    HttpResponseView::Denied { code, message: kind.code(), status: kind.status(), headers, body }
+    HttpResponseView::Denied { code, message: kind.code(), status: denial.status(), headers, body }
 }
 
 fn is_grpc(request: &AuthRequest<'_>) -> bool {

@@ -12,7 +12,6 @@ use tollgate_proto::authorization::{
 };
 
 use super::*;
-use crate::authorize::DecisionId;
 
 fn parse(message: &CheckRequest) -> Result<AuthRequest<'_>, ErrorCode> {
     parse_request(CheckRequestView::new(message)?)
@@ -48,7 +47,8 @@ fn authorizer() -> Authorizer {
 
 fn respond(request: &AuthRequest<'_>, verdict: AuthVerdict<'_>) -> CheckResponse {
     let headers = vec![("RateLimit", "1".into())];
-    let result = AuthzResult { tightest: None, verdict, headers, id: DecisionId(1) };
+    let authorization = crate::snapshot::Authorization::default();
+    let result = AuthzResult { headers, ..AuthzResult::of(verdict, &authorization) };
     response(request, &result, |view| view.to_message())
 }
 

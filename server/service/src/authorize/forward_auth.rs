@@ -11,7 +11,7 @@
 
 use std::net::IpAddr;
 
-use http::header::{COOKIE, WWW_AUTHENTICATE};
+use http::header::{CONTENT_TYPE, COOKIE, WWW_AUTHENTICATE};
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, StatusCode};
 use tollgate_auth::reasons;
@@ -30,6 +30,9 @@ const TO_REMOVE: HeaderName = HeaderName::from_static("x-envoy-auth-headers-to-r
 
 /// Carries the real status when a proxy does not accept it.
 const STATUS: HeaderName = HeaderName::from_static("x-tollgate-status");
+
+/// Carries the body of a denial to nginx.
+const BODY: HeaderName = HeaderName::from_static("x-tollgate-body");
 
 /// Carries the decision id.
 const DECISION: HeaderName = HeaderName::from_static("x-tollgate-decision");
@@ -138,7 +141,7 @@ impl ProxyKind {
 
     /// Encodes a denial.
     pub(crate) fn refuse(self, denied: &Denial) -> FullResponse {
-        let status = StatusCode::from_u16(denied.kind.status());
+        let status = StatusCode::from_u16(denied.status());
         let status = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let is_supported = match self {
             Self::Forward => true,
@@ -148,6 +151,15 @@ impl ProxyKind {
         };
         let sent = if is_supported { status } else { StatusCode::FORBIDDEN };
         let mut response = respond::json(sent, denied.body());
+        if let Some(custom) = &denied.response {
+            response.headers_mut().remove(CONTENT_TYPE);
+            add_header(&mut response, CONTENT_TYPE, &*custom.content_type);
+        }
+        if self == Self::Nginx {
+            // nginx drops this response's body. A header cannot hold line breaks.
+            let body = denied.body().replace(|letter: char| letter.is_ascii_control(), " ");
+            add_header(&mut response, BODY, body.trim());
+        }
         for challenge in &denied.challenges {
             add_header(&mut response, WWW_AUTHENTICATE, challenge.as_bytes());
         }

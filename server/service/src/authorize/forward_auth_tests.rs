@@ -106,8 +106,12 @@ fn responses(lines: Vec<(&str, &[u8])>) -> [FullResponse; 3] {
     [ProxyKind::Envoy, ProxyKind::Forward, ProxyKind::Nginx].map(|proxy| {
         let verdict = authorizer.authorize(&request, Wall::default()).now_or_never().unwrap();
         let headers = vec![("Retry-After", "1".to_owned())];
-        let result =
-            AuthzResult { tightest: None, verdict, headers, id: super::super::DecisionId(1) };
+        let authorization = crate::snapshot::Authorization::default();
+        let result = AuthzResult {
+            headers,
+            id: super::super::DecisionId(1),
+            ..AuthzResult::of(verdict, &authorization)
+        };
         proxy.respond(&request, &result)
     })
 }

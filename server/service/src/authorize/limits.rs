@@ -3,21 +3,25 @@
 //! There are three sets: the limits before authentication, those on failed authentications, and
 //! those of the route. A set is charged whole or not at all, and all three deny by the same code.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use smallvec::SmallVec;
 use tollgate_auth::reasons;
-use tollgate_auth::{AuthRequest, AuthVerdict, Denial, DenialKind, Identity, RouteLimit};
+use tollgate_auth::{
+    AuthRequest, AuthVerdict, CustomResponse, Denial, DenialKind, Identity, LimitInput, RouteLimit,
+};
 use tollgate_core::decision::{Code, Decision};
-use tollgate_core::descriptor::{Charge, Request};
+use tollgate_core::descriptor::Request;
 use tollgate_core::limit::{HeaderStyle, NAMED_DOMAIN, headers as names};
 use tollgate_core::time::{Monotonic, Wall};
 use tollgate_proto::limit_headers::{self, DEFAULT_NAMES, LimitState, Retry};
 
-use super::matched_limits::MatchedLimits;
+use super::context_keys::MAY_WAIT_KEY;
+use super::matched_limits::{AppliedLimit, MatchedLimits};
 use super::preview::PreviewLog;
 use crate::decide::{CallOptions, DecideError, Decider, Tightest};
-use crate::snapshot::ActiveConfig;
+use crate::snapshot::{ActiveConfig, Authorization};
 
 /// Rate limit response headers.
 pub(crate) type Headers = Vec<(&'static str, String)>;
@@ -32,6 +36,8 @@ const HEADERS_MAX: usize = 7;
 #[derive(Default)]
 pub(super) struct LimitResult<'a> {
     pub(super) denied: Option<LimitDenial>,
+    /// How long an allowed request must wait.
+    pub(super) delay: Duration,
     /// The counter that mattered most.
     pub(super) tightest: Option<Tightest>,
     /// The limits that the client must obey.
@@ -45,21 +51,27 @@ pub(super) struct LimitResult<'a> {
 }
 
 /// Why limits deny a request.
-#[derive(Clone, Copy)]
 pub(super) enum LimitDenial {
-    /// A limit is exhausted.
-    Over(Retry),
+    /// A limit is exhausted; it may have a response of its own.
+    Over(Retry, Option<Arc<CustomResponse>>),
     /// One of the limits on failed authentications is exhausted.
-    FailedBefore(Retry),
+    FailedBefore(Retry, Option<Arc<CustomResponse>>),
+    /// The address is blocked, or a limit cannot count the request.
+    Refused(Box<Denial>),
     /// The limits could not be charged.
     Unavailable(DecideError),
 }
 
 impl LimitDenial {
-    pub(super) fn to_denial(self) -> Denial {
+    pub(super) fn to_denial(&self) -> Denial {
+        let with = |reason, response: &Option<_>| Denial {
+            response: response.clone(),
+            ..Denial::new(reason)
+        };
         match self {
-            Self::Over(_) => Denial::new(reasons::LIMIT),
-            Self::FailedBefore(_) => Denial::new(reasons::FAILED_BEFORE),
+            Self::Over(_, response) => with(reasons::LIMIT, response),
+            Self::FailedBefore(_, response) => with(reasons::FAILED_BEFORE, response),
+            Self::Refused(denial) => (**denial).clone(),
             Self::Unavailable(error) => {
                 Denial::with_kind(DenialKind::Unavailable, error.error_code())
             }
@@ -73,7 +85,7 @@ impl<'a> LimitResult<'a> {
         if self.is_degraded {
             return vec![(names::DEGRADED, "1".to_owned())];
         }
-        if self.states.is_empty() {
+        if self.states.is_empty() && self.denied.is_none() {
             return Headers::new();
         }
         let mut headers = Headers::with_capacity(HEADERS_MAX);
@@ -81,34 +93,38 @@ impl<'a> LimitResult<'a> {
         for style in STYLES {
             limit_headers::write(&self.states, style, DEFAULT_NAMES, self.now, &mut add);
         }
-        if let Some(LimitDenial::Over(retry) | LimitDenial::FailedBefore(retry)) = self.denied {
+        if let Some(LimitDenial::Over(retry, _) | LimitDenial::FailedBefore(retry, _)) = self.denied
+        {
             retry.max(Retry::After(self.wait)).write(add);
         }
         headers
     }
 
-    /// Adds the decision on one set of limits.
-    fn add(
+    /// Adds the decision on one set of limits, each with its name.
+    fn add<'l>(
         &mut self,
-        limits: impl Iterator<Item = &'a RouteLimit>,
+        limits: impl Iterator<Item = (&'a str, &'l RouteLimit)>,
         decision: &Decision<'_>,
-        denial: fn(Retry) -> LimitDenial,
+        denial: fn(Retry, Option<Arc<CustomResponse>>) -> LimitDenial,
     ) {
-        let is_first = self.states.is_empty();
-        for (limit, status) in limits.zip(&decision.statuses) {
-            let Some(state) = LimitState::new(0, status) else { continue };
-            if !is_first {
-                // A limit that is in two sets shows its later state.
-                self.states.retain(|earlier| *earlier.name != *limit.name);
-            }
-            self.states.push(LimitState { name: &limit.name, ..state });
-            if let Some(current) =
-                status.current.filter(|_| status.is_exhausted() && !state.is_over)
-            {
+        let (is_first, mut first_over) = (self.states.is_empty(), None);
+        for ((name, limit), status) in limits.zip(&decision.statuses) {
+            if status.code == Code::OverLimit {
+                first_over = first_over.or(Some(&limit.response));
+            } else if let Some(current) = status.current.filter(|_| status.is_exhausted()) {
                 self.wait = self.wait.max(current.quota.wait_for(1, current.reset_after));
             }
+            let Some(state) = LimitState::new(0, status).filter(|_| !limit.is_shadow) else {
+                continue;
+            };
+            if !is_first {
+                // A limit that is in two sets shows its later state.
+                self.states.retain(|earlier| earlier.name != name);
+            }
+            self.states.push(LimitState { name, ..state });
         }
-        self.denied = Retry::for_decision(decision).map(denial);
+        let response = || first_over.cloned().flatten();
+        self.denied = Retry::for_decision(decision).map(|retry| denial(retry, response()));
     }
 
     /// Keeps an earlier shadow limit that is over, unless this one is over too.
@@ -130,6 +146,8 @@ pub(super) struct RequestLimits<'a> {
     pub(super) previous: Option<&'a ActiveConfig>,
     pub(super) request: &'a AuthRequest<'a>,
     pub(super) deadline: Option<Monotonic>,
+    /// When the request arrived.
+    pub(super) now: Wall,
     /// If present, nothing is spent and the counters are recorded here.
     pub(super) preview: Option<&'a PreviewLog>,
 }
@@ -142,12 +160,18 @@ struct LimitUse<'l, 'r> {
     route: &'r str,
     /// Spends nothing, and denies if a limit is exhausted.
     is_peek: bool,
+    /// The set is a route's, so it may queue the request.
+    is_route: bool,
 }
 
 impl<'a> RequestLimits<'a> {
-    /// Applies the limits that come before authentication.
+    /// Applies the blocks and limits that come before authentication.
     pub(super) async fn before_auth(&self, result: &mut LimitResult<'a>) {
         let authorization = &self.active.authorization;
+        if authorization.blocks.for_address(self.request.source, self.now).is_some() {
+            return result.denied =
+                Some(LimitDenial::Refused(Denial::new(reasons::BLOCKED).into()));
+        }
         if !authorization.before.is_empty() {
             self.charge_anonymous(&authorization.before, false, result).await;
         }
@@ -186,9 +210,9 @@ impl<'a> RequestLimits<'a> {
         };
         let route = verdict.route.map_or("", |route| &**route);
         let (limits, identity) = (allowed.limits(), &**allowed.identity());
-        let limits = LimitUse { limits, identity, route, is_peek: false };
+        let limits = LimitUse { limits, identity, route, is_peek: false, is_route: true };
         match self.previous {
-            None => self.charge(limits, limits.limits.iter(), result).await,
+            None => self.charge(limits, limits.limits, result).await,
             // Boxed, because few requests take this path.
             Some(previous) => Box::pin(self.charge_previous(previous, limits, result)).await,
         }
@@ -207,15 +231,16 @@ impl<'a> RequestLimits<'a> {
         result: &mut LimitResult<'a>,
     ) {
         let newest = |limit: &RouteLimit| self.active.authorization.limit(&limit.name, all.route);
-        let current: Vec<_> = all.limits.iter().filter_map(newest).collect();
-        let removed: Vec<_> = all.limits.iter().filter(|limit| newest(limit).is_none()).collect();
-        for (active, limits) in [(previous, removed), (self.active, current)] {
-            if limits.is_empty() || result.denied.is_some() {
+        let is_kept = |limit: &&RouteLimit| newest(limit).is_some();
+        let (kept, removed): (Vec<_>, Vec<_>) = all.limits.iter().partition(is_kept);
+        for (active, originals) in [(previous, removed), (self.active, kept)] {
+            if originals.is_empty() || result.denied.is_some() {
                 continue;
             }
-            let owned: Vec<_> = limits.iter().copied().cloned().collect();
+            let current = |limit: &&RouteLimit| newest(limit).unwrap_or(limit).as_used_by(limit);
+            let limits: Vec<_> = originals.iter().map(current).collect();
             let this = Self { active, ..*self };
-            this.charge(LimitUse { limits: &owned, ..all }, limits.into_iter(), result).await;
+            this.charge(LimitUse { limits: &limits, ..all }, all.limits, result).await;
             // Its limit's id would mean another limit in the active configuration.
             result.tightest.take_if(|_| std::ptr::eq(active, previous));
         }
@@ -228,23 +253,42 @@ impl<'a> RequestLimits<'a> {
         result: &mut LimitResult<'a>,
     ) {
         let identity = &Identity::default();
-        self.charge(LimitUse { limits, identity, route: "", is_peek }, limits.iter(), result).await;
+        self.charge(
+            LimitUse { limits, identity, route: "", is_peek, is_route: false },
+            limits,
+            result,
+        )
+        .await;
     }
 
-    /// Decides on one set of limits. `originals` are the same limits, and lend `result` their names.
+    /// Decides on one set of limits. `originals` include the same limits, and lend `result` their
+    /// names.
     async fn charge(
         &self,
-        LimitUse { limits, identity, route, is_peek }: LimitUse<'_, '_>,
-        originals: impl Iterator<Item = &'a RouteLimit>,
+        LimitUse { limits, identity, route, is_peek, is_route }: LimitUse<'_, '_>,
+        originals: &'a [RouteLimit],
         result: &mut LimitResult<'a>,
     ) {
-        let matched = MatchedLimits::new(limits, self.request, identity, route);
+        let input = LimitInput { request: self.request, identity, route, now: self.now };
+        let matched = match MatchedLimits::new(limits, &input) {
+            Ok(matched) if matched.applied.is_empty() => return,
+            Ok(matched) => matched,
+            Err(denial) => return result.denied = Some(LimitDenial::Refused(denial)),
+        };
         let entries = matched.entries();
-        let descriptors =
-            matched.descriptors(&entries, identity, is_peek.then_some(Charge::Hits(0)));
+        let descriptors = matched.descriptors(&entries, identity, is_peek);
+        let applied = || matched.applied.iter().map(|applied| applied.limit);
+        let may_wait = is_route
+            && applied().any(|limit| !limit.wait.is_zero())
+            && self.request.context_value(MAY_WAIT_KEY).is_some();
+        let wait_max = if may_wait { Duration::MAX } else { Duration::ZERO };
         let request = Request { domain: NAMED_DOMAIN, descriptors: &descriptors, hits_addend: 1 };
-        let options =
-            CallOptions { deadline: self.deadline, is_route: true, ..CallOptions::default() };
+        let options = CallOptions {
+            deadline: self.deadline,
+            is_route: true,
+            wait_max,
+            ..CallOptions::default()
+        };
         let Self { decider, active, .. } = *self;
         let mut previewed;
         let checked = match self.preview {
@@ -268,11 +312,31 @@ impl<'a> RequestLimits<'a> {
             LimitDenial::Over
         };
         if let Some(log) = self.preview {
-            log.record(limits, &checked, is_peek);
+            log.record(applied(), &checked, is_peek);
         }
         result.now = checked.now.epoch;
-        result.add(originals, &checked.decision, denial);
+        if may_wait {
+            result.delay = result.delay.max(checked.decision.delay());
+        }
+        let name = |&AppliedLimit { limit, index, .. }| {
+            let same = originals.get(index).filter(|it| std::ptr::eq(*it, limit));
+            let original = same.or_else(|| originals.iter().find(|it| it.name == limit.name));
+            (original.map_or("", |it| &*it.name), limit)
+        };
+        result.add(matched.applied.iter().map(name), &checked.decision, denial);
         result.add_tightest(Tightest::find(&checked.plan, &checked.outcomes));
+    }
+}
+
+/// Denies a verdict whose user or client is blocked, whatever its policies say.
+#[inline]
+pub(super) fn deny_blocked(
+    authorization: &Authorization,
+    verdict: &mut AuthVerdict<'_>,
+    now: Wall,
+) {
+    if authorization.blocks.for_identity(verdict.identity.as_deref(), now).is_some() {
+        (verdict.outcome, verdict.limits) = (Err(Denial::new(reasons::BLOCKED)), &[]);
     }
 }
 

@@ -2,34 +2,52 @@
 
 use std::borrow::Cow;
 
-use tollgate_auth::{AuthRequest, Identity, RouteLimit};
+use smallvec::SmallVec;
+use tollgate_auth::{Denial, Identity, LimitInput, RouteLimit, Uncounted};
 use tollgate_core::descriptor::{Charge, Descriptor, Entry};
 
-/// Limits paired with one request's values for their keys.
+/// The limits that apply to one request, with its values for their keys.
 pub(super) struct MatchedLimits<'a> {
-    limits: &'a [RouteLimit],
+    pub(super) applied: SmallVec<[AppliedLimit<'a>; 4]>,
     /// The values of each limit, one after the other.
     values: Vec<Cow<'a, str>>,
 }
 
+/// A limit that counts a request.
+#[derive(Clone, Copy)]
+pub(super) struct AppliedLimit<'a> {
+    pub(super) limit: &'a RouteLimit,
+    /// The limit's position in its list.
+    pub(super) index: usize,
+    cost: u64,
+}
+
 impl<'a> MatchedLimits<'a> {
-    /// Collects the values for `limits` from the request, identity and route.
+    /// Evaluates `limits` for a request.
+    ///
+    /// # Errors
+    /// The denial of a request that one of them cannot count.
     pub(super) fn new(
         limits: &'a [RouteLimit],
-        request: &AuthRequest<'a>,
-        identity: &'a Identity,
-        route: &'a str,
-    ) -> Self {
+        input: &LimitInput<'a>,
+    ) -> Result<Self, Box<Denial>> {
         let mut values = Vec::with_capacity(limits.iter().map(|limit| limit.by.len()).sum());
-        limits.iter().for_each(|limit| values.extend(limit.values(request, identity, route)));
-        Self { limits, values }
+        let mut applied = SmallVec::new();
+        for (index, limit) in limits.iter().enumerate() {
+            match limit.evaluate(input, &mut values) {
+                Ok(cost) => applied.push(AppliedLimit { limit, index, cost }),
+                Err(Uncounted::Skipped(_)) => {}
+                Err(Uncounted::Refused(denial)) => return Err(denial),
+            }
+        }
+        Ok(Self { applied, values })
     }
 
     /// The entries of the limits' descriptors, one after the other.
     pub(super) fn entries(&self) -> Vec<Entry<'_>> {
-        let mut entries = Vec::with_capacity(self.limits.len() + self.values.len());
+        let mut entries = Vec::with_capacity(self.applied.len() + self.values.len());
         let mut rest = &*self.values;
-        for limit in self.limits {
+        for AppliedLimit { limit, .. } in &self.applied {
             let (values, others) = rest.split_at(limit.by.len().min(rest.len()));
             entries.extend(limit.entries(values));
             rest = others;
@@ -43,15 +61,17 @@ impl<'a> MatchedLimits<'a> {
         &self,
         entries: &'e [Entry<'e>],
         identity: &Identity,
-        charge: Option<Charge>,
+        is_peek: bool,
     ) -> Vec<Descriptor<'e>> {
         let mut rest = entries;
-        let descriptor = |limit: &RouteLimit| {
+        let descriptor = |&AppliedLimit { limit, cost, .. }: &AppliedLimit<'_>| {
             // Its name stands before its values.
             let (entries, others) = rest.split_at((1 + limit.by.len()).min(rest.len()));
             rest = others;
+            let hits = if is_peek { 0 } else { cost };
+            let charge = (hits != 1).then_some(Charge::Hits(hits));
             Descriptor { entries, limit_override: limit.override_for(identity), charge }
         };
-        self.limits.iter().map(descriptor).collect()
+        self.applied.iter().map(descriptor).collect()
     }
 }

@@ -3,10 +3,12 @@
 //! `envoy.rs` and `forward_auth.rs` parse requests and encode verdicts; this module decides, counts
 //! and logs. Only a [`AuthVerdict`] can allow a request.
 
+mod applied;
 #[cfg(test)]
 mod attacks_tests;
 mod build;
 mod cached_records;
+mod context_keys;
 mod decision_log;
 mod envoy;
 mod forward_auth;
@@ -28,26 +30,30 @@ use std::time::Duration;
 
 use tollgate_auth::{AuthRequest, AuthVerdict, Denial, DenialKind};
 use tollgate_core::error_code::ErrorCode;
-use tollgate_core::time::Monotonic;
+use tollgate_core::time::{Monotonic, Wall};
 use tollgate_proto::limit_headers::Retry;
 use tollgate_registry::Registry;
 use tollgate_telemetry::activity::Api;
 use tollgate_telemetry::metrics::AuthCounters;
 use tollgate_telemetry::trace::{ParentSpan, Tracer};
 
+pub use self::applied::LimitReport;
 pub use self::build::authorization;
+pub use self::context_keys::{
+    DELAY_METADATA, EDGE_KEY, IDENTITY_KEY, LIMITS_METADATA, LOGS_LIMITS_KEY, MAY_WAIT_KEY,
+    ROUTE_HASH_KEY,
+};
 use self::decision_log::DecisionLogger;
 pub use self::envoy::{FIRST_KEY, identity_values};
 pub(crate) use self::envoy::{
     denied as envoy_denial, parse_request as parse_envoy_request, response,
 };
 pub(crate) use self::forward_auth::ProxyKind;
-use self::limits::{Headers, LimitResult, RequestLimits};
+use self::limits::{Headers, LimitResult, RequestLimits, deny_blocked};
 pub use self::passthrough::HttpAuthz;
 use self::passthrough::Passthrough;
 pub use self::preview::{LimitPreview, PreviewedCounter, preview_limits};
 use self::route_version::RouteVersion;
-pub use self::route_version::{EDGE_KEY, IDENTITY_KEY, ROUTE_HASH_KEY};
 pub use self::shared_state::SharedAuthState;
 use crate::call_info::CallInfo;
 use crate::decide::{Decider, Tightest};
@@ -64,7 +70,41 @@ pub struct AuthzResult<'a> {
     pub headers: Headers,
     /// The counter that denied the request, or that has the least left.
     pub tightest: Option<Tightest>,
+    /// How long an allowed request must wait, if its edge can queue it.
+    pub delay: Duration,
     pub(crate) id: DecisionId,
+    /// The limit that is exceeded, even if only in shadow mode, by its name in statistics.
+    over: Option<&'a Arc<str>>,
+    authorization: &'a Authorization,
+    now: Wall,
+}
+
+#[cfg(test)]
+impl<'a> AuthzResult<'a> {
+    /// The result of a request without limits.
+    fn of(verdict: AuthVerdict<'a>, authorization: &'a Authorization) -> Self {
+        let (headers, delay, now) = Default::default();
+        Self {
+            verdict,
+            headers,
+            tightest: None,
+            over: None,
+            delay,
+            id: DecisionId(1),
+            authorization,
+            now,
+        }
+    }
+}
+
+impl AuthzResult<'_> {
+    /// The values, conditions and costs of the request's limits, unless all are plain.
+    pub fn applied_limits(&self, request: &AuthRequest<'_>) -> Option<String> {
+        let summary = LimitReport::summary(self.authorization, request, &self.verdict, self.now)?;
+        // That name is `tollgate.limit_NAME.KEYS`.
+        let over = self.over.and_then(|name| name.split_once('_')?.1.split('.').next());
+        Some(over.into_iter().fold(summary, |text, name| format!("{text}; over={name}")))
+    }
 }
 
 /// Authorizes requests against the active configuration.
@@ -185,13 +225,14 @@ impl AuthzService {
         let (observation, deadline) = (self.begin(call.parent), call.deadline);
         let (now, previous) = (self.decider.clock().wall(), version.previous());
         let (decider, preview) = (&*self.decider, None);
-        let limits = RequestLimits { decider, active, previous, request, deadline, preview };
+        let limits = RequestLimits { decider, active, previous, request, deadline, now, preview };
         let mut verdict;
-        let (mut headers, tightest, denied) = {
+        let authorization = &*active.authorization;
+        let (mut headers, tightest, denied, queued) = {
             let mut limited = LimitResult::default();
             limits.before_auth(&mut limited).await;
             let mut stale = None;
-            if let Some(denied) = limited.denied {
+            if let Some(denied) = &limited.denied {
                 verdict = early_denial(denied.to_denial());
             } else if let Some(denied) = version.denial() {
                 (verdict, stale) = (early_denial(denied), Some(Retry::After(Duration::ZERO)));
@@ -207,23 +248,26 @@ impl AuthzService {
                     }
                 };
                 verdict = self.passthrough.enforce(request, authorized);
+                deny_blocked(authorization, &mut verdict, now);
                 limits.after_auth(&verdict, &mut limited).await;
             }
             let mut headers = limited.headers();
             if let Some(retry) = stale {
                 retry.write(|name, value| headers.push((name, value)));
             }
-            (headers, limited.tightest, limited.denied)
+            (headers, limited.tightest, limited.denied, limited.delay)
         };
         if let Some(denied) = denied {
             verdict.outcome = Err(denied.to_denial());
         }
-        let delay =
-            self.throttle(&active.authorization, request, deadline, &mut verdict, &mut headers);
+        let delay = self.throttle(authorization, request, deadline, &mut verdict, &mut headers);
         let id = self.log.next_id();
         self.metrics.count(&verdict);
-        self.log.write(active.authorization.log, now, id, request, &verdict, &headers);
-        let result = AuthzResult { verdict, headers, tightest, id };
+        let over = tightest.filter(|it| it.outcome.retry_after.is_some());
+        let over = over.and_then(|it| it.limit_name(active));
+        let result =
+            AuthzResult { verdict, headers, tightest, over, delay: queued, id, authorization, now };
+        self.log.write(request, &result);
         self.observe(observation, active, request, &result, now);
         (respond(result), delay)
     }
@@ -267,5 +311,5 @@ async fn after_delay<R>(response: R, delay: Option<Delay>) -> R {
 
 /// The verdict for a request denied before evaluation.
 const fn early_denial(denied: Denial) -> AuthVerdict<'static> {
-    AuthVerdict { route: None, identity: None, shadow: None, outcome: Err(denied) }
+    AuthVerdict { route: None, identity: None, shadow: None, limits: &[], outcome: Err(denied) }
 }

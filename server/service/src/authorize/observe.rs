@@ -57,6 +57,7 @@ impl AuthzService {
                     line: inline_text(&[request.method, " ", request.host, path]),
                     identity: verdict.identity.clone(),
                     address: request.source,
+                    limits: result.applied_limits(request).map(Into::into),
                 },
             }
         });

@@ -2,13 +2,17 @@
 //!
 //! It runs the steps of a decision, and only replaces each charge by a preview.
 
+use std::sync::Arc;
+
 use parking_lot::Mutex;
 use tollgate_auth::{AuthRequest, AuthVerdict, Denial, DenialKind, RouteLimit};
 use tollgate_core::decision::Code;
 use tollgate_core::descriptor::{Charge, Descriptor, Request};
-use tollgate_core::limit::NAMED_DOMAIN;
+use tollgate_core::limit::{Excess, NAMED_DOMAIN};
+use tollgate_registry::Block;
 
-use super::limits::{LimitDenial, LimitResult, RequestLimits};
+use super::applied::LimitReport;
+use super::limits::{LimitDenial, LimitResult, RequestLimits, deny_blocked};
 use crate::decide::{CallOptions, CheckResult, DecideError, Decider, PreviewResult};
 use crate::snapshot::ActiveConfig;
 
@@ -19,6 +23,12 @@ pub struct LimitPreview {
     pub denied: Option<Denial>,
     /// The counters that the request would meet, in order.
     pub counters: Vec<PreviewedCounter>,
+    /// How each limit would apply.
+    pub reports: Vec<LimitReport>,
+    /// How long the edge would queue the request.
+    pub delay: std::time::Duration,
+    /// The block that would deny the request.
+    pub block: Option<Arc<Block>>,
 }
 
 /// A counter that a request would meet.
@@ -38,6 +48,8 @@ pub struct PreviewedCounter {
     pub is_over: bool,
     /// Whether it would deny nothing.
     pub is_shadow: bool,
+    /// Whether the caller's quota is unlimited.
+    pub is_unlimited: bool,
 }
 
 /// Previews the limits of a request that gets this verdict. Nothing is spent.
@@ -48,11 +60,15 @@ pub async fn preview_limits(
     decider: &Decider,
     active: &ActiveConfig,
     request: &AuthRequest<'_>,
-    verdict: &AuthVerdict<'_>,
+    verdict: &mut AuthVerdict<'_>,
 ) -> Result<LimitPreview, DecideError> {
     let log = PreviewLog::default();
     let (previous, deadline, preview) = (None, None, Some(&log));
-    let limits = RequestLimits { decider, active, previous, request, deadline, preview };
+    let (now, blocks) = (decider.clock().wall(), &active.authorization.blocks);
+    let block = blocks.for_address(request.source, now);
+    let block = block.or_else(|| blocks.for_identity(verdict.identity.as_deref(), now));
+    deny_blocked(&active.authorization, verdict, now);
+    let limits = RequestLimits { decider, active, previous, request, deadline, now, preview };
     let mut result = LimitResult::default();
     limits.before_auth(&mut result).await;
     if result.denied.is_none() {
@@ -63,9 +79,11 @@ pub async fn preview_limits(
         (None, Err(denied), Some((throttle, max))) if denied.is_wrong_key => throttle
             .is_throttled(request.source, *max, decider.clock().monotonic())
             .then(|| Denial { kind: DenialKind::Limited, ..denied.clone() }),
-        (denied, ..) => denied.map(LimitDenial::to_denial),
+        (denied, ..) => denied.as_ref().map(LimitDenial::to_denial),
     };
-    Ok(LimitPreview { denied, counters: std::mem::take(&mut log.counters.lock()) })
+    let counters = std::mem::take(&mut *log.counters.lock());
+    let reports = LimitReport::all(&active.authorization, request, verdict, now);
+    Ok(LimitPreview { denied, counters, reports, delay: result.delay, block })
 }
 
 /// The counters that a preview has met.
@@ -87,8 +105,8 @@ impl PreviewLog {
         for descriptor in &mut *descriptors {
             let name = descriptor.entries.first().map_or("", |entry| entry.value);
             if self.counters.lock().iter().any(|one| one.limit == name && !one.is_over) {
-                let is_peek = descriptor.charge.is_some();
-                descriptor.charge = Some(Charge::Hits(if is_peek { 1 } else { 2 }));
+                let hits = if let Some(Charge::Hits(hits)) = descriptor.charge { hits } else { 1 };
+                descriptor.charge = Some(Charge::Hits(hits + 1));
             }
         }
         let request = Request { domain: NAMED_DOMAIN, descriptors, hits_addend: 1 };
@@ -98,18 +116,25 @@ impl PreviewLog {
     }
 
     /// Records the counters of a preview; of a peek, only those that are exhausted.
-    pub(super) fn record(&self, limits: &[RouteLimit], checked: &CheckResult<'_>, is_peek: bool) {
+    pub(super) fn record<'l>(
+        &self,
+        limits: impl Iterator<Item = &'l RouteLimit>,
+        checked: &CheckResult<'_>,
+        is_peek: bool,
+    ) {
         let CheckResult { plan, decision, outcomes, .. } = checked;
         let found = plan.operations.iter().zip(outcomes);
-        let all = limits.iter().zip(found).zip(&decision.statuses);
+        let all = limits.zip(found).zip(&decision.statuses);
         let counters = all.map(|((limit, (operation, found)), status)| PreviewedCounter {
             limit: limit.name.to_string(),
             number: operation.quota.limit,
             hits: found.before,
             remaining: status.remaining,
             reset_after: found.recovery(),
-            is_over: status.code == Code::OverLimit || found.remaining == 0,
+            is_over: status.code == Code::OverLimit
+                || found.remaining == 0 && operation.quota.excess == Excess::Deny,
             is_shadow: status.shadow || decision.shadowed,
+            is_unlimited: operation.quota.is_unlimited(),
         });
         self.counters.lock().extend(counters.filter(|counter| !is_peek || counter.is_over));
     }

@@ -13,18 +13,9 @@ use tollgate_auth::{AuthRequest, Denial, ROUTE_KEY};
 use tollgate_config::authorization::OnRouteMismatch;
 
 use super::AuthzService;
+use super::context_keys::{EDGE_KEY, ROUTE_HASH_KEY};
 use crate::events::{self, log};
 use crate::snapshot::ActiveConfig;
-
-/// The context key for [`tollgate_edge::Route::hash`].
-pub const ROUTE_HASH_KEY: &str = "tollgate.route_hash";
-
-/// The context key for the edge's name, used in logs and metrics.
-pub const EDGE_KEY: &str = "tollgate.edge";
-
-/// The context key for the comma-separated identity fields that the edge needs; each is returned in
-/// `dynamic_metadata`. A field whose name has a comma gets a key of its own, `tollgate.identity:NAME`.
-pub const IDENTITY_KEY: &str = "tollgate.identity";
 
 /// Which configuration's route evaluates a request.
 pub(super) enum RouteVersion {
@@ -58,7 +49,7 @@ impl AuthzService {
         active: &ActiveConfig,
         request: &AuthRequest<'_>,
     ) -> RouteVersion {
-        let value = |name| request.context.iter().find(|(key, _)| *key == name).map(|(_, it)| *it);
+        let value = |name| request.context_value(name);
         let (Some(hash), Some(route)) = (value(ROUTE_HASH_KEY), value(ROUTE_KEY)) else {
             return RouteVersion::Newest;
         };

@@ -1,9 +1,14 @@
 //! The options of one call, besides its request.
 
+use std::time::Duration;
+
 use tollgate_core::command::Idempotency;
+use tollgate_core::descriptor::Request;
+use tollgate_core::plan::Plan;
 use tollgate_core::time::Monotonic;
 
 use super::{CallSource, Credential};
+use crate::snapshot::ActiveConfig;
 
 /// Per-call options.
 #[derive(Clone, Debug, Default)]
@@ -18,4 +23,20 @@ pub struct CallOptions {
     pub is_route: bool,
     /// The caller's credential, for a request with negative hits or overrides.
     pub credential: Option<Box<Credential>>,
+    /// The longest delay that the caller accepts instead of a denial.
+    pub wait_max: Duration,
+}
+
+impl CallOptions {
+    /// Plans a request for this caller.
+    #[inline]
+    pub(super) fn plan<'a>(&self, active: &'a ActiveConfig, request: &Request<'a>) -> Plan<'a> {
+        let mut plan = Plan::new(&active.limits, request);
+        plan.ignores_quota_mode = self.is_route;
+        // In shadow mode nothing may slow a request.
+        if !self.wait_max.is_zero() && !active.responses.modes.shadow {
+            plan.allow_waiting(self.wait_max);
+        }
+        plan
+    }
 }

@@ -74,8 +74,7 @@ impl Decider {
         options: CallOptions,
     ) -> Result<CheckResult<'a>, DecideError> {
         let observation = options.source.as_ref().map(|source| self.reporter.begin(source));
-        let mut plan = Plan::new(&active.limits, request);
-        plan.ignores_quota_mode = options.is_route;
+        let mut plan = options.plan(active, request);
         let charged = match &self.ledger.backend {
             _ if !active.can_decide(request.domain) => Err(DecideError::NotLoaded),
             Backend::Local(_) | Backend::Replicated(_) if request.has_refund_or_override() => {
@@ -182,6 +181,7 @@ impl Decider {
             timeout: saturating_nanos(timeout),
             is_route: options.is_route,
             caller_authorization,
+            max_wait: saturating_nanos(options.wait_max),
         };
         match nodes.decide(message, timeout).await {
             Ok(response) => {

@@ -111,6 +111,13 @@ impl Decider {
             Ok(LedgerReply { reply: Reply::Described(parts), .. }) => {
                 let active = self.active();
                 let current = |part: &Part| {
+                    // The caller's tier is not stored, but its quota is.
+                    let name = part.name.as_deref().unwrap_or_default();
+                    let mut tiers =
+                        active.authorization.named_limit(name).into_iter().flat_map(|it| &it.tiers);
+                    if tiers.any(|it| Quota { counts_refused: false, ..it.quota } == part.quota) {
+                        return None;
+                    }
                     active.with_operation(part.key, &part.text, |one| (one.key, one.quota))
                 };
                 Ok(parts.iter().filter_map(current).collect())

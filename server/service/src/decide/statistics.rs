@@ -90,7 +90,7 @@ impl Reporter {
                 Cost::Fixed(fixed) => fixed,
             };
             let admitted = Outcome { over: false, ..*outcome };
-            let number = part.quota.burst();
+            let number = part.quota.ceiling();
             let mut tally = HitStats::from_outcome(
                 &admitted,
                 descriptor::Charge::Hits(spent),
@@ -121,7 +121,7 @@ impl Reporter {
                 continue;
             }
             let is_shadow = operation.limit.is_some_and(|limit| limit.shadow);
-            let (hits, number) = (operation.charge, operation.quota.burst());
+            let (hits, number) = (operation.charge, operation.quota.ceiling());
             let tally = &HitStats::from_outcome(outcome, hits, number, is_shadow, near_limit_ratio);
             let looked_up;
             let stats =

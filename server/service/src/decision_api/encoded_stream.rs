@@ -127,6 +127,9 @@ impl DecisionApi {
     async fn check_encoded(&self, message: &[u8]) -> Option<Result<Vec<u8>, DecisionApiError>> {
         let active = self.active().ok()?;
         let view = CheckView::decode(message, &self.shared.bounds)?;
+        if view.limit().is_some_and(|name| active.authorization.value_sources.contains_key(name)) {
+            return None;
+        }
         let (id, timeout) = (view.id, view.timeout);
         let subject = view.into_subject(&active.limits)?;
         let descriptors = subject.descriptors();

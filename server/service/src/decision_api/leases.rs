@@ -57,7 +57,12 @@ impl LeaseService {
         let (active, bounds) = (self.api.active()?, &self.api.shared.bounds);
         // A check of the same subject reports what is wrong with it.
         let parse = |subject| ParsedSubject::parse(subject, None, bounds, &active.limits).ok();
-        let parsed: Vec<_> = leases.iter().map(|lease| parse(lease.subject.as_ref())).collect();
+        // A tier's checks stay exact, because each needs its caller's permission.
+        let subjects = leases.iter().map(|lease| lease.subject.as_ref().filter(|it| !has_tier(it)));
+        let counted: Vec<_> = subjects.clone().map(|it| super::as_counted(&active, it?)).collect();
+        let subjects =
+            counted.iter().zip(subjects).map(|(counted, sent)| counted.as_ref().or(sent));
+        let parsed: Vec<_> = subjects.map(parse).collect();
         let descriptors = parsed.iter().map(|one| one.as_ref().map(ParsedSubject::descriptors));
         let descriptors: Vec<_> = descriptors.map(Option::unwrap_or_default).collect();
         let requests = leases.iter().zip(parsed.iter().zip(&descriptors));
@@ -72,6 +77,7 @@ impl LeaseService {
         let results = grants.into_iter().zip(&requests).map(|(grant, request)| {
             let current = request.operation().map(|operation| CurrentLimit {
                 quota: operation.quota,
+                is_hidden: operation.limit.is_some_and(|limit| limit.is_hidden),
                 name: operation.limit.and_then(|limit| limit.name.as_ref()),
                 reset_after: Duration::ZERO,
             });
@@ -89,6 +95,10 @@ fn is_leasable(request: &CoreRequest<'_>, plan: &Plan<'_>, modes: Modes) -> bool
     };
     let is_plain = operation.limit.is_some_and(|limit| !limit.shadow && !limit.quota_mode);
     is_plain && descriptor.charge.is_none() && modes == Modes::default()
+}
+
+fn has_tier(subject: &v1::Subject) -> bool {
+    matches!(&subject.kind, Some(v1::subject::Kind::Limit(limit)) if !limit.tier.is_empty())
 }
 
 #[tonic::async_trait]

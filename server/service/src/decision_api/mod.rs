@@ -20,7 +20,8 @@ use std::time::Duration;
 use arc_swap::Guard;
 use http::{HeaderMap, HeaderValue};
 use tollgate_admin_api::role::{ListenerPermissions, Permission};
-use tollgate_core::descriptor::Request;
+use tollgate_core::descriptor::{Override, Request};
+use tollgate_core::limit::Quota;
 use tollgate_core::time::Monotonic;
 use tollgate_proto::RequestBounds;
 use tollgate_proto::v1::subject::Kind;
@@ -160,7 +161,7 @@ impl DecisionApi {
             return relayed.await;
         }
         let subject = message.subject.as_ref();
-        self.authorize_inline(subject, call)?;
+        self.authorize_subject(subject, call)?;
         // A retry has a shorter timeout but is the same request.
         let canonical = || CheckRequest { timeout: None, ..message.clone() };
         let execute = |options| self.charge(message, call, options);
@@ -174,6 +175,7 @@ impl DecisionApi {
         options: CallOptions,
     ) -> Result<CheckResponse, DecisionApiError> {
         let subject = message.subject.as_ref();
+        let options = CallOptions { wait_max: v1::max_wait(message.max_wait.as_ref())?, ..options };
         self.with_request(subject, message.hits, call, async |active, request| {
             let checked = self.shared.decider.check(active, request, options).await;
             let checked = checked.map_err(|error| charge_error(error, active, request))?;
@@ -190,7 +192,7 @@ impl DecisionApi {
     ) -> Result<CheckResponse, DecisionApiError> {
         self.at_node(message, call, || async move {
             let subject = message.subject.as_ref();
-            self.authorize_inline(subject, call)?;
+            self.authorize_subject(subject, call)?;
             self.with_request(subject, message.hits, call, async |active, request| {
                 if !active.can_decide(request.domain) {
                     return Err(DecideError::NotLoaded.into());
@@ -219,8 +221,16 @@ impl DecisionApi {
         handle: impl AsyncFnOnce(&ActiveConfig, &Request<'_>) -> Result<T, DecisionApiError>,
     ) -> Result<T, DecisionApiError> {
         let active = self.active()?;
+        let counted = subject.and_then(|subject| as_counted(&active, subject));
+        let subject = counted.as_ref().or(subject);
         let parsed = ParsedSubject::parse(subject, hits, &self.shared.bounds, &active.limits)?;
-        let descriptors = parsed.descriptors();
+        let mut descriptors = parsed.descriptors();
+        if let Some(Kind::Limit(limit)) = subject.and_then(|subject| subject.kind.as_ref())
+            && !limit.tier.is_empty()
+        {
+            let quota = tier_quota(&active, limit)?.map(Override::Tier);
+            descriptors.iter_mut().for_each(|descriptor| descriptor.limit_override = quota);
+        }
         self.check_deadline(call)?;
         handle(&active, &parsed.request(&descriptors)).await
     }
@@ -232,13 +242,16 @@ impl DecisionApi {
         if active.is_loaded() { Ok(active) } else { Err(DecideError::NotLoaded.into()) }
     }
 
-    fn authorize_inline(
+    fn authorize_subject(
         &self,
         subject: Option<&Subject>,
         call: CallContext<'_>,
     ) -> Result<(), DecisionApiError> {
         match subject.and_then(|subject| subject.kind.as_ref()) {
             Some(Kind::Inline(_)) => self.authorize(Permission::InlineLimits, call).map(drop),
+            Some(Kind::Limit(limit)) if !limit.tier.is_empty() => {
+                self.authorize(Permission::Tiers, call).map(drop)
+            }
             _ => Ok(()),
         }
     }
@@ -300,6 +313,31 @@ impl DecisionApi {
             CallError::Unavailable(*error).count_by_origin(self.shared.decider.statistics());
         }
     }
+}
+
+/// The subject with its values as routes count them; `None` if no route respells them.
+fn as_counted(active: &ActiveConfig, subject: &Subject) -> Option<Subject> {
+    let Some(Kind::Limit(limit)) = &subject.kind else { return None };
+    let (sources, mut limit) =
+        (active.authorization.value_sources.get(&*limit.name)?, limit.clone());
+    for (key, value) in &mut limit.values {
+        if let Some(source) = sources.get(key.as_str()) {
+            *value = source.counted(value).into_owned();
+        }
+    }
+    Some(Subject { kind: Some(Kind::Limit(limit)) })
+}
+
+/// The quota that the caller's tier has for a limit; `None` if the limit's own applies.
+fn tier_quota(
+    active: &ActiveConfig,
+    limit: &v1::NamedLimit,
+) -> Result<Option<Quota>, DecisionApiError> {
+    let authorization = &active.authorization;
+    if !authorization.tiers.iter().any(|tier| **tier == *limit.tier) {
+        return Err(v1::FieldErrorKind::UnknownTier.at("subject.limit.tier").into());
+    }
+    Ok(authorization.named_limit(&limit.name).and_then(|named| named.tier_quota(&limit.tier)))
 }
 
 /// Why a charge has failed, and whether a part of it may have been executed.

@@ -35,7 +35,7 @@ impl DecisionApi {
         message: &ReserveRequest,
         call: CallContext<'_>,
     ) -> Result<ReserveResponse, DecisionApiError> {
-        self.authorize_inline(message.subject.as_ref(), call)?;
+        self.authorize_subject(message.subject.as_ref(), call)?;
         if message.hits == Some(0) {
             let max = tollgate_core::descriptor::HITS_ADDEND_MAX;
             return Err(FieldErrorKind::OutOfRange { found: 0, min: 1, max }.at("hits").into());
@@ -129,7 +129,7 @@ impl DecisionApi {
     ) -> Result<CheckResponse, DecisionApiError> {
         self.at_node(message, call, || async move {
             let caller = self.authorize(Permission::Refund, call)?;
-            self.authorize_inline(message.subject.as_ref(), call)?;
+            self.authorize_subject(message.subject.as_ref(), call)?;
             let execute = |options| self.execute_refund(message, &caller, call, options);
             let canonical = || message.clone();
             self.idempotent(&message.idempotency_key, "refund", call, canonical, execute).await
@@ -168,7 +168,7 @@ impl DecisionApi {
         self.at_node(message, call, || async move {
             let caller = self.authorize(Permission::Reset, call)?;
             let subject = message.subject.as_ref();
-            self.authorize_inline(subject, call)?;
+            self.authorize_subject(subject, call)?;
             let counters = self.with_request(subject, None, call, async |active, request| {
                 let unknown = || audit_unknown(&caller, Action::CounterReset, active, request);
                 let reset = self.shared.decider.reset(active, request, call.options());

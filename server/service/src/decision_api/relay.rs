@@ -86,14 +86,21 @@ impl DecisionApi {
         }))
     }
 
-    /// Whether only a node can take this check: it has an idempotency key, brings its own limit, or
-    /// names one that the agent's file lacks.
+    /// Whether only a node can take this check: it has an idempotency key, brings its own limit or
+    /// tier, or names a limit that the agent's file lacks.
     pub(super) fn needs_node(&self, message: &CheckRequest) -> bool {
         !message.idempotency_key.is_empty()
             || match message.subject.as_ref().and_then(|subject| subject.kind.as_ref()) {
                 Some(Kind::Inline(_)) => true,
                 Some(Kind::Limit(limit)) => {
-                    self.shared.decider.active().limits.named_limit_keys(&limit.name).is_none()
+                    !limit.tier.is_empty()
+                        || self
+                            .shared
+                            .decider
+                            .active()
+                            .limits
+                            .named_limit_keys(&limit.name)
+                            .is_none()
                 }
                 Some(Kind::Descriptors(_)) | None => false,
             }

@@ -65,7 +65,9 @@ pub(super) fn api_with(
 
 pub(super) fn subject(user: &str) -> Option<Subject> {
     let values = [("user".to_owned(), user.to_owned())].into();
-    Some(Subject { kind: Some(Kind::Limit(NamedLimit { name: "hundred".into(), values })) })
+    Some(Subject {
+        kind: Some(Kind::Limit(NamedLimit { name: "hundred".into(), values, tier: String::new() })),
+    })
 }
 
 pub(super) fn check(hits: u64) -> CheckRequest {

@@ -137,6 +137,7 @@ pub(super) fn stream_check() -> impl Strategy<Value = Vec<u8>> {
         Kind::Limit(v1::NamedLimit {
             name: entries[0].1.clone(),
             values: entries[1..].iter().cloned().collect(),
+            tier: String::new(),
         })
     });
     let unknown = (text(&["none", "pair"]), btree_map(text(&["user", "ip"]), text(&["a"]), 0..3));
@@ -148,7 +149,9 @@ pub(super) fn stream_check() -> impl Strategy<Value = Vec<u8>> {
     let descriptors = (text(&["tollgate", "other"]), vec(descriptor, 12), count());
     let kind = prop_oneof![
         5 => named,
-        1 => unknown.prop_map(|(name, values)| Kind::Limit(v1::NamedLimit { name, values })),
+        1 => (unknown, text(&["", "pro"])).prop_map(|((name, values), tier)| {
+            Kind::Limit(v1::NamedLimit { name, values, tier })
+        }),
         4 => descriptors.prop_map(|(domain, all, count)| {
             Kind::Descriptors(v1::Descriptors { domain, descriptors: all[..count].to_vec() })
         }),
@@ -159,13 +162,15 @@ pub(super) fn stream_check() -> impl Strategy<Value = Vec<u8>> {
         weighted(0.97, kind),
         weighted(0.3, hits()),
         weighted(0.1, text(&["k"])),
-        weighted(0.2, timeout),
+        weighted(0.2, timeout.clone()),
+        weighted(0.1, timeout),
     );
-    let check = check.prop_map(|(kind, hits, key, timeout)| v1::CheckRequest {
+    let check = check.prop_map(|(kind, hits, key, timeout, max_wait)| v1::CheckRequest {
         subject: Some(v1::Subject { kind }),
         hits,
         idempotency_key: key.unwrap_or_default(),
         timeout,
+        max_wait,
     });
     (any::<u64>(), weighted(0.97, check))
         .prop_map(|(id, check)| v1::CheckStreamRequest { id, check }.encode_to_vec())

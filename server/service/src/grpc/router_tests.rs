@@ -84,7 +84,7 @@ async fn response_may_outlast_message_timeout() {
     fake.fail(LedgerError::NoLeader);
     assert_eq!(error_code(&router, SHOULD_RATE_LIMIT, message(&request)).await, Code::Unavailable);
     let values = [("user".to_owned(), "u".to_owned())].into();
-    let kind = Some(Kind::Limit(NamedLimit { name: "one".into(), values }));
+    let kind = Some(Kind::Limit(NamedLimit { name: "one".into(), values, tier: String::new() }));
     let check = CheckRequest { subject: Some(Subject { kind }), ..CheckRequest::default() };
     fake.fail(LedgerError::NoLeader);
     assert_eq!(error_code(&router, CHECK, message(&check)).await, Code::Unavailable);

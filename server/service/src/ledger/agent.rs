@@ -17,8 +17,8 @@ use tollgate_core::time::{Clock, Monotonic};
 use tollgate_edge::{Node, Service};
 use tollgate_proto::agent::agents_client::AgentsClient;
 use tollgate_proto::agent::{
-    DecideRequest, DecideResponse, DescriptorRenewal, ReadRecordsRequest, ReadRecordsResponse,
-    RenewRequest, RenewResult,
+    DecideRequest, DecideResponse, DescriptorRenewal, ReadBlocksRequest, ReadBlocksResponse,
+    ReadRecordsRequest, ReadRecordsResponse, RenewRequest, RenewResult,
 };
 use tollgate_registry::access::{AccessError, AuthnError, ForbiddenError};
 use tonic::transport::{Channel, Endpoint};
@@ -258,13 +258,29 @@ impl NodeClient {
         self.call(message, self.token.as_ref(), timeout, send).await
     }
 
+    /// Reads the blocks that differ from the agent's. An older node reports no change.
+    pub(crate) async fn read_blocks(
+        &self,
+        message: &ReadBlocksRequest,
+        timeout: Duration,
+    ) -> Result<ReadBlocksResponse, Status> {
+        let send =
+            async |channel, request| match AgentsClient::new(channel).read_blocks(request).await {
+                Err(status) if status.code() == Code::Unimplemented => {
+                    Ok(tonic::Response::new(Default::default()))
+                }
+                result => result,
+            };
+        self.call(message, self.token.as_ref(), timeout, send).await
+    }
+
     /// Reads the state of the records over a connection that is not in use yet.
     pub(crate) async fn read_status(
         &self,
         connection: &NodeConnection,
         timeout: Duration,
     ) -> Result<ReadRecordsResponse, Status> {
-        let request = request(&ReadRecordsRequest::default(), self.token.as_ref());
+        let request = request(&ReadRecordsRequest::new(Vec::new()), self.token.as_ref());
         within(timeout, AgentsClient::new(connection.channel.clone()).read_records(request)).await
     }
 }

@@ -6,12 +6,17 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tollgate_auth::{Authorizer, Issuer, RouteLimit};
+use ipnet::IpNet;
+use tollgate_auth::{Authorizer, Issuer, RouteLimit, ValueSource};
 use tollgate_config::authorization::{DecisionLog, InvalidKeyLimit, OnRouteMismatch};
 use tollgate_config::{IssueSettings, Rollout};
 use tollgate_edge::RouteTable;
+use tollgate_registry::BlockTable;
 
 use crate::key_throttle::KeyThrottle;
+
+/// Sources by the name of their limit, and then by their key.
+pub(crate) type ValueSources = HashMap<Arc<str>, HashMap<Arc<str>, Arc<ValueSource>>>;
 
 /// The active authorization state. The default denies everything.
 #[derive(Default)]
@@ -22,12 +27,19 @@ pub struct Authorization {
     pub table: Arc<RouteTable>,
     /// The hash of each route's configuration, by id.
     pub hashes: HashMap<Arc<str>, Arc<str>>,
+    /// The proxies that a block must not contain.
+    pub trusted_proxies: Vec<IpNet>,
+    /// The blocks, which no configuration has.
+    pub blocks: Arc<BlockTable>,
     /// Limits charged for every request before authentication.
     pub before: Box<[RouteLimit]>,
     /// Limits on failed authentications.
     pub failed: Box<[RouteLimit]>,
-    /// All named limits.
+    /// All named limits, sorted by name.
     pub named: Box<[RouteLimit]>,
+    /// By limit and key, where routes read a value from the request. The decision API spells such
+    /// values as they do.
+    pub value_sources: ValueSources,
     /// Per-client and per-user limits, whose quotas can be overridden.
     pub personal: Box<[RouteLimit]>,
     /// Tiers that have quotas; sorted.
@@ -63,10 +75,16 @@ impl Authorization {
         self.hashes.len()
     }
 
+    /// The named limit, with the top-level tiers.
+    pub fn named_limit(&self, name: &str) -> Option<&RouteLimit> {
+        // They are sorted by name.
+        self.named.get(self.named.binary_search_by_key(&name, |limit| &limit.name).ok()?)
+    }
+
     /// The named limit as this route charges it, else its global definition.
     pub(crate) fn limit(&self, name: &str, route: &str) -> Option<&RouteLimit> {
-        let all = self.authorizer.limits(route).iter().chain(&self.named);
-        all.into_iter().find(|limit| *limit.name == *name)
+        let of_route = self.authorizer.limits(route).iter().find(|limit| *limit.name == *name);
+        of_route.or_else(|| self.named_limit(name))
     }
 }
 

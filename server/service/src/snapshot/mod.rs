@@ -8,5 +8,6 @@ mod store;
 
 pub use self::active_config::{ActiveConfig, UnavailableDomains};
 pub use self::auth_config::Authorization;
+pub(crate) use self::auth_config::ValueSources;
 pub use self::publisher::{FileConfig, Publisher, Update, XdsLimits};
 pub use self::store::ConfigStore;

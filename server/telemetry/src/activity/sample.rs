@@ -146,6 +146,8 @@ pub enum Subject {
         identity: Option<Arc<Identity>>,
         /// The client's address.
         address: Option<IpAddr>,
+        /// The values, conditions and costs of its limits, unless all are plain.
+        limits: Option<Box<str>>,
     },
 }
 

@@ -10,6 +10,8 @@ declare_metrics! {
         route: "empty if no route matched",
         status: "",
     };
+    /// Requests that a limit's `wait` delayed.
+    QUEUED: Counter = "tollgate_edge_queued_requests_total" { route: "" };
     /// Upstream requests that the edge retried.
     RETRIES: Counter = "tollgate_edge_retries_total" { service: "" };
     /// Subrequests of composed routes, except cancelled ones.
@@ -47,6 +49,11 @@ pub fn edge_leg_requests(route: &str, leg: &str, status: u16) -> Counter {
 /// Counts requests that were sent to a service again.
 pub fn count_retries(service: &str, count: u32) {
     counter!(RETRIES, "service" => service.to_owned()).increment(u64::from(count));
+}
+
+/// Counts a request that waited in a limit's queue.
+pub fn count_queued(route: &str) {
+    counter!(QUEUED, "route" => route.to_owned()).increment(1);
 }
 
 /// Counts dropped access log lines.

@@ -2,8 +2,13 @@
 
 mod api_keys;
 mod certificate;
+mod expressions;
 mod jwks;
 mod jwt;
+mod limit_response;
+mod limit_sources;
+mod limit_tiers;
+mod limit_warnings;
 mod requirements;
 mod route_limits;
 mod routes;
@@ -11,16 +16,20 @@ mod routes;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use ipnet::IpNet;
 use tollgate_auth::jwt::{REVOCATIONS_MAX, Revocation};
 use tollgate_core::limit::Rules;
 use tollgate_core::path::PathOptions;
 use tollgate_core::time::Wall;
+use tollgate_edge::RouteTable;
 
+use self::expressions::Expressions;
 pub(super) use self::jwt::check_claim_path;
 use self::requirements::Requirements;
-use self::route_limits::{all_named, pre_auth_limits};
+use self::route_limits::NamedLimits;
 use super::{Field, Inputs, route_table};
 use crate::authorization::{Authorization, DecisionLog, OnRouteMismatch};
+use crate::listeners::Listeners;
 use crate::raw::{self, RawDecisionLog, RawPathTolerance, RawRouteMismatch};
 use crate::report::excerpt;
 
@@ -38,16 +47,31 @@ fn tiers(raw: &raw::RawConfig) -> Arc<[Box<str>]> {
     all.into_iter().collect()
 }
 
+/// The proxies of the edge's addresses, and those of forward auth.
+fn trusted_proxies(listeners: &Listeners, table: &RouteTable) -> Vec<IpNet> {
+    let others = listeners.edge_others.iter().flat_map(|(_, other)| &other.trusted_proxies);
+    let of_edge = others.chain([&table.proxies]).flat_map(|proxies| &proxies.trusted);
+    of_edge.chain(&listeners.authorizing_proxies).copied().collect()
+}
+
 pub(super) fn validate(
     root: &Field<'_>,
     raw: &raw::RawConfig,
     limits: &Rules,
+    listeners: &Listeners,
     inputs: &mut Inputs,
 ) -> Authorization {
     let (issuing, api_keys) = api_keys::validate(root, &raw.authorization, &inputs.base_dir);
     let providers = jwt::providers(root, &raw.providers, &api_keys, inputs);
     let requirements = requirements::validate(root, &raw.requirements, &providers);
-    let routes = routes::validate(root, raw, limits, &requirements, &providers);
+    let expressions = Expressions::default();
+    let named = NamedLimits::new(root, raw, limits, &expressions, &providers);
+    limit_warnings::warn_of_unused(root, raw);
+    let routes = routes::validate(root, raw, &named, &requirements, &providers, &expressions);
+    let section = root.key("authorization");
+    let before = named.before_auth(&section.key("limits"), &raw.authorization.limits);
+    let failed = named.before_auth(&section.key("failed_limits"), &raw.authorization.failed_limits);
+    let named = named.into_list();
     let is_tolerated = |form| raw.authorization.allow_path_forms.contains(&form);
     let tolerated = PathOptions {
         encoded_slash: is_tolerated(RawPathTolerance::EncodedSlash),
@@ -55,16 +79,17 @@ pub(super) fn validate(
         double_encoding: is_tolerated(RawPathTolerance::DoubleEncoding),
         empty_segments: is_tolerated(RawPathTolerance::EmptySegments),
     };
-    let (table, rollouts) = route_table::validate(root, raw, &routes, tolerated, inputs);
+    let (table, rollouts) = route_table::validate(root, raw, &routes, &before, tolerated, inputs);
     Authorization {
+        trusted_proxies: trusted_proxies(listeners, &table),
         table: Arc::new(table),
         rollouts,
         providers,
         routes,
         tolerated,
-        before: pre_auth_limits(root, "limits", &raw.authorization.limits, limits),
-        failed: pre_auth_limits(root, "failed_limits", &raw.authorization.failed_limits, limits),
-        named: all_named(&raw.tiers, limits),
+        before,
+        failed,
+        named,
         on_route_mismatch: match raw.authorization.on_route_mismatch {
             RawRouteMismatch::UseLatest => OnRouteMismatch::UseNewest,
             RawRouteMismatch::Reject => OnRouteMismatch::Refuse,
@@ -123,5 +148,7 @@ fn revoked(root: &Field<'_>, raw: &[raw::RawRevocation]) -> Vec<Revocation> {
     revoked
 }
 
+#[cfg(test)]
+mod limit_tests;
 #[cfg(test)]
 mod tests;

@@ -1,258 +1,302 @@
-//! Validates the limits that routes charge, and their per-tier quotas.
+//! Validates how routes and the section `authorization` use the named limits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
-use tollgate_auth::{LimitAttribute, RouteLimit, Tier};
-use tollgate_core::limit::{Bound, Limit, NamedLimitRef, Quota, Rules};
+use ipnet::IpNet;
+use tollgate_auth::{Cost, LimitAttribute, ResultType, RouteAccess, RouteLimit};
+use tollgate_core::descriptor::HITS_ADDEND_MAX;
+use tollgate_core::limit::{Bound, NamedLimitRef, Rules};
+use tollgate_core::route::PathPattern;
 
-use super::Field;
+use super::expressions::Expressions;
+use super::limit_sources::{SourceError, SourceParser};
+use super::{Field, limit_response, limit_tiers, limit_warnings};
+use crate::authorization::Provider;
 use crate::named_limits;
-use crate::quantity::HumanDuration;
-use crate::quota::{QuotaSpec, TOO_FAST};
-use crate::raw::{RawConfig, RawRoute, RawTierBucket, RawTiers};
+use crate::raw::{ALLOW_FROM_MAX, RawConfig, RawCost, RawLimit, RawLimitUse, RawRoute};
 use crate::report::excerpt;
-use crate::suggest::nearest;
-use crate::validate::diagnostics::quoted_list;
-use crate::validate::hints;
+use crate::validate::listeners::networks;
 
 /// Limits of one route: each is a bucket that every request charges.
 const LIMITS_MAX: usize = 16;
 
-/// Invalid keys of one limit that are reported.
-const UNAVAILABLE_KEYS_MAX: usize = 3;
+/// A key of a limit's `by`, and its source.
+type Key = (Arc<str>, LimitAttribute);
 
-/// All chargeable named limits, with the global `tiers` applied. Errors are reported on the routes
-/// that use them.
-pub(super) fn all_named(tiers: &RawTiers, limits: &Rules) -> Box<[RouteLimit]> {
-    let all = named_limits::names(limits).filter_map(|name| {
-        let (limit, NamedLimitRef { name, by }) = named_limits::find(limits, name)?;
-        let fact = |key: &Arc<str>| Some((Arc::clone(key), LimitAttribute::from_key(key)?));
-        let by = by.iter().map(fact).collect::<Option<_>>()?;
-        let quota = quota(limit);
-        let number = |(tier, rates): (&String, &BTreeMap<String, _>)| {
-            let quota = tier_quota(&quota?, RawTierBucket::from(*rates.get(&*name)?)).ok()?;
-            Some(Tier { name: tier.as_str().into(), quota })
+/// The named limits, before any route adds its values, condition and cost.
+pub(super) struct NamedLimits<'a> {
+    raw: &'a RawConfig,
+    expressions: &'a Expressions,
+    providers: &'a [Provider],
+    by_name: BTreeMap<Arc<str>, RouteLimit>,
+    /// The limits and keys for which some route supplies a credential. All routes must hash them,
+    /// or they would not share a counter.
+    secret_keys: BTreeSet<(&'a str, &'a str)>,
+}
+
+impl<'a> NamedLimits<'a> {
+    pub(super) fn new(
+        root: &Field<'_>,
+        raw: &'a RawConfig,
+        rules: &Rules,
+        expressions: &'a Expressions,
+        providers: &'a [Provider],
+    ) -> Self {
+        let parser =
+            SourceParser { expressions, providers, patterns: &Arc::default(), is_exact: false };
+        let mut secret_keys = BTreeSet::new();
+        for entry in raw.routes.iter().flat_map(|route| &route.limits) {
+            let is_secret =
+                |(_, source): &(_, &String)| source.contains(':') && parser.is_secret(source);
+            let secret = entry.values.iter().filter(is_secret);
+            secret_keys.extend(secret.map(|(key, _)| (entry.name.as_str(), key.as_str())));
+        }
+        let mut all = Self { raw, expressions, providers, by_name: BTreeMap::new(), secret_keys };
+        let exempt =
+            network_list(&root.key("authorization").key("exempt"), &raw.authorization.exempt);
+        let exempt = exempt.into();
+        for (name, limit) in &raw.limits {
+            let defined = all.define(root, rules, name, limit, &exempt);
+            all.by_name.extend(defined.map(|limit| (Arc::clone(&limit.name), limit)));
+        }
+        for (tier, quotas) in &raw.tiers {
+            for limit in quotas.keys() {
+                all.find(&root.key("tiers").key(tier).key(limit), limit);
+            }
+        }
+        all
+    }
+
+    /// All of them, with the top-level `tiers`.
+    pub(super) fn into_list(self) -> Box<[RouteLimit]> {
+        self.by_name.into_values().collect()
+    }
+
+    /// The limits of a route that has these path patterns.
+    pub(super) fn of_route(
+        &self,
+        field: &Field<'_>,
+        route: &RawRoute,
+        access: Option<&RouteAccess>,
+        mut patterns: Vec<PathPattern>,
+    ) -> Box<[RouteLimit]> {
+        let section = field.key("limits");
+        if !section.is_reported() {
+            limit_tiers::refuse_unused(&field.key("tiers"), &route.tiers, &route.limits);
+        }
+        patterns.sort_by_cached_key(PathPattern::precedence);
+        let providers = match access {
+            Some(RouteAccess::Public) => Some(Vec::new()),
+            Some(RouteAccess::Required { providers, .. }) => {
+                providers.iter().map(|index| self.providers.get(*index)).collect()
+            }
+            Some(RouteAccess::Deny) | None => None,
         };
-        let tiers = tiers.iter().filter_map(number).collect();
-        Some(RouteLimit { name: Arc::clone(&name), by, tiers, quota, is_shadow: limit.shadow })
-    });
-    all.collect()
-}
-
-const fn quota(limit: &Limit) -> Option<Quota> {
-    match limit.bound {
-        Bound::Limited(quota) => Some(quota),
-        Bound::Unlimited => None,
-    }
-}
-
-/// A tier's quota for a limit. It uses the limit's own bucket, so usage survives a change of tier.
-fn tier_quota(own: &Quota, RawTierBucket { rate, burst }: RawTierBucket) -> Result<Quota, String> {
-    let window = Duration::from_nanos(own.window.nanos());
-    if rate.per != window {
-        let window = HumanDuration(window);
-        return Err(format!(
-            "a tier's rate must use the limit's period: expected `N/{window}`, found `{rate}`"
-        ));
-    }
-    if burst.is_none() {
-        return own.with_limit(rate.hits).ok_or_else(|| TOO_FAST.to_owned());
-    }
-    let mut error = String::new();
-    let quota = QuotaSpec::replacing(own, rate.hits, burst).quota(|_, message| error = message);
-    quota.ok_or(error)
-}
-
-/// The limits of a route.
-pub(super) fn validate(
-    field: &Field<'_>,
-    route: &RawRoute,
-    tiers: &RawTiers,
-    limits: &Rules,
-) -> Box<[RouteLimit]> {
-    let section = field.key("limits");
-    if !section.is_reported() {
-        refuse_unused_tiers(&field.key("tiers"), &route.tiers, &route.limits);
-    }
-    let mut all = resolve_limits(&section, &route.limits, limits, |_| true);
-    for one in &mut all {
-        let Some((limit, _)) = named_limits::find(limits, &one.name) else { continue };
-        // The route's tiers override the global ones.
-        let global = tiers.iter().filter(|(tier, _)| {
-            !route.tiers.get(*tier).is_some_and(|own| own.contains_key(&*one.name))
+        let mut all = self.resolve(&section, &route.limits, &patterns.into(), |field, limit| {
+            limit_warnings::warn_of_use(field, self.raw, route, limit);
+            if let Some(providers) = &providers {
+                limit_warnings::warn_of_absent_values(field, limit, providers);
+            }
         });
-        let here = field.key("tiers");
-        let top = field.section("tiers");
-        let overrides = route.tiers.iter().map(|tier| (tier, &here));
-        let overrides = overrides.chain(global.map(|tier| (tier, &top)));
-        let mut own = Vec::new();
-        for ((tier, rates), field) in overrides {
-            let Some(rate) = rates.get(&*one.name) else { continue };
-            let field = field.key(tier);
-            own.extend(limit_tier(&field.key(&one.name), tier, (*rate).into(), limit));
+        for limit in &mut all {
+            let Some((quota, raw)) = limit.quota.as_ref().zip(self.raw.limits.get(&*limit.name))
+            else {
+                continue;
+            };
+            let mut tiers =
+                limit_tiers::of_limit(&field.key("tiers"), &route.tiers, &limit.name, quota, raw);
+            // The route's tiers override the global ones.
+            let global =
+                limit.tiers.iter().filter(|it| !tiers.iter().any(|own| own.name == it.name));
+            tiers.extend(global.cloned().collect::<Vec<_>>());
+            limit.tiers = tiers.into();
         }
-        one.tiers = own.into();
+        all.into()
     }
-    all.into()
-}
 
-/// Limits that are charged before authentication.
-pub(super) fn pre_auth_limits(
-    root: &Field<'_>,
-    key: &str,
-    names: &[String],
-    limits: &Rules,
-) -> Box<[RouteLimit]> {
-    let section = root.key("authorization");
-    resolve_limits(&section.key(key), names, limits, LimitAttribute::is_pre_auth).into()
-}
-
-fn resolve_limits(
-    field: &Field<'_>,
-    names: &[String],
-    limits: &Rules,
-    is_available: fn(LimitAttribute) -> bool,
-) -> Vec<RouteLimit> {
-    if !field.check_len(names.len(), LIMITS_MAX) {
-        return Vec::new();
+    /// Limits that are charged before authentication.
+    pub(super) fn before_auth(&self, field: &Field<'_>, names: &[String]) -> Box<[RouteLimit]> {
+        let entry = |name: &String| RawLimitUse { name: name.clone(), ..RawLimitUse::default() };
+        let uses: Vec<_> = names.iter().map(entry).collect();
+        self.resolve(field, &uses, &Arc::default(), refuse_after_auth).into()
     }
-    let mut all: Vec<RouteLimit> = Vec::new();
-    for (field, name) in field.items(names) {
-        let Some((limit, NamedLimitRef { name, by })) = named_limits::find(limits, name) else {
-            if !field.document().has("limits", name) {
-                report_unknown_limit(&field, name);
-            }
-            continue;
+
+    /// A key that no request has is an error only once a route uses the limit, because callers of
+    /// the decision API may supply any key.
+    fn define(
+        &self,
+        root: &Field<'_>,
+        rules: &Rules,
+        name: &str,
+        raw: &RawLimit,
+        always_exempt: &Arc<[IpNet]>,
+    ) -> Option<RouteLimit> {
+        let section = root.key("limits");
+        let field = section.key(name);
+        let when = self.expressions.policy(&field.key("when"), &raw.when);
+        limit_warnings::warn_of_condition(&field.key("when"), when.as_deref());
+        let exempt = match &*network_list(&field.key("exempt"), &raw.exempt) {
+            [] => Arc::clone(always_exempt),
+            own => [own, always_exempt].concat().into(),
         };
-        if all.iter().any(|other| other.name == name) {
-            field.error(format!("limit `{name}` is listed twice"));
-            continue;
-        }
-        let fact = |key: &Arc<str>| {
-            let fact = LimitAttribute::from_key(key).filter(|fact| is_available(*fact));
-            fact.map(|fact| (Arc::clone(key), fact))
-        };
-        match by.iter().map(fact).collect::<Option<_>>() {
-            Some(by) => {
-                let (quota, is_shadow) = (quota(limit), limit.shadow);
-                all.push(RouteLimit { name, by, tiers: Box::default(), quota, is_shadow });
-            }
-            None => {
-                let available = LimitAttribute::ALL.iter().filter(|(_, fact)| is_available(*fact));
-                let available: Vec<_> = available.map(|(key, _)| *key).collect();
-                let keys = by.iter().enumerate().filter(|(_, key)| fact(key).is_none());
-                for (index, key) in keys.take(UNAVAILABLE_KEYS_MAX) {
-                    if LimitAttribute::from_key(key).is_some() {
-                        report_identity_key(&field, &name, key, &available);
-                    } else {
-                        let section = field.section("limits");
-                        let limit = section.key(&name);
-                        report_unknown_key(&limit.key("by").index(index), key, &available);
-                    }
-                }
-            }
-        }
+        let response = limit_response::validate(&field, raw);
+        let (limit, NamedLimitRef { name, by }) = named_limits::find(rules, name)?;
+        let Bound::Limited(quota) = limit.bound else { return None };
+        let no_patterns = Arc::default();
+        let parser = self.parser(raw, &no_patterns);
+        let attribute = |key: &str| parser.parse(key).unwrap_or(LimitAttribute::Supplied);
+        Some(RouteLimit {
+            by: by.iter().map(|key| (Arc::clone(key), attribute(key))).collect(),
+            tiers: limit_tiers::of_limit(&root.key("tiers"), &self.raw.tiers, &name, &quota, raw)
+                .into(),
+            name,
+            quota: Some(quota),
+            is_shadow: limit.shadow || self.raw.ratelimit.shadow_mode,
+            exempt,
+            when,
+            on_missing: raw.on_missing.map(Into::into).unwrap_or_default(),
+            wait: limit.wait,
+            response,
+            ..RouteLimit::default()
+        })
     }
-    all
-}
 
-fn report_unknown_limit(field: &Field<'_>, name: &str) {
-    let remedy =
-        "define `limits: {NAME: {by: [ip], rate: 10/s}}` at the top level and write that name here";
-    field.unknown("limit", name, field.document().names("limits"), remedy);
-}
-
-/// Reports the use of a limit before authentication, if it counts by the client's identity.
-fn report_identity_key(field: &Field<'_>, limit: &str, key: &str, available: &[&str]) {
-    let (limit, listed) = (excerpt(limit), quoted_list(available));
-    field.reject(
-        format!("limit `{limit}` counts by `{key}`, which is not known before authentication"),
-        format!("move the limit to a route's `limits`, or count by one of {listed}"),
-    );
-}
-
-/// Reports an entry of `by` that only callers of the rate-limit APIs could supply.
-fn report_unknown_key(field: &Field<'_>, key: &str, available: &[&str]) {
-    let meant = hints::limit_attribute(key).filter(|meant| available.contains(meant));
-    let help = match meant.or_else(|| nearest(key, available.iter().copied())) {
-        Some(meant) => format!("write `{meant}`"),
-        None => format!(
-            "use one of {}; counting by a header, cookie, query parameter or path is not \
-             supported on routes",
-            quoted_list(available)
-        ),
-    };
-    let message =
-        format!("routes use this limit, but requests have no attribute `{}`", excerpt(key));
-    field.error_once(message, Some(&help));
-}
-
-fn limit_tier(field: &Field<'_>, name: &str, raw: RawTierBucket, limit: &Limit) -> Option<Tier> {
-    let own = quota(limit)?;
-    let quota = tier_quota(&own, raw).map_err(|error| field.error_once(error, None)).ok()?;
-    let (rate, burst) = (raw.rate, own.burst());
-    if raw.burst.is_none() && burst != own.limit && ![0, own.limit].contains(&rate.hits) {
-        let message =
-            format!("the tier changes the rate to {rate}, but keeps the limit's burst of {burst}");
-        let help =
-            format!("set the tier's burst explicitly, such as `{{rate: {rate}, burst: {burst}}}`");
-        field.warn(message, help);
-    }
-    Some(Tier { name: name.into(), quota })
-}
-
-/// Warns of global tiers that no route applies, and of limits that a request pays twice.
-pub(super) fn warn_of_limit_uses(root: &Field<'_>, raw: &RawConfig) {
-    let charged: BTreeSet<_> = raw.routes.iter().flat_map(|route| &route.limits).collect();
-    let (tiers, routes) = (root.key("tiers"), root.key("routes"));
-    for (tier, rates) in &raw.tiers {
-        for limit in rates.keys().filter(|limit| !charged.contains(limit)) {
-            let message = format!(
-                "the tier's rate has no effect because no route uses the limit `{}`",
-                excerpt(limit)
-            );
-            let help = "add the limit to a route's `limits`; tiers apply only to routes";
-            tiers.key(tier).key(limit).warn(message, help);
+    /// The limit of this name. Reports an unknown name, but not a limit that is itself invalid.
+    fn find(&self, field: &Field<'_>, name: &str) -> Option<(&RouteLimit, &RawLimit)> {
+        let found = self.by_name.get(name).zip(self.raw.limits.get(name));
+        if found.is_none() && !field.document().has("limits", name) {
+            let remedy = "define `limits: {NAME: {by: [ip], rate: 10/s}}` at the top level and \
+                          write that name here";
+            field.unknown("limit", name, field.document().names("limits"), remedy);
         }
+        found
     }
-    for (index, route) in raw.routes.iter().enumerate() {
-        let limits = route.limits.iter().enumerate();
-        for (at, limit) in limits.filter(|(_, limit)| raw.authorization.limits.contains(limit)) {
-            let message = format!(
-                "each request counts twice against the limit `{}`, because both the route and \
-                 `authorization.limits` list the limit",
-                excerpt(limit)
-            );
-            let help = "remove the limit from the route or from `authorization.limits`";
-            routes.index(index).key("limits").index(at).warn(message, help);
-        }
-    }
-}
 
-/// Global tiers may apply to only some routes, but must name limits that exist.
-pub(super) fn refuse_unknown_limits(root: &Field<'_>, tiers: &RawTiers, limits: &Rules) {
-    for (tier, rates) in tiers {
-        let unknown = rates.keys().filter(|limit| named_limits::find(limits, limit).is_none());
-        for limit in unknown {
-            if root.document().has("limits", limit) {
+    /// The valid entries of a list of limits, each passed to `inspect`.
+    fn resolve(
+        &self,
+        section: &Field<'_>,
+        uses: &[RawLimitUse],
+        patterns: &Arc<[PathPattern]>,
+        inspect: impl Fn(&Field<'_>, &RouteLimit),
+    ) -> Vec<RouteLimit> {
+        let mut all: Vec<RouteLimit> = Vec::new();
+        if !section.check_len(uses.len(), LIMITS_MAX) {
+            return all;
+        }
+        for (field, entry) in section.items(uses) {
+            if field.key("name").is_reported() {
                 continue;
             }
-            report_unknown_limit(&root.key("tiers").key(tier).key(limit), limit);
+            let Some((limit, raw)) = self.find(&field, &entry.name) else { continue };
+            if all.iter().any(|other| other.name == limit.name) {
+                field.error(format!("limit `{}` is listed twice", limit.name));
+                continue;
+            }
+            let route_when = self.expressions.policy(&field.key("when"), &entry.when);
+            let cost = self.cost(&field.key("cost"), entry.cost.as_ref());
+            let Some(mut by) = keys(&field, entry, limit, &self.parser(raw, patterns)) else {
+                continue;
+            };
+            for (key, attribute) in &mut by {
+                if let LimitAttribute::Value(source) = attribute {
+                    Arc::make_mut(source).is_secret |=
+                        self.secret_keys.contains(&(&entry.name, key));
+                }
+            }
+            let limit = RouteLimit { by, route_when, cost, ..limit.clone() };
+            inspect(&field, &limit);
+            all.push(limit);
+        }
+        all
+    }
+
+    fn parser<'p>(&'p self, raw: &RawLimit, patterns: &'p Arc<[PathPattern]>) -> SourceParser<'p> {
+        let Self { expressions, providers, .. } = *self;
+        SourceParser { expressions, providers, patterns, is_exact: raw.exact_values }
+    }
+
+    fn cost(&self, field: &Field<'_>, raw: Option<&RawCost>) -> Cost {
+        match raw {
+            None | Some(RawCost::Hits(1)) => Cost::One,
+            Some(RawCost::Hits(hits)) => {
+                Cost::Fixed(field.in_range(*hits, 0..=HITS_ADDEND_MAX, |hits| hits))
+            }
+            Some(RawCost::Expression(text)) if let Ok(hits) = text.parse() => {
+                self.cost(field, Some(&RawCost::Hits(hits)))
+            }
+            Some(RawCost::Expression(text)) if text.parse::<f64>().is_ok() => {
+                field.expected("a whole number of hits, or a CEL expression", text);
+                Cost::One
+            }
+            Some(RawCost::Expression(text)) => {
+                let expression = self.expressions.expression(text, ResultType::Number);
+                field.check(expression).map_or(Cost::One, Cost::Expression)
+            }
         }
     }
 }
 
-fn refuse_unused_tiers(field: &Field<'_>, tiers: &RawTiers, limits: &[String]) {
-    for (tier, rates) in tiers {
-        for limit in rates.keys().filter(|limit| !limits.contains(limit)) {
-            let message = format!(
-                "the tier sets a rate for the limit `{}`, which the route does not use",
-                excerpt(limit)
-            );
-            let field = field.key(tier);
-            field.key(limit).reject(message, "add the limit to the route's `limits`");
-        }
+/// A bounded list of networks: every request is compared with each.
+pub(super) fn network_list(field: &Field<'_>, raw: &[String]) -> Vec<IpNet> {
+    if field.check_len(raw.len(), ALLOW_FROM_MAX) { networks(field, raw) } else { Vec::new() }
+}
+
+/// The limit's keys with their sources in the entry at `field`; `None` if one has no source.
+fn keys(
+    field: &Field<'_>,
+    entry: &RawLimitUse,
+    limit: &RouteLimit,
+    parser: &SourceParser<'_>,
+) -> Option<Box<[Key]>> {
+    let (values, section) = (field.key("values"), field.section("limits"));
+    let known = || limit.by.iter().map(|(key, _)| &**key);
+    let unknown: Vec<_> = entry.values.keys().filter(|key| !known().any(|it| it == *key)).collect();
+    for key in &unknown {
+        values.key(key).unknown("key", key, known(), "write a key of the limit's `by`");
     }
+    if !unknown.is_empty() || values.is_reported() {
+        return None;
+    }
+    let source = |(index, key): (usize, &str)| {
+        let supplied = entry.values.get(key);
+        let parsed = parser.parse(supplied.map_or(key, String::as_str));
+        let report = |SourceError { message, help }| match supplied {
+            Some(_) => values.key(key).error_with_help(message, help.as_deref()),
+            // Only this route's path lacks the parameter.
+            None if key.starts_with("path:") => {
+                let message =
+                    format!("limit `{}` counts by `{}`: {message}", limit.name, excerpt(key));
+                field.error_with_help(message, help.as_deref());
+            }
+            None => {
+                section
+                    .key(&limit.name)
+                    .key("by")
+                    .index(index)
+                    .error_once(message, help.as_deref());
+            }
+        };
+        Some((Arc::from(key), parsed.map_err(report).ok()?))
+    };
+    let all: Vec<_> = known().enumerate().map(source).collect();
+    all.into_iter().collect()
+}
+
+/// Refuses the use of a limit before authentication, if it reads what is known only afterwards.
+fn refuse_after_auth(field: &Field<'_>, limit: &RouteLimit) {
+    let name = &limit.name;
+    let message = match limit.by.iter().find(|(_, attribute)| !attribute.is_pre_auth()) {
+        Some((key, _)) => format!("limit `{name}` counts by `{}`, which is", excerpt(key)),
+        None if limit.when.as_ref().is_some_and(|when| when.inputs().has_identity) => {
+            format!("the `when` of limit `{name}` reads the identity or the route, which are")
+        }
+        None => return limit_warnings::warn_of_early_use(field, limit),
+    };
+    field.reject(
+        format!("{message} not known before authentication"),
+        "move the limit to `route_defaults.limits`, or count by `ip`, `host`, `method`, `path`, a \
+         header, a query parameter or a cookie",
+    );
 }

@@ -1,24 +1,26 @@
 //! Validates routes and the identity headers sent to their upstreams.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use ipnet::IpNet;
 use tollgate_auth::{
     CredentialSource, HeaderError, HeaderPolicy, HeaderSource, Injection, Policy, Requirement,
-    ReservedHeaders, RouteAccess, Rule, parse_network,
+    ReservedHeaders, RouteAccess, Rule,
 };
-use tollgate_core::limit::Rules;
 use tollgate_core::route::{
     Condition, HostPattern, Match, PathPattern, Routes, UnreachableRoute, ValueMatch,
 };
 
+use super::expressions::Expressions;
 use super::jwt::check_claim_path;
+use super::limit_sources::credential_sources;
 use super::requirements::is_declared;
-use super::route_limits::{refuse_unknown_limits, warn_of_limit_uses};
-use super::{Field, Requirements, check_name, route_limits};
+use super::route_limits::{NamedLimits, network_list};
+use super::{Field, Requirements, check_name};
 use crate::authorization::{Provider, ProviderSettings};
 use crate::is_header_name;
-use crate::raw::{ROUTES_MAX, RawConfig, RawMatch, RawRoute, RawRouteUnavailable};
+use crate::raw::{ROUTES_MAX, RawConfig, RawMatch, RawPaths, RawRoute, RawRouteUnavailable};
 use crate::report::{ISSUES_MAX, excerpt};
 use crate::validate::actions::reject_header_name;
 use crate::validate::hints;
@@ -28,69 +30,79 @@ use crate::validate::listeners::networks;
 /// Maximum method length; no real one is longer.
 const METHOD_BYTES_MAX: usize = 32;
 
-/// Policies by their text: a file repeats them, and each takes a moment to compile.
-type PolicyCache = HashMap<String, Option<Arc<Policy>>>;
+/// Patterns of one route.
+const PATHS_MAX: usize = 64;
 
+/// The valid routes, each once for every one of its paths.
 pub(super) fn validate(
     root: &Field<'_>,
     raw: &RawConfig,
-    limits: &Rules,
+    limits: &NamedLimits<'_>,
     by_name: &Requirements,
     providers: &[Provider],
+    expressions: &Expressions,
 ) -> Vec<(Match, Arc<Rule>)> {
     let section = root.key("routes");
     let reserved = reserved_headers(root, raw).except(credential_headers(providers));
     if !section.check_len(raw.routes.len(), ROUTES_MAX) {
         return Vec::new();
     }
-    refuse_unknown_limits(root, &raw.tiers, limits);
-    warn_of_limit_uses(root, raw);
     let (mut routes, mut ids) = (Vec::new(), BTreeSet::new());
-    let mut policies = PolicyCache::new();
+    let defaults = root.key("route_defaults");
     for (index, route) in raw.routes.iter().enumerate() {
         let field = section.index(index);
         if check_name(&field.key("id"), &route.id) && !ids.insert(&route.id) {
             field.key("id").error(format!("duplicate route ID `{}`", route.id));
         }
         let issues = root.error_count();
-        let matches = route_match(&field.key("match"), &route.matches);
+        let mut matches = route_matches(&field.key("match"), &route.matches);
         // With its invalid parts dropped, a route would match other routes' requests.
-        let is_valid = root.error_count() == issues && !field.key("match").is_reported();
-        let matches = matches.filter(|_| is_valid);
-        let require = route_access(&field.key("auth"), &route.auth, by_name, providers);
+        if root.error_count() != issues || field.key("match").is_reported() {
+            matches.clear();
+        }
+        let access = route_access(&field.key("auth"), &route.auth, by_name, providers);
         let header_policy = header_policy(&field, raw, route, &reserved);
-        let mut limits = route_limits::validate(&field, route, &raw.tiers, limits);
-        for limit in &mut limits {
-            limit.is_shadow |= raw.ratelimit.shadow_mode;
-        }
-        let mut policy =
-            |key: &str, text: &str| compile_policy(&field.key(key), text, &mut policies);
-        let allow = policy("allow", &route.allow);
-        let shadow = policy("shadow_allow", &route.shadow_allow);
-        let first = version_policies(&field, raw, route, &mut policies);
-        if let (Some(matches), Some(require), Some(header_policy)) =
-            (matches, require, header_policy)
-        {
-            let scopes = route.scopes.iter().map(|scope| scope.as_str().into()).collect();
-            let id = route.id.as_str().into();
-            let passes_uncounted = route.on_unavailable == RawRouteUnavailable::Allow;
-            let rule = Rule {
-                id,
-                access: require,
-                scopes,
-                allow,
-                shadow,
-                header_policy,
-                limits,
-                fails_open: passes_uncounted,
-                first,
-            };
-            routes.push((index, matches, Arc::new(rule)));
-        }
+        let patterns = matches.iter().map(|it| it.path.clone()).collect();
+        let limits = limits.of_route(&field, route, access.as_ref(), patterns);
+        let allow = [
+            expressions.policy(&defaults.key("allow"), route.inherited_allow(&raw.route_defaults)),
+            expressions.policy(&field.key("allow"), &route.allow),
+        ];
+        let shadow = expressions.policy(&field.key("shadow_allow"), &route.shadow_allow);
+        let first = version_policies(&field, raw, route, expressions);
+        let allow_from = allow_from(&field.key("allow_from"), raw, route).into();
+        let (Some(access), Some(header_policy)) = (access, header_policy) else { continue };
+        let rule = Arc::new(Rule {
+            id: route.id.as_str().into(),
+            allow_from,
+            access,
+            scopes: route.scopes.iter().map(|scope| scope.as_str().into()).collect(),
+            allow: allow.into_iter().flatten().collect(),
+            shadow,
+            header_policy,
+            limits,
+            fails_open: route.on_unavailable == RawRouteUnavailable::Allow,
+            first,
+        });
+        routes.extend(matches.into_iter().map(|matches| (index, matches, Arc::clone(&rule))));
+    }
+    if routes.len() > ROUTES_MAX {
+        section.error(format!("all routes together must have at most {ROUTES_MAX} paths"));
+        return Vec::new();
     }
     let all = routes.iter().map(|(index, matches, _)| (*index, matches)).collect();
     refuse_unreachable(&section, raw, all);
     routes.into_iter().map(|(_, matches, rule)| (matches, rule)).collect()
+}
+
+fn allow_from(field: &Field<'_>, raw: &RawConfig, route: &RawRoute) -> Vec<IpNet> {
+    if route.allow_from.is_empty() && route.inherit && !raw.route_defaults.allow_from.is_empty() {
+        field.warn(
+            "the empty list replaces `route_defaults.allow_from`, and allows all addresses",
+            "write `[0.0.0.0/0, \"::/0\"]` if you mean that, or remove the key",
+        );
+    }
+    network_list(field, &route.allow_from)
 }
 
 /// Reports each route, given with its index in the file, whose requests all go to another
@@ -102,19 +114,22 @@ fn refuse_unreachable(section: &Field<'_>, raw: &RawConfig, mut left: Vec<(usize
         let Err(UnreachableRoute { route, by }) = Routes::new(matches.collect()) else {
             return;
         };
-        let (by, route) = (left[by].0, left.remove(route).0);
+        let (by, (route, matches)) = (left[by].0, left.remove(route));
         let [id, other] = [route, by].map(|index| excerpt(&raw.routes[index].id));
+        let subject = match raw.routes[route].matches.path {
+            RawPaths::One(_) => format!("route `{id}`"),
+            RawPaths::Several(_) => format!("path `{}` of route `{id}`", matches.path),
+        };
         let by = section.index(by).path();
         section.index(route).reject(
-            format!(
-                "route `{id}` is unreachable: route `{other}` ({by}) matches all of its requests"
-            ),
+            format!("{subject} is unreachable: route `{other}` ({by}) matches all of its requests"),
             "give the two routes different `match` conditions, or remove one",
         );
     }
 }
 
-fn route_match(field: &Field<'_>, raw: &RawMatch) -> Option<Match> {
+/// One set of conditions for each valid path.
+fn route_matches(field: &Field<'_>, raw: &RawMatch) -> Vec<Match> {
     let mut hosts = Vec::new();
     for (field, text) in field.key("hosts").items(&raw.hosts) {
         match HostPattern::parse(text) {
@@ -133,16 +148,31 @@ fn route_match(field: &Field<'_>, raw: &RawMatch) -> Option<Match> {
             field.key("methods").index(index).reject(message, hints::method(method));
         }
     }
-    let path = PathPattern::parse(&raw.path).map_err(|error| {
-        let message = format!("invalid path pattern `{}`", excerpt(&raw.path));
-        field.key("path").reject(message, hints::path_pattern(&raw.path, error));
-    });
+    let paths = path_patterns(&field.key("path"), &raw.path);
     let methods = raw.methods.iter().map(|method| method.as_str().into()).collect();
     let sources = networks(&field.key("client_ips"), &raw.client_ips);
     let headers = conditions(&field.key("headers"), &raw.headers, true);
     let query = conditions(&field.key("query"), &raw.query, false);
     let cookies = conditions(&field.key("cookies"), &raw.cookies, false);
-    Some(Match { hosts, path: path.ok()?, methods, headers, cookies, query, sources })
+    let path = PathPattern::default();
+    let others = Match { hosts, path, methods, headers, cookies, query, sources };
+    paths.into_iter().map(|path| Match { path, ..others.clone() }).collect()
+}
+
+fn path_patterns(field: &Field<'_>, raw: &RawPaths) -> Vec<PathPattern> {
+    let paths = field.paths(raw);
+    if paths.is_empty() {
+        field.reject_if_decoded("`path` lists no path", "add a path, or omit `path` to match all");
+    }
+    if !field.check_len(paths.len(), PATHS_MAX) {
+        return Vec::new();
+    }
+    let parse = |(field, text): (Field<'_>, &String)| {
+        let message = || format!("invalid path pattern `{}`", excerpt(text));
+        let report = |error| field.reject(message(), hints::path_pattern(text, error));
+        PathPattern::parse(text).map_err(report).ok()
+    };
+    paths.into_iter().filter_map(parse).collect()
 }
 
 fn conditions(
@@ -199,40 +229,24 @@ fn route_access(
     })
 }
 
-fn compile_policy(field: &Field<'_>, text: &str, cache: &mut PolicyCache) -> Option<Arc<Policy>> {
-    if text.is_empty() {
-        return None;
-    }
-    if let Some(policy) = cache.get(text) {
-        return policy.clone();
-    }
-    // nginx's `allow` has an address.
-    let help = "this key is a CEL expression; to allow only some addresses, use the route's \
-                `match.client_ips`";
-    let report = |error| field.error_with_help(error, parse_network(text).map(|_| help));
-    let policy = Policy::compile(text).map_err(report).ok().map(Arc::new);
-    cache.insert(text.to_owned(), policy.clone());
-    policy
-}
-
 /// The policies that pin clients to a version of the route's service.
 fn version_policies(
     field: &Field<'_>,
     raw: &RawConfig,
     route: &RawRoute,
-    cache: &mut PolicyCache,
+    expressions: &Expressions,
 ) -> Box<[(Arc<str>, Arc<Policy>)]> {
     let mut first = Vec::new();
     let split = route.upstream.iter().flat_map(|upstream| &upstream.split);
     let (upstream, rollouts) = (field.key("upstream"), field.section("rollouts"));
     let section = upstream.key("split");
     for (index, version) in split.enumerate() {
-        let policy = compile_policy(&section.index(index).key("match"), &version.r#match, cache);
+        let policy = expressions.policy(&section.index(index).key("match"), &version.r#match);
         first.extend(policy.map(|policy| (version.service.as_str().into(), policy)));
     }
     for (name, rollout) in &raw.rollouts {
         if rollout.routes.contains(&route.id) {
-            let policy = compile_policy(&rollouts.key(name).key("match"), &rollout.r#match, cache);
+            let policy = expressions.policy(&rollouts.key(name).key("match"), &rollout.r#match);
             first.extend(policy.map(|policy| (rollout.to.as_str().into(), policy)));
         }
     }
@@ -285,15 +299,9 @@ fn header_policy(
     here.check(reserved.with(&removed).and_then(|all| HeaderPolicy::new(&all, injections)))
 }
 
-/// Headers in which providers look for credentials. One with a certificate is not among them:
-/// proxies write it, and not clients.
+/// Headers in which providers look for credentials.
 fn credential_headers(providers: &[Provider]) -> impl Iterator<Item = &str> {
-    let sources = providers.iter().filter_map(|provider| match &provider.kind {
-        ProviderSettings::Token { locations: sources, .. }
-        | ProviderSettings::ApiKey { locations: sources, .. } => Some(sources),
-        ProviderSettings::Certificate { .. } => None,
-    });
-    sources.flatten().filter_map(|source| match source {
+    providers.iter().flat_map(credential_sources).filter_map(|source| match source {
         CredentialSource::Header { name, .. } => Some(&**name),
         CredentialSource::Query(_) | CredentialSource::Cookie(_) => None,
     })

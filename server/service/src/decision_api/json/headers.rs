@@ -23,7 +23,7 @@ pub(super) fn add(headers: &mut HeaderMap, response: &CheckResponse) {
 }
 
 fn state(index: usize, status: &LimitStatus) -> Option<LimitState<'_>> {
-    let limit = status.limit.as_ref()?;
+    let limit = status.limit.as_ref().filter(|limit| !limit.hidden)?;
     let read = |time: Option<_>| time.and_then(|time| duration(&time).ok()).unwrap_or_default();
     Some(LimitState {
         name: &limit.name,

@@ -35,6 +35,10 @@ struct NamedLimit {
     /// One value for each key in the limit's `by`. Other keys are rejected.
     #[serde(default)]
     values: Values,
+    /// Applies the quota of this entry of the top-level `tiers`. An unknown tier is rejected. Needs
+    /// the permission `tiers`.
+    #[serde(default)]
+    tier: String,
 }
 
 /// Descriptors of one domain.
@@ -133,6 +137,10 @@ pub struct Check {
     /// decided by then returns `deadline_exceeded` and changes nothing.
     #[cfg_attr(feature = "schema", schemars(range(min = 0)))]
     timeout_seconds: Option<f64>,
+    /// The longest delay that the caller accepts instead of a denial, on a limit that has `wait`.
+    /// The caller must then wait for the response's `delay_seconds`. Default: no delay.
+    #[cfg_attr(feature = "schema", schemars(range(min = 0)))]
+    max_wait_seconds: Option<f64>,
 }
 
 /// Decides several checks independently, in order.
@@ -244,6 +252,10 @@ impl Check {
                 .timeout_seconds
                 .map(|length| wire_duration(length, "timeout"))
                 .transpose()?,
+            max_wait: self
+                .max_wait_seconds
+                .map(|length| wire_duration(length, "max_wait"))
+                .transpose()?,
         })
     }
 }
@@ -313,8 +325,8 @@ impl Reset {
 impl Subject {
     fn into_wire(self) -> Result<v1::Subject, FieldError> {
         let kind = match (self.limit, self.descriptors, self.inline) {
-            (Some(Object(NamedLimit { name, values })), None, None) => {
-                Kind::Limit(v1::NamedLimit { name, values: values.0 })
+            (Some(Object(NamedLimit { name, values, tier })), None, None) => {
+                Kind::Limit(v1::NamedLimit { name, values: values.0, tier })
             }
             (None, Some(Object(all)), None) => Kind::Descriptors(all.into_wire()),
             (None, None, Some(Object(limit))) => Kind::Inline(limit.into_wire()?),

@@ -33,6 +33,10 @@ pub struct Check<'a> {
     /// Whether the request has more hits than a limit ever allows. Waiting does not help, so
     /// `retry_after_seconds` and `Retry-After` are absent. It starts a penalty like any denial.
     exceeds_limit: bool,
+    /// How long the caller must wait before it does the allowed work. Present only if the request
+    /// has `max_wait_seconds` and was queued. The hits are spent, even if the caller gives up.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    delay_seconds: Option<f64>,
 }
 
 /// The result for one descriptor or limit.
@@ -41,7 +45,7 @@ pub struct Check<'a> {
 struct LimitStatus<'a> {
     /// The result for this limit.
     verdict: Verdict,
-    /// The limit that was counted. Absent if no rule matched or the rule is unlimited.
+    /// The limit that was counted. Absent if no rule matched or the quota is unlimited.
     #[serde(skip_serializing_if = "Option::is_none")]
     limit: Option<CountedLimit<'a>>,
     /// Hits left now, also in a denial: with 3 of 5 spent, a check of 4 is denied and 2 remain.
@@ -159,6 +163,7 @@ impl<'a> Check<'a> {
             retry_after_seconds: response.retry_after.as_ref().map(seconds),
             shadowed: response.shadowed,
             exceeds_limit: response.exceeds_limit,
+            delay_seconds: response.delay.as_ref().map(seconds),
         }
     }
 }

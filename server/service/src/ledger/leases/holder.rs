@@ -235,7 +235,9 @@ const MISSED: Outcome = Outcome {
 /// Whether a slice could decide this operation.
 #[inline]
 pub(super) fn is_leased(operation: &Operation<'_>) -> bool {
-    mode_of(operation) != Mode::Exact && matches!(operation.charge, Charge::Hits(1..))
+    mode_of(operation) != Mode::Exact
+        && matches!(operation.charge, Charge::Hits(1..))
+        && !operation.quota.is_unlimited()
 }
 
 /// A caller's own limit is always exact.

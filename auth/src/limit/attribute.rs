@@ -1,16 +1,15 @@
-//! A route's limits and the request attributes that key them.
+//! The attributes of a request that limits count by.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
-use tollgate_core::descriptor::{Entry, Override};
-use tollgate_core::limit::{NAMED_KEY, Quota};
 use tollgate_core::route::{self, HostPattern, Match};
 
-use crate::{AuthRequest, Identity, IdentityField, QuotaOverride, UnusableClaim};
+use super::input::LimitInput;
+use super::source::{ValueFault, ValueSource};
+use crate::{Identity, IdentityField, UnusableClaim};
 
 /// Bits of an IPv6 address that one client has at least: it can choose the others at will.
 const IPV6_PREFIX: u32 = 64;
@@ -19,32 +18,8 @@ const IPV6_PREFIX: u32 = 64;
 /// counter.
 const UNUSABLE: &str = "unusable:";
 
-/// A named limit of a route.
-#[derive(Clone, Debug, PartialEq)]
-pub struct RouteLimit {
-    /// The limit's name.
-    pub name: Arc<str>,
-    /// The attributes that key the limit, with their descriptor keys.
-    pub by: Box<[(Arc<str>, LimitAttribute)]>,
-    /// Per-tier quotas that differ from the default.
-    pub tiers: Box<[Tier]>,
-    /// The default quota; `None` if unlimited.
-    pub quota: Option<Quota>,
-    /// Whether the limit only counts, and never denies.
-    pub is_shadow: bool,
-}
-
-/// A limit's quota for one tier.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Tier {
-    /// The tier's name.
-    pub name: Box<str>,
-    /// The tier's quota, with the limit's window and algorithm.
-    pub quota: Quota,
-}
-
 /// A request attribute that keys a limit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum LimitAttribute {
     /// The client's address; of IPv6 the first 64 bits.
     Ip,
@@ -62,14 +37,21 @@ pub enum LimitAttribute {
     Host,
     /// The method.
     Method,
+    /// The ID of the API key.
+    Key,
+    /// A value in the request or its JWT.
+    Value(Arc<ValueSource>),
+    /// A value that only callers of the decision API and of rate-limit files supply.
+    Supplied,
 }
 
 impl LimitAttribute {
-    /// Every attribute, with its key in a limit's `by`.
-    pub const ALL: [(&'static str, Self); 8] = [
+    /// The attributes that have no settings, each with its key in a limit's `by`.
+    pub const ALL: [(&'static str, Self); 9] = [
         ("ip", Self::Ip),
         ("user", Self::User),
         ("client", Self::Client),
+        ("key", Self::Key),
         ("tier", Self::Tier),
         ("provider", Self::Provider),
         ("route", Self::Route),
@@ -83,26 +65,28 @@ impl LimitAttribute {
     }
 
     /// Whether the attribute is available before authentication.
-    pub const fn is_pre_auth(self) -> bool {
-        matches!(self, Self::Ip | Self::Host | Self::Method)
+    pub fn is_pre_auth(&self) -> bool {
+        match self {
+            Self::Value(source) => source.is_pre_auth(),
+            other => matches!(other, Self::Ip | Self::Host | Self::Method),
+        }
     }
 
     /// Whether clients choose the value freely, on the route with `matches` or before routing.
-    pub fn is_client_controlled(self, matches: Option<&Match>) -> bool {
+    pub fn is_client_controlled(&self, matches: Option<&Match>) -> bool {
         let is_exact = |host: &HostPattern| matches!(host, HostPattern::Exact(_));
         match self {
             Self::Host => {
                 matches.is_none_or(|m| m.hosts.is_empty() || !m.hosts.iter().all(is_exact))
             }
             Self::Method => matches.is_none_or(|m| m.methods.is_empty()),
-            Self::Ip | Self::User | Self::Client | Self::Tier | Self::Provider | Self::Route => {
-                false
-            }
+            Self::Value(source) => source.is_client_controlled(matches),
+            _ => false,
         }
     }
 
     /// The identity field from which a counter's `value` was taken, and that field's value.
-    pub fn identity_field(self, value: &str) -> Option<(IdentityField, &str)> {
+    pub fn identity_field<'v>(&self, value: &'v str) -> Option<(IdentityField, &'v str)> {
         match self {
             Self::Client if let Some(user) = value.strip_prefix("user:") => {
                 Some((IdentityField::User, user))
@@ -110,12 +94,12 @@ impl LimitAttribute {
             Self::Client => Some((IdentityField::Client, value)),
             Self::User => Some((IdentityField::User, value)),
             Self::Tier => (!value.is_empty()).then_some((IdentityField::Tier, value)),
-            Self::Ip | Self::Provider | Self::Route | Self::Host | Self::Method => None,
+            _ => None,
         }
     }
 
     /// The unusable claim that would have supplied its value.
-    fn unusable(self, identity: &Identity) -> Option<&UnusableClaim> {
+    pub(super) fn unusable<'i>(&self, identity: &'i Identity) -> Option<&'i UnusableClaim> {
         identity.unusable.iter().find(|unusable| match (self, unusable.field) {
             (Self::User, IdentityField::User)
             | (Self::Client, IdentityField::Client)
@@ -125,17 +109,14 @@ impl LimitAttribute {
         })
     }
 
-    fn value<'a>(
-        self,
-        request: &AuthRequest<'a>,
-        identity: &'a Identity,
-        route: &'a str,
-    ) -> Cow<'a, str> {
+    /// The request's value.
+    pub(super) fn value<'a>(&'a self, input: &LimitInput<'a>) -> Result<Cow<'a, str>, ValueFault> {
+        let LimitInput { request, identity, route, .. } = *input;
         let text = |text: &'a Option<Box<str>>| text.as_deref().map(Cow::Borrowed);
         let ip = || ip(request.source);
         // Fallback values get a prefix to distinguish them.
         let user = || text(&identity.user);
-        match self {
+        Ok(match self {
             _ if self.unusable(identity).is_some() => Cow::Borrowed(UNUSABLE),
             Self::Ip => ip(),
             Self::User => match user() {
@@ -153,7 +134,10 @@ impl LimitAttribute {
                 route::normalize_host(request.host).unwrap_or(Cow::Borrowed(request.host))
             }
             Self::Method => Cow::Borrowed(request.method),
-        }
+            Self::Key => text(&identity.key).ok_or(ValueFault::Missing)?,
+            Self::Value(source) => return source.value(input),
+            Self::Supplied => return Err(ValueFault::Unavailable),
+        })
     }
 }
 
@@ -189,76 +173,21 @@ fn ip(source: Option<IpAddr>) -> Cow<'static, str> {
     text.into()
 }
 
-impl RouteLimit {
-    /// The values that the limit counts by, in the order of its keys.
-    pub fn values<'a>(
-        &self,
-        request: &AuthRequest<'a>,
-        identity: &'a Identity,
-        route: &'a str,
-    ) -> impl Iterator<Item = Cow<'a, str>> {
-        self.by.iter().map(move |(_, attribute)| attribute.value(request, identity, route))
-    }
-
-    /// The unusable claim without which it cannot be enforced, because that claim selects its
-    /// counter or its quota.
-    pub(super) fn blocking_claim<'i>(&self, identity: &'i Identity) -> Option<&'i UnusableClaim> {
-        if identity.unusable.is_empty() || self.is_shadow || self.quota.is_none() {
-            return None;
-        }
-        let for_quota = (!self.tiers.is_empty()).then_some(LimitAttribute::Tier);
-        let mut needed = self.by.iter().map(|(_, attribute)| *attribute).chain(for_quota);
-        needed.find_map(|attribute| attribute.unusable(identity))
-    }
-
-    /// The entries of its descriptor in the domain of named limits: its name, and one for each
-    /// value.
-    pub fn entries<'a>(&'a self, values: &'a [Cow<'_, str>]) -> impl Iterator<Item = Entry<'a>> {
-        let by = self.by.iter().zip(values).map(|((key, _), value)| Entry { key, value });
-        std::iter::once(Entry { key: NAMED_KEY, value: &self.name }).chain(by)
-    }
-
-    /// The identity's quota override, if any: from its API key, or else its tier.
-    pub fn override_for(&self, identity: &Identity) -> Option<Override> {
-        let own = identity.overrides.iter().find(|custom| *custom.limit == *self.name);
-        let own = own.and_then(|custom| self.quota_of(custom));
-        let tier_quota = || {
-            let tier = identity.tier.as_deref()?;
-            self.tiers.iter().find(|one| *one.name == *tier).map(|tier| tier.quota)
-        };
-        own.or_else(tier_quota).map(Override::Tier)
-    }
-
-    /// Whether the limit is keyed by client or user, and so allows individual overrides. Other
-    /// limits are shared.
-    pub fn is_per_identity(&self) -> bool {
-        self.is_keyed_by(LimitAttribute::Client) || self.is_keyed_by(LimitAttribute::User)
-    }
-
-    /// Whether `attribute` is among the limit's keys.
-    pub fn is_keyed_by(&self, attribute: LimitAttribute) -> bool {
-        self.by.iter().any(|(_, by)| *by == attribute)
-    }
-
-    /// Whether this override is valid for the limit.
-    pub fn accepts(&self, custom: &QuotaOverride) -> bool {
-        self.quota_of(custom).is_some()
-    }
-
-    fn quota_of(&self, custom: &QuotaOverride) -> Option<Quota> {
-        let has_window = |quota: &Quota| Duration::from_nanos(quota.window.nanos()) == custom.per;
-        let own = self.quota.filter(has_window).filter(|_| self.is_per_identity())?;
-        own.with_limit(custom.hits)
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use tollgate_core::time::Wall;
 
-    fn value(attribute: LimitAttribute, source: &str, identity: &Identity) -> String {
+    use super::*;
+    use crate::AuthRequest;
+
+    fn value_of(attribute: &LimitAttribute, request: &AuthRequest<'_>, who: &Identity) -> String {
+        let input = LimitInput { request, identity: who, route: "r", now: Wall::default() };
+        attribute.value(&input).unwrap().into_owned()
+    }
+
+    fn value(attribute: &LimitAttribute, source: &str, identity: &Identity) -> String {
         let request = AuthRequest { source: source.parse().ok(), ..AuthRequest::default() };
-        attribute.value(&request, identity, "r").into_owned()
+        value_of(attribute, &request, identity)
     }
 
     #[test]
@@ -266,10 +195,10 @@ mod tests {
         let anonymous = Identity::default();
         let user = Identity { user: Some("ann".into()), ..Identity::default() };
         let client = Identity { client: Some("shop".into()), ..user.clone() };
-        assert_eq!(value(LimitAttribute::Client, "10.0.0.1", &client), "shop");
-        assert_eq!(value(LimitAttribute::Client, "10.0.0.1", &user), "user:ann");
-        assert_eq!(value(LimitAttribute::Client, "10.0.0.1", &anonymous), "ip:10.0.0.1");
-        assert_eq!(value(LimitAttribute::User, "10.0.0.1", &user), "ann");
+        assert_eq!(value(&LimitAttribute::Client, "10.0.0.1", &client), "shop");
+        assert_eq!(value(&LimitAttribute::Client, "10.0.0.1", &user), "user:ann");
+        assert_eq!(value(&LimitAttribute::Client, "10.0.0.1", &anonymous), "ip:10.0.0.1");
+        assert_eq!(value(&LimitAttribute::User, "10.0.0.1", &user), "ann");
     }
 
     #[test]
@@ -286,10 +215,10 @@ mod tests {
         let unusable = vec![UnusableClaim { field, path: "uid".into(), error }];
         let nobody = Identity { unusable, ..Identity::default() };
         let client = Identity { client: Some("shop".into()), ..nobody.clone() };
-        assert_eq!(value(LimitAttribute::User, "10.0.0.1", &nobody), UNUSABLE);
-        assert_eq!(value(LimitAttribute::Client, "10.0.0.1", &nobody), UNUSABLE);
-        assert_eq!(value(LimitAttribute::Client, "10.0.0.1", &client), "shop");
-        assert_eq!(value(LimitAttribute::Ip, "10.0.0.1", &nobody), "10.0.0.1");
+        assert_eq!(value(&LimitAttribute::User, "10.0.0.1", &nobody), UNUSABLE);
+        assert_eq!(value(&LimitAttribute::Client, "10.0.0.1", &nobody), UNUSABLE);
+        assert_eq!(value(&LimitAttribute::Client, "10.0.0.1", &client), "shop");
+        assert_eq!(value(&LimitAttribute::Ip, "10.0.0.1", &nobody), "10.0.0.1");
     }
 
     #[test]
@@ -301,7 +230,7 @@ mod tests {
             ("::ffff:10.0.0.1", "10.0.0.1"),
             ("none", ""),
         ] {
-            assert_eq!(value(LimitAttribute::Ip, source, &anonymous), network);
+            assert_eq!(value(&LimitAttribute::Ip, source, &anonymous), network);
         }
     }
 
@@ -317,7 +246,7 @@ mod tests {
             ("", ""),
         ] {
             let request = AuthRequest { host, ..AuthRequest::default() };
-            assert_eq!(LimitAttribute::Host.value(&request, &anonymous, "r"), counted);
+            assert_eq!(value_of(&LimitAttribute::Host, &request, &anonymous), counted);
         }
     }
 }

@@ -1,0 +1,233 @@
+//! A route's use of a named limit: whether it applies to a request, in which counter, at what cost
+//! and with which quota. Nothing is charged here.
+
+mod attribute;
+mod canonical;
+mod input;
+mod quotas;
+mod source;
+
+use std::borrow::Cow;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ipnet::IpNet;
+use tollgate_core::descriptor::{Entry, HITS_ADDEND_MAX};
+use tollgate_core::error_code::ErrorCode;
+use tollgate_core::limit::{NAMED_KEY, Quota};
+
+pub use self::attribute::LimitAttribute;
+pub use self::input::LimitInput;
+pub use self::quotas::Tier;
+use self::source::ValueFault;
+pub use self::source::{BODY_KEY, Location, ValueSource, body_context_value};
+use crate::{CustomResponse, Denial, Expression, Policy, PolicyResult, network_contains, reasons};
+
+/// A named limit, as a route uses it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct RouteLimit {
+    /// The limit's name.
+    pub name: Arc<str>,
+    /// The attributes that key the limit, with their descriptor keys.
+    pub by: Box<[(Arc<str>, LimitAttribute)]>,
+    /// Per-tier quotas that differ from the default.
+    pub tiers: Box<[Tier]>,
+    /// The default quota; `None` if unlimited.
+    pub quota: Option<Quota>,
+    /// Whether the limit only counts, and never denies.
+    pub is_shadow: bool,
+    /// Clients in these networks are not counted.
+    pub exempt: Arc<[IpNet]>,
+    /// The limit's own condition.
+    pub when: Option<Arc<Policy>>,
+    /// The route's condition.
+    pub route_when: Option<Arc<Policy>>,
+    /// The handling of a request that lacks a value of `by`.
+    pub on_missing: OnMissing,
+    /// The hits that a request spends.
+    pub cost: Cost,
+    /// The longest time for which the edge queues a request.
+    pub wait: Duration,
+    /// Replaces the usual response to a request that is over the limit.
+    pub response: Option<Arc<CustomResponse>>,
+}
+
+/// The handling of a request that lacks a value to count by.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum OnMissing {
+    /// It counts as the empty value.
+    #[default]
+    Share,
+    /// The limit does not apply.
+    Skip,
+    /// The request is rejected.
+    Deny,
+}
+
+/// The hits that a request spends.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub enum Cost {
+    /// One hit.
+    #[default]
+    One,
+    /// This many.
+    Fixed(u64),
+    /// The result of an expression.
+    Expression(Arc<Expression>),
+}
+
+/// Why a limit does not count a request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Uncounted {
+    /// The limit does not apply, because of the setting with this name.
+    Skipped(&'static str),
+    /// The request cannot be counted, and so must not pass.
+    Refused(Box<Denial>),
+}
+
+impl RouteLimit {
+    /// HOT PATH: appends the request's values for [`Self::by`], and returns its cost.
+    ///
+    /// # Errors
+    /// [`Uncounted`]; `values` is then unchanged.
+    pub fn evaluate<'a>(
+        &'a self,
+        input: &LimitInput<'a>,
+        values: &mut Vec<Cow<'a, str>>,
+    ) -> Result<u64, Uncounted> {
+        if !self.is_unconditional() {
+            self.check_conditions(input)?;
+        }
+        let cost = if matches!(self.cost, Cost::One) { 1 } else { self.cost_of(input)? };
+        let start = values.len();
+        for (_, attribute) in &self.by {
+            match attribute.value(input) {
+                Ok(value) => values.push(value),
+                Err(ValueFault::Missing) if self.on_missing == OnMissing::Share => {
+                    values.push(Cow::Borrowed(""));
+                }
+                Err(fault) => {
+                    values.truncate(start);
+                    return Err(self.uncounted(attribute, fault));
+                }
+            }
+        }
+        Ok(cost)
+    }
+
+    /// The entries of its descriptor in the domain of named limits: its name, and one for each
+    /// value.
+    pub fn entries<'a>(&'a self, values: &'a [Cow<'_, str>]) -> impl Iterator<Item = Entry<'a>> {
+        let by = self.by.iter().zip(values).map(|((key, _), value)| Entry { key, value });
+        std::iter::once(Entry { key: NAMED_KEY, value: &self.name }).chain(by)
+    }
+
+    /// Whether the limit applies only because a condition cannot be evaluated.
+    pub fn has_failing_condition(&self, input: &LimitInput<'_>) -> bool {
+        let fails = |condition: &Arc<Policy>| {
+            let results = input.evaluate(|context| condition.evaluate(context));
+            results.iter().any(|result| matches!(result, PolicyResult::Error(_)))
+        };
+        self.when.iter().chain(&self.route_when).any(fails)
+    }
+
+    /// Whether it is enforced, and every request spends one hit in a counter that its caller and
+    /// route determine. Logs then have nothing to add about the limit.
+    pub fn is_plain(&self) -> bool {
+        let is_plain = |by: &LimitAttribute| !matches!(by, LimitAttribute::Value(_));
+        self.is_unconditional()
+            && self.cost == Cost::One
+            && self.wait.is_zero()
+            && !self.is_shadow
+            && self.by.iter().all(|(_, by)| is_plain(by) && *by != LimitAttribute::Key)
+    }
+
+    /// The context keys of the members of the body that the limit counts by.
+    pub fn body_keys(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.by.iter().filter_map(|(_, attribute)| match attribute {
+            LimitAttribute::Value(source) if let Location::Body(key) = &source.location => {
+                Some(key)
+            }
+            _ => None,
+        })
+    }
+
+    /// This limit as an earlier version of a route uses it: with that version's values, condition
+    /// and cost.
+    #[must_use]
+    pub fn as_used_by(&self, earlier: &Self) -> Self {
+        let by =
+            self.by.iter().map(|own| earlier.by.iter().find(|it| it.0 == own.0).unwrap_or(own));
+        let (route_when, cost) = (earlier.route_when.clone(), earlier.cost.clone());
+        Self { by: by.cloned().collect(), route_when, cost, ..self.clone() }
+    }
+
+    fn is_unconditional(&self) -> bool {
+        self.exempt.is_empty() && self.when.is_none() && self.route_when.is_none()
+    }
+
+    fn check_conditions(&self, input: &LimitInput<'_>) -> Result<(), Uncounted> {
+        let source = input.request.source;
+        if source.is_some_and(|source| self.exempt.iter().any(|it| network_contains(it, source))) {
+            return Err(Uncounted::Skipped("exempt"));
+        }
+        // Only a plain `false` lifts a limit, or a client could do so by causing an error.
+        let is_false = |condition: &Arc<Policy>| {
+            let results = input.evaluate(|context| condition.evaluate(context));
+            !results.is_empty() && results.iter().all(|result| *result == PolicyResult::Deny)
+        };
+        if self.when.iter().chain(&self.route_when).any(is_false) {
+            return Err(Uncounted::Skipped("when"));
+        }
+        Ok(())
+    }
+
+    fn cost_of(&self, input: &LimitInput<'_>) -> Result<u64, Uncounted> {
+        let cost = match &self.cost {
+            Cost::One => Some(1),
+            Cost::Fixed(hits) => Some(*hits),
+            Cost::Expression(expression) => {
+                let costs = input.evaluate(|context| expression.number(context).ok());
+                costs.into_iter().reduce(|one, other| Some(one?.max(other?))).flatten()
+            }
+        };
+        match cost {
+            Some(0) => Err(Uncounted::Skipped("cost")),
+            Some(hits @ ..=HITS_ADDEND_MAX) => Ok(hits),
+            _ => Err(self.refuse(
+                reasons::INVALID_COST,
+                &format!("the request's cost must be a whole number from 0 to {HITS_ADDEND_MAX}"),
+            )),
+        }
+    }
+
+    #[cold]
+    fn uncounted(&self, attribute: &LimitAttribute, fault: ValueFault) -> Uncounted {
+        let place = match attribute {
+            LimitAttribute::Value(source) => source.describe(),
+            LimitAttribute::Key => "an API key".to_owned(),
+            _ => "a value that a rate limit needs".to_owned(),
+        };
+        let (reason, message) = match fault {
+            ValueFault::Missing if self.on_missing == OnMissing::Skip => {
+                return Uncounted::Skipped("on_missing");
+            }
+            ValueFault::Missing => (reasons::MISSING_VALUE, format!("the request lacks {place}")),
+            ValueFault::Ambiguous => {
+                (reasons::AMBIGUOUS_VALUE, format!("the request has several values for {place}"))
+            }
+            ValueFault::Invalid => (reasons::INVALID_VALUE, format!("cannot read {place}")),
+            ValueFault::Unavailable => {
+                (reasons::VALUE_UNAVAILABLE, format!("the proxy did not supply {place}"))
+            }
+        };
+        self.refuse(reason, &message)
+    }
+
+    fn refuse(&self, reason: ErrorCode, message: &str) -> Uncounted {
+        if self.is_shadow {
+            return Uncounted::Skipped(reason.name());
+        }
+        Uncounted::Refused(Box::new(Denial::with_message(reason, message)))
+    }
+}

@@ -1,0 +1,71 @@
+//! Chooses a caller's quota for a limit: its API key's, its tier's, or the limit's own.
+
+use std::time::Duration;
+
+use tollgate_core::descriptor::Override;
+use tollgate_core::limit::Quota;
+
+use super::{LimitAttribute, RouteLimit};
+use crate::{Identity, KeyQuota, QuotaOverride, UnusableClaim};
+
+/// A limit's quota for one tier.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Tier {
+    /// The tier's name.
+    pub name: Box<str>,
+    /// The tier's quota, with the limit's window and algorithm.
+    pub quota: Quota,
+}
+
+impl RouteLimit {
+    /// The identity's quota override, if any: from its API key, or else its tier.
+    pub fn override_for(&self, identity: &Identity) -> Option<Override> {
+        let own = identity.overrides.iter().find(|custom| *custom.limit == *self.name);
+        let own = own.and_then(|custom| self.quota_of(custom));
+        own.or_else(|| self.tier_quota(identity.tier.as_deref()?)).map(Override::Tier)
+    }
+
+    /// The quota of a tier, if it has one of its own.
+    pub fn tier_quota(&self, tier: &str) -> Option<Quota> {
+        self.tiers.iter().find(|one| *one.name == *tier).map(|tier| tier.quota)
+    }
+
+    /// Whether the limit is keyed by client, user or API key, and so allows individual overrides.
+    /// Other limits are shared.
+    pub fn is_per_identity(&self) -> bool {
+        use LimitAttribute::{Client, Key, User};
+        self.by.iter().any(|(_, by)| matches!(by, Client | User | Key))
+    }
+
+    /// Whether `attribute` is among the limit's keys.
+    pub fn is_keyed_by(&self, attribute: &LimitAttribute) -> bool {
+        self.by.iter().any(|(_, by)| by == attribute)
+    }
+
+    /// Whether this override is valid for the limit.
+    pub fn accepts(&self, custom: &QuotaOverride) -> bool {
+        self.quota_of(custom).is_some()
+    }
+
+    /// The unusable claim without which it cannot be enforced, because that claim selects its
+    /// counter or its quota.
+    pub(crate) fn blocking_claim<'i>(&self, identity: &'i Identity) -> Option<&'i UnusableClaim> {
+        if identity.unusable.is_empty() || self.is_shadow || self.quota.is_none() {
+            return None;
+        }
+        let for_quota = (!self.tiers.is_empty()).then_some(&LimitAttribute::Tier);
+        let mut needed = self.by.iter().map(|(_, attribute)| attribute).chain(for_quota);
+        needed.find_map(|attribute| attribute.unusable(identity))
+    }
+
+    fn quota_of(&self, custom: &QuotaOverride) -> Option<Quota> {
+        let own = self.quota.filter(|_| self.is_per_identity())?;
+        let KeyQuota::Rate { hits, per, burst } = custom.quota else {
+            return Some(own.unlimited());
+        };
+        let quota =
+            own.with_limit(hits).filter(|_| Duration::from_nanos(own.window.nanos()) == per);
+        // The limit may have become a window since, which has no burst.
+        quota.map(|quota| burst.and_then(|burst| quota.with_burst(burst)).unwrap_or(quota))
+    }
+}

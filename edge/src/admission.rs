@@ -1,0 +1,175 @@
+//! The edge's part in limits that need more than a decision: it reads the body for their values,
+//! and holds back the requests that they queue.
+
+use std::cell::Cell;
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::HeaderMap;
+use http::header::CONTENT_TYPE;
+use http_body::Body as _;
+use tokio::time::sleep;
+use tollgate_json::{Json, Pointer};
+
+use crate::buffer::{BufferBudget, Encoding, decompress};
+use crate::codes;
+use crate::decide::{AdmissionState, BodyValues, Decide, EdgeVerdict};
+use crate::exchange::{Edge, Exchange, RequestParts};
+use crate::failure::EdgeError;
+use crate::route_table::Admission;
+use crate::routing::RoutedRequest;
+use crate::transform::json_request_type;
+use crate::upstream::Upload;
+
+/// The longest body that is read ahead, or for a route that has no bound of its own.
+const BODY_BYTES_MAX: u64 = 1 << 20;
+
+/// Bytes of a member's values, which travel to a node in one small message.
+const VALUE_BYTES_MAX: usize = 4 << 10;
+
+/// The longest wait after a shutdown has begun: half of the time for which requests may finish.
+const DRAIN_WAIT_MAX: Duration = Duration::from_secs(5);
+
+impl<D: Decide> Edge<D> {
+    /// Gets the decision, and waits until an allowed request is due. If the client leaves, this
+    /// future is dropped with all that it holds; the hits stay spent.
+    pub(crate) async fn admit(
+        &self,
+        admission: &Admission,
+        ctx: &RoutedRequest<'_>,
+        parts: &mut RequestParts,
+        exchange: &mut Exchange<'_, D::Snapshot>,
+    ) -> Result<EdgeVerdict, EdgeError> {
+        let body = self.read_values(admission, ctx, parts, exchange).await?;
+        // Taken first, because a booked hit cannot be turned into a denial.
+        let permit = self.admission.waiting.try_acquire().ok().filter(|_| admission.queues);
+        let state = AdmissionState {
+            body,
+            may_wait: permit.is_some(),
+            is_logged: admission.is_logged,
+            delay: Cell::default(),
+            applied: Cell::default(),
+        };
+        let trace = exchange.record.trace.as_deref();
+        let verdict =
+            self.decide(ctx, &parts.headers, exchange.snapshot, trace, Some(&state)).await;
+        let delay = state.delay.get();
+        exchange.record.limits = state.applied.take();
+        if delay > Duration::ZERO {
+            exchange.record.queued = Some(delay);
+            self.wait(delay, ctx, parts, exchange).await?;
+        }
+        Ok(verdict)
+    }
+
+    async fn wait(
+        &self,
+        delay: Duration,
+        ctx: &RoutedRequest<'_>,
+        parts: &mut RequestParts,
+        exchange: &mut Exchange<'_, D::Snapshot>,
+    ) -> Result<(), EdgeError> {
+        let (due, conn) = (sleep(delay), exchange.conn);
+        let is_late = {
+            let due = due.deadline();
+            move || sleep(DRAIN_WAIT_MAX).deadline() < due
+        };
+        let too_late = async {
+            conn.draining.started().await;
+            if !is_late() {
+                pending::<()>().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = due => Ok(()),
+            () = too_late => Err(shutting_down()),
+            error = self.read_ahead(ctx, parts, exchange) => Err(error),
+        }
+    }
+
+    /// Reads the body of a waiting request, because a client's departure shows only after the data
+    /// that it has sent. Returns only if the body fails.
+    async fn read_ahead(
+        &self,
+        ctx: &RoutedRequest<'_>,
+        parts: &mut RequestParts,
+        exchange: &mut Exchange<'_, D::Snapshot>,
+    ) -> EdgeError {
+        let length = exchange.unread.as_ref().and_then(|body| body.size_hint().exact());
+        let length = length.filter(|length| (1..=BODY_BYTES_MAX).contains(length));
+        let permit = length.and_then(|length| self.admission.buffers.reserve(length as usize).ok());
+        let is_used = ctx.route.action.body_bytes_max().is_some();
+        if let Some(body) = exchange.unread.take_if(|_| permit.is_some() && is_used) {
+            let upload = Upload::new(body, BODY_BYTES_MAX, &self.clock, exchange.conn.body_timeout);
+            *exchange.upload = Some(upload.clone());
+            if let Err(failed) = parts.edited.insert(upload).read_ahead().await {
+                return failed.into();
+            }
+        }
+        pending().await
+    }
+
+    /// Reads the members that limits count by. The upstream gets the body as it was sent.
+    async fn read_values(
+        &self,
+        admission: &Admission,
+        ctx: &RoutedRequest<'_>,
+        parts: &mut RequestParts,
+        exchange: &mut Exchange<'_, D::Snapshot>,
+    ) -> Result<Vec<BodyValues>, EdgeError> {
+        let is_empty = exchange.unread.as_ref().is_none_or(http_body::Body::is_end_stream);
+        if is_empty || admission.body_members.is_empty() {
+            return Ok(admission.read(Some(b"")));
+        }
+        // An upstream could find another value in a form, or in another charset.
+        let Some(content_type) = json_request_type(&parts.headers) else {
+            return Ok(admission.read(None));
+        };
+        let max = ctx.route.action.body_bytes_max().unwrap_or(BODY_BYTES_MAX);
+        let buffers = &self.admission.buffers;
+        let buffered = self.read_upload(buffers, exchange, max).await?;
+        let values = read_encoded(admission, buffers, &buffered.bytes, &parts.headers, max);
+        if !buffered.bytes.is_empty() {
+            parts.headers.insert(CONTENT_TYPE, content_type);
+        }
+        parts.edited = Some(Upload::from_bytes(buffered.into()));
+        Ok(values)
+    }
+}
+
+fn shutting_down() -> EdgeError {
+    let message = "the gateway is shutting down; retry later";
+    EdgeError { retry_after: Some(1), ..EdgeError::new(codes::SHUTTING_DOWN, message) }
+}
+
+fn read_encoded(
+    admission: &Admission,
+    buffers: &BufferBudget,
+    body: &[u8],
+    headers: &HeaderMap,
+    max: u64,
+) -> Vec<BodyValues> {
+    let plain = match Encoding::from_headers(headers) {
+        Ok(Encoding::Identity) => return admission.read(Some(body)),
+        encoding => encoding.and_then(|it| decompress(buffers.hold(body.to_vec())?, it, max)),
+    };
+    admission.read(plain.as_ref().ok().map(AsRef::as_ref))
+}
+
+impl Admission {
+    /// The values of each of [`Self::body_members`] in a JSON body; `None` is an unreadable body.
+    pub fn read(&self, body: Option<&[u8]>) -> Vec<BodyValues> {
+        let text = body.map(|body| if body.is_empty() { b"{}" } else { body });
+        let mut json = text.and_then(|text| Json::parse(str::from_utf8(text).ok()?).ok());
+        let is_short = |all: &Vec<String>| {
+            all.iter().map(|value| value.len() + 1).sum::<usize>() <= VALUE_BYTES_MAX
+        };
+        let read = |(key, pointer): &(Arc<str>, Pointer)| BodyValues {
+            key: Arc::clone(key),
+            values: json.as_mut().and_then(|json| json.scalars(pointer)).filter(is_short),
+        };
+        self.body_members.iter().map(read).collect()
+    }
+}

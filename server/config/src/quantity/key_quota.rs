@@ -1,0 +1,65 @@
+//! An API key's own quota as text: `500/m`, `500/m,burst=50` or `unlimited`.
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde::{Deserialize, Deserializer, de};
+use tollgate_auth::KeyQuota;
+
+use super::Rate;
+use crate::report::excerpt;
+
+/// A [`KeyQuota`] as operators write it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KeyQuotaText(pub KeyQuota);
+
+impl FromStr for KeyQuotaText {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if text == "unlimited" {
+            return Ok(Self(KeyQuota::Unlimited));
+        }
+        let (rate, burst) = text.split_once(',').map_or((text, None), |(a, b)| (a, Some(b)));
+        let Rate { hits, per } = rate.parse()?;
+        let parse = |burst: &str| {
+            let number = burst.trim().strip_prefix("burst=").and_then(|it| it.parse().ok());
+            number.filter(|number| *number > 0).ok_or_else(|| {
+                format!(
+                    "expected `burst=` and a positive number after the rate, found `{}`",
+                    excerpt(burst)
+                )
+            })
+        };
+        Ok(Self(KeyQuota::Rate { hits, per, burst: burst.map(parse).transpose()? }))
+    }
+}
+
+impl fmt::Display for KeyQuotaText {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let KeyQuota::Rate { hits, per, burst } = self.0 else { return f.write_str("unlimited") };
+        write!(f, "{}", Rate { hits, per })?;
+        burst.map_or(Ok(()), |burst| write!(f, ",burst={burst}"))
+    }
+}
+
+impl<'de> Deserialize<'de> for KeyQuotaText {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer)?.parse().map_err(de::Error::custom)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_form_is_read_back() {
+        for text in ["500/m", "500/m,burst=50", "unlimited"] {
+            assert_eq!(text.parse::<KeyQuotaText>().unwrap().to_string(), text);
+        }
+        for text in ["", "500", "500/m,", "500/m,burst=0", "500/m,50", "unlimited,burst=1"] {
+            assert!(text.parse::<KeyQuotaText>().is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,41 @@
+//! Compiles the CEL expressions of a file, each text once: files repeat them, and each takes a
+//! moment.
+
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use tollgate_auth::{Expression, Policy, PolicyError, ResultType, parse_network};
+
+use super::Field;
+
+type Compiled<T> = Result<Arc<T>, PolicyError>;
+
+/// The expressions that were compiled so far.
+#[derive(Default)]
+pub(super) struct Expressions {
+    /// `None` for one whose error is reported.
+    policies: RefCell<HashMap<String, Option<Arc<Policy>>>>,
+    others: RefCell<HashMap<(String, ResultType), Compiled<Expression>>>,
+}
+
+impl Expressions {
+    /// The condition in `text`; `None` if it is empty or invalid.
+    pub(super) fn policy(&self, field: &Field<'_>, text: &str) -> Option<Arc<Policy>> {
+        if text.is_empty() {
+            return None;
+        }
+        // nginx's `allow` has an address.
+        let help = "this key is a CEL expression; to allow only some addresses, use the route's \
+                    `allow_from`";
+        let report = |error| field.error_with_help(error, parse_network(text).map(|_| help));
+        let compile = || Policy::compile(text).map_err(report).ok().map(Arc::new);
+        self.policies.borrow_mut().entry(text.to_owned()).or_insert_with(compile).clone()
+    }
+
+    /// The expression in `text`.
+    pub(super) fn expression(&self, text: &str, result: ResultType) -> Compiled<Expression> {
+        let compile = || Expression::compile(text, result).map(Arc::new);
+        self.others.borrow_mut().entry((text.to_owned(), result)).or_insert_with(compile).clone()
+    }
+}

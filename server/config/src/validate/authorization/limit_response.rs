@@ -1,0 +1,56 @@
+//! Validates the response with which routes deny a request that is over a limit.
+
+use std::sync::Arc;
+
+use http::HeaderValue;
+use tollgate_auth::{CustomResponse, DenialKind};
+
+use super::Field;
+use crate::raw::RawLimit;
+
+const MESSAGE_BYTES_MAX: usize = 1 << 10;
+
+/// nginx gets the body in a header, and by default has 4 KiB for all headers.
+const BODY_BYTES_MAX: usize = 2 << 10;
+
+/// The limit's own response; `None` if it has the usual one.
+pub(super) fn validate(field: &Field<'_>, raw: &RawLimit) -> Option<Arc<CustomResponse>> {
+    let (limited, unavailable) = (DenialKind::Limited, DenialKind::Unavailable.status());
+    let status = raw.status.unwrap_or(limited.status());
+    if status != limited.status() && status != unavailable {
+        field.key("status").reject(
+            format!("`status` must be 429 or 503, found {status}"),
+            "use 429 for a client's own quota, and 503 for a limit that protects the upstream",
+        );
+    }
+    for (key, text, max) in
+        [("message", &raw.message, MESSAGE_BYTES_MAX), ("body", &raw.body, BODY_BYTES_MAX)]
+    {
+        if text.len() > max {
+            field
+                .key(key)
+                .error(format!("`{key}` must be at most {max} bytes, found {}", text.len()));
+        }
+    }
+    match &raw.content_type {
+        Some(_) if raw.body.is_empty() => field.key("content_type").requires("body"),
+        Some(text) if !text.contains('/') || HeaderValue::from_str(text).is_err() => {
+            field.key("content_type").expected("a media type such as `text/html`", text);
+        }
+        _ => {}
+    }
+    if status == limited.status() && raw.message.is_empty() && raw.body.is_empty() {
+        return None;
+    }
+    let message = if raw.message.is_empty() { limited.message() } else { raw.message.trim_end() };
+    let mut response = CustomResponse { status, ..CustomResponse::new(limited, message) };
+    if !raw.body.is_empty() {
+        response.body = raw.body.as_str().into();
+        if let Some(content_type) = &raw.content_type {
+            response.content_type = content_type.as_str().into();
+        } else if tollgate_json::Json::parse(&raw.body).is_err() {
+            response.content_type = "text/plain; charset=utf-8".into();
+        }
+    }
+    Some(Arc::new(response))
+}

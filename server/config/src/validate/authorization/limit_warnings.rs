@@ -1,0 +1,196 @@
+//! Warns of limits that a client can evade, and of settings of limits that have no effect.
+
+use std::collections::BTreeSet;
+
+use tollgate_auth::{Cost, LimitAttribute, Location, OnMissing, Policy, RouteLimit};
+
+use super::Field;
+use crate::authorization::{Provider, ProviderSettings};
+use crate::raw::{RawConfig, RawRoute};
+use crate::report::excerpt;
+
+/// Headers that name an address, which a client can forge.
+const ADDRESS_HEADERS: [&str; 5] =
+    ["x-forwarded-for", "x-real-ip", "cf-connecting-ip", "true-client-ip", "forwarded"];
+
+const USE_IDENTITY: &str = "read `identity` or `claims` instead, unless the upstream acts on the \
+                            same value or a proxy overwrites it";
+
+/// Warns of a condition with which a client can turn a limit off.
+pub(super) fn warn_of_condition(field: &Field<'_>, when: Option<&Policy>) {
+    if when.is_some_and(|when| when.inputs().has_parameters) {
+        field.warn(
+            "`when` reads a header or query parameter, so a client can choose whether the limit \
+             applies",
+            USE_IDENTITY,
+        );
+    }
+}
+
+/// Warns about the entry of a route's `limits` at `field`.
+pub(super) fn warn_of_use(
+    field: &Field<'_>,
+    raw: &RawConfig,
+    route: &RawRoute,
+    limit: &RouteLimit,
+) {
+    let name = &limit.name;
+    warn_of_condition(&field.key("when"), limit.route_when.as_deref());
+    warn_of_cost(&field.key("cost"), limit, route);
+    warn_of_keys(field, limit, |header| {
+        let mut names = raw.authorization.headers.keys().chain(route.identity_headers.keys());
+        names.any(|name| name.eq_ignore_ascii_case(header))
+    });
+    if raw.authorization.limits.iter().any(|other| **other == **name) {
+        let message = format!(
+            "each request counts twice against the limit `{name}`, because both the route and \
+             `authorization.limits` list the limit"
+        );
+        field.warn(message, "remove the limit from the route or from `authorization.limits`");
+    }
+    let has_body = raw.limits.get(&**name).is_some_and(|limit| !limit.body.is_empty());
+    if has_body && route.error_format.is_some() {
+        field.warn(
+            format!(
+                "at the edge, the route's `error_format` replaces the `body` of limit `{name}`"
+            ),
+            "set the limit's `message`, which `error_format` has as `{message}`; or give the route \
+             `error_format: null`",
+        );
+    }
+    let has_edge = !raw.listeners.edge.address.is_empty() && raw.listeners.edge.address != "off";
+    if route.has_action() && has_edge || route.auth == "deny" {
+        return;
+    }
+    let help = "send the route's requests through Tollgate's edge; that needs an `upstream` and `listeners.edge`";
+    if limit.body_keys().next().is_some() {
+        let message = format!(
+            "limit `{name}` counts by the request body, which only the edge reads; other proxies \
+             get 503"
+        );
+        field.warn(message, help);
+    } else if !limit.wait.is_zero() {
+        field.warn(format!("only the edge queues; limit `{name}` denies at once here"), help);
+    }
+}
+
+/// Warns of keys for which no request, or none on some path, can have a value. `providers` are
+/// those of the route.
+pub(super) fn warn_of_absent_values(
+    field: &Field<'_>,
+    limit: &RouteLimit,
+    providers: &[&Provider],
+) {
+    let has = |is_kind: fn(&ProviderSettings) -> bool| providers.iter().any(|it| is_kind(&it.kind));
+    for (key, attribute) in &limit.by {
+        let (cause, help) = match attribute {
+            LimitAttribute::Key if !has(|kind| matches!(kind, ProviderSettings::ApiKey { .. })) => {
+                ("the route accepts no API keys", "count by `client` or `user`")
+            }
+            LimitAttribute::Value(source) => match &source.location {
+                Location::Claim(_)
+                    if !has(|kind| matches!(kind, ProviderSettings::Token { .. })) =>
+                {
+                    ("the route accepts no JWTs", "count by `client`, or change the route's `auth`")
+                }
+                Location::Capture { name, patterns }
+                    if limit.on_missing == OnMissing::Share
+                        && !patterns.iter().all(|pattern| pattern.has_name(name)) =>
+                {
+                    ("some of the route's paths lack it", "set `on_missing`, or split the route")
+                }
+                _ => continue,
+            },
+            _ => continue,
+        };
+        field.warn(
+            format!("limit `{}` counts by `{}`, but {cause}", limit.name, excerpt(key)),
+            help,
+        );
+    }
+}
+
+/// Warns about an entry of `authorization.limits` or `authorization.failed_limits`.
+pub(super) fn warn_of_early_use(field: &Field<'_>, limit: &RouteLimit) {
+    warn_of_keys(field, limit, |_| false);
+    if !limit.wait.is_zero() {
+        field.warn(
+            format!("limit `{}` does not queue requests before authentication", limit.name),
+            "move the limit to `route_defaults.limits`",
+        );
+    }
+}
+
+fn warn_of_cost(field: &Field<'_>, limit: &RouteLimit, route: &RawRoute) {
+    let quotas = || limit.quota.iter().chain(limit.tiers.iter().map(|tier| &tier.quota));
+    let burst = quotas().map(|quota| quota.ceiling()).max();
+    match (&limit.cost, burst) {
+        (Cost::Expression(cost), _) if cost.inputs().has_parameters => field.warn(
+            "`cost` reads a header or query parameter, so a client can choose what it pays",
+            USE_IDENTITY,
+        ),
+        (Cost::Fixed(hits), Some(burst)) if *hits > u64::from(burst) && route.tiers.is_empty() => {
+            field.warn(
+                format!("no request can pass: limit `{}` allows {burst} hits at once", limit.name),
+                "lower `cost`, or raise the limit's `burst` or number of hits",
+            );
+        }
+        _ => {}
+    }
+}
+
+/// Warns of headers that look like something that Tollgate has verified.
+fn warn_of_keys(field: &Field<'_>, limit: &RouteLimit, is_identity_header: impl Fn(&str) -> bool) {
+    for (_, attribute) in &limit.by {
+        let LimitAttribute::Value(source) = attribute else { continue };
+        let Location::Header(header) = &source.location else { continue };
+        let help = if ADDRESS_HEADERS.contains(&&**header) {
+            "count by `ip`; at the edge, `trusted_proxies` and `client_address_header` say where it \
+             comes from"
+        } else if is_identity_header(header) {
+            "count by `user`, `client` or `claim:NAME`; identity headers are set after the limits"
+        } else {
+            continue;
+        };
+        let message = format!(
+            "limit `{}` counts by the header `{header}`, which clients can forge",
+            limit.name
+        );
+        field.warn(message, help);
+    }
+}
+
+/// Warns of settings that only routes apply, in limits that no route uses.
+pub(super) fn warn_of_unused(root: &Field<'_>, raw: &RawConfig) {
+    let on_routes = raw.routes.iter().flat_map(|route| &route.limits).map(|entry| &entry.name);
+    let on_routes: BTreeSet<_> = on_routes.collect();
+    let early = [&raw.authorization.limits, &raw.authorization.failed_limits];
+    let (limits, tiers) = (root.key("limits"), root.key("tiers"));
+    for (name, limit) in raw.limits.iter().filter(|(name, _)| !on_routes.contains(name)) {
+        let (shown, is_early) = (excerpt(name), early.iter().any(|list| list.contains(name)));
+        // Without routes, or with a key of its own, the limit is meant for the decision API.
+        let is_for_routes = limit.by.iter().all(|key| LimitAttribute::from_key(key).is_some());
+        let with_quota = raw.tiers.iter().filter(|(_, quotas)| quotas.contains_key(name));
+        for (tier, _) in with_quota.filter(|_| is_for_routes && !raw.routes.is_empty()) {
+            tiers.key(tier).key(name).warn(
+                format!("the tier's rate has no effect on routes: no route uses the limit `{shown}`"),
+                "add the limit to a route's `limits`, unless callers of the decision API name the tier",
+            );
+        }
+        let settings = [
+            ("on_missing", limit.on_missing.is_some()),
+            ("exact_values", limit.exact_values),
+            ("when", !limit.when.is_empty()),
+            ("exempt", !limit.exempt.is_empty()),
+            ("status", limit.status.is_some()),
+            ("message", !limit.message.is_empty()),
+            ("body", !limit.body.is_empty()),
+        ];
+        for (key, _) in settings.into_iter().filter(|(_, is_set)| *is_set && !is_early) {
+            limits.key(name).key(key).warn(
+                format!("`{key}` has no effect because no route uses the limit `{shown}`"),
+                format!("add the limit to a route's `limits`, or remove `{key}`"),
+            );
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! Copies blocks from a node to its agents, and notes the agents that are too old for them.
+//!
+//! An agent needs every block, because asking for each new client address would put the network
+//! back on its path. It compares digests, so it needs no history of changes and can switch nodes.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tollgate_core::time::Monotonic;
+use tollgate_proto::agent::{BlockPartition, ReadBlocksRequest, ReadBlocksResponse};
+
+use super::{Block, BlockTable};
+
+/// A response ends after the partition that exceeds this size, well within a gRPC message.
+const RESPONSE_BYTES_MAX: usize = 512 << 10;
+
+/// Outdated agents that a node remembers.
+const AGENTS_MAX: usize = 1_000;
+
+/// An agent polls several times a second, so one that is silent for this long is gone.
+const SEEN_FOR: Duration = Duration::from_secs(10);
+
+impl BlockTable {
+    /// Equal on two processes if they have the same blocks.
+    pub fn digest(&self) -> u64 {
+        self.read().digests.iter().fold(0, |all, one| all ^ one)
+    }
+
+    /// An agent's request for the blocks that it lacks.
+    pub fn changes_request(&self) -> ReadBlocksRequest {
+        ReadBlocksRequest { digests: self.read().digests.into() }
+    }
+
+    /// A node's response to [`Self::changes_request`].
+    pub fn changes(&self, request: &ReadBlocksRequest) -> ReadBlocksResponse {
+        let (blocks, mut response) = (self.read(), ReadBlocksResponse::default());
+        let differs = |index: &u8| {
+            request.digests.get(usize::from(*index)) != blocks.digests.get(usize::from(*index))
+        };
+        let mut bytes = 0;
+        for index in (0..=u8::MAX).filter(differs) {
+            response.has_more = bytes > RESPONSE_BYTES_MAX;
+            if response.has_more {
+                break;
+            }
+            let encode =
+                |(_, block): (_, &Block)| Block { reason: "".into(), ..block.clone() }.encode();
+            let blocks: Vec<_> = blocks.partition(index).map(encode).collect();
+            bytes += blocks.iter().map(Vec::len).sum::<usize>();
+            response.partitions.push(BlockPartition { index: index.into(), blocks });
+        }
+        response
+    }
+
+    /// Replaces an agent's partitions with those of a node's response.
+    pub fn apply_changes(&self, response: &ReadBlocksResponse) {
+        for BlockPartition { index, blocks: encoded } in &response.partitions {
+            let Ok(index) = u8::try_from(*index) else { continue };
+            self.update(|blocks| {
+                let old: Vec<_> = blocks.partition(index).map(|(id, _)| id).collect();
+                old.into_iter().for_each(|id| blocks.remove(id));
+                encoded.iter().filter_map(|it| Block::decode(it)).for_each(|it| blocks.insert(it));
+            });
+        }
+    }
+}
+
+/// The agents of this node that cannot enforce blocks, by address, with the time of their last call.
+#[derive(Default)]
+pub(crate) struct OutdatedAgents(Mutex<BTreeMap<String, Monotonic>>);
+
+impl OutdatedAgents {
+    pub(crate) fn note(&self, address: String, now: Monotonic) {
+        let mut agents = self.0.lock();
+        if agents.len() >= AGENTS_MAX {
+            agents.retain(|_, seen| now.since(*seen) < SEEN_FOR);
+        }
+        if agents.len() < AGENTS_MAX || agents.contains_key(&address) {
+            agents.insert(address, now);
+        }
+    }
+
+    pub(crate) fn list(&self, now: Monotonic) -> Vec<String> {
+        let agents = self.0.lock();
+        let recent = agents.iter().filter(|(_, seen)| now.since(**seen) < SEEN_FOR);
+        recent.map(|(address, _)| address.clone()).collect()
+    }
+}

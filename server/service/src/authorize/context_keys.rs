@@ -1,0 +1,26 @@
+//! The keys of `context_extensions` with which an edge describes a request and itself.
+//!
+//! Only the ext_authz peer can set them, never the request. Edges and nodes of different versions
+//! meet, so a node treats a missing key as an ability that the edge lacks.
+
+/// The context key for [`tollgate_edge::Route::hash`].
+pub const ROUTE_HASH_KEY: &str = "tollgate.route_hash";
+
+/// The context key for the edge's name, used in logs and metrics.
+pub const EDGE_KEY: &str = "tollgate.edge";
+
+/// The context key for the comma-separated identity fields that the edge needs; each is returned in
+/// `dynamic_metadata`. A field whose name has a comma gets a key of its own, `tollgate.identity:NAME`.
+pub const IDENTITY_KEY: &str = "tollgate.identity";
+
+/// Present if the edge can queue the request. The delay is returned as [`DELAY_METADATA`].
+pub const MAY_WAIT_KEY: &str = "tollgate.may_wait";
+
+/// Present if the edge logs how the limits applied, which is returned as [`LIMITS_METADATA`].
+pub const LOGS_LIMITS_KEY: &str = "tollgate.logs_limits";
+
+/// The key in `dynamic_metadata` for the delay of a queued request, in microseconds.
+pub const DELAY_METADATA: &str = "delay_us";
+
+/// The key in `dynamic_metadata` for the values, conditions and costs of a request's limits.
+pub const LIMITS_METADATA: &str = "limits";

@@ -1,0 +1,167 @@
+//! Blocks reach every node, standalone edge and agent, and survive restarts.
+
+use std::fs;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use bytes::Bytes;
+use http::Method;
+use serde_json::json;
+use tollgate_tests::agent::Agent;
+use tollgate_tests::cluster::{Cluster, ClusterOptions};
+use tollgate_tests::http::{connect_from, send_over};
+use tollgate_tests::issuer::{AUDIENCE, ISSUER, Issuer};
+use tollgate_tests::tollgate::Tollgate;
+use tollgate_tests::wait::{self, Probe};
+
+use crate::cluster::LIMITS;
+use crate::cluster::feature_levels::{NEW, wait_level};
+use crate::edge::standalone::{StandaloneEdge, config_dir_with};
+
+const TIMEOUT: Duration = Duration::from_secs(20);
+
+const SECTIONS: &str = "providers: {keys: {api_key: {}}}
+routes:
+  - {id: open, auth: none, direct_response: {body: open}}
+  - {id: keys, match: {path: /keys}, auth: keys, direct_response: {body: keys}}
+";
+
+const CLIENT: Ipv4Addr = Ipv4Addr::new(127, 0, 1, 2);
+
+/// Where a client's requests are decided.
+#[derive(Clone, Copy, Debug)]
+enum Door {
+    Edge(SocketAddr),
+    ForwardAuth(SocketAddr),
+}
+
+impl Door {
+    async fn status(self, path: &str, credential: (&str, &str)) -> anyhow::Result<u16> {
+        let forwarded = [
+            credential,
+            ("x-forwarded-for", "127.0.1.2"),
+            ("x-forwarded-method", "GET"),
+            ("x-forwarded-host", "shop"),
+            ("x-forwarded-uri", path),
+        ];
+        let (from, address, path, headers) = match self {
+            Self::Edge(address) => (CLIENT, address, path, &forwarded[..1]),
+            Self::ForwardAuth(at) => (Ipv4Addr::LOCALHOST, at, "/auth/forward", &forwarded[..]),
+        };
+        let stream = connect_from(from, address).await?;
+        let response = send_over(stream, address, Method::GET, path, headers, Bytes::new()).await?;
+        Ok(response.status.as_u16())
+    }
+}
+
+async fn wait_status(doors: &[Door], path: &str, key: &str, status: u16) -> anyhow::Result<()> {
+    for door in doors {
+        let what = format!("{status} for {path} at {door:?}");
+        wait::until(&what, TIMEOUT, async || match door.status(path, ("x-api-key", key)).await {
+            Ok(found) if found == status => Probe::Ready(()),
+            other => Probe::NotYet(format!("{other:?}")),
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn blocks_apply_on_nodes_edges_and_agents() -> anyhow::Result<()> {
+    let options = ClusterOptions {
+        limits: LIMITS,
+        sections: SECTIONS,
+        listeners: "  edge: {address: '127.0.0.1:0'}\n",
+        decide_keys: ", permissions: [agent, lease]",
+        ..ClusterOptions::default()
+    };
+    let cluster = Cluster::start_with_options(options).await?;
+    wait_level(&cluster, NEW).await?;
+    let [a, b, c] = cluster.nodes() else { anyhow::bail!("not three nodes") };
+    let dir = config_dir_with(b.addresses().decide, &format!("{SECTIONS}upstreams:\n"))?;
+    let edge = StandaloneEdge::start(&dir, &[]).await?;
+    let http = ", http: {address: '127.0.0.1:0', forward_auth: {proxies: [127.0.0.1]}}";
+    let agent = Agent::start(dir.path(), "x", &[c.addresses().decide], http, SECTIONS).await?;
+    let edges = [a.edge_addr()?, b.edge_addr()?, c.edge_addr()?, edge.address].map(Door::Edge);
+    let doors = &[&edges[..], &[Door::ForwardAuth(agent.address("http")?)]].concat();
+    let created = a.run_json(&["keys", "create", "--client", "acme", "--user", "ann"])?;
+    let key = created["key"].as_str().context("no key")?;
+    wait_status(doors, "/keys", key, 200).await?;
+    for target in [["--client", "acme"], ["--user", "ann"], ["--ip", "127.0.1.0/24"]] {
+        a.run_json(&[&["blocks", "create", "--reason", "test"], &target[..]].concat())?;
+        wait_status(doors, "/keys", key, 403).await?;
+        wait_status(doors, "/", key, if target[0] == "--ip" { 403 } else { 200 }).await?;
+        b.run_json(&[&["blocks", "delete"], &target[..]].concat())?;
+        wait_status(doors, "/keys", key, 200).await?;
+    }
+    // More than one batch, and than one page for the agent.
+    let list = (0..3_000).map(|n| format!("10.{}.{}.0/24\r\n", n / 256, n % 256));
+    let file = dir.path().join("list.txt");
+    fs::write(&file, list.collect::<String>() + "127.0.1.2 ; last\r\n")?;
+    c.run_json(&["blocks", "import", &file.to_string_lossy(), "--reason", "list"])?;
+    wait_status(doors, "/", key, 403).await?;
+    let deleted = c.run_json(&["blocks", "delete", "--reason", "list", "--yes"])?;
+    ensure!(deleted["deleted"] == 3_001, "{deleted}");
+    wait_status(doors, "/", key, 200).await
+}
+
+#[tokio::test]
+async fn blocks_survive_a_restart_and_end_in_time() -> anyhow::Result<()> {
+    let node = Tollgate::builder().node("data_dir: data").sections(SECTIONS).edge("");
+    let mut node = node.start().await?;
+    let block = ["blocks", "create", "--ip", "127.0.1.2", "--reason", "test"];
+    let id = node.run_json(&block)?["block"]["id"].clone();
+    node.wait_events("audit", 1).await?;
+    node.restart().await?;
+    let door = Door::Edge(node.edge_addr()?);
+    ensure!(door.status("/", ("accept", "*/*")).await? == 403);
+    let explained =
+        node.run_json(&["explain", "--url", "http://shop/", "--client-ip", "127.0.1.2"])?;
+    ensure!(explained["block"]["id"] == id, "{explained}");
+    node.run_json(&[&block[..], &["--for", "1s"]].concat())?;
+    wait_status(&[door], "/", "", 200).await?;
+    ensure!(node.run_json(&["blocks", "list"])?["blocks"] == json!([]));
+    Ok(())
+}
+
+#[tokio::test]
+async fn block_of_a_user_can_name_the_issuer() -> anyhow::Result<()> {
+    let issuer = Issuer::new("k1")?;
+    let sections = format!(
+        "providers:
+  corp: {{jwt: {{issuer: '{ISSUER}', audiences: [{AUDIENCE}], keys: {{file: keys.json}}}}}}
+routes: [{{id: all, auth: corp, direct_response: {{body: ok}}}}]
+"
+    );
+    let node = Tollgate::builder().file("keys.json", &issuer.keys()?.to_string());
+    let node = node.sections(&sections).edge("").start().await?;
+    let door = Door::Edge(node.edge_addr()?);
+    for (named, expected) in [("https://other.example", [200, 200]), (ISSUER, [403, 200])] {
+        node.run_json(&["blocks", "create", "--user", "ann", "--issuer", named, "--reason", "x"])?;
+        for (user, status) in ["ann", "bob"].into_iter().zip(expected) {
+            let token = format!("Bearer {}", issuer.token(user, &json!({}))?);
+            ensure!(door.status("/", ("authorization", &token)).await? == status, "{named} {user}");
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_features_need_their_feature_level() -> anyhow::Result<()> {
+    let sections = format!("{SECTIONS}limits: {{plan: {{by: [client], rate: 1/s, wait: 1s}}}}\n");
+    let cluster = Cluster::start_with("  max_feature_level: 8\n", LIMITS, &sections).await?;
+    wait_level(&cluster, 8).await?;
+    let commands: [&[&str]; 3] = [
+        &["blocks", "create", "--client", "acme", "--reason", "test", "--dry-run"],
+        &["blocks", "create", "--client", "acme", "--reason", "test"],
+        &["keys", "create", "--client", "acme", "--limit", "plan=unlimited"],
+    ];
+    for command in commands {
+        let refused = cluster.run_json("a", command).err().context("it was accepted")?;
+        ensure!(format!("{refused:#}").contains("max_feature_level"), "{refused:#}");
+    }
+    let status = cluster.run_json("a", &["status"])?;
+    ensure!(status.to_string().contains("`wait`"), "{status}");
+    Ok(())
+}
