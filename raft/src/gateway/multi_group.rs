@@ -40,7 +40,19 @@ impl Gateway {
             charges: select_part(charges, part),
             atomicity: rule_of(rule, charges, part),
         };
-        let results = self.call_parts(call, self.parts_of(charges), command, timing).await;
+        // A queued hit cannot be rolled back, so it is booked only once the other parts have passed.
+        let queues = |part: &GroupPart| {
+            let mut own = part.positions.iter().filter_map(|position| charges.get(*position));
+            matches!(rule, Atomicity::AllOrNone(_))
+                && own.any(|it| !it.quota.excess.wait().is_zero())
+        };
+        let mut parts = self.parts_of(charges);
+        let mut queueing: Vec<_> = parts.extract_if(.., |part| queues(part)).collect();
+        let mut results = self.call_parts(call, parts, command, timing).await;
+        if !queueing.is_empty() && results.iter().all(|result| is_charged(rule, charges, result)) {
+            let queueing = std::mem::take(&mut queueing);
+            results.extend(Box::pin(self.call_parts(call, queueing, command, timing)).await);
+        }
         for (part, reply) in &results {
             if let Ok(reply) = reply {
                 let subset = select_part(charges, part);
@@ -55,20 +67,48 @@ impl Gateway {
             }
             return Err(error);
         }
-        let mut outcomes = merge_outcomes(charges.len(), &results)?;
-        if let Atomicity::AllOrNone(combining) = rule
-            && !combining.passes(charges, &outcomes)
-        {
-            for part in self.roll_back_all(call, charges, rule, &results) {
-                for position in part {
-                    let pair = charges.get(position).zip(outcomes.get_mut(position));
-                    pair.into_iter().for_each(|(charge, outcome)| {
-                        *outcome = rolled_back_outcome(charge, outcome);
-                    });
-                }
+        let is_denied = match rule {
+            Atomicity::AllOrNone(combining) if queueing.is_empty() => {
+                !combining.passes(charges, &merge_outcomes(charges.len(), &results)?)
             }
+            _ => !queueing.is_empty(),
+        };
+        let rolled_back = is_denied.then(|| self.roll_back_all(call, charges, rule, &results));
+        if !queueing.is_empty() {
+            results.extend(Box::pin(self.peek_parts(charges, queueing, timing)).await?);
+        }
+        let mut outcomes = merge_outcomes(charges.len(), &results)?;
+        for position in rolled_back.into_iter().flatten().flatten() {
+            let pair = charges.get(position).zip(outcomes.get_mut(position));
+            pair.into_iter().for_each(|(charge, outcome)| {
+                *outcome = rolled_back_outcome(charge, outcome);
+            });
         }
         Ok(merge_responses(Reply::Outcomes(outcomes), &results))
+    }
+
+    /// The outcomes of parts that are not charged, because another part has denied the request.
+    async fn peek_parts(
+        &self,
+        charges: &[ChargeOp],
+        parts: Vec<GroupPart>,
+        timing: CallTiming,
+    ) -> Result<Vec<PartResult>, CallError> {
+        let command = |part: &GroupPart| Command::Preview {
+            charges: select_part(charges, part),
+            atomicity: Atomicity::Independent,
+        };
+        let send = async |part: GroupPart| {
+            let call = Call { idempotency: None, command: command(&part) };
+            let mut reply = self.call_group(part.group, &call, timing).await?;
+            let Reply::Previewed { peeked, .. } = &reply.response else {
+                return Err(CommandError::Malformed.into());
+            };
+            let unspent = |found: &Outcome| Outcome { over: false, retry_after: None, ..*found };
+            reply.response = Reply::Outcomes(peeked.iter().map(unspent).collect());
+            Ok((part, Ok(reply)))
+        };
+        join_all(parts.into_iter().map(send)).await.into_iter().collect()
     }
 
     /// Rolls back the charged parts in the background and returns their positions.
@@ -80,18 +120,12 @@ impl Gateway {
         results: &[PartResult],
     ) -> Vec<Vec<usize>> {
         let mut rolled_back = Vec::new();
-        for (part, reply) in results {
+        for (part, reply) in results.iter().filter(|result| is_charged(rule, charges, result)) {
             let Ok(reply) = reply else { continue };
             let subset = select_part(charges, part);
             let Ok(outcomes) = reply.outcomes(subset.len()) else { continue };
-            let is_charged = match rule_of(rule, charges, part) {
-                Atomicity::Independent | Atomicity::All => true,
-                Atomicity::AllOrNone(combining) => combining.passes(&subset, outcomes),
-            };
-            if is_charged {
-                self.roll_back(call, reply, spent(&subset, outcomes).cloned().collect());
-                rolled_back.push(part.positions.clone());
-            }
+            self.roll_back(call, reply, spent(&subset, outcomes).cloned().collect());
+            rolled_back.push(part.positions.clone());
         }
         rolled_back
     }
@@ -250,6 +284,16 @@ fn rule_of(rule: &Atomicity, charges: &[ChargeOp], part: &GroupPart) -> Atomicit
         Atomicity::AllOrNone(combining) => {
             Atomicity::AllOrNone(combining_for(combining, charges, &part.positions))
         }
+    }
+}
+
+/// Whether a part's group has kept its charges.
+fn is_charged(rule: &Atomicity, charges: &[ChargeOp], (part, reply): &PartResult) -> bool {
+    let Ok(reply) = reply else { return false };
+    let Ok(outcomes) = reply.outcomes(part.positions.len()) else { return false };
+    match rule_of(rule, charges, part) {
+        Atomicity::Independent | Atomicity::All => true,
+        Atomicity::AllOrNone(combining) => combining.passes(&select_part(charges, part), outcomes),
     }
 }
 

@@ -9,7 +9,7 @@ use tollgate_core::command::{
 };
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::{Fingerprint, ReservationId};
-use tollgate_core::limit::{Algorithm, Unit};
+use tollgate_core::limit::{Algorithm, Excess, Quota, Unit};
 
 use super::fixture::{
     Fixture, MS, atomic, bucket, combining, each, hits, outcomes, per_hour, settle,
@@ -62,6 +62,21 @@ async fn atomic_charge_commits_or_rolls_back() {
     let result = outcomes(fixture.node(1).execute(atomic(three_charges()), None).await);
     assert!(result[1].over && !result[0].over && result[0].remaining == 98, "{result:?}");
     assert_eq!(before, [1, 2, 3].map(|group| fixture.entries(group)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn denied_request_takes_no_place_in_a_queue() {
+    let fixture = Fixture::start(3, 3);
+    let excess = Excess::queue(Duration::from_secs(60));
+    let queue = hits(0, Quota { excess, ..bucket(1, 6, Unit::Minute) }, 1);
+    // On each node, because a node caches the denial.
+    for (node, is_over) in [(1, false), (1, false), (1, true), (2, true), (3, true)] {
+        let charges = vec![queue.clone(), hits(1, per_hour(2), 1)];
+        let result = outcomes(fixture.node(node).execute(atomic(charges), None).await);
+        assert_eq!([result[0].over, result[1].over], [false, is_over]);
+    }
+    settle().await;
+    assert_eq!(fixture.counted(&queue), 2);
 }
 
 #[tokio::test(start_paused = true)]
