@@ -64,8 +64,8 @@ async fn operator_runs_cluster_from_browser() -> anyhow::Result<()> {
             .filter(|line| line["action"] == action && line["who"].as_str().is_some_and(is_ops))
             .count()
     };
-    let counts = ["counter_reset", "rollout_changed", "api_key_created"].map(by_browser);
-    ensure!(counts == [2, 3, 2], "{audit:#?}");
+    let actions = ["counter_reset", "rollout_changed", "api_key_created", "block_created"];
+    ensure!(actions.map(by_browser) == [2, 3, 3, 1], "{audit:#?}");
     let secret =
         scenario["link"].as_str().and_then(|link| link.split('=').nth(1)).context("no link")?;
     ensure!(!a.process().stderr().all().concat().contains(secret));
