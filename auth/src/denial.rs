@@ -120,16 +120,32 @@ impl DenialKind {
 
     /// The human-readable message.
     pub const fn message(self) -> &'static str {
+        self.texts().0
+    }
+
+    /// The message and the whole body. Floods are denied, so a denial must not allocate its body.
+    const fn texts(self) -> (&'static str, &'static str) {
+        macro_rules! texts {
+            ($code:literal, $message:literal) => {
+                ($message, concat!(r#"{"error":""#, $code, r#"","message":""#, $message, r#""}"#))
+            };
+        }
         match self {
-            Self::Invalid => "the request's path, host or credentials are malformed or ambiguous",
-            Self::Reserved => "the request contains a header that only the proxy may set",
-            Self::Unauthenticated => "a valid credential is required",
-            Self::Forbidden => "access denied",
-            Self::Scope => "the credential lacks a required scope",
-            Self::NoRoute => "no route matches this request",
-            Self::Limited => "too many requests",
-            Self::Unavailable => "authorization is unavailable",
-            Self::Internal => "internal error",
+            Self::Invalid => texts!(
+                "invalid_request",
+                "the request's path, host or credentials are malformed or ambiguous"
+            ),
+            Self::Reserved => texts!(
+                "reserved_header",
+                "the request contains a header that only the proxy may set"
+            ),
+            Self::Unauthenticated => texts!("unauthenticated", "a valid credential is required"),
+            Self::Forbidden => texts!("forbidden", "access denied"),
+            Self::Scope => texts!("insufficient_scope", "the credential lacks a required scope"),
+            Self::NoRoute => texts!("no_route", "no route matches this request"),
+            Self::Limited => texts!("rate_limited", "too many requests"),
+            Self::Unavailable => texts!("unavailable", "authorization is unavailable"),
+            Self::Internal => texts!("internal", "internal error"),
         }
     }
 }
@@ -190,16 +206,16 @@ impl Denial {
     }
 
     /// The response body.
-    pub fn body(&self) -> String {
+    pub fn body(&self) -> Cow<'static, str> {
         if let Some(response) = &self.response {
-            return response.body.to_string();
+            return response.body.to_string().into();
         }
         // None has a character that JSON would need escaped: a test proves it, and a header's name
         // has no quote.
         let (code, message) = (self.kind.code(), self.kind.message());
         match &self.header {
-            Some(name) => format!(r#"{{"error":"{code}","message":"{message}: {name}"}}"#),
-            None => [r#"{"error":""#, code, r#"","message":""#, message, r#""}"#].concat(),
+            Some(name) => format!(r#"{{"error":"{code}","message":"{message}: {name}"}}"#).into(),
+            None => self.kind.texts().1.into(),
         }
     }
 }

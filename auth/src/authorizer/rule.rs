@@ -53,6 +53,7 @@ pub enum RouteAccess {
 
 impl Rule {
     /// Whether a client at this address may use the route.
+    #[inline]
     pub(super) fn allows_source(&self, source: Option<IpAddr>) -> bool {
         let is_listed = |source| self.allow_from.iter().any(|it| network_contains(it, source));
         self.allow_from.is_empty() || source.is_some_and(is_listed)

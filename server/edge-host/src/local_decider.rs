@@ -1,10 +1,11 @@
 //! In-process decisions for the edge, identical to those that a proxy gets over gRPC.
 
+use std::borrow::Cow;
 use std::ops::Deref;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::header::{CONTENT_TYPE, COOKIE, HeaderName, WWW_AUTHENTICATE};
+use http::header::{CONTENT_TYPE, COOKIE, HeaderName, RETRY_AFTER, WWW_AUTHENTICATE};
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use tollgate_auth::reasons;
@@ -76,6 +77,7 @@ impl Decide for LocalDecider {
 }
 
 /// The context entries that carry the edge's input for limits.
+#[inline]
 pub(super) fn admission_context(state: Option<&AdmissionState>) -> Vec<(&str, String)> {
     let Some(state) = state else { return Vec::new() };
     let abilities = [(MAY_WAIT_KEY, state.may_wait), (LOGS_LIMITS_KEY, state.is_logged)];
@@ -122,7 +124,7 @@ fn verdict(
 ) -> EdgeVerdict {
     let mut limit_headers = Vec::with_capacity(result.headers.len());
     limit_headers.extend(result.headers.into_iter().filter_map(|(name, value)| {
-        Some((limit_header_name(name)?, HeaderValue::try_from(value).ok()?))
+        Some((header_name(name)?, HeaderValue::try_from(value).ok()?))
     }));
     match &result.verdict.outcome {
         Ok(allowed) => {
@@ -135,14 +137,20 @@ fn verdict(
     }
 }
 
-/// Parsing a name would allocate, so those of every limited request are constants.
-fn limit_header_name(name: &str) -> Option<HeaderName> {
+/// Parsing a name would allocate, so those of most requests are constants.
+fn header_name(name: &str) -> Option<HeaderName> {
     Some(match name {
         limit_headers::X_LIMIT => const { HeaderName::from_static("x-ratelimit-limit") },
         limit_headers::X_REMAINING => const { HeaderName::from_static("x-ratelimit-remaining") },
         limit_headers::X_RESET => const { HeaderName::from_static("x-ratelimit-reset") },
         limit_headers::POLICY => const { HeaderName::from_static("ratelimit-policy") },
         limit_headers::RATE_LIMIT => const { HeaderName::from_static("ratelimit") },
+        limit_headers::RETRY_AFTER => RETRY_AFTER,
+        limit_headers::SHOULD_RETRY => const { HeaderName::from_static("x-should-retry") },
+        "x-user-id" => const { HeaderName::from_static("x-user-id") },
+        "x-client-id" => const { HeaderName::from_static("x-client-id") },
+        "x-client-tier" => const { HeaderName::from_static("x-client-tier") },
+        "x-api-key" => const { HeaderName::from_static("x-api-key") },
         other => return HeaderName::try_from(other).ok(),
     })
 }
@@ -159,7 +167,7 @@ pub(super) fn to_allowed(
     let set = mutations.set.iter().filter_map(|(name, value)| header(name, value));
     Allowed {
         reserved: Arc::clone(reserved),
-        remove: remove.filter_map(|name| HeaderName::try_from(*name).ok()).collect(),
+        remove: remove.filter_map(|name| header_name(name)).collect(),
         set: set.chain(cookies.map(|left| (COOKIE, left))).collect(),
         stripped_parameters: allowed.stripped_parameters().map(str::to_owned).collect(),
         limit_headers: Vec::new(),
@@ -174,7 +182,7 @@ pub(super) fn to_allowed(
 }
 
 fn header(name: &str, value: &str) -> Option<(HeaderName, HeaderValue)> {
-    Some((HeaderName::try_from(name).ok()?, HeaderValue::from_str(value).ok()?))
+    Some((header_name(name)?, HeaderValue::from_str(value).ok()?))
 }
 
 /// The denial's own message, or else its error code.
@@ -206,7 +214,10 @@ pub(super) fn denial_response(
     } else {
         let status = StatusCode::from_u16(denied.status());
         *response.status_mut() = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        *response.body_mut() = denied.body().into();
+        *response.body_mut() = match denied.body() {
+            Cow::Borrowed(body) => body.into(),
+            Cow::Owned(body) => body.into(),
+        };
         let own_type = denied.response.as_ref().and_then(|it| it.content_type.parse().ok());
         let json = const { HeaderValue::from_static("application/json") };
         headers.insert(CONTENT_TYPE, own_type.unwrap_or(json));

@@ -100,7 +100,7 @@ fn deny<'a>(
         // Envoy would derive another code from the HTTP status: for 429, one that clients retry.
         (("grpc-status", code.to_string().into()), denial.message().into())
     } else {
-        (("content-type", denial.content_type().into()), denial.body().into())
+        (("content-type", denial.content_type().into()), denial.body())
     };
     let challenges =
         denial.challenges.iter().map(|value| ("www-authenticate", Cow::from(&**value)));

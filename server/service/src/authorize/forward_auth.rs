@@ -150,7 +150,7 @@ impl ProxyKind {
             Self::Nginx => matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN),
         };
         let sent = if is_supported { status } else { StatusCode::FORBIDDEN };
-        let mut response = respond::json(sent, denied.body());
+        let mut response = respond::json(sent, denied.body().into_owned());
         if let Some(custom) = &denied.response {
             response.headers_mut().remove(CONTENT_TYPE);
             add_header(&mut response, CONTENT_TYPE, &*custom.content_type);
