@@ -288,8 +288,8 @@ fn rule_of(rule: &Atomicity, charges: &[ChargeOp], part: &GroupPart) -> Atomicit
 }
 
 /// Whether a part's group has kept its charges.
-fn is_charged(rule: &Atomicity, charges: &[ChargeOp], (part, reply): &PartResult) -> bool {
-    let Ok(reply) = reply else { return false };
+fn is_charged(rule: &Atomicity, charges: &[ChargeOp], result: &PartResult) -> bool {
+    let (part, Ok(reply)) = result else { return false };
     let Ok(outcomes) = reply.outcomes(part.positions.len()) else { return false };
     match rule_of(rule, charges, part) {
         Atomicity::Independent | Atomicity::All => true,
