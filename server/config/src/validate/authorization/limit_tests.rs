@@ -55,7 +55,7 @@ fn evadable_and_ineffective_settings_are_warnings() {
         (file("by: [key]", "a"), "routes[0].limits[0]: key"),
         (file("by: ['claim:org']", "a"), "routes[0].limits[0]: claim:org"),
         (file("by: ['path:id']", "a").replace("/:id", "[/:id, /]"), "routes[0].limits[0]: path:id"),
-        (file("burst: 5, wait: 1s", "a") + "\ntiers: {pro: {a: 9/m}}", "tiers.pro.a: 9"),
+        (file("burst: 5, wait: 1m", "a") + "\ntiers: {pro: {a: 9/m}}", "tiers.pro.a: 9"),
         (file("status: 503", "a").replace("[a, ip]", "[ip]"), "limits.a.status"),
         (
             file("body: late", "a").replace("auth:", "error_format: {body: x}, auth:"),
