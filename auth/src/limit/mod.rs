@@ -55,7 +55,7 @@ pub struct RouteLimit {
 /// The handling of a request that lacks a value to count by.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OnMissing {
-    /// It counts as the empty value.
+    /// The request counts as having the empty value.
     #[default]
     Share,
     /// The limit does not apply.

@@ -62,13 +62,13 @@ pub enum Location {
 /// Why a request has no value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ValueFault {
-    /// It is absent or empty.
+    /// The value is absent or empty.
     Missing,
-    /// It occurs with different values.
+    /// The name occurs with different values.
     Ambiguous,
     /// The body or the path is unreadable, or the expression failed.
     Invalid,
-    /// The proxy cannot supply it.
+    /// The proxy cannot supply the value.
     Unavailable,
 }
 

@@ -32,9 +32,9 @@ pub struct Inputs {
 /// Why an expression has no result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EvaluationError {
-    /// It read something that the request lacks.
+    /// The expression read a variable, claim or element that the request lacks.
     Missing,
-    /// It failed, or its result is of no use.
+    /// The evaluation failed, or its result has the wrong type or range.
     Invalid,
 }
 

@@ -29,19 +29,19 @@ impl ColdStartMode {
     }
 }
 
-/// What happens to hits beyond a quota.
+/// The handling of hits beyond a quota: deny, queue or allow.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Excess {
-    /// They are denied.
+    /// Excess hits are denied.
     #[default]
     Deny,
-    /// A token bucket goes into debt for those that are due within this time, and their caller
+    /// A token bucket goes into debt for hits that are due within this time, and their caller
     /// waits until then: [`Quota::delay`].
     Queue {
         /// The longest delay, in milliseconds.
         millis: u16,
     },
-    /// They are allowed: the quota is unlimited, and only counts.
+    /// Excess hits are allowed: the quota is unlimited, and only counts.
     Allow,
 }
 
@@ -123,7 +123,7 @@ pub struct Quota {
     /// Whether buckets track the time and limit of their last request. If so, a raised limit
     /// applies from that request, otherwise from the next.
     pub tracks_last_request: bool,
-    /// What happens to hits beyond the limit.
+    /// Whether hits beyond the limit are denied, queued or allowed.
     pub excess: Excess,
 }
 
