@@ -30,6 +30,7 @@ pub mod plan;
 pub mod query;
 pub mod replica;
 pub mod reservation;
+pub mod response;
 pub mod route;
 pub mod store;
 pub mod text;
