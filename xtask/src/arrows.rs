@@ -31,7 +31,8 @@ const ALLOWED_DEPS: &[(&str, Allowed)] = &[
     ("auth", Only(&["core", "runtime"])),
     ("client", Only(&["core", "proto"])),
     ("json", Only(&["core"])),
-    ("edge", Only(&["core", "json", "runtime"])),
+    ("usage", Only(&["core"])),
+    ("edge", Only(&["core", "json", "runtime", "usage"])),
     ("testing", Only(&[])),
     ("admin-api", Only(&["auth", "core", "runtime"])),
     ("telemetry", Only(&["auth", "core", "edge", "proto", "runtime"])),
@@ -48,7 +49,7 @@ const ALLOWED_DEPS: &[(&str, Allowed)] = &[
     ])),
     ("service", Only(&[
         "admin-api", "auth", "client", "config", "core", "edge", "listen", "proto", "raft", "registry",
-        "runtime", "telemetry", "testing",
+        "runtime", "telemetry", "testing", "usage",
     ])),
     ("reload", Only(&[
         "admin-api", "config", "core", "listen", "proto", "registry", "runtime", "service", "telemetry",

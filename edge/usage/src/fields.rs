@@ -1,0 +1,178 @@
+//! Where each API reports its usage, after the types in the vendors' Python SDKs.
+//!
+//! Only whole pointers match, so a `usage` inside tool input or metadata never counts.
+
+use tollgate_core::response::UsageFormat;
+
+/// A model's name is cut to this length, because it reaches logs and expressions.
+const MODEL_BYTES_MAX: usize = 128;
+
+/// The meaning of a place in a document.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Field {
+    /// An object or array with other fields in it.
+    Parent,
+    Count(Count),
+    Model,
+    /// The type of an event.
+    Type,
+    Status,
+    Error,
+    /// One of several alternative answers.
+    Choice,
+    ChoiceIndex,
+    FinishReason,
+    /// A piece of generated text.
+    Delta,
+}
+
+/// A number of tokens, as the vendor defines it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Count {
+    Input,
+    Output,
+    CacheRead,
+    CacheWrite,
+    Reasoning,
+    ToolInput,
+    Total,
+}
+
+/// The reported numbers, by [`Count`].
+pub(crate) type Counts = [Option<u64>; Count::Total as usize + 1];
+
+impl Field {
+    pub(crate) fn at(format: UsageFormat, pointer: &[u8]) -> Option<Self> {
+        match format {
+            UsageFormat::OpenAiChat | UsageFormat::OpenAiEmbeddings => chat(pointer),
+            UsageFormat::OpenAiResponses => responses(pointer),
+            UsageFormat::Anthropic => anthropic(pointer),
+            UsageFormat::Gemini => gemini(pointer),
+        }
+    }
+}
+
+fn chat(pointer: &[u8]) -> Option<Field> {
+    if let Some(inner) = in_element(pointer, b"/choices/") {
+        return match inner {
+            b"" => Some(Field::Choice),
+            b"/finish_reason" => Some(Field::FinishReason),
+            b"/text" => Some(Field::Delta),
+            _ => chat_delta(inner.strip_prefix(b"/delta")?),
+        };
+    }
+    Some(match pointer {
+        b"/choices" => Field::Parent,
+        b"/model" => Field::Model,
+        b"/error" => Field::Error,
+        _ => match pointer.strip_prefix(b"/usage")? {
+            b"" | b"/prompt_tokens_details" | b"/completion_tokens_details" => Field::Parent,
+            b"/prompt_tokens" => Field::Count(Count::Input),
+            b"/completion_tokens" => Field::Count(Count::Output),
+            b"/total_tokens" => Field::Count(Count::Total),
+            b"/prompt_tokens_details/cached_tokens" => Field::Count(Count::CacheRead),
+            b"/prompt_tokens_details/cache_write_tokens" => Field::Count(Count::CacheWrite),
+            b"/completion_tokens_details/reasoning_tokens" => Field::Count(Count::Reasoning),
+            _ => return None,
+        },
+    })
+}
+
+fn chat_delta(pointer: &[u8]) -> Option<Field> {
+    match in_element(pointer, b"/tool_calls/").unwrap_or(pointer) {
+        b"" | b"/tool_calls" | b"/function" | b"/function_call" => Some(Field::Parent),
+        b"/content" | b"/reasoning_content" | b"/reasoning" | b"/refusal" => Some(Field::Delta),
+        b"/function/arguments" | b"/function_call/arguments" => Some(Field::Delta),
+        _ => None,
+    }
+}
+
+fn responses(pointer: &[u8]) -> Option<Field> {
+    Some(match pointer {
+        b"/type" => Field::Type,
+        b"/delta" => Field::Delta,
+        _ => match pointer.strip_prefix(b"/response").unwrap_or(pointer) {
+            b"" | b"/usage" => Field::Parent,
+            b"/usage/input_tokens_details" | b"/usage/output_tokens_details" => Field::Parent,
+            b"/model" => Field::Model,
+            b"/status" => Field::Status,
+            b"/usage/input_tokens" => Field::Count(Count::Input),
+            b"/usage/output_tokens" => Field::Count(Count::Output),
+            b"/usage/input_tokens_details/cached_tokens" => Field::Count(Count::CacheRead),
+            b"/usage/input_tokens_details/cache_write_tokens" => Field::Count(Count::CacheWrite),
+            b"/usage/output_tokens_details/reasoning_tokens" => Field::Count(Count::Reasoning),
+            _ => return None,
+        },
+    })
+}
+
+fn anthropic(pointer: &[u8]) -> Option<Field> {
+    Some(match pointer {
+        b"/type" => Field::Type,
+        b"/delta" => Field::Parent,
+        b"/delta/text" | b"/delta/thinking" | b"/delta/partial_json" => Field::Delta,
+        b"/stop_reason" | b"/delta/stop_reason" => Field::FinishReason,
+        _ => match pointer.strip_prefix(b"/message").unwrap_or(pointer) {
+            b"" | b"/usage" | b"/usage/output_tokens_details" => Field::Parent,
+            b"/model" => Field::Model,
+            b"/usage/input_tokens" => Field::Count(Count::Input),
+            b"/usage/output_tokens" => Field::Count(Count::Output),
+            b"/usage/cache_read_input_tokens" => Field::Count(Count::CacheRead),
+            b"/usage/cache_creation_input_tokens" => Field::Count(Count::CacheWrite),
+            b"/usage/output_tokens_details/thinking_tokens" => Field::Count(Count::Reasoning),
+            _ => return None,
+        },
+    })
+}
+
+fn gemini(pointer: &[u8]) -> Option<Field> {
+    if let Some(inner) = in_element(pointer, b"/candidates/") {
+        return Some(match inner {
+            b"" => Field::Choice,
+            b"/index" => Field::ChoiceIndex,
+            b"/finishReason" => Field::FinishReason,
+            b"/content" | b"/content/parts" => Field::Parent,
+            _ => match in_element(inner, b"/content/parts/")? {
+                b"" => Field::Parent,
+                b"/text" => Field::Delta,
+                _ => return None,
+            },
+        });
+    }
+    Some(match pointer {
+        b"/candidates" | b"/promptFeedback" => Field::Parent,
+        b"/promptFeedback/blockReason" => Field::FinishReason,
+        b"/modelVersion" => Field::Model,
+        _ => match pointer.strip_prefix(b"/usageMetadata")? {
+            b"" => Field::Parent,
+            b"/promptTokenCount" => Field::Count(Count::Input),
+            b"/candidatesTokenCount" => Field::Count(Count::Output),
+            b"/cachedContentTokenCount" => Field::Count(Count::CacheRead),
+            b"/thoughtsTokenCount" => Field::Count(Count::Reasoning),
+            b"/toolUsePromptTokenCount" => Field::Count(Count::ToolInput),
+            _ => return None,
+        },
+    })
+}
+
+/// The rest of a pointer that leads through an element of `array`.
+fn in_element<'a>(pointer: &'a [u8], array: &[u8]) -> Option<&'a [u8]> {
+    let rest = pointer.strip_prefix(array)?;
+    let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    (digits > 0).then(|| &rest[digits..])
+}
+
+/// A number that is not negative, also in quotes. Fractions round up, and large numbers saturate.
+pub(crate) fn parse_count(text: &[u8]) -> Option<u64> {
+    let text = str::from_utf8(text).ok()?.trim_matches('"');
+    text.parse().ok().or_else(|| {
+        let number: f64 = text.trim().parse().ok()?;
+        (number >= 0.0 && number.is_finite()).then(|| number.ceil() as u64)
+    })
+}
+
+/// A model's name, from a JSON string.
+pub(crate) fn parse_model(text: &[u8]) -> Option<String> {
+    let name: String = serde_json::from_slice(text).ok()?;
+    Some(name[..name.floor_char_boundary(MODEL_BYTES_MAX)].to_owned())
+}

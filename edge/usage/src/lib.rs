@@ -1,0 +1,24 @@
+//! Reads what a request cost from its response, as the response passes.
+//!
+//! A [`Scanner`] finds token usage and the values at JSON pointers in bounded memory. Behind Envoy,
+//! [`summary_from_envoy`] reads the same from Envoy's report. This crate neither counts the tokens
+//! of a text nor knows prices.
+
+mod document;
+mod envoy;
+mod event_filter;
+mod event_stream;
+mod fields;
+mod inflater;
+mod prefilter;
+mod reader;
+mod request;
+mod scanner;
+mod tally;
+#[cfg(test)]
+mod tests;
+mod tokenizer;
+
+pub use self::envoy::{UnknownKeyError, summary_from_envoy};
+pub use self::request::{InvalidRequestError, RequestSize, ask_for_usage, request_size};
+pub use self::scanner::{BodyHead, Scanner};

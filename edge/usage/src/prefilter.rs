@@ -1,0 +1,93 @@
+//! Tells ordinary events from those worth tokenizing, by searching for names.
+//!
+//! A quote inside a JSON string is escaped, so `name":` can only be the end of a member's name, and
+//! generated text cannot imitate it. The search ignores depth; it never yields a value.
+
+use std::sync::LazyLock;
+
+use memchr::memmem::Finder;
+use tollgate_core::response::{ResponseSelection, UsageFormat};
+
+type Names = LazyLock<Vec<Finder<'static>>>;
+
+static USAGE: Names = Names::new(|| finders(&["usage"]));
+static GEMINI_USAGE: Names = Names::new(|| finders(&["usageMetadata", "Reason", "index"]));
+static DELTA: Names = Names::new(|| finders(&["\"delta"]));
+static BLOCK_TEXT: Names = Names::new(|| finders(&["text", "thinking", "partial_json"]));
+static CHAT_TEXT: Names =
+    Names::new(|| finders(&["content", "arguments", "reasoning", "\"text", "refusal"]));
+
+#[derive(Debug)]
+pub(crate) struct Prefilter {
+    format: Option<UsageFormat>,
+    usage_names: &'static [Finder<'static>],
+    /// A name from each pointer; `None` if some pointer has none to search for.
+    pointer_names: Option<Vec<Finder<'static>>>,
+}
+
+impl Prefilter {
+    pub(crate) fn new(selection: &ResponseSelection) -> Self {
+        // Digits may be an index, and encoders may escape other characters.
+        let is_plain = |name: &&str| {
+            name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte))
+                && !name.bytes().all(|byte| byte.is_ascii_digit())
+        };
+        let names = selection.pointers.iter().map(|pointer| pointer.rsplit('/').find(is_plain));
+        let pointer_names = names.map(|name| name.map(finder)).collect();
+        let usage_names = match selection.usage {
+            None => &[],
+            Some(UsageFormat::Gemini) => GEMINI_USAGE.as_slice(),
+            Some(_) => USAGE.as_slice(),
+        };
+        Self { format: selection.usage, usage_names, pointer_names }
+    }
+
+    /// Whether an event may have usage or a selected value.
+    pub(crate) fn may_match(&self, data: &[u8]) -> bool {
+        let has = |names| find_value(names, data, |value| !value.starts_with(b"n")).is_some();
+        has(self.usage_names) || self.pointer_names.as_deref().is_none_or(has)
+    }
+
+    /// Whether an event has generated text.
+    pub(crate) fn has_delta(&self, data: &[u8]) -> bool {
+        let is_text = |value: &[u8]| matches!(value, [b'"', first, ..] if *first != b'"');
+        let text = match self.format {
+            None | Some(UsageFormat::OpenAiEmbeddings) => None,
+            Some(UsageFormat::OpenAiChat) => find_value(&CHAT_TEXT, data, is_text),
+            Some(UsageFormat::OpenAiResponses) => find_value(&DELTA, data, is_text),
+            Some(UsageFormat::Gemini) => find_value(&BLOCK_TEXT, data, is_text),
+            Some(UsageFormat::Anthropic) => find_value(&DELTA, data, |_| true)
+                .and_then(|delta| find_value(&BLOCK_TEXT, delta, is_text)),
+        };
+        text.is_some()
+    }
+}
+
+fn finder(name: &str) -> Finder<'static> {
+    Finder::new(&format!("{name}\"")).into_owned()
+}
+
+fn finders(names: &[&str]) -> Vec<Finder<'static>> {
+    names.iter().copied().map(finder).collect()
+}
+
+/// The data from an accepted value on, whose member's name ends in one of `names`.
+#[inline]
+fn find_value<'a>(
+    names: &[Finder<'_>],
+    data: &'a [u8],
+    accepts: impl Fn(&[u8]) -> bool,
+) -> Option<&'a [u8]> {
+    for name in names {
+        let mut rest = data;
+        while let Some(at) = name.find(rest) {
+            rest = &rest[at + name.needle().len()..];
+            if let [b':', value @ ..] = rest.trim_ascii_start()
+                && accepts(value.trim_ascii_start())
+            {
+                return Some(value);
+            }
+        }
+    }
+    None
+}
