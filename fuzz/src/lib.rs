@@ -24,6 +24,7 @@ mod ratelimit;
 mod repeat;
 mod rls;
 mod upstream_response;
+mod usage;
 mod views;
 mod xds;
 mod xfcc;
@@ -42,6 +43,7 @@ pub use path::path;
 pub use ratelimit::ratelimit;
 pub use rls::rls;
 pub use upstream_response::upstream_response;
+pub use usage::usage;
 pub use views::{authz_view, check_view, rls_view};
 pub use xds::xds;
 pub use xfcc::xfcc;
@@ -50,7 +52,7 @@ pub use xfcc::xfcc;
 pub type Target = fn(&[u8]);
 
 /// Every target, by the name of its binary in `fuzz/run` and of its folders here.
-pub const TARGETS: [(&str, Target); 18] = [
+pub const TARGETS: [(&str, Target); 19] = [
     ("rls", rls),
     ("json", json),
     ("ratelimit", ratelimit),
@@ -69,4 +71,5 @@ pub const TARGETS: [(&str, Target); 18] = [
     ("authz_view", authz_view),
     ("check_view", check_view),
     ("upstream_response", upstream_response),
+    ("usage", usage),
 ];

@@ -2,7 +2,7 @@
 //!
 //! Members come in any order, so they are collected here and judged when the document ends.
 
-use crate::fields::{Counts, Field, parse_count};
+use crate::fields::{Counts, Field, add_counts, parse_count};
 
 #[derive(Debug, Default)]
 pub(crate) struct Document {
@@ -14,6 +14,15 @@ pub(crate) struct Document {
     pub(crate) has_finish_reason: bool,
     pub(crate) has_delta: bool,
     has_error: bool,
+    pub(crate) compactions: Option<Box<Compactions>>,
+}
+
+/// Sums the iterations of type `compaction`, which Anthropic leaves out of its main counts.
+#[derive(Debug, Default)]
+pub(crate) struct Compactions {
+    earlier: Counts,
+    current: Counts,
+    is_compaction: bool,
 }
 
 impl Document {
@@ -21,7 +30,11 @@ impl Document {
     pub(crate) fn enter(&mut self, field: Field) -> bool {
         self.has_choice |= field == Field::Choice;
         self.has_error |= field == Field::Error;
-        matches!(field, Field::Parent | Field::Choice)
+        if field == Field::Iteration {
+            let compactions = self.compactions.get_or_insert_default();
+            **compactions = Compactions { earlier: compactions.sum(), ..Compactions::default() };
+        }
+        matches!(field, Field::Parent | Field::Choice | Field::Iteration)
     }
 
     /// Notes a scalar; `None` is one that was too long to keep.
@@ -42,7 +55,14 @@ impl Document {
             Field::ChoiceIndex => self.has_second_choice |= text != b"0",
             Field::FinishReason => self.has_finish_reason |= !string.is_empty(),
             Field::Delta => self.has_delta |= !string.is_empty(),
-            Field::Parent | Field::Choice | Field::Model => {}
+            Field::IterationType => {
+                self.compactions.get_or_insert_default().is_compaction = string == b"compaction";
+            }
+            Field::IterationCount(count) => {
+                self.compactions.get_or_insert_default().current[count as usize] =
+                    parse_count(text);
+            }
+            Field::Parent | Field::Choice | Field::Iteration | Field::Model => {}
         }
     }
 
@@ -53,6 +73,12 @@ impl Document {
     /// Whether this is the chunk that `include_usage` adds to a chat completion.
     pub(crate) fn is_usage_only(&self) -> bool {
         self.has_usage() && !self.has_choice && !self.has_error
+    }
+}
+
+impl Compactions {
+    pub(crate) fn sum(&self) -> Counts {
+        if self.is_compaction { add_counts(&self.earlier, &self.current) } else { self.earlier }
     }
 }
 

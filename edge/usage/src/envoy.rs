@@ -3,18 +3,19 @@
 //! | key | value |
 //! |---|---|
 //! | `sent` | `-` if no request was sent upstream; without the key, one may have been |
-//! | `responded` | anything, if the upstream began to respond |
-//! | `complete` | anything, if the upstream's response ended |
+//! | `responded` | a number, if the upstream began to respond |
+//! | `complete` | a number, if the upstream's response ended |
 //! | `status` | the response's status, which counts only with `responded` |
 //! | `header:NAME`, `trailer:NAME` | the field's value |
 //! | `body:/POINTER` | the last value there, as JSON or bare text; an object covers its members |
-//! | `body` | a JSON object of such values by pointer, with `done` if the stream sent `[DONE]` |
+//! | `done` | anything, if a chat stream sent `[DONE]` |
+//! | `metadata` | a JSON object of further entries |
 //!
 //! Envoy prints a missing value as `-`.
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 use tollgate_core::descriptor::Entry;
 use tollgate_core::response::{ResponseSelection, ResponseSummary, Usage, UsageFormat};
 
@@ -25,7 +26,7 @@ use crate::tokenizer::Visitor as _;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "unknown descriptor key {key:?}: expected `hold`, `sent`, `responded`, `complete`, `status`, \
-     `body`, `body:/POINTER`, `header:NAME` or `trailer:NAME`"
+     `done`, `metadata`, `body:/POINTER`, `header:NAME` or `trailer:NAME`"
 )]
 pub struct UnknownKeyError {
     /// The key.
@@ -43,26 +44,66 @@ pub fn summary_from_envoy<'a>(
     selection: &ResponseSelection,
     entries: impl Iterator<Item = Entry<'a>>,
 ) -> Result<ResponseSummary, UnknownKeyError> {
-    let mut summary = ResponseSummary { reached_upstream: true, ..ResponseSummary::default() };
-    let (mut was_sent, mut has_responded, mut parts) = (true, false, Parts::new());
+    let mut report = Report::default();
     for Entry { key, value } in entries {
-        let value = Some(value).filter(|value| !matches!(*value, "" | "-"));
+        if key != "metadata" {
+            report.add(selection, key, value)?;
+            continue;
+        }
+        for (key, value) in serde_json::from_str::<Map<_, _>>(value).unwrap_or_default() {
+            match value {
+                Value::String(text) => report.add(selection, &key, &text)?,
+                other => report.add(selection, &key, &other.to_string())?,
+            }
+        }
+    }
+    let Report { mut summary, parts, is_unsent, has_responded, is_done } = report;
+    if !has_responded {
+        // The status, headers and body are Envoy's own.
+        return Ok(ResponseSummary { reached_upstream: !is_unsent, ..ResponseSummary::default() });
+    }
+    summary.reached_upstream = true;
+    summary.members = selection.pointers.iter().filter_map(|at| member(&parts, at)).collect();
+    // OpenAI's SDK can hang up at `[DONE]`, before the body's end.
+    let has_ended = summary.is_complete || is_done;
+    summary.usage = selection.usage.and_then(|format| usage(&parts, format, has_ended));
+    Ok(summary)
+}
+
+#[derive(Default)]
+struct Report {
+    summary: ResponseSummary,
+    parts: Parts,
+    is_unsent: bool,
+    has_responded: bool,
+    is_done: bool,
+}
+
+impl Report {
+    fn add(
+        &mut self,
+        selection: &ResponseSelection,
+        key: &str,
+        value: &str,
+    ) -> Result<(), UnknownKeyError> {
+        let (summary, is_set) = (&mut self.summary, !matches!(value, "" | "-"));
+        // Without the recipe's runtime flag, Envoy sends its format strings as they are.
+        let is_number = value.parse::<u64>().is_ok();
         let select = |names: &[Box<str>], name: &str| {
             let name = names.iter().find(|selected| selected.eq_ignore_ascii_case(name))?;
-            Some((name.clone(), value?.to_owned()))
+            is_set.then(|| (name.clone(), value.to_owned()))
         };
         match (key, key.split_once(':')) {
             ("hold", _) => {}
-            ("sent", _) => was_sent = value.is_some(),
-            ("responded", _) => has_responded = value.is_some(),
-            ("complete", _) => summary.is_complete = value.is_some(),
-            ("status", _) => summary.status = value.and_then(|value| value.parse().ok()),
-            ("body", _) => {
-                let object = value.and_then(|value| serde_json::from_str::<Parts>(value).ok());
-                parts.extend(object.unwrap_or_default());
-            }
+            ("sent", _) => self.is_unsent = !is_set,
+            ("responded", _) => self.has_responded = is_number,
+            ("complete", _) => summary.is_complete = is_number,
+            ("done", _) => self.is_done = is_set,
+            // Envoy reports 0 if the client left before the headers.
+            ("status", _) => summary.status = value.parse().ok().filter(|status| *status >= 100),
             (_, Some(("body", pointer))) if pointer.starts_with('/') => {
-                parts.extend(value.map(|value| (pointer.to_owned(), value.into())));
+                let part = serde_json::from_str(value).unwrap_or_else(|_| value.into());
+                self.parts.extend(is_set.then(|| (pointer.to_owned(), part)));
             }
             (_, Some(("header", name))) => summary.headers.extend(select(&selection.headers, name)),
             (_, Some(("trailer", name))) => {
@@ -70,22 +111,8 @@ pub fn summary_from_envoy<'a>(
             }
             _ => return Err(UnknownKeyError { key: key.to_owned() }),
         }
+        Ok(())
     }
-    if !has_responded {
-        // The status, headers and body are Envoy's own.
-        return Ok(ResponseSummary { reached_upstream: was_sent, ..ResponseSummary::default() });
-    }
-    // Envoy reports 0 if the client left before the headers.
-    summary.status = summary.status.filter(|status| *status >= 100);
-    for part in parts.values_mut() {
-        // Envoy's filters store objects as text.
-        if let Some(parsed) = part.as_str().and_then(|text| serde_json::from_str(text).ok()) {
-            *part = parsed;
-        }
-    }
-    summary.members = selection.pointers.iter().filter_map(|at| member(&parts, at)).collect();
-    summary.usage = selection.usage.and_then(|format| usage(&parts, format, summary.is_complete));
-    Ok(summary)
 }
 
 fn member(parts: &Parts, pointer: &str) -> Option<(Box<str>, String)> {
@@ -106,8 +133,8 @@ fn usage(parts: &Parts, format: UsageFormat, is_complete: bool) -> Option<Usage>
             let status = parts.get("/response/status").or_else(|| parts.get("/status"));
             status.map_or(is_complete, |status| status != "queued" && status != "in_progress")
         }
-        // These may be running counts. OpenAI's SDK can hang up at `[DONE]`, before the body's end.
-        UsageFormat::OpenAiChat | UsageFormat::Gemini => is_complete || parts.contains_key("done"),
+        // These may be running counts.
+        UsageFormat::OpenAiChat | UsageFormat::Gemini => is_complete,
     };
     Some(Usage { is_final, ..tally.finish(is_complete)? })
 }
@@ -117,6 +144,11 @@ fn visit(tally: &mut Tally, pointer: &str, value: &Value) {
         Value::Object(members) if tally.enter(pointer.as_bytes()) => {
             for (name, value) in members {
                 visit(tally, &format!("{pointer}/{}", name.replace('/', "~1")), value);
+            }
+        }
+        Value::Array(elements) if tally.enter(pointer.as_bytes()) => {
+            for (index, value) in elements.iter().enumerate() {
+                visit(tally, &format!("{pointer}/{index}"), value);
             }
         }
         _ => tally.scalar(pointer.as_bytes(), Some(value.to_string().as_bytes())),

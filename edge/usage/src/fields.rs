@@ -13,6 +13,10 @@ pub(crate) enum Field {
     /// An object or array with other fields in it.
     Parent,
     Count(Count),
+    /// An element of Anthropic's `usage.iterations`.
+    Iteration,
+    IterationType,
+    IterationCount(Count),
     Model,
     /// The type of an event.
     Type,
@@ -107,21 +111,34 @@ fn responses(pointer: &[u8]) -> Option<Field> {
 }
 
 fn anthropic(pointer: &[u8]) -> Option<Field> {
+    if let Some(inner) = in_element(pointer, b"/usage/iterations/") {
+        return Some(match inner {
+            b"" => Field::Iteration,
+            b"/type" => Field::IterationType,
+            _ => Field::IterationCount(anthropic_count(inner)?),
+        });
+    }
     Some(match pointer {
         b"/type" => Field::Type,
-        b"/delta" => Field::Parent,
+        b"/delta" | b"/usage/iterations" => Field::Parent,
         b"/delta/text" | b"/delta/thinking" | b"/delta/partial_json" => Field::Delta,
         b"/stop_reason" | b"/delta/stop_reason" => Field::FinishReason,
         _ => match pointer.strip_prefix(b"/message").unwrap_or(pointer) {
             b"" | b"/usage" | b"/usage/output_tokens_details" => Field::Parent,
             b"/model" => Field::Model,
-            b"/usage/input_tokens" => Field::Count(Count::Input),
-            b"/usage/output_tokens" => Field::Count(Count::Output),
-            b"/usage/cache_read_input_tokens" => Field::Count(Count::CacheRead),
-            b"/usage/cache_creation_input_tokens" => Field::Count(Count::CacheWrite),
-            b"/usage/output_tokens_details/thinking_tokens" => Field::Count(Count::Reasoning),
-            _ => return None,
+            other => Field::Count(anthropic_count(other.strip_prefix(b"/usage")?)?),
         },
+    })
+}
+
+fn anthropic_count(pointer: &[u8]) -> Option<Count> {
+    Some(match pointer {
+        b"/input_tokens" => Count::Input,
+        b"/output_tokens" => Count::Output,
+        b"/cache_read_input_tokens" => Count::CacheRead,
+        b"/cache_creation_input_tokens" => Count::CacheWrite,
+        b"/output_tokens_details/thinking_tokens" => Count::Reasoning,
+        _ => return None,
     })
 }
 
@@ -160,6 +177,10 @@ fn in_element<'a>(pointer: &'a [u8], array: &[u8]) -> Option<&'a [u8]> {
     let rest = pointer.strip_prefix(array)?;
     let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
     (digits > 0).then(|| &rest[digits..])
+}
+
+pub(crate) fn add_counts(left: &Counts, right: &Counts) -> Counts {
+    std::array::from_fn(|at| left[at].into_iter().chain(right[at]).reduce(u64::saturating_add))
 }
 
 /// A number that is not negative, also in quotes. Fractions round up, and large numbers saturate.

@@ -12,6 +12,8 @@ type Names = LazyLock<Vec<Finder<'static>>>;
 
 static USAGE: Names = Names::new(|| finders(&["usage"]));
 static GEMINI_USAGE: Names = Names::new(|| finders(&["usageMetadata", "Reason", "index"]));
+static CHOICES: Names = Names::new(|| finders(&["choices"]));
+static FINISH: Names = Names::new(|| finders(&["finish_reason"]));
 static DELTA: Names = Names::new(|| finders(&["\"delta"]));
 static BLOCK_TEXT: Names = Names::new(|| finders(&["text", "thinking", "partial_json"]));
 static CHAT_TEXT: Names =
@@ -44,8 +46,28 @@ impl Prefilter {
 
     /// Whether an event may have usage or a selected value.
     pub(crate) fn may_match(&self, data: &[u8]) -> bool {
-        let has = |names| find_value(names, data, |value| !value.starts_with(b"n")).is_some();
-        has(self.usage_names) || self.pointer_names.as_deref().is_none_or(has)
+        find_value(self.usage_names, data, is_set).is_some() || self.may_have_member(data)
+    }
+
+    /// If an event has only text and running counts, its length from the usage on.
+    pub(crate) fn running_usage_bytes(&self, data: &[u8]) -> Option<usize> {
+        let (usage, other_names) = self.usage_names.split_at_checked(1)?;
+        let tail = find_value(usage, data, |_| true)?;
+        let goes_on = match self.format? {
+            UsageFormat::Gemini => {
+                find_value(other_names, data, |value| !value.starts_with(b"0")).is_none()
+            }
+            UsageFormat::OpenAiChat => {
+                find_value(&CHOICES, data, |value| value.starts_with(b"[{")).is_some()
+                    && find_value(&FINISH, data, is_set).is_none()
+            }
+            _ => false,
+        };
+        (goes_on && !self.may_have_member(data) && self.has_delta(data)).then_some(tail.len())
+    }
+
+    fn may_have_member(&self, data: &[u8]) -> bool {
+        self.pointer_names.as_ref().is_none_or(|names| find_value(names, data, is_set).is_some())
     }
 
     /// Whether an event has generated text.
@@ -61,6 +83,10 @@ impl Prefilter {
         };
         text.is_some()
     }
+}
+
+fn is_set(value: &[u8]) -> bool {
+    !value.starts_with(b"n")
 }
 
 fn finder(name: &str) -> Finder<'static> {

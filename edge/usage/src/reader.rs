@@ -16,6 +16,9 @@ pub(crate) struct Reader {
     tokenizer: Tokenizer,
     found: Found,
     model_events_left: u8,
+    /// An event with running counts that has not been tokenized, or nothing.
+    deferred: Vec<u8>,
+    deferred_usage_bytes: usize,
 }
 
 #[derive(Debug)]
@@ -33,24 +36,61 @@ impl Reader {
             tokenizer: Tokenizer::new(selection.usage == Some(UsageFormat::Gemini)),
             found: Found { tally: selection.usage.map(Tally::new), members },
             model_events_left: MODEL_EVENTS_MAX,
+            deferred: Vec::new(),
+            deferred_usage_bytes: 0,
         }
     }
 
     /// Reads the whole data of an event, and returns whether it had nothing but usage.
     pub(crate) fn event(&mut self, data: &[u8]) -> bool {
-        if data.trim_ascii_start().starts_with(b"[DONE]") {
+        let (data, seeks_model) = (data.trim_ascii(), self.model_events_left > 0);
+        if data.starts_with(b"[DONE]") {
+            self.read_deferred();
             self.found.tally.iter_mut().for_each(Tally::confirm);
-        } else if self.model_events_left > 0 || self.prefilter.may_match(data) {
+        } else if !seeks_model && !self.prefilter.may_match(data) {
+            if self.prefilter.has_delta(data) {
+                self.read_deferred();
+                self.found.tally.iter_mut().for_each(Tally::add_delta);
+            }
+        } else if !seeks_model && let Some(usage_bytes) = self.prefilter.running_usage_bytes(data) {
+            self.defer(data, usage_bytes);
+        } else {
             self.feed(data);
             return self.end_event();
-        } else if self.prefilter.has_delta(data) {
-            self.found.tally.iter_mut().for_each(Tally::add_delta);
         }
         false
     }
 
+    /// Gemini and vLLM put usage into every event. If two events differ only in digits from there
+    /// on, the second overwrites every count, so the first need not be tokenized.
+    fn defer(&mut self, data: &[u8], usage_bytes: usize) {
+        let old = &self.deferred[self.deferred.len() - self.deferred_usage_bytes..];
+        let new = &data[data.len() - usage_bytes..];
+        // Without branches, the compiler vectorizes this.
+        let is_alike = old.iter().zip(new).fold(old.len() == new.len(), |is_alike, (old, new)| {
+            is_alike & ((old == new) | (old.is_ascii_digit() & new.is_ascii_digit()))
+        });
+        if is_alike && !old.is_empty() {
+            self.found.tally.iter_mut().for_each(Tally::add_delta);
+        } else {
+            self.read_deferred();
+        }
+        data.clone_into(&mut self.deferred);
+        self.deferred_usage_bytes = usage_bytes;
+    }
+
+    fn read_deferred(&mut self) {
+        if !self.deferred.is_empty() {
+            self.tokenizer.feed(&self.deferred, &mut self.found);
+            self.end_event();
+            self.deferred.clear();
+            self.deferred_usage_bytes = 0;
+        }
+    }
+
     /// Reads a piece of a body or of a large event.
     pub(crate) fn feed(&mut self, piece: &[u8]) {
+        self.read_deferred();
         self.tokenizer.feed(piece, &mut self.found);
     }
 
@@ -69,7 +109,8 @@ impl Reader {
         self.found.tally.iter_mut().for_each(Tally::end_json);
     }
 
-    pub(crate) fn finish(self, is_complete: bool, summary: &mut ResponseSummary) {
+    pub(crate) fn finish(mut self, is_complete: bool, summary: &mut ResponseSummary) {
+        self.read_deferred();
         let Found { tally, members } = self.found;
         summary.usage = tally.and_then(|tally| tally.finish(is_complete));
         summary.members =

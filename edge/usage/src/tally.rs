@@ -5,7 +5,7 @@
 use tollgate_core::response::{Usage, UsageFormat};
 
 use crate::document::Document;
-use crate::fields::{Count, Counts, Field, parse_model};
+use crate::fields::{Count, Counts, Field, add_counts, parse_model};
 use crate::tokenizer::Visitor;
 
 #[derive(Debug)]
@@ -13,6 +13,7 @@ pub(crate) struct Tally {
     format: UsageFormat,
     current: Document,
     counts: Counts,
+    compactions: Counts,
     /// As JSON.
     model: Vec<u8>,
     documents: u64,
@@ -40,6 +41,7 @@ impl Tally {
             format,
             current: Document::default(),
             counts: Counts::default(),
+            compactions: Counts::default(),
             model: Vec::new(),
             documents: 0,
             deltas: 0,
@@ -90,6 +92,9 @@ impl Tally {
     }
 
     fn merge(&mut self, document: &Document) {
+        if let Some(compactions) = &document.compactions {
+            self.compactions = compactions.sum();
+        }
         for (known, new) in self.counts.iter_mut().zip(document.counts) {
             *known = new.or(*known);
         }
@@ -127,7 +132,7 @@ impl Tally {
             return None;
         }
         let [input, output, cache_read, cache_write, reasoning, tool_input, total] =
-            self.counts.map(Option::unwrap_or_default);
+            add_counts(&self.counts, &self.compactions).map(Option::unwrap_or_default);
         let (input, output) = match self.format {
             // Some compatible servers count reasoning only in the total.
             UsageFormat::OpenAiChat => (input, output.max(total.saturating_sub(input))),
