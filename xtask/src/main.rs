@@ -16,6 +16,7 @@ mod generated;
 mod grafana;
 mod help;
 mod install;
+mod llm;
 mod notices;
 mod process;
 mod programs;
@@ -60,7 +61,7 @@ fn dispatch(verb: &str, rest: &[String]) -> Result<ExitCode> {
     }
     let takes_args = matches!(
         verb,
-        "test" | "bench" | "fuzz" | "sim" | "soak" | "tidy" | "dist" | "install-test"
+        "test" | "bench" | "fuzz" | "sim" | "soak" | "tidy" | "dist" | "install-test" | "llm"
     );
     if let (false, Some(extra)) = (takes_args, rest.first()) {
         return Ok(usage(&format!("`{verb}` takes no argument, found `{extra}`")));
@@ -80,6 +81,9 @@ fn dispatch(verb: &str, rest: &[String]) -> Result<ExitCode> {
         "test" => test::run(&workspace, rest)?,
         "released" => released::run(&workspace)?,
         "collector" => collector::run(&workspace)?,
+        "llm" if rest.is_empty() => llm::run(&workspace)?,
+        "llm" if rest == ["--record"] => llm::record(&workspace)?,
+        "llm" => return Ok(usage("`llm` takes only `--record`")),
         "setup" => println!("{}", setup::envoy(&workspace)?.display()),
         "bench" => return bench::run(&workspace, rest),
         "fuzz" => return fuzz::run(&workspace, rest),

@@ -101,11 +101,11 @@ fn venv(workspace: &Workspace) -> Result<PathBuf> {
     Ok(venv)
 }
 
-fn python_of(venv: &Path) -> PathBuf {
+pub(crate) fn python_of(venv: &Path) -> PathBuf {
     venv.join("bin").join("python")
 }
 
-fn pip(venv: &Path, packages: &[&str]) -> Result<()> {
+pub(crate) fn pip(venv: &Path, packages: &[&str]) -> Result<()> {
     let install = ["-m", "pip", "install", "--quiet", "--no-input", "--disable-pip-version-check"];
     process::run(Command::new(python_of(venv)).args(install).arg("--no-compile").args(packages))
 }

@@ -1,0 +1,106 @@
+"""Calls through the vendors' SDKs. Each returns the tokens that the server reported."""
+
+import anthropic
+import openai
+from anthropic.types import MessageParam, Usage
+from openai.types.chat import ChatCompletionMessageParam
+from servers import HOST, MODEL, WAIT_SECONDS
+
+PROMPT = "Tell a long story about a bridge."
+CHAT: list[ChatCompletionMessageParam] = [{"role": "user", "content": PROMPT}]
+MESSAGES: list[MessageParam] = [{"role": "user", "content": PROMPT}]
+# The model always reaches this cap, so equal requests have equal usage.
+CAP = 6
+
+
+class Caller:
+    """Both SDKs with one API key, and with their default retries."""
+
+    def __init__(self, port: int, key: str) -> None:
+        url = f"http://{HOST}:{port}"
+        self.openai = openai.OpenAI(base_url=f"{url}/v1", api_key=key, timeout=WAIT_SECONDS)
+        self.anthropic = anthropic.Anthropic(base_url=url, api_key=key, timeout=WAIT_SECONDS)
+
+    def chat(self) -> int:
+        reply = self.openai.chat.completions.create(model=MODEL, messages=CHAT, max_tokens=CAP)
+        assert reply.usage
+        return reply.usage.total_tokens
+
+    def chat_stream(self) -> int:
+        *_, last = self.openai.chat.completions.create(
+            model=MODEL,
+            messages=CHAT,
+            max_tokens=CAP,
+            stream=True,
+            stream_options={"include_usage": True},
+        )
+        assert last.usage
+        return last.usage.total_tokens
+
+    def chat_stream_without_usage(self) -> None:
+        stream = self.openai.chat.completions.create(
+            model=MODEL, messages=CHAT, max_tokens=CAP, stream=True
+        )
+        assert "".join(chunk.choices[0].delta.content or "" for chunk in stream)
+
+    def aborted_chat_stream(self) -> None:
+        with self.openai.chat.completions.create(
+            model=MODEL,
+            messages=CHAT,
+            max_tokens=1000,
+            stream=True,
+            extra_body={"ignore_eos": True},
+        ) as stream:
+            assert any(chunk.choices[0].delta.content for chunk in stream)
+
+    def rejected_chat(self) -> int:
+        try:
+            self.openai.chat.completions.create(
+                model=MODEL, messages=CHAT, extra_body={"messages": 1}
+            )
+        except openai.BadRequestError:
+            return 0
+        raise AssertionError("the server accepted an invalid request")
+
+    def response(self) -> int:
+        reply = self.openai.responses.create(model=MODEL, input=PROMPT, max_output_tokens=CAP)
+        assert reply.usage
+        return reply.usage.total_tokens
+
+    def response_stream(self) -> int:
+        *_, last = self.openai.responses.create(
+            model=MODEL, input=PROMPT, max_output_tokens=CAP, stream=True
+        )
+        assert last.type == "response.completed" or last.type == "response.incomplete"
+        assert last.response.usage
+        return last.response.usage.total_tokens
+
+    def embedding(self) -> int:
+        return self.openai.embeddings.create(model=MODEL, input=PROMPT).usage.total_tokens
+
+    def message(self) -> int:
+        reply = self.anthropic.messages.create(model=MODEL, messages=MESSAGES, max_tokens=CAP)
+        return total(reply.usage)
+
+    def message_stream(self) -> int:
+        with self.anthropic.messages.stream(
+            model=MODEL, messages=MESSAGES, max_tokens=CAP
+        ) as stream:
+            return total(stream.get_final_message().usage)
+
+
+def total(usage: Usage) -> int:
+    cached = (usage.cache_read_input_tokens or 0) + (usage.cache_creation_input_tokens or 0)
+    return usage.input_tokens + cached + usage.output_tokens
+
+
+REPORTING_CALLS = [
+    Caller.chat,
+    Caller.chat_stream,
+    Caller.rejected_chat,
+    Caller.response,
+    Caller.response_stream,
+    Caller.message,
+    Caller.message_stream,
+    Caller.embedding,
+]
