@@ -93,11 +93,11 @@ pub enum KeyQuota {
     /// Other numbers.
     Rate {
         /// Hits in each window.
-        hits: u32,
-        /// The window. The quota is ignored if the limit's window has changed.
+        hits: u64,
+        /// The window. The quota is ignored if the limit's window has changed; zero for a concurrency limit.
         per: Duration,
         /// The capacity of a token bucket.
-        burst: Option<u32>,
+        burst: Option<u64>,
     },
     /// Hits are counted, but never denied.
     Unlimited,
@@ -105,7 +105,7 @@ pub enum KeyQuota {
 
 impl KeyQuota {
     /// A rate that leaves the burst to the limit.
-    pub const fn rate(hits: u32, per: Duration) -> Self {
+    pub const fn rate(hits: u64, per: Duration) -> Self {
         Self::Rate { hits, per, burst: None }
     }
 }

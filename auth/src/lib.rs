@@ -50,8 +50,9 @@ pub use self::denial::{CustomResponse, Denial, DenialKind};
 pub use self::identity::{Identity, IdentityField, KeyQuota, QuotaOverride, UnusableClaim};
 pub use self::issuer::Issuer;
 pub use self::limit::{
-    BODY_KEY, Cost, LimitAttribute, LimitInput, Location, OnMissing, RouteLimit, Tier, Uncounted,
-    ValueSource, body_context_value,
+    BODY_KEY, Cost, CostBasis, Estimate, HoldSettings, LimitAttribute, LimitInput, Location,
+    OnMissing, REPORTS_END_KEY, REQUEST_SIZE_KEY, ResponseCost, RouteLimit, Tier, Uncounted,
+    UsageSource, ValueSource, body_context_value,
 };
 pub use self::policy::{
     Expression, Inputs, Policy, PolicyContext, PolicyError, PolicyResult, ResultType,

@@ -32,7 +32,8 @@ declare_errors! {
         HEADER_TWICE = 400 "header_twice",
         /// The request's host is missing or invalid.
         HOST = 400 "host",
-        /// A limit's `cost` failed, or is not a whole number from 0 to 1000000000.
+        /// A limit's `cost` or `reserve` failed, is not a whole number from 0 to 2^53, or must
+        /// keep more than 384 bytes of the request until the response.
         INVALID_COST = 400 "invalid_cost",
         /// A limit counts by an expression that failed, or by a member of a body that is not JSON,
         /// or in which that member is an object, a list or longer than 4 KiB.
@@ -152,6 +153,9 @@ declare_errors! {
         /// The standalone edge cannot interpret the node's response. Check that `decision_service`
         /// names Tollgate nodes.
         UNREADABLE_RESPONSE = 503 "unreadable",
+        /// The route has a concurrency limit or a cost from the response, but the proxy does not
+        /// report when a request ends. Use Tollgate's edge, or Envoy as in `docs/proxies.md`.
+        END_NOT_REPORTED = 503 "end_not_reported",
         /// A limit counts by the request body, which the proxy did not supply. Only Tollgate's edge
         /// does, and a standalone edge only if its version and configuration know the limit.
         VALUE_UNAVAILABLE = 503 "value_unavailable",

@@ -154,7 +154,7 @@ fn status(status: v1::LimitStatus) -> Result<Status, Error> {
 
 pub(crate) fn counted_limit(limit: v1::CountedLimit) -> CountedLimit {
     let algorithm = match limit.algorithm() {
-        v1::Algorithm::Unspecified => None,
+        v1::Algorithm::Concurrent | v1::Algorithm::Unspecified => None,
         v1::Algorithm::FixedWindow => Some(Algorithm::FixedWindow),
         v1::Algorithm::SlidingWindow => Some(Algorithm::SlidingWindow),
         v1::Algorithm::TokenBucket => Some(Algorithm::TokenBucket),

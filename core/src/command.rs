@@ -13,7 +13,7 @@ use crate::key::{Fingerprint, Key, ReservationId};
 pub use crate::key::{HashSlot, SLOTS};
 use crate::lease::Grant;
 use crate::limit::Quota;
-pub use crate::operands::{ChargeOp, Combiner, HoldOp, LeaseOp};
+pub use crate::operands::{ChargeOp, Combiner, HoldAction, HoldOp, HoldUpdate, LeaseOp, all_allow};
 use crate::plan::Plan;
 use crate::reservation::Reservation;
 use crate::store::{Part, SettleOutcome, Weights};
@@ -108,6 +108,30 @@ pub enum Command {
         /// The reservation.
         id: ReservationId,
     },
+    /// Postpones a reservation's expiry: [`Reply::Done`].
+    Extend {
+        /// The reservation.
+        id: ReservationId,
+        /// The least time that it lasts, from the time of execution.
+        hold_for: Duration,
+    },
+    /// Admits a route's request: holds its slots and estimates and charges its rates, or does
+    /// nothing unless [`all_allow`]. Returns [`Reply::Held`], with the outcomes of the holds first.
+    /// The holds expire unspent after [`HOLD_TERM`](crate::reservation::HOLD_TERM), unless they are
+    /// renewed.
+    Admit {
+        /// A unique id. The holder chooses it, so that it can cancel after a lost reply.
+        id: ReservationId,
+        /// Slots and estimates.
+        holds: Vec<HoldOp>,
+        /// Costs that are known.
+        charges: Vec<ChargeOp>,
+    },
+    /// Renews, settles or cancels admissions: [`Reply::Updated`].
+    UpdateHolds {
+        /// Each is executed by itself.
+        updates: Vec<HoldUpdate>,
+    },
     /// Opens, renews or returns leases: [`Reply::Granted`].
     Renew {
         /// Each is executed by itself.
@@ -197,10 +221,31 @@ pub enum Reply {
     Reset(Vec<Option<(crate::bucket::Bucket, Box<str>)>>),
     /// A grant for each lease, in order; absent where its renewal was overtaken or got no answer.
     Granted(Vec<Option<Grant>>),
+    /// A result for each update, in order.
+    Updated(Vec<UpdateResult>),
     /// Success without a result.
     Done,
     /// The command was not executed.
     Failed(CommandError),
+}
+
+/// The result of a [`HoldUpdate`].
+#[derive(Clone, Debug, PartialEq)]
+pub enum UpdateResult {
+    /// The update took effect. If it ended the admission, these are its budgets, each with its
+    /// final cost and outcome.
+    Applied(Vec<(Part, Outcome)>),
+    /// The admission has ended, or never began.
+    Unknown,
+    /// The store is full, or a group did not reply. The holder must repeat the update.
+    Failed,
+}
+
+impl UpdateResult {
+    /// The budgets that the update has settled.
+    pub fn budgets(&self) -> &[(Part, Outcome)] {
+        if let Self::Applied(budgets) = self { budgets } else { &[] }
+    }
 }
 
 /// Why a command was not executed.

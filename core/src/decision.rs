@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::bucket::Outcome;
 use crate::charge::Charge;
-use crate::limit::{Limit, Mode, Quota};
+use crate::limit::{Limit, Mode, Quota, SMALL_MAX};
 use crate::plan::{Item, Operation, Plan};
 
 /// Whether a request may pass.
@@ -27,9 +27,9 @@ pub struct Status<'a> {
     pub current: Option<CurrentLimit<'a>>,
     /// Hits left in the window as Envoy's protocol reports them: zero where it is over, `u32::MAX`
     /// for an unlimited rule.
-    pub remaining: u32,
+    pub remaining: u64,
     /// Like `remaining`, but the true count even when over the limit.
-    pub available: u32,
+    pub available: u64,
     /// Does not reject by itself.
     pub quota_mode: bool,
     /// Whether the limit is in shadow mode, and so never denies.
@@ -150,7 +150,7 @@ fn wait_after_spending(operation: &Operation<'_>, outcome: &Outcome) -> Option<D
     let Charge::Hits(hits) = operation.charge else { return None };
     // With leases, `remaining` is only the holder's slice.
     let is_binding = operation.limit.is_none_or(|it| !it.quota_mode && it.mode == Mode::Exact);
-    (is_binding && u64::from(outcome.remaining) < hits)
+    (is_binding && outcome.remaining < hits)
         .then(|| operation.quota.wait_for(hits, outcome.reset_after))
 }
 
@@ -182,7 +182,7 @@ impl Status<'_> {
     }
 
     fn unlimited() -> Self {
-        Self { remaining: u32::MAX, available: u32::MAX, ..Self::without_limit(false) }
+        Self { remaining: SMALL_MAX, available: SMALL_MAX, ..Self::without_limit(false) }
     }
 
     fn without_limit(quota_mode: bool) -> Self {

@@ -11,7 +11,7 @@ use crate::time::Now;
 /// A descriptor as the tests write it: over or not, and of which kind.
 #[derive(Clone, Copy)]
 enum Case {
-    Ok(u32),
+    Ok(u64),
     Over,
     QuotaOk,
     QuotaOver,
@@ -24,7 +24,7 @@ fn limit(shadow: bool, quota_mode: bool) -> Limit {
     Limit { name: Some(Arc::from("n")), shadow, quota_mode, ..Limit::new(bound, Arc::from("d.k")) }
 }
 
-fn outcome(over: bool, remaining: u32) -> Outcome {
+fn outcome(over: bool, remaining: u64) -> Outcome {
     let reset_after = Duration::from_secs(37);
     let retry_after = over.then_some(reset_after);
     Outcome { over, before: 0, after: 1, remaining, reset_after, retry_after }
@@ -46,7 +46,7 @@ struct Summary {
     overall: Code,
     shadowed: bool,
     codes: Vec<Code>,
-    remaining: Vec<u32>,
+    remaining: Vec<u64>,
     counted: Vec<bool>,
 }
 

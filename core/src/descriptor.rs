@@ -4,14 +4,10 @@
 //! its own. Nothing is validated here: empty keys and values are legal on the wire and simply match
 //! no rule; the adapters bound sizes and counts before they build these.
 
-pub use crate::charge::Charge;
+pub use crate::charge::{Charge, HITS_MAX};
 pub use crate::entry::Entry;
 pub use crate::limit::INLINE_DOMAIN;
 use crate::limit::{Quota, Window};
-
-/// The greatest number of hits that one descriptor may add. Envoy caps its addends at the same
-/// number; a larger one is clamped, which gives the same decision for any lower limit.
-pub const HITS_ADDEND_MAX: u64 = 1_000_000_000;
 
 /// A caller-supplied limit that replaces the configured one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,12 +60,12 @@ impl Request<'_> {
     }
 
     /// The charge of `descriptor`: its own number if it has one (zero looks without spending), else
-    /// the request's, at least one. Capped at [`HITS_ADDEND_MAX`].
+    /// the request's, at least one. Capped at [`HITS_MAX`].
     pub fn charge_of(&self, descriptor: &Descriptor<'_>) -> Charge {
         match descriptor.charge {
-            Some(Charge::Hits(hits)) => Charge::Hits(hits.min(HITS_ADDEND_MAX)),
-            Some(Charge::Refund(hits)) => Charge::Refund(hits.min(HITS_ADDEND_MAX)),
-            None => Charge::Hits(u64::from(self.hits_addend).clamp(1, HITS_ADDEND_MAX)),
+            Some(Charge::Hits(hits)) => Charge::Hits(hits.min(HITS_MAX)),
+            Some(Charge::Refund(hits)) => Charge::Refund(hits.min(HITS_MAX)),
+            None => Charge::Hits(u64::from(self.hits_addend).max(1)),
         }
     }
 }
@@ -97,7 +93,7 @@ mod tests {
 
     #[test]
     fn excessive_hits_are_clamped() {
-        assert_eq!(charge(Some(Charge::Hits(u64::MAX)), 0), Charge::Hits(HITS_ADDEND_MAX));
-        assert_eq!(charge(None, u32::MAX), Charge::Hits(HITS_ADDEND_MAX));
+        assert_eq!(charge(Some(Charge::Hits(u64::MAX)), 0), Charge::Hits(HITS_MAX));
+        assert_eq!(charge(None, u32::MAX), Charge::Hits(u32::MAX.into()));
     }
 }

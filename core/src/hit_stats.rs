@@ -28,7 +28,7 @@ impl HitStats {
     pub fn from_outcome(
         outcome: &Outcome,
         charge: Charge,
-        number: u32,
+        number: u64,
         is_shadow: bool,
         ratio: f32,
     ) -> Self {
@@ -36,19 +36,19 @@ impl HitStats {
             Charge::Hits(hits) => hits,
             Charge::Refund(refunded) => return Self { refunded, ..Self::default() },
         };
-        let limit_hits = u64::from(number);
+
         let before = outcome.before;
         // As the reference computes it: in single precision, rounded down.
-        let threshold = ((number as f32 * ratio).floor() as u64).min(limit_hits);
+        let threshold = ((number as f32 * ratio).floor() as u64).min(number);
         let mut stats = Self { total: hits, ..Self::default() };
         if outcome.over {
             // Where refused hits are not counted, all of them were refused.
             let uncounted = outcome.after == before;
-            if before >= limit_hits || uncounted {
+            if before >= number || uncounted {
                 stats.over = hits;
             } else {
-                stats.over = before.saturating_add(hits).saturating_sub(limit_hits);
-                stats.near = limit_hits - threshold.max(before);
+                stats.over = before.saturating_add(hits).saturating_sub(number);
+                stats.near = number - threshold.max(before);
             }
             stats.shadow = if is_shadow { stats.over } else { 0 };
             return stats;
@@ -67,9 +67,9 @@ mod tests {
 
     use super::*;
 
-    fn stats(number: u32, before: u64, hits: u64, shadow: bool) -> HitStats {
+    fn stats(number: u64, before: u64, hits: u64, shadow: bool) -> HitStats {
         let after = before + hits;
-        let over = after > u64::from(number);
+        let over = after > number;
         let outcome = Outcome {
             over,
             before,
@@ -81,7 +81,7 @@ mod tests {
         HitStats::from_outcome(&outcome, Charge::Hits(hits), number, shadow, NEAR_LIMIT_RATIO)
     }
 
-    fn sum(number: u32, charges: &[u64]) -> (u64, u64, u64, u64) {
+    fn sum(number: u64, charges: &[u64]) -> (u64, u64, u64, u64) {
         let (mut before, mut sum) = (0, (0, 0, 0, 0));
         for hits in charges {
             let one = stats(number, before, *hits, false);
@@ -121,8 +121,8 @@ mod tests {
         let number = 16_777_219;
         let outcome = Outcome {
             over: true,
-            before: u64::from(number) - 1,
-            after: u64::from(number) + 1,
+            before: number - 1,
+            after: number + 1,
             remaining: 0,
             reset_after: Duration::ZERO,
             retry_after: None,

@@ -66,6 +66,11 @@ impl ReservationId {
     pub const fn groups(self) -> u8 {
         self.low.to_le_bytes()[0]
     }
+
+    /// The same id with another mask of [groups](Self::groups).
+    pub const fn in_groups(self, groups: u8) -> Self {
+        Self { low: self.low & !0xff | groups as u64, ..self }
+    }
 }
 
 impl std::fmt::Display for ReservationId {
@@ -179,7 +184,7 @@ impl KeySecret {
         hasher.0.write_u64(node);
         hasher.0.write_u64(number);
         let Key { high, low } = hasher.finish(Shape { algorithm: 0, window_nanos: 0, index: 0 });
-        ReservationId { high, low: low & !0xff | u64::from(groups) }
+        ReservationId { high, low }.in_groups(groups)
     }
 
     /// The hash slot for keys in `domain` with this first entry. Keyed, so that no client can
@@ -267,6 +272,12 @@ pub struct HoldKey {
     pub end: LogTime,
     /// The reservation.
     pub id: ReservationId,
+}
+
+impl HoldKey {
+    /// The `end` of holds that count until their reservation is settled or swept. An expired
+    /// estimate is spent, so it must not be free in between.
+    pub const OPEN_END: LogTime = LogTime::from_nanos(u64::MAX);
 }
 
 #[cfg(test)]

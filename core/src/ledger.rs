@@ -3,6 +3,8 @@
 //! A ledger supplies its storage and locking through [`LedgerState`]. Deduplication, capacity and
 //! background sweeps are its own.
 
+mod admission;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -12,7 +14,7 @@ use crate::command::{
 };
 use crate::key::{HoldKey, Key, ReservationId};
 use crate::limit::Quota;
-use crate::reservation::{HOLD_MAX, HOLD_MIN, Reservation, Reservations};
+use crate::reservation::{HOLD_MAX, HOLD_MIN, Reservation, ReservationKind, Reservations};
 use crate::store::{
     self, HeldHits, Part, Preview, SettleError, SettleOutcome, Shard, Shards, StoreFullError,
 };
@@ -61,6 +63,11 @@ pub fn execute(state: &mut impl LedgerState, command: &Command) -> Result<Reply,
             let (hold, parts) = find_open(state, *id)?;
             let released = release(state, hold, &parts);
             close(state, *id, parts, released)
+        }
+        Command::Extend { id, hold_for } => extend(state, *id, *hold_for),
+        Command::Admit { id, holds, charges } => admission::admit(state, *id, holds, charges),
+        Command::UpdateHolds { updates } => {
+            Ok(Reply::Updated(updates.iter().map(|one| admission::update(state, one)).collect()))
         }
         Command::Renew { leases } => {
             let renew = |lease: &LeaseOp| {
@@ -143,19 +150,7 @@ fn hold(
     holds: &[HoldOp],
     combiner: &Combiner,
 ) -> Result<Reply, CommandError> {
-    let (open, now) = state.reservations();
-    // Senders never reuse an id, so keep the open reservation.
-    if open.find(id, now).is_some() {
-        return Err(CommandError::Malformed);
-    }
-    expire(state, id);
-    let weight = Reservation::holds_weight(holds, combiner);
-    if !state.reservations().0.has_room(weight) {
-        sweep_reservations(state, SWEEP_PER_HOLD);
-        if !state.reservations().0.has_room(weight) {
-            return Err(CommandError::ReservationsFull);
-        }
-    }
+    let now = make_room(state, id, Reservation::holds_weight(holds, combiner))?;
     let hold = HoldKey { end: now.log.plus(hold_for.clamp(HOLD_MIN, HOLD_MAX)), id };
     let passes = |outcomes: &[Outcome]| combiner.passes(holds, outcomes);
     let keys = holds.iter().map(|hold| hold.op.key);
@@ -168,6 +163,28 @@ fn hold(
     Ok(Reply::Held { id, outcomes, is_held })
 }
 
+/// Checks that a new reservation of this weight fits, and returns the time.
+fn make_room(
+    state: &mut impl LedgerState,
+    id: ReservationId,
+    weight: usize,
+) -> Result<Now, CommandError> {
+    let (open, now) = state.reservations();
+    match open.get(id) {
+        // Senders never reuse an id, so keep the open reservation.
+        Some(same) if same.expiry > now.log => return Err(CommandError::Malformed),
+        Some(_) => expire(state, id),
+        None => {}
+    }
+    if !state.reservations().0.has_room(weight) {
+        sweep_reservations(state, SWEEP_PER_HOLD);
+        if !state.reservations().0.has_room(weight) {
+            return Err(CommandError::ReservationsFull);
+        }
+    }
+    Ok(now)
+}
+
 fn find_open(
     state: &mut impl LedgerState,
     id: ReservationId,
@@ -177,6 +194,32 @@ fn find_open(
     Ok((found.hold_key(), found.parts.clone()))
 }
 
+/// An admission is settled and renewed only by its holder's updates.
+fn find_from_api(
+    state: &mut impl LedgerState,
+    id: ReservationId,
+) -> Result<(HoldKey, Vec<Part>), CommandError> {
+    let found = find_open(state, id).ok().filter(|(hold, _)| hold.end != HoldKey::OPEN_END);
+    found.ok_or(CommandError::UnknownReservation)
+}
+
+fn extend(
+    state: &mut impl LedgerState,
+    id: ReservationId,
+    hold_for: Duration,
+) -> Result<Reply, CommandError> {
+    let (from, parts) = find_from_api(state, id)?;
+    let (keys, now) = (parts.iter().map(|part| part.key), state.now());
+    // Never earlier, because cached denials last until the expiry.
+    let expiry = now.log.plus(hold_for.clamp(HOLD_MIN, HOLD_MAX)).max(from.end);
+    let moved =
+        store::extend(&mut state.lock(keys), &parts, from, HoldKey { end: expiry, id }, now);
+    let (open, _) = state.reservations();
+    let taken = moved.ok().and_then(|()| open.take(id)).ok_or(CommandError::UnknownReservation)?;
+    open.insert(Reservation { expiry, ..taken });
+    Ok(Reply::Done)
+}
+
 fn settle(
     state: &mut impl LedgerState,
     id: ReservationId,
@@ -184,7 +227,7 @@ fn settle(
     quotas: &[(Key, Quota)],
 ) -> Result<Reply, CommandError> {
     let current: BTreeMap<_, _> = quotas.iter().copied().collect();
-    let (hold, mut parts) = find_open(state, id)?;
+    let (hold, mut parts) = find_from_api(state, id)?;
     for part in &mut parts {
         // A removed or caller-supplied limit keeps its original quota.
         part.quota = current.get(&part.key).copied().unwrap_or(part.quota);
@@ -227,6 +270,11 @@ fn close(
 /// Removes an expired reservation and its holds.
 fn expire(state: &mut impl LedgerState, id: ReservationId) {
     let Some(expired) = state.reservations().0.take_expired(id) else { return };
+    if expired.kind == ReservationKind::Running
+        && admission::spend(state, &expired, Some(&[])).is_ok()
+    {
+        return;
+    }
     // The expiry error is expected.
     drop(release(state, expired.hold_key(), &expired.parts));
 }

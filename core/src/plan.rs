@@ -258,6 +258,16 @@ impl<'a> Plan<'a> {
         }
     }
 
+    /// Lets limits that have `overdraft` record the hits that they deny.
+    #[inline]
+    pub fn allow_overdraft(&mut self) {
+        for Operation { quota, limit, .. } in &mut self.operations {
+            if limit.is_some_and(|limit| limit.overdraft) {
+                *quota = quota.with_overdraft();
+            }
+        }
+    }
+
     /// Plans each descriptor against its inline limit; one without a limit is denied.
     fn inline(set: &LimitSet, request: &Request<'a>) -> Self {
         let mut plan = Self::default();
@@ -294,7 +304,7 @@ impl<'a> Plan<'a> {
         let label = Label { domain: request.domain, entries, named: None };
         let start = self.operations.len();
         if let Some(Override::PerUnit { requests_per_unit, window }) = descriptor.limit_override {
-            let quota = Quota::per_window(requests_per_unit, window);
+            let quota = Quota::per_window(requests_per_unit.into(), window);
             let quota = Quota { counts_refused: !domain.options.atomic, ..quota };
             let key = bucket_key(domain, entries, None, &quota, 0);
             let (domain, limit, first_shared) = (domain.tag(), None, None);

@@ -67,6 +67,8 @@ pub struct AccessRecord {
     pub route: Option<Arc<str>>,
     /// The values, conditions and costs of the route's limits, unless all are plain.
     pub limits: Option<Box<str>>,
+    /// The costs that were settled when it ended.
+    pub settled: Option<Box<str>>,
     /// The delay that a limit imposed.
     pub queued: Option<Duration>,
     /// The upstream service.
@@ -188,6 +190,7 @@ impl AccessRecord {
             subject: None,
             route: None,
             limits: None,
+            settled: None,
             queued: None,
             service: None,
             endpoint: None,

@@ -1,8 +1,8 @@
 //! The edge's part in limits that need more than a decision: it reads the body for their values,
-//! and holds back the requests that they queue.
+//! holds back the requests that they queue, and starts to meter those that hold something.
 
-use std::cell::Cell;
 use std::future::pending;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,13 +11,15 @@ use http::header::CONTENT_TYPE;
 use http_body::Body as _;
 use tokio::time::sleep;
 use tollgate_json::{Json, Pointer};
+use tollgate_usage::{RequestSize, request_size};
 
 use crate::buffer::{BufferBudget, Encoding, decompress};
 use crate::codes;
 use crate::decide::{AdmissionState, BodyValues, Decide, EdgeVerdict};
 use crate::exchange::{Edge, Exchange, RequestParts};
 use crate::failure::EdgeError;
-use crate::route_table::Admission;
+use crate::meter::Meter;
+use crate::route_table::{Action, Admission};
 use crate::routing::RoutedRequest;
 use crate::transform::json_request_type;
 use crate::upstream::Upload;
@@ -41,24 +43,40 @@ impl<D: Decide> Edge<D> {
         parts: &mut RequestParts,
         exchange: &mut Exchange<'_, D::Snapshot>,
     ) -> Result<EdgeVerdict, EdgeError> {
-        let body = self.read_values(admission, ctx, parts, exchange).await?;
+        // The rarer steps are boxed, so that this future stays small.
+        let body = if admission.body_members.is_empty() && admission.size_key.is_none() {
+            Vec::new()
+        } else {
+            Box::pin(self.read_values(admission, ctx, parts, exchange)).await?
+        };
         // Taken first, because a booked hit cannot be turned into a denial.
-        let permit = self.admission.waiting.try_acquire().ok().filter(|_| admission.queues);
+        let permit = admission.queues.then(|| self.admission.waiting.try_acquire().ok()).flatten();
         let state = AdmissionState {
             body,
             may_wait: permit.is_some(),
             is_logged: admission.is_logged,
-            delay: Cell::default(),
-            applied: Cell::default(),
+            holds: admission.holds,
+            ..AdmissionState::default()
         };
         let trace = exchange.record.trace.as_deref();
         let verdict =
             self.decide(ctx, &parts.headers, exchange.snapshot, trace, Some(&state)).await;
         let delay = state.delay.get();
         exchange.record.limits = state.applied.take();
+        let meter = state.completion.take().map(|it| Meter::new(it, admission.response.clone()));
+        *exchange.meter = meter.map(Rc::new);
         if delay > Duration::ZERO {
             exchange.record.queued = Some(delay);
-            self.wait(delay, ctx, parts, exchange).await?;
+            Box::pin(self.wait(delay, ctx, parts, exchange)).await?;
+        }
+        match (&*exchange.meter, &ctx.route.action) {
+            (Some(meter), Action::Forward(forward))
+                if meter.must_ask_for_usage() && forward.transform.is_none() =>
+            {
+                Box::pin(self.ask_for_usage(forward, parts, exchange)).await?;
+            }
+            (None, _) | (_, Action::Forward(_)) => {}
+            (Some(meter), _) => meter.start_local(),
         }
         Ok(verdict)
     }
@@ -120,7 +138,7 @@ impl<D: Decide> Edge<D> {
         exchange: &mut Exchange<'_, D::Snapshot>,
     ) -> Result<Vec<BodyValues>, EdgeError> {
         let is_empty = exchange.unread.as_ref().is_none_or(http_body::Body::is_end_stream);
-        if is_empty || admission.body_members.is_empty() {
+        if is_empty {
             return Ok(admission.read(Some(b"")));
         }
         // An upstream could find another value in a form, or in another charset.
@@ -159,9 +177,11 @@ fn read_encoded(
 }
 
 impl Admission {
-    /// The values of each of [`Self::body_members`] in a JSON body; `None` is an unreadable body.
+    /// The values of each of [`Self::body_members`] in a JSON body, and its size if that is needed;
+    /// `None` is an unreadable body.
     pub fn read(&self, body: Option<&[u8]>) -> Vec<BodyValues> {
-        let text = body.map(|body| if body.is_empty() { b"{}" } else { body });
+        let text = body.filter(|_| !self.body_members.is_empty());
+        let text = text.map(|body| if body.is_empty() { b"{}" } else { body });
         let mut json = text.and_then(|text| Json::parse(str::from_utf8(text).ok()?).ok());
         let is_short = |all: &Vec<String>| {
             all.iter().map(|value| value.len() + 1).sum::<usize>() <= VALUE_BYTES_MAX
@@ -170,6 +190,13 @@ impl Admission {
             key: Arc::clone(key),
             values: json.as_mut().and_then(|json| json.scalars(pointer)).filter(is_short),
         };
-        self.body_members.iter().map(read).collect()
+        let size = |key: &Arc<str>| {
+            let texts = |RequestSize { bytes, output_cap, choices, model }| {
+                let cap = output_cap.map(|cap| cap.to_string()).unwrap_or_default();
+                vec![bytes.to_string(), cap, choices.to_string(), model]
+            };
+            BodyValues { key: Arc::clone(key), values: body.map(request_size).map(texts) }
+        };
+        self.body_members.iter().map(read).chain(self.size_key.iter().map(size)).collect()
     }
 }

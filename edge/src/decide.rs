@@ -12,6 +12,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Response};
 use tollgate_core::name_set::NameSet;
 use tollgate_core::path::NormalizedPath;
 
+use crate::meter::Completion;
 use crate::request_trace::RequestTrace;
 use crate::upstream::Caller;
 use crate::{Route, RouteTable};
@@ -65,6 +66,14 @@ pub struct DecisionRequest<'a> {
     pub admission: Option<&'a AdmissionState>,
 }
 
+impl DecisionRequest<'_> {
+    /// Whether the request may hold slots or estimates until it ends.
+    #[inline]
+    pub fn holds(&self) -> bool {
+        self.admission.is_some_and(|admission| admission.holds)
+    }
+}
+
 /// The edge's input for a request's limits, and the decider's output.
 #[derive(Default)]
 pub struct AdmissionState {
@@ -74,6 +83,10 @@ pub struct AdmissionState {
     pub may_wait: bool,
     /// Whether the edge logs [`Self::applied`].
     pub is_logged: bool,
+    /// Whether the edge will report the request's end.
+    pub holds: bool,
+    /// Output: the slots and estimates that the allowed request holds.
+    pub completion: Cell<Option<Box<dyn Completion>>>,
     /// Output: how long the allowed request must wait.
     pub delay: Cell<Duration>,
     /// Output: the limits with the values, conditions and costs that applied.

@@ -35,6 +35,7 @@ use crate::grpc::{grpc_status, is_grpc};
 use crate::headers::request_id::{IdGenerator, REQUEST_ID, is_valid_id};
 use crate::headers::{hop_by_hop, rate_limit};
 use crate::http2_request::{BodyDiscarder, validate_headers};
+use crate::meter::Meter;
 use crate::proxies::ClientSource;
 use crate::request_context::{self, NO_HOST, RequestContext, method_not_allowed};
 use crate::response::{RecordGuard, ResponseBody, asterisk_form, response_version, without_body};
@@ -77,6 +78,8 @@ pub(crate) struct Exchange<'a, S> {
     pub(crate) active: Option<&'a ActiveRequest>,
     pub(crate) record: &'a mut AccessRecord,
     pub(crate) upload: &'a mut Option<Upload>,
+    /// Present once the request holds slots or estimates.
+    pub(crate) meter: &'a mut Option<Rc<Meter>>,
     /// The request's body, until somebody reads it.
     pub(crate) unread: &'a mut Option<Incoming>,
 }
@@ -131,7 +134,8 @@ impl<D: Decide> Edge<D> {
         head.headers.insert(REQUEST_ID, id.clone());
         let record = Box::new(AccessRecord::new(&head, id.clone(), &conn.client, wall, monotonic));
         let (observer, clock) = (Rc::clone(&self.observer), Arc::clone(&self.clock));
-        let mut guard = RecordGuard { record, upload: None, has_response: false, observer, clock };
+        let mut guard =
+            RecordGuard { record, upload: None, meter: None, has_response: false, observer, clock };
         let (record, upload) = (&mut *guard.record, &mut guard.upload);
         record.refused_head = refused_head.cloned().map(Box::new);
         record.trace = self.observer.start_trace(&mut head.headers, is_trusted_proxy);
@@ -153,6 +157,7 @@ impl<D: Decide> Edge<D> {
                     active: active.as_ref(),
                     record,
                     upload,
+                    meter: &mut guard.meter,
                     unread: &mut unread,
                 };
                 self.relay(head, exchange).await
@@ -162,6 +167,9 @@ impl<D: Decide> Edge<D> {
         unread.filter(|_| active.is_none()).into_iter().for_each(|body| self.discarder.add(body));
         let mut response = result
             .unwrap_or_else(|failure| error_response(failure, active.as_ref(), is_grpc, record));
+        if let Some(meter) = guard.meter.as_ref().filter(|meter| meter.is_local()) {
+            ResponseBody::attach_meter(&mut response, meter);
+        }
         response.headers_mut().insert(REQUEST_ID, id);
         *response.version_mut() = response_version(record.version, response.body());
         if record.reason.is_empty() {

@@ -1,6 +1,7 @@
 //! HOT PATH: forwards an allowed request to its upstream and relays the response.
 
 use std::cell::RefCell;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ use crate::grpc::is_grpc;
 use crate::header_value::value;
 use crate::headers::forwarded::{self, ForwardedInfo};
 use crate::headers::{find, hop_by_hop, remove_if, trace};
+use crate::meter::Meter;
 use crate::protocol::Protocol;
 use crate::request_context::RequestContext;
 use crate::response::ResponseBody;
@@ -41,6 +43,7 @@ struct PendingUpgrade<'a> {
     tunnel: &'a RefCell<Option<Box<Tunnel>>>,
     client: OnUpgrade,
     answering: &'a ActiveRequest,
+    meter: &'a Option<Rc<Meter>>,
 }
 
 impl<D: Decide> Edge<D> {
@@ -62,10 +65,12 @@ impl<D: Decide> Edge<D> {
         let deadline = find(&headers, GRPC_TIMEOUT).and_then(grpc_timeout);
         let edit = |headers: &mut HeaderMap| edit_interim(headers, ctx);
         let interim = InterimSender { writer: &exchange.conn.interim, edit: &edit };
-        let (caller, trailers, interim) =
-            (allowed.caller(ctx.client), hop_options.trailers, Some(&interim));
+        let (caller, meter, interim) =
+            (allowed.caller(ctx.client), &*exchange.meter, Some(&interim));
+        let trailers = hop_options.trailers || meter.as_deref().is_some_and(Meter::reads_trailers);
         let dispatch = Dispatch { forward, caller, deadline, trailers, interim };
         self.set_upstream_headers(&mut headers, ctx, &exchange.conn.forwarded, forward, &allowed);
+        meter.iter().for_each(|meter| meter.start(&mut headers));
         let method = forward.method.as_ref().unwrap_or(ctx.method).clone();
         let mut head = RequestHead { method, uri, headers };
         let mut call = dispatch.call(service);
@@ -75,14 +80,15 @@ impl<D: Decide> Edge<D> {
         {
             set_upgrade_headers(&mut head.headers);
             let upgrade =
-                PendingUpgrade { tunnel: exchange.conn.tunnel(), client, answering: active };
+                PendingUpgrade { tunnel: exchange.conn.tunnel(), client, answering: active, meter };
             let (record, empty) = (exchange.record, Upload::empty());
             let mut guard = AttemptGuard::new(&mut *record);
             let handshake = self.upgrade(&call, &head, upgrade, &mut guard.attempts);
             // Rare and large: boxed to keep the common future small.
-            let result = Box::pin(self.with_breaker(forward, &call, &empty, handshake)).await;
+            let mut result = Box::pin(self.with_breaker(forward, &call, &empty, handshake)).await;
             drop(guard);
             record.record_outcome(&result, deadline);
+            meter.iter().for_each(|meter| measure(meter, &mut result, record));
             return finalize(result, ctx, allowed);
         }
         // gRPC streams may legitimately be idle.
@@ -106,12 +112,13 @@ impl<D: Decide> Edge<D> {
             Box::pin(self.with_breaker(forward, &call, upload, send)).await
         };
         record.record_outcome(&result, deadline);
-        let result = match (result, fallback) {
+        let mut result = match (result, fallback) {
             (Err(error), Some(fallback)) if can_fall_back(error, record, upload) => {
                 Box::pin(self.fall_back(&dispatch, fallback, error, &head, upload, record)).await
             }
             (result, _) => result,
         };
+        meter.iter().for_each(|meter| measure(meter, &mut result, record));
         finalize(result, ctx, allowed)
     }
 
@@ -124,12 +131,12 @@ impl<D: Decide> Edge<D> {
         upgrade: PendingUpgrade<'_>,
         attempts: &mut AttemptLog,
     ) -> Result<Response<ResponseBody>, UpstreamError> {
-        let PendingUpgrade { tunnel, client, answering: active } = upgrade;
+        let PendingUpgrade { tunnel, client, answering: active, meter } = upgrade;
         let mut response = match self.upstreams.upgrade(call, head, attempts).await? {
             UpgradeResponse::Declined(response) => ResponseBody::relayed(response),
             UpgradeResponse::Accepted(response, upstream) => {
                 active.open_tunnel();
-                tunnel.replace(Some(Box::new(Tunnel { client, upstream })));
+                tunnel.replace(Some(Box::new(Tunnel { client, upstream, meter: meter.clone() })));
                 ResponseBody::local(response.map(|()| Bytes::new()))
             }
         };
@@ -161,6 +168,21 @@ impl<D: Decide> Edge<D> {
         // Last, so that nothing overrides them.
         set_identity_headers(headers, allowed, &allowed.remove);
         ctx.route.request_headers.restore(&allowed.remove, headers, ctx);
+    }
+}
+
+/// Shows the upstream's response to the request's meter. A fallback's reply is not the upstream's.
+#[inline(never)]
+fn measure(
+    meter: &Rc<Meter>,
+    result: &mut Result<Response<ResponseBody>, UpstreamError>,
+    record: &AccessRecord,
+) {
+    match result {
+        Ok(response) if response.body().is_relayed() || response.status().is_informational() => {
+            ResponseBody::attach_meter(response, meter);
+        }
+        _ => meter.fail(record.reached_upstream),
     }
 }
 

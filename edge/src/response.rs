@@ -19,6 +19,7 @@ use crate::failure::{self, EdgeError};
 use crate::framing::ActiveRequest;
 use crate::grpc::grpc_status;
 use crate::headers::hop_by_hop;
+use crate::meter::Meter;
 use crate::upstream::{BodyError, BreakerPermit, RouteCircuit, Upload, UpstreamBody, cause};
 
 /// A response body.
@@ -32,13 +33,15 @@ pub(crate) struct ResponseBody {
 #[derive(Debug)]
 enum BodySource {
     Local(Full<Bytes>),
-    Upstream(Box<UpstreamBody>),
+    /// With the meter of a request whose cost reads the response.
+    Upstream(Box<UpstreamBody>, Option<Rc<Meter>>),
 }
 
 /// Reports a request on drop, when its response has finished or was abandoned.
 pub(crate) struct RecordGuard {
     pub(crate) record: Box<AccessRecord>,
     pub(crate) upload: Option<Upload>,
+    pub(crate) meter: Option<Rc<Meter>>,
     /// Whether the response has started.
     pub(crate) has_response: bool,
     pub(crate) observer: Rc<dyn RequestObserver>,
@@ -78,24 +81,34 @@ impl ResponseBody {
     }
 
     pub(crate) fn relayed(response: Response<UpstreamBody>) -> Response<Self> {
-        response.map(|body| Self::new(BodySource::Upstream(Box::new(body))))
+        response.map(|body| Self::new(BodySource::Upstream(Box::new(body), None)))
+    }
+
+    /// Shows a response to its request's meter, before any edit.
+    pub(crate) fn attach_meter(response: &mut Response<Self>, meter: &Rc<Meter>) {
+        let is_end = !response.body().is_relayed() || response.body().is_end_stream();
+        if meter.read_head(response.status(), response.headers_mut(), is_end)
+            && let BodySource::Upstream(_, own) = &mut response.body_mut().body
+        {
+            *own = Some(Rc::clone(meter));
+        }
     }
 
     /// Records that the upstream body timed out.
     pub(crate) fn time_out(&mut self) {
-        if let BodySource::Upstream(relayed) = &mut self.body {
+        if let BodySource::Upstream(relayed, _) = &mut self.body {
             relayed.time_out();
         }
     }
 
     /// Whether the body comes from an upstream.
     pub(crate) const fn is_relayed(&self) -> bool {
-        matches!(self.body, BodySource::Upstream(_))
+        matches!(self.body, BodySource::Upstream(..))
     }
 
     /// Reports the body's outcome to a route's circuit breaker.
     pub(crate) fn with_permit(mut self, permit: BreakerPermit<RouteCircuit>) -> Self {
-        if let BodySource::Upstream(relayed) = &mut self.body {
+        if let BodySource::Upstream(relayed, _) = &mut self.body {
             relayed.set_permit(permit);
         }
         self
@@ -121,7 +134,8 @@ impl Body for ResponseBody {
             BodySource::Local(body) => {
                 Pin::new(body).poll_frame(cx).map_err(|never| match never {})
             }
-            BodySource::Upstream(body) => Pin::new(&mut **body).poll_frame(cx),
+            BodySource::Upstream(body, None) => Pin::new(&mut **body).poll_frame(cx),
+            BodySource::Upstream(body, Some(meter)) => meter.poll(&mut **body, cx),
         };
         if let Poll::Ready(Some(Ok(frame))) = &mut polled
             && let Some(trailers) = frame.trailers_mut()
@@ -148,14 +162,17 @@ impl Body for ResponseBody {
     fn is_end_stream(&self) -> bool {
         match &self.body {
             BodySource::Local(body) => body.is_end_stream(),
-            BodySource::Upstream(body) => body.is_end_stream(),
+            BodySource::Upstream(body, meter) => {
+                body.is_end_stream() && !meter.as_deref().is_some_and(Meter::edits_body)
+            }
         }
     }
 
     fn size_hint(&self) -> SizeHint {
         match &self.body {
             BodySource::Local(body) => body.size_hint(),
-            BodySource::Upstream(body) => body.size_hint(),
+            BodySource::Upstream(_, Some(meter)) if meter.edits_body() => SizeHint::default(),
+            BodySource::Upstream(body, _) => body.size_hint(),
         }
     }
 }
@@ -165,6 +182,10 @@ impl Drop for ResponseBody {
         let is_complete = self.is_end_stream();
         let Some(mut guard) = self.guard.take() else { return };
         guard.record.is_complete |= is_complete;
+        if guard.meter.is_some() {
+            // A slot is freed only after the upstream's stream is closed.
+            self.body = BodySource::Local(Full::default());
+        }
         if let Some(upload) = guard.upload.as_ref().filter(|it| it.is_continuing()).cloned() {
             // The request is logged, and its connection idle, once the upload has ended too.
             return upload.hold(Box::new((guard, self.active.take())));
@@ -176,7 +197,7 @@ impl Drop for ResponseBody {
 
 impl Drop for RecordGuard {
     fn drop(&mut self) {
-        let Self { record, upload, has_response, observer, clock } = self;
+        let Self { record, upload, meter, has_response, observer, clock } = self;
         if !*has_response {
             record.status = failure::status(codes::CANCELLED);
             record.reason = codes::CANCELLED.name();
@@ -184,6 +205,9 @@ impl Drop for RecordGuard {
         record.received = upload.as_ref().map_or(0, Upload::received);
         record.duration = clock.monotonic().since(record.started);
         record.count_version(*has_response);
+        if let Some(meter) = meter {
+            record.settled = meter.settle(record.is_complete);
+        }
         observer.on_complete(record);
     }
 }

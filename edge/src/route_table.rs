@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use http::{HeaderValue, Method};
 use tollgate_core::path::PathOptions;
+use tollgate_core::response::ResponseSelection;
 use tollgate_core::route::Routes;
 use tollgate_json::Pointer;
 
@@ -104,6 +105,12 @@ pub struct Admission {
     pub queues: bool,
     /// Whether the access log shows how the limits applied.
     pub is_logged: bool,
+    /// Whether requests hold slots or estimates until they end.
+    pub holds: bool,
+    /// The parts of the response that costs read, if any cost reads it.
+    pub response: Option<Arc<ResponseSelection>>,
+    /// The decider's name for the body's size and output cap, if an estimate needs them.
+    pub size_key: Option<Arc<str>>,
 }
 
 impl Route {

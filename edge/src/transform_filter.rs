@@ -55,6 +55,7 @@ impl<D: Decide> Edge<D> {
             let edited = self.transform_request(&mut message, edits, forward, &vars, &mut exchange);
             edited.await.map_err(charged)?;
         }
+        self.ask_for_usage(forward, &mut message, &mut exchange).await.map_err(charged)?;
         let mut has_edited_copy = false;
         if let Some(edits) = &transform.response {
             request_readable(&mut message.headers);
@@ -129,6 +130,42 @@ impl<D: Decide> Edge<D> {
             message.headers.insert(CONTENT_TYPE, content_type);
         }
         message.edited = Some(Upload::from_bytes(changed.into()));
+        Ok(())
+    }
+
+    /// Makes a streamed chat completion report its usage, if a cost needs that. It follows the
+    /// route's own edits, and ignores the media type, as many servers do.
+    pub(crate) async fn ask_for_usage(
+        &self,
+        forward: &Forward,
+        message: &mut RequestParts,
+        exchange: &mut Exchange<'_, D::Snapshot>,
+    ) -> Result<(), EdgeError> {
+        let Some(meter) = exchange.meter.clone().filter(|it| it.must_ask_for_usage()) else {
+            return Ok(());
+        };
+        let (max, failed) =
+            (forward.body_bytes_max, |error| TransformError::Buffer(error).to_request_error());
+        let encoding = Encoding::from_headers(&message.headers).map_err(failed)?;
+        let body = self.read_request(message.edited.take(), exchange, max).await?;
+        if body.bytes.is_empty() {
+            return Ok(());
+        }
+        let mut body = decompress(body, encoding, max).map_err(failed)?;
+        let edited = match tollgate_usage::ask_for_usage(&body.bytes) {
+            Ok(edited) => edited,
+            // No server reads a multipart upload as JSON.
+            Err(_) if body.bytes.starts_with(b"--") => None,
+            Err(_) => return Err(TransformError::Json.to_request_error()),
+        };
+        if edited.is_some() || encoding != Encoding::Identity {
+            strip_body_headers(&mut message.headers);
+        }
+        if let Some(edited) = edited {
+            body = body.replace(edited).map_err(failed)?;
+            meter.hide_usage_event();
+        }
+        message.edited = Some(Upload::from_bytes(body.into()));
         Ok(())
     }
 

@@ -105,7 +105,7 @@ impl NativeFixture {
             };
             let spent = bucket.charge(&matched.quota, Charge::Hits(0), now).before;
             let held = self.decider.ledger().held(key, now);
-            let max = u64::from(matched.quota.burst());
+            let max = matched.quota.burst();
             assert!(spent + held <= max, "{text}: {spent} spent, {held} held of {max}");
         }
     }

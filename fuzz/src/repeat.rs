@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use tollgate_core::descriptor::{Entry, HITS_ADDEND_MAX};
+use tollgate_core::descriptor::{Entry, HITS_MAX};
 use tollgate_core::limit::{Bound, Domain};
 use tollgate_proto::rls::rate_limit_response::{Code, DescriptorStatus};
 use tollgate_proto::rls::{RateLimitDescriptor, RateLimitRequest, RateLimitResponse};
@@ -92,8 +92,8 @@ fn count(
     for (descriptor, status) in request.descriptors.iter().zip(&response.statuses) {
         if status.code == Code::Ok as i32 && status.current_limit.is_some() {
             let hits = match &descriptor.hits_addend {
-                Some(own) => own.value.min(HITS_ADDEND_MAX),
-                None => u64::from(request.hits_addend).clamp(1, HITS_ADDEND_MAX),
+                Some(own) => own.value.min(HITS_MAX),
+                None => u64::from(request.hits_addend).clamp(1, HITS_MAX),
             };
             *admitted.entry(bucket_id(descriptor)).or_default() += hits;
         }
@@ -133,7 +133,7 @@ fn hits_max(domain: &Domain, id: &BucketId) -> Option<u64> {
         return None;
     }
     let burst = |bound: &Bound| match bound {
-        Bound::Limited(quota) => Some(u64::from(quota.burst())),
+        Bound::Limited(quota) => Some(quota.burst()),
         Bound::Unlimited => None,
     };
     limits.iter().filter_map(|limit| burst(&limit.bound)).min()

@@ -11,7 +11,7 @@ use tollgate_core::limit::Quota;
 use tollgate_core::time::{Now, saturating_nanos};
 
 use self::descriptor::{Charge as WireCharge, LimitOverride};
-use crate::{RequestBounds, v1};
+use crate::{RequestBounds, large, v1};
 
 #[expect(missing_docs, clippy::too_many_lines, reason = "the .proto file holds the words")]
 mod generated {
@@ -37,9 +37,9 @@ impl From<&core::Descriptor<'_>> for Descriptor {
         let entry =
             |entry: &Entry<'_>| v1::Entry { key: entry.key.into(), value: entry.value.into() };
         let limit_override = match descriptor.limit_override {
-            Some(Override::PerUnit { requests_per_unit, window }) => {
-                Some(LimitOverride::PerUnit((&Quota::per_window(requests_per_unit, window)).into()))
-            }
+            Some(Override::PerUnit { requests_per_unit, window }) => Some(LimitOverride::PerUnit(
+                (&Quota::per_window(requests_per_unit.into(), window)).into(),
+            )),
             Some(Override::Tier(quota)) => Some(LimitOverride::Tier((&quota).into())),
             Some(Override::Inline(_)) | None => None,
         };
@@ -68,7 +68,7 @@ impl Descriptor {
         let limit_override = match self.limit_override {
             Some(LimitOverride::PerUnit(quota)) => {
                 let Quota { limit, window, .. } = quota.try_into().ok()?;
-                Some(Override::PerUnit { requests_per_unit: limit, window })
+                Some(Override::PerUnit { requests_per_unit: large::saturate(limit), window })
             }
             Some(LimitOverride::Tier(quota)) => Some(Override::Tier(quota.try_into().ok()?)),
             None => None,
@@ -93,8 +93,10 @@ impl DecideResponse {
                 .map(ToString::to_string)
                 .unwrap_or_default(),
             reset_after: status.current.map_or(0, |current| saturating_nanos(current.reset_after)),
-            remaining: status.remaining,
-            available: status.available,
+            remaining: large::saturate(status.remaining),
+            remaining_64: large::split(status.remaining).1,
+            available: large::saturate(status.available),
+            available_64: large::split(status.available).1,
             quota_mode: status.quota_mode,
             shadow: status.shadow,
             hidden: status.current.is_some_and(|current| current.is_hidden),
@@ -108,6 +110,7 @@ impl DecideResponse {
             retry_after: decision.retry_after.map(saturating_nanos),
             statuses: decision.statuses.iter().map(status).collect(),
             at: Some(at.into()),
+            hold: None,
         }
     }
 
@@ -119,8 +122,9 @@ impl DecideResponse {
     ) -> Option<(Decision<'a>, Now)> {
         let code = |allowed| if allowed { Code::Ok } else { Code::OverLimit };
         let status = |status: &Status| {
-            let Status { remaining, available, quota_mode, shadow, hidden: is_hidden, .. } =
-                *status;
+            let remaining = large::join(status.remaining, status.remaining_64);
+            let available = large::join(status.available, status.available_64);
+            let Status { quota_mode, shadow, hidden: is_hidden, .. } = *status;
             let (name, reset_after) =
                 (find_name(&status.name), Duration::from_nanos(status.reset_after));
             let quota = status.quota.map(Quota::try_from).transpose().ok()?;

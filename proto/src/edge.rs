@@ -7,3 +7,5 @@ mod generated {
 }
 
 pub use generated::*;
+
+pub use crate::log::v1::{HoldUpdates, UpdateResults};

@@ -15,6 +15,7 @@ pub mod edge;
 pub mod grpc;
 #[cfg(feature = "envoy")]
 pub mod json;
+pub mod large;
 pub mod limit_headers;
 #[cfg(feature = "cluster")]
 pub mod log;

@@ -30,13 +30,13 @@ pub struct LimitState<'a> {
     /// The descriptor's position in the request, which stands in for an empty name.
     pub index: usize,
     /// Hits per window.
-    pub limit: u32,
+    pub limit: u64,
     /// Hits at once.
-    pub burst: u32,
+    pub burst: u64,
     /// The window's length.
     pub window: Duration,
     /// Hits that are left.
-    pub remaining: u32,
+    pub remaining: u64,
     /// Time until it resets; if it is over, until the request would pass.
     pub reset_after: Duration,
     /// Whether the request exceeds the limit.
@@ -77,7 +77,7 @@ impl<'a> LimitState<'a> {
     }
 
     /// Hits that are left for a request of this size.
-    const fn usable(&self) -> u32 {
+    const fn usable(&self) -> u64 {
         if self.is_over { 0 } else { self.remaining }
     }
 
@@ -216,12 +216,12 @@ fn list(
 }
 
 fn push_policy(list: &mut String, limit: &LimitState<'_>) {
-    push(list, ";q=", limit.limit.into());
+    push(list, ";q=", limit.limit);
     push(list, ";w=", ceil_seconds(limit.window));
 }
 
 fn push_remaining(list: &mut String, limit: &LimitState<'_>) {
-    push(list, ";r=", limit.remaining.into());
+    push(list, ";r=", limit.remaining);
     if let Some(wait) = limit.reset() {
         push(list, ";t=", ceil_seconds(wait));
     }

@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn limit(name: &str, remaining: u32, reset_millis: u64) -> LimitState<'_> {
+fn limit(name: &str, remaining: u64, reset_millis: u64) -> LimitState<'_> {
     let (window, reset_after) = (Duration::from_secs(60), Duration::from_millis(reset_millis));
     LimitState { name, limit: 5, burst: 5, window, remaining, reset_after, ..Default::default() }
 }

@@ -12,6 +12,7 @@ mod config;
 mod deploy;
 mod edge;
 mod harness;
+mod holds;
 mod listeners;
 mod manual;
 mod ratelimit;

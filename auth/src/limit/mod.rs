@@ -3,8 +3,10 @@
 
 mod attribute;
 mod canonical;
+mod hold;
 mod input;
 mod quotas;
+mod response_cost;
 mod source;
 
 use std::borrow::Cow;
@@ -12,13 +14,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ipnet::IpNet;
-use tollgate_core::descriptor::{Entry, HITS_ADDEND_MAX};
+use tollgate_core::descriptor::{Entry, HITS_MAX};
 use tollgate_core::error_code::ErrorCode;
 use tollgate_core::limit::{NAMED_KEY, Quota};
 
 pub use self::attribute::LimitAttribute;
+pub use self::hold::{HoldSettings, REPORTS_END_KEY, REQUEST_SIZE_KEY};
 pub use self::input::LimitInput;
 pub use self::quotas::Tier;
+pub use self::response_cost::{CostBasis, Estimate, ResponseCost, UsageSource};
 use self::source::ValueFault;
 pub use self::source::{BODY_KEY, Location, ValueSource, body_context_value};
 use crate::{CustomResponse, Denial, Expression, Policy, PolicyResult, network_contains, reasons};
@@ -44,8 +48,10 @@ pub struct RouteLimit {
     pub route_when: Option<Arc<Policy>>,
     /// The handling of a request that lacks a value of `by`.
     pub on_missing: OnMissing,
-    /// The hits that a request spends.
+    /// The hits that a request spends, or holds.
     pub cost: Cost,
+    /// Present if a request holds its hits until it ends.
+    pub hold: Option<Arc<HoldSettings>>,
     /// The longest time for which the edge queues a request.
     pub wait: Duration,
     /// Replaces the usual response to a request that is over the limit.
@@ -98,7 +104,11 @@ impl RouteLimit {
         if !self.is_unconditional() {
             self.check_conditions(input)?;
         }
-        let cost = if matches!(self.cost, Cost::One) { 1 } else { self.cost_of(input)? };
+        let cost = match (&self.cost, &self.hold) {
+            (Cost::One, None) => 1,
+            (_, None) => self.cost_of(input)?,
+            (_, Some(_)) => self.held_hits(input)?,
+        };
         let start = values.len();
         for (_, attribute) in &self.by {
             match attribute.value(input) {
@@ -137,6 +147,7 @@ impl RouteLimit {
         let is_plain = |by: &LimitAttribute| !matches!(by, LimitAttribute::Value(_));
         self.is_unconditional()
             && self.cost == Cost::One
+            && self.hold.is_none()
             && self.wait.is_zero()
             && !self.is_shadow
             && self.by.iter().all(|(_, by)| is_plain(by) && *by != LimitAttribute::Key)
@@ -159,7 +170,13 @@ impl RouteLimit {
         let by =
             self.by.iter().map(|own| earlier.by.iter().find(|it| it.0 == own.0).unwrap_or(own));
         let (route_when, cost) = (earlier.route_when.clone(), earlier.cost.clone());
-        Self { by: by.cloned().collect(), route_when, cost, ..self.clone() }
+        Self {
+            by: by.cloned().collect(),
+            route_when,
+            cost,
+            hold: earlier.hold.clone(),
+            ..self.clone()
+        }
     }
 
     fn is_unconditional(&self) -> bool {
@@ -192,11 +209,11 @@ impl RouteLimit {
             }
         };
         match cost {
-            Some(0) => Err(Uncounted::Skipped("cost")),
-            Some(hits @ ..=HITS_ADDEND_MAX) => Ok(hits),
+            Some(0) if self.response_cost().is_none() => Err(Uncounted::Skipped("cost")),
+            Some(hits @ ..=HITS_MAX) => Ok(hits),
             _ => Err(self.refuse(
                 reasons::INVALID_COST,
-                &format!("the request's cost must be a whole number from 0 to {HITS_ADDEND_MAX}"),
+                &format!("the request's cost must be a whole number from 0 to {HITS_MAX}"),
             )),
         }
     }

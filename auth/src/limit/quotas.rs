@@ -63,8 +63,8 @@ impl RouteLimit {
         let KeyQuota::Rate { hits, per, burst } = custom.quota else {
             return Some(own.unlimited());
         };
-        let quota =
-            own.with_limit(hits).filter(|_| Duration::from_nanos(own.window.nanos()) == per);
+        let window = Duration::from_nanos(if own.is_concurrent() { 0 } else { own.window.nanos() });
+        let quota = own.with_limit(hits).filter(|_| window == per);
         // The limit may have become a window since, which has no burst.
         quota.map(|quota| burst.and_then(|burst| quota.with_burst(burst)).unwrap_or(quota))
     }

@@ -4,6 +4,7 @@
 //! `request.method` becomes one name, `claims.sub` one look into a map that has no claim but `sub`,
 //! and a loop pays its steps before it begins.
 
+use std::collections::BTreeSet;
 use std::mem;
 
 use cel::IdedExpr;
@@ -17,7 +18,7 @@ use super::cel_env::{OVER, Opaque};
 use super::error::{ErrorKind, PolicyError};
 use super::expression::Inputs;
 use super::parsing::ParsedExpr;
-use super::variables::{ROOTS, Table};
+use super::variables::{RESPONSE_ROOTS, ROOTS, Table};
 
 /// Names, values and operators of an expression.
 pub(super) const NODES_MAX: usize = 1_000;
@@ -34,6 +35,8 @@ pub(super) struct BoundExpr {
     patterns: Vec<Opaque<Regex>>,
     selection: [Selection; Table::COUNT],
     pub(super) inputs: Inputs,
+    /// The variables that it reads.
+    pub(super) variables: BTreeSet<String>,
 }
 
 /// Which entries of a table an expression can see.
@@ -68,8 +71,10 @@ impl BoundExpr {
         let ParsedExpr { mut tree, source } = parsed;
         let mut binder = Binder::new(&source);
         binder.node(&mut tree)?;
-        let Binder { patterns, selection, inputs, .. } = binder;
-        Ok(Self { tree, patterns, selection, inputs })
+        let Binder { patterns, selection, variables, .. } = binder;
+        let mut inputs = Inputs::default();
+        variables.iter().for_each(|variable| inputs.add(variable));
+        Ok(Self { tree, patterns, selection, inputs, variables })
     }
 
     pub(super) fn expression(&self) -> &IdedExpr {
@@ -90,7 +95,7 @@ pub(super) struct Binder<'s> {
     source: &'s SourceInfo,
     pub(super) patterns: Vec<Opaque<Regex>>,
     selection: [Selection; Table::COUNT],
-    inputs: Inputs,
+    variables: BTreeSet<String>,
     /// The variables of the loops around the node, the innermost last.
     loops: Vec<String>,
     nodes: usize,
@@ -100,8 +105,8 @@ pub(super) struct Binder<'s> {
 impl<'s> Binder<'s> {
     fn new(source: &'s SourceInfo) -> Self {
         let selection = [const { Selection::Named(Vec::new()) }; Table::COUNT];
-        let (patterns, loops, inputs) = (Vec::new(), Vec::new(), Inputs::default());
-        Self { source, patterns, selection, inputs, loops, nodes: 0, depth: 0 }
+        let (patterns, loops, variables) = Default::default();
+        Self { source, patterns, selection, variables, loops, nodes: 0, depth: 0 }
     }
 
     pub(super) fn error(&self, id: u64, error: ErrorKind) -> PolicyError {
@@ -152,7 +157,7 @@ impl<'s> Binder<'s> {
         }
         match ROOTS.iter().find(|(root, _)| *root == name) {
             Some((_, [])) => {
-                self.inputs.add(&name);
+                self.variables.insert(name.clone());
                 if let Some(table) = Table::from_name(&name) {
                     self.selection[table as usize] = Selection::All;
                 }
@@ -168,9 +173,12 @@ impl<'s> Binder<'s> {
         let SelectExpr { mut operand, field, test } = select;
         if !self.entry(&mut operand, &field)? {
             if let Some(variable) = self.variable(id, &operand, &field)? {
-                self.inputs.add(&variable);
+                self.variables.insert(variable.clone());
                 return match Table::from_name(&variable) {
                     _ if test => Ok(Expr::Ident(variable + "?")),
+                    Some(table) if Table::OF_RESPONSE.contains(&table) => {
+                        Err(self.error(id, ErrorKind::Unnamed(table.name())))
+                    }
                     Some(table) => {
                         self.selection[table as usize] = Selection::All;
                         Ok(Expr::Ident(variable))
@@ -197,6 +205,7 @@ impl<'s> Binder<'s> {
     ) -> Result<Option<String>, PolicyError> {
         let Expr::Ident(root) = &operand.expr else { return Ok(None) };
         match ROOTS.iter().find(|(name, fields)| name == root && !fields.is_empty()) {
+            _ if self.loops.contains(root) => Ok(None),
             Some((_, fields)) if fields.contains(&field) => Ok(Some(format!("{root}.{field}"))),
             Some((_, fields)) => {
                 let (root, field) = (root.clone(), field.to_owned());
@@ -208,8 +217,15 @@ impl<'s> Binder<'s> {
 
     /// Whether `node` is a table; then its entry `name` is selected, and the node is bound.
     pub(super) fn entry(&mut self, node: &mut IdedExpr, name: &str) -> Result<bool, PolicyError> {
-        let Some(table) = Table::from_node(node) else { return Ok(false) };
-        if table == Table::Headers && name.bytes().any(|byte| byte.is_ascii_uppercase()) {
+        let is_shadowed =
+            |table: &Table| self.loops.iter().any(|it| table.name().split('.').next() == Some(it));
+        let Some(table) = Table::from_node(node).filter(|it| !is_shadowed(it)) else {
+            return Ok(false);
+        };
+        if table == Table::ResponseBody && !name.starts_with('/') {
+            return Err(self.error(node.id, ErrorKind::Pointer(name.to_owned())));
+        }
+        if table.has_headers() && name.bytes().any(|byte| byte.is_ascii_uppercase()) {
             return Err(self.error(node.id, ErrorKind::UpperCase(name.to_owned())));
         }
         if let Selection::Named(names) = &mut self.selection[table as usize]
@@ -217,7 +233,7 @@ impl<'s> Binder<'s> {
         {
             names.push(name.into());
         }
-        self.inputs.add(table.name());
+        self.variables.insert(table.name().to_owned());
         node.expr = Expr::Ident(table.name().to_owned());
         Ok(true)
     }
@@ -228,7 +244,11 @@ impl<'s> Binder<'s> {
         id: u64,
         mut comprehension: Box<ComprehensionExpr>,
     ) -> Result<Expr, PolicyError> {
-        if ROOTS.iter().any(|(root, _)| *root == comprehension.iter_var) {
+        // Released policies may name a loop's variable like a root of the response.
+        if ROOTS
+            .iter()
+            .any(|(root, _)| *root == comprehension.iter_var && !RESPONSE_ROOTS.contains(root))
+        {
             return Err(self.error(id, ErrorKind::Shadows(comprehension.iter_var)));
         }
         if self.loops.len() == LOOPS_MAX {

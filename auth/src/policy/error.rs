@@ -7,7 +7,7 @@ use cel::common::ast::SourceInfo;
 use super::binding::{DEPTH_MAX, LOOPS_MAX, NODES_MAX};
 use super::calls::{FUNCTIONS, MACROS, METHODS};
 use super::parsing::SOURCE_BYTES_MAX;
-use super::variables::ROOTS;
+use super::variables::{RESPONSE_ROOTS, ROOTS};
 
 /// Why an expression does not compile.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -116,6 +116,14 @@ pub(super) enum ErrorKind {
     Network,
     #[error("the expression fails for every request: {0}")]
     AlwaysFails(String),
+    #[error(
+        "`response` and `usage` are known only when a request ends, so only `cost` can read them"
+    )]
+    TooEarly,
+    #[error("`{0}` must be indexed by a string literal, as in `{0}['…']`")]
+    Unnamed(&'static str),
+    #[error("`response.body` is indexed by one JSON pointer: write `response.body['/{0}']`")]
+    Pointer(String),
 }
 
 /// Texts of other libraries are cut: they may repeat the whole expression.
@@ -127,7 +135,9 @@ pub(super) fn excerpt(text: &str) -> String {
 }
 
 fn roots() -> String {
-    list(&ROOTS.map(|(root, _)| root))
+    let mut of_request = ROOTS.map(|(root, _)| root).to_vec();
+    of_request.retain(|root| !RESPONSE_ROOTS.contains(root));
+    format!("{}; in a `cost` also {}", list(&of_request), list(&RESPONSE_ROOTS))
 }
 
 fn list(names: &[&str]) -> String {

@@ -7,7 +7,7 @@ use super::{EvalError, Policy, PolicyContext, PolicyError};
 
 /// A compiled expression with a result other than true or false. It has the bounds of a [`Policy`].
 #[derive(Debug, PartialEq)]
-pub struct Expression(Policy);
+pub struct Expression(pub(super) Policy);
 
 /// The use of an expression's result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -16,6 +16,8 @@ pub enum ResultType {
     Text,
     /// A number of hits.
     Number,
+    /// A number of hits that may depend on the response.
+    Cost,
 }
 
 /// The kinds of variables that an expression reads.
@@ -27,6 +29,10 @@ pub struct Inputs {
     pub has_target: bool,
     /// The identity, claims or route, which are unknown before authentication.
     pub has_identity: bool,
+    /// `response` or `usage`, which are unknown until the request ends.
+    pub has_response: bool,
+    /// `usage`.
+    pub has_usage: bool,
 }
 
 /// Why an expression has no result.
@@ -48,9 +54,10 @@ impl Expression {
             ResultType::Text => {
                 (&["string", "int", "uint", "double", "bool"], "a string, number or boolean")
             }
-            ResultType::Number => (&["int", "uint", "double"], "a number"),
+            ResultType::Number | ResultType::Cost => (&["int", "uint", "double"], "a number"),
         };
-        Policy::compile_for(source, types, expected).map(Self)
+        let policy = Policy::compile_for(source, types, expected)?;
+        Ok(Self(if result == ResultType::Cost { policy } else { policy.without_response()? }))
     }
 
     /// The expression's source text.
@@ -78,9 +85,7 @@ impl Expression {
     pub(crate) fn number(&self, context: &PolicyContext<'_>) -> Result<u64, EvaluationError> {
         self.evaluate(context, |value| {
             let whole = |number: f64| (number >= 0.0 && number.fract() == 0.0).then_some(number);
-            let unsigned = value.downcast_ref::<CelUInt>().map(|number| *number.inner());
-            unsigned
-                .or_else(|| u64::try_from(*value.downcast_ref::<CelInt>()?.inner()).ok())
+            unsigned(value)
                 .or_else(|| Some(whole(*value.downcast_ref::<CelDouble>()?.inner())? as u64))
         })
     }
@@ -90,12 +95,18 @@ impl Expression {
         context: &PolicyContext<'_>,
         convert: impl FnOnce(&dyn Val) -> Option<T>,
     ) -> Result<T, EvaluationError> {
-        self.0.run(context, |result| match result {
+        self.0.run(Some(context), &[], |result| match result {
             Ok(value) => convert(value).ok_or(EvaluationError::Invalid),
             Err(EvalError::Missing) => Err(EvaluationError::Missing),
             Err(_) => Err(EvaluationError::Invalid),
         })
     }
+}
+
+/// An integer that is not negative.
+pub(super) fn unsigned(value: &dyn Val) -> Option<u64> {
+    let unsigned = value.downcast_ref::<CelUInt>().map(|number| *number.inner());
+    unsigned.or_else(|| u64::try_from(*value.downcast_ref::<CelInt>()?.inner()).ok())
 }
 
 impl Inputs {
@@ -105,6 +116,10 @@ impl Inputs {
             "request.headers" | "request.query" => self.has_parameters = true,
             "request.method" | "request.host" | "request.path" => self.has_target = true,
             "request.source_ip" | "request.time" | "context" => {}
+            _ if variable.starts_with("response.") => self.has_response = true,
+            _ if variable.starts_with("usage.") => {
+                (self.has_response, self.has_usage) = (true, true);
+            }
             _ => self.has_identity = true,
         }
     }

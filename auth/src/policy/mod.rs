@@ -19,6 +19,7 @@ mod networks;
 mod parsing;
 #[cfg(test)]
 mod policy_tests;
+mod response;
 mod samples;
 mod values;
 mod variables;
@@ -34,9 +35,12 @@ use tollgate_core::error_code::ErrorCode;
 use self::binding::BoundExpr;
 use self::cel_env::CEL_ENV;
 pub use self::context::PolicyContext;
+use self::error::ErrorKind;
 pub use self::error::PolicyError;
 pub(crate) use self::expression::EvaluationError;
 pub use self::expression::{Expression, Inputs, ResultType};
+pub(crate) use self::response::round_up;
+pub(crate) use self::variables::Values;
 use self::variables::Variables;
 use crate::reasons;
 
@@ -79,7 +83,7 @@ impl Policy {
     /// gives neither true nor false for any sample of a request is refused, unless it only lacks
     /// something that samples cannot have, such as a claim.
     pub fn compile(source: &str) -> Result<Self, PolicyError> {
-        Self::compile_for(source, &["bool"], "a boolean")
+        Self::compile_for(source, &["bool"], "a boolean")?.without_response()
     }
 
     /// Compiles an expression whose result must have one of CEL's `types`, which `expected` names.
@@ -95,6 +99,11 @@ impl Policy {
         })
     }
 
+    /// Refuses an expression that runs before there is a response, and reads one.
+    fn without_response(self) -> Result<Self, PolicyError> {
+        if self.inputs().has_response { Err(ErrorKind::TooEarly.into()) } else { Ok(self) }
+    }
+
     /// The kinds of variables that the expression reads.
     pub const fn inputs(&self) -> Inputs {
         self.bound.inputs
@@ -107,7 +116,7 @@ impl Policy {
 
     /// Evaluates the policy for a request.
     pub fn evaluate(&self, context: &PolicyContext<'_>) -> PolicyResult {
-        self.run(context, |result| match result {
+        self.run(Some(context), &[], |result| match result {
             Ok(value) => match value.downcast_ref::<CelBool>() {
                 Some(allowed) if **allowed => PolicyResult::Allow,
                 Some(_) => PolicyResult::Deny,
@@ -119,10 +128,11 @@ impl Policy {
 
     fn run<T>(
         &self,
-        context: &PolicyContext<'_>,
+        context: Option<&PolicyContext<'_>>,
+        saved: &[&Values],
         then: impl FnOnce(Result<&dyn Val, EvalError>) -> T,
     ) -> T {
-        let variables = Variables::new(context, &self.bound);
+        let variables = Variables::new(context, saved, &self.bound);
         let mut scope = cel::Context::with_env(Arc::clone(&CEL_ENV));
         scope.set_variable_resolver(&variables);
         let result = Value::resolve_val(self.bound.expression(), &scope);

@@ -10,7 +10,7 @@ use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 
 use super::error::{ErrorKind, PolicyError, excerpt};
 use super::variables::Table;
-use super::{EvalError, Policy, PolicyContext};
+use super::{EvalError, Policy, PolicyContext, response};
 use crate::{AuthRequest, Headers, Identity};
 
 /// The result for one sample.
@@ -63,7 +63,7 @@ pub(super) fn check(
 }
 
 fn run_sample(policy: &Policy, context: &PolicyContext<'_>, types: &[&str]) -> SampleResult {
-    policy.run(context, |found| match found {
+    policy.run(Some(context), &[&response::sample(policy)], |found| match found {
         Ok(value) if types.contains(&value.get_type().name()) => SampleResult::Expected,
         Ok(value) => SampleResult::Other(value.get_type().name().to_owned()),
         Err(EvalError::Type(error)) => SampleResult::AlwaysFails(excerpt(&error.to_string())),

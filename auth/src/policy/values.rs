@@ -73,6 +73,28 @@ pub(super) fn claims<'a>(claims: Option<&'a Claims>, selection: &Selection) -> S
     SizedValue { value: Box::new(map), size: converter.size }
 }
 
+/// A saved value.
+pub(super) fn from_json(value: &Value) -> SizedValue<'_> {
+    let mut converter = Converter { size: 0 };
+    SizedValue { value: converter.json(value), size: converter.size }
+}
+
+/// A variable's value, to be saved.
+pub(super) fn to_json(value: &cel::Value) -> Value {
+    match value {
+        cel::Value::Bool(flag) => (*flag).into(),
+        cel::Value::Int(number) => (*number).into(),
+        cel::Value::UInt(number) => (*number).into(),
+        cel::Value::Float(number) => (*number).into(),
+        cel::Value::String(text) => text.as_str().into(),
+        cel::Value::List(all) => all.iter().map(to_json).collect(),
+        cel::Value::Map(all) => {
+            all.map.iter().map(|(name, it)| (name.to_string(), to_json(it))).collect()
+        }
+        _ => Value::Null,
+    }
+}
+
 /// Texts by name.
 pub(super) fn pairs<'a>(pairs: &[(&'a str, &'a str)], selection: &Selection) -> SizedValue<'a> {
     let mut converter = Converter { size: 1 };

@@ -16,13 +16,21 @@ use super::values::{self, SizedValue};
 use crate::IdentityField;
 
 /// Every name that an expression can begin with, and its fields; a root without any is a value.
-pub(super) const ROOTS: [(&str, &[&str]); 5] = [
+pub(super) const ROOTS: [(&str, &[&str]); 7] = [
     ("request", &["method", "path", "host", "query", "headers", "source_ip", "time"]),
     ("identity", &["user", "email", "client", "roles", "scopes", "tier", "provider", "anonymous"]),
     ("claims", &[]),
     ("route", &[]),
     ("context", &[]),
+    ("response", &["status", "grpc_status", "headers", "trailers", "body"]),
+    ("usage", &["input", "output", "total", "cache_read", "cache_write", "reasoning", "model"]),
 ];
+
+/// The roots that only a cost can read.
+pub(super) const RESPONSE_ROOTS: [&str; 2] = ["response", "usage"];
+
+/// Values of variables by name, such as `request.path`.
+pub(crate) type Values = serde_json::Map<String, serde_json::Value>;
 
 /// A map variable; only the entries that an expression can see are converted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,11 +39,24 @@ pub(super) enum Table {
     Query,
     Claims,
     PolicyContext,
+    ResponseHeaders,
+    ResponseTrailers,
+    ResponseBody,
 }
 
 impl Table {
-    const ALL: [Self; 4] = [Self::Headers, Self::Query, Self::Claims, Self::PolicyContext];
+    const ALL: [Self; 7] = [
+        Self::Headers,
+        Self::Query,
+        Self::Claims,
+        Self::PolicyContext,
+        Self::ResponseHeaders,
+        Self::ResponseTrailers,
+        Self::ResponseBody,
+    ];
     pub(super) const COUNT: usize = Self::ALL.len();
+    pub(super) const OF_RESPONSE: [Self; 3] =
+        [Self::ResponseHeaders, Self::ResponseTrailers, Self::ResponseBody];
 
     pub(super) const fn name(self) -> &'static str {
         match self {
@@ -43,6 +64,9 @@ impl Table {
             Self::Query => "request.query",
             Self::Claims => "claims",
             Self::PolicyContext => "context",
+            Self::ResponseHeaders => "response.headers",
+            Self::ResponseTrailers => "response.trailers",
+            Self::ResponseBody => "response.body",
         }
     }
 
@@ -50,7 +74,7 @@ impl Table {
         Self::ALL.into_iter().find(|table| table.name() == name)
     }
 
-    /// The table that a node spells. No loop's variable is named like a root.
+    /// The table that a node spells.
     pub(super) fn from_node(node: &IdedExpr) -> Option<Self> {
         match &node.expr {
             Expr::Ident(name) => Self::from_name(name),
@@ -66,25 +90,37 @@ impl Table {
 
     /// Whether each of its names has a list of texts.
     pub(super) const fn has_lists(self) -> bool {
-        matches!(self, Self::Headers | Self::Query)
+        self.has_headers() || matches!(self, Self::Query)
+    }
+
+    /// Whether its names are those of headers.
+    pub(super) const fn has_headers(self) -> bool {
+        matches!(self, Self::Headers | Self::ResponseHeaders | Self::ResponseTrailers)
     }
 }
 
 /// The variables of one request, for one expression.
 pub(super) struct Variables<'a> {
-    context: &'a PolicyContext<'a>,
+    /// `None` once the request has ended.
+    context: Option<&'a PolicyContext<'a>>,
+    /// The variables of a response, and those that were saved from its request.
+    saved: &'a [&'a Values],
     bound: &'a BoundExpr,
     meter: Opaque<Meter>,
-    tables: [OnceLock<SizedValue<'a>>; Table::COUNT],
+    tables: [OnceLock<SizedValue<'a>>; Table::COUNT - Table::OF_RESPONSE.len()],
     roles: OnceLock<SizedValue<'a>>,
     scopes: OnceLock<SizedValue<'a>>,
 }
 
 impl<'a> Variables<'a> {
-    pub(super) fn new(context: &'a PolicyContext<'a>, bound: &'a BoundExpr) -> Self {
+    pub(super) fn new(
+        context: Option<&'a PolicyContext<'a>>,
+        saved: &'a [&'a Values],
+        bound: &'a BoundExpr,
+    ) -> Self {
         let meter = Opaque(Meter::new());
         let (roles, scopes) = (OnceLock::new(), OnceLock::new());
-        Self { context, bound, meter, tables: Default::default(), roles, scopes }
+        Self { context, saved, bound, meter, tables: Default::default(), roles, scopes }
     }
 
     /// Whether the evaluation exceeded its step budget.
@@ -92,8 +128,13 @@ impl<'a> Variables<'a> {
         self.meter.0.is_spent()
     }
 
-    fn variable<'b>(&'b self, name: &str) -> Option<CowVal<'b, 'b>> {
-        let PolicyContext { request, host, path, identity, route, now } = *self.context;
+    pub(super) fn variable<'b>(&'b self, name: &str) -> Option<CowVal<'b, 'b>> {
+        if let Some(value) = self.saved.iter().find_map(|values| values.get(name)) {
+            let SizedValue { value, size } = values::from_json(value);
+            self.meter.0.spend(size)?;
+            return Some(CowVal::Owned(value));
+        }
+        let PolicyContext { request, host, path, identity, route, now } = *self.context?;
         match name {
             "request.method" => self.text(request.method),
             "request.path" => self.text(path),
@@ -128,13 +169,13 @@ impl<'a> Variables<'a> {
     }
 
     fn table<'b>(&'b self, table: Table) -> Option<CowVal<'b, 'b>> {
-        let PolicyContext { request, identity, .. } = *self.context;
+        let PolicyContext { request, identity, .. } = *self.context?;
         let selection = self.bound.selection(table);
-        self.collection(&self.tables[table as usize], || match table {
+        self.collection(self.tables.get(table as usize)?, || match table {
             Table::Headers => values::headers(&request.headers, selection),
             Table::Query => values::query(request.target, selection),
             Table::Claims => values::claims(identity.claims.as_deref(), selection),
-            Table::PolicyContext => values::pairs(&request.context, selection),
+            _ => values::pairs(&request.context, selection),
         })
     }
 

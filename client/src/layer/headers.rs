@@ -76,10 +76,10 @@ fn state(index: usize, status: &Status) -> Option<LimitState<'_>> {
     Some(LimitState {
         name: &limit.name,
         index,
-        limit: limit.limit,
-        burst: limit.burst,
+        limit: limit.limit.into(),
+        burst: limit.burst.into(),
         window: limit.window,
-        remaining: status.remaining,
+        remaining: status.remaining.into(),
         reset_after: status.reset_after,
         is_over: !status.allowed,
         // The decision API does not say.

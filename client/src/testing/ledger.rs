@@ -5,7 +5,7 @@ use std::time::Duration;
 use tollgate_core::bucket::Outcome;
 use tollgate_core::command::{Atomicity, Call, Command, CommandError, GroupBounds, Reply};
 use tollgate_core::decision::{Decision as CoreDecision, Modes};
-use tollgate_core::descriptor::{Charge, HITS_ADDEND_MAX};
+use tollgate_core::descriptor::{Charge, HITS_MAX};
 use tollgate_core::idempotency::{self, IdempotencyError, IdempotencyKey, ResponseCache};
 use tollgate_core::key::KeySecret;
 use tollgate_core::plan::Plan;
@@ -130,7 +130,7 @@ impl Ledger {
     }
 
     pub(super) fn commit(&mut self, ticket: &Ticket, hits: u64) -> Result<Settled, Error> {
-        if hits > HITS_ADDEND_MAX {
+        if hits > HITS_MAX {
             return Err(out_of_range(hits, 0));
         }
         let message = wire::commit_request(ticket, hits);
@@ -174,7 +174,7 @@ fn idempotent<A: Clone>(
 }
 
 fn out_of_range(found: u64, min: u64) -> Error {
-    refused(v1::FieldErrorKind::OutOfRange { found, min, max: HITS_ADDEND_MAX }.at("hits"))
+    refused(v1::FieldErrorKind::OutOfRange { found, min, max: HITS_MAX }.at("hits"))
 }
 
 impl Store {

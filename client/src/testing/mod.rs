@@ -233,9 +233,9 @@ fn quota(limit: u32, window: Duration, algorithm: Algorithm, burst: u32) -> Quot
     let algorithm = match algorithm {
         Algorithm::FixedWindow => CoreAlgorithm::FixedWindow,
         Algorithm::SlidingWindow => CoreAlgorithm::SlidingWindow,
-        Algorithm::TokenBucket => CoreAlgorithm::TokenBucket { burst },
+        Algorithm::TokenBucket => CoreAlgorithm::TokenBucket { burst: burst.into() },
     };
-    let quota = Quota::per_unit(limit, window.unit());
+    let quota = Quota::per_unit(limit.into(), window.unit());
     Quota { window, algorithm, counts_refused: false, ..quota }
 }
 

@@ -32,12 +32,12 @@ impl Bucket {
                 PlainBucket::SlidingWindow(Box::new(window.to_empty()))
             }
             PlainBucket::Compact(compact) => PlainBucket::Compact(match compact.kind {
-                Kind::FixedWindow => Compact { number: 0, ..*compact },
-                Kind::TokenBucket => Compact {
-                    at: now.log.as_nanos(),
-                    full_after: PackedDuration::default(),
-                    ..*compact
-                },
+                Kind::FixedWindow => Compact::fixed_window(compact.at, 0),
+                Kind::TokenBucket | Kind::LargeTokenBucket => Compact::token_bucket(
+                    now.log.as_nanos(),
+                    compact.number(),
+                    PackedDuration::default(),
+                ),
             }),
         });
     }
@@ -56,7 +56,7 @@ impl PlainBucket {
             return None;
         }
         let mut plain = Self::new(quota, started_at);
-        let outcome = plain.charge(quota, Charge::Hits(quota.burst().into()), started_at);
+        let outcome = plain.charge(quota, Charge::Hits(quota.burst()), started_at);
         let until = started_at.log.plus(outcome.reset_after);
         (!plain.is_expired(now)).then_some((plain, until))
     }

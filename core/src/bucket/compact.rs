@@ -6,16 +6,58 @@
 /// Mantissa bits of a [`PackedDuration`]; the higher bits are the exponent.
 const MANTISSA_BITS: u32 = 18;
 
+/// The largest number of a [`Compact`].
+pub(super) const NUMBER_MAX: u64 = (1 << 56) - 1;
+
 /// An instant, a number, and what they mean.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Compact {
     /// Nanoseconds.
     pub(super) at: u64,
-    pub(super) number: u32,
-    /// Time from a token bucket's last request until `at`, if tracked.
-    pub(super) full_after: PackedDuration,
+    low: u32,
+    /// The number's high bytes; for [`Kind::TokenBucket`], the time from its last request until `at`.
+    extra: [u8; 3],
     /// The algorithm.
     pub kind: Kind,
+}
+
+impl Compact {
+    /// A fixed window with at most [`NUMBER_MAX`] hits.
+    #[inline]
+    pub(super) const fn fixed_window(ends: u64, hits: u64) -> Self {
+        let [.., low, middle, high, _] = hits.to_le_bytes();
+        Self { at: ends, low: hits as u32, extra: [low, middle, high], kind: Kind::FixedWindow }
+    }
+
+    /// A token bucket. A large limit leaves no room for `full_after`.
+    #[inline]
+    pub(super) fn token_bucket(full_at: u64, limit: u64, full_after: PackedDuration) -> Self {
+        match u32::try_from(limit) {
+            Ok(low) => Self { at: full_at, low, extra: full_after.0, kind: Kind::TokenBucket },
+            Err(_) => Self { kind: Kind::LargeTokenBucket, ..Self::fixed_window(full_at, limit) },
+        }
+    }
+
+    /// A window's hits, or a token bucket's limit.
+    #[inline]
+    pub(super) fn number(&self) -> u64 {
+        let [low, middle, high] = if self.kind == Kind::TokenBucket { [0; 3] } else { self.extra };
+        u64::from(u32::from_le_bytes([low, middle, high, 0])) << 32 | u64::from(self.low)
+    }
+
+    /// Time from a token bucket's last request until `at`; zero if not tracked.
+    #[inline]
+    pub(super) fn full_after(&self) -> PackedDuration {
+        PackedDuration(if self.kind == Kind::TokenBucket { self.extra } else { [0; 3] })
+    }
+
+    /// Notes the time of a token bucket's request, in nanoseconds.
+    #[inline]
+    pub(super) fn record_request(&mut self, now: u64) {
+        if self.kind == Kind::TokenBucket {
+            self.extra = PackedDuration::from_nanos(self.at.saturating_sub(now)).0;
+        }
+    }
 }
 
 /// A duration in three bytes, rounded down by less than one part in 100 000. Zero if not tracked.
@@ -45,6 +87,8 @@ pub enum Kind {
     FixedWindow,
     /// A [`TokenBucket`](super::TokenBucket).
     TokenBucket,
+    /// A token bucket whose limit needs more than 32 bits.
+    LargeTokenBucket,
 }
 
 #[cfg(test)]

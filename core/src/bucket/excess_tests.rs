@@ -14,7 +14,7 @@ fn at(nanos: u64) -> Now {
     Now { log: LogTime::from_nanos(nanos), epoch: Wall::from_nanos(nanos) }
 }
 
-fn queueing(limit: u32, burst: u32, millis: u16) -> Quota {
+fn queueing(limit: u64, burst: u64, millis: u16) -> Quota {
     let (algorithm, excess) = (Algorithm::TokenBucket { burst }, Excess::Queue { millis });
     Quota { algorithm, excess, ..Quota::per_unit(limit, Unit::Second) }
 }
@@ -64,8 +64,8 @@ proptest! {
     /// Some charges are rolled back a few requests later, as after another group's denial.
     #[test]
     fn departures_keep_the_rate_and_order(
-        limit in 1..50_u32,
-        burst in 1..5_u32,
+        limit in 1..50_u64,
+        burst in 1..5_u64,
         millis in 1..3_000_u16,
         arrivals in prop::collection::vec((0..80 * MILLI, 1..4_u64, 0..12_usize), 1..120),
     ) {
@@ -92,8 +92,8 @@ proptest! {
             let mut sum = 0;
             for (end, hits) in &departures[first..] {
                 sum += hits;
-                let refilled = (end - start) * u64::from(limit) / (1_000 * MILLI);
-                prop_assert!(sum <= u64::from(burst) + refilled, "{departures:?}");
+                let refilled = (end - start) * limit / (1_000 * MILLI);
+                prop_assert!(sum <= burst + refilled, "{departures:?}");
             }
         }
     }

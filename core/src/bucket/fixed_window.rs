@@ -9,9 +9,9 @@
 //! another bucket.
 
 use super::Outcome;
-use super::compact::{Compact, Kind, PackedDuration};
+use super::compact::{Compact, NUMBER_MAX};
 use crate::descriptor::Charge;
-use crate::limit::{Quota, Window};
+use crate::limit::{Quota, SMALL_MAX, Window};
 use crate::time::{Now, Wall};
 
 /// The count of one window.
@@ -19,7 +19,7 @@ use crate::time::{Now, Wall};
 pub struct FixedWindow {
     ends: Wall,
     /// Saturates at the maximum, which is never below a limit, so a full count stays over.
-    hits: u32,
+    hits: u64,
 }
 
 impl FixedWindow {
@@ -36,8 +36,7 @@ impl FixedWindow {
         if self.is_expired(now) {
             *self = Self::new(quota.window, now);
         }
-        let before = u64::from(self.hits);
-        let limit = u64::from(quota.limit);
+        let (before, limit) = (self.hits, quota.limit);
         let (after, over) = match charge {
             Charge::Hits(hits) => {
                 let total = before.saturating_add(hits);
@@ -46,17 +45,23 @@ impl FixedWindow {
             }
             Charge::Refund(hits) => (before.saturating_sub(hits), false),
         };
-        self.hits = u32::try_from(after).unwrap_or(u32::MAX);
+        // Replicas of earlier versions saturate at 32 bits.
+        self.hits = after.min(if before.max(limit) > SMALL_MAX { NUMBER_MAX } else { SMALL_MAX });
         let left = limit.saturating_sub(after);
         let reset_after = self.ends.since(now.epoch);
         Outcome {
             over,
             before,
             after,
-            remaining: u32::try_from(left).unwrap_or(u32::MAX),
+            remaining: left,
             reset_after,
             retry_after: over.then_some(reset_after),
         }
+    }
+
+    /// Adds hits beyond the limit. The debt ends with the window.
+    pub(super) fn overdrawn(self, hits: u64) -> Self {
+        Self { hits: self.hits.saturating_add(hits).min(NUMBER_MAX), ..self }
     }
 
     /// Rolls back hits admitted at `charged_at` if that lies in the current window; otherwise they
@@ -66,8 +71,8 @@ impl FixedWindow {
         let starts = ends.saturating_sub(quota.window.nanos());
         let in_window = (starts..ends).contains(&charged_at.epoch.as_nanos());
         // A saturated count has lost the true total.
-        if in_window && !self.is_expired(now) && self.hits < u32::MAX {
-            self.hits = self.hits.saturating_sub(u32::try_from(hits).unwrap_or(u32::MAX));
+        if in_window && !self.is_expired(now) && ![SMALL_MAX, NUMBER_MAX].contains(&self.hits) {
+            self.hits = self.hits.saturating_sub(hits);
         }
     }
 
@@ -79,14 +84,13 @@ impl FixedWindow {
 
 impl From<FixedWindow> for Compact {
     fn from(window: FixedWindow) -> Self {
-        let (at, number) = (window.ends.as_nanos(), window.hits);
-        Self { at, number, full_after: PackedDuration::default(), kind: Kind::FixedWindow }
+        Self::fixed_window(window.ends.as_nanos(), window.hits)
     }
 }
 
 impl From<Compact> for FixedWindow {
     fn from(compact: Compact) -> Self {
-        Self { ends: Wall::from_nanos(compact.at), hits: compact.number }
+        Self { ends: Wall::from_nanos(compact.at), hits: compact.number() }
     }
 }
 
@@ -108,7 +112,7 @@ mod tests {
         at(second * NANOS_PER_SECOND)
     }
 
-    fn remaining(window: &mut FixedWindow, quota: &Quota, hits: u64, now: Now) -> Option<u32> {
+    fn remaining(window: &mut FixedWindow, quota: &Quota, hits: u64, now: Now) -> Option<u64> {
         let outcome = window.charge(quota, Charge::Hits(hits), now);
         (!outcome.over).then_some(outcome.remaining)
     }
@@ -204,7 +208,7 @@ mod tests {
 
     #[test]
     fn the_greatest_limit_is_enforced_too() {
-        let quota = Quota::per_unit(u32::MAX, Unit::Year);
+        let quota = Quota::per_unit(u64::from(u32::MAX), Unit::Year);
         let mut window = FixedWindow::new(quota.window, at_second(0));
         for _ in 0..4 {
             assert!(remaining(&mut window, &quota, 1_000_000_000, at_second(0)).is_some());
@@ -218,7 +222,7 @@ mod tests {
         /// Compares with a model under arbitrary times and limit changes.
         #[test]
         fn fixed_window_agrees_with_model(
-            steps in proptest::collection::vec((0..200_u64, 0..6_u64, 0..8_u32, any::<bool>()), 1..60)
+            steps in proptest::collection::vec((0..200_u64, 0..6_u64, 0..8_u64, any::<bool>()), 1..60)
         ) {
             let window_nanos = 10;
             let mut quota = Quota::per_unit(0, Unit::Second);
@@ -238,8 +242,8 @@ mod tests {
                 let charge = if refund { Charge::Refund(hits) } else { Charge::Hits(hits) };
                 let outcome = window.charge(&quota, charge, at(time * scale));
                 prop_assert_eq!((outcome.before, outcome.after), (before, count));
-                prop_assert_eq!(outcome.over, !refund && count > u64::from(limit));
-                prop_assert_eq!(u64::from(outcome.remaining), u64::from(limit).saturating_sub(count));
+                prop_assert_eq!(outcome.over, !refund && count > limit);
+                prop_assert_eq!(outcome.remaining, limit.saturating_sub(count));
             }
         }
     }

@@ -36,7 +36,7 @@ pub struct Outcome {
     /// Hits that count after it; a fixed window counts refused hits too.
     pub after: u64,
     /// Hits still available, even when over (then fewer than requested). Zero during a penalty.
-    pub remaining: u32,
+    pub remaining: u64,
     /// Time until the bucket has fully reset.
     pub reset_after: Duration,
     /// Time after which the same charge would pass if the bucket is left alone; present exactly
@@ -99,9 +99,33 @@ impl Bucket {
             self.record_request(quota, now);
         }
         if quota.is_unlimited() {
-            return Outcome { over: false, remaining: u32::MAX, retry_after: None, ..outcome };
+            return Outcome {
+                over: false,
+                remaining: quota.ceiling(),
+                retry_after: None,
+                ..outcome
+            };
         }
         outcome
+    }
+
+    /// Records `hits` that a charge has just refused, as debt.
+    pub(crate) fn overdraw(&mut self, quota: &Quota, hits: u64, now: Now) {
+        let plain = match self {
+            Self::Plain(plain) => plain,
+            Self::Penalised(penalised) => &mut penalised.inner,
+        };
+        // A penalty refuses without bringing the algorithm up to date.
+        plain.charge(quota, Charge::Hits(0), now);
+        match plain {
+            PlainBucket::SlidingWindow(window) => window.overdraw(hits, now),
+            PlainBucket::Compact(compact) if compact.kind == Kind::FixedWindow => {
+                *compact = FixedWindow::from(*compact).overdrawn(hits).into();
+            }
+            PlainBucket::Compact(compact) => {
+                *compact = TokenBucket::from(*compact).overdrawn(quota, hits, now).into();
+            }
+        }
     }
 
     /// Records the time and the limit of this request.
@@ -113,11 +137,8 @@ impl Bucket {
                 &mut penalised.inner
             }
         };
-        if let PlainBucket::Compact(compact) = plain
-            && compact.kind == Kind::TokenBucket
-        {
-            compact.full_after =
-                PackedDuration::from_nanos(compact.at.saturating_sub(now.log.as_nanos()));
+        if let PlainBucket::Compact(compact) = plain {
+            compact.record_request(now.log.as_nanos());
         }
     }
 
@@ -148,8 +169,8 @@ impl Bucket {
             Self::Plain(plain) => plain,
             Self::Penalised(penalised) => &penalised.inner,
         };
-        matches!(plain, PlainBucket::Compact(Compact { kind: Kind::TokenBucket, number, .. })
-            if *number != quota.limit)
+        matches!(plain, PlainBucket::Compact(compact)
+            if compact.kind != Kind::FixedWindow && compact.number() != quota.limit)
     }
 
     /// The hits that count now, if the bucket can tell without its quota.
@@ -157,10 +178,10 @@ impl Bucket {
         let Self::Plain(PlainBucket::Compact(compact)) = self else { return None };
         match compact.kind {
             Kind::FixedWindow => {
-                let any = Quota::per_unit(u32::MAX, Unit::Second);
+                let any = Quota::per_unit(0, Unit::Second);
                 Some(FixedWindow::from(*compact).charge(&any, Charge::Hits(0), now).before)
             }
-            Kind::TokenBucket => None,
+            Kind::TokenBucket | Kind::LargeTokenBucket => None,
         }
     }
 
@@ -184,7 +205,9 @@ impl Bucket {
 impl PlainBucket {
     fn new(quota: &Quota, now: Now) -> Self {
         match quota.algorithm {
-            Algorithm::FixedWindow => Self::Compact(FixedWindow::new(quota.window, now).into()),
+            Algorithm::FixedWindow | Algorithm::Concurrent => {
+                Self::Compact(FixedWindow::new(quota.window, now).into())
+            }
             Algorithm::SlidingWindow => {
                 Self::SlidingWindow(Box::new(SlidingWindow::new(quota.window)))
             }
@@ -202,7 +225,7 @@ impl PlainBucket {
                     *compact = window.into();
                     outcome
                 }
-                Kind::TokenBucket => {
+                Kind::TokenBucket | Kind::LargeTokenBucket => {
                     let mut bucket = TokenBucket::from(*compact);
                     let outcome = bucket.charge(quota, quota.burst(), charge, now);
                     *compact = bucket.into();
@@ -221,7 +244,7 @@ impl PlainBucket {
                     window.roll_back(quota, hits, charged_at, now);
                     *compact = window.into();
                 }
-                Kind::TokenBucket => {
+                Kind::TokenBucket | Kind::LargeTokenBucket => {
                     let mut bucket = TokenBucket::from(*compact);
                     bucket.roll_back(quota, hits, charged_at, now);
                     *compact = bucket.into();
@@ -235,7 +258,9 @@ impl PlainBucket {
             Self::SlidingWindow(window) => window.is_empty(now),
             Self::Compact(compact) => match compact.kind {
                 Kind::FixedWindow => FixedWindow::from(*compact).is_expired(now),
-                Kind::TokenBucket => TokenBucket::from(*compact).is_full(now),
+                Kind::TokenBucket | Kind::LargeTokenBucket => {
+                    TokenBucket::from(*compact).is_full(now)
+                }
             },
         }
     }

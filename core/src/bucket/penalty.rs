@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::{InvalidBucketError, Outcome, PenaltySnapshot, PlainBucket};
 use crate::descriptor::Charge;
-use crate::limit::{Quota, Window};
+use crate::limit::{Quota, SMALL_MAX, Window};
 use crate::time::{LogTime, Now, saturating_nanos};
 
 /// Maximum doublings; by then every wait has long reached its cap.
@@ -20,26 +20,29 @@ const STEPS_MAX: u32 = 32;
 pub struct PenaltyBucket {
     /// Decides hits that are not early.
     pub inner: PlainBucket,
-    /// The algorithm's wait at the latest refusal.
-    base: Duration,
+    /// The algorithm's wait at the latest refusal, in nanoseconds. Replicas account for the size of
+    /// this struct, so it must not change.
+    base: u64,
     /// How often that was doubled.
     steps: u32,
-    /// The limit of the latest request if tracked, else `u32::MAX`, so that no limit counts as
+    /// The limit of the latest request if tracked, else `u64::MAX`, so that no limit counts as
     /// raised.
-    last_limit: u32,
+    last_limit: u64,
     not_before: LogTime,
     last_hit: LogTime,
     window: Window,
 }
+
+const _: () = assert!(size_of::<PenaltyBucket>() == 72);
 
 impl PenaltyBucket {
     /// Wraps `inner` with no penalty yet.
     pub fn new(inner: PlainBucket, quota: &Quota, now: Now) -> Self {
         Self {
             inner,
-            base: Duration::ZERO,
+            base: 0,
             steps: 0,
-            last_limit: u32::MAX,
+            last_limit: u64::MAX,
             not_before: now.log,
             last_hit: now.log,
             window: quota.window,
@@ -76,7 +79,7 @@ impl PenaltyBucket {
                 self.decay(now);
                 let outcome = self.inner.charge(quota, charge, now);
                 let Some(base) = outcome.retry_after else { return outcome };
-                self.base = base;
+                self.base = saturating_nanos(base);
                 let retry_after = Some(self.start_wait(wait_max, base, now));
                 // During the wait, even the remaining hits would be refused.
                 let remaining = if self.is_early(now) { 0 } else { outcome.remaining };
@@ -96,7 +99,8 @@ impl PenaltyBucket {
     /// See [`Bucket::record_request`](super::Bucket::record_request).
     pub(super) fn record_request(&mut self, quota: &Quota) {
         if quota.penalty_max.is_some() {
-            self.last_limit = quota.limit;
+            // Earlier versions read the largest small limit as not tracked.
+            self.last_limit = if quota.limit == SMALL_MAX { u64::MAX } else { quota.limit };
         }
     }
 
@@ -107,7 +111,8 @@ impl PenaltyBucket {
 
     pub(super) fn snapshot(&self) -> PenaltySnapshot {
         let Self { base, steps, not_before, last_hit, window, last_limit, .. } = *self;
-        let last_limit = Some(last_limit).filter(|number| *number < u32::MAX);
+        let last_limit = Some(last_limit).filter(|number| *number < u64::MAX);
+        let base = Duration::from_nanos(base);
         PenaltySnapshot { base, steps, not_before, last_hit, window, last_limit }
     }
 
@@ -119,7 +124,7 @@ impl PenaltyBucket {
         if steps > STEPS_MAX {
             return Err(InvalidBucketError::Steps(steps));
         }
-        let last_limit = last_limit.unwrap_or(u32::MAX);
+        let (base, last_limit) = (saturating_nanos(base), last_limit.unwrap_or(u64::MAX));
         Ok(Self { inner, base, steps, last_limit, not_before, last_hit, window })
     }
 
@@ -132,7 +137,8 @@ impl PenaltyBucket {
 
     /// Starts and returns the next wait, which is at least `due`, the algorithm's own current wait.
     fn start_wait(&mut self, wait_max: Duration, due: Duration, now: Now) -> Duration {
-        let doubled = self.base.saturating_mul(1_u32.checked_shl(self.steps).unwrap_or(u32::MAX));
+        let doubled = Duration::from_nanos(self.base)
+            .saturating_mul(1_u32.checked_shl(self.steps).unwrap_or(u32::MAX));
         let wait = doubled.min(wait_max).max(due);
         self.not_before = now.log.plus(wait);
         wait

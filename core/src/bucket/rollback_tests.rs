@@ -13,12 +13,12 @@ fn at(nanos: u64) -> Now {
     Now { log: LogTime::from_nanos(nanos), epoch: Wall::from_nanos(nanos) }
 }
 
-fn quota(limit: u32, algorithm: Algorithm) -> Quota {
+fn quota(limit: u64, algorithm: Algorithm) -> Quota {
     let window = Window::from_duration(Duration::from_nanos(LENGTH)).unwrap();
     Quota { window, algorithm, counts_refused: false, ..Quota::per_unit(limit, Unit::Second) }
 }
 
-fn remaining(bucket: &Bucket, quota: &Quota, now: Now) -> u32 {
+fn remaining(bucket: &Bucket, quota: &Quota, now: Now) -> u64 {
     let no_penalty = Quota { penalty_max: None, ..*quota };
     bucket.clone().charge(&no_penalty, Charge::Hits(0), now).remaining
 }
@@ -90,7 +90,8 @@ fn rate_change_disables_rollback() {
 
 #[test]
 fn saturated_count_disables_rollback() {
-    let quota = Quota { counts_refused: true, ..quota(u32::MAX - 5, Algorithm::FixedWindow) };
+    let quota =
+        Quota { counts_refused: true, ..quota(u64::from(u32::MAX) - 5, Algorithm::FixedWindow) };
     let mut bucket = Bucket::new(&quota, at(0));
     bucket.charge(&quota, Charge::Hits(1_000_000_000), at(0));
     for _ in 0..8 {
@@ -123,9 +124,9 @@ fn quotas() -> impl Strategy<Value = Quota> {
     let algorithm = prop_oneof![
         Just(Algorithm::FixedWindow),
         Just(Algorithm::SlidingWindow),
-        (1..40_u32).prop_map(|burst| Algorithm::TokenBucket { burst }),
+        (1..40_u64).prop_map(|burst| Algorithm::TokenBucket { burst }),
     ];
-    let limit = prop_oneof![1..30_u32, 130..200_u32];
+    let limit = prop_oneof![1..30_u64, 130..200_u64];
     (limit, algorithm, any::<bool>(), any::<bool>()).prop_map(
         |(limit, algorithm, counts, grows)| {
             let penalty_max = grows.then_some(Duration::from_nanos(LENGTH));
@@ -190,7 +191,7 @@ proptest! {
 
 #[test]
 fn invalid_bucket_snapshot_is_refused() {
-    let window = |runs: Vec<(u64, u32)>| {
+    let window = |runs: Vec<(u64, u64)>| {
         let runs = runs.into_iter().map(|(at, hits)| (LogTime::from_nanos(at), hits)).collect();
         BucketSnapshot {
             plain: PlainSnapshot::SlidingWindow { length_nanos: LENGTH, runs },

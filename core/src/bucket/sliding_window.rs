@@ -16,13 +16,14 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use super::compact::NUMBER_MAX;
 use super::{InvalidBucketError, Outcome, PlainSnapshot};
 use crate::descriptor::Charge;
 use crate::limit::{Quota, Window};
 use crate::time::{LogTime, Now};
 
 /// The largest limit whose hits are stored individually.
-pub const EXACT_LIMIT_MAX: u32 = 128;
+pub const EXACT_LIMIT_MAX: u64 = 128;
 
 /// Number of sub-windows for larger limits.
 pub const SUB_WINDOWS: u64 = 64;
@@ -49,7 +50,7 @@ pub struct SlidingWindow {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Run {
     at: LogTime,
-    hits: u32,
+    hits: u64,
 }
 
 impl SlidingWindow {
@@ -68,7 +69,7 @@ impl SlidingWindow {
         let length = self.length;
         self.expire(now);
         let before = self.hits;
-        let limit = u64::from(quota.limit);
+        let limit = quota.limit;
         let over = match charge {
             // A peek asks whether a hit would pass.
             Charge::Hits(0) => before >= limit,
@@ -76,7 +77,7 @@ impl SlidingWindow {
             Charge::Refund(_) => false,
         };
         match charge {
-            Charge::Hits(hits) if !over => self.admit(hits, quota, now),
+            Charge::Hits(hits) if !over => self.add(hits, counted_at(quota, now)),
             Charge::Refund(hits) => self.refund(hits),
             Charge::Hits(_) => {}
         }
@@ -85,7 +86,7 @@ impl SlidingWindow {
             over,
             before,
             after: self.hits,
-            remaining: u32::try_from(left).unwrap_or(u32::MAX),
+            remaining: left,
             reset_after: self.runs.back().map_or(Duration::ZERO, |run| run.expires_in(length, now)),
             retry_after: over.then(|| self.retry_after(charge, limit, now)),
         }
@@ -122,16 +123,16 @@ impl SlidingWindow {
 
     pub(super) fn from_snapshot(
         length: u64,
-        runs: &[(LogTime, u32)],
+        runs: &[(LogTime, u64)],
     ) -> Result<Self, InvalidBucketError> {
         if runs.len() > RUNS_MAX {
             return Err(InvalidBucketError::Runs(runs.len()));
         }
         let is_sorted = runs.is_sorted_by(|(earlier, _), (later, _)| earlier < later);
-        if !is_sorted || runs.iter().any(|(_, hits)| *hits == 0) {
+        if !is_sorted || runs.iter().any(|(_, hits)| !(1..=NUMBER_MAX).contains(hits)) {
             return Err(InvalidBucketError::Order);
         }
-        let hits = runs.iter().map(|(_, hits)| u64::from(*hits)).sum();
+        let hits = runs.iter().map(|(_, hits)| hits).sum();
         let runs = runs.iter().map(|&(at, hits)| Run { at, hits }).collect();
         Ok(Self { length, runs, hits })
     }
@@ -141,31 +142,36 @@ impl SlidingWindow {
             if !run.is_expired(self.length, now) {
                 break;
             }
-            self.hits -= u64::from(run.hits);
+            self.hits -= run.hits;
             self.runs.pop_front();
         }
         self.shrink();
     }
 
-    fn admit(&mut self, hits: u64, quota: &Quota, now: Now) {
-        // Admitted hits are at most the limit, so they fit.
-        let Ok(run_hits) = u32::try_from(hits) else { return };
-        if run_hits == 0 {
+    /// Adds hits beyond the limit, which expire like any others. They count by sub-window, because
+    /// the limit no longer bounds the number of runs.
+    pub(super) fn overdraw(&mut self, hits: u64, now: Now) {
+        let hits = hits.min(NUMBER_MAX.saturating_sub(self.hits));
+        self.add(hits, sub_window_end(self.length, now));
+    }
+
+    fn add(&mut self, hits: u64, at: LogTime) {
+        if hits == 0 {
             return;
         }
         let newest = self.runs.back().map_or(LogTime::default(), |run| run.at);
-        let at = counted_at(quota, now).max(newest);
+        let at = at.max(newest);
         self.hits += hits;
         match self.runs.back_mut() {
-            Some(run) if run.at == at => run.hits = run.hits.saturating_add(run_hits),
-            _ => self.runs.push_back(Run { at, hits: run_hits }),
+            Some(run) if run.at == at => run.hits = run.hits.saturating_add(hits),
+            _ => self.runs.push_back(Run { at, hits }),
         }
     }
 
     fn refund(&mut self, mut hits: u64) {
         while let Some(run) = self.runs.back_mut() {
-            let taken = hits.min(u64::from(run.hits));
-            run.hits -= u32::try_from(taken).unwrap_or(run.hits);
+            let taken = hits.min(run.hits);
+            run.hits -= taken;
             self.hits -= taken;
             hits -= taken;
             if run.hits > 0 {
@@ -183,9 +189,9 @@ impl SlidingWindow {
         let at = counted_at(quota, charged_at);
         let Ok(index) = self.runs.binary_search_by_key(&at, |run| run.at) else { return };
         let Some(run) = self.runs.get_mut(index) else { return };
-        let taken = run.hits.min(u32::try_from(hits).unwrap_or(u32::MAX));
+        let taken = run.hits.min(hits);
         run.hits -= taken;
-        self.hits -= u64::from(taken);
+        self.hits -= taken;
         if run.hits == 0 {
             self.runs.remove(index);
         }
@@ -205,7 +211,7 @@ impl SlidingWindow {
             if left.saturating_add(requested) <= limit {
                 break;
             }
-            left -= u64::from(run.hits);
+            left -= run.hits;
             wait = run.expires_in(self.length, now);
         }
         wait
@@ -227,7 +233,11 @@ fn counted_at(quota: &Quota, now: Now) -> LogTime {
     if quota.limit <= EXACT_LIMIT_MAX {
         return now.log;
     }
-    let part = quota.window.nanos().div_ceil(SUB_WINDOWS);
+    sub_window_end(quota.window.nanos(), now)
+}
+
+fn sub_window_end(length: u64, now: Now) -> LogTime {
+    let part = length.div_ceil(SUB_WINDOWS);
     LogTime::from_nanos((now.log.as_nanos() / part).saturating_add(1).saturating_mul(part))
 }
 

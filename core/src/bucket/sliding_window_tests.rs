@@ -6,7 +6,7 @@ use super::*;
 use crate::limit::{Algorithm, Unit, Window};
 use crate::time::{NANOS_PER_SECOND, Wall};
 
-fn quota(limit: u32, window: Window) -> Quota {
+fn quota(limit: u64, window: Window) -> Quota {
     Quota { window, algorithm: Algorithm::SlidingWindow, ..Quota::per_unit(limit, Unit::Second) }
 }
 
@@ -105,7 +105,7 @@ proptest! {
     /// any resolution of times, with the number changing to no more than the greatest one used.
     #[test]
     fn no_window_exceeds_the_limit(
-        limit in prop_oneof![1..10_u32, 120..140_u32, 500..600_u32],
+        limit in prop_oneof![1..10_u64, 120..140_u64, 500..600_u64],
         steps in proptest::collection::vec((0..3_000_000_u64, 1..60_u64), 1..200),
     ) {
         let length = 10_000_000;
@@ -118,13 +118,13 @@ proptest! {
                 admitted.push((now, hits));
             }
         }
-        prop_assert!(most_in_any_window(&admitted, length) <= u64::from(limit));
+        prop_assert!(most_in_any_window(&admitted, length) <= limit);
     }
 
     /// Up to the exact bound, every outcome matches a list of admitted hits.
     #[test]
     fn exact_window_agrees_with_model(
-        limit in 0..12_u32,
+        limit in 0..12_u64,
         steps in proptest::collection::vec((0..4_000_000_u64, 0..4_u64, any::<bool>()), 1..120),
     ) {
         let length = 10_000_000;
@@ -137,7 +137,7 @@ proptest! {
             let before = list.len() as u64;
             let charge = if refund { Charge::Refund(hits) } else { Charge::Hits(hits) };
             let outcome = window.charge(&quota, charge, at(now));
-            let over = !refund && before + hits.max(1) > u64::from(limit);
+            let over = !refund && before + hits.max(1) > limit;
             if refund {
                 list.truncate(list.len().saturating_sub(hits as usize));
             } else if !over {
@@ -145,7 +145,7 @@ proptest! {
             }
             prop_assert_eq!(outcome.over, over);
             prop_assert_eq!((outcome.before, outcome.after), (before, list.len() as u64));
-            if let Some(retry) = outcome.retry_after.filter(|_| hits.max(1) <= u64::from(limit)) {
+            if let Some(retry) = outcome.retry_after.filter(|_| hits.max(1) <= limit) {
                 let mut later = window.clone();
                 let then = now + u64::try_from(retry.as_nanos()).unwrap();
                 prop_assert!(later.clone().charge(&quota, charge, at(then - 1)).over);

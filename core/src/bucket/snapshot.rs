@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::compact::PackedDuration;
+use super::compact::{NUMBER_MAX, PackedDuration};
 use super::sliding_window::SlidingWindow;
 use super::{Bucket, Compact, Kind, PenaltyBucket, PlainBucket};
 use crate::limit::Window;
@@ -25,14 +25,14 @@ pub enum PlainSnapshot {
         /// When the window ends.
         ends: Wall,
         /// Hits in the window.
-        hits: u32,
+        hits: u64,
     },
     /// See [`TokenBucket`](super::TokenBucket).
     TokenBucket {
         /// When the bucket is full.
         full_at: LogTime,
         /// The limit that sets its refill rate.
-        limit: u32,
+        limit: u64,
         /// Time from the last request until `full_at`; zero if not tracked.
         full_after: Duration,
     },
@@ -41,7 +41,7 @@ pub enum PlainSnapshot {
         /// The window's length in nanoseconds.
         length_nanos: u64,
         /// Admitted hits with the time that they are counted at; ascending.
-        runs: Vec<(LogTime, u32)>,
+        runs: Vec<(LogTime, u64)>,
     },
 }
 
@@ -59,7 +59,7 @@ pub struct PenaltySnapshot {
     /// The idle time that undoes one doubling.
     pub window: Window,
     /// The limit of the latest request, if tracked.
-    pub last_limit: Option<u32>,
+    pub last_limit: Option<u64>,
 }
 
 /// A snapshot describes an impossible bucket.
@@ -106,34 +106,30 @@ impl Bucket {
 impl PlainBucket {
     fn snapshot(&self) -> PlainSnapshot {
         match self {
-            Self::Compact(Compact { at, number, kind: Kind::FixedWindow, .. }) => {
-                PlainSnapshot::FixedWindow { ends: Wall::from_nanos(*at), hits: *number }
-            }
-            Self::Compact(Compact { at, number, full_after, kind: Kind::TokenBucket }) => {
-                PlainSnapshot::TokenBucket {
-                    full_at: LogTime::from_nanos(*at),
-                    limit: *number,
-                    full_after: Duration::from_nanos(full_after.as_nanos()),
+            Self::Compact(compact) if compact.kind == Kind::FixedWindow => {
+                PlainSnapshot::FixedWindow {
+                    ends: Wall::from_nanos(compact.at),
+                    hits: compact.number(),
                 }
             }
+            Self::Compact(compact) => PlainSnapshot::TokenBucket {
+                full_at: LogTime::from_nanos(compact.at),
+                limit: compact.number(),
+                full_after: Duration::from_nanos(compact.full_after().as_nanos()),
+            },
             Self::SlidingWindow(window) => window.snapshot(),
         }
     }
 
     fn from_snapshot(snapshot: PlainSnapshot) -> Result<Self, InvalidBucketError> {
         let compact = match snapshot {
-            PlainSnapshot::FixedWindow { ends, hits } => Compact {
-                at: ends.as_nanos(),
-                number: hits,
-                full_after: PackedDuration::default(),
-                kind: Kind::FixedWindow,
-            },
-            PlainSnapshot::TokenBucket { full_at, limit, full_after } => Compact {
-                at: full_at.as_nanos(),
-                number: limit,
-                full_after: PackedDuration::from_nanos(saturating_nanos(full_after)),
-                kind: Kind::TokenBucket,
-            },
+            PlainSnapshot::FixedWindow { ends, hits } => {
+                Compact::fixed_window(ends.as_nanos(), hits.min(NUMBER_MAX))
+            }
+            PlainSnapshot::TokenBucket { full_at, limit, full_after } => {
+                let full_after = PackedDuration::from_nanos(saturating_nanos(full_after));
+                Compact::token_bucket(full_at.as_nanos(), limit.min(NUMBER_MAX), full_after)
+            }
             PlainSnapshot::SlidingWindow { length_nanos, runs } => {
                 let window = SlidingWindow::from_snapshot(length_nanos, &runs)?;
                 return Ok(Self::SlidingWindow(Box::new(window)));

@@ -21,7 +21,7 @@
 use std::time::Duration;
 
 use super::Outcome;
-use super::compact::{Compact, Kind, PackedDuration};
+use super::compact::{Compact, PackedDuration};
 use crate::descriptor::Charge;
 use crate::limit::{Excess, Quota};
 use crate::time::{LogTime, Now, saturating_nanos};
@@ -31,7 +31,7 @@ use crate::time::{LogTime, Now, saturating_nanos};
 pub struct TokenBucket {
     /// When the bucket is full again, at the rate of `limit`.
     full_at: LogTime,
-    limit: u32,
+    limit: u64,
     /// Time from the last request until `full_at`, if tracked.
     full_after: PackedDuration,
 }
@@ -48,9 +48,9 @@ impl TokenBucket {
     }
 
     /// Applies `charge` for a bucket that holds `burst` hits.
-    pub fn charge(&mut self, quota: &Quota, burst: u32, charge: Charge, now: Now) -> Outcome {
+    pub fn charge(&mut self, quota: &Quota, burst: u64, charge: Charge, now: Now) -> Outcome {
         let interval = quota.interval(quota.limit);
-        let size = interval.saturating_mul(u64::from(burst));
+        let size = interval.saturating_mul(burst);
         let is_raised = quota.limit > self.limit;
         let since = if is_raised { self.last_request(now) } else { now.log };
         let mut deficit = self.deficit(quota, interval, since);
@@ -86,7 +86,7 @@ impl TokenBucket {
             over,
             before,
             after: updated.div_ceil(interval),
-            remaining: u32::try_from(left).unwrap_or(u32::MAX),
+            remaining: left,
             reset_after: self.full_at.since(now.log),
             retry_after,
         }
@@ -103,6 +103,19 @@ impl TokenBucket {
             (fits && !quota.is_exceeded_by(Charge::Hits(hits))).then_some(spent)
         };
         (updated.filter(|_| hits > 0), updated.is_none())
+    }
+
+    /// Spends hits that the bucket lacks. The debt is at most one window's refill, so that one
+    /// wrong cost cannot lock a client out for good.
+    pub(super) fn overdrawn(self, quota: &Quota, hits: u64, now: Now) -> Self {
+        let interval = quota.interval(quota.limit);
+        let deficit = self.deficit(quota, interval, now.log);
+        let max = interval.saturating_mul(quota.burst().saturating_add(quota.limit)).max(deficit);
+        Self::full_in(
+            deficit.saturating_add(interval.saturating_mul(hits)).min(max),
+            quota,
+            now.log,
+        )
     }
 
     /// Rolls back hits admitted at `charged_at`, less what may have refilled since.
@@ -177,14 +190,14 @@ impl TokenBucket {
 impl From<TokenBucket> for Compact {
     fn from(bucket: TokenBucket) -> Self {
         let TokenBucket { full_at, limit, full_after } = bucket;
-        Self { at: full_at.as_nanos(), number: limit, full_after, kind: Kind::TokenBucket }
+        Self::token_bucket(full_at.as_nanos(), limit, full_after)
     }
 }
 
 impl From<Compact> for TokenBucket {
     fn from(compact: Compact) -> Self {
-        let Compact { at, number: limit, full_after, .. } = compact;
-        Self { full_at: LogTime::from_nanos(at), limit, full_after }
+        let (limit, full_after) = (compact.number(), compact.full_after());
+        Self { full_at: LogTime::from_nanos(compact.at), limit, full_after }
     }
 }
 

@@ -6,7 +6,7 @@ use super::*;
 use crate::limit::{Algorithm, Unit, Window};
 use crate::time::{NANOS_PER_SECOND, Wall};
 
-fn quota(limit: u32, window: Window) -> Quota {
+fn quota(limit: u64, window: Window) -> Quota {
     Quota {
         window,
         algorithm: Algorithm::TokenBucket { burst: limit },
@@ -63,8 +63,9 @@ fn oversized_charge_fails_without_spending() {
 fn refill_time_overflow_still_limits() {
     let quota = quota(1, Window::from_unit(Unit::Year));
     let mut bucket = TokenBucket::new(&quota, seconds(0));
-    let admitted = (0..2_000)
-        .filter(|_| !bucket.charge(&quota, u32::MAX, Charge::Hits(1_000_000_000), seconds(0)).over);
+    let admitted = (0..2_000).filter(|_| {
+        !bucket.charge(&quota, u64::from(u32::MAX), Charge::Hits(1_000_000_000), seconds(0)).over
+    });
     assert!(admitted.count() < 5);
 }
 
@@ -143,12 +144,12 @@ proptest! {
     /// With mixed limits, the bucket admits no more than the largest allows.
     #[test]
     fn mixed_limits_never_exceed_the_largest(
-        limits in proptest::collection::vec(1..50_u32, 1..4),
+        limits in proptest::collection::vec(1..50_u64, 1..4),
         steps in proptest::collection::vec((0..400_000_u64, 0..4_usize, 0..6_u64), 1..150),
     ) {
         let length = 3_000_000_u64;
         let window = Window::from_duration(Duration::from_nanos(length)).unwrap();
-        let max = u64::from(limits.iter().copied().max().unwrap());
+        let max = limits.iter().copied().max().unwrap();
         let mut bucket = TokenBucket::new(&quota(limits[0], window), at(0));
         let (mut now, mut admitted) = (0, 0);
         for (pause, which, hits) in steps {
@@ -166,21 +167,21 @@ proptest! {
     #[test]
     fn gcra_agrees_with_exact_model(
         limit in 1..12_u64,
-        burst in 0..20_u32,
+        burst in 0..20_u64,
         steps in proptest::collection::vec((0..4_000_000_u64, 0..6_u64, any::<bool>()), 1..120),
     ) {
         let length = 3_000_000_u64;
         let exact = length.is_multiple_of(limit);
         let window = Window::from_duration(Duration::from_nanos(length)).unwrap();
-        let quota = quota(u32::try_from(limit).unwrap(), window);
+        let quota = quota(u64::try_from(limit).unwrap(), window);
         let mut bucket = TokenBucket::new(&quota, at(0));
         // Tokens in units of 1/length, so that a nanosecond adds `limit` of them.
-        let size = u64::from(burst) * length;
+        let size = burst * length;
         let (mut tokens, mut now, mut admitted, mut allowance) = (size, 0, 0_u64, 0_u64);
         for (pause, hits, refund) in steps {
             now += pause;
             tokens = size.min(tokens + pause * limit);
-            allowance = now * limit / length + u64::from(burst);
+            allowance = now * limit / length + burst;
             let charge = if refund { Charge::Refund(hits) } else { Charge::Hits(hits) };
             let outcome = bucket.charge(&quota, burst, charge, at(now));
             if !refund && !outcome.over {
@@ -208,13 +209,13 @@ proptest! {
     /// A refused charge passes exactly at its retry-after time.
     #[test]
     fn retry_after_is_exact(
-        limit in 1..1_000_u32, burst in 1..50_u32, spent in 1..50_u64, hits in 1..50_u64,
+        limit in 1..1_000_u64, burst in 1..50_u64, spent in 1..50_u64, hits in 1..50_u64,
     ) {
         let quota = quota(limit, Window::from_unit(Unit::Second));
         let mut bucket = TokenBucket::new(&quota, at(5));
         bucket.charge(&quota, burst, Charge::Hits(spent), at(5));
         let outcome = bucket.charge(&quota, burst, Charge::Hits(hits), at(5));
-        let Some(retry) = outcome.retry_after.filter(|_| hits <= u64::from(burst)) else {
+        let Some(retry) = outcome.retry_after.filter(|_| hits <= burst) else {
             return Ok(());
         };
         let then = 5 + u64::try_from(retry.as_nanos()).unwrap();
@@ -228,12 +229,12 @@ proptest! {
     #[test]
     fn reordered_times_admit_no_extra_hits(
         limit in 1..50_u64,
-        burst in 1..20_u32,
+        burst in 1..20_u64,
         steps in proptest::collection::vec((0..400_000_u64, 0..300_000_u64, 1..6_u64), 1..150),
     ) {
         let length = 3_000_000_u64;
         let window = Window::from_duration(Duration::from_nanos(length)).unwrap();
-        let quota = quota(u32::try_from(limit).unwrap(), window);
+        let quota = quota(u64::try_from(limit).unwrap(), window);
         let start = 1_000_000;
         let mut bucket = TokenBucket::new(&quota, at(start));
         let (mut clock, mut latest, mut admitted) = (start, start, 0);
@@ -244,7 +245,7 @@ proptest! {
             if !bucket.charge(&quota, burst, Charge::Hits(hits), at(now)).over {
                 admitted += hits;
             }
-            prop_assert!(admitted <= u64::from(burst) + (latest - start) * limit / length);
+            prop_assert!(admitted <= burst + (latest - start) * limit / length);
         }
     }
 }

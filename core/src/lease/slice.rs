@@ -160,14 +160,14 @@ impl Slice {
     /// The hits that a bucket of size `burst` had left at the latest grant, less those spent here
     /// since. Other holders may have spent more.
     #[inline]
-    pub fn remaining(&self, burst: u32) -> u32 {
-        burst.saturating_sub(u32::try_from(self.counted).unwrap_or(u32::MAX))
+    pub fn remaining(&self, burst: u64) -> u64 {
+        burst.saturating_sub(self.counted)
     }
 
     /// Takes hits that go to an exact decision out of [`Self::remaining`], if they are likely to
     /// pass. The next grant corrects a wrong guess.
-    pub fn record_exact(&mut self, hits: u64, burst: u32) {
-        if hits <= u64::from(self.remaining(burst)) {
+    pub fn record_exact(&mut self, hits: u64, burst: u64) {
+        if hits <= self.remaining(burst) {
             self.counted += hits;
             self.exact = self.exact.saturating_add(hits);
         }

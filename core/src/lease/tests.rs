@@ -51,7 +51,7 @@ impl Ledger {
     }
 
     /// Charges exactly, and returns what remains unless that is over.
-    fn charge(&mut self, hits: u64, millis: u64) -> Option<u32> {
+    fn charge(&mut self, hits: u64, millis: u64) -> Option<u64> {
         let op = ChargeOp { charge: Charge::Hits(hits), ..self.op.clone() };
         let outcome = self.shard.charge(&op, &[], at(millis)).unwrap();
         (!outcome.over).then_some(outcome.remaining)

@@ -15,8 +15,11 @@ pub enum Algorithm {
     /// A bucket of `burst` hits that refills at the limit's rate.
     TokenBucket {
         /// Hits that the bucket holds.
-        burst: u32,
+        burst: u64,
     },
+    /// At most the limit in flight. Its hits are slots, which are held and never spent, so it has
+    /// no bucket and its window means nothing.
+    Concurrent,
 }
 
 impl Algorithm {
@@ -26,12 +29,18 @@ impl Algorithm {
             Self::FixedWindow => "fixed_window",
             Self::SlidingWindow => "sliding_window",
             Self::TokenBucket { .. } => "token_bucket",
+            Self::Concurrent => "concurrent",
         }
     }
 
     /// The algorithm with this [name](Self::name). Its burst, if it has one, is zero.
     pub fn from_name(name: &str) -> Option<Self> {
-        let all = [Self::FixedWindow, Self::SlidingWindow, Self::TokenBucket { burst: 0 }];
+        let all = [
+            Self::FixedWindow,
+            Self::SlidingWindow,
+            Self::TokenBucket { burst: 0 },
+            Self::Concurrent,
+        ];
         all.into_iter().find(|algorithm| algorithm.name() == name)
     }
 
@@ -41,21 +50,22 @@ impl Algorithm {
             Self::FixedWindow => 1,
             Self::SlidingWindow => 2,
             Self::TokenBucket { .. } => 3,
+            Self::Concurrent => 4,
         }
     }
 
     /// The bucket's capacity, if that is a setting apart from the limit.
-    pub const fn burst(self) -> Option<u32> {
+    pub const fn burst(self) -> Option<u64> {
         match self {
-            Self::FixedWindow | Self::SlidingWindow => None,
+            Self::FixedWindow | Self::SlidingWindow | Self::Concurrent => None,
             Self::TokenBucket { burst } => Some(burst),
         }
     }
 
     /// Replaces the [burst](Self::burst), if there is one.
-    pub(super) fn map_burst(self, map: impl FnOnce(u32) -> u32) -> Self {
+    pub(super) fn map_burst(self, map: impl FnOnce(u64) -> u64) -> Self {
         match self {
-            Self::FixedWindow | Self::SlidingWindow => self,
+            Self::FixedWindow | Self::SlidingWindow | Self::Concurrent => self,
             Self::TokenBucket { burst } => Self::TokenBucket { burst: map(burst) },
         }
     }
@@ -65,14 +75,14 @@ impl Algorithm {
     pub const fn resets_at_once(self) -> bool {
         match self {
             Self::FixedWindow => true,
-            Self::SlidingWindow | Self::TokenBucket { .. } => false,
+            Self::SlidingWindow | Self::TokenBucket { .. } | Self::Concurrent => false,
         }
     }
 
     /// Whether capacity returns one hit at a time, at the limit's rate.
     pub(crate) const fn refills_steadily(self) -> bool {
         match self {
-            Self::FixedWindow | Self::SlidingWindow => false,
+            Self::FixedWindow | Self::SlidingWindow | Self::Concurrent => false,
             Self::TokenBucket { .. } => true,
         }
     }
@@ -82,7 +92,7 @@ impl Algorithm {
     pub(crate) const fn peek_needs_capacity(self) -> bool {
         match self {
             Self::FixedWindow => false,
-            Self::SlidingWindow | Self::TokenBucket { .. } => true,
+            Self::SlidingWindow | Self::TokenBucket { .. } | Self::Concurrent => true,
         }
     }
 
@@ -93,7 +103,7 @@ impl Algorithm {
             Self::FixedWindow => Some(16),
             // A leased hit counts from its report, and so for up to one interval too long.
             Self::SlidingWindow => Some(32),
-            Self::TokenBucket { .. } => None,
+            Self::TokenBucket { .. } | Self::Concurrent => None,
         }
     }
 }

@@ -18,7 +18,7 @@ use std::time::Duration;
 pub use algorithm::Algorithm;
 pub use mode::Mode;
 pub use pattern::Pattern;
-pub use quota::{ColdStartMode, Excess, Quota, Window};
+pub use quota::{ColdStartMode, Excess, Quota, SMALL_MAX, Window};
 pub use set::{Domain, HeaderStyle, LimitSet, Options};
 pub use tree::{DuplicateKeyError, Node, RuleMatch, Rules, level};
 pub use unit::Unit;
@@ -49,6 +49,8 @@ pub struct Limit {
     pub mode: Mode,
     /// The longest delay that a caller may get instead of a denial.
     pub wait: Duration,
+    /// Whether rate-limit calls and commits record hits beyond the limit as debt.
+    pub overdraft: bool,
     /// Whether response headers omit the limit.
     pub is_hidden: bool,
     /// Counts in the buckets of a named limit instead of its own.
@@ -106,6 +108,7 @@ impl Limit {
             on_unavailable: OnUnavailable::default(),
             mode: Mode::default(),
             wait: Duration::ZERO,
+            overdraft: false,
             is_hidden: false,
             named: None,
             has_dynamic_stats: false,

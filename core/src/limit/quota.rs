@@ -3,9 +3,13 @@
 use std::time::Duration;
 
 use super::{Algorithm, Unit};
-use crate::charge::Charge;
+use crate::charge::{Charge, HITS_MAX};
 use crate::key::Shape;
 use crate::time::{NANOS_PER_SECOND, saturating_nanos};
+
+/// The largest number in released 32-bit fields, and the count at which a quota saturates unless it
+/// is [large](Quota::is_large).
+pub const SMALL_MAX: u64 = u32::MAX as u64;
 
 /// The initial state of a key unknown to the ledger, which may have been charged before the ledger
 /// started.
@@ -29,7 +33,7 @@ impl ColdStartMode {
     }
 }
 
-/// The handling of hits beyond a quota: deny, queue or allow.
+/// The handling of hits beyond a quota: deny, queue, allow or record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Excess {
     /// Excess hits are denied.
@@ -43,6 +47,9 @@ pub enum Excess {
     },
     /// Excess hits are allowed: the quota is unlimited, and only counts.
     Allow,
+    /// Excess hits are denied but recorded, because their work is already done. Later hits are
+    /// denied until that debt is paid off.
+    Overdraw,
 }
 
 impl Excess {
@@ -58,7 +65,7 @@ impl Excess {
     pub const fn wait(self) -> Duration {
         match self {
             Self::Queue { millis } => Duration::from_millis(millis as u64),
-            Self::Deny | Self::Allow => Duration::ZERO,
+            Self::Deny | Self::Allow | Self::Overdraw => Duration::ZERO,
         }
     }
 }
@@ -108,7 +115,7 @@ impl Window {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Quota {
     /// Hits allowed in one window. Zero denies every hit.
-    pub limit: u32,
+    pub limit: u64,
     /// The window's length.
     pub window: Window,
     /// How hits are counted.
@@ -123,18 +130,18 @@ pub struct Quota {
     /// Whether buckets track the time and limit of their last request. If so, a raised limit
     /// applies from that request, otherwise from the next.
     pub tracks_last_request: bool,
-    /// Whether hits beyond the limit are denied, queued or allowed.
+    /// Whether hits beyond the limit are denied, queued, allowed or recorded.
     pub excess: Excess,
 }
 
 impl Quota {
     /// `limit` hits in each `unit`, counted in fixed windows: the protocol's own kind of limit.
-    pub fn per_unit(limit: u32, unit: Unit) -> Self {
+    pub fn per_unit(limit: u64, unit: Unit) -> Self {
         Self::per_window(limit, Window::from_unit(unit))
     }
 
     /// `limit` hits in each fixed `window`.
-    pub fn per_window(limit: u32, window: Window) -> Self {
+    pub fn per_window(limit: u64, window: Window) -> Self {
         Self {
             limit,
             window,
@@ -147,17 +154,62 @@ impl Quota {
         }
     }
 
+    /// `limit` requests in flight.
+    pub fn concurrent(limit: u64) -> Self {
+        Self { algorithm: Algorithm::Concurrent, ..Self::per_unit(limit, Unit::Second) }
+    }
+
+    /// Whether it limits requests in flight.
+    #[inline]
+    pub const fn is_concurrent(&self) -> bool {
+        matches!(self.algorithm, Algorithm::Concurrent)
+    }
+
+    /// The same quota for hits that must be recorded even if they do not fit.
+    pub fn with_overdraft(self) -> Self {
+        if self.is_unlimited() { self } else { Self { excess: Excess::Overdraw, ..self } }
+    }
+
+    /// Whether it records the hits that it denies as debt.
+    #[inline]
+    pub const fn overdraws(&self) -> bool {
+        matches!(self.excess, Excess::Overdraw)
+    }
+
+    /// The same quota for hits that must leave no trace if they are denied.
+    pub fn without_overdraft(self) -> Self {
+        let excess = if self.overdraws() { Excess::Deny } else { self.excess };
+        Self { excess, counts_refused: false, ..self }
+    }
+
+    /// Whether its limit or burst needs more than 32 bits.
+    pub fn is_large(&self) -> bool {
+        self.limit.max(self.burst()) > SMALL_MAX
+    }
+
+    /// The nearest quota that fits 32 bits and records no debt, for replicas that know no other.
+    pub fn to_small(self) -> Self {
+        let algorithm = self.algorithm.map_burst(|burst| burst.min(SMALL_MAX));
+        let excess = self.without_overdraft().excess;
+        Self { limit: self.limit.min(SMALL_MAX), algorithm, excess, ..self }
+    }
+
+    /// The largest capacity. Replicas of earlier versions must reach the same for a small quota.
+    fn capacity_max(&self) -> u64 {
+        if self.is_large() { HITS_MAX } else { SMALL_MAX }
+    }
+
     /// Replaces the limit, and the burst if it equalled the limit. Returns `None` if no bucket can
     /// refill that fast.
-    pub fn with_limit(self, limit: u32) -> Option<Self> {
+    pub fn with_limit(self, limit: u64) -> Option<Self> {
         let algorithm =
             self.algorithm.map_burst(|burst| if burst == self.limit { limit } else { burst });
-        let is_countable = !algorithm.refills_steadily() || u64::from(limit) <= self.window.nanos();
+        let is_countable = !algorithm.refills_steadily() || limit <= self.window.nanos();
         is_countable.then_some(Self { limit, algorithm, ..self })
     }
 
     /// Replaces a token bucket's capacity. Returns `None` for another algorithm.
-    pub fn with_burst(self, burst: u32) -> Option<Self> {
+    pub fn with_burst(self, burst: u64) -> Option<Self> {
         self.algorithm.burst()?;
         Some(Self { algorithm: self.algorithm.map_burst(|_| burst), ..self })
     }
@@ -179,7 +231,7 @@ impl Quota {
     /// The nearest quota that denies its excess, for replicas that know no other kind.
     pub fn without_excess(self) -> Self {
         let plain = Self { excess: Excess::Deny, ..self };
-        let fastest = u32::try_from(self.window.nanos()).unwrap_or(u32::MAX);
+        let fastest = self.window.nanos().min(SMALL_MAX);
         if self.is_unlimited() && self.algorithm.refills_steadily() {
             return Self { limit: fastest, ..plain.unbounded() };
         }
@@ -189,21 +241,23 @@ impl Quota {
     /// How long the caller of admitted hits must wait, if the bucket resets fully after
     /// `reset_after`: the time until it would have held them.
     pub fn delay(&self, reset_after: Duration) -> Duration {
-        let size = self.interval(self.limit).saturating_mul(self.burst().into());
+        let size = self.interval(self.limit).saturating_mul(self.burst());
         reset_after.saturating_sub(Duration::from_nanos(size)).min(self.excess.wait())
     }
 
     /// Nanoseconds per hit at `limit` hits per window, rounded up; never zero.
     #[inline]
-    pub(crate) fn interval(&self, limit: u32) -> u64 {
-        self.window.nanos().div_ceil(u64::from(limit.max(1))).max(1)
+    pub(crate) fn interval(&self, limit: u64) -> u64 {
+        self.window.nanos().div_ceil(limit.max(1)).max(1)
     }
 
     /// A quota that counts in the same bucket at the same rate, with the largest capacity.
     pub(crate) fn unbounded(self) -> Self {
         match self.algorithm.burst() {
-            Some(_) => Self { algorithm: self.algorithm.map_burst(|_| u32::MAX), ..self },
-            None => Self { limit: u32::MAX, ..self },
+            Some(_) => {
+                Self { algorithm: self.algorithm.map_burst(|_| self.capacity_max()), ..self }
+            }
+            None => Self { limit: self.capacity_max(), ..self },
         }
     }
 
@@ -215,20 +269,20 @@ impl Quota {
     }
 
     /// The most hits that can pass at once.
-    pub fn burst(&self) -> u32 {
+    pub fn burst(&self) -> u64 {
         self.algorithm.burst().unwrap_or(self.limit)
     }
 
     /// The count at which hits are denied: the [burst](Self::burst), unless it is unlimited.
-    pub fn ceiling(&self) -> u32 {
-        if self.is_unlimited() { u32::MAX } else { self.burst() }
+    pub fn ceiling(&self) -> u64 {
+        if self.is_unlimited() { self.capacity_max() } else { self.burst() }
     }
 
     /// Whether a charge needs more hits than can ever pass at once. A peek counts as one hit.
     pub fn is_exceeded_by(&self, charge: Charge) -> bool {
         match charge {
             Charge::Hits(_) if self.is_unlimited() => false,
-            Charge::Hits(hits) => self.limit == 0 || hits.max(1) > u64::from(self.burst()),
+            Charge::Hits(hits) => self.limit == 0 || hits.max(1) > self.burst(),
             Charge::Refund(_) => false,
         }
     }
@@ -239,8 +293,8 @@ impl Quota {
         if !self.algorithm.refills_steadily() {
             return reset_after;
         }
-        let interval = self.window.nanos() / u64::from(self.limit.max(1));
-        let spare = u64::from(self.burst()).saturating_sub(hits);
+        let interval = self.window.nanos() / self.limit.max(1);
+        let spare = self.burst().saturating_sub(hits);
         reset_after.saturating_sub(Duration::from_nanos(interval.saturating_mul(spare)))
     }
 
@@ -248,7 +302,7 @@ impl Quota {
     /// down, but a non-zero one stays at least one. The nodes together can therefore exceed a limit
     /// smaller than their number. Buckets always start fresh, or no node would allow anything.
     pub fn shared_by(self, nodes: u32) -> Self {
-        let share = |number: u32| (number / nodes.max(1)).max(number.min(1));
+        let share = |number: u64| (number / u64::from(nodes.max(1))).max(number.min(1));
         let algorithm = self.algorithm.map_burst(share);
         let cold_start = ColdStartMode::Fresh;
         Self { limit: share(self.limit), algorithm, cold_start, ..self }

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use super::*;
 use crate::limit::{Bound, Quota, Unit};
 
-fn limit(number: u32) -> Limit {
+fn limit(number: u64) -> Limit {
     Limit::new(Bound::Limited(Quota::per_unit(number, Unit::Second)), Arc::from("d"))
 }
 
-fn node(key: &str, value: &str, number: Option<u32>, children: Vec<Node>) -> Node {
+fn node(key: &str, value: &str, number: Option<u64>, children: Vec<Node>) -> Node {
     let mut rules = Rules::default();
     for child in children {
         rules.add(child).unwrap();
@@ -22,7 +22,7 @@ fn rules(nodes: Vec<Node>) -> Rules {
     node("", "", None, nodes).rules
 }
 
-fn number(rules: &Rules, entries: &[(&str, &str)]) -> Option<u32> {
+fn number(rules: &Rules, entries: &[(&str, &str)]) -> Option<u64> {
     let entries: Vec<_> = entries.iter().map(|&(key, value)| Entry { key, value }).collect();
     match rules.find(&entries, |_| ())?.node.limits.first()?.bound {
         Bound::Limited(quota) => Some(quota.limit),

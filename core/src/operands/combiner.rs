@@ -4,9 +4,21 @@ use std::ops::Range;
 
 use super::{ChargeOp, Combiner, HoldOp};
 use crate::bucket::Outcome;
-use crate::decision::{LimitInfo, Status, is_over, status};
+use crate::decision::{DescriptorMatch, LimitInfo, Status, is_over, status};
+
+/// Whether no enforced limit is over: the rule of an admission. A missing outcome counts as over.
+pub fn all_allow(charges: &[impl AsRef<ChargeOp>], outcomes: &[Outcome]) -> bool {
+    charges.len() == outcomes.len()
+        && charges.iter().zip(outcomes).all(|(op, outcome)| op.as_ref().shadow || !outcome.over)
+}
 
 impl Combiner {
+    /// The combiner that agrees with [`all_allow`] for `count` charges.
+    pub fn all_of(count: usize) -> Self {
+        let items = (0..count).map(|at| DescriptorMatch::Counted(at..at + 1)).collect();
+        Self { items, ..Self::default() }
+    }
+
     /// Whether the outcomes of these charges let the request pass. A charge without an outcome
     /// counts as over, and so does an item whose charges are not there.
     pub fn passes(&self, charges: &[impl AsRef<ChargeOp>], outcomes: &[Outcome]) -> bool {

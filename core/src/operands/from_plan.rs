@@ -46,9 +46,15 @@ impl Plan<'_> {
 impl Operation<'_> {
     /// Converts to the owned form.
     pub fn to_charge_op(&self, secret: &KeySecret) -> ChargeOp {
+        self.to_charge_op_in(self.slot(secret))
+    }
+
+    /// The same with a given hash slot, which a single node need not compute.
+    #[inline]
+    pub fn to_charge_op_in(&self, slot: HashSlot) -> ChargeOp {
         ChargeOp {
             key: self.key,
-            slot: self.slot(secret),
+            slot,
             quota: self.quota,
             charge: self.charge,
             domain: self.domain,

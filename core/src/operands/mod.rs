@@ -7,10 +7,12 @@ mod combiner;
 mod from_plan;
 
 use std::sync::Arc;
+use std::time::Duration;
 
+pub use self::combiner::all_allow;
 use crate::decision::{DescriptorMatch, Modes};
 use crate::descriptor::Charge;
-use crate::key::{DomainTag, HashSlot, Key};
+use crate::key::{DomainTag, HashSlot, Key, ReservationId};
 use crate::lease::Renewal;
 use crate::limit::{Mode, Quota};
 
@@ -46,6 +48,29 @@ pub struct HoldOp {
     pub name: Option<Arc<str>>,
 }
 
+/// A holder's message about one admitted request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HoldUpdate {
+    /// The admission's id. Its mask of groups only routes the update; without one, every group
+    /// gets it.
+    pub id: ReservationId,
+    /// The change.
+    pub action: HoldAction,
+}
+
+/// A change to an admitted request's holds. Each can be repeated safely.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HoldAction {
+    /// The request is running: its holds last this much longer, and its estimates are spent if they
+    /// expire.
+    Renew(Duration),
+    /// The request has ended with these costs, by the limit's name. Any other limit is charged its
+    /// estimate.
+    Settle(Vec<(Arc<str>, u64)>),
+    /// The request never ran, and spends nothing.
+    Cancel,
+}
+
 /// The renewal of a lease on one bucket.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LeaseOp {
@@ -60,7 +85,7 @@ pub struct LeaseOp {
 }
 
 /// How outcomes combine into the decision for a request.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Combiner {
     /// One for each descriptor.
     pub items: Vec<DescriptorMatch>,

@@ -3,7 +3,7 @@
 use std::mem::size_of_val;
 
 use crate::bucket::{Bucket, Outcome};
-use crate::command::{CommandError, Reply};
+use crate::command::{CommandError, Reply, UpdateResult};
 use crate::store::Part;
 use crate::time::Now;
 
@@ -31,6 +31,10 @@ impl CallResult {
 
 /// The size of a [`Part`] in released versions, with which replicas must agree.
 const PART_BYTES: usize = 120;
+/// Likewise of an [`Outcome`].
+const OUTCOME_BYTES: usize = 56;
+/// Likewise of a reservation.
+const RESERVATION_BYTES: usize = 80;
 
 /// Approximate memory size of a result; equal for equal results.
 pub fn weight(result: &CallResult) -> usize {
@@ -41,7 +45,11 @@ pub fn weight(result: &CallResult) -> usize {
     let bucket = |found: &Option<(Bucket, Box<str>)>| {
         found.as_ref().map_or(0, |(bucket, text)| bucket.heap_bytes() + text.len())
     };
-    let outcomes = |outcomes: &[Outcome]| size_of_val(outcomes);
+    let outcomes = |outcomes: &[Outcome]| outcomes.len() * OUTCOME_BYTES;
+    let updated = |result: &UpdateResult| {
+        let budget = |(part, _): &(Part, _)| parts(std::slice::from_ref(part)) + OUTCOME_BYTES;
+        OUTCOME_BYTES + result.budgets().iter().map(budget).sum::<usize>()
+    };
     let heap = match &result.reply {
         Reply::Outcomes(all) | Reply::Held { outcomes: all, .. } => outcomes(all),
         Reply::Previewed { peeked: found, outcomes: would_be } => {
@@ -49,10 +57,11 @@ pub fn weight(result: &CallResult) -> usize {
         }
         Reply::Described(all) => parts(all),
         Reply::Settled { settled, reservation } => {
-            outcomes(&settled.outcomes) + size_of_val(&**reservation) + parts(&reservation.parts)
+            outcomes(&settled.outcomes) + RESERVATION_BYTES + parts(&reservation.parts)
         }
         Reply::Reset(all) => size_of_val(&**all) + all.iter().map(bucket).sum::<usize>(),
         Reply::Granted(all) => size_of_val(&**all),
+        Reply::Updated(all) => all.iter().map(updated).sum(),
         Reply::Done | Reply::Failed(_) => 0,
     };
     size_of::<CallResult>() + heap

@@ -204,9 +204,9 @@ fn hold_command() -> impl Strategy<Value = Command> {
 /// Any command that a group may be given after its bounds.
 pub(super) fn command() -> impl Strategy<Value = Command> {
     let numbers = 0..16_u64;
-    let quotas = proptest::collection::vec((0..LIMITS, 0..6_u32), 0..3);
+    let quotas = proptest::collection::vec((0..LIMITS, 0..6_u64), 0..3);
     let settle = (numbers.clone(), 0..5_u64, quotas).prop_map(|(number, hits, quotas)| {
-        let changed = |(limit, of): (u64, u32)| (key(limit), Quota { limit: of, ..quota(limit) });
+        let changed = |(limit, of): (u64, u64)| (key(limit), Quota { limit: of, ..quota(limit) });
         Command::Settle { id: id(number), hits, quotas: quotas.into_iter().map(changed).collect() }
     });
     let bound = (1..400_usize, 0..8_usize).prop_map(|(keys_max, reservations_max)| {

@@ -28,6 +28,9 @@ pub const HOLD_MAX: Duration = Duration::from_secs(3_600);
 /// Default TTL of a reservation.
 pub const HOLD_DEFAULT: Duration = Duration::from_secs(60);
 
+/// The time for which a slot or an admission lasts without a renewal. With the sweep and an
+/// election, a dead holder's slots are free within 30 seconds.
+pub const HOLD_TERM: Duration = Duration::from_secs(25);
 /// Part capacity of the table per unit of reservation capacity; a descriptor that matches no limit
 /// counts as one. Most have one or two; without this bound requests of a hundred descriptors would
 /// take a hundred times the memory.
@@ -44,6 +47,20 @@ pub struct Reservation {
     pub parts: Vec<Part>,
     /// Maps each descriptor of the request to a range of parts.
     pub combiner: Combiner,
+    /// The commands that end it, and the effect of its expiry.
+    pub kind: ReservationKind,
+}
+
+/// The origin and state of a reservation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReservationKind {
+    /// A caller of the decision API made it. Expiry frees its holds.
+    Api,
+    /// This group has admitted a route's request, but another may deny it, or the reply may be lost.
+    /// Expiry frees its holds.
+    Admitted,
+    /// The holder has confirmed that the request runs. Expiry spends its estimates.
+    Running,
 }
 
 impl Reservation {
@@ -57,7 +74,7 @@ impl Reservation {
     ) -> Self {
         let part = |(hold, outcome)| part(hold, outcome, combiner.modes);
         let parts = holds.iter().zip(outcomes).map(part).collect();
-        Self { id: hold.id, expiry: hold.end, parts, combiner }
+        Self { id: hold.id, expiry: hold.end, parts, combiner, kind: ReservationKind::Api }
     }
 
     /// How many parts a reservation of these holds counts as.
@@ -71,6 +88,11 @@ impl Reservation {
 
     /// The key of its holds in the store.
     pub fn hold_key(&self) -> HoldKey {
+        let end = if self.kind == ReservationKind::Api { self.expiry } else { HoldKey::OPEN_END };
+        HoldKey { end, id: self.id }
+    }
+
+    fn expiry_key(&self) -> HoldKey {
         HoldKey { end: self.expiry, id: self.id }
     }
 
@@ -91,7 +113,11 @@ fn part(hold: &HoldOp, outcome: &Outcome, modes: Modes) -> Part {
         quota,
         domain,
         text: hold.op.text.clone(),
-        cost: if hold.is_fixed { Cost::Fixed(hits) } else { Cost::Variable },
+        cost: match hold.is_fixed {
+            _ if quota.is_concurrent() => Cost::Fixed(0),
+            true => Cost::Fixed(hits),
+            false => Cost::Variable,
+        },
         is_held: hits > 0 && !outcome.over,
         // Quota-mode limits may be over although the request passed; those are not enforced.
         is_enforced: !shadow && !modes.shadow && !outcome.over,

@@ -70,7 +70,7 @@ impl Reservations {
         let partition = Arc::make_mut(partition);
         self.count += 1;
         self.weight += reservation.weight();
-        partition.by_expiry.insert(reservation.hold_key());
+        partition.by_expiry.insert(reservation.expiry_key());
         partition.by_id.insert(reservation.id, reservation);
     }
 
@@ -83,7 +83,7 @@ impl Reservations {
     pub(crate) fn take(&mut self, id: ReservationId) -> Option<Reservation> {
         let partition = Arc::make_mut(self.partitions.get_mut(index(id))?);
         let taken = partition.by_id.remove(&id)?;
-        partition.by_expiry.remove(&taken.hold_key());
+        partition.by_expiry.remove(&taken.expiry_key());
         self.count -= 1;
         self.weight = self.weight.saturating_sub(taken.weight());
         Some(taken)
@@ -129,7 +129,8 @@ impl Reservations {
         self.expired
     }
 
-    fn get(&self, id: ReservationId) -> Option<&Reservation> {
+    /// Looks up a reservation, even if it has expired.
+    pub(crate) fn get(&self, id: ReservationId) -> Option<&Reservation> {
         self.partitions.get(index(id))?.by_id.get(&id)
     }
 }

@@ -29,6 +29,7 @@ fn reservation(id: ReservationId, expiry: u64, parts: usize) -> Reservation {
         quota_mode: false,
     };
     Reservation {
+        kind: crate::reservation::ReservationKind::Api,
         id,
         expiry,
         parts: vec![part; parts],

@@ -9,6 +9,7 @@ use super::savepoint::Savepoint;
 use super::shard::{Shard, StoreFullError};
 use crate::bucket::Outcome;
 use crate::key::{HoldKey, Key};
+use crate::operands::{ChargeOp, HoldOp, all_allow};
 use crate::time::Now;
 
 /// Something for each charge of a request; most have so few that this allocates nothing.
@@ -64,7 +65,11 @@ where
     if passes(&outcomes) {
         return Ok(outcomes);
     }
-    let admitted = outcomes.iter().map(|outcome| !outcome.over);
+    // Hits that may overdraw are for work that is already done.
+    let admitted = outcomes
+        .iter()
+        .zip(requests(charges))
+        .map(|(outcome, request)| !outcome.over && !request.quota.overdraws());
     let to_restore = saved.into_iter().zip(admitted).filter(|(_, admitted)| *admitted);
     restore(shards, to_restore.map(|(saved, _)| saved));
     refresh_outcomes(shards, charges, &mut outcomes, now)?;
@@ -107,6 +112,34 @@ where
     Ok(outcomes)
 }
 
+/// Takes all holds and applies all charges, or none of either if an enforced limit is over.
+/// Returns the outcomes of the holds and then of the charges, and whether the request passed.
+///
+/// # Errors
+/// [`StoreFullError`]; nothing is held or charged then.
+pub(crate) fn admit_all_or_none(
+    shards: &mut impl Shards,
+    holds: &[HoldOp],
+    charges: &[ChargeOp],
+    hold: HoldKey,
+    now: Now,
+) -> Result<(Vec<Outcome>, bool), StoreFullError> {
+    let mut outcomes = hold_all_or_none(shards, holds, hold, now, |it| all_allow(holds, it))?;
+    let is_held = all_allow(holds, &outcomes);
+    if charges.is_empty() {
+        return Ok((outcomes, is_held));
+    }
+    let passes = |outcomes: &[Outcome]| is_held && all_allow(charges, outcomes);
+    let charged = charge_all_or_none(shards, charges, now, passes);
+    let is_admitted = charged.as_deref().is_ok_and(passes);
+    if is_held && !is_admitted {
+        release_holds(shards, holds.iter().map(|hold| hold.op.key), hold);
+        refresh_outcomes(shards, holds, &mut outcomes, now)?;
+    }
+    outcomes.extend(charged?);
+    Ok((outcomes, is_admitted))
+}
+
 /// Updates the outcomes of rolled-back charges to the state without them.
 fn refresh_outcomes<'a, A>(
     shards: &mut impl Shards,
@@ -128,7 +161,9 @@ where
     Ok(())
 }
 
-fn requests<'a, A>(charges: &'a [A]) -> impl Iterator<Item = ChargeRequest<'a>>
+fn requests<'a, A>(
+    charges: &'a [A],
+) -> impl DoubleEndedIterator<Item = ChargeRequest<'a>> + ExactSizeIterator
 where
     &'a A: Into<ChargeRequest<'a>>,
 {
@@ -148,7 +183,7 @@ pub(super) fn restore(
 }
 
 /// Releases what a reservation holds of these keys.
-pub(super) fn release_holds(
+pub(crate) fn release_holds(
     shards: &mut impl Shards,
     keys: impl IntoIterator<Item = Key>,
     hold: HoldKey,

@@ -40,6 +40,7 @@ impl Model {
             self.counted.iter().filter(|one| counts(one.at)).map(|one| one.hits).sum::<u64>()
         };
         match self.limit.1.algorithm {
+            Algorithm::Concurrent => unreachable!("slots are never spent"),
             Algorithm::FixedWindow => sum(&|at| at / LENGTH == now / LENGTH),
             Algorithm::SlidingWindow => sum(&|at| at + LENGTH > now),
             Algorithm::TokenBucket { .. } => unreachable!("tokens are counted in nanoseconds"),
@@ -50,15 +51,15 @@ impl Model {
     fn available(&self, now: u64) -> u64 {
         let quota = self.limit.1;
         let Algorithm::TokenBucket { burst } = quota.algorithm else {
-            return u64::from(quota.limit).saturating_sub(self.spent(now));
+            return quota.limit.saturating_sub(self.spent(now));
         };
-        let share = LENGTH / u64::from(quota.limit);
+        let share = LENGTH / quota.limit;
         let (mut missing, mut last) = (0_u64, 0);
         for one in self.counted.iter().chain([&CountedHits { at: now, hits: 0, admitted: false }]) {
             missing = missing.saturating_sub(one.at - last) + one.hits * share;
             last = one.at;
         }
-        (u64::from(burst) * share - missing) / share
+        (burst * share - missing) / share
     }
 
     fn held(&self, now: u64, except: Option<usize>) -> u64 {
@@ -84,17 +85,16 @@ impl Model {
             inside.map(|one| one.hits).sum::<u64>()
         };
         admitted.iter().all(|first| match quota.algorithm {
+            Algorithm::Concurrent => unreachable!("slots are never spent"),
             Algorithm::FixedWindow => {
                 let start = first.at / LENGTH * LENGTH;
-                between(start, start + LENGTH) <= u64::from(quota.limit)
+                between(start, start + LENGTH) <= quota.limit
             }
-            Algorithm::SlidingWindow => {
-                between(first.at, first.at + LENGTH) <= u64::from(quota.limit)
-            }
+            Algorithm::SlidingWindow => between(first.at, first.at + LENGTH) <= quota.limit,
             Algorithm::TokenBucket { burst } => admitted.iter().all(|last| {
                 let time = last.at.saturating_sub(first.at);
-                let refill = time * u64::from(quota.limit) / LENGTH;
-                between(first.at, last.at + 1) <= u64::from(burst) + refill
+                let refill = time * quota.limit / LENGTH;
+                between(first.at, last.at + 1) <= burst + refill
             }),
         })
     }
@@ -153,7 +153,7 @@ struct Pair {
 }
 
 impl Pair {
-    fn new(limits: [u32; 5]) -> Self {
+    fn new(limits: [u64; 5]) -> Self {
         let [a, b, c, d, burst] = limits;
         let token = quota(12, Algorithm::TokenBucket { burst });
         let limits: [Limit; 5] = [
@@ -262,7 +262,7 @@ impl Pair {
         self.close(index);
         for (bucket, outcome) in buckets.iter().zip(&settled.outcomes) {
             self.models[*bucket].count(latest, charged, true);
-            assert_eq!(u64::from(outcome.remaining), self.models[*bucket].left(latest));
+            assert_eq!(outcome.remaining, self.models[*bucket].left(latest));
         }
     }
 
@@ -288,7 +288,7 @@ impl Pair {
             let held = self.store.held(model.limit, at(now));
             assert_eq!(held, model.held(self.latest, None), "{:?}", model.limit);
             let left = self.store.remaining(model.limit, at(now));
-            assert_eq!(u64::from(left), model.left(self.latest), "{model:?}");
+            assert_eq!(left, model.left(self.latest), "{model:?}");
         }
     }
 }
@@ -303,7 +303,7 @@ proptest! {
     /// Times are out of order by up to half a window, and on every edge.
     #[test]
     fn reservations_agree_with_naive_model(
-        limits in (1..15_u32, 1..15_u32, 1..15_u32, 1..15_u32, 1..15_u32),
+        limits in (1..15_u64, 1..15_u64, 1..15_u64, 1..15_u64, 1..15_u64),
         steps in proptest::collection::vec(
             (pauses(), prop_oneof![3 => Just(0), 1 => 0..LENGTH / 2], steps()), 1..80),
     ) {

@@ -78,7 +78,9 @@ pub(super) fn apply(
     now: Now,
 ) -> Outcome {
     match held {
-        None => bucket.charge(request.quota, request.charge, now),
-        Some(held) => held.charge(bucket, request.quota, request.charge, now),
+        None if !request.quota.overdraws() => bucket.charge(request.quota, request.charge, now),
+        held => {
+            held.unwrap_or(&HeldHits::NOTHING).charge(bucket, request.quota, request.charge, now)
+        }
     }
 }

@@ -14,9 +14,9 @@ use crate::limit::Algorithm;
 const START: u64 = 5 * LENGTH + LENGTH / 3;
 
 /// So small that each hit's share of the window is a whole number of nanoseconds.
-const FOUR: u32 = 4;
+const FOUR: u64 = 4;
 
-fn spent(limit: u32, algorithm: Algorithm) -> Quota {
+fn spent(limit: u64, algorithm: Algorithm) -> Quota {
     Quota { cold_start: ColdStartMode::Spent, ..quota(limit, algorithm) }
 }
 
@@ -48,9 +48,9 @@ fn quotas() -> impl Strategy<Value = Quota> {
     let algorithm = prop_oneof![
         Just(Algorithm::FixedWindow),
         Just(Algorithm::SlidingWindow),
-        (1..40_u32).prop_map(|burst| Algorithm::TokenBucket { burst }),
+        (1..40_u64).prop_map(|burst| Algorithm::TokenBucket { burst }),
     ];
-    let limit = prop_oneof![1..30_u32, 130..200_u32];
+    let limit = prop_oneof![1..30_u64, 130..200_u64];
     (limit, algorithm, any::<bool>()).prop_map(|(limit, algorithm, counts_refused)| Quota {
         counts_refused,
         ..spent(limit, algorithm)
@@ -59,16 +59,17 @@ fn quotas() -> impl Strategy<Value = Quota> {
 
 /// Nanoseconds of one hit.
 fn interval(quota: &Quota) -> u64 {
-    LENGTH.div_ceil(quota.limit.into())
+    LENGTH.div_ceil(quota.limit)
 }
 
 /// The most hits that may pass from one time to another, if anything bounds them.
 fn hits_max(quota: &Quota, from: u64, to: u64) -> Option<u64> {
-    let limit = u64::from(quota.limit);
+    let limit = quota.limit;
     match quota.algorithm {
+        Algorithm::Concurrent => unreachable!("slots are never spent"),
         Algorithm::FixedWindow => (from / LENGTH == to / LENGTH).then_some(limit),
         Algorithm::SlidingWindow => (to - from < LENGTH).then_some(limit),
-        Algorithm::TokenBucket { burst } => Some(u64::from(burst) + (to - from) / interval(quota)),
+        Algorithm::TokenBucket { burst } => Some(burst + (to - from) / interval(quota)),
     }
 }
 
@@ -116,7 +117,8 @@ proptest! {
         hits in 1..60_u64,
     ) {
         let whole = match quota.algorithm {
-            Algorithm::TokenBucket { burst } => interval(&quota) * u64::from(burst),
+            Algorithm::TokenBucket { burst } => interval(&quota) * burst,
+            Algorithm::Concurrent => unreachable!("slots are never spent"),
             Algorithm::FixedWindow | Algorithm::SlidingWindow => LENGTH,
         };
         let (nanos, fresh) = (started_at + whole + later, Quota { cold_start: ColdStartMode::Fresh, ..quota });
@@ -132,7 +134,7 @@ fn cold_start_retry_after_is_exact() {
     for quota in all() {
         let mut shard = cold();
         let denied = charge(&mut shard, quota, Charge::Hits(1), START + 5);
-        assert_eq!((denied.over, denied.before, denied.remaining), (true, FOUR.into(), 0));
+        assert_eq!((denied.over, denied.before, denied.remaining), (true, FOUR, 0));
         let wait = u64::try_from(denied.retry_after.unwrap().as_nanos()).unwrap();
         for mut shard in [shard, cold()] {
             assert!(!passes(&mut shard, quota, 1, START + 5 + wait - 1), "{quota:?}");
@@ -150,7 +152,7 @@ fn cold_start_refund_survives_sweeps() {
             let mut shard = cold();
             assert!(!is_known || !passes(&mut shard, quota, 1, START));
             let outcome = charge(&mut shard, quota, Charge::Refund(refund), START);
-            assert_eq!(u64::from(outcome.remaining), left);
+            assert_eq!(outcome.remaining, left);
             sweep(&mut shard, START);
             assert!(passes(&mut shard, quota, left, START), "{quota:?} {is_known} {refund}");
             assert!(!passes(&mut shard, quota, 1, START));

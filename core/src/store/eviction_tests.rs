@@ -21,7 +21,7 @@ fn charge_op(limit: u32, counter: u64, hits: u64) -> ChargeOp {
     ChargeOp {
         key: Key::from_halves(0, low),
         slot: HashSlot(0),
-        quota: Quota::per_unit(HITS, Unit::Day),
+        quota: Quota::per_unit(HITS.into(), Unit::Day),
         charge: Charge::Hits(hits),
         domain: DomainTag(limit),
         text: format!("{limit:04} {counter:05}").into(),
@@ -91,7 +91,7 @@ fn expired_counters_are_evicted_first() {
     for counter in 0..100 {
         let mut op = charge_op(1, counter, 1);
         if counter % 5 == 4 {
-            op.quota = Quota::per_unit(HITS, Unit::Second);
+            op.quota = Quota::per_unit(HITS.into(), Unit::Second);
         }
         shard.charge(&op, &[op.key], at(0)).unwrap();
     }

@@ -26,7 +26,7 @@ pub(super) fn at(nanos: u64) -> Now {
     Now { log: LogTime::from_nanos(nanos), epoch: Wall::from_nanos(nanos) }
 }
 
-pub(super) fn quota(limit: u32, algorithm: Algorithm) -> Quota {
+pub(super) fn quota(limit: u64, algorithm: Algorithm) -> Quota {
     let window = Window::from_duration(Duration::from_nanos(LENGTH)).unwrap();
     Quota { window, algorithm, counts_refused: false, ..Quota::per_unit(limit, Unit::Second) }
 }
@@ -66,7 +66,7 @@ impl TestStore {
         Self { shard: self.shard.clone(), issued: self.issued }.hit(limit, hits, now)
     }
 
-    pub(super) fn remaining(&mut self, limit: Limit, now: Now) -> u32 {
+    pub(super) fn remaining(&mut self, limit: Limit, now: Now) -> u64 {
         self.hit(limit, 0, now).remaining
     }
 

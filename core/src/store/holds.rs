@@ -2,7 +2,8 @@
 //!
 //! A hold charges nothing: other requests are evaluated as if the held hits were spent, and the
 //! holder spends its cost once known. So nothing is refunded into a past window or a refilled
-//! bucket. A hold stops counting at its expiry, whether or not it has been cleared.
+//! bucket. A hold stops counting at its expiry, whether or not it has been cleared; that of
+//! an admission has [no expiry](HoldKey::OPEN_END).
 //!
 //! Holds do not live in the slots: a slot stays 40 bytes, an evicted bucket keeps its holds, and a
 //! shard without any pays one branch.
@@ -19,6 +20,9 @@ use crate::time::{LogTime, Now};
 /// Holds that a [`HeldHits`] tracks individually. A wait for more of them is rounded up to the last
 /// expiry.
 const TRACKED_MAX: usize = 8;
+
+/// The wait for what a running request holds. It may end at any moment.
+const RUNNING_WAIT: Duration = Duration::from_secs(1);
 
 /// The holds of one shard.
 #[derive(Clone, Debug, Default)]
@@ -186,6 +190,12 @@ impl HeldHits {
     /// holds, refused hits are never counted, since they would close the window to the holders. A
     /// refusal caused only by others' holds starts no penalty.
     pub fn charge(&self, bucket: &mut Bucket, quota: &Quota, charge: Charge, now: Now) -> Outcome {
+        if quota.is_concurrent() {
+            return self.take_slots(quota, charge);
+        }
+        if let (true, Charge::Hits(hits)) = (quota.overdraws(), charge) {
+            return self.overdraw(bucket, quota, hits, now);
+        }
         if self.total == 0 {
             return bucket.charge(quota, charge, now);
         }
@@ -194,7 +204,7 @@ impl HeldHits {
             Charge::Hits(0) => self.peek(bucket, quota, now),
             Charge::Hits(hits) => {
                 let peeked = bucket.charge(quota, Charge::Hits(0), now);
-                if hits.saturating_add(self.total) <= u64::from(peeked.remaining) {
+                if hits.saturating_add(self.total) <= peeked.remaining {
                     return self.deduct_holds(bucket.charge(quota, charge, now));
                 }
                 // No hit is due at a known time while a holder may still spend the bucket.
@@ -210,6 +220,36 @@ impl HeldHits {
         }
     }
 
+    /// The outcome of taking slots of a concurrency limit. A peek asks for one.
+    pub(super) fn take_slots(&self, quota: &Quota, charge: Charge) -> Outcome {
+        let slots = if let Charge::Hits(slots) = charge { slots } else { 0 };
+        let over = self.total.saturating_add(slots.max(1)) > quota.limit;
+        let after = if over { self.total } else { self.total + slots };
+        Outcome {
+            over,
+            before: self.total,
+            after,
+            remaining: quota.limit.saturating_sub(after),
+            reset_after: Duration::ZERO,
+            retry_after: over.then_some(RUNNING_WAIT),
+        }
+    }
+
+    /// Records `hits` whether or not they fit. A peek is over as soon as nothing remains.
+    #[cold]
+    fn overdraw(&self, bucket: &mut Bucket, quota: &Quota, hits: u64, now: Now) -> Outcome {
+        let quota = &quota.without_overdraft();
+        let tried = self.charge(bucket, quota, Charge::Hits(hits), now);
+        if !tried.over && (hits > 0 || tried.remaining > 0) {
+            return tried;
+        }
+        if hits > 0 {
+            bucket.overdraw(quota, hits, now);
+        }
+        let left = self.charge(bucket, quota, Charge::Hits(0), now);
+        self.refuse(Outcome { before: tried.before, ..left }, bucket, quota, 1, now)
+    }
+
     fn peek(&self, bucket: &mut Bucket, quota: &Quota, now: Now) -> Outcome {
         let peeked = self.deduct_holds(bucket.charge(quota, Charge::Hits(0), now));
         if peeked.remaining > 0 || !quota.algorithm.peek_needs_capacity() {
@@ -219,8 +259,8 @@ impl HeldHits {
     }
 
     fn deduct_holds(&self, outcome: Outcome) -> Outcome {
-        let left = u64::from(outcome.remaining).saturating_sub(self.total);
-        Outcome { remaining: u32::try_from(left).unwrap_or(u32::MAX), ..outcome }
+        let left = outcome.remaining.saturating_sub(self.total);
+        Outcome { remaining: left, ..outcome }
     }
 
     fn refuse(
@@ -243,7 +283,7 @@ impl HeldHits {
         let quota = Quota { counts_refused: false, penalty_max: None, ..*quota };
         let simulate = |hits| bucket.clone().charge(&quota, Charge::Hits(hits), now);
         let unheld = simulate(hits);
-        let burst = u64::from(quota.burst());
+        let burst = quota.burst();
         if hits > burst || quota.limit == 0 {
             return unheld.retry_after.unwrap_or_default();
         }
@@ -252,15 +292,23 @@ impl HeldHits {
                 // Unless it has reset by then, the bucket has room for these hits and no more.
                 let is_reset = quota.algorithm.resets_at_once();
                 let spare = if is_reset { burst.saturating_sub(hits) } else { 0 };
-                wait.max(self.drops_to_at(spare).since(now.log))
+                wait.max(self.time_to_drop(spare, now))
             }
-            None => self.drops_to_at(u64::from(unheld.remaining)).since(now.log),
+            None => self.time_to_drop(unheld.remaining, now),
         };
         let combined = hits.saturating_add(self.total);
         if combined > burst {
             return until_expiry;
         }
         until_expiry.min(simulate(combined).retry_after.unwrap_or_default())
+    }
+
+    /// Time until the held total may have dropped to the given amount.
+    fn time_to_drop(&self, spare: u64, now: Now) -> Duration {
+        match self.drops_to_at(spare) {
+            HoldKey::OPEN_END => RUNNING_WAIT,
+            at => at.since(now.log),
+        }
     }
 
     /// When the held total drops to the given amount.

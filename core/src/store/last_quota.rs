@@ -31,7 +31,7 @@ mod tests {
             fixture.hit(limit(20), 9, at(LENGTH));
             fixture.hit(limit(20), 3, at(LENGTH + 1));
             let slot = fixture.shard.slot(key(limit(20))).unwrap();
-            let fits = |number: &u32| slot.matches_last_charge(&limit(*number).1);
+            let fits = |number: &u64| slot.matches_last_charge(&limit(*number).1);
             let found: Vec<_> = [10, 12, 19, 20, 21, 1_000].into_iter().filter(fits).collect();
             assert_eq!(found, [20], "{algorithm:?}");
         }

@@ -168,7 +168,7 @@ impl Shard {
         let mut copy = self.copy_bucket(key, quota, now);
         let peeked = copy.charge(quota, Charge::Hits(0), now);
         let reserved = self.holds.current(key, now.log).total();
-        let left = u64::from(peeked.remaining).saturating_sub(reserved + leased.unsettled);
+        let left = peeked.remaining.saturating_sub(reserved + leased.unsettled);
         let ends_with_window = quota.algorithm.resets_at_once();
         leased.window_end = ends_with_window.then(|| now.epoch.plus(peeked.reset_after));
         let term = lease.renewal.round_trip.unwrap_or_default().term();
@@ -177,7 +177,7 @@ impl Shard {
             _ if is_refused || quota.limit == 0 => u64::MAX,
             Mode::Exact => u64::MAX,
             Mode::Leased => TAIL_MIN,
-            Mode::Auto => TAIL_MIN.max(u64::from(quota.burst()) / TAIL_DIVISOR),
+            Mode::Auto => TAIL_MIN.max(quota.burst() / TAIL_DIVISOR),
         };
         let offer = Offer { left, tail, term };
         let keep = leased.book.grant(&lease.renewal, &lease.holder, offer, now.log);

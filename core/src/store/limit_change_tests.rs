@@ -11,7 +11,7 @@ use crate::limit::{Algorithm, Quota};
 use crate::time::Now;
 
 /// One quota per algorithm; the bucket is the same for any limit.
-fn quotas(limit: u32) -> [Quota; 3] {
+fn quotas(limit: u64) -> [Quota; 3] {
     let bucket = Algorithm::TokenBucket { burst: limit };
     [Algorithm::FixedWindow, Algorithm::SlidingWindow, bucket].map(|one| quota(limit, one))
 }
@@ -59,7 +59,7 @@ proptest! {
         which in 0..3_usize,
         tracks_last_request in any::<bool>(),
         penalty_max in prop_oneof![Just(None), Just(Some(Duration::from_nanos(LENGTH / 2)))],
-        steps in proptest::collection::vec((0..LENGTH / 3, 1..40_u32, 0..9_u64), 1..60),
+        steps in proptest::collection::vec((0..LENGTH / 3, 1..40_u64, 0..9_u64), 1..60),
     ) {
         let mut shard = Shard::new(BOUNDS);
         let mut history = Vec::new();
@@ -68,7 +68,7 @@ proptest! {
             now += pause;
             let quota = Quota { penalty_max, tracks_last_request, ..quotas(limit)[which] };
             let admitted = if passes(&mut shard, quota, hits, at(now)) { hits } else { 0 };
-            history.push((now, u64::from(limit), admitted));
+            history.push((now, limit, admitted));
             let (mut max, mut sum) = (0, 0);
             for (then, limit, admitted) in history.iter().rev() {
                 (max, sum) = (max.max(*limit), sum + admitted);
@@ -76,6 +76,7 @@ proptest! {
                     Algorithm::FixedWindow if then / LENGTH < now / LENGTH => break,
                     Algorithm::SlidingWindow if now - then >= LENGTH => break,
                     Algorithm::TokenBucket { .. } => max + (now - then) * max / LENGTH,
+                    Algorithm::Concurrent => unreachable!("slots are never spent"),
                     Algorithm::FixedWindow | Algorithm::SlidingWindow => max,
                 };
                 prop_assert!(sum <= allowed, "{sum} of {allowed} since {then}");

@@ -29,12 +29,14 @@ mod trim;
 mod weights;
 
 pub use atomic::{Shards, charge_all_or_none, hold_all_or_none};
+pub(crate) use atomic::{admit_all_or_none, release_holds};
 pub use charge_request::{ChargeRequest, KeyText};
 pub use cold_start::{ColdStart, SlotOrigin};
 pub use holds::HeldHits;
 pub use leases::{LEASE_TOTALS_MAX, LEASES_MAX, LeasedBucket, Leases};
 pub use preview::{Preview, preview};
 pub use savepoint::Savepoint;
+pub(crate) use settle::extend;
 pub use settle::{Cost, Part, SettleError, SettleOutcome, release, settle};
 pub use shard::{Shard, ShardBounds, Slot, StoreFullError};
 pub use slots::FULL;

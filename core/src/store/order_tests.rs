@@ -22,7 +22,7 @@ fn at(nanos: u64) -> Now {
     Now { log: LogTime::from_nanos(nanos), epoch: Wall::from_nanos(nanos) }
 }
 
-fn quota(limit: u32, algorithm: Algorithm) -> Quota {
+fn quota(limit: u64, algorithm: Algorithm) -> Quota {
     let window = Window::from_duration(Duration::from_nanos(LENGTH)).unwrap();
     Quota { window, algorithm, ..Quota::per_unit(limit, Unit::Second) }
 }
@@ -120,19 +120,20 @@ fn algorithms() -> impl Strategy<Value = Algorithm> {
     prop_oneof![
         Just(Algorithm::FixedWindow),
         Just(Algorithm::SlidingWindow),
-        (1..8_u32).prop_map(|burst| Algorithm::TokenBucket { burst }),
+        (1..8_u64).prop_map(|burst| Algorithm::TokenBucket { burst }),
     ]
 }
 
 /// Whether these ordered admissions satisfy the algorithm's guarantee.
 fn is_within_limit(quota: &Quota, admitted: &[(u64, u64)]) -> bool {
-    let limit = u64::from(quota.limit);
+    let limit = quota.limit;
     let sum = |all: &[(u64, u64)]| all.iter().map(|(_, hits)| hits).sum::<u64>();
     let within = |from: usize, end: u64| {
         let inside = admitted[from..].iter().take_while(|(time, _)| *time < end).count();
         sum(&admitted[from..from + inside])
     };
     (0..admitted.len()).all(|from| match quota.algorithm {
+        Algorithm::Concurrent => unreachable!("slots are never spent"),
         Algorithm::FixedWindow => {
             let start = admitted[from].0 / LENGTH * LENGTH;
             let first = admitted.partition_point(|(time, _)| *time < start);
@@ -141,7 +142,7 @@ fn is_within_limit(quota: &Quota, admitted: &[(u64, u64)]) -> bool {
         Algorithm::SlidingWindow => within(from, admitted[from].0 + LENGTH) <= limit,
         Algorithm::TokenBucket { burst } => (from..admitted.len()).all(|to| {
             let refill = (admitted[to].0 - admitted[from].0) * limit / LENGTH;
-            sum(&admitted[from..=to]) <= u64::from(burst) + refill
+            sum(&admitted[from..=to]) <= burst + refill
         }),
     })
 }
@@ -153,7 +154,7 @@ proptest! {
     #[test]
     fn reordering_never_exceeds_the_limit(
         algorithm in algorithms(),
-        limit in prop_oneof![1..10_u32, 500..600_u32],
+        limit in prop_oneof![1..10_u64, 500..600_u64],
         steps in proptest::collection::vec(
             (0..4_000_000_u64, 0..3_000_000_u64, prop_oneof![1..5_u64, 1..60_u64], any::<bool>()),
             1..200),

@@ -113,7 +113,7 @@ mod tests {
         /// A preview matches the following charge and spends nothing.
         #[test]
         fn preview_matches_the_real_charge(
-            steps in proptest::collection::vec((0..LENGTH, 0..30_u64, any::<bool>(), 15..25_u32), 1..40),
+            steps in proptest::collection::vec((0..LENGTH, 0..30_u64, any::<bool>(), 15..25_u64), 1..40),
             tracks_last_request in any::<bool>(),
             cold_start in prop_oneof![Just(ColdStartMode::Fresh), Just(ColdStartMode::Spent)],
             penalty_max in prop_oneof![Just(None), Just(Some(Duration::from_nanos(20 * LENGTH)))],

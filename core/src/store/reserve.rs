@@ -29,10 +29,17 @@ impl Shard {
             Charge::Hits(hits) => hits,
             Charge::Refund(_) => 0,
         };
-        let quota = Quota { counts_refused: false, ..*request.quota };
+        let quota = request.quota.without_overdraft();
         let request = ChargeRequest { quota: &quota, charge: Charge::Hits(hits), ..request };
         let now = self.advance_clock(now);
         let held = self.current_holds(request.key, now);
+        if quota.is_concurrent() {
+            let outcome = held.take_slots(&quota, request.charge);
+            if hits > 0 && !outcome.over {
+                self.holds.add(request.key, hold, hits);
+            }
+            return Ok(outcome);
+        }
         let mut copy = self.copy_bucket(request.key, &quota, now);
         let peeked = held.charge(&mut copy, &quota, Charge::Hits(0), now);
         if hits == 0 {
@@ -92,12 +99,15 @@ impl Shard {
     /// Hits that `part` may spend, given others' holds and its `own`. During a penalty, only its
     /// own.
     pub(super) fn available(&mut self, part: &Part, own: u64, now: Now) -> u64 {
+        if part.quota.overdraws() {
+            return u64::MAX;
+        }
         let now = self.advance_clock(now);
         let others = self.current_holds(part.key, now).without(own).total();
         let mut copy = self.copy_bucket(part.key, &part.quota, now);
         let peeked = copy.charge(&part.quota, Charge::Hits(0), now);
         let no_penalty = Quota { penalty_max: None, ..part.quota };
-        let available = u64::from(copy.charge(&no_penalty, Charge::Hits(0), now).remaining);
+        let available = copy.charge(&no_penalty, Charge::Hits(0), now).remaining;
         let available = available.saturating_sub(others);
         let waits_for_penalty = peeked.remaining == 0 && part.quota.penalty_max.is_some();
         if waits_for_penalty { available.min(own) } else { available }

@@ -21,9 +21,9 @@ fn rollback_restores_hits_fill_and_bytes() {
         let left = store.remaining(limit, at(NOW));
         let fill = store.shard.slot(key(limit)).map(|slot| slot.fill);
         let bytes = store.shard.bytes();
-        store.hit(limit, u64::from(left), at(NOW));
+        store.hit(limit, left, at(NOW));
         assert_eq!(store.shard.slot(key(limit)).map(|slot| slot.fill), Some(FULL));
-        roll_back(&mut store, limit, u64::from(left), NOW);
+        roll_back(&mut store, limit, left, NOW);
         assert_eq!(store.remaining(limit, at(NOW)), left, "{algorithm:?}");
         assert_eq!(store.shard.slot(key(limit)).map(|slot| slot.fill), fill);
         assert_eq!(store.shard.bytes(), bytes);

@@ -70,7 +70,7 @@ pub enum SettleError {
 
 /// Spends `hits` in the current windows and releases all holds. No limit is exceeded: it spends
 /// only what every enforced limit allows beyond others' holds, which covers its own hold unless a
-/// limit was lowered.
+/// limit was lowered. A quota that [overdraws](Quota::overdraws) is always charged in full.
 ///
 /// # Errors
 /// [`SettleError`]; nothing is spent then.
@@ -87,7 +87,12 @@ pub fn settle(
         spare.checked_div(need.variable).unwrap_or(u64::MAX)
     };
     let charged = needs.values().map(affordable).fold(hits, u64::min);
-    let outcomes = spend_all(shards, parts, &needs, hold, charged, now)?;
+    let cost = |part: &Part| match part.cost {
+        Cost::Variable if part.quota.overdraws() => hits,
+        Cost::Variable => charged,
+        Cost::Fixed(hits) => hits,
+    };
+    let outcomes = spend_all(shards, parts, &needs, hold, cost, now)?;
     let is_short = |part: &Part, spent: u64| match part.cost {
         Cost::Variable if part.is_enforced => {
             needs.get(&part.key).is_some_and(|n| affordable(n) < hits)
@@ -123,6 +128,23 @@ pub fn release(
         outcomes.push(Outcome { over: false, retry_after: None, ..left });
     }
     Ok(SettleOutcome { charged: 0, uncharged: 0, outcomes })
+}
+
+/// Moves a reservation's holds to a later expiry.
+///
+/// # Errors
+/// [`SettleError::Expired`] if it had expired.
+pub(crate) fn extend(
+    shards: &mut impl Shards,
+    parts: &[Part],
+    from: HoldKey,
+    to: HoldKey,
+    now: Now,
+) -> Result<(), SettleError> {
+    let needs = needs(shards, parts, from, now)?;
+    release_holds(shards, needs.keys().copied(), from);
+    restore_holds(shards, &needs, to);
+    Ok(())
 }
 
 /// The hits that a reservation holds and needs in one bucket.
@@ -178,7 +200,7 @@ fn spend_all(
     parts: &[Part],
     needs: &BTreeMap<Key, Need>,
     hold: HoldKey,
-    charged: u64,
+    cost: impl Fn(&Part) -> u64,
     now: Now,
 ) -> Result<Vec<(u64, Outcome)>, StoreFullError> {
     let available = |(key, need): (&Key, &Need)| (*key, need.available.unwrap_or(0));
@@ -188,11 +210,7 @@ fn spend_all(
         let all = parts.iter().zip(&mut amounts);
         for (part, amount) in all.filter(|(part, _)| part.is_enforced == is_enforced) {
             let Some(left) = left.get_mut(&part.key) else { continue };
-            let required = match part.cost {
-                Cost::Variable => charged,
-                Cost::Fixed(hits) => hits,
-            };
-            *amount = required.min(*left);
+            *amount = cost(part).min(*left);
             *left -= *amount;
         }
     }

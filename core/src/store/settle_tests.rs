@@ -358,7 +358,7 @@ fn holds_on_one_key_add_up() {
             // Check the read-only view first, which clears nothing.
             let now = at(START + 99 + expired);
             assert_eq!(store.held(limit, now), 100 - expired);
-            assert_eq!(u64::from(store.remaining(limit, now)), expired);
+            assert_eq!(store.remaining(limit, now), expired);
         }
         assert!(store.shard.holds.is_empty());
     });

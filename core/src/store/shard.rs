@@ -366,12 +366,12 @@ impl Shard {
 
 /// The part of the limit that is spent or held; [`FULL`] exactly when nothing remains or the last
 /// charge was refused.
-pub(super) fn fill(outcome: &Outcome, limit: u32) -> u8 {
+pub(super) fn fill(outcome: &Outcome, limit: u64) -> u8 {
     if outcome.over || outcome.remaining == 0 {
         return FULL;
     }
-    let spent = u64::from(limit - outcome.remaining.min(limit));
-    u8::try_from(spent * u64::from(FULL - 1) / u64::from(limit.max(1))).unwrap_or(FULL - 1)
+    let spent = limit - outcome.remaining.min(limit);
+    u8::try_from(spent * u64::from(FULL - 1) / limit.max(1)).unwrap_or(FULL - 1)
 }
 
 #[cfg(test)]

@@ -27,7 +27,7 @@ struct Store {
 }
 
 impl Store {
-    fn new(bounds: ShardBounds, limit: u32, unit: Unit) -> Self {
+    fn new(bounds: ShardBounds, limit: u64, unit: Unit) -> Self {
         Self { shard: Shard::new(bounds), quota: Quota::per_unit(limit, unit) }
     }
 
@@ -214,7 +214,7 @@ proptest! {
 }
 
 fn sliding(bounds: ShardBounds, limit: u32) -> Store {
-    let mut store = Store::new(bounds, limit, Unit::Hour);
+    let mut store = Store::new(bounds, limit.into(), Unit::Hour);
     store.quota.algorithm = Algorithm::SlidingWindow;
     store
 }

@@ -23,7 +23,7 @@ static_resources:
               domains: ["*"]
               routes:
               - match: {prefix: /}
-                # Envoy cannot renew a hold, so the hold must last longer than this.
+                # Envoy cannot renew a hold, so `hold_for` of Tollgate's route must exceed this.
                 route: {cluster: llm, timeout: 300s}
                 typed_per_filter_config:
                   envoy.filters.http.ext_authz:
@@ -40,10 +40,13 @@ static_resources:
               "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
               domain: tollgate.settle
               timeout: 5s
+              failure_mode_deny: true
               rate_limit_service:
                 transport_api_version: V3
                 grpc_service: {envoy_grpc: {cluster_name: tollgate}}
               rate_limits:
+              - actions: # confirms that the request runs
+                - metadata: {descriptor_key: start, metadata_key: {key: envoy.filters.http.ext_authz, path: [key: hold]}}
               - apply_on_stream_done: true
                 actions:
                 # Envoy makes no call if a value is missing, so all but `hold` have a default.

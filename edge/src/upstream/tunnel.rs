@@ -1,6 +1,7 @@
 //! Protocol upgrades such as WebSocket (RFC 9110 §7.8).
 
 use std::io;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -25,6 +26,7 @@ use super::{
     AttemptLog, Call, RequestHead, TimeoutSource, Upload, UpstreamBody, UpstreamError, Upstreams,
     connect,
 };
+use crate::meter::Meter;
 
 /// An upgraded upstream connection.
 #[derive(Debug)]
@@ -64,14 +66,17 @@ impl UpgradeResponse {
 pub(crate) struct Tunnel {
     pub(crate) client: OnUpgrade,
     pub(crate) upstream: UpgradedStream,
+    /// Keeps the request's slots until the tunnel ends.
+    pub(crate) meter: Option<Rc<Meter>>,
 }
 
 impl Tunnel {
     /// Carries bytes until both sides have ended.
     pub(crate) async fn run(self) -> io::Result<()> {
+        let _dropped_last = self.meter;
+        let UpgradedStream { mut stream, buffered } = self.upstream;
         let client: Upgraded = self.client.await.map_err(io::Error::other)?;
         let mut client = TokioIo::new(client);
-        let UpgradedStream { mut stream, buffered } = self.upstream;
         client.write_all(&buffered).await?;
         copy_bidirectional(&mut client, &mut stream).await.map(drop)
     }
@@ -121,6 +126,7 @@ impl Upstreams {
             }
             service.log_failure(&pick.endpoint, &error, now);
             attempts.cause = Some(error.cause);
+            attempts.reached_upstream |= error.delivery == Delivery::Unknown;
             failures.last = error.failed;
             if error.delivery != Delivery::Unconnected || !deadlines.has_time_left(now) {
                 return Err(failures.last);

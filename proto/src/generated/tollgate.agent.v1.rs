@@ -20,6 +20,15 @@ pub struct DecideRequest {
     /// The longest delay that the agent's caller accepts instead of a denial.
     #[prost(uint64, tag = "7")]
     pub max_wait: u64,
+    /// Whether limits with `overdraft` record the hits that they deny.
+    #[prost(bool, tag = "8")]
+    pub may_overdraw: bool,
+    /// The ID under which a route's slots and estimates are held.
+    #[prost(message, optional, tag = "9")]
+    pub hold: ::core::option::Option<super::super::log::v1::Id>,
+    /// One bit for each descriptor whose hits are held instead of spent.
+    #[prost(uint32, tag = "10")]
+    pub held_descriptors: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Descriptor {
@@ -70,6 +79,9 @@ pub struct DecideResponse {
     /// The permission that the caller lacks, if that is the error.
     #[prost(string, tag = "8")]
     pub permission: ::prost::alloc::string::String,
+    /// The ID for updates of the holds, if the request was admitted with any.
+    #[prost(message, optional, tag = "9")]
+    pub hold: ::core::option::Option<super::super::log::v1::Id>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Status {
@@ -93,6 +105,11 @@ pub struct Status {
     /// Whether response headers must omit the limit.
     #[prost(bool, tag = "9")]
     pub hidden: bool,
+    /// Set only if the 32-bit field is saturated.
+    #[prost(uint64, tag = "10")]
+    pub remaining_64: u64,
+    #[prost(uint64, tag = "11")]
+    pub available_64: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RenewRequest {

@@ -30,7 +30,7 @@ pub struct Call {
     pub idempotency: ::core::option::Option<Idempotency>,
     #[prost(
         oneof = "call::Command",
-        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14"
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17"
     )]
     pub command: ::core::option::Option<call::Command>,
 }
@@ -64,6 +64,12 @@ pub mod call {
         Renew(super::Renew),
         #[prost(message, tag = "14")]
         Resize(super::Resize),
+        #[prost(message, tag = "15")]
+        Extend(super::Extend),
+        #[prost(message, tag = "16")]
+        Admit(super::Admit),
+        #[prost(message, tag = "17")]
+        UpdateHolds(super::HoldUpdates),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -137,6 +143,13 @@ pub struct Quota {
     /// If true, hits are counted but never denied.
     #[prost(bool, tag = "10")]
     pub unlimited: bool,
+    #[prost(uint64, tag = "11")]
+    pub limit_64: u64,
+    #[prost(uint64, tag = "12")]
+    pub burst_64: u64,
+    /// If true, denied hits are recorded as debt. Requires feature level 10.
+    #[prost(bool, tag = "13")]
+    pub overdraws: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Combiner {
@@ -242,6 +255,64 @@ pub struct Settle {
     #[prost(message, repeated, tag = "3")]
     pub quotas: ::prost::alloc::vec::Vec<KeyQuota>,
 }
+/// Requires feature level 10.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Extend {
+    #[prost(message, optional, tag = "1")]
+    pub id: ::core::option::Option<Id>,
+    #[prost(uint64, tag = "2")]
+    pub hold_for: u64,
+}
+/// Requires feature level 10.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Admit {
+    #[prost(message, optional, tag = "1")]
+    pub id: ::core::option::Option<Id>,
+    #[prost(message, repeated, tag = "2")]
+    pub holds: ::prost::alloc::vec::Vec<HoldOp>,
+    #[prost(message, repeated, tag = "3")]
+    pub charges: ::prost::alloc::vec::Vec<ChargeOp>,
+}
+/// Requires feature level 10.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HoldUpdates {
+    /// At most 64 updates.
+    #[prost(message, repeated, tag = "1")]
+    pub updates: ::prost::alloc::vec::Vec<HoldUpdate>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HoldUpdate {
+    #[prost(message, optional, tag = "1")]
+    pub id: ::core::option::Option<Id>,
+    #[prost(oneof = "hold_update::Action", tags = "2, 3, 4")]
+    pub action: ::core::option::Option<hold_update::Action>,
+}
+/// Nested message and enum types in `HoldUpdate`.
+pub mod hold_update {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Action {
+        /// How much longer the holds last.
+        #[prost(uint64, tag = "2")]
+        Renew(u64),
+        #[prost(message, tag = "3")]
+        Settle(super::Costs),
+        #[prost(message, tag = "4")]
+        Cancel(super::Done),
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Costs {
+    /// A limit that is not listed is charged its estimate.
+    #[prost(message, repeated, tag = "1")]
+    pub costs: ::prost::alloc::vec::Vec<Cost>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Cost {
+    #[prost(string, tag = "1")]
+    pub limit: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub hits: u64,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeyQuota {
     #[prost(fixed64, tag = "1")]
@@ -328,7 +399,7 @@ pub struct Reply {
     /// Replayed from an earlier call with the same idempotency key; this one was not executed.
     #[prost(bool, tag = "10")]
     pub is_repeated: bool,
-    #[prost(oneof = "reply::Reply", tags = "2, 3, 4, 5, 6, 7, 8, 9, 11")]
+    #[prost(oneof = "reply::Reply", tags = "2, 3, 4, 5, 6, 7, 8, 9, 11, 12")]
     pub reply: ::core::option::Option<reply::Reply>,
 }
 /// Nested message and enum types in `Reply`.
@@ -353,6 +424,8 @@ pub mod reply {
         Failed(i32),
         #[prost(message, tag = "11")]
         Granted(super::Granted),
+        #[prost(message, tag = "12")]
+        Updated(super::UpdateResults),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -374,6 +447,8 @@ pub struct Outcome {
     pub reset_after: u64,
     #[prost(uint64, optional, tag = "6")]
     pub retry_after: ::core::option::Option<u64>,
+    #[prost(uint64, tag = "7")]
+    pub remaining_64: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Previewed {
@@ -432,6 +507,11 @@ pub struct Reservation {
     pub parts: ::prost::alloc::vec::Vec<Part>,
     #[prost(message, optional, tag = "4")]
     pub combiner: ::core::option::Option<Combiner>,
+    /// Whether a route's admission made the reservation, and whether its holder has confirmed it.
+    #[prost(bool, tag = "5")]
+    pub is_admission: bool,
+    #[prost(bool, tag = "6")]
+    pub is_running: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Settled {
@@ -443,6 +523,27 @@ pub struct Settled {
     pub outcomes: ::prost::alloc::vec::Vec<Outcome>,
     #[prost(message, optional, tag = "4")]
     pub reservation: ::core::option::Option<Reservation>,
+}
+/// The reply to HoldUpdates.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UpdateResults {
+    /// One result per update, in order.
+    #[prost(message, repeated, tag = "1")]
+    pub results: ::prost::alloc::vec::Vec<UpdateResult>,
+}
+/// If neither flag is set, the update has failed and must be repeated.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UpdateResult {
+    #[prost(bool, tag = "1")]
+    pub is_applied: bool,
+    /// The admission has ended, or never began.
+    #[prost(bool, tag = "2")]
+    pub is_unknown: bool,
+    /// The budgets of an admission that the update has ended, and the outcome of each.
+    #[prost(message, repeated, tag = "3")]
+    pub parts: ::prost::alloc::vec::Vec<Part>,
+    #[prost(message, repeated, tag = "4")]
+    pub outcomes: ::prost::alloc::vec::Vec<Outcome>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ResetResult {
@@ -496,6 +597,8 @@ pub struct FixedWindow {
     pub ends: u64,
     #[prost(uint32, tag = "2")]
     pub hits: u32,
+    #[prost(uint64, tag = "3")]
+    pub hits_64: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SlidingWindow {
@@ -506,6 +609,9 @@ pub struct SlidingWindow {
     pub run_at: ::prost::alloc::vec::Vec<u64>,
     #[prost(uint32, repeated, tag = "3")]
     pub run_hits: ::prost::alloc::vec::Vec<u32>,
+    /// Empty unless a run is saturated.
+    #[prost(uint64, repeated, tag = "4")]
+    pub run_hits_64: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TokenBucket {
@@ -516,6 +622,8 @@ pub struct TokenBucket {
     /// Nanoseconds from the last request until full_at; zero if not tracked.
     #[prost(uint64, tag = "3")]
     pub full_after: u64,
+    #[prost(uint64, tag = "4")]
+    pub limit_64: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Penalty {
@@ -532,6 +640,8 @@ pub struct Penalty {
     /// The limit of the latest request, if tracked.
     #[prost(uint32, optional, tag = "6")]
     pub last_limit: ::core::option::Option<u32>,
+    #[prost(uint64, tag = "7")]
+    pub last_limit_64: u64,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -540,6 +650,8 @@ pub enum Algorithm {
     FixedWindow = 1,
     SlidingWindow = 2,
     TokenBucket = 3,
+    /// Requires feature level 10.
+    Concurrent = 4,
 }
 impl Algorithm {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -552,6 +664,7 @@ impl Algorithm {
             Self::FixedWindow => "ALGORITHM_FIXED_WINDOW",
             Self::SlidingWindow => "ALGORITHM_SLIDING_WINDOW",
             Self::TokenBucket => "ALGORITHM_TOKEN_BUCKET",
+            Self::Concurrent => "ALGORITHM_CONCURRENT",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -561,6 +674,7 @@ impl Algorithm {
             "ALGORITHM_FIXED_WINDOW" => Some(Self::FixedWindow),
             "ALGORITHM_SLIDING_WINDOW" => Some(Self::SlidingWindow),
             "ALGORITHM_TOKEN_BUCKET" => Some(Self::TokenBucket),
+            "ALGORITHM_CONCURRENT" => Some(Self::Concurrent),
             _ => None,
         }
     }

@@ -37,7 +37,7 @@ pub struct QuotaOverride {
     pub limit: ::prost::alloc::string::String,
     #[prost(uint32, tag = "2")]
     pub hits: u32,
-    /// The length of the limit's window.
+    /// The length of the limit's window; 0 for a concurrency limit.
     #[prost(uint64, tag = "3")]
     pub window_nanos: u64,
     /// The capacity of a token bucket. From feature level 9, like `unlimited`.
@@ -46,6 +46,11 @@ pub struct QuotaOverride {
     /// If true, the other numbers are 0.
     #[prost(bool, tag = "5")]
     pub unlimited: bool,
+    /// Set only if the 32-bit field is saturated.
+    #[prost(uint64, tag = "6")]
+    pub hits_64: u64,
+    #[prost(uint64, tag = "7")]
+    pub burst_64: u64,
 }
 /// A stored secret: HMAC-SHA-256 under a pepper.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

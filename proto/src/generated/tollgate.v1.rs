@@ -95,7 +95,7 @@ pub struct InlineLimit {
 pub struct CheckRequest {
     #[prost(message, optional, tag = "1")]
     pub subject: ::core::option::Option<Subject>,
-    /// The hits to consume, at most 1,000,000,000. Default: 1. With 0, the check consumes nothing.
+    /// The hits to consume, at most 2^53. Default: 1. With 0, the check consumes nothing.
     #[prost(uint64, optional, tag = "2")]
     pub hits: ::core::option::Option<u64>,
     /// 1 to 128 printable ASCII characters, unique for each operation. A request repeated with the
@@ -340,6 +340,8 @@ pub enum Algorithm {
     SlidingWindow = 2,
     /// A bucket that refills at the limit's rate.
     TokenBucket = 3,
+    /// At most the limit in flight. Reserve takes slots, and Commit or Cancel frees them.
+    Concurrent = 4,
 }
 impl Algorithm {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -352,6 +354,7 @@ impl Algorithm {
             Self::FixedWindow => "ALGORITHM_FIXED_WINDOW",
             Self::SlidingWindow => "ALGORITHM_SLIDING_WINDOW",
             Self::TokenBucket => "ALGORITHM_TOKEN_BUCKET",
+            Self::Concurrent => "ALGORITHM_CONCURRENT",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -361,6 +364,7 @@ impl Algorithm {
             "ALGORITHM_FIXED_WINDOW" => Some(Self::FixedWindow),
             "ALGORITHM_SLIDING_WINDOW" => Some(Self::SlidingWindow),
             "ALGORITHM_TOKEN_BUCKET" => Some(Self::TokenBucket),
+            "ALGORITHM_CONCURRENT" => Some(Self::Concurrent),
             _ => None,
         }
     }

@@ -15,6 +15,12 @@ pub const ITEMS_MAX: usize = 1_024;
 /// Keys reset by one call. Each returns its bucket, which may be 2 KiB.
 pub const RESET_MAX: usize = 128;
 
+/// Updates of holds in one call. Each may return [`COSTS_MAX`] budgets with their labels.
+pub const UPDATES_MAX: usize = 64;
+
+/// Costs of one admission: the limits of a route.
+pub(super) const COSTS_MAX: usize = 16;
+
 /// Bytes of a key's label or a limit's name. Encoding truncates longer ones, as the store does.
 pub const TEXT_BYTES_MAX: usize = 1_024;
 

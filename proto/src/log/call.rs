@@ -82,6 +82,16 @@ impl From<&Command> for Kind {
                 quotas: quotas.iter().map(|(key, quota)| key_quota(key, quota)).collect(),
             }),
             Command::Release { id } => Self::Release((*id).into()),
+            Command::Extend { id, hold_for } => Self::Extend(wire::Extend {
+                id: Some((*id).into()),
+                hold_for: saturating_nanos(*hold_for),
+            }),
+            Command::Admit { id, holds, charges } => Self::Admit(wire::Admit {
+                id: Some((*id).into()),
+                holds: holds.iter().map(wire::HoldOp::from).collect(),
+                charges: charges.iter().map(wire::ChargeOp::from).collect(),
+            }),
+            Command::UpdateHolds { updates } => Self::UpdateHolds(updates.as_slice().into()),
             Command::Renew { leases } => Self::Renew(wire::Renew {
                 leases: leases.iter().map(wire::LeaseOp::from).collect(),
             }),
@@ -133,6 +143,16 @@ impl TryFrom<Kind> for Command {
                 }
             }
             Kind::Release(id) => Self::Release { id: id.into() },
+            Kind::Extend(message) => Self::Extend {
+                id: required("extend.id", message.id)?.into(),
+                hold_for: Duration::from_nanos(message.hold_for),
+            },
+            Kind::Admit(message) => Self::Admit {
+                id: required("admit.id", message.id)?.into(),
+                holds: read_all(CHARGES_MAX / 2, "holds", message.holds)?,
+                charges: read_all(CHARGES_MAX / 2, "charges", message.charges)?,
+            },
+            Kind::UpdateHolds(message) => Self::UpdateHolds { updates: message.try_into()? },
             Kind::Renew(message) => {
                 Self::Renew { leases: read_all(CHARGES_MAX, "leases", message.leases)? }
             }

@@ -59,7 +59,7 @@ fn now() -> impl Strategy<Value = Now> {
 
 /// Few keys, so that they collide; several algorithms, each of its own keys.
 pub(super) fn any_charge_op() -> impl Strategy<Value = ChargeOp> {
-    let numbers = (0..9_u64, 0..40_u64, 0..300_u32);
+    let numbers = (0..9_u64, 0..40_u64, 0..300_u64);
     (numbers, any::<(u32, u16, bool, bool, bool)>(), "\\PC{0,20}").prop_map(
         |((number, hits, limit), (domain, slot, refund, shadow, quota_mode), text)| {
             let algorithm = match number % 3 {

@@ -10,6 +10,7 @@ mod bucket;
 mod call;
 mod charge_op;
 mod error;
+mod hold_update;
 mod lease;
 mod primitives;
 mod reply;
@@ -20,14 +21,17 @@ pub use batch::{
     call_field, decode_batch, encode_batch, encode_call, encode_session, peek_timestamp,
     with_timestamp,
 };
-pub use bounds::{BATCH_BYTES_MAX, CALLS_MAX, CHARGES_MAX, ITEMS_MAX, RESET_MAX, TEXT_BYTES_MAX};
+pub use bounds::{
+    BATCH_BYTES_MAX, CALLS_MAX, CHARGES_MAX, ITEMS_MAX, RESET_MAX, TEXT_BYTES_MAX, UPDATES_MAX,
+};
 pub use error::MalformedError;
 pub use reply::{decode_replies, encode_replies};
 pub use snapshot::{Builder, CHUNK_BYTES, CHUNK_BYTES_MAX, Chunks, SnapshotError, chunks};
 
 /// The path by which other packages' generated code refers to this package's messages.
 pub(crate) mod v1 {
-    pub(crate) use super::generated::{Now, Quota};
+    pub use super::generated::{HoldUpdates, UpdateResults};
+    pub(crate) use super::generated::{Id, Now, Quota};
 }
 
 #[expect(unreachable_pub, reason = "written by a program")]

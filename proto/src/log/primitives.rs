@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use tollgate_core::command::GroupBounds;
+use tollgate_core::descriptor::HITS_MAX;
 use tollgate_core::key::{DomainTag, Key, ReservationId};
 use tollgate_core::limit::{Algorithm, ColdStartMode, Excess, Quota, Window};
 use tollgate_core::store::Weights;
@@ -11,6 +12,7 @@ use tollgate_core::time::{LogTime, Now, Wall, saturating_nanos};
 use super::bounds::TEXT_BYTES_MAX;
 use super::error::MalformedError;
 use super::generated as wire;
+use crate::large;
 
 impl From<Now> for wire::Now {
     fn from(now: Now) -> Self {
@@ -78,9 +80,14 @@ impl From<&Quota> for wire::Quota {
             Algorithm::FixedWindow => (wire::Algorithm::FixedWindow, 0),
             Algorithm::SlidingWindow => (wire::Algorithm::SlidingWindow, 0),
             Algorithm::TokenBucket { burst } => (wire::Algorithm::TokenBucket, burst),
+            Algorithm::Concurrent => (wire::Algorithm::Concurrent, 0),
         };
+        let ((limit, limit_64), (burst, burst_64)) =
+            (large::split(quota.limit), large::split(burst));
         Self {
-            limit: quota.limit,
+            limit,
+            limit_64,
+            burst_64,
             window: quota.window.nanos(),
             algorithm: algorithm.into(),
             burst,
@@ -94,6 +101,7 @@ impl From<&Quota> for wire::Quota {
                 0
             },
             unlimited: quota.is_unlimited(),
+            overdraws: quota.overdraws(),
         }
     }
 }
@@ -102,17 +110,19 @@ impl TryFrom<wire::Quota> for Quota {
     type Error = MalformedError;
 
     fn try_from(quota: wire::Quota) -> Result<Self, MalformedError> {
+        let burst = large::join(quota.burst, quota.burst_64).min(HITS_MAX);
         let algorithm = match wire::Algorithm::try_from(quota.algorithm) {
             Ok(wire::Algorithm::FixedWindow) => Algorithm::FixedWindow,
             Ok(wire::Algorithm::SlidingWindow) => Algorithm::SlidingWindow,
-            Ok(wire::Algorithm::TokenBucket) => Algorithm::TokenBucket { burst: quota.burst },
+            Ok(wire::Algorithm::TokenBucket) => Algorithm::TokenBucket { burst },
+            Ok(wire::Algorithm::Concurrent) => Algorithm::Concurrent,
             Ok(wire::Algorithm::Unspecified) | Err(_) => {
                 let found = quota.algorithm;
                 return Err(MalformedError::Unknown { what: "algorithm", found });
             }
         };
         Ok(Self {
-            limit: quota.limit,
+            limit: large::join(quota.limit, quota.limit_64).min(HITS_MAX),
             window: read_window(quota.window)?,
             algorithm,
             counts_refused: quota.counts_refused,
@@ -125,6 +135,8 @@ impl TryFrom<wire::Quota> for Quota {
             tracks_last_request: quota.tracks_last_request,
             excess: if quota.unlimited {
                 Excess::Allow
+            } else if quota.overdraws {
+                Excess::Overdraw
             } else {
                 Excess::queue(Duration::from_millis(quota.wait_millis.into()))
             },

@@ -15,6 +15,7 @@ use super::bounds::{CALLS_MAX, CHARGES_MAX, REPLIES_BYTES_MAX, RESET_MAX};
 use super::error::MalformedError;
 use super::generated as wire;
 use super::primitives::{read_all, read_text, required, truncate};
+use crate::large;
 use wire::reply::Reply as Kind;
 
 /// Encodes a batch's replies, in call order.
@@ -84,6 +85,7 @@ impl From<&Reply> for Kind {
                     |grant: &Option<Grant>| wire::LeaseResult { grant: grant.map(Into::into) };
                 Self::Granted(wire::Granted { results: all.iter().map(result).collect() })
             }
+            Reply::Updated(all) => Self::Updated(all.as_slice().into()),
             Reply::Done => Self::Done(wire::Done {}),
             Reply::Failed(error) => Self::Failed(write_error(*error).into()),
         }
@@ -126,6 +128,7 @@ impl TryFrom<Kind> for Reply {
                 MalformedError::check_max(CHARGES_MAX, "grants", results.len())?;
                 Self::Granted(results.into_iter().map(|one| one.grant.map(Grant::from)).collect())
             }
+            Kind::Updated(message) => Self::Updated(message.try_into()?),
             Kind::Done(wire::Done {}) => Self::Done,
             Kind::Failed(error) => Self::Failed(read_error(error)?),
         })
@@ -143,11 +146,13 @@ fn read_outcomes(message: Vec<wire::Outcome>) -> Result<Vec<Outcome>, MalformedE
 
 impl From<&Outcome> for wire::Outcome {
     fn from(outcome: &Outcome) -> Self {
+        let (remaining, remaining_64) = large::split(outcome.remaining);
         Self {
             over: outcome.over,
             before: outcome.before,
             after: outcome.after,
-            remaining: outcome.remaining,
+            remaining,
+            remaining_64,
             reset_after: saturating_nanos(outcome.reset_after),
             retry_after: outcome.retry_after.map(saturating_nanos),
         }
@@ -160,7 +165,7 @@ impl From<wire::Outcome> for Outcome {
             over: message.over,
             before: message.before,
             after: message.after,
-            remaining: message.remaining,
+            remaining: large::join(message.remaining, message.remaining_64),
             reset_after: Duration::from_nanos(message.reset_after),
             retry_after: message.retry_after.map(Duration::from_nanos),
         }

@@ -1,7 +1,7 @@
 //! Codec for reservations and their parts.
 
 use tollgate_core::key::{DomainTag, Key};
-use tollgate_core::reservation::Reservation;
+use tollgate_core::reservation::{Reservation, ReservationKind};
 use tollgate_core::store::{Cost, Part};
 use tollgate_core::time::LogTime;
 
@@ -59,6 +59,8 @@ impl From<&Reservation> for wire::Reservation {
             expiry: reservation.expiry.as_nanos(),
             parts: reservation.parts.iter().map(wire::Part::from).collect(),
             combiner: Some((&reservation.combiner).into()),
+            is_admission: reservation.kind != ReservationKind::Api,
+            is_running: reservation.kind == ReservationKind::Running,
         }
     }
 }
@@ -72,6 +74,11 @@ impl TryFrom<wire::Reservation> for Reservation {
             expiry: LogTime::from_nanos(message.expiry),
             parts: read_all(CHARGES_MAX, "parts", message.parts)?,
             combiner: required("reservation.combiner", message.combiner)?.try_into()?,
+            kind: match (message.is_admission, message.is_running) {
+                (false, _) => ReservationKind::Api,
+                (true, false) => ReservationKind::Admitted,
+                (true, true) => ReservationKind::Running,
+            },
         })
     }
 }

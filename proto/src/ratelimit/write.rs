@@ -6,6 +6,7 @@ use tollgate_core::decision::{Code, CurrentLimit, Decision, Status};
 use tollgate_core::limit::{Unit, Window};
 use tollgate_core::time::NANOS_PER_SECOND;
 
+use crate::large::saturate;
 use crate::limit_headers::ceil_seconds;
 use crate::protobuf::Encoder;
 use crate::rls::RateLimitResponse;
@@ -37,7 +38,7 @@ pub fn encode_response(
             if let Some(current) = &status.current {
                 wire.message(2, |limit| {
                     let (unit, multiplier) = wire_window(current.quota.window, reads_multiplier);
-                    limit.varint(1, current.quota.limit);
+                    limit.varint(1, saturate(current.quota.limit));
                     limit.varint(2, unit as u32);
                     limit.string(3, current.name.map_or("", |name| name));
                     if let Some(multiplier) = multiplier {
@@ -45,7 +46,7 @@ pub fn encode_response(
                     }
                 });
             }
-            wire.varint(3, status.remaining);
+            wire.varint(3, saturate(status.remaining));
             if let Some(current) = &status.current {
                 wire.duration(4, Duration::from_secs(ceil_seconds(current.reset_after)));
             }
@@ -57,7 +58,7 @@ fn status(status: &Status<'_>, reads_multiplier: &dyn Fn() -> bool) -> Descripto
     DescriptorStatus {
         code: code(status.code).into(),
         current_limit: status.current.as_ref().map(|current| limit(current, reads_multiplier)),
-        limit_remaining: status.remaining,
+        limit_remaining: saturate(status.remaining),
         duration_until_reset: status.current.as_ref().map(|at| whole_seconds(at.reset_after)),
     }
 }
@@ -66,7 +67,7 @@ fn limit(current: &CurrentLimit<'_>, reads_multiplier: &dyn Fn() -> bool) -> Rat
     let (unit, unit_multiplier) = wire_window(current.quota.window, reads_multiplier);
     RateLimit {
         name: current.name.map(|name| name.to_string()).unwrap_or_default(),
-        requests_per_unit: current.quota.limit,
+        requests_per_unit: saturate(current.quota.limit),
         unit: unit.into(),
         unit_multiplier,
     }
@@ -145,8 +146,8 @@ mod tests {
         let free = Status {
             code: Code::Ok,
             current: None,
-            remaining: u32::MAX,
-            available: u32::MAX,
+            remaining: 1 << 40,
+            available: 1 << 40,
             quota_mode: false,
             shadow: false,
         };

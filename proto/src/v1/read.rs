@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use tollgate_core::descriptor::{
-    Charge, Descriptor, Entry, HITS_ADDEND_MAX, INLINE_DOMAIN, Override, Request,
+    Charge, Descriptor, Entry, HITS_MAX, INLINE_DOMAIN, Override, Request,
 };
 use tollgate_core::limit::{Algorithm as CoreAlgorithm, LimitSet, NAMED_DOMAIN, NAMED_KEY};
 use tollgate_core::limit::{Quota, Window};
@@ -264,8 +264,8 @@ pub fn reservation(text: &str) -> Result<&str, FieldError> {
 
 fn read_hits(hits: Option<u64>, field: &str) -> Result<Option<u64>, FieldError> {
     match hits {
-        Some(found) if found > HITS_ADDEND_MAX => {
-            Err(FieldErrorKind::OutOfRange { found, min: 0, max: HITS_ADDEND_MAX }.at(field))
+        Some(found) if found > HITS_MAX => {
+            Err(FieldErrorKind::OutOfRange { found, min: 0, max: HITS_MAX }.at(field))
         }
         hits => Ok(hits),
     }
@@ -285,14 +285,17 @@ fn read_quota(limit: &InlineLimit) -> Result<Quota, FieldError> {
     let algorithm = match algorithm {
         Algorithm::Unspecified | Algorithm::FixedWindow => CoreAlgorithm::FixedWindow,
         Algorithm::SlidingWindow => CoreAlgorithm::SlidingWindow,
+        Algorithm::Concurrent => {
+            return Err(FieldErrorKind::UnknownAlgorithm(limit.algorithm).at(ALGORITHM));
+        }
         Algorithm::TokenBucket => {
-            CoreAlgorithm::TokenBucket { burst: limit.burst.unwrap_or(limit.limit) }
+            CoreAlgorithm::TokenBucket { burst: limit.burst.unwrap_or(limit.limit).into() }
         }
     };
     if limit.burst.is_some() && algorithm.burst().is_none() {
         return Err(FieldErrorKind::UnexpectedBurst.at(BURST));
     }
-    let quota = Quota::per_unit(limit.limit, window.unit());
+    let quota = Quota::per_unit(limit.limit.into(), window.unit());
     Ok(Quota { window, algorithm, counts_refused: false, ..quota })
 }
 

@@ -168,8 +168,8 @@ fn descriptor_hits_override_request_hits() {
     assert_eq!(charges(None), [Charge::Hits(1), Charge::Hits(7)]);
     assert_eq!(charges(Some(3)), [Charge::Hits(3), Charge::Hits(7)]);
     assert_eq!(charges(Some(0)), [Charge::Hits(0), Charge::Hits(7)]);
-    assert_eq!(charges(Some(HITS_ADDEND_MAX))[0], Charge::Hits(HITS_ADDEND_MAX));
-    let over = HITS_ADDEND_MAX + 1;
+    assert_eq!(charges(Some(HITS_MAX))[0], Charge::Hits(HITS_MAX));
+    let over = HITS_MAX + 1;
     let too_large = |found| OutOfRange { found, min: 0, max: 1_000_000_000 };
     assert_eq!(refused(Some(&subject), Some(over)), too_large(over).at("hits").into());
     let Some(Kind::Descriptors(all)) = &mut subject.kind else { panic!() };

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use tollgate_core::decision::Decision;
-use tollgate_core::descriptor::{Entry, HITS_ADDEND_MAX};
+use tollgate_core::descriptor::{Entry, HITS_MAX};
 use tollgate_core::limit::{LimitSet, NAMED_DOMAIN, NAMED_KEY};
 
 use super::write::{algorithm, exceeds_limit, retry_after, verdict};
 use super::{ParsedSubject, duration};
 use crate::RequestBounds;
+use crate::large::saturate;
 use crate::protobuf::{Encoder, for_each_field, set_once, string_pair};
 
 /// A check of a named limit or of descriptors, without an idempotency key, a tier or `max_wait`.
@@ -133,7 +134,7 @@ impl<'a> CheckView<'a> {
 }
 
 fn hits(hits: u64) -> Option<u64> {
-    (hits <= HITS_ADDEND_MAX).then_some(hits)
+    (hits <= HITS_MAX).then_some(hits)
 }
 
 fn timeout(message: &[u8]) -> Option<Duration> {
@@ -160,14 +161,14 @@ fn encode_response(decision: &Decision<'_>, response: &mut Encoder<'_>) {
             if let Some(current) = &status.current {
                 wire.message(2, |limit| {
                     limit.string(1, current.name.map_or("", |name| name));
-                    limit.varint(2, current.quota.limit);
+                    limit.varint(2, saturate(current.quota.limit));
                     limit.duration(3, Duration::from_nanos(current.quota.window.nanos()));
                     limit.varint(4, algorithm(current.quota.algorithm) as u32);
-                    limit.varint(5, current.quota.burst());
+                    limit.varint(5, saturate(current.quota.burst()));
                     limit.varint(6, current.is_hidden || status.shadow);
                 });
             }
-            wire.varint(3, status.available);
+            wire.varint(3, saturate(status.available));
             if let Some(current) = &status.current {
                 wire.duration(4, current.reset_after);
             }

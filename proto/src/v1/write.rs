@@ -8,6 +8,7 @@ use super::{
     Algorithm, CheckError, CheckResponse, CheckResult, CountedLimit, LimitStatus, Verdict,
 };
 use super::{Subject, subject, to_duration};
+use crate::large::saturate;
 
 /// The response for `subject`.
 pub fn response(decision: &Decision<'_>, subject: Option<&Subject>) -> CheckResponse {
@@ -52,7 +53,7 @@ fn status(status: &Status<'_>, inline: &str) -> LimitStatus {
             hidden: current.is_hidden || status.shadow,
             ..counted_limit(current, inline)
         }),
-        remaining: status.available,
+        remaining: saturate(status.available),
         reset_after: status.current.as_ref().map(|current| to_duration(current.reset_after)),
         quota_mode: status.quota_mode,
     }
@@ -64,10 +65,10 @@ pub fn counted_limit(current: &CurrentLimit<'_>, inline: &str) -> CountedLimit {
     let window = std::time::Duration::from_nanos(quota.window.nanos());
     CountedLimit {
         name: name.map_or(inline, |name| name).to_owned(),
-        limit: quota.limit,
+        limit: saturate(quota.limit),
         window: Some(to_duration(window)),
         algorithm: algorithm(quota.algorithm).into(),
-        burst: quota.burst(),
+        burst: saturate(quota.burst()),
         hidden: current.is_hidden,
     }
 }
@@ -84,5 +85,6 @@ pub(super) const fn algorithm(algorithm: CoreAlgorithm) -> Algorithm {
         CoreAlgorithm::FixedWindow => Algorithm::FixedWindow,
         CoreAlgorithm::SlidingWindow => Algorithm::SlidingWindow,
         CoreAlgorithm::TokenBucket { .. } => Algorithm::TokenBucket,
+        CoreAlgorithm::Concurrent => Algorithm::Concurrent,
     }
 }

@@ -212,10 +212,10 @@ fn quotas() -> impl Strategy<Value = Quota> {
     let algorithm = prop_oneof![
         Just(Algorithm::FixedWindow),
         Just(Algorithm::SlidingWindow),
-        (1_u32..8).prop_map(|burst| Algorithm::TokenBucket { burst }),
+        (1_u64..8).prop_map(|burst| Algorithm::TokenBucket { burst }),
     ];
     let cold_start = prop_oneof![Just(ColdStartMode::Fresh), Just(ColdStartMode::Spent)];
-    (1_u32..6, 1_u64..5_000, algorithm, any::<bool>(), cold_start).prop_map(
+    (1_u64..6, 1_u64..5_000, algorithm, any::<bool>(), cold_start).prop_map(
         |(limit, window, algorithm, counts_refused, cold_start)| {
             let window = Window::from_duration(Duration::from_millis(window)).unwrap();
             let penalty_max = None;

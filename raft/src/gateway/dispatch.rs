@@ -14,7 +14,7 @@ use super::denial_cache::{DenialOrigin, InsertResult};
 use super::queue::{CallReply, CallResult, PendingCall};
 use super::split::{single_group, split};
 use super::traits::GroupId;
-use super::{CallError, CallResponse, Gateway, TIMEOUT_DEFAULT, wire};
+use super::{CallError, CallResponse, Gateway, TIMEOUT_DEFAULT, TIMEOUT_MAX, wire};
 
 /// A call's start time and deadline.
 #[derive(Clone, Copy, Debug)]
@@ -82,15 +82,15 @@ impl Gateway {
     /// Sends a fire-and-forget call, retried for a while. It is dropped if even the reserved queue
     /// capacity is full, which all such commands tolerate.
     pub(super) fn send_detached(&self, group: GroupId, call: &Call) {
-        self.send_with(group, call, None);
+        self.send_with(group, call, None, self.timing.timeout(TIMEOUT_DEFAULT));
     }
 
     /// Sends a call without waiting for its result, ordered after the connection's queued calls. It
-    /// counts against that connection and gets no reserved capacity.
+    /// counts against that connection and gets no reserved capacity. It outlasts an election.
     pub(super) fn send_ordered(&self, owner: Owner, group: GroupId, call: &Call) {
         let current = Owner::current();
         owner.set_current();
-        self.send_with(group, call, Some(oneshot::channel().0));
+        self.send_with(group, call, Some(oneshot::channel().0), TIMEOUT_MAX);
         current.set_current();
     }
 
@@ -99,10 +99,10 @@ impl Gateway {
         group: GroupId,
         call: &Call,
         responder: Option<oneshot::Sender<CallResult>>,
+        timeout: std::time::Duration,
     ) {
         let started = self.clock.monotonic();
-        let timing =
-            CallTiming { started, deadline: started.plus(self.timing.timeout(TIMEOUT_DEFAULT)) };
+        let timing = CallTiming { started, deadline: started.plus(timeout) };
         if self.enqueue(group, call, responder, timing).is_err() {
             self.stats.overloaded.inc();
         }
@@ -212,8 +212,13 @@ impl Gateway {
         Ok(reply.into())
     }
 
-    fn cached_denials(&self, charges: &[ChargeOp], now: Monotonic) -> Vec<(usize, (Outcome, Now))> {
-        if self.denials.is_empty() {
+    pub(super) fn cached_denials(
+        &self,
+        charges: &[ChargeOp],
+        now: Monotonic,
+    ) -> Vec<(usize, (Outcome, Now))> {
+        // A debt must reach the ledger, even if its request is denied.
+        if self.denials.is_empty() || charges.iter().any(|it| it.quota.overdraws()) {
             return Vec::new();
         }
         let lookup = |(position, charging)| Some((position, self.denials.lookup(charging, now)?));
@@ -222,7 +227,7 @@ impl Gateway {
 
     /// The outcomes of an atomic request that cached denials alone deny. Uncached charges are
     /// previewed on the local replica, if possible.
-    fn deny_from_cache(
+    pub(super) fn deny_from_cache(
         &self,
         charges: &[ChargeOp],
         combining: &tollgate_core::command::Combiner,

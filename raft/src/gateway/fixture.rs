@@ -66,11 +66,11 @@ impl Fixture {
     }
 }
 
-pub(super) fn per_hour(limit: u32) -> Quota {
+pub(super) fn per_hour(limit: u64) -> Quota {
     Quota { counts_refused: false, ..Quota::per_unit(limit, Unit::Hour) }
 }
 
-pub(super) fn bucket(burst: u32, limit: u32, unit: Unit) -> Quota {
+pub(super) fn bucket(burst: u64, limit: u64, unit: Unit) -> Quota {
     Quota { algorithm: Algorithm::TokenBucket { burst }, ..Quota::per_unit(limit, unit) }
 }
 

@@ -1,6 +1,7 @@
 //! The gateway: a node's client for the Raft groups that hold the counters.
 //!
-//! A call is split by group (`split.rs`, `multi_group.rs`, `reservations.rs`), each part waits in
+//! A call is split by group (`split.rs`, `multi_group.rs`, `reservations.rs`, `admissions.rs`),
+//! each part waits in
 //! its group's bounded queue (`queue.rs`), is taken into a batch (`batcher.rs`) and sent to the
 //! leader (`in_flight.rs`); on the leader one task per group puts batches into the log
 //! (`proposer.rs`). Denials are cached (`denial_cache.rs`), so that a flood of them costs the
@@ -9,6 +10,7 @@
 //! Calls come from any thread and reach the gateway's tasks ([`GatewayTasks`]) only through the
 //! queues. The gateway decides nothing: the groups produce outcomes and the caller interprets them.
 
+mod admissions;
 mod batcher;
 mod capacity;
 pub mod denial_cache;
@@ -271,6 +273,9 @@ impl Gateway {
             Command::Describe { id } => self.describe(&call, *id, timing).await,
             Command::Settle { id, hits, .. } => self.settle(&call, *id, *hits, timing).await,
             Command::Release { id } => self.settle(&call, *id, 0, timing).await,
+            Command::Extend { id, .. } => self.extend(&call, *id, timing).await,
+            Command::Admit { id, holds, charges } => self.admit(*id, holds, charges, timing).await,
+            Command::UpdateHolds { updates } => Ok(self.update_holds(updates, timing).await),
             Command::Renew { leases } => self.renew(&call, leases, timing).await,
             Command::Reset { keys } => self.forget(&call, keys, timing).await,
             // Only a group's leader sets its bounds and time.

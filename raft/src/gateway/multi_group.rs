@@ -269,7 +269,7 @@ impl Gateway {
 }
 
 /// The bit of a group from 1 on.
-fn bit_of(group: GroupId) -> u8 {
+pub(super) fn bit_of(group: GroupId) -> u8 {
     1_u8.checked_shl(group.saturating_sub(1)).unwrap_or(0)
 }
 

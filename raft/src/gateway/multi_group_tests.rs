@@ -103,7 +103,7 @@ async fn concurrent_atomic_requests_respect_limits() {
     for charging in &scarce {
         let used = passed.iter().flatten().filter(|slot| **slot == charging.slot.0).count() as u64;
         assert_eq!(used, fixture.counted(charging), "all else was given back");
-        assert!(used <= u64::from(charging.quota.limit));
+        assert!(used <= charging.quota.limit);
     }
     assert!(passed.iter().flatten().count() >= 20);
 }
@@ -386,7 +386,7 @@ async fn atomic_requests_respect_limits_under_faults() {
             let counted = fixture.counted(charging);
             let peek = ChargeOp { charge: Charge::Hits(0), ..charging.clone() };
             assert!(passed <= counted, "seed {seed}: {passed} {counted} {peek:?}");
-            assert!(counted <= u64::from(charging.quota.limit), "seed {seed}: {counted} {peek:?}");
+            assert!(counted <= charging.quota.limit, "seed {seed}: {counted} {peek:?}");
         }
         assert!(passed > 0, "seed {seed}");
     }

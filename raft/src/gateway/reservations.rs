@@ -12,13 +12,16 @@ use tollgate_core::command::{
 use tollgate_core::decision::Modes;
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::{KeySecret, ReservationId};
-use tollgate_core::reservation::Reservation;
+use tollgate_core::reservation::{Reservation, ReservationKind};
 use tollgate_core::store::{Cost, SettleOutcome};
 use tollgate_runtime::time_slice::Owner;
 
 use super::dispatch::{CallTiming, GroupReply};
-use super::multi_group::{PartResult, merge_errors, merge_responses, rollback_key, select_part};
+use super::multi_group::{
+    PartResult, bit_of, merge_errors, merge_responses, rollback_key, select_part,
+};
 use super::split::{EXTRA_ITEMS, GroupPart, combining_for, in_order, rolled_back_outcome, split};
+use super::traits::GroupId;
 use super::{CallError, CallResponse, Gateway};
 
 impl Gateway {
@@ -178,10 +181,27 @@ impl Gateway {
         Ok(merge_responses(response, &results))
     }
 
-    /// The groups that hold something for a reservation.
-    fn holders(&self, id: ReservationId) -> Result<Vec<GroupPart>, CallError> {
+    /// Extends a reservation, unless any group has ended it.
+    pub(super) async fn extend(
+        &self,
+        call: &Call,
+        id: ReservationId,
+        timing: CallTiming,
+    ) -> Result<CallResponse, CallError> {
+        let results =
+            self.call_parts(call, self.holders(id)?, |_| call.command.clone(), timing).await;
+        let error = merge_errors(results.iter().map(|(_, reply)| reply.as_ref()));
+        error.map_or_else(|| Ok(merge_responses(Reply::Done, &results)), Err)
+    }
+
+    /// The groups that may hold something for a reservation: all, if its id has no mask.
+    pub(super) fn holders(&self, id: ReservationId) -> Result<Vec<GroupPart>, CallError> {
+        let may_hold = |group: &GroupId| match id.groups() {
+            0 => self.client(*group).is_some(),
+            mask => mask & bit_of(*group) != 0,
+        };
         let holders: Vec<_> = (1..=u8::BITS)
-            .filter(|group| id.groups() >> (group - 1) & 1 == 1)
+            .filter(may_hold)
             .map(|group| GroupPart { group, positions: Vec::new() })
             .collect();
         let all_exist = holders.iter().all(|part| self.client(part.group).is_some());
@@ -236,7 +256,7 @@ fn derive_id(id: ReservationId, idempotency: Option<&Idempotency>, groups: u8) -
             (name.high(), name.low())
         }
     };
-    ReservationId::from_halves(high, low & !0xff | u64::from(groups))
+    ReservationId::from_halves(high, low).in_groups(groups)
 }
 
 /// Keeps the responses of groups that still have the reservation; in the others it is settled or
@@ -266,7 +286,7 @@ fn excess(
     for (part, outcome) in reservation.parts.iter().zip(outcomes) {
         let spent = outcome.after.saturating_sub(outcome.before);
         let more = spent.saturating_sub(charged);
-        if part.cost != Cost::Variable || more == 0 {
+        if part.cost != Cost::Variable || part.quota.overdraws() || more == 0 {
             continue;
         }
         let slot = HashSlot(u16::try_from(reply.group.saturating_sub(1)).unwrap_or(0));
@@ -317,7 +337,8 @@ fn merge_parts(
         });
     }
     let modes = Modes { quota: is_quota, ..modes };
-    (Reservation { id, expiry: end, parts, combiner: Combiner { items, modes } }, merged)
+    let kind = first.map_or(ReservationKind::Api, |first| first.kind);
+    (Reservation { id, expiry: end, parts, combiner: Combiner { items, modes }, kind }, merged)
 }
 
 #[cfg(test)]

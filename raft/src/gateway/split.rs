@@ -101,30 +101,26 @@ pub(super) fn combining_for<C: AsRef<ChargeOp>>(
 
 /// A charge's outcome after it is rolled back.
 pub(super) fn rolled_back_outcome(charging: &ChargeOp, outcome: &Outcome) -> Outcome {
-    if outcome.over {
+    if outcome.over || charging.quota.overdraws() {
         return *outcome;
     }
     let hits = match charging.charge {
         Charge::Hits(hits) => hits,
         Charge::Refund(_) => 0,
     };
-    let remaining = u64::from(outcome.remaining).saturating_add(hits);
-    let remaining = remaining.min(u64::from(charging.quota.burst()));
-    Outcome {
-        after: outcome.before,
-        remaining: u32::try_from(remaining).unwrap_or(u32::MAX),
-        ..*outcome
-    }
+    let remaining = outcome.remaining.saturating_add(hits);
+    let remaining = remaining.min(charging.quota.burst());
+    Outcome { after: outcome.before, remaining, ..*outcome }
 }
 
-/// The charges that spent something.
+/// The charges that spent something and may be rolled back.
 pub(super) fn spent<'a>(
     charges: &'a [ChargeOp],
     outcomes: &'a [Outcome],
 ) -> impl Iterator<Item = &'a ChargeOp> {
     let pairs = charges.iter().zip(outcomes);
     let spent = |(charging, outcome): &(&ChargeOp, &Outcome)| {
-        !outcome.over && matches!(charging.charge, Charge::Hits(1..))
+        !outcome.over && !charging.quota.overdraws() && matches!(charging.charge, Charge::Hits(1..))
     };
     pairs.filter(spent).map(|(charging, _)| charging)
 }

@@ -1,7 +1,7 @@
 //! Decodes and executes a counter group's batch, and encodes its responses.
 
 use bytes::Bytes;
-use tollgate_core::command::{Call, Command, Reply};
+use tollgate_core::command::{Call, Command, Reply, UpdateResult};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::Key;
 use tollgate_core::replica::{Batch, CallResult, Replica};
@@ -63,7 +63,16 @@ fn collect_for_call(call: &Call, response: &CallResult, invalidated: &mut Vec<Ke
                 invalidated.extend(reservation.parts.iter().map(|part| part.key));
             }
         }
+        Command::UpdateHolds { .. } => {
+            if let Reply::Updated(results) = &response.reply {
+                invalidated.extend(
+                    results.iter().flat_map(UpdateResult::budgets).map(|(part, _)| part.key),
+                );
+            }
+        }
         Command::Preview { .. }
+        | Command::Admit { .. }
+        | Command::Extend { .. }
         | Command::Penalize { .. }
         | Command::Hold { .. }
         | Command::Describe { .. }

@@ -17,7 +17,8 @@
 /// | 7 | groups that share the store's capacity; renewals that name their round trip |
 /// | 8 | weights, by which a full group finds the largest limits of the whole store |
 /// | 9 | queued and unlimited quotas; blocks; API keys with a burst or an unlimited quota |
-pub const LEVEL_MAX: u32 = 9;
+/// | 10 | admissions; concurrency limits; debt; numbers beyond 32 bits; extended reservations |
+pub const LEVEL_MAX: u32 = 10;
 
 /// The first level.
 pub const LEVEL_MIN: u32 = 1;
@@ -54,3 +55,7 @@ pub(crate) const LEVEL_OF_WEIGHTS: u32 = 8;
 /// The first level at which a quota may queue or allow its excess, and at which all members enforce
 /// blocks and every form of an API key's quota.
 pub const LEVEL_OF_BLOCKS: u32 = 9;
+
+/// The first level at which routes hold slots and estimates, limits record debt, and a quota may
+/// exceed 32 bits.
+pub const LEVEL_OF_ADMISSIONS: u32 = 10;

@@ -70,7 +70,7 @@ pub(super) fn sim_limit(
     SimLimit { key, slot: HashSlot(slot), quota, usage, hits_max }
 }
 
-pub(super) fn quota(limit: u32, millis: u64, algorithm: Algorithm) -> Quota {
+pub(super) fn quota(limit: u64, millis: u64, algorithm: Algorithm) -> Quota {
     Quota {
         limit,
         window: Window::from_duration(Duration::from_millis(millis)).unwrap(),
@@ -91,9 +91,9 @@ pub(super) fn limits(rng: &mut SimRng, groups: u16) -> Vec<SimLimit> {
     };
     for usage in [Usage::Hits, Usage::Refunds, Usage::Plans, Usage::Holds] {
         for slot in 0..groups {
-            let limit = u32::try_from(rng.between(5, 25)).unwrap();
+            let limit = rng.between(5, 25);
             let millis = rng.between(300, 2_000);
-            let burst = u32::try_from(rng.between(2, 12)).unwrap();
+            let burst = rng.between(2, 12);
             add(slot, quota(limit, millis, Algorithm::SlidingWindow), usage, 3);
             add(slot, quota(limit, millis, Algorithm::FixedWindow), usage, 3);
             add(slot, quota(limit, millis, Algorithm::TokenBucket { burst }), usage, 2);

@@ -34,7 +34,7 @@ impl Caller {
         let algorithm =
             if rng.percent(50) { Algorithm::FixedWindow } else { Algorithm::SlidingWindow };
         let slot = self.limits[rng.index(self.limits.len())].slot.0;
-        let quota = quota(u32::try_from(HITS).unwrap(), WINDOW_MILLIS, algorithm);
+        let quota = quota(HITS, WINDOW_MILLIS, algorithm);
         let probe = sim_limit(number, slot, quota, Usage::Refunds, HITS);
         // A bucket that is full is refused for as long as its window, on every node.
         for expected in [Some(false), Some(true), Some(true)] {

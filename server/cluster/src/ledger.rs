@@ -18,8 +18,8 @@ use tollgate_raft::gateway::{self, CallError, Gateway};
 use tollgate_raft::group::{Group, GroupId, GroupStatus};
 use tollgate_raft::machine::StateView;
 use tollgate_raft::meta::{
-    LEVEL_OF_BLOCKS, LEVEL_OF_COLD_STARTS, LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS,
-    LEVEL_OF_ROUND_TRIPS,
+    LEVEL_OF_ADMISSIONS, LEVEL_OF_BLOCKS, LEVEL_OF_COLD_STARTS, LEVEL_OF_LEASES,
+    LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_ROUND_TRIPS,
 };
 use tollgate_raft::node::{ChangeError, Cluster, ClusterChange, Inspection};
 use tollgate_raft::status::ClusterStatus;
@@ -195,7 +195,11 @@ impl ReplicatedStore for ReplicatedLedger {
         if self.is_removed() {
             return Box::pin(std::future::ready(Err(LedgerError::Removed)));
         }
-        let level = self.level.load(Ordering::Relaxed);
+        let mut level = self.level.load(Ordering::Relaxed);
+        if level < LEVEL_OF_ADMISSIONS && needs_admissions(&call.command) {
+            // The level may have risen within the last second.
+            level = self.cluster.spec().map_or(level, |spec| spec.level());
+        }
         if let Command::Renew { leases } = &call.command
             && level < LEVEL_OF_LEASES
         {
@@ -209,7 +213,10 @@ impl ReplicatedStore for ReplicatedLedger {
         {
             leases.iter_mut().for_each(|lease| lease.renewal.round_trip = None);
         }
-        if level < LEVEL_OF_BLOCKS {
+        if level < LEVEL_OF_ADMISSIONS {
+            if needs_admissions(&call.command) {
+                return Box::pin(std::future::ready(Err(LedgerError::Unsupported)));
+            }
             downgrade(level, &self.secret, &mut call.command);
         }
         let reply = Arc::clone(&self.gateway).execute_boxed(call, deadline);
@@ -258,11 +265,27 @@ impl ReplicatedStore for ReplicatedLedger {
     }
 }
 
+/// Whether a command has no equivalent below [`LEVEL_OF_ADMISSIONS`].
+fn needs_admissions(command: &Command) -> bool {
+    match command {
+        Command::Admit { .. } | Command::UpdateHolds { .. } | Command::Extend { .. } => true,
+        Command::Hold { holds, .. } => holds.iter().any(|hold| hold.op.quota.is_concurrent()),
+        Command::Renew { leases } => leases.iter().any(|lease| lease.op.quota.is_concurrent()),
+        Command::Charge { charges, .. } | Command::Preview { charges, .. } => {
+            charges.iter().any(|op| op.quota.is_concurrent())
+        }
+        _ => false,
+    }
+}
+
 /// Downgrades a command to an older feature level. An older member does not know every quota field
 /// and would diverge; it also shares a full ledger among domains, not limits.
 fn downgrade(level: u32, secret: &KeySecret, command: &mut Command) {
     let change = |quota: &mut Quota| {
-        *quota = quota.without_excess();
+        *quota = quota.to_small();
+        if level < LEVEL_OF_BLOCKS {
+            *quota = quota.without_excess();
+        }
         quota.tracks_last_request &= level >= LEVEL_OF_NOTED_REQUESTS;
         if level < LEVEL_OF_COLD_STARTS {
             quota.cold_start = ColdStartMode::Fresh;
@@ -284,6 +307,9 @@ fn downgrade(level: u32, secret: &KeySecret, command: &mut Command) {
         }
         Command::Hold { holds: holdings, .. } => {
             holdings.iter_mut().for_each(|holding| charge(&mut holding.op));
+        }
+        Command::Renew { leases } => {
+            leases.iter_mut().for_each(|it| it.op.quota = it.op.quota.to_small());
         }
         Command::Settle { quotas, .. } => quotas.iter_mut().for_each(|(_, quota)| change(quota)),
         _ => {}

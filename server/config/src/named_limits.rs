@@ -19,6 +19,7 @@ pub(super) struct LimitOptions {
     pub(super) on_unavailable: OnUnavailable,
     pub(super) mode: Mode,
     pub(super) wait: Duration,
+    pub(super) overdraft: bool,
     pub(super) is_hidden: bool,
 }
 
@@ -31,7 +32,7 @@ pub(super) fn add(
     name: &str,
     by: &[String],
     quota: Quota,
-    LimitOptions { shadow, on_unavailable, mode, wait, is_hidden }: LimitOptions,
+    LimitOptions { shadow, on_unavailable, mode, wait, overdraft, is_hidden }: LimitOptions,
 ) -> Result<(), DuplicateKeyError> {
     let mut path = format!("{NAMED_DOMAIN}.{NAMED_KEY}_{name}");
     for key in by {
@@ -44,6 +45,7 @@ pub(super) fn add(
         on_unavailable,
         mode,
         wait,
+        overdraft,
         is_hidden,
         ..Limit::new(Bound::Limited(quota), Arc::from(path))
     };

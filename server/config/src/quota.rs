@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use tollgate_core::descriptor::HITS_MAX;
 use tollgate_core::limit::{Algorithm, ColdStartMode, Quota, Window};
 
 use super::quantity::HumanDuration;
@@ -23,16 +24,19 @@ const FILL_MAX: Duration = Duration::from_secs(100 * 365 * 86_400);
 pub(super) const TOO_FAST: &str =
     "a token bucket's rate must be at most 1000000000 hits per second";
 
+/// The error for a leased limit that records debt.
+pub(super) const LEASED_OVERDRAFT: &str = "`overdraft` requires `mode: exact`";
+
 /// A limit's settings as written. A missing window or algorithm was invalid and is already
 /// reported.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct QuotaSpec {
     /// Hits in a window.
-    pub(super) limit: u32,
+    pub(super) limit: u64,
     pub(super) window: Option<Duration>,
     pub(super) algorithm: Option<RawAlgorithm>,
     /// Absent where nothing was written, like the penalty.
-    pub(super) burst: Option<u32>,
+    pub(super) burst: Option<u64>,
     pub(super) penalty_max: Option<Duration>,
     pub(super) cold_start: ColdStartMode,
 }
@@ -48,9 +52,9 @@ pub(super) enum QuotaField {
 
 impl QuotaSpec {
     /// The settings of a limit with this quota, but with another number and burst.
-    pub(super) fn replacing(quota: &Quota, limit: u32, burst: Option<u32>) -> Self {
+    pub(super) fn replacing(quota: &Quota, limit: u64, burst: Option<u64>) -> Self {
         let algorithm = match quota.algorithm {
-            Algorithm::FixedWindow => RawAlgorithm::FixedWindow,
+            Algorithm::FixedWindow | Algorithm::Concurrent => RawAlgorithm::FixedWindow,
             Algorithm::SlidingWindow => RawAlgorithm::SlidingWindow,
             Algorithm::TokenBucket { .. } => RawAlgorithm::TokenBucket,
         };
@@ -83,6 +87,14 @@ impl QuotaSpec {
                 format!("`penalty.max` must be between 1s and 365d, found {}", HumanDuration(max));
             report(QuotaField::Penalty, message);
         }
+        for (field, number) in
+            [(QuotaField::Limit, Some(self.limit)), (QuotaField::Burst, self.burst)]
+        {
+            if let Some(number) = number.filter(|number| *number > HITS_MAX) {
+                report(field, format!("expected at most {HITS_MAX} hits, found {number}"));
+                return None;
+            }
+        }
         match self.burst {
             Some(0) => report(QuotaField::Burst, "`burst` must be at least 1, found 0".to_owned()),
             Some(_) if !matches!(self.algorithm, None | Some(RawAlgorithm::TokenBucket)) => {
@@ -109,11 +121,11 @@ impl QuotaSpec {
 
     /// Whether a token bucket can count in whole nanoseconds.
     fn validate_bucket(&self, window: Window, report: &mut impl FnMut(QuotaField, String)) {
-        if u64::from(self.limit) > window.nanos() {
+        if self.limit > window.nanos() {
             return report(QuotaField::Limit, TOO_FAST.to_owned());
         }
         let Some(burst) = self.burst else { return };
-        let share = window.nanos().div_ceil(u64::from(self.limit.max(1)));
+        let share = window.nanos().div_ceil(self.limit.max(1));
         if u128::from(share) * u128::from(burst) > FILL_MAX.as_nanos() {
             let message = format!(
                 "`burst: {burst}` is too large for this rate: the token bucket would take more \
@@ -179,7 +191,7 @@ mod tests {
         let too_fast = QuotaSpec { limit: 1_000_000_001, window: second, ..BUCKET };
         assert_eq!(errors(&too_fast), [QuotaField::Limit]);
         valid(&QuotaSpec { limit: 1_000_000_000, window: second, ..BUCKET });
-        valid(&QuotaSpec { limit: u32::MAX, window: second, ..FIXED });
+        valid(&QuotaSpec { limit: u64::MAX, window: second, ..FIXED });
     }
 
     #[test]

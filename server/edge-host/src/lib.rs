@@ -4,6 +4,7 @@
 mod access_log;
 mod decider;
 pub mod events;
+mod holds;
 mod leg_metrics;
 mod local_decider;
 mod proxy_protocol;
@@ -32,6 +33,7 @@ use tollgate_telemetry::activity::Api;
 
 use self::access_log::AccessLog;
 use self::decider::EdgeDecider;
+use self::holds::HolderThread;
 use self::local_decider::LocalDecider;
 use self::recorder::RequestRecorder;
 use self::remote_decider::RemoteDecider;
@@ -65,6 +67,7 @@ pub struct EdgeListener {
 /// The running edge.
 pub struct EdgeServer {
     cores: Cores,
+    holds: HolderThread,
     log: Option<AccessLog>,
 }
 
@@ -81,11 +84,21 @@ impl EdgeServer {
         let authorize = AuthzService::new(Arc::clone(decider), Api::Edge).with_full_delay();
         let addresses = addresses(all, draining);
         let (clock, name) = (Arc::clone(decider.clock()), host_name());
+        let holds = HolderThread::start(decider, decided_by == DecidedBy::Nodes)?;
+        let holder = Arc::clone(&holds.holder);
         let decide = move || match decided_by {
-            DecidedBy::Local => EdgeDecider::Local(LocalDecider(authorize.clone())),
+            DecidedBy::Local => EdgeDecider::Local(LocalDecider {
+                authorize: authorize.clone(),
+                holder: Arc::clone(&holder),
+            }),
             DecidedBy::Nodes => {
                 let (clock, name) = (Arc::clone(&clock), Arc::clone(&name));
-                EdgeDecider::Remote(RemoteDecider::new(authorize.clone(), clock, name))
+                EdgeDecider::Remote(RemoteDecider::new(
+                    authorize.clone(),
+                    Arc::clone(&holder),
+                    clock,
+                    name,
+                ))
             }
         };
         let mut secret = [0; 16];
@@ -111,7 +124,7 @@ impl EdgeServer {
             };
             addresses.iter().map(serve).collect()
         };
-        Ok(Self { cores: Cores::shared(options, count, Box::new(serve))?, log })
+        Ok(Self { cores: Cores::shared(options, count, Box::new(serve))?, holds, log })
     }
 
     /// The acceptor of each address.
@@ -119,9 +132,10 @@ impl EdgeServer {
         self.cores.acceptors()
     }
 
-    /// Waits for every core to end, and for the last lines to be written.
+    /// Waits for every core to end, and for the last settlements and log lines.
     pub fn join(self) {
         self.cores.join();
+        self.holds.shutdown();
         self.log.into_iter().for_each(AccessLog::shutdown);
     }
 }

@@ -10,16 +10,20 @@ use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use tollgate_auth::reasons;
 use tollgate_auth::{
-    AuthRequest, Authorized, Denial, Headers, NormalizedTarget, ROUTE_KEY, body_context_value,
+    AuthRequest, Authorized, Denial, Headers, NormalizedTarget, REPORTS_END_KEY, ROUTE_KEY,
+    body_context_value,
 };
 use tollgate_core::limit::headers as limit_headers;
 use tollgate_edge::{AdmissionState, Allowed, Decide, DecisionRequest, EdgeVerdict, RouteTable};
 use tollgate_service::authorize::{
     AuthzResult, AuthzService, LOGS_LIMITS_KEY, MAY_WAIT_KEY, identity_values,
 };
+use tollgate_service::holds::Holder;
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::catch_panic::catch_panic_async;
 use tollgate_telemetry::trace::ParentSpan;
+
+use super::holds;
 
 const GRPC: &str = "application/grpc";
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
@@ -41,23 +45,34 @@ impl Deref for Snapshot {
 
 /// Decides with the active configuration.
 #[derive(Clone)]
-pub(crate) struct LocalDecider(pub(crate) AuthzService);
+pub(crate) struct LocalDecider {
+    pub(crate) authorize: AuthzService,
+    pub(crate) holder: Arc<Holder>,
+}
 
 impl Decide for LocalDecider {
     type Snapshot = Snapshot;
 
     fn snapshot(&self) -> Snapshot {
-        Snapshot(self.0.snapshot())
+        Snapshot(self.authorize.snapshot())
     }
 
     async fn decide(&self, snapshot: &Snapshot, request: &DecisionRequest<'_>) -> EdgeVerdict {
+        if request.holds()
+            && let Some(earlier) = self.holder.earlier_ends(request.client)
+        {
+            earlier.await;
+        }
         let admission = admission_context(request.admission);
         let auth = auth_request(request, &admission);
-        let on_result = |result: AuthzResult<'_>| {
+        let on_result = |mut result: AuthzResult<'_>| {
             if let (Some(trace), Some(tightest)) = (request.trace, &result.tightest) {
                 tightest.limit_name(&snapshot.0).into_iter().for_each(|name| trace.set_limit(name));
             }
             if let Some(admission) = request.admission {
+                if let Some(ticket) = result.ticket.take() {
+                    holds::attach(&self.holder, ticket, &snapshot.0, request);
+                }
                 admission.delay.set(result.delay);
                 let applied = admission.is_logged.then(|| result.applied_limits(&auth));
                 admission.applied.set(applied.flatten().map(Into::into));
@@ -66,7 +81,7 @@ impl Decide for LocalDecider {
         };
         let parent =
             request.trace.map(|trace| ParentSpan::sampled(trace.context, trace.state.clone()));
-        let evaluation = self.0.check_with(&snapshot.0, &auth, parent, on_result);
+        let evaluation = self.authorize.check_with(&snapshot.0, &auth, parent, on_result);
         let panicked = || {
             let denial = Denial::new(reasons::PANIC);
             let response = denial_response(request, &denial, Vec::new());
@@ -80,7 +95,11 @@ impl Decide for LocalDecider {
 #[inline]
 pub(super) fn admission_context(state: Option<&AdmissionState>) -> Vec<(&str, String)> {
     let Some(state) = state else { return Vec::new() };
-    let abilities = [(MAY_WAIT_KEY, state.may_wait), (LOGS_LIMITS_KEY, state.is_logged)];
+    let abilities = [
+        (MAY_WAIT_KEY, state.may_wait),
+        (LOGS_LIMITS_KEY, state.is_logged),
+        (REPORTS_END_KEY, state.holds),
+    ];
     let abilities =
         abilities.into_iter().filter(|(_, has)| *has).map(|(key, _)| (key, String::new()));
     let body = state.body.iter().map(|it| (&*it.key, body_context_value(it.values.as_deref())));
@@ -93,7 +112,8 @@ pub(super) fn auth_request<'a>(
     admission: &'a [(&str, String)],
 ) -> AuthRequest<'a> {
     // Policies may read `context.route`.
-    let mut context = vec![(ROUTE_KEY, &*request.route.id)];
+    let mut context = Vec::with_capacity(1 + admission.len());
+    context.push((ROUTE_KEY, &*request.route.id));
     if !admission.is_empty() {
         context.extend(admission.iter().map(|(key, value)| (*key, &**value)));
     }
@@ -251,7 +271,9 @@ mod tests {
     fn request_keeps_its_snapshot_across_reload() {
         let decider = testing::decider(Arc::new(ManualClock::starting_at(Wall::default())));
         let (sources, headers) = (SharedAuthState::none(), HeaderMap::new());
-        let edge = LocalDecider(AuthzService::new(Arc::clone(&decider), Api::Edge));
+        let holder = Arc::new(Holder::new(None, Arc::clone(decider.clock()), *decider.secret()));
+        let edge =
+            LocalDecider { authorize: AuthzService::new(Arc::clone(&decider), Api::Edge), holder };
         let actions = |snapshot: &Snapshot| {
             let routes = snapshot.routes.iter().map(|(_, route)| match &route.action {
                 tollgate_edge::Action::Reply(reply) => Some(reply.status.as_u16()),

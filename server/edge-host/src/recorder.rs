@@ -57,6 +57,9 @@ struct LogEntry<'a> {
     /// Each limit's values, condition and cost, unless all count one hit by the caller or route.
     #[serde(skip_serializing_if = "Option::is_none")]
     limits: Option<&'a str>,
+    /// The costs that were settled when the request ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    settled: Option<&'a str>,
     /// The delay that a limit imposed.
     #[serde(skip_serializing_if = "Option::is_none")]
     queued_ms: Option<f64>,
@@ -158,6 +161,7 @@ fn log_entry(record: &AccessRecord) -> LogEntry<'_> {
         user: record.subject.as_deref().map(truncate),
         route: record.route.as_deref(),
         limits: record.limits.as_deref(),
+        settled: record.settled.as_deref(),
         queued_ms: record.queued.map(millis),
         service: record.service.as_deref(),
         endpoint: record.endpoint.as_deref(),

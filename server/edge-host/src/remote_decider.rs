@@ -9,7 +9,7 @@ use http::header::{CONTENT_TYPE, HeaderMap, RETRY_AFTER};
 use http::{HeaderName, HeaderValue, Response, StatusCode};
 use prost::Message as _;
 use tollgate_auth::reasons;
-use tollgate_auth::{Denial, ROUTE_KEY};
+use tollgate_auth::{Denial, REPORTS_END_KEY, ROUTE_KEY};
 use tollgate_core::error_code::ErrorCode;
 use tollgate_core::limit::headers::DEGRADED;
 use tollgate_core::time::Clock;
@@ -21,11 +21,13 @@ use tollgate_proto::authorization::{
     HttpAttributes, HttpResponse, ValueKind,
 };
 use tollgate_service::authorize::{
-    AuthzService, DELAY_METADATA, EDGE_KEY, FIRST_KEY, IDENTITY_KEY, LIMITS_METADATA,
-    ROUTE_HASH_KEY,
+    AuthzService, DELAY_METADATA, EDGE_KEY, FIRST_KEY, HOLD_METADATA, IDENTITY_KEY,
+    LIMITS_METADATA, ROUTE_HASH_KEY,
 };
+use tollgate_service::holds::{Hold, Holder, Ticket};
 use tollgate_telemetry::metrics;
 
+use super::holds;
 use super::local_decider::{
     GRPC_MESSAGE, Snapshot, admission_context, auth_request, denial_response, encode_grpc_message,
     to_allowed,
@@ -44,6 +46,7 @@ const DELAY_MAX: Duration = Duration::from_secs(60);
 pub(super) struct RemoteDecider {
     /// Has the routes, and decides nothing.
     local: AuthzService,
+    holder: Arc<Holder>,
     caller: GrpcClient,
     clock: Arc<dyn Clock>,
     /// The name that nodes report for this edge.
@@ -52,8 +55,13 @@ pub(super) struct RemoteDecider {
 
 impl RemoteDecider {
     /// Creates one core's decider.
-    pub(super) fn new(local: AuthzService, clock: Arc<dyn Clock>, name: Arc<str>) -> Self {
-        Self { local, caller: GrpcClient::new(Arc::clone(&clock)), clock, name }
+    pub(super) fn new(
+        local: AuthzService,
+        holder: Arc<Holder>,
+        clock: Arc<dyn Clock>,
+        name: Arc<str>,
+    ) -> Self {
+        Self { local, holder, caller: GrpcClient::new(Arc::clone(&clock)), clock, name }
     }
 
     async fn check(
@@ -61,15 +69,26 @@ impl RemoteDecider {
         service: &Service,
         request: &DecisionRequest<'_>,
     ) -> Result<CheckResponse, GrpcError> {
-        let message = check_request(request, &self.name).encode_to_vec();
+        if request.holds()
+            && let Some(earlier) = self.holder.earlier_ends(request.client)
+        {
+            earlier.await;
+        }
         let metadata = self.local.tracer().call_metadata(request.headers);
         let decode = |bytes| CheckResponse::decode(bytes).ok();
         let is_failure = |response: &CheckResponse| {
             metadata_text(response, "reason").is_some_and(|reason| NODE_FAILURES.contains(&reason))
         };
         for _ in 0..Service::DECISION_ATTEMPTS {
+            // Cancels what a node may have held, if the client leaves or the node fails.
+            let expected = request.holds().then(|| self.holder.expect(request.client));
+            let message = check_request(request, &self.name, expected.as_ref()).encode_to_vec();
             match self.caller.call(service, PATH, &metadata, &message, decode, is_failure).await {
                 Err(GrpcError::Unavailable) => {}
+                Ok(response) if !is_failure(&response) => {
+                    expected.into_iter().for_each(Hold::answered);
+                    return Ok(response);
+                }
                 result => return result,
             }
         }
@@ -114,7 +133,13 @@ impl Decide for RemoteDecider {
             return unavailable(request, reasons::NOT_CONFIGURED);
         };
         match self.check(service, request).await {
-            Ok(response) => verdict(request, response),
+            Ok(response) => {
+                let text = request.admission.and_then(|_| metadata_text(&response, HOLD_METADATA));
+                if let Some((ticket, _)) = text.and_then(Ticket::parse) {
+                    holds::attach(&self.holder, Box::new(ticket), &snapshot.0, request);
+                }
+                verdict(request, response)
+            }
             Err(error) => {
                 metrics::count_undecided();
                 log!(
@@ -132,7 +157,7 @@ impl Decide for RemoteDecider {
 }
 
 /// `name` is the edge's.
-fn check_request(request: &DecisionRequest<'_>, name: &str) -> CheckRequest {
+fn check_request(request: &DecisionRequest<'_>, name: &str, hold: Option<&Hold>) -> CheckRequest {
     let headers = request.headers.iter().map(|(name, value)| wire::HeaderValue {
         key: name.as_str().to_owned(),
         raw_value: value.as_bytes().to_vec(),
@@ -169,6 +194,7 @@ fn check_request(request: &DecisionRequest<'_>, name: &str) -> CheckRequest {
     }
     let admission = admission_context(request.admission).into_iter();
     context.extend(admission.map(|(key, value)| (key.to_owned(), value)));
+    context.extend(hold.map(|hold| (REPORTS_END_KEY.to_owned(), hold.id().to_string())));
     let attributes = AttributeContext {
         source: Some(source),
         request: Some(wire::Request { http: Some(http), ..wire::Request::default() }),

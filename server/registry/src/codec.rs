@@ -5,6 +5,7 @@ use std::time::Duration;
 use prost::Message as _;
 use tollgate_auth::{ApiKey, KeyQuota, KeySecret, KeyStatus, PepperId, QuotaOverride, SecretHash};
 use tollgate_core::time::{NANOS_PER_SECOND, Wall, saturating_nanos};
+use tollgate_proto::large;
 use tollgate_proto::records as message;
 
 /// A moment of whole seconds.
@@ -35,7 +36,18 @@ pub(super) fn encode_key(key: &ApiKey) -> Vec<u8> {
             return message::QuotaOverride { limit, unlimited: true, ..Default::default() };
         };
         let window_nanos = saturating_nanos(per);
-        message::QuotaOverride { limit, hits, window_nanos, burst, unlimited: false }
+        let ((hits, hits_64), (burst, burst_64)) =
+            (large::split(hits), burst.map(large::split).unzip());
+        let burst_64 = burst_64.unwrap_or(0);
+        message::QuotaOverride {
+            limit,
+            hits,
+            window_nanos,
+            burst,
+            unlimited: false,
+            hits_64,
+            burst_64,
+        }
     };
     let secret = |secret: &KeySecret| message::Secret {
         pepper: secret.hash.pepper.0,
@@ -69,7 +81,9 @@ pub(super) fn encode_key(key: &ApiKey) -> Vec<u8> {
 pub(super) fn decode_key(id: &str, value: &[u8]) -> Option<ApiKey> {
     let key = message::ApiKey::decode(value).ok()?;
     let number = |own: message::QuotaOverride| {
-        let message::QuotaOverride { limit, hits, window_nanos, burst, unlimited } = own;
+        let message::QuotaOverride { limit, hits, window_nanos, burst, unlimited, .. } = own;
+        let (hits, burst) =
+            (large::join(hits, own.hits_64), burst.map(|it| large::join(it, own.burst_64)));
         let rate = KeyQuota::Rate { hits, per: Duration::from_nanos(window_nanos), burst };
         QuotaOverride {
             limit: limit.into(),

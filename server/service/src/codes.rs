@@ -8,10 +8,15 @@ use tonic::Code;
 declare_errors! {
     /// Failures of the counter store, which every API passes on.
     pub list LEDGER {
+        /// A check or a refund named a concurrency limit. Take a slot with a reservation instead.
+        NEEDS_RESERVATION = 400 "needs_reservation",
         /// The cluster could not decode the call, or its response did not match. Report a bug.
         BAD_REPLY = 500 "internal",
         /// The deadline passed before the call was sent to the cluster.
         NOT_SENT = 503 "deadline_exceeded",
+        /// The request needs feature level 10. Upgrade all members, and remove
+        /// `cluster.max_feature_level`.
+        FEATURE_LEVEL = 503 "feature_level",
         /// The counter store is full and cannot evict a counter. Raise `counter_store.max_counters`
         /// or `counter_store.max_size`.
         LEDGER_FULL = 503 "ledger_full",
@@ -26,6 +31,9 @@ declare_errors! {
         /// The node was removed from its cluster and makes no decisions, regardless of
         /// `on_unavailable`. Call another node.
         REMOVED = 503 "removed",
+        /// Open reservations, and requests that hold slots or estimates, have reached
+        /// `counter_store.max_reservations`.
+        RESERVATIONS_FULL = 503 "reservations_full",
         /// The cluster did not respond in time. The call may have been executed.
         TIMED_OUT = 503 "timed_out",
     }
@@ -57,8 +65,6 @@ declare_errors! {
         IDEMPOTENCY_FULL = 503 "idempotency_full",
         /// Calls in flight have exhausted `bounds.max_in_flight_size`.
         NO_ROOM = 503 "no_room",
-        /// The number of open reservations has reached `counter_store.max_reservations`.
-        RESERVATIONS_FULL = 503 "reservations_full",
         /// The node is out of contact with its cluster and cannot check whether the admin token was
         /// revoked. Call another node.
         STALE_TOKENS = 503 "stale_tokens",

@@ -51,7 +51,9 @@ impl CallError {
             Self::Malformed(_)
             | Self::Refused(_)
             | Self::OverBudget(_)
-            | Self::Unavailable(DecideError::NotLoaded | DecideError::Access(_)) => {
+            | Self::Unavailable(
+                DecideError::NotLoaded | DecideError::NeedsReservation | DecideError::Access(_),
+            ) => {
                 statistics.count_service_error();
             }
             Self::Unavailable(_) => statistics.count_store_error(),

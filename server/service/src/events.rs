@@ -14,6 +14,10 @@ tollgate_runtime::declare_events! {
         /// the caller an admin token, or raise `counter_store.anonymous_reservations_percent`.
         pub(crate) ANONYMOUS_RESERVATION_REFUSED = WARN "anonymous_reservation_refused"
             [origin, number],
+        /// A request's slots and estimates were gone before it ended, or its end could not be
+        /// reported. Its real cost was not charged. Action: Check the connection to the nodes;
+        /// behind Envoy, raise the route's `hold_for`.
+        pub(crate) HOLD_LOST = WARN "hold_lost" [number],
         /// The counter store is available again. Action: None.
         pub(crate) LEDGER_IN_REACH = WARN "ledger_in_reach" [],
         /// The counter store became unavailable. Limits follow their `on_unavailable`. Action:

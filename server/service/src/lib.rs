@@ -10,6 +10,7 @@ pub mod edge_control;
 pub mod error;
 pub mod events;
 pub mod grpc;
+pub mod holds;
 pub mod http;
 #[cfg(feature = "in-process")]
 pub mod in_process;

@@ -7,6 +7,7 @@ mod config;
 mod connections;
 mod edge;
 pub(crate) mod exposition;
+mod holds;
 mod leases;
 mod node;
 mod process;
@@ -33,6 +34,7 @@ pub use self::edge::{
     count_lost_lines, count_queued, count_retries, count_undecided, edge_leg_requests,
     edge_requests,
 };
+pub use self::holds::{count_debt, count_lost_hold, count_settlement};
 pub use self::leases::{
     LimitLeases, count_renewals, set_agent_connected, set_limit_leases, set_slices,
 };
@@ -48,11 +50,12 @@ use crate::declare_metrics;
 use crate::ledger::Totals;
 
 /// This crate's metrics by topic.
-pub const TOPICS: [(&str, &[catalog::Metric]); 11] = [
+pub const TOPICS: [(&str, &[catalog::Metric]); 12] = [
     ("Decisions and counters", METRICS),
     ("Authorization", authorization::METRICS),
     ("Edge", edge::METRICS),
     ("Circuit breakers and rollouts", traffic::METRICS),
+    ("Concurrency and budgets", holds::METRICS),
     ("Leases", leases::METRICS),
     ("Connections", connections::METRICS),
     ("TLS", tls::METRICS),

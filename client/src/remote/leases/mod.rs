@@ -88,13 +88,16 @@ impl Leases {
         self.spend(check, |entry, result, now| {
             let burst = entry.subject.limit.as_ref().map(|limit| limit.burst);
             let (remaining, retry_after) = match result {
-                TryCheck::Allowed { remaining } => {
-                    (burst.map_or(remaining, |burst| entry.slice.remaining(burst)), None)
-                }
+                TryCheck::Allowed { remaining } => (
+                    burst.map_or(remaining, |burst| {
+                        tollgate_proto::large::saturate(entry.slice.remaining(burst.into()))
+                    }),
+                    None,
+                ),
                 TryCheck::Denied { retry_after } => (0, Some(retry_after)),
                 TryCheck::Undecided => {
                     let hits = check.request.hits.unwrap_or(1);
-                    entry.slice.record_exact(hits, burst.unwrap_or(u32::MAX));
+                    entry.slice.record_exact(hits, burst.unwrap_or(u32::MAX).into());
                     return None;
                 }
             };

@@ -16,15 +16,16 @@ pub(super) struct Oracle {
 
 impl Oracle {
     pub(super) fn new(quota: Quota) -> Self {
-        let tokens = (f64::from(quota.burst()), 0);
+        let tokens = (quota.burst() as f64, 0);
         Self { quota, windows: BTreeMap::new(), recent: Default::default(), tokens }
     }
 
     /// Admits hits at the true time `now` if they fit, and returns what is left then. Fixed windows
     /// follow the ledger's `epoch`.
     pub(super) fn admit(&mut self, hits: u64, now: u64, epoch: u64) -> Option<u64> {
-        let (limit, length) = (u64::from(self.quota.limit), self.quota.window.nanos());
+        let (limit, length) = (self.quota.limit, self.quota.window.nanos());
         match self.quota.algorithm {
+            Algorithm::Concurrent => unreachable!("slots are never spent"),
             Algorithm::FixedWindow => {
                 let used = self.windows.entry(epoch / length).or_default();
                 let left = limit.checked_sub(*used + hits)?;
@@ -43,7 +44,7 @@ impl Oracle {
             }
             Algorithm::TokenBucket { burst } => {
                 let refill = (now - self.tokens.1) as f64 * limit as f64 / length as f64;
-                self.tokens = ((self.tokens.0 + refill).min(burst.into()), now);
+                self.tokens = ((self.tokens.0 + refill).min(burst as f64), now);
                 // The tolerance is for the rounding of floats.
                 let left = ((self.tokens.0 + 1e-6) as u64).checked_sub(hits)?;
                 self.tokens.0 -= hits as f64;

@@ -62,10 +62,10 @@ impl World {
     pub(super) fn new(seed: u64, algorithm: Algorithm, has_faults: bool) -> Self {
         let mut rng = Rng(seed);
         let seconds = rng.between(1, 5);
-        let limit = (rng.between(30, 150) * seconds) as u32;
+        let limit = rng.between(30, 150) * seconds;
         let algorithm = match algorithm {
             Algorithm::TokenBucket { .. } => {
-                Algorithm::TokenBucket { burst: limit * rng.between(1, 4) as u32 / 2 }
+                Algorithm::TokenBucket { burst: limit * rng.between(1, 4) / 2 }
             }
             other => other,
         };
@@ -148,7 +148,7 @@ impl World {
             Event::Charge(hits) if self.ledger.is_up => {
                 let outcome = self.ledger.charge(hits, self.now);
                 if !outcome.over {
-                    self.admit(hits, outcome.remaining.into())?;
+                    self.admit(hits, outcome.remaining)?;
                 }
             }
             Event::Renewal(at, renewal) => self.grant(at, renewal)?,
@@ -213,8 +213,7 @@ impl World {
     /// Demand comes in bursts: from almost nothing to one and a half times the limit's rate.
     fn change_demand(&mut self, at: usize) {
         let percent = [2, 10, 25, 50, 150][self.rng.between(0, 4) as usize];
-        self.holders[at].gap =
-            self.quota.window.nanos() * 100 / percent / u64::from(self.quota.limit);
+        self.holders[at].gap = self.quota.window.nanos() * 100 / percent / self.quota.limit;
         self.between(200 * MILLI, 4 * SECOND, Event::ChangeDemand(at));
     }
 

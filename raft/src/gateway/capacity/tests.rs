@@ -69,7 +69,7 @@ impl Store {
             self.added += 1;
             let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(self.added);
             let (key, domain) = (Key::from_halves(hash >> 32, hash), DomainTag(limit));
-            let quota = Quota { tracks_last_request: true, ..per_hour(limit % 1_000) };
+            let quota = Quota { tracks_last_request: true, ..per_hour(u64::from(limit % 1_000)) };
             let op = ChargeOp { key, domain, ..hits(0, quota, 1) };
             self.apply(group, each(vec![op]).command);
         }

@@ -114,7 +114,8 @@ fn check_bucket(quota: &Quota, events: &[TimedEvent]) -> Result<(), String> {
     let window = quota.window.nanos();
     let shorter = window - window / DRIFT_DIVISOR;
     match quota.algorithm {
-        Algorithm::SlidingWindow => check_spans(events, |_| shorter, |_| u64::from(quota.limit)),
+        Algorithm::Concurrent => unreachable!("slots are never spent"),
+        Algorithm::SlidingWindow => check_spans(events, |_| shorter, |_| quota.limit),
         Algorithm::FixedWindow => {
             let mut windows: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
             for timed in events {
@@ -124,14 +125,14 @@ fn check_bucket(quota: &Quota, events: &[TimedEvent]) -> Result<(), String> {
                     Event::Refunded(hits) => of.1 += hits,
                     Event::Reset => {}
                 }
-                if of.0 > u64::from(quota.limit) + of.1 {
+                if of.0 > quota.limit + of.1 {
                     return Err(format!("{} of {} in a window", of.0 - of.1, quota.limit));
                 }
             }
             // No more windows begin than there is time for.
-            check_spans(events, |n| shorter * n, |n| u64::from(quota.limit) * (n + 1))
+            check_spans(events, |n| shorter * n, |n| quota.limit * (n + 1))
         }
-        Algorithm::TokenBucket { burst } => check_tokens(quota, u64::from(burst), events),
+        Algorithm::TokenBucket { burst } => check_tokens(quota, burst, events),
     }
 }
 

@@ -190,9 +190,9 @@ pub struct NearCounter {
     /// The limit's name in metrics.
     pub limit: String,
     /// The hits that the limit allows at once.
-    pub number: u32,
+    pub number: u64,
     /// Hits left now.
-    pub remaining: u32,
+    pub remaining: u64,
     /// Time until the limit is fully available again.
     pub reset_after_seconds: f64,
     /// The counter's hits over the limit in the last minute.
@@ -264,7 +264,7 @@ pub struct DecisionRow {
     pub key: Option<String>,
     /// Hits left in the counter.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub remaining: Option<u32>,
+    pub remaining: Option<u64>,
     /// Time until the same request would be allowed, if it was over the limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retry_after_seconds: Option<f64>,

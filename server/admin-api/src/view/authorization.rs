@@ -177,11 +177,11 @@ pub struct MetCounter {
     pub limit: String,
     /// The hits allowed per window for this client: from its API key, else its tier, else the
     /// limit.
-    pub number: u32,
+    pub number: u64,
     /// Hits counted before this request.
     pub hits: u64,
     /// Hits that would be left after this request.
-    pub remaining: u32,
+    pub remaining: u64,
     /// Time until the limit is fully available again.
     pub reset_after_seconds: f64,
     /// Whether the request would exceed the limit.

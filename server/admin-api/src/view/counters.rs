@@ -23,7 +23,7 @@ pub struct CounterRow {
     /// Hits counted now. Null without `limit`.
     pub hits: Option<u64>,
     /// Hits that are not used, reserved or leased. Null without `limit`.
-    pub remaining: Option<u32>,
+    pub remaining: Option<u64>,
     /// Hits that reservations hold now.
     #[serde(default)]
     pub held: u64,

@@ -199,18 +199,18 @@ pub struct UsageRow {
     /// empty.
     pub of: String,
     /// Hits allowed per window.
-    pub number: u32,
+    pub number: u64,
     /// The window's length.
     pub window_seconds: f64,
     /// Hits counted now.
     pub hits: u64,
     /// Hits left now.
-    pub remaining: u32,
+    pub remaining: u64,
     /// Time until the limit is fully available again.
     pub reset_after_seconds: f64,
     /// Hits allowed at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub burst: Option<u32>,
+    pub burst: Option<u64>,
     /// Hits that reservations and leases hold. They are neither counted nor left.
     #[serde(default)]
     pub held: u64,

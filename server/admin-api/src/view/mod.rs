@@ -53,14 +53,14 @@ pub struct LimitRow {
     /// `fixed_window`, `sliding_window` or `token_bucket`. Null if unlimited.
     pub algorithm: Option<String>,
     /// Hits allowed per window. Null if unlimited.
-    pub limit: Option<u32>,
+    pub limit: Option<u64>,
     /// The window's length.
     pub window_seconds: Option<f64>,
     /// The window as a unit of Envoy's protocol in lower case, such as `minute`. Null if no unit
     /// matches.
     pub unit: Option<String>,
     /// Hits allowed at once.
-    pub burst: Option<u32>,
+    pub burst: Option<u64>,
     /// The longest penalty for a client that retries too early. Null without a penalty.
     pub penalty_max_seconds: Option<f64>,
     /// The longest time for which the limit queues a request. Absent if it does not queue.
@@ -149,7 +149,7 @@ pub struct ExplainedDescriptor {
     /// The code that it would receive: `OK` or `OVER_LIMIT`.
     pub code: String,
     /// Hits that would be left. Null if nothing is counted.
-    pub remaining: Option<u32>,
+    pub remaining: Option<u64>,
     /// Time until the limit is fully available again, or until a denied request would be allowed.
     pub reset_after_seconds: Option<f64>,
     /// Whether this descriptor denies the request only if all quota descriptors are over their
@@ -182,11 +182,11 @@ pub struct ExplainedCounter {
     /// The configured limit. Null if the caller sent an override.
     pub limit: Option<LimitRow>,
     /// Hits allowed per window.
-    pub number: u32,
+    pub number: u64,
     /// Hits counted now.
     pub hits: u64,
     /// Hits left now.
-    pub remaining: u32,
+    pub remaining: u64,
     /// Time until the limit is fully available again.
     pub reset_after_seconds: f64,
 }

@@ -36,7 +36,7 @@ pub(super) fn near(
         let (number, over) = (quota.burst(), watched.over.total());
         let found =
             ledger.bucket(key).map(|mut bucket| bucket.charge(&quota, Charge::Hits(0), now));
-        let held = u32::try_from(ledger.held(key, now)).unwrap_or(u32::MAX);
+        let held = ledger.held(key, now);
         let remaining = found.map_or(number, |found| found.remaining).saturating_sub(held);
         let spent = number.saturating_sub(remaining) as f32;
         // Another member may have reset it.

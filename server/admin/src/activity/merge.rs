@@ -158,7 +158,7 @@ fn add_counter(sum: &mut NearCounter, other: &mut NearCounter) {
 }
 
 fn fullest(one: &NearCounter, other: &NearCounter) -> Ordering {
-    let left = |row: &NearCounter| f64::from(row.remaining) / f64::from(row.number.max(1));
+    let left = |row: &NearCounter| row.remaining as f64 / row.number.max(1) as f64;
     let rank = |row: &NearCounter| (!row.is_over(), row.is_over() && row.shadow);
     let by_fill = rank(one).cmp(&rank(other)).then(left(one).total_cmp(&left(other)));
     by_fill.then(other.over.cmp(&one.over)).then_with(|| one.label.cmp(&other.label))

@@ -32,7 +32,7 @@ fn fixture() -> Fixture {
     fixture
 }
 
-fn create_key(fixture: &Fixture, client: &str, tier: Option<&str>, number: Option<u32>) {
+fn create_key(fixture: &Fixture, client: &str, tier: Option<&str>, number: Option<u64>) {
     let per = Duration::from_secs(3_600);
     let number =
         number.map(|hits| QuotaOverride { limit: "plan".into(), quota: KeyQuota::rate(hits, per) });
@@ -62,7 +62,7 @@ fn charge(fixture: &Fixture, limit: &RouteLimit, client: &str, tier: Option<&str
 }
 
 /// The number and what is left of it, by label.
-fn found(fixture: &Fixture, search: Search) -> Vec<(String, u32, u32)> {
+fn found(fixture: &Fixture, search: Search) -> Vec<(String, u64, u64)> {
     let rows = fixture.api.counters().find(&Search { limit: 9, ..search });
     let row =
         |row: CounterRow| (row.label, row.limit.unwrap().limit.unwrap(), row.remaining.unwrap());
@@ -72,7 +72,7 @@ fn found(fixture: &Fixture, search: Search) -> Vec<(String, u32, u32)> {
 }
 
 /// The number of each limit and what is left of it.
-fn used(fixture: &Fixture, query: &str) -> Vec<(u32, u32)> {
+fn used(fixture: &Fixture, query: &str) -> Vec<(u64, u64)> {
     let usage = usage::page(fixture.api.counters(), query, usage::PAGE_ROWS).block_on().unwrap();
     usage.limits.iter().map(|row| (row.number, row.remaining)).collect()
 }

@@ -56,7 +56,7 @@ pub(crate) fn build(
         hits: outcome.map(|outcome| outcome.before),
         remaining: outcome.map(|outcome| {
             // What does not fit into 32 bits is more than any limit has.
-            outcome.remaining.saturating_sub(u32::try_from(held).unwrap_or(u32::MAX))
+            outcome.remaining.saturating_sub(held)
         }),
         held,
         reset_after_seconds: outcome.map(|outcome| time_format::seconds(outcome.recovery())),
@@ -81,7 +81,7 @@ pub(crate) fn with_leases(row: CounterRow, bucket: &LeasedBucket, now: Now) -> C
     leases.sort_by_key(|lease| Reverse(lease.hits));
     let more_leases = leases.len() > LEASES_MAX;
     leases.truncate(LEASES_MAX);
-    let unleased = |left: u32| left.saturating_sub(u32::try_from(leased).unwrap_or(u32::MAX));
+    let unleased = |left: u64| left.saturating_sub(leased);
     let remaining = row.remaining.map(unleased);
     CounterRow { remaining, leased, stranded, leases, more_leases, ..row }
 }

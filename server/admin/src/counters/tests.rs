@@ -23,7 +23,7 @@ const SECRET: KeySecret = KeySecret::new([5; 16]);
 
 fn active(domains: &[&str], number: u32) -> ActiveConfig {
     let domain = |name: &&str| {
-        let bound = Bound::Limited(Quota::per_unit(number, Unit::Minute));
+        let bound = Bound::Limited(Quota::per_unit(number.into(), Unit::Minute));
         let limit = Limit::new(bound, format!("{name}.user").into());
         let mut rules = Rules::default();
         rules

@@ -275,7 +275,7 @@ fn quota(rng: &mut Rng) -> Quota {
     let seconds = rng.pick([1, 2, 10, 60]);
     let window = Window::from_duration(Duration::from_secs(seconds)).unwrap();
     Quota {
-        limit: u32::try_from(rng.below(6)).unwrap(),
+        limit: rng.below(6),
         window,
         algorithm,
         counts_refused: rng.below(2) == 0,

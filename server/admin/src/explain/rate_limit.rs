@@ -36,7 +36,8 @@ pub(crate) async fn explain(
     if !active.can_decide(request.domain) {
         return Err(DecideError::NotLoaded.into());
     }
-    let previewed = decider.preview(&active, &request, CallOptions::default()).await?;
+    let options = CallOptions { may_overdraw: true, ..CallOptions::default() };
+    let previewed = decider.preview(&active, &request, options).await?;
     let plan = &previewed.plan;
     let items = plan.items.iter().zip(&previewed.decision.statuses);
     let explained = descriptors.iter().zip(items).map(|(descriptor, (item, status))| {

@@ -118,11 +118,12 @@ async fn preview_at_edge(
     let mut request = request.clone();
     request.context.extend(members.iter().map(|(key, value)| (&**key, &**value)));
     request.context.extend(admission.filter(|it| it.queues).map(|_| (MAY_WAIT_KEY, "")));
+    request.context.push((tollgate_auth::REPORTS_END_KEY, ""));
     Ok(preview_limits(decider, active, &request, verdict).await?)
 }
 
 fn limit_use(report: LimitReport) -> LimitUseView {
-    let LimitReport { limit, values, cost, has_failing_condition: when_failed } = report;
+    let LimitReport { limit, values, cost, has_failing_condition: when_failed, .. } = report;
     let values = values.into_iter().map(|(key, value)| EntryView { key, value }).collect();
     let view = LimitUseView { limit, values, when_failed, ..LimitUseView::default() };
     match cost {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use tollgate_admin_api::query::parse_key;
 use tollgate_admin_api::view::{CounterRow, Counters};
 use tollgate_core::key::Key;
+use tollgate_proto::large::saturate;
 use tollgate_proto::v1::{
     self, Counter, FieldError, FieldErrorKind, GetCounterRequest, ListCountersRequest,
     ListCountersResponse, ResetCounterRequest, TopCountersRequest, top_counters_request,
@@ -72,10 +73,10 @@ fn counter(row: CounterRow) -> Counter {
         key: row.key,
         label: row.label,
         domain: row.domain.unwrap_or_default(),
-        limit: row.limit.as_ref().and_then(|limit| limit.limit),
+        limit: row.limit.as_ref().and_then(|limit| limit.limit).map(saturate),
         limit_path: row.limit.map(|limit| limit.path).unwrap_or_default(),
         hits: row.hits,
-        remaining: row.remaining,
+        remaining: row.remaining.map(saturate),
         reset_after: reset_after.map(v1::to_duration),
         fill_percent: row.fill_percent.into(),
         held: row.held,

@@ -182,6 +182,13 @@ impl KeyValidator<'_> {
             };
             let number = QuotaOverride { limit: limit.into(), quota };
             let KeyQuota::Rate { hits, per, burst } = quota else { return Ok(number) };
+            if !per.is_zero() && charged.quota.is_some_and(|own| own.is_concurrent()) {
+                let message = format!(
+                    "`{}` is a concurrency limit; write only a number, such as `{hits}`",
+                    number.limit
+                );
+                return Err(ApiError::bad_request(message));
+            }
             if burst.is_some() && charged.quota.is_some_and(|own| own.algorithm.burst().is_none()) {
                 let message = format!(
                     "`burst` requires a token bucket, but limit `{}` is a window",

@@ -149,7 +149,7 @@ fn used_percent(row: &CounterRow) -> u64 {
     let used = row.hits.map(|hits| hits.saturating_add(row.held).saturating_add(row.leased));
     let exact = used
         .zip(capacity)
-        .and_then(|(hits, capacity)| hits.saturating_mul(100).checked_div(capacity.into()));
+        .and_then(|(hits, capacity)| hits.saturating_mul(100).checked_div(capacity));
     exact.unwrap_or(row.fill_percent.into()).min(100)
 }
 

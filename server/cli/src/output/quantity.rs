@@ -28,7 +28,7 @@ pub(crate) fn countdown(seconds: f64) -> String {
 }
 
 /// "5 per minute", or "5 per 30s".
-pub(crate) fn quota(hits: u32, window_seconds: Option<f64>) -> String {
+pub(crate) fn quota(hits: u64, window_seconds: Option<f64>) -> String {
     let window = window_seconds.map(human_time);
     let window = match window.as_deref() {
         Some("1s") => "second",
@@ -37,7 +37,7 @@ pub(crate) fn quota(hits: u32, window_seconds: Option<f64>) -> String {
         Some("1d") => "day",
         other => other.unwrap_or("window"),
     };
-    format!("{} per {window}", human_count(hits.into()))
+    format!("{} per {window}", human_count(hits))
 }
 
 #[cfg(test)]

@@ -1,10 +1,12 @@
-//! An API key's own quota as text: `500/m`, `500/m,burst=50` or `unlimited`.
+//! An API key's own quota as text: `500/m`, `500/m,burst=50`, `8` in flight, or `unlimited`.
 
 use std::fmt;
 use std::str::FromStr;
+use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, de};
 use tollgate_auth::KeyQuota;
+use tollgate_core::descriptor::HITS_MAX;
 
 use super::Rate;
 use crate::report::excerpt;
@@ -20,11 +22,18 @@ impl FromStr for KeyQuotaText {
         if text == "unlimited" {
             return Ok(Self(KeyQuota::Unlimited));
         }
+        if let Ok(slots) = text.parse::<u32>() {
+            return Ok(Self(KeyQuota::Rate {
+                hits: slots.into(),
+                per: Duration::ZERO,
+                burst: None,
+            }));
+        }
         let (rate, burst) = text.split_once(',').map_or((text, None), |(a, b)| (a, Some(b)));
         let Rate { hits, per } = rate.parse()?;
         let parse = |burst: &str| {
             let number = burst.trim().strip_prefix("burst=").and_then(|it| it.parse().ok());
-            number.filter(|number| *number > 0).ok_or_else(|| {
+            number.filter(|number| (1..=HITS_MAX).contains(number)).ok_or_else(|| {
                 format!(
                     "expected `burst=` and a positive number after the rate, found `{}`",
                     excerpt(burst)
@@ -38,6 +47,9 @@ impl FromStr for KeyQuotaText {
 impl fmt::Display for KeyQuotaText {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let KeyQuota::Rate { hits, per, burst } = self.0 else { return f.write_str("unlimited") };
+        if per.is_zero() {
+            return write!(f, "{hits}");
+        }
         write!(f, "{}", Rate { hits, per })?;
         burst.map_or(Ok(()), |burst| write!(f, ",burst={burst}"))
     }

@@ -68,7 +68,7 @@ const RATE_UNITS: [(&str, u64); 5] =
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rate {
     /// The hits allowed in one window.
-    pub hits: u32,
+    pub hits: u64,
     /// The window's length.
     pub per: Duration,
 }
@@ -116,7 +116,7 @@ impl Rate {
     /// Parses a rate; `None` for any other text.
     pub fn parse(text: &str) -> Option<Self> {
         let (hits, per) = split_number(text)?;
-        let hits = u32::try_from(hits).ok()?;
+        let hits = Some(hits).filter(|hits| *hits <= tollgate_core::descriptor::HITS_MAX)?;
         let per = per.strip_prefix('r').unwrap_or(per).strip_prefix('/')?;
         let unit = RATE_UNITS.into_iter().find(|(name, _)| *name == short_unit(per));
         let per = match unit {

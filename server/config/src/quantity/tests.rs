@@ -71,7 +71,7 @@ fn rates_accept_unit_or_duration() {
         ("50000/s", 50_000, 1),
         ("600/m", 600, 60),
         ("0/h", 0, 3_600),
-        ("4294967295/d", u32::MAX, 86_400),
+        ("9007199254740992/d", 1 << 53, 86_400),
         ("1/w", 1, 604_800),
         ("100/15s", 100, 15),
         ("1/1m30s", 1, 90),
@@ -122,7 +122,7 @@ fn invalid_rates_are_refused() {
         "600/ m",
         "-1/s",
         "1.5/s",
-        "4294967296/s",
+        "9007199254740993/s",
         "1/s/s",
         "600/15",
         "1/ms",
@@ -157,7 +157,7 @@ proptest! {
     fn formatted_quantities_round_trip(number in any::<u64>()) {
         let length = HumanDuration(Duration::from_millis(number));
         prop_assert_eq!(HumanDuration::parse(&length.to_string()), Some(length));
-        let rate = Rate { hits: number as u32, per: Duration::from_millis(number >> 20) };
+        let rate = Rate { hits: number >> 11, per: Duration::from_millis(number >> 20) };
         prop_assert_eq!(Rate::parse(&rate.to_string()), Some(rate));
         let size = ByteSize(number);
         let text = size.to_string();

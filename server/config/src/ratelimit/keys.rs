@@ -28,7 +28,7 @@ const REFERENCE_KEYS: [&str; 16] = [
 ];
 
 /// Keys that the reference does not have.
-pub(super) const EXTENSION_KEYS: [&str; 14] = [
+pub(super) const EXTENSION_KEYS: [&str; 15] = [
     "algorithm",
     "atomic",
     "burst",
@@ -39,6 +39,7 @@ pub(super) const EXTENSION_KEYS: [&str; 14] = [
     "mode",
     "on_unavailable",
     "penalty",
+    "overdraft",
     "rate_limits",
     "response_headers",
     "unit_multiplier",

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tollgate_core::limit::{Limit, Rules};
+use tollgate_core::limit::{Bound, Limit, Rules};
 
 use super::rules::{Ancestry, FileParser};
 use crate::document::{KeyPath, Node};
@@ -51,11 +51,18 @@ impl FileParser<'_> {
             );
             self.report(position, &key_path, message);
         }
+        if matches!(limit.bound, Bound::Limited(quota) if quota.is_concurrent()) {
+            let message = format!(
+                "a descriptor cannot use the concurrency limit `{name}`; list it on a route instead"
+            );
+            self.report(position, &key_path, message);
+        }
         Some(Limit {
             name: limit.name.clone(),
             shadow: limit.shadow,
             on_unavailable: limit.on_unavailable,
             mode: limit.mode,
+            overdraft: limit.overdraft,
             named: Some(named),
             ..Limit::new(limit.bound, Arc::from(""))
         })

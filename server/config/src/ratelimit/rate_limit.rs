@@ -9,7 +9,7 @@ use tollgate_core::limit::{Bound, Limit, Mode, Quota, Unit};
 use super::rules::{Ancestry, FileParser};
 use crate::document::{KeyPath, Kind, Node, Position};
 use crate::quantity::HumanDuration;
-use crate::quota::{QuotaField, QuotaSpec};
+use crate::quota::{LEASED_OVERDRAFT, QuotaField, QuotaSpec};
 use crate::raw::{RawAlgorithm, RawColdStart, RawMode, RawOnUnavailable, RawPenalty};
 use crate::report::excerpt;
 use crate::suggest::did_you_mean;
@@ -32,11 +32,12 @@ const RATE_LIMIT_KEYS: &[&str] = &[
     "initial_state",
     "cold_start",
     "mode",
+    "overdraft",
 ];
 const REPLACES_KEYS: &[&str] = &["name"];
 
 /// Keys that configure counting, and so conflict with `unlimited`.
-const COUNTING_KEYS: [&str; 9] = [
+const COUNTING_KEYS: [&str; 10] = [
     "algorithm",
     "burst",
     "window",
@@ -46,6 +47,7 @@ const COUNTING_KEYS: [&str; 9] = [
     "initial_state",
     "cold_start",
     "mode",
+    "overdraft",
 ];
 
 /// Limits of one descriptor: each is a bucket to charge with every request.
@@ -147,7 +149,18 @@ impl FileParser<'_> {
         {
             self.report_entry(node, key_path, "mode", message);
         }
-        Some(Limit { name, replaces, on_unavailable, mode, ..Limit::new(bound, Arc::from("")) })
+        let overdraft = self.boolean(node, key_path, "overdraft");
+        if overdraft && mode != Mode::Exact {
+            self.report_entry(node, key_path, "overdraft", LEASED_OVERDRAFT);
+        }
+        Some(Limit {
+            name,
+            replaces,
+            on_unavailable,
+            mode,
+            overdraft,
+            ..Limit::new(bound, Arc::from(""))
+        })
     }
 
     /// Rejects keys that conflict with `unlimited`.
@@ -172,11 +185,12 @@ impl FileParser<'_> {
         let LimitNode { node, key_path, .. } = source;
         let window = self.window(source);
         let algorithm = self.extension(node, key_path, "algorithm");
-        let burst = node.non_null_entry("burst").map(|_| self.number(node, key_path, "burst"));
+        let burst =
+            node.non_null_entry("burst").map(|_| self.number(node, key_path, "burst").into());
         let penalty: Option<RawPenalty> = self.extension(node, key_path, "penalty").ok().flatten();
         let cold_start = self.initial_state(node, key_path);
         let numbers = QuotaSpec {
-            limit: number,
+            limit: number.into(),
             window,
             algorithm: algorithm.ok().map(|given| given.unwrap_or(RawAlgorithm::FixedWindow)),
             burst,

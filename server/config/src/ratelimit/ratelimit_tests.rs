@@ -64,7 +64,7 @@ pub(super) fn find_limit<'a>(
 
 fn per_unit(limit: &Limit) -> (u32, Unit) {
     match limit.bound {
-        Bound::Limited(quota) => (quota.limit, quota.window.unit()),
+        Bound::Limited(quota) => (quota.limit.try_into().unwrap(), quota.window.unit()),
         Bound::Unlimited => panic!("{limit:?} is unlimited"),
     }
 }

@@ -6,13 +6,14 @@ use tollgate_core::limit::{ColdStartMode, Mode, OnUnavailable};
 
 use crate::quantity::{HumanDuration, Rate};
 
-/// A named limit. It has either `rate`, or `limit` and `window`.
+/// A named limit. It has `rate`, or `limit` and `window`, or `concurrent`.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, schemars(inline, extend("oneOf" = [
     { "required": ["rate"], "properties": { "limit": false, "window": false } },
     { "required": ["limit", "window"], "properties": { "rate": false } },
+    { "required": ["concurrent"], "properties": { "rate": false, "limit": false, "window": false } },
 ])))]
 pub(crate) struct RawLimit {
     /// Keys to count by. Each combination of values has its own counter; an empty list means one
@@ -26,7 +27,7 @@ pub(crate) struct RawLimit {
     #[serde(default)]
     pub(crate) by: Vec<String>,
     /// Hits per period, such as `600/min`, `10r/s` or `100/15s`. Replaces `limit` and `window`. A
-    /// rate of 0 denies every hit. Default: none. Range: 0 to 4294967295 hits per 1ms to 365d.
+    /// rate of 0 denies every hit. Default: none. Range: 0 to 9007199254740992 hits per 1ms to 365d.
     ///
     /// The period is `s`, `min`, `h`, `d`, `w` or a duration. `day`, `week`, `month` and `year` are
     /// errors, because Tollgate has no calendar windows. A token bucket refills at most 1000000000
@@ -35,27 +36,42 @@ pub(crate) struct RawLimit {
     #[cfg_attr(test, schemars(with = "Rate"))]
     pub(crate) rate: Option<Rate>,
     /// Hits allowed per window. 0 denies every hit. Needs `window`. Default: none. Range: 0
-    /// to 4294967295.
+    /// to 9007199254740992.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schemars(with = "u32", range(min = 0, max = u32::MAX)))]
-    pub(crate) limit: Option<u32>,
+    #[cfg_attr(test, schemars(with = "u64", range(min = 0, max = tollgate_core::descriptor::HITS_MAX)))]
+    pub(crate) limit: Option<u64>,
     /// Length of the window. Needs `limit`. Default: none. Range: 1ms to 365d.
     ///
     /// See `docs/limits.md#change-a-limit`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "HumanDuration"))]
     pub(crate) window: Option<HumanDuration>,
+    /// Requests allowed in flight at once, across the cluster. 0 denies every request. Default:
+    /// none. Range: 0 to 4294967295.
+    ///
+    /// A request holds its slot until its response, stream or WebSocket ends. A cluster needs
+    /// feature level 10. See `docs/concurrency.md`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "u32", range(min = 0, max = u32::MAX)))]
+    pub(crate) concurrent: Option<u32>,
+    /// Lets rate-limit calls and commits record hits beyond the limit as debt. Default: false.
+    ///
+    /// Set it for costs that are reported afterwards, as with Envoy's `apply_on_stream_done`. These
+    /// calls need no credentials. A route's own settlement records debt without it. A cluster needs
+    /// feature level 10. See `docs/limits.md#debt`.
+    #[serde(default)]
+    pub(crate) overdraft: bool,
     /// Counting algorithm. Default: `token_bucket` with `rate`, `fixed_window` with `limit`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawAlgorithm"))]
     pub(crate) algorithm: Option<RawAlgorithm>,
     /// Capacity of a token bucket: the number of hits allowed at once. Default: the hits in `rate`
-    /// or `limit`. Range: 1 to 4294967295.
+    /// or `limit`. Range: 1 to 9007199254740992.
     ///
     /// Refilling an empty bucket may take at most 100 years.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schemars(with = "u32", range(min = 1, max = u32::MAX)))]
-    pub(crate) burst: Option<u32>,
+    #[cfg_attr(test, schemars(with = "u64", range(min = 1, max = tollgate_core::descriptor::HITS_MAX)))]
+    pub(crate) burst: Option<u64>,
     /// Makes clients that retry before `Retry-After` wait longer each time. Default: none.
     ///
     /// Each early hit is denied and doubles the wait. Each window without a hit undoes one

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use serde::de::value::MapAccessDeserializer;
 use serde::{Deserialize, Deserializer, Serialize, de};
+#[cfg(test)]
+use tollgate_core::descriptor::HITS_MAX;
 
 /// A route's use of a named limit.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
@@ -22,13 +25,56 @@ pub(crate) struct RawLimitUse {
     #[serde(default)]
     pub(crate) when: String,
     /// Hits that a request spends: a number or a CEL expression. Default: 1. Range: 0 to
-    /// 1000000000.
+    /// 9007199254740992.
     ///
     /// With 0, the limit does not apply. A request gets 400 if the expression fails, or if its
-    /// result is negative, fractional or too large.
+    /// result is negative, fractional or too large. An expression that reads `response` or `usage`
+    /// is settled when the request ends; see `docs/costs.md`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawCost"))]
     pub(crate) cost: Option<RawCost>,
+    /// Source of the response's usage: `openai_chat`, `openai_responses`, `openai_embeddings`,
+    /// `anthropic`, `gemini`, `header:NAME`, `trailer:NAME` or `body:/POINTER`. Default: none.
+    ///
+    /// It makes `usage.total` the default of `cost`. See `docs/costs.md`.
+    #[serde(default)]
+    pub(crate) usage: String,
+    /// Hits held until a cost from the response is known: a number, a CEL expression over the
+    /// request, or `{from_request: true}`. Default: 1. Range: 1 to 9007199254740992.
+    ///
+    /// An aborted request is charged at least this much. A number above the caller's whole quota is
+    /// cut to that quota.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "RawReserve"))]
+    pub(crate) reserve: Option<RawReserve>,
+}
+
+/// A number of hits, an expression, or an estimate from the request's body.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(untagged)]
+pub(crate) enum RawReserve {
+    Cost(RawCost),
+    Estimate(RawEstimate),
+}
+
+/// An estimate from the body of a request to a language model.
+#[derive(Clone, Copy, Debug, PartialEq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RawEstimate {
+    /// Holds the cost of one input token for each byte of the body, and of the request's largest
+    /// output cap times its number of choices. Only the edge reads the body. Required.
+    pub(crate) from_request: bool,
+    /// Output tokens that are assumed for a request without a cap. Default: 4096. Range: 0 to
+    /// 9007199254740992.
+    #[serde(default = "default_output")]
+    #[cfg_attr(test, schemars(range(min = 0, max = HITS_MAX)))]
+    pub(crate) default: u64,
+}
+
+const fn default_output() -> u64 {
+    4_096
 }
 
 /// A number of hits, or an expression.
@@ -36,7 +82,7 @@ pub(crate) struct RawLimitUse {
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(untagged)]
 pub(crate) enum RawCost {
-    Hits(#[cfg_attr(test, schemars(range(min = 0, max = 1_000_000_000)))] u64),
+    Hits(#[cfg_attr(test, schemars(range(min = 0, max = HITS_MAX)))] u64),
     Expression(String),
 }
 
@@ -60,6 +106,34 @@ impl<'de> Deserialize<'de> for RawCost {
                 Ok(RawCost::Expression(text.to_owned()))
             }
         }
+        deserializer.deserialize_any(Visitor)
+    }
+}
+
+impl<'de> Deserialize<'de> for RawReserve {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Visitor;
+
+        impl<'de> de::Visitor<'de> for Visitor {
+            type Value = RawReserve;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a whole number of hits, a CEL expression, or `{from_request: true}`")
+            }
+
+            fn visit_u64<E: de::Error>(self, hits: u64) -> Result<RawReserve, E> {
+                Ok(RawReserve::Cost(RawCost::Hits(hits)))
+            }
+
+            fn visit_str<E: de::Error>(self, text: &str) -> Result<RawReserve, E> {
+                Ok(RawReserve::Cost(RawCost::Expression(text.to_owned())))
+            }
+
+            fn visit_map<A: de::MapAccess<'de>>(self, map: A) -> Result<RawReserve, A::Error> {
+                RawEstimate::deserialize(MapAccessDeserializer::new(map)).map(RawReserve::Estimate)
+            }
+        }
+
         deserializer.deserialize_any(Visitor)
     }
 }

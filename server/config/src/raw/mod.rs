@@ -55,7 +55,7 @@ pub(super) use self::jwks::{REFRESH, RawKeys, STALE_MAX, TIMEOUT};
 pub(super) use self::limit::{
     RawAlgorithm, RawColdStart, RawLimit, RawMode, RawOnUnavailable, RawPenalty,
 };
-pub(super) use self::limit_use::{RawCost, RawLimitUse};
+pub(super) use self::limit_use::{RawCost, RawLimitUse, RawReserve};
 pub(super) use self::listeners::{
     ALLOW_FROM_MAX, OFF, RawAdminListener, RawClientAuth, RawListeners, RawTls,
 };
@@ -167,7 +167,8 @@ pub(super) struct RawConfig {
     pub(super) ratelimit_files: Vec<String>,
     /// Behaviour of the rate-limit service.
     pub(super) ratelimit: RawRatelimit,
-    /// Named limits, by name. Each has either `rate`, or `limit` and `window`. Default: none.
+    /// Named limits, by name. Each has `rate`, or `limit` and `window`, or `concurrent`.
+    /// Default: none.
     /// Range: at most 10000 entries.
     ///
     /// A name has 1 to 64 characters from `a`-`z`, `0`-`9`, `_` and `-`.

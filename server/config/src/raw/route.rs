@@ -12,6 +12,7 @@ use super::{
     RawBodyEdits, RawCompose, RawCors, RawDeprecated, RawErrorFormat, RawForward, RawHeaderEdits,
     RawQueryEdits, RawRedirect, RawReply,
 };
+use crate::quantity::HumanDuration;
 
 pub(crate) const ROUTES_MAX: usize = 10_000;
 
@@ -57,6 +58,14 @@ pub(crate) struct RawRoute {
     /// `plan` is short for `{name: plan}`. See `docs/counting.md`.
     #[serde(default)]
     pub(crate) limits: Vec<RawLimitUse>,
+    /// Longest time for which a request behind Envoy holds its slots and estimates. Default: `10m`.
+    /// Range: 1s to 1h.
+    ///
+    /// Envoy cannot renew a hold, so set it above Envoy's timeout for the route. The edge renews its
+    /// holds, and ignores this key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "HumanDuration"))]
+    pub(crate) hold_for: Option<HumanDuration>,
     /// Forwards requests to an upstream. `upstream: shop` is short for `upstream: {service: shop}`.
     /// Default: none.
     #[serde(default)]

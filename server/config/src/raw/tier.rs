@@ -6,19 +6,21 @@ use std::fmt;
 use serde::de::value::{MapAccessDeserializer, StrDeserializer};
 use serde::de::{self, MapAccess};
 use serde::{Deserialize, Deserializer, Serialize};
+use tollgate_core::descriptor::HITS_MAX;
 
 use crate::quantity::Rate;
 
 /// Quotas by tier and limit name: `{pro: {plan: 10000/m}}`.
 pub(crate) type RawTiers = BTreeMap<String, BTreeMap<String, RawTierQuota>>;
 
-/// A rate such as `10000/m`, the hits in the limit's window, a rate with a burst, or `unlimited`.
+/// A rate such as `10000/m`, the hits in the limit's window or the requests in flight, a rate with
+/// a burst, or `unlimited`.
 #[derive(Clone, Copy, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(untagged)]
 pub(crate) enum RawTierQuota {
     Rate(Rate),
-    Hits(#[cfg_attr(test, schemars(range(min = 0, max = u32::MAX)))] u32),
+    Hits(#[cfg_attr(test, schemars(range(min = 0, max = HITS_MAX)))] u64),
     Bucket(RawTierBucket),
     Unlimited(RawUnlimited),
 }
@@ -42,10 +44,10 @@ pub(crate) struct RawTierBucket {
     #[cfg_attr(test, schemars(with = "Rate"))]
     pub(crate) rate: Option<Rate>,
     /// Capacity of the token bucket. Default: the limit's `burst` if that differs from the hits in
-    /// its rate, else the hits in this `rate`. Range: 1 to 4294967295.
+    /// its rate, else the hits in this `rate`. Range: 1 to 9007199254740992.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schemars(with = "u32", range(min = 1, max = u32::MAX)))]
-    pub(crate) burst: Option<u32>,
+    #[cfg_attr(test, schemars(with = "u64", range(min = 1, max = HITS_MAX)))]
+    pub(crate) burst: Option<u64>,
 }
 
 /// By hand, because an untagged enum loses the position and cause of an error.
@@ -70,8 +72,8 @@ impl<'de> Deserialize<'de> for RawTierQuota {
             }
 
             fn visit_u64<E: de::Error>(self, hits: u64) -> Result<Self::Value, E> {
-                let too_large = |_| E::custom(format!("a quota must be at most {}", u32::MAX));
-                u32::try_from(hits).map(RawTierQuota::Hits).map_err(too_large)
+                let too_large = || E::custom(format!("a quota must be at most {HITS_MAX}"));
+                (hits <= HITS_MAX).then_some(RawTierQuota::Hits(hits)).ok_or_else(too_large)
             }
 
             fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Self::Value, A::Error> {

@@ -148,7 +148,7 @@ fn schema_and_loader_reject_alike() {
         "ledger: {bytes_max: 5}",
         "telemetry: {log_level: loud}",
         "limits: {a: {by: []}}",
-        "limits: {a: {limit: 4294967296, window: 1s}}",
+        "limits: {a: {limit: 9007199254740993, window: 1s}}",
         "limits: {a: {limit: 1, window: 60}}",
         "limits: {a: {limit: 1, window: 1w}}",
         "limits: {a: {limit: 1, window: 1s, algorithm: other}}",

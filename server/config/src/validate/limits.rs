@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use tollgate_core::limit::{Quota, Rules};
+use tollgate_core::limit::{Mode, Quota, Rules};
 
 use super::{Field, LIST_LEN_MAX};
 use crate::named_limits::{self, LimitOptions};
 use crate::quantity::HumanDuration;
-use crate::quota::{QuotaField, QuotaSpec};
-use crate::raw::{ENTRIES, RawAlgorithm, RawConfig, RawLimit, RawMode};
+use crate::quota::{LEASED_OVERDRAFT, QuotaField, QuotaSpec};
+use crate::raw::{ENTRIES, RawAlgorithm, RawConfig, RawLimit, RawMode, RawOnUnavailable};
 use crate::report::excerpt;
 
 /// Bytes of a limit's name: it is repeated in paths, statistics and every request.
@@ -37,8 +37,13 @@ pub(super) fn validate(root: &Field<'_>, raw: &RawConfig, entries_max: usize) ->
             on_unavailable: limit.on_unavailable.map(Into::into).unwrap_or_default(),
             mode: limit.mode.map(Into::into).unwrap_or_default(),
             wait: wait(&field.key("wait"), limit, &quota),
-            is_hidden: !limit.headers,
+            overdraft: limit.overdraft,
+            // Clients would read slots as a rate.
+            is_hidden: !limit.headers || quota.is_concurrent(),
         };
+        if limit.overdraft && options.mode != Mode::Exact {
+            field.key("overdraft").reject(LEASED_OVERDRAFT, "remove `mode` or `overdraft`");
+        }
         if let Some(message) = options.mode.conflict(&quota) {
             field.key("mode").error(message);
         }
@@ -113,6 +118,9 @@ fn check_by_keys(field: &Field<'_>, keys: &[String], entries_max: usize) -> bool
 
 /// The limit's quota. A key that failed to decode is not also reported as missing.
 fn quota(limit: &Field<'_>, raw: &RawLimit) -> Option<Quota> {
+    if let Some(slots) = raw.concurrent {
+        return concurrency(limit, raw, slots);
+    }
     let is_reported = |name| limit.key(name).is_reported();
     let default =
         if raw.rate.is_some() { RawAlgorithm::TokenBucket } else { RawAlgorithm::FixedWindow };
@@ -121,7 +129,7 @@ fn quota(limit: &Field<'_>, raw: &RawLimit) -> Option<Quota> {
         (Some(rate), None, None) => (rate.hits, rate.per),
         (None, Some(number), Some(HumanDuration(window))) => (number, window),
         (rate, ..) => {
-            if !["rate", "limit", "window"].into_iter().any(is_reported) {
+            if !["rate", "limit", "window", "concurrent"].into_iter().any(is_reported) {
                 report_quota_keys(limit, rate.is_some(), raw);
             }
             return None;
@@ -149,9 +157,36 @@ fn quota(limit: &Field<'_>, raw: &RawLimit) -> Option<Quota> {
     })
 }
 
+/// The quota of a concurrency limit, unless it has settings that only a rate can have.
+fn concurrency(limit: &Field<'_>, raw: &RawLimit, slots: u32) -> Option<Quota> {
+    let of_rates = [
+        ("rate", raw.rate.is_some()),
+        ("limit", raw.limit.is_some()),
+        ("window", raw.window.is_some()),
+        ("algorithm", raw.algorithm.is_some()),
+        ("burst", raw.burst.is_some()),
+        ("penalty", raw.penalty.is_some()),
+        ("initial_state", raw.initial_state.is_some()),
+        ("wait", raw.wait.is_some()),
+        ("overdraft", raw.overdraft),
+        ("mode", raw.mode.is_some_and(|mode| mode != RawMode::Exact)),
+    ];
+    for (key, _) in of_rates.iter().filter(|(_, is_set)| *is_set) {
+        limit.key(key).reject(
+            format!("`concurrent` and `{key}` cannot be used together"),
+            format!("remove `{key}`, or move it to a second limit and list both on the route"),
+        );
+    }
+    if raw.on_unavailable == Some(RawOnUnavailable::Local) {
+        let message = "a concurrency limit cannot have `on_unavailable: local`";
+        limit.key("on_unavailable").reject(message, "use `error`, `deny` or `allow`");
+    }
+    of_rates.iter().all(|(_, is_set)| !is_set).then(|| Quota::concurrent(slots.into()))
+}
+
 /// Neither `rate` alone nor `limit` and `window` were written.
 fn report_quota_keys(limit: &Field<'_>, has_rate: bool, raw: &RawLimit) {
-    let help = "write either `rate: 100/m`, or `limit: 100` and `window: 1m`";
+    let help = "write `rate: 100/m`, or `limit: 100` and `window: 1m`, or `concurrent: 8`";
     let (at, message) = match (raw.limit, raw.window) {
         (Some(_), _) if has_rate => ("limit", "`rate` and `limit` cannot be used together"),
         (_, Some(_)) if has_rate => ("window", "`rate` and `window` cannot be used together"),

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tollgate_auth::{BODY_KEY, RouteLimit, Rule};
+use tollgate_auth::{BODY_KEY, REQUEST_SIZE_KEY, ResponseCost, RouteLimit, Rule};
 use tollgate_core::path::PathOptions;
 use tollgate_core::route::{Match, Routes};
 use tollgate_edge::{
@@ -98,7 +98,13 @@ fn admission(
     let keys: BTreeSet<_> = limits.iter().flat_map(RouteLimit::body_keys).collect();
     let member =
         |key: &Arc<str>| Some((Arc::clone(key), Pointer::parse(key.strip_prefix(BODY_KEY)?).ok()?));
+    let costs = || limits.iter().filter_map(RouteLimit::response_cost);
     let admission = Admission {
+        holds: limits.iter().any(|limit| limit.hold.is_some()),
+        response: costs().next().map(|_| Arc::new(ResponseCost::selection(costs()))),
+        size_key: costs()
+            .any(|cost| cost.is_estimated_from_request)
+            .then(|| REQUEST_SIZE_KEY.into()),
         body_members: keys.into_iter().filter_map(member).collect(),
         queues: limits.iter().any(|limit| !limit.wait.is_zero()),
         is_logged: !edge.access_log.is_empty()

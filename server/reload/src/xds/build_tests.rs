@@ -63,7 +63,7 @@ impl Node {
     }
 
     /// The domains, each with the number of its one limit.
-    fn domains(&self) -> Vec<(String, u32)> {
+    fn domains(&self) -> Vec<(String, u64)> {
         let number = |limit: &tollgate_core::limit::Limit| match limit.bound {
             tollgate_core::limit::Bound::Limited(quota) => quota.limit,
             tollgate_core::limit::Bound::Unlimited => 0,
@@ -73,7 +73,7 @@ impl Node {
     }
 }
 
-fn pairs(pairs: &[(&str, u32)]) -> Vec<(String, u32)> {
+fn pairs(pairs: &[(&str, u64)]) -> Vec<(String, u64)> {
     pairs.iter().map(|(name, number)| ((*name).to_owned(), *number)).collect()
 }
 

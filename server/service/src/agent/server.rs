@@ -23,7 +23,7 @@ use tollgate_telemetry::activity::Api;
 use tollgate_telemetry::catch_panic::catch_panic_async;
 use tonic::{Request, Response, Status};
 
-use crate::decide::{CallOptions, CallSource, Credential, DecideError};
+use crate::decide::{CallOptions, CallSource, Credential, DecideError, HoldRequest};
 use crate::decision_api::{DecisionApiError, Shared};
 use crate::ledger::leases::LeaseRequest;
 
@@ -118,11 +118,27 @@ impl Agents for AgentService {
         });
         let (active, is_route) = (decider.active(), message.is_route);
         let (idempotency_key, wait_max) = (None, Duration::from_nanos(message.max_wait));
-        let options =
-            CallOptions { deadline, idempotency_key, source, is_route, credential, wait_max };
+        let options = CallOptions {
+            deadline,
+            idempotency_key,
+            source,
+            is_route,
+            credential,
+            wait_max,
+            may_overdraw: message.may_overdraw,
+        };
+        let hold =
+            HoldRequest { id: message.hold.map(Into::into), descriptors: message.held_descriptors };
         let decide = async {
-            let checked = decider.check(&active, &request, options).await?;
-            Ok(DecideResponse::new(&checked.decision, checked.now))
+            let (checked, id) = if hold.descriptors == 0 || request.has_refund_or_override() {
+                (decider.check(&active, &request, options).await?, None)
+            } else {
+                decider.admit(&active, &request, hold, options).await?
+            };
+            Ok(DecideResponse {
+                hold: id.map(Into::into),
+                ..DecideResponse::new(&checked.decision, checked.now)
+            })
         };
         // A broken call would look like a lost node, and `on_unavailable` would apply.
         let response = catch_panic_async(decide, || Err(DecideError::Internal)).await;

@@ -21,6 +21,8 @@ pub struct LimitReport {
     pub cost: Result<u64, Uncounted>,
     /// Whether the request was counted because a `when` failed.
     pub has_failing_condition: bool,
+    /// Whether the cost is only held until the request ends: slots, or an estimate.
+    pub is_held: bool,
 }
 
 impl LimitReport {
@@ -69,6 +71,7 @@ impl LimitReport {
             values: values.collect(),
             cost,
             has_failing_condition,
+            is_held: limit.hold.is_some(),
         }
     }
 }
@@ -89,6 +92,7 @@ impl fmt::Display for LimitReport {
             f.write_str(" when=failed")?;
         }
         match &self.cost {
+            Ok(hits) if self.is_held => write!(f, " held={hits}"),
             Ok(1) => Ok(()),
             Ok(cost) => write!(f, " cost={cost}"),
             Err(Uncounted::Skipped(setting)) => write!(f, " skipped={setting}"),

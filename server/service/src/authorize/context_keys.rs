@@ -24,3 +24,6 @@ pub const DELAY_METADATA: &str = "delay_us";
 
 /// The key in `dynamic_metadata` for the values, conditions and costs of a request's limits.
 pub const LIMITS_METADATA: &str = "limits";
+
+/// The key in `dynamic_metadata` for the [`Ticket`](crate::holds::Ticket) of a request's holds.
+pub const HOLD_METADATA: &str = "hold";

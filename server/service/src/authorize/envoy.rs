@@ -6,7 +6,9 @@
 use std::borrow::Cow;
 
 use tollgate_auth::reasons;
-use tollgate_auth::{AuthRequest, AuthVerdict, Denial, HeaderSource, Headers, Identity};
+use tollgate_auth::{
+    AuthRequest, AuthVerdict, Denial, HeaderSource, Headers, Identity, ResponseCost, RouteLimit,
+};
 use tollgate_core::error_code::ErrorCode;
 use tollgate_edge::parse_address;
 use tollgate_proto::authorization::{
@@ -14,7 +16,9 @@ use tollgate_proto::authorization::{
 };
 
 use super::AuthzResult;
-use super::context_keys::{DELAY_METADATA, IDENTITY_KEY, LIMITS_METADATA, LOGS_LIMITS_KEY};
+use super::context_keys::{
+    DELAY_METADATA, HOLD_METADATA, IDENTITY_KEY, LIMITS_METADATA, LOGS_LIMITS_KEY,
+};
 
 /// The content type by which Envoy detects gRPC, whose clients read trailers and no body.
 const GRPC: &[u8] = b"application/grpc";
@@ -74,6 +78,14 @@ pub(crate) fn response<R>(
     // Envoy sets only UTF-8 values.
     headers
         .extend(mutations.cookies.as_ref().map(|left| ("cookie", String::from_utf8_lossy(left))));
+    if let Some((ticket, route)) = result.ticket.as_ref().zip(result.verdict.route) {
+        metadata.push((HOLD_METADATA, ticket.to_text(route).into()));
+        // Envoy finds no usage in a compressed body.
+        let costs = allowed.limits().iter().filter_map(RouteLimit::response_cost);
+        if ResponseCost::selection(costs).reads_body() {
+            headers.push(("accept-encoding", "identity".into()));
+        }
+    }
     let http = HttpResponseView::Ok {
         headers,
         headers_to_remove: mutations.removed().collect(),

@@ -16,11 +16,13 @@ use tollgate_core::descriptor::Request;
 use tollgate_core::limit::{HeaderStyle, NAMED_DOMAIN, headers as names};
 use tollgate_core::time::{Monotonic, Wall};
 use tollgate_proto::limit_headers::{self, DEFAULT_NAMES, LimitState, Retry};
+use tollgate_runtime::boxed::pin_in_place;
 
 use super::context_keys::MAY_WAIT_KEY;
 use super::matched_limits::{AppliedLimit, MatchedLimits};
 use super::preview::PreviewLog;
 use crate::decide::{CallOptions, DecideError, Decider, Tightest};
+use crate::holds::Ticket;
 use crate::snapshot::{ActiveConfig, Authorization};
 
 /// Rate limit response headers.
@@ -38,6 +40,8 @@ pub(super) struct LimitResult<'a> {
     pub(super) denied: Option<LimitDenial>,
     /// How long an allowed request must wait.
     pub(super) delay: Duration,
+    /// The holds of an allowed request.
+    pub(super) ticket: Option<Box<Ticket>>,
     /// The counter that mattered most.
     pub(super) tightest: Option<Tightest>,
     /// The limits that the client must obey.
@@ -232,7 +236,9 @@ impl<'a> RequestLimits<'a> {
     ) {
         let newest = |limit: &RouteLimit| self.active.authorization.limit(&limit.name, all.route);
         let is_kept = |limit: &&RouteLimit| newest(limit).is_some();
-        let (kept, removed): (Vec<_>, Vec<_>) = all.limits.iter().partition(is_kept);
+        let (kept, mut removed): (Vec<_>, Vec<_>) = all.limits.iter().partition(is_kept);
+        // A request has one admission, and nothing is left to protect in a removed limit.
+        removed.retain(|limit| limit.hold.is_none());
         for (active, originals) in [(previous, removed), (self.active, kept)] {
             if originals.is_empty() || result.denied.is_some() {
                 continue;
@@ -292,7 +298,12 @@ impl<'a> RequestLimits<'a> {
         let Self { decider, active, .. } = *self;
         let mut previewed;
         let checked = match self.preview {
-            None => decider.check(active, &request, options).await,
+            None if matched.held == 0 => decider.check(active, &request, options).await,
+            None => {
+                let ticket = &mut result.ticket;
+                pin_in_place(|| matched.admit(decider, active, &request, &input, options, ticket))
+                    .await
+            }
             Some(log) => {
                 previewed = descriptors.clone();
                 Box::pin(log.preview(decider, active, &mut previewed, options)).await

@@ -3,12 +3,18 @@
 use std::borrow::Cow;
 
 use smallvec::SmallVec;
-use tollgate_auth::{Denial, Identity, LimitInput, RouteLimit, Uncounted};
-use tollgate_core::descriptor::{Charge, Descriptor, Entry};
+use tollgate_auth::{Denial, Identity, LimitInput, REPORTS_END_KEY, RouteLimit, Uncounted};
+use tollgate_core::descriptor::{Charge, Descriptor, Entry, Request};
+
+use crate::decide::{CallOptions, CheckResult, DecideError, Decider, HoldRequest};
+use crate::holds::Ticket;
+use crate::snapshot::ActiveConfig;
 
 /// The limits that apply to one request, with its values for their keys.
 pub(super) struct MatchedLimits<'a> {
     pub(super) applied: SmallVec<[AppliedLimit<'a>; 4]>,
+    /// One bit for each of them that the request holds until it ends.
+    pub(super) held: u32,
     /// The values of each limit, one after the other.
     values: Vec<Cow<'a, str>>,
 }
@@ -32,15 +38,36 @@ impl<'a> MatchedLimits<'a> {
         input: &LimitInput<'a>,
     ) -> Result<Self, Box<Denial>> {
         let mut values = Vec::with_capacity(limits.iter().map(|limit| limit.by.len()).sum());
-        let mut applied = SmallVec::new();
+        let (mut applied, mut held) = (SmallVec::new(), 0);
         for (index, limit) in limits.iter().enumerate() {
             match limit.evaluate(input, &mut values) {
-                Ok(cost) => applied.push(AppliedLimit { limit, index, cost }),
+                Ok(cost) => {
+                    held |= u32::from(limit.hold.is_some()) << applied.len();
+                    applied.push(AppliedLimit { limit, index, cost });
+                }
                 Err(Uncounted::Skipped(_)) => {}
                 Err(Uncounted::Refused(denial)) => return Err(denial),
             }
         }
-        Ok(Self { applied, values })
+        Ok(Self { applied, held, values })
+    }
+
+    /// Admits a request that holds some of the limits, and issues the ticket for its holds.
+    pub(super) async fn admit<'r>(
+        &self,
+        decider: &Decider,
+        active: &'r ActiveConfig,
+        request: &Request<'r>,
+        input: &LimitInput<'_>,
+        options: CallOptions,
+        ticket: &mut Option<Box<Ticket>>,
+    ) -> Result<CheckResult<'r>, DecideError> {
+        let id = input.request.context_value(REPORTS_END_KEY).and_then(|id| id.parse().ok());
+        let hold = HoldRequest { id, descriptors: self.held };
+        let (checked, id) = decider.admit(active, request, hold, options).await?;
+        let estimates = self.applied.iter().filter_map(|it| it.limit.estimate(it.cost, input));
+        *ticket = id.map(|id| Box::new(Ticket { id, estimates: estimates.collect() }));
+        Ok(checked)
     }
 
     /// The entries of the limits' descriptors, one after the other.

@@ -40,8 +40,8 @@ use tollgate_telemetry::trace::{ParentSpan, Tracer};
 pub use self::applied::LimitReport;
 pub use self::build::authorization;
 pub use self::context_keys::{
-    DELAY_METADATA, EDGE_KEY, IDENTITY_KEY, LIMITS_METADATA, LOGS_LIMITS_KEY, MAY_WAIT_KEY,
-    ROUTE_HASH_KEY,
+    DELAY_METADATA, EDGE_KEY, HOLD_METADATA, IDENTITY_KEY, LIMITS_METADATA, LOGS_LIMITS_KEY,
+    MAY_WAIT_KEY, ROUTE_HASH_KEY,
 };
 use self::decision_log::DecisionLogger;
 pub use self::envoy::{FIRST_KEY, identity_values};
@@ -57,6 +57,7 @@ use self::route_version::RouteVersion;
 pub use self::shared_state::SharedAuthState;
 use crate::call_info::CallInfo;
 use crate::decide::{Decider, Tightest};
+use crate::holds::Ticket;
 pub use crate::key_throttle::KeyThrottle;
 use crate::key_throttle::{Delay, DelayPolicy};
 use crate::snapshot::ActiveConfig;
@@ -72,6 +73,8 @@ pub struct AuthzResult<'a> {
     pub tightest: Option<Tightest>,
     /// How long an allowed request must wait, if its edge can queue it.
     pub delay: Duration,
+    /// The holds of an allowed request, which its proxy must end.
+    pub ticket: Option<Box<Ticket>>,
     pub(crate) id: DecisionId,
     /// The limit that is exceeded, even if only in shadow mode, by its name in statistics.
     over: Option<&'a Arc<str>>,
@@ -89,6 +92,7 @@ impl<'a> AuthzResult<'a> {
             headers,
             tightest: None,
             over: None,
+            ticket: None,
             delay,
             id: DecisionId(1),
             authorization,
@@ -228,7 +232,7 @@ impl AuthzService {
         let limits = RequestLimits { decider, active, previous, request, deadline, now, preview };
         let mut verdict;
         let authorization = &*active.authorization;
-        let (mut headers, tightest, denied, queued) = {
+        let (mut headers, tightest, denied, queued, ticket) = {
             let mut limited = LimitResult::default();
             limits.before_auth(&mut limited).await;
             let mut stale = None;
@@ -255,7 +259,7 @@ impl AuthzService {
             if let Some(retry) = stale {
                 retry.write(|name, value| headers.push((name, value)));
             }
-            (headers, limited.tightest, limited.denied, limited.delay)
+            (headers, limited.tightest, limited.denied, limited.delay, limited.ticket)
         };
         if let Some(denied) = denied {
             verdict.outcome = Err(denied.to_denial());
@@ -265,8 +269,17 @@ impl AuthzService {
         self.metrics.count(&verdict);
         let over = tightest.filter(|it| it.outcome.retry_after.is_some());
         let over = over.and_then(|it| it.limit_name(active));
-        let result =
-            AuthzResult { verdict, headers, tightest, over, delay: queued, id, authorization, now };
+        let result = AuthzResult {
+            verdict,
+            headers,
+            tightest,
+            over,
+            delay: queued,
+            ticket,
+            id,
+            authorization,
+            now,
+        };
         self.log.write(request, &result);
         self.observe(observation, active, request, &result, now);
         (respond(result), delay)

@@ -37,11 +37,11 @@ pub struct PreviewedCounter {
     /// The limit's name.
     pub limit: String,
     /// The hits per window that apply to the request.
-    pub number: u32,
+    pub number: u64,
     /// Hits counted so far.
     pub hits: u64,
     /// Hits that would be left.
-    pub remaining: u32,
+    pub remaining: u64,
     /// Time until it resets.
     pub reset_after: std::time::Duration,
     /// Whether it would be exceeded.

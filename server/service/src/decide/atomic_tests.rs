@@ -40,12 +40,12 @@ fn decider(
     (clock, decider)
 }
 
-fn quota(limit: u32, algorithm: Algorithm) -> Quota {
+fn quota(limit: u64, algorithm: Algorithm) -> Quota {
     Quota { algorithm, ..Quota::per_unit(limit, Unit::Hour) }
 }
 
 /// Asks for one hit of each key; the overall code and what remains of each.
-fn check(decider: &Decider, keys: &[&str]) -> Result<(Code, Vec<u32>), DecideError> {
+fn check(decider: &Decider, keys: &[&str]) -> Result<(Code, Vec<u64>), DecideError> {
     charge(decider, keys, None)
 }
 
@@ -53,7 +53,7 @@ fn charge(
     decider: &Decider,
     keys: &[&str],
     charge: Option<Charge>,
-) -> Result<(Code, Vec<u32>), DecideError> {
+) -> Result<(Code, Vec<u64>), DecideError> {
     let entries: Vec<_> = keys.iter().map(|&key| [Entry { key, value: "v" }]).collect();
     let descriptor = |entries| Descriptor { entries, limit_override: None, charge };
     let descriptors: Vec<_> = entries.iter().map(|entries| descriptor(&entries[..])).collect();

@@ -25,6 +25,8 @@ pub struct CallOptions {
     pub credential: Option<Box<Credential>>,
     /// The longest delay that the caller accepts instead of a denial.
     pub wait_max: Duration,
+    /// The hits may be for work that is already done, so limits with `overdraft` record them.
+    pub may_overdraw: bool,
 }
 
 impl CallOptions {
@@ -33,6 +35,9 @@ impl CallOptions {
     pub(super) fn plan<'a>(&self, active: &'a ActiveConfig, request: &Request<'a>) -> Plan<'a> {
         let mut plan = Plan::new(&active.limits, request);
         plan.ignores_quota_mode = self.is_route;
+        if self.may_overdraw {
+            plan.allow_overdraft();
+        }
         // In shadow mode nothing may slow a request.
         if !self.wait_max.is_zero() && !active.responses.modes.shadow {
             plan.allow_waiting(self.wait_max);

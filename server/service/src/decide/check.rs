@@ -8,13 +8,14 @@
 use tollgate_core::bucket::Outcome;
 use tollgate_core::command::{Atomicity, Command, Reply};
 use tollgate_core::decision::{Code, Decision};
-use tollgate_core::descriptor::Request;
+use tollgate_core::descriptor::{Charge, Request};
+use tollgate_core::key::ReservationId;
 use tollgate_core::plan::Plan;
 use tollgate_core::time::{Now, saturating_nanos};
 use tollgate_proto::agent::DecideRequest;
 use tollgate_runtime::boxed::pin_in_place;
 
-use super::{CallOptions, DecideError, Decider, permissions};
+use super::{CallOptions, DecideError, Decider, HoldRequest, permissions};
 use crate::ledger::leases::add_slices_to_remaining;
 use crate::ledger::{Backend, LedgerReply, LocalLedger, NodeClient};
 use crate::snapshot::ActiveConfig;
@@ -77,6 +78,7 @@ impl Decider {
         let mut plan = options.plan(active, request);
         let charged = match &self.ledger.backend {
             _ if !active.can_decide(request.domain) => Err(DecideError::NotLoaded),
+            _ if needs_reservation(&plan) => Err(DecideError::NeedsReservation),
             Backend::Local(_) | Backend::Replicated(_) if request.has_refund_or_override() => {
                 Box::pin(self.charge_guarded(request, &plan, active, options)).await
             }
@@ -92,7 +94,8 @@ impl Decider {
                 pin_in_place(|| self.charge_replicated(&plan, active, options)).await
             }
             Backend::Agent(nodes) => {
-                Box::pin(self.charge_at_node(nodes, request, &plan, active, options)).await
+                let charged = self.charge_at_node(nodes, request, &plan, active, None, options);
+                Box::pin(charged).await.map(|(charged, _)| charged)
             }
         };
         let charged = match charged {
@@ -159,15 +162,17 @@ impl Decider {
         Ok(ChargeResult { is_replay, ..ChargeResult::new(plan, active, outcomes, at) })
     }
 
-    /// Has a node decide. That node counts the decision, so there are no outcomes.
+    /// Has a node decide. That node counts the decision, so there are no outcomes. Also returns
+    /// the id of any holds.
     pub(super) async fn charge_at_node<'a>(
         &self,
         nodes: &NodeClient,
         request: &Request<'_>,
         plan: &Plan<'a>,
         active: &ActiveConfig,
+        hold: Option<HoldRequest>,
         options: CallOptions,
-    ) -> Result<ChargeResult<'a>, DecideError> {
+    ) -> Result<(ChargeResult<'a>, Option<ReservationId>), DecideError> {
         let timeout = nodes.timeout(options.deadline);
         // The agent's own permissions must not serve its callers.
         let caller_authorization = request.has_refund_or_override().then(|| {
@@ -182,22 +187,27 @@ impl Decider {
             is_route: options.is_route,
             caller_authorization,
             max_wait: saturating_nanos(options.wait_max),
+            may_overdraw: options.may_overdraw,
+            hold: hold.and_then(|hold| hold.id).map(Into::into),
+            held_descriptors: hold.map_or(0, |hold| hold.descriptors),
         };
         match nodes.decide(message, timeout).await {
             Ok(response) => {
                 let names = || plan.operations.iter().filter_map(|one| one.limit?.name.as_ref());
                 let read = response.read(|name| names().find(|own| ***own == *name));
                 let (decision, now) = read.ok_or(DecideError::Internal)?;
-                Ok(ChargeResult { outcomes: Vec::new(), decision, now, is_replay: false })
+                let charged =
+                    ChargeResult { outcomes: Vec::new(), decision, now, is_replay: false };
+                Ok((charged, response.hold.map(Into::into)))
             }
             // An unknown domain has no `on_unavailable`, and its limits may exist at the nodes.
             Err(error) if plan.domain.is_none() => Err(error),
-            Err(error) => self.fall_back(plan, active, error),
+            Err(error) => Ok((self.fall_back(plan, active, error)?, None)),
         }
     }
 
     /// Applies `on_unavailable` if `error` is an outage.
-    fn fall_back<'a>(
+    pub(super) fn fall_back<'a>(
         &self,
         plan: &Plan<'a>,
         active: &ActiveConfig,
@@ -209,6 +219,12 @@ impl Decider {
         let (outcomes, now) = self.ledger.charge_fallback(plan, active.responses.modes, error)?;
         Ok(ChargeResult::new(plan, active, outcomes, now))
     }
+}
+
+/// Whether the plan would spend or refund slots, which can only be held.
+#[inline]
+pub(super) fn needs_reservation(plan: &Plan<'_>) -> bool {
+    plan.operations.iter().any(|one| one.quota.is_concurrent() && one.charge != Charge::Hits(0))
 }
 
 /// Extracts the outcomes from the reply to a charge.

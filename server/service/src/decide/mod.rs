@@ -4,6 +4,7 @@
 //! execute a command, and passes the result to the reporter. Only `check.rs` knows the ledger's
 //! backends.
 
+mod admit;
 pub(crate) mod audit_counter;
 mod call_options;
 mod check;
@@ -29,6 +30,7 @@ use tollgate_telemetry::metrics::PrometheusHandle;
 use tollgate_telemetry::statistics::{Statistics, Totals};
 use tollgate_telemetry::trace::Tracer;
 
+pub use self::admit::HoldRequest;
 pub use self::call_options::CallOptions;
 use self::check::ChargeResult;
 pub use self::check::CheckResult;

@@ -9,7 +9,7 @@ use tollgate_core::key::Key;
 use tollgate_core::plan::{Operation, Plan};
 use tollgate_core::time::Now;
 
-use super::check::outcomes_of;
+use super::check::{needs_reservation, outcomes_of};
 use super::{CallOptions, ChargeResult, CheckResult, DecideError, Decider};
 use crate::ledger::LedgerReply;
 use crate::snapshot::ActiveConfig;
@@ -55,6 +55,9 @@ impl Decider {
             if let Charge::Hits(hits) = operation.charge {
                 operation.charge = Charge::Refund(hits);
             }
+        }
+        if needs_reservation(&plan) {
+            return Err(DecideError::NeedsReservation);
         }
         let (charges, atomicity) = (plan.charges(self.secret()), Atomicity::All);
         let LedgerReply { reply, at, is_replay } =

@@ -27,10 +27,7 @@ pub struct ReserveResult<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReserveError {
     /// The limit on open reservations is reached.
-    #[error(
-        "too many open reservations; commit or cancel some, or raise \
-         `counter_store.max_reservations`"
-    )]
+    #[error("{}", DecideError::ReservationsFull)]
     Full,
     /// Anonymous callers at one address have reached their share.
     #[error(
@@ -74,6 +71,7 @@ impl Decider {
         for operation in &mut plan.operations {
             operation.quota.counts_refused = false;
         }
+        plan.allow_overdraft();
         let ttl = hold_for.clamp(HOLD_MIN, HOLD_MAX);
         let (charged, id) = match self.hold(&plan, request, active, ttl, options).await {
             Ok(held) => held,

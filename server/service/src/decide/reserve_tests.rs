@@ -20,7 +20,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 const ALL: [Algorithm; 3] =
     [Algorithm::FixedWindow, Algorithm::SlidingWindow, Algorithm::TokenBucket { burst: 100 }];
 
-fn quota(limit: u32, algorithm: Algorithm) -> Quota {
+fn quota(limit: u64, algorithm: Algorithm) -> Quota {
     Quota { algorithm, ..Quota::per_unit(limit, Unit::Hour) }
 }
 
@@ -91,7 +91,7 @@ fn commit(decider: &Decider, id: ReservationId, hits: u64) -> Result<Settlement,
     decider.commit(id, hits, CallOptions::default()).block_on()
 }
 
-fn check(decider: &Decider, key: &str, hits: u64) -> (Code, u32) {
+fn check(decider: &Decider, key: &str, hits: u64) -> (Code, u64) {
     with_request(&[(key, Some(hits))], 0, |request| {
         let active = decider.active();
         let previewed =
@@ -102,7 +102,7 @@ fn check(decider: &Decider, key: &str, hits: u64) -> (Code, u32) {
     })
 }
 
-fn remaining(decider: &Decider, key: &str) -> u32 {
+fn remaining(decider: &Decider, key: &str) -> u64 {
     check(decider, key, 0).1
 }
 
@@ -334,7 +334,7 @@ fn concurrent_reservations_never_exceed_the_limit(kind: LedgerKind) {
             });
         }
     });
-    let spent = u32::try_from(spent.into_inner()).unwrap();
+    let spent = spent.into_inner();
     assert!(spent <= 900);
     assert_eq!((remaining(&decider, "a"), remaining(&decider, "b")), (1_000 - spent, 900 - spent));
     assert_eq!(decider.totals().reservations, 0);
@@ -371,7 +371,7 @@ fn commit_racing_expiry_is_consistent(kind: LedgerKind) {
     });
     clock.advance(MINUTE);
     decider.tick();
-    let spent = u32::try_from(spent.into_inner()).unwrap();
+    let spent = spent.into_inner();
     assert_eq!((remaining(&decider, "a"), decider.totals().reservations), (100 - spent, 0));
 }
 

@@ -49,7 +49,7 @@ impl Settlement {
 impl Decider {
     /// Spends the hits actually needed, in the current windows, and frees the rest of the hold.
     /// Hits beyond the hold are spent only as far as every enforced limit allows; limits lowered
-    /// since also cap the held hits.
+    /// since also cap the held hits. A limit with `overdraft` is charged in full.
     ///
     /// # Errors
     /// [`SettleError`].
@@ -115,10 +115,15 @@ impl Decider {
                     let name = part.name.as_deref().unwrap_or_default();
                     let mut tiers =
                         active.authorization.named_limit(name).into_iter().flat_map(|it| &it.tiers);
-                    if tiers.any(|it| Quota { counts_refused: false, ..it.quota } == part.quota) {
+                    if tiers
+                        .any(|it| it.quota.without_overdraft() == part.quota.without_overdraft())
+                    {
                         return None;
                     }
-                    active.with_operation(part.key, &part.text, |one| (one.key, one.quota))
+                    active.with_operation(part.key, &part.text, |one| {
+                        let overdraws = one.limit.is_some_and(|limit| limit.overdraft);
+                        (one.key, if overdraws { one.quota.with_overdraft() } else { one.quota })
+                    })
                 };
                 Ok(parts.iter().filter_map(current).collect())
             }

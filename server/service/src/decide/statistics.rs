@@ -7,11 +7,12 @@ use tollgate_core::decision::Code;
 use tollgate_core::descriptor::{self, Entry};
 use tollgate_core::hit_stats::HitStats;
 use tollgate_core::key::HoldKey;
-use tollgate_core::limit::{Limit, level};
+use tollgate_core::limit::{Limit, Quota, level};
 use tollgate_core::plan::{Label, Operation, Plan};
 use tollgate_core::reservation::Reservation;
 use tollgate_core::store::{Cost, Part};
 use tollgate_telemetry::activity::Charge;
+use tollgate_telemetry::metrics;
 use tollgate_telemetry::statistics::{LimitRegistry, LimitStats, Origin, Statistics};
 
 use super::{ChargeResult, CheckResult, Reporter};
@@ -22,7 +23,9 @@ impl Reporter {
     /// count.
     pub(super) fn count(&self, plan: &Plan<'_>, charged: &ChargeResult<'_>, active: &ActiveConfig) {
         let only_over = plan.is_atomic() && charged.decision.overall == Code::OverLimit;
-        self.count_matching(plan, charged, active, |outcome| !only_over || outcome.over);
+        self.count_matching(plan, charged, active, |operation, outcome| {
+            !only_over || outcome.over || operation.quota.overdraws()
+        });
     }
 
     #[inline]
@@ -46,7 +49,7 @@ impl Reporter {
         }
         let (outcomes, decision) = (outcomes.clone(), decision.clone());
         let charged = ChargeResult { outcomes, decision, now: *now, is_replay: false };
-        self.count_matching(plan, &charged, active, |outcome| outcome.over);
+        self.count_matching(plan, &charged, active, |_, outcome| outcome.over);
     }
 
     /// Counts the limits that a reservation found to be over. Held hits count when they are spent.
@@ -63,7 +66,7 @@ impl Reporter {
             let stats = plan.operations.iter().map(stats_for).collect();
             self.held.lock().insert(hold, stats);
         }
-        self.count_matching(plan, charged, active, |outcome| outcome.over);
+        self.count_matching(plan, charged, active, |_, outcome| outcome.over);
     }
 
     /// Removes and returns the stats that were kept for a reservation's parts, if any.
@@ -79,45 +82,61 @@ impl Reporter {
         hits: u64,
         active: &ActiveConfig,
     ) {
-        let ratio = active.responses.near_limit_ratio;
         let mut kept = self.forget_held(reservation).into_iter();
         for (part, outcome) in reservation.parts.iter().zip(outcomes) {
-            let stats = kept.next().or_else(|| part_stats(&self.statistics, active, part));
-            let Some(stats) = stats else { continue };
-            let spent = outcome.after.saturating_sub(outcome.before);
-            let needed = match part.cost {
-                Cost::Variable => hits,
-                Cost::Fixed(fixed) => fixed,
-            };
-            let admitted = Outcome { over: false, ..*outcome };
-            let number = part.quota.ceiling();
-            let mut tally = HitStats::from_outcome(
-                &admitted,
-                descriptor::Charge::Hits(spent),
-                number,
-                part.shadow,
-                ratio,
-            );
-            if outcome.over {
-                let over = needed.saturating_sub(spent);
-                let shadow = if part.shadow { over } else { 0 };
-                tally = HitStats { total: tally.total + over, over, shadow, ..tally };
-            }
-            stats.counters.add(&tally);
+            self.count_spent(kept.next(), part, outcome, hits, active);
         }
     }
 
-    fn count_matching(
+    /// Counts what one part spent, in `stats` or else in those that its label leads to.
+    pub(super) fn count_spent(
+        &self,
+        stats: Option<Arc<LimitStats>>,
+        part: &Part,
+        outcome: &Outcome,
+        hits: u64,
+        active: &ActiveConfig,
+    ) {
+        let Some(stats) = stats.or_else(|| part_stats(&self.statistics, active, part)) else {
+            return;
+        };
+        let ratio = active.responses.near_limit_ratio;
+        if part.quota.overdraws() {
+            count_debt(&stats, &part.quota, outcome);
+        }
+        let spent = outcome.after.saturating_sub(outcome.before);
+        let needed = match part.cost {
+            Cost::Variable => hits,
+            Cost::Fixed(fixed) => fixed,
+        };
+        let admitted = Outcome { over: false, ..*outcome };
+        let number = part.quota.ceiling();
+        let mut tally = HitStats::from_outcome(
+            &admitted,
+            descriptor::Charge::Hits(spent),
+            number,
+            part.shadow,
+            ratio,
+        );
+        if outcome.over {
+            let over = needed.saturating_sub(spent);
+            let shadow = if part.shadow { over } else { 0 };
+            tally = HitStats { total: tally.total + over, over, shadow, ..tally };
+        }
+        stats.counters.add(&tally);
+    }
+
+    pub(super) fn count_matching(
         &self,
         plan: &Plan<'_>,
         charged: &ChargeResult<'_>,
         active: &ActiveConfig,
-        counts: impl Fn(&Outcome) -> bool,
+        counts: impl Fn(&Operation<'_>, &Outcome) -> bool,
     ) {
         let (names, near_limit_ratio) =
             (&self.statistics.limits, active.responses.near_limit_ratio);
         for (operation, outcome) in plan.operations.iter().zip(&charged.outcomes) {
-            if !counts(outcome) {
+            if !counts(operation, outcome) {
                 continue;
             }
             let is_shadow = operation.limit.is_some_and(|limit| limit.shadow);
@@ -134,6 +153,9 @@ impl Reporter {
                         &looked_up
                     }
                 };
+            if outcome.over && operation.quota.overdraws() {
+                count_debt(stats, &operation.quota, outcome);
+            }
             let now = charged.now.epoch;
             let charge = Charge { operation, outcome, tally, near_limit_ratio, now };
             self.activity.count_charge(stats, &charge);
@@ -141,6 +163,14 @@ impl Reporter {
         if charged.decision.shadowed {
             self.statistics.count_shadowed();
         }
+    }
+}
+
+#[cold]
+fn count_debt(stats: &LimitStats, quota: &Quota, outcome: &Outcome) {
+    let debt = outcome.after.saturating_sub(outcome.before.max(quota.burst()));
+    if debt > 0 {
+        metrics::count_debt(&stats.name, debt);
     }
 }
 

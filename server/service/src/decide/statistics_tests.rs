@@ -24,12 +24,12 @@ const TEN: u32 = 10;
 
 /// One rule for each algorithm, a shadow, and one whose name shows the request.
 fn domains(atomic: bool) -> Domains {
-    let quota = |algorithm| Quota { algorithm, ..Quota::per_unit(TEN, Unit::Minute) };
+    let quota = |algorithm| Quota { algorithm, ..Quota::per_unit(TEN.into(), Unit::Minute) };
     let mut rules = Rules::default();
     for (key, algorithm) in [
         ("fixed", Algorithm::FixedWindow),
         ("sliding", Algorithm::SlidingWindow),
-        ("tokens", Algorithm::TokenBucket { burst: TEN }),
+        ("tokens", Algorithm::TokenBucket { burst: TEN.into() }),
         ("shadow", Algorithm::FixedWindow),
         ("shown", Algorithm::SlidingWindow),
     ] {

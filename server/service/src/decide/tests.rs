@@ -18,7 +18,7 @@ const SECRET: KeySecret = KeySecret::new([3; 16]);
 const LARGE: ShardBounds = ShardBounds { keys_max: 1_000_000, bytes_max: 1 << 30 };
 
 fn active(limit: u32, unit: Unit) -> ActiveConfig {
-    active_of(Quota::per_unit(limit, unit))
+    active_of(Quota::per_unit(limit.into(), unit))
 }
 
 fn active_of(quota: Quota) -> ActiveConfig {

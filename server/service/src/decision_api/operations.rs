@@ -37,7 +37,7 @@ impl DecisionApi {
     ) -> Result<ReserveResponse, DecisionApiError> {
         self.authorize_subject(message.subject.as_ref(), call)?;
         if message.hits == Some(0) {
-            let max = tollgate_core::descriptor::HITS_ADDEND_MAX;
+            let max = tollgate_core::descriptor::HITS_MAX;
             return Err(FieldErrorKind::OutOfRange { found: 0, min: 1, max }.at("hits").into());
         }
         let hold_for = v1::hold_for(message.hold_for.as_ref())?;
@@ -83,7 +83,7 @@ impl DecisionApi {
     ) -> Result<CommitResponse, DecisionApiError> {
         self.at_node(message, call, || async move {
             let (id, hits) = (parse_id(&message.reservation)?, message.hits);
-            let max = tollgate_core::descriptor::HITS_ADDEND_MAX;
+            let max = tollgate_core::descriptor::HITS_MAX;
             if hits > max {
                 return Err(FieldErrorKind::OutOfRange { found: hits, min: 0, max }
                     .at("hits")

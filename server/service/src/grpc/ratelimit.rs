@@ -5,8 +5,9 @@ use std::sync::Arc;
 use http::HeaderMap;
 use http::header::{AUTHORIZATION, USER_AGENT};
 use tollgate_config::UnitMultiplier;
-use tollgate_core::decision::Code;
+use tollgate_core::decision::{Code, Decision, Modes};
 use tollgate_core::descriptor::{Descriptor, Override, Request};
+use tollgate_core::plan::Plan;
 use tollgate_proto::Encoder;
 use tollgate_proto::ratelimit::{self, RequestBounds, RequestView};
 use tollgate_proto::rls::{RateLimitRequest, RateLimitResponse};
@@ -21,6 +22,7 @@ use crate::call_info::CallInfo;
 use crate::decide::{CallOptions, CallSource, Credential, Decider, needs_permission};
 use crate::decision_api::{DecisionApi, Shared};
 use crate::error::CallError;
+use crate::holds::envoy::{self, EnvoyHolds};
 
 /// Answers rate-limit requests.
 #[derive(Clone)]
@@ -31,12 +33,21 @@ pub struct RateLimit {
     decisions: DecisionMetrics,
     /// The credential of a caller without a token. If absent, no caller has a permission.
     anonymous: Option<Credential>,
+    holds: Arc<EnvoyHolds>,
 }
 
 impl RateLimit {
     /// An adapter that counts its answers under `api`.
     pub fn new(decider: Arc<Decider>, bounds: RequestBounds, api: Api) -> Self {
-        Self { decider, bounds, api, decisions: DecisionMetrics::new(api.name()), anonymous: None }
+        let holds = Arc::new(EnvoyHolds::new(Arc::clone(&decider)));
+        Self {
+            holds,
+            decider,
+            bounds,
+            api,
+            decisions: DecisionMetrics::new(api.name()),
+            anonymous: None,
+        }
     }
 
     /// An adapter on the listener of `decision_api`, whose callers have the same permissions.
@@ -100,8 +111,9 @@ impl RateLimit {
             return None;
         }
         let request = view.request(&descriptors);
-        if request.has_refund_or_override()
-            && (self.decider.nodes().is_some() || needs_permission(&active, &request))
+        if request.domain == envoy::DOMAIN
+            || request.has_refund_or_override()
+                && (self.decider.nodes().is_some() || needs_permission(&active, &request))
         {
             return None;
         }
@@ -126,7 +138,12 @@ impl RateLimit {
 
     fn options(&self, call: CallInfo) -> CallOptions {
         let source = Some(CallSource { api: self.api, parent: call.parent });
-        CallOptions { deadline: call.deadline, source, ..CallOptions::default() }
+        CallOptions {
+            deadline: call.deadline,
+            source,
+            may_overdraw: true,
+            ..CallOptions::default()
+        }
     }
 
     /// Counts a message that is refused before it is one.
@@ -149,6 +166,12 @@ impl RateLimit {
             hits_addend: message.hits_addend,
         };
         let active = self.decider.active();
+        if request.domain == envoy::DOMAIN && active.limits.domain(envoy::DOMAIN).is_none() {
+            Box::pin(self.holds.apply(&request)).await?;
+            let allowed =
+                Decision::new(&Plan::new(&active.limits, &request), &[], Modes::default());
+            return Ok(ratelimit::response(&allowed, &|| false));
+        }
         let anonymous = self.anonymous.as_ref().filter(|_| request.has_refund_or_override());
         let credential = anonymous.map(|anonymous| {
             let authorization = headers.get(AUTHORIZATION).cloned();

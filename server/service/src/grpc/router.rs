@@ -17,6 +17,7 @@ use tollgate_core::traffic::NodeCheck;
 use tollgate_proto::agent::agents_server::AgentsServer;
 use tollgate_proto::authorization::authorization_server::AuthorizationServer;
 use tollgate_proto::edge::edges_server::EdgesServer;
+use tollgate_proto::edge::holds_server::HoldsServer;
 use tollgate_proto::v1::decisions_server::DecisionsServer;
 use tollgate_proto::v1::leases_server::LeasesServer;
 use tollgate_registry::Registry;
@@ -40,10 +41,11 @@ use crate::agent::AgentService;
 use crate::call_info::Deadline;
 use crate::decision_api::{self, DecisionApi, LeaseService};
 use crate::edge_control;
+use crate::holds::HoldService;
 
 const CHECK_STREAM: &str = "/tollgate.v1.Decisions/CheckStream";
 
-/// Maximum size of an edge's report: a hundred rollouts.
+/// Maximum size of an edge's report: a hundred rollouts, or a batch of settlements.
 const EDGE_MESSAGE_BYTES_MAX: usize = 128 << 10;
 
 /// After this time without contact to its cluster, a member tells its callers to prefer others. It
@@ -104,6 +106,9 @@ impl Router {
             authorization_stopwatch: stopwatches.authorization.clone(),
             message_bytes_max: bytes_max,
         };
+        let holds =
+            HoldsServer::new(HoldService(Arc::clone(&services.decision_api.shared.decider)))
+                .max_decoding_message_size(EDGE_MESSAGE_BYTES_MAX);
         let decisions = decision_api::Service::new(services.decision_api, draining.clone());
         // Absent in an agent, which relays checks as owned messages.
         let encoded = decision_api::EncodedCheckStream::new(&decisions, bytes_max).map(|stream| {
@@ -122,6 +127,7 @@ impl Router {
             generated("/tollgate.v1.Leases/", leases),
             generated("/tollgate.agent.v1.Agents/", agents),
             generated("/tollgate.edge.v1.Edges/", edges).streaming(),
+            generated("/tollgate.edge.v1.Holds/", holds),
             rate_limit_route(services.rate_limit, bytes_max).timed(stopwatches.rls),
             authorization_route(services.authorization, bytes_max).timed(stopwatches.authorization),
             health_route(services.health.max_decoding_message_size(bytes_max), registry, draining),

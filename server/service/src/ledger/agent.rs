@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tollgate_admin_api::role::Permission;
 use tollgate_config::{Agent, BearerToken};
+use tollgate_core::command::{HoldUpdate, UpdateResult};
 use tollgate_core::lease::Grant;
 use tollgate_core::limit::Quota;
 use tollgate_core::time::{Clock, Monotonic};
@@ -20,6 +21,8 @@ use tollgate_proto::agent::{
     DecideRequest, DecideResponse, DescriptorRenewal, ReadBlocksRequest, ReadBlocksResponse,
     ReadRecordsRequest, ReadRecordsResponse, RenewRequest, RenewResult,
 };
+use tollgate_proto::edge::HoldUpdates;
+use tollgate_proto::edge::holds_client::HoldsClient;
 use tollgate_registry::access::{AccessError, AuthnError, ForbiddenError};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Response, Status};
@@ -248,6 +251,16 @@ impl NodeClient {
         response.map_or_else(|_| Vec::new(), |it| it.results.into_iter().map(read).collect())
     }
 
+    /// Sends updates of holds; `None` if no node answered.
+    pub(crate) async fn update_holds(
+        &self,
+        updates: &[HoldUpdate],
+        timeout: Duration,
+    ) -> Option<Vec<UpdateResult>> {
+        let send = async |channel, request| HoldsClient::new(channel).update(request).await;
+        self.call(&HoldUpdates::from(updates), None, timeout, send).await.ok()?.try_into().ok()
+    }
+
     /// Reads records.
     pub(crate) async fn read_records(
         &self,
@@ -333,8 +346,20 @@ pub(crate) fn transport_error(status: &Status) -> DecideError {
 
 /// The error in a node's response.
 fn node_error(DecideResponse { error: reason, permission, .. }: &DecideResponse) -> DecideError {
+    use DecideError::{FeatureLevel, NeedsReservation, ReservationsFull};
     use DecideError::{LedgerFull, NoLeader, NotLoaded, NotSent, Overloaded, Removed, TimedOut};
-    let known = [LedgerFull, NotLoaded, Overloaded, NoLeader, NotSent, Removed, TimedOut];
+    let known = [
+        FeatureLevel,
+        NeedsReservation,
+        ReservationsFull,
+        LedgerFull,
+        NotLoaded,
+        Overloaded,
+        NoLeader,
+        NotSent,
+        Removed,
+        TimedOut,
+    ];
     let permission = Permission::ALL.into_iter().find(|one| one.name() == permission);
     let access = permission.into_iter().flat_map(|permission| -> [AccessError; 3] {
         let (missing, stale) = (AuthnError::MissingFor(permission), AuthnError::Stale);

@@ -46,6 +46,24 @@ pub enum DecideError {
     /// No more idempotency keys can be remembered. Nothing was executed.
     #[error("the idempotency key cache is full; retry later")]
     IdempotencyFull,
+    /// The cluster has an older member, or a pinned feature level. Nothing was executed.
+    #[error(
+        "concurrency limits, costs from responses and extending a reservation need feature level \
+         10; upgrade all members, and remove `cluster.max_feature_level`"
+    )]
+    FeatureLevel,
+    /// The limit on open reservations is reached. Nothing was executed.
+    #[error(
+        "too many open reservations; commit or cancel some, or raise \
+         `counter_store.max_reservations`"
+    )]
+    ReservationsFull,
+    /// A check or a refund matched a concurrency limit. Nothing was executed.
+    #[error(
+        "a concurrency limit cannot be checked or refunded, because nothing would free the slot; \
+         use Reserve and Cancel, or list the limit on a route"
+    )]
+    NeedsReservation,
     /// The request has negative hits or an override that its caller may not send.
     #[error("cannot apply negative hits or a `limit` override to a named limit: {0}")]
     Access(#[from] AccessError),
@@ -99,6 +117,9 @@ impl DecideError {
             Self::Access(AccessError::Unauthenticated(AuthnError::Stale)) => codes::STALE_TOKENS,
             Self::Access(AccessError::Unauthenticated(_)) => codes::UNAUTHENTICATED,
             Self::Access(AccessError::Forbidden(_)) => codes::PERMISSION_DENIED,
+            Self::FeatureLevel => codes::FEATURE_LEVEL,
+            Self::ReservationsFull => codes::RESERVATIONS_FULL,
+            Self::NeedsReservation => codes::NEEDS_RESERVATION,
             Self::Internal => codes::BAD_REPLY,
         }
     }
@@ -118,6 +139,7 @@ impl From<LedgerError> for DecideError {
             LedgerError::NotSent => Self::NotSent,
             LedgerError::Removed => Self::Removed,
             LedgerError::TimedOut => Self::TimedOut,
+            LedgerError::Unsupported => Self::FeatureLevel,
             LedgerError::Rejected(rejection) => rejection.into(),
         }
     }
@@ -134,9 +156,8 @@ impl From<CommandError> for DecideError {
             CommandError::ReplyExpired => Self::TimedOut,
             // A retry gets the capacity of another batch.
             CommandError::RepliesFull => Self::Overloaded,
-            CommandError::ReservationsFull
-            | CommandError::UnknownReservation
-            | CommandError::Malformed => Self::Internal,
+            CommandError::ReservationsFull => Self::ReservationsFull,
+            CommandError::UnknownReservation | CommandError::Malformed => Self::Internal,
         }
     }
 }

@@ -66,7 +66,7 @@ impl Fixture {
     }
 
     /// One hit for each key; the key "brought" carries a limit override.
-    fn check(&self, keys: &[&str]) -> Result<(Code, Vec<(Code, u32)>), DecideError> {
+    fn check(&self, keys: &[&str]) -> Result<(Code, Vec<(Code, u64)>), DecideError> {
         with_request(keys, None, |request| {
             let active = self.decider.active();
             let checked =
@@ -77,7 +77,7 @@ impl Fixture {
         })
     }
 
-    fn check_unavailable(&self, keys: &[&str]) -> Result<(Code, Vec<(Code, u32)>), DecideError> {
+    fn check_unavailable(&self, keys: &[&str]) -> Result<(Code, Vec<(Code, u64)>), DecideError> {
         self.fake.fail(LedgerError::NoLeader);
         self.check(keys)
     }

@@ -81,6 +81,9 @@ pub enum LedgerError {
     /// No answer came in time. It may have been executed.
     #[error("the request to the cluster timed out")]
     TimedOut,
+    /// An older member could not read the command. Nothing was executed.
+    #[error("the cluster's feature level is too low for this request")]
+    Unsupported,
     /// The ledger refused the command.
     #[error(transparent)]
     Rejected(#[from] CommandError),

@@ -119,9 +119,9 @@ pub struct LimitOutcome {
     /// The counter.
     pub key: Key,
     /// Hits that the limit allows at once.
-    pub number: u32,
+    pub number: u64,
     /// Hits left.
-    pub remaining: u32,
+    pub remaining: u64,
     /// When the same request would pass, if it was over.
     pub retry_after: Option<Duration>,
 }

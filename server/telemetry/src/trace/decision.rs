@@ -51,7 +51,7 @@ pub fn decision_span(
         attributes.extend(name.as_ref().map(|name| KeyValue::new(key, Arc::clone(name))));
     }
     if let Some(limit) = limit {
-        attributes.push(KeyValue::new("tollgate.remaining", i64::from(limit.remaining)));
+        attributes.push(KeyValue::new("tollgate.remaining", limit.remaining.cast_signed()));
         let wait = limit.retry_after.map(|wait| wait.as_secs_f64());
         attributes.extend(wait.map(|wait| KeyValue::new("tollgate.retry_after", wait)));
     }

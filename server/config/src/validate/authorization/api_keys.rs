@@ -57,7 +57,8 @@ pub(super) fn wrong_keys_max(root: &Field<'_>, raw: Rate) -> Option<InvalidKeyLi
         let section = section.key("api_keys");
         section.key("invalid_key_rate").error(message);
     }
-    NonZeroU32::new(raw.hits).map(|keys| InvalidKeyLimit { keys, per: raw.per })
+    NonZeroU32::new(raw.hits.try_into().unwrap_or(u32::MAX))
+        .map(|keys| InvalidKeyLimit { keys, per: raw.per })
 }
 
 fn peppers(field: &Field<'_>, raw: &[String], base_dir: &Path) -> Peppers {

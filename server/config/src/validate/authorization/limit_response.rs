@@ -39,10 +39,12 @@ pub(super) fn validate(field: &Field<'_>, raw: &RawLimit) -> Option<Arc<CustomRe
         }
         _ => {}
     }
-    if status == limited.status() && raw.message.is_empty() && raw.body.is_empty() {
-        return None;
-    }
-    let message = if raw.message.is_empty() { limited.message() } else { raw.message.trim_end() };
+    let message = match &*raw.message {
+        "" if raw.concurrent.is_some() => "too many concurrent requests",
+        "" if status == limited.status() && raw.body.is_empty() => return None,
+        "" => limited.message(),
+        own => own.trim_end(),
+    };
     let mut response = CustomResponse { status, ..CustomResponse::new(limited, message) };
     if !raw.body.is_empty() {
         response.body = raw.body.as_str().into();

@@ -38,6 +38,11 @@ fn tier_quota(
     let of_window = |hits| Rate { hits, per: window };
     let (rate, burst) = match raw {
         RawTierQuota::Unlimited(_) => return Some(own.unlimited()),
+        RawTierQuota::Rate(_) | RawTierQuota::Bucket(_) if own.is_concurrent() => {
+            let help = "write the number of requests in flight, such as `64`, or `unlimited`";
+            field.reject("a concurrency limit has no rate", help);
+            return None;
+        }
         RawTierQuota::Rate(rate) => (rate, None),
         RawTierQuota::Hits(hits) => (of_window(hits), None),
         RawTierQuota::Bucket(RawTierBucket { rate, burst }) => {

@@ -59,6 +59,19 @@ pub(super) fn warn_of_use(
         );
     }
     let has_edge = !raw.listeners.edge.address.is_empty() && raw.listeners.edge.address != "off";
+    let has_forward_auth = !raw.listeners.http.forward_auth.proxies.is_empty()
+        || !raw.agent.http.forward_auth.proxies.is_empty();
+    // `hold_for` shows that the route is meant for Envoy.
+    let has_holder = route.has_action() && has_edge || route.hold_for.is_some();
+    if limit.hold.is_some() && route.auth != "deny" && (has_forward_auth || !has_holder) {
+        field.warn(
+            format!(
+                "limit `{name}` must know when a request ends, which forward auth never reports; \
+                 such requests get 503"
+            ),
+            "use Tollgate's edge; or configure Envoy as in `docs/proxies.md`, and set the route's `hold_for`",
+        );
+    }
     if route.has_action() && has_edge || route.auth == "deny" {
         return;
     }
@@ -69,6 +82,11 @@ pub(super) fn warn_of_use(
              get 503"
         );
         field.warn(message, help);
+    } else if limit.response_cost().is_some_and(|cost| cost.is_estimated_from_request) {
+        field.warn(
+            "`from_request` needs the body, which only the edge reads; other proxies get 503",
+            help,
+        );
     } else if !limit.wait.is_zero() {
         field.warn(format!("only the edge queues; limit `{name}` denies at once here"), help);
     }
@@ -124,12 +142,13 @@ pub(super) fn warn_of_early_use(field: &Field<'_>, limit: &RouteLimit) {
 fn warn_of_cost(field: &Field<'_>, limit: &RouteLimit, route: &RawRoute) {
     let quotas = || limit.quota.iter().chain(limit.tiers.iter().map(|tier| &tier.quota));
     let burst = quotas().map(|quota| quota.ceiling()).max();
-    match (&limit.cost, burst) {
+    let settled = limit.response_cost().map(|cost| Cost::Expression(cost.expression.clone()));
+    match (settled.as_ref().unwrap_or(&limit.cost), burst) {
         (Cost::Expression(cost), _) if cost.inputs().has_parameters => field.warn(
             "`cost` reads a header or query parameter, so a client can choose what it pays",
             USE_IDENTITY,
         ),
-        (Cost::Fixed(hits), Some(burst)) if *hits > u64::from(burst) && route.tiers.is_empty() => {
+        (Cost::Fixed(hits), Some(burst)) if *hits > burst && route.tiers.is_empty() => {
             field.warn(
                 format!("no request can pass: limit `{}` allows {burst} hits at once", limit.name),
                 "lower `cost`, or raise the limit's `burst` or number of hits",

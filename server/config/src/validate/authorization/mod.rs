@@ -5,6 +5,7 @@ mod certificate;
 mod expressions;
 mod jwks;
 mod jwt;
+mod limit_costs;
 mod limit_response;
 mod limit_sources;
 mod limit_tiers;

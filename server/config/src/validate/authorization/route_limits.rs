@@ -4,17 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ipnet::IpNet;
-use tollgate_auth::{Cost, LimitAttribute, ResultType, RouteAccess, RouteLimit};
-use tollgate_core::descriptor::HITS_ADDEND_MAX;
+use tollgate_auth::{LimitAttribute, RouteAccess, RouteLimit};
 use tollgate_core::limit::{Bound, NamedLimitRef, Rules};
 use tollgate_core::route::PathPattern;
 
 use super::expressions::Expressions;
 use super::limit_sources::{SourceError, SourceParser};
-use super::{Field, limit_response, limit_tiers, limit_warnings};
+use super::{Field, limit_costs, limit_response, limit_tiers, limit_warnings};
 use crate::authorization::Provider;
 use crate::named_limits;
-use crate::raw::{ALLOW_FROM_MAX, RawConfig, RawCost, RawLimit, RawLimitUse, RawRoute};
+use crate::raw::{ALLOW_FROM_MAX, RawConfig, RawLimit, RawLimitUse, RawRoute};
 use crate::report::excerpt;
 use crate::validate::listeners::networks;
 
@@ -99,6 +98,7 @@ impl<'a> NamedLimits<'a> {
                 limit_warnings::warn_of_absent_values(field, limit, providers);
             }
         });
+        limit_costs::validate_route(field, self.raw, route, &mut all);
         for limit in &mut all {
             let Some((quota, raw)) = limit.quota.as_ref().zip(self.raw.limits.get(&*limit.name))
             else {
@@ -195,7 +195,7 @@ impl<'a> NamedLimits<'a> {
                 continue;
             }
             let route_when = self.expressions.policy(&field.key("when"), &entry.when);
-            let cost = self.cost(&field.key("cost"), entry.cost.as_ref());
+            let (cost, hold) = limit_costs::validate(&field, entry, raw, self.expressions);
             let Some(mut by) = keys(&field, entry, limit, &self.parser(raw, patterns)) else {
                 continue;
             };
@@ -205,7 +205,7 @@ impl<'a> NamedLimits<'a> {
                         self.secret_keys.contains(&(&entry.name, key));
                 }
             }
-            let limit = RouteLimit { by, route_when, cost, ..limit.clone() };
+            let limit = RouteLimit { by, route_when, cost, hold, ..limit.clone() };
             inspect(&field, &limit);
             all.push(limit);
         }
@@ -215,26 +215,6 @@ impl<'a> NamedLimits<'a> {
     fn parser<'p>(&'p self, raw: &RawLimit, patterns: &'p Arc<[PathPattern]>) -> SourceParser<'p> {
         let Self { expressions, providers, .. } = *self;
         SourceParser { expressions, providers, patterns, is_exact: raw.exact_values }
-    }
-
-    fn cost(&self, field: &Field<'_>, raw: Option<&RawCost>) -> Cost {
-        match raw {
-            None | Some(RawCost::Hits(1)) => Cost::One,
-            Some(RawCost::Hits(hits)) => {
-                Cost::Fixed(field.in_range(*hits, 0..=HITS_ADDEND_MAX, |hits| hits))
-            }
-            Some(RawCost::Expression(text)) if let Ok(hits) = text.parse() => {
-                self.cost(field, Some(&RawCost::Hits(hits)))
-            }
-            Some(RawCost::Expression(text)) if text.parse::<f64>().is_ok() => {
-                field.expected("a whole number of hits, or a CEL expression", text);
-                Cost::One
-            }
-            Some(RawCost::Expression(text)) => {
-                let expression = self.expressions.expression(text, ResultType::Number);
-                field.check(expression).map_or(Cost::One, Cost::Expression)
-            }
-        }
     }
 }
 
@@ -287,6 +267,10 @@ fn keys(
 /// Refuses the use of a limit before authentication, if it reads what is known only afterwards.
 fn refuse_after_auth(field: &Field<'_>, limit: &RouteLimit) {
     let name = &limit.name;
+    if limit.hold.is_some() {
+        let message = format!("the concurrency limit `{name}` cannot apply before authentication");
+        return field.reject(message, "move the limit to `route_defaults.limits`");
+    }
     let message = match limit.by.iter().find(|(_, attribute)| !attribute.is_pre_auth()) {
         Some((key, _)) => format!("limit `{name}` counts by `{}`, which is", excerpt(key)),
         None if limit.when.as_ref().is_some_and(|when| when.inputs().has_identity) => {

@@ -40,7 +40,7 @@ tiers: {pro: {plan: 5/m}, big: {plan: 9/m}}",
 }
 
 /// The tier `pro` on the limit `{rate: 600/m, MORE}`: its burst, and the warnings' paths.
-fn tier_burst(more: &str, tier: &str) -> Result<(u32, Vec<String>), Vec<Issue>> {
+fn tier_burst(more: &str, tier: &str) -> Result<(u64, Vec<String>), Vec<Issue>> {
     let text = format!(
         "limits: {{plan: {{rate: 600/m{more}}}}}\ntiers: {{pro: {{plan: {tier}}}}}\n\
          routes: [{{id: a, auth: none, limits: [plan]}}]"

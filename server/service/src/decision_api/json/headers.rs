@@ -28,10 +28,10 @@ fn state(index: usize, status: &LimitStatus) -> Option<LimitState<'_>> {
     Some(LimitState {
         name: &limit.name,
         index,
-        limit: limit.limit,
-        burst: limit.burst,
+        limit: limit.limit.into(),
+        burst: limit.burst.into(),
         window: read(limit.window),
-        remaining: status.remaining,
+        remaining: status.remaining.into(),
         reset_after: read(status.reset_after),
         is_over: status.verdict() == Verdict::Denied,
         // The response does not say.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 #[cfg(feature = "schema")]
-use tollgate_core::descriptor::HITS_ADDEND_MAX;
+use tollgate_core::descriptor::HITS_MAX;
 use tollgate_proto::v1::{self, FieldError, FieldErrorKind, subject::Kind, to_duration};
 
 use super::object::{Object, Values};
@@ -61,9 +61,9 @@ struct Descriptors {
 struct Descriptor {
     /// The entries, outermost first.
     entries: Vec<Object<Entry>>,
-    /// The hits of this descriptor, at most 1,000,000,000. Default: the request's `hits`. In a
+    /// The hits of this descriptor, at most 2^53. Default: the request's `hits`. In a
     /// reservation they are a fixed cost, which every commit spends.
-    #[cfg_attr(feature = "schema", schemars(range(max = HITS_ADDEND_MAX)))]
+    #[cfg_attr(feature = "schema", schemars(range(max = HITS_MAX)))]
     hits: Option<u64>,
 }
 
@@ -123,8 +123,8 @@ enum Algorithm {
 pub struct Check {
     /// The limits to check.
     subject: Object<Subject>,
-    /// The hits to spend, at most 1,000,000,000. Default: 1. 0 checks without spending.
-    #[cfg_attr(feature = "schema", schemars(range(max = HITS_ADDEND_MAX)))]
+    /// The hits to spend, at most 2^53. Default: 1. 0 checks without spending.
+    #[cfg_attr(feature = "schema", schemars(range(max = HITS_MAX)))]
     hits: Option<u64>,
     /// Makes retries safe: 1 to 128 printable ASCII characters, unique for each operation. The same
     /// request with the same key within 10 seconds counts once and receives the same response. This
@@ -161,8 +161,8 @@ pub struct Batch {
 pub struct Peek {
     /// The limits to check.
     subject: Object<Subject>,
-    /// The hits that the check would spend, at most 1,000,000,000. Default: 1.
-    #[cfg_attr(feature = "schema", schemars(range(max = HITS_ADDEND_MAX)))]
+    /// The hits that the check would spend, at most 2^53. Default: 1.
+    #[cfg_attr(feature = "schema", schemars(range(max = HITS_MAX)))]
     hits: Option<u64>,
 }
 
@@ -173,8 +173,8 @@ pub struct Peek {
 pub struct Reserve {
     /// The limits to hold hits on.
     subject: Object<Subject>,
-    /// The highest expected cost: 1 to 1,000,000,000. Default: 1.
-    #[cfg_attr(feature = "schema", schemars(range(min = 1, max = HITS_ADDEND_MAX)))]
+    /// The highest expected cost: 1 to 2^53. Default: 1.
+    #[cfg_attr(feature = "schema", schemars(range(min = 1, max = HITS_MAX)))]
     hits: Option<u64>,
     /// Time until the reservation expires and frees its hits: 1 to 3,600. Default: 60. For callers
     /// without credentials, `counter_store.max_anonymous_hold` caps it.
@@ -194,8 +194,8 @@ pub struct Commit {
     /// The reservation's ID, as 32 hexadecimal digits.
     #[cfg_attr(feature = "schema", schemars(regex(pattern = "^[0-9a-f]{32}$")))]
     reservation: String,
-    /// The actual cost, at most 1,000,000,000. It may exceed the reserved hits.
-    #[cfg_attr(feature = "schema", schemars(range(max = HITS_ADDEND_MAX)))]
+    /// The actual cost, at most 2^53. It may exceed the reserved hits.
+    #[cfg_attr(feature = "schema", schemars(range(max = HITS_MAX)))]
     hits: u64,
     /// Makes retries within 10 seconds safe. See `idempotency_key` of `CheckRequest`.
     #[serde(default)]
@@ -224,8 +224,8 @@ pub struct Cancel {
 pub struct Refund {
     /// The limits to return hits to.
     subject: Object<Subject>,
-    /// The hits to return, at most 1,000,000,000. Default: 1.
-    #[cfg_attr(feature = "schema", schemars(range(max = HITS_ADDEND_MAX)))]
+    /// The hits to return, at most 2^53. Default: 1.
+    #[cfg_attr(feature = "schema", schemars(range(max = HITS_MAX)))]
     hits: Option<u64>,
     /// Makes retries within 10 seconds safe. See `idempotency_key` of `CheckRequest`.
     #[serde(default)]

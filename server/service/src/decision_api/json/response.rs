@@ -243,7 +243,9 @@ fn limit(limit: &v1::CountedLimit) -> CountedLimit<'_> {
         algorithm: match limit.algorithm() {
             v1::Algorithm::SlidingWindow => "sliding_window",
             v1::Algorithm::TokenBucket => "token_bucket",
-            v1::Algorithm::FixedWindow | v1::Algorithm::Unspecified => "fixed_window",
+            v1::Algorithm::FixedWindow | v1::Algorithm::Concurrent | v1::Algorithm::Unspecified => {
+                "fixed_window"
+            }
         },
         burst: limit.burst,
     }

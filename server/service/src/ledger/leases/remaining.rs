@@ -21,10 +21,10 @@ pub(crate) fn add_slices_to_remaining(
         return;
     }
     for (operation, outcome) in plan.operations.iter().zip(outcomes) {
-        let unspent = u64::from(operation.quota.burst()).saturating_sub(outcome.after);
-        if is_leased(operation) && unspent > u64::from(outcome.remaining) {
+        let unspent = operation.quota.burst().saturating_sub(outcome.after);
+        if is_leased(operation) && unspent > outcome.remaining {
             let left = unspent.saturating_sub(reserved(operation.key));
-            outcome.remaining = outcome.remaining.max(u32::try_from(left).unwrap_or(0));
+            outcome.remaining = outcome.remaining.max(left);
         }
     }
 }

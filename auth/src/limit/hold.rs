@@ -1,0 +1,104 @@
+//! Limits that a request holds until it ends: how much it holds, and whether its proxy can end it.
+
+use std::time::Duration;
+
+use tollgate_core::descriptor::{HITS_MAX, Override};
+use tollgate_core::response::{ResponseSummary, Usage};
+
+use super::{Cost, Estimate, LimitInput, ResponseCost, RouteLimit, Uncounted};
+use crate::policy::Values;
+use crate::reasons;
+
+/// The context key with which a proxy promises to report the request's end. Envoy sets it to
+/// `true`. A standalone edge sets it to the ID that it has chosen for the holds.
+pub const REPORTS_END_KEY: &str = "tollgate.reports_end";
+
+/// The context key for the size of the request's body, in the form of
+/// [`body_context_value`](super::body_context_value): its bytes, its output cap or an empty text,
+/// its number of choices, and its model.
+pub const REQUEST_SIZE_KEY: &str = "tollgate.request_size";
+
+/// Bytes of the variables that one cost saves. Those of all of a route's limits travel through
+/// Envoy in one descriptor value, and a client must not be able to make that too long.
+const SAVED_BYTES_MAX: usize = 384;
+
+/// A route's settings for a limit that its requests hold.
+#[derive(Clone, Debug, PartialEq)]
+pub struct HoldSettings {
+    /// The final cost; `None` for the slots of a concurrency limit.
+    pub cost: Option<ResponseCost>,
+    /// The longest hold behind a proxy that cannot renew it.
+    pub hold_for: Duration,
+}
+
+impl RouteLimit {
+    /// The cost that is settled when a request ends, if the limit has one.
+    pub fn response_cost(&self) -> Option<&ResponseCost> {
+        self.hold.as_ref()?.cost.as_ref()
+    }
+
+    /// The estimate of a request that holds `hits`, if the limit has a cost to settle.
+    pub fn estimate(&self, hits: u64, input: &LimitInput<'_>) -> Option<Estimate> {
+        let saved = save(self.response_cost()?, input);
+        Some(Estimate { limit: self.name.to_string(), hits, saved })
+    }
+
+    /// The slots or hits that a request holds.
+    pub(super) fn held_hits(&self, input: &LimitInput<'_>) -> Result<u64, Uncounted> {
+        let hits = self.cost_of(input)?;
+        if input.request.context_value(REPORTS_END_KEY).is_none_or(|value| value == "false") {
+            let message = format!(
+                "the limit `{}` must know when a request ends, which this proxy does not report",
+                self.name
+            );
+            return Err(self.refuse(reasons::END_NOT_REPORTED, &message));
+        }
+        let Some(cost) = self.response_cost() else { return Ok(hits) };
+        let saved = save(cost, input);
+        if !serde_json::to_vec(&saved).is_ok_and(|text| text.len() <= SAVED_BYTES_MAX) {
+            let message =
+                format!("the values that the request's cost reads exceed {SAVED_BYTES_MAX} bytes");
+            return Err(self.refuse(reasons::INVALID_COST, &message));
+        }
+        let (hits, is_default) = match cost.is_estimated_from_request {
+            true => self.estimate_from_request(cost, &saved, hits, input)?,
+            false => (hits, !matches!(self.cost, Cost::Expression(_))),
+        };
+        // A guess above the caller's whole quota would deny every request.
+        let own = self.override_for(input.identity);
+        let quota = if let Some(Override::Tier(quota)) = own { Some(quota) } else { self.quota };
+        let max = quota.filter(|_| is_default).map_or(HITS_MAX, |quota| quota.ceiling());
+        Ok(hits.min(max).max(1))
+    }
+
+    /// The cost of one token for each byte of the body and of the longest output, and whether that
+    /// output is only the default.
+    fn estimate_from_request(
+        &self,
+        cost: &ResponseCost,
+        saved: &[Values],
+        default_cap: u64,
+        input: &LimitInput<'_>,
+    ) -> Result<(u64, bool), Uncounted> {
+        let Some(size) = input.request.context_value(REQUEST_SIZE_KEY) else {
+            let message = "the proxy did not supply the request body for the cost's estimate";
+            return Err(self.refuse(reasons::VALUE_UNAVAILABLE, message));
+        };
+        let Ok([bytes, cap, choices, model]) = serde_json::from_str::<[String; 4]>(size) else {
+            let message = "cannot estimate the request's cost: the body must be application/json";
+            return Err(self.refuse(reasons::INVALID_VALUE, message));
+        };
+        let [bytes, cap, choices] = [bytes, cap, choices].map(|text| text.parse::<u64>().ok());
+        let output = cap.unwrap_or(default_cap).saturating_mul(choices.unwrap_or(1)).min(HITS_MAX);
+        let usage = Usage { input: bytes.unwrap_or(0), output, model, ..Usage::default() };
+        let response = ResponseSummary { status: Some(200), ..ResponseSummary::default() };
+        let hits = cost.evaluate(saved, &response, Some(&usage));
+        Ok((hits.unwrap_or(usage.input.saturating_add(output)), cap.is_none()))
+    }
+}
+
+fn save(cost: &ResponseCost, input: &LimitInput<'_>) -> Vec<Values> {
+    let mut saved = input.evaluate(|context| cost.expression.save(context));
+    saved.dedup();
+    saved
+}

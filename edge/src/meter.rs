@@ -1,0 +1,199 @@
+//! Follows a request that holds slots or estimates, and tells the decider how it ended.
+//!
+//! The request's log record, its upstream body and its WebSocket tunnel share one [`Meter`]. The
+//! holds end when the last of them is dropped, so every way in which a request ends is covered.
+
+use std::cell::RefCell;
+use std::fmt;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, RANGE};
+use http::{HeaderMap, HeaderValue, StatusCode};
+use http_body::{Body, Frame};
+use tokio_util::task::TaskTracker;
+use tollgate_core::response::{ResponseSelection, ResponseSummary, UsageFormat};
+use tollgate_usage::{BodyHead, Scanner};
+
+type Polled = Option<Result<Frame<Bytes>, Box<dyn std::error::Error + Send + Sync>>>;
+
+/// Lines that are kept of one header or trailer.
+const LINES_MAX: usize = 8;
+
+/// The slots and estimates of one request. Dropping it ends them.
+pub trait Completion {
+    /// Sets the final costs, and describes them for the access log. Called at most once.
+    fn settle(&mut self, response: &ResponseSummary) -> Option<Box<str>>;
+}
+
+/// A running request's holds, and what is known of its response.
+pub(crate) struct Meter {
+    selection: Option<Arc<ResponseSelection>>,
+    state: RefCell<State>,
+}
+
+#[derive(Default)]
+struct State {
+    completion: Option<Box<dyn Completion>>,
+    response: ResponseSummary,
+    scanner: Option<Box<Scanner>>,
+    /// The body's end, while the bytes that the scanner held back go first.
+    end: Option<Box<Polled>>,
+    /// The edge has asked for an event with the usage, which the client does not expect.
+    hides_usage_event: bool,
+    /// The edge makes the response itself.
+    is_local: bool,
+    /// The upstream's stream may still be open.
+    is_cut_short: bool,
+}
+
+impl Meter {
+    pub(crate) fn new(
+        completion: Box<dyn Completion>,
+        selection: Option<Arc<ResponseSelection>>,
+    ) -> Self {
+        Self { selection, state: State { completion: Some(completion), ..State::default() }.into() }
+    }
+
+    /// Whether a stream has usage only if the request asks for it.
+    pub(crate) fn must_ask_for_usage(&self) -> bool {
+        self.selection.as_ref().is_some_and(|it| it.usage == Some(UsageFormat::OpenAiChat))
+    }
+
+    pub(crate) fn hide_usage_event(&self) {
+        self.state.borrow_mut().hides_usage_event = true;
+    }
+
+    pub(crate) fn reads_trailers(&self) -> bool {
+        self.selection.as_ref().is_some_and(|it| !it.trailers.is_empty())
+    }
+
+    /// Notes that the route's own action begins, whose response counts as the upstream's.
+    pub(crate) fn start_local(&self) {
+        let mut state = self.state.borrow_mut();
+        (state.is_local, state.response.reached_upstream) = (true, true);
+    }
+
+    pub(crate) fn is_local(&self) -> bool {
+        self.state.borrow().is_local
+    }
+
+    /// Notes that the request leaves for its upstream, and asks for a body that can be scanned.
+    pub(crate) fn start(&self, headers: &mut HeaderMap) {
+        self.state.borrow_mut().response.reached_upstream = true;
+        if self.selection.as_ref().is_some_and(|it| it.reads_body()) {
+            headers.insert(ACCEPT_ENCODING, HeaderValue::from_static("identity"));
+            headers.remove(RANGE);
+        }
+    }
+
+    /// Notes that no upstream has responded.
+    pub(crate) fn fail(&self, reached_upstream: bool) {
+        self.state.borrow_mut().response.reached_upstream = reached_upstream;
+    }
+
+    /// Reads the response's head, and returns whether its body must pass through [`Self::poll`].
+    pub(crate) fn read_head(
+        &self,
+        status: StatusCode,
+        headers: &mut HeaderMap,
+        is_end: bool,
+    ) -> bool {
+        let state = &mut *self.state.borrow_mut();
+        (state.response.status, state.response.is_complete) = (Some(status.as_u16()), is_end);
+        let Some(selection) = &self.selection else { return false };
+        state.response.headers = lines(headers, &selection.headers);
+        if selection.reads_body() && !is_end {
+            let [content_type, content_encoding] = [CONTENT_TYPE, CONTENT_ENCODING]
+                .map(|name| headers.get(name).map_or(&[][..], HeaderValue::as_bytes));
+            let head = BodyHead {
+                content_type,
+                content_encoding,
+                hides_usage_event: state.hides_usage_event,
+            };
+            if state.scanner.insert(Box::new(Scanner::new(selection, &head))).may_edit() {
+                headers.remove(CONTENT_LENGTH);
+            }
+        }
+        !is_end
+    }
+
+    /// Whether the body's length and end may differ from the upstream's.
+    pub(crate) fn edits_body(&self) -> bool {
+        self.state.borrow().scanner.as_ref().is_some_and(|scanner| scanner.may_edit())
+    }
+
+    /// Reads the next frame of the upstream's body.
+    pub(crate) fn poll<B>(&self, body: &mut B, cx: &mut Context<'_>) -> Poll<Polled>
+    where
+        B: Body<Data = Bytes, Error = Box<dyn std::error::Error + Send + Sync>> + Unpin,
+    {
+        let State { response, scanner, end, .. } = &mut *self.state.borrow_mut();
+        if let Some(end) = end.take() {
+            return Poll::Ready(*end);
+        }
+        let mut polled = ready!(Pin::new(&mut *body).poll_frame(cx));
+        if let Some(Ok(frame)) = &mut polled
+            && let Some(data) = frame.data_mut()
+        {
+            if let Some(scanner) = scanner {
+                *data = scanner.scan(std::mem::take(data));
+            }
+            // A reader that knows the length does not wait for the end.
+            response.is_complete = body.is_end_stream() || body.size_hint().exact() == Some(0);
+            return Poll::Ready(polled);
+        }
+        response.is_complete = !matches!(polled, Some(Err(_)));
+        let trailers = polled.iter().flatten().find_map(Frame::trailers_ref);
+        if let Some((trailers, selection)) = trailers.zip(self.selection.as_ref()) {
+            response.trailers = lines(trailers, &selection.trailers);
+        }
+        let Some(rest) = scanner.as_mut().map(|it| it.flush()).filter(|it| !it.is_empty()) else {
+            return Poll::Ready(polled);
+        };
+        *end = Some(Box::new(polled));
+        Poll::Ready(Some(Ok(Frame::data(rest))))
+    }
+
+    /// Sets the final costs, and describes them. `is_sent` means that the whole response was sent.
+    pub(crate) fn settle(&self, is_sent: bool) -> Option<Box<str>> {
+        let State { completion, response, scanner, is_cut_short, .. } =
+            &mut *self.state.borrow_mut();
+        *is_cut_short = response.reached_upstream && !(is_sent && response.status.is_some());
+        if let Some(scanner) = scanner.take() {
+            scanner.finish(response);
+        }
+        completion.as_mut()?.settle(response)
+    }
+}
+
+impl Drop for Meter {
+    fn drop(&mut self) {
+        let State { completion, is_cut_short, .. } = self.state.get_mut();
+        // Another task of this core resets an HTTP/2 stream, and the slot must outlast that.
+        if let Some(completion) = completion.take_if(|_| *is_cut_short) {
+            TaskTracker::new().spawn_local(async move {
+                tokio::task::yield_now().await;
+                drop(completion);
+            });
+        }
+    }
+}
+
+impl fmt::Debug for Meter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Meter").finish_non_exhaustive()
+    }
+}
+
+fn lines(headers: &HeaderMap, names: &[Box<str>]) -> Vec<(Box<str>, String)> {
+    let mut lines = Vec::new();
+    for name in names {
+        let values = headers.get_all(&**name).iter().take(LINES_MAX);
+        lines
+            .extend(values.map(|it| (name.clone(), String::from_utf8_lossy(it.as_bytes()).into())));
+    }
+    lines
+}

@@ -1,0 +1,216 @@
+//! Validates what a request pays a limit: at admission, or from its response.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::HeaderName;
+use tollgate_auth::{Cost, HoldSettings, ResponseCost, ResultType, RouteLimit, UsageSource};
+use tollgate_core::descriptor::HITS_MAX;
+use tollgate_core::reservation::{HOLD_MAX, HOLD_MIN};
+use tollgate_core::response::UsageFormat;
+use tollgate_json::Pointer;
+
+use super::Field;
+use super::expressions::Expressions;
+use crate::raw::{
+    RawConfig, RawCost, RawLimit, RawLimitUse, RawMode, RawOnUnavailable, RawReserve, RawRoute,
+};
+use crate::report::excerpt;
+
+/// The timeout of OpenAI's and Anthropic's clients.
+const HOLD_FOR_DEFAULT: Duration = Duration::from_secs(600);
+
+/// Members of a body that one route's costs read; the scanner compares each with every key.
+const POINTERS_MAX: usize = 16;
+
+/// The hits that the entry at `field` takes at admission, and its settings if it only holds them.
+pub(super) fn validate(
+    field: &Field<'_>,
+    entry: &RawLimitUse,
+    limit: &RawLimit,
+    expressions: &Expressions,
+) -> (Cost, Option<Arc<HoldSettings>>) {
+    let hold = |cost| Arc::new(HoldSettings { cost, hold_for: HOLD_FOR_DEFAULT });
+    let total = (!entry.usage.is_empty()).then(|| RawCost::Expression("usage.total".to_owned()));
+    let written = entry.cost.as_ref().or(total.as_ref());
+    let cost = hits(&field.key("cost"), written, ResultType::Cost, expressions);
+    if field.key("cost").is_reported() || field.key("usage").is_reported() {
+        return (Cost::One, None);
+    }
+    let reads_usage = matches!(&cost, Cost::Expression(cost) if cost.inputs().has_usage);
+    let usage = usage_source(field, &entry.usage, reads_usage);
+    let expression = match cost {
+        Cost::Expression(expression) if expression.inputs().has_response => expression,
+        cost => {
+            if entry.reserve.is_some() && entry.usage.is_empty() {
+                let help = "add `usage`, or a `cost` that reads `response`; or remove `reserve`";
+                field.key("reserve").reject("`reserve` requires a cost from the response", help);
+            }
+            return (cost, limit.concurrent.map(|_| hold(None)));
+        }
+    };
+    refuse_conflicts(field, &entry.name, limit);
+    let is_tokens = matches!(usage, Some(UsageSource::Format(_)));
+    let held = reserve(field, entry.reserve.as_ref(), is_tokens, expressions);
+    let is_estimated_from_request = matches!(entry.reserve, Some(RawReserve::Estimate(_)));
+    (held, Some(hold(Some(ResponseCost { expression, usage, is_estimated_from_request }))))
+}
+
+/// Checks the held limits of the route at `field` together, and gives them its `hold_for`.
+pub(super) fn validate_route(
+    field: &Field<'_>,
+    raw: &RawConfig,
+    route: &RawRoute,
+    limits: &mut [RouteLimit],
+) {
+    let (section, key) = (field.key("limits"), field.key("hold_for"));
+    let is_held = limits.iter().any(|limit| limit.hold.is_some());
+    if let Some(written) = route.hold_for {
+        let hold_for = key.duration_in(written, HOLD_MIN..=HOLD_MAX);
+        for hold in limits.iter_mut().filter_map(|limit| limit.hold.as_mut()) {
+            Arc::make_mut(hold).hold_for = hold_for;
+        }
+        if !is_held && limits.len() == route.limits.len() {
+            let message =
+                "`hold_for` has no effect without a concurrency limit or a cost from the response";
+            key.warn(message, "remove `hold_for`");
+        }
+    }
+    if is_held && raw.counter_store.max_reservations == 0 {
+        let message =
+            "the route holds slots or estimates, but `counter_store.max_reservations` is 0";
+        section.reject(message, "allow one reservation for each request in flight");
+    }
+    let costs = || limits.iter().filter_map(RouteLimit::response_cost);
+    let selection = ResponseCost::selection(costs());
+    if costs()
+        .any(|it| matches!(it.usage, Some(UsageSource::Format(it)) if Some(it) != selection.usage))
+    {
+        section.reject(
+            "the route's limits have different `usage` formats",
+            "use one route for each API",
+        );
+    }
+    if selection.pointers.len() > POINTERS_MAX {
+        let found = selection.pointers.len();
+        section.error(format!(
+            "costs may read at most {POINTERS_MAX} members of the body, found {found}"
+        ));
+    }
+    for pointer in selection.pointers.iter().filter(|it| Pointer::parse(it).is_err()) {
+        section.error(format!("a cost reads the invalid JSON pointer `{}`", excerpt(pointer)));
+    }
+    let reads_end = selection.reads_body() || !selection.trailers.is_empty();
+    if reads_end && route.has_action() && route.upstream.is_none() {
+        let message = "a cost that reads the response's body or trailers requires `upstream`";
+        section
+            .reject(message, "on this route, read only `response.status` and `response.headers`");
+    }
+}
+
+fn hits(
+    field: &Field<'_>,
+    raw: Option<&RawCost>,
+    result: ResultType,
+    expressions: &Expressions,
+) -> Cost {
+    match raw {
+        None | Some(RawCost::Hits(1)) => Cost::One,
+        Some(RawCost::Hits(hits)) => Cost::Fixed(field.in_range(*hits, 0..=HITS_MAX, |hits| hits)),
+        Some(RawCost::Expression(text)) if let Ok(number) = text.parse() => {
+            hits(field, Some(&RawCost::Hits(number)), result, expressions)
+        }
+        Some(RawCost::Expression(text)) if text.parse::<f64>().is_ok() => {
+            field.expected("a whole number of hits, or a CEL expression", text);
+            Cost::One
+        }
+        Some(RawCost::Expression(text)) => {
+            field.check(expressions.expression(text, result)).map_or(Cost::One, Cost::Expression)
+        }
+    }
+}
+
+/// The estimate, or with `from_request` the default output cap.
+fn reserve(
+    entry: &Field<'_>,
+    raw: Option<&RawReserve>,
+    is_tokens: bool,
+    expressions: &Expressions,
+) -> Cost {
+    let field = entry.key("reserve");
+    match raw {
+        Some(RawReserve::Cost(cost)) => {
+            let held = hits(&field, Some(cost), ResultType::Number, expressions);
+            if held == Cost::Fixed(0) && !field.is_reported() {
+                field.error("`reserve` must be at least 1, found 0");
+            }
+            held
+        }
+        Some(RawReserve::Estimate(estimate)) => {
+            if !estimate.from_request {
+                field.reject(
+                    "`from_request` must be true",
+                    "for a fixed estimate, write `reserve: 4096`",
+                );
+            } else if !is_tokens && !entry.key("usage").is_reported() {
+                let help = "set `usage` to a format such as `openai_chat`, or write a number";
+                field.reject("`from_request` requires the `usage` of a language model", help);
+            }
+            Cost::Fixed(field.key("default").in_range(estimate.default, 0..=HITS_MAX, |hits| hits))
+        }
+        None => {
+            if is_tokens && !field.is_reported() {
+                entry.key("usage").warn(
+                    "a request holds only 1 hit, so parallel requests can overspend, and an aborted one may not pay for its prompt",
+                    "add `reserve: {from_request: true}`, or the cost of a large request, such as `reserve: 4096`",
+                );
+            }
+            Cost::One
+        }
+    }
+}
+
+fn usage_source(entry: &Field<'_>, text: &str, is_read: bool) -> Option<UsageSource> {
+    let field = entry.key("usage");
+    let formats = UsageFormat::ALL.map(UsageFormat::name).join("`, `");
+    let help =
+        format!("set `usage` to `{formats}`, `header:NAME`, `trailer:NAME` or `body:/POINTER`");
+    let header = |name: &str| Some(HeaderName::try_from(name).ok()?.as_str().into());
+    let source = match text.split_once(':') {
+        Some(("header", name)) => header(name).map(UsageSource::Header),
+        Some(("trailer", name)) => header(name).map(UsageSource::Trailer),
+        Some(("body", pointer)) if pointer.starts_with('/') => {
+            Some(UsageSource::Member(pointer.into()))
+        }
+        _ => UsageFormat::ALL.into_iter().find(|it| it.name() == text).map(UsageSource::Format),
+    };
+    match (&source, text) {
+        (None, "") if is_read => {
+            entry.key("cost").reject("`cost` reads `usage`, but its source is not set", help);
+        }
+        (None, "") => {}
+        (None, _) => field.reject(format!("unknown source of usage `{}`", excerpt(text)), help),
+        (Some(_), _) if is_read => {}
+        (Some(_), _) => field.reject(
+            "`usage` has no effect, because `cost` does not read it",
+            "remove `cost` to charge `usage.total`",
+        ),
+    }
+    source
+}
+
+/// Refuses settings under which a limit cannot hold an estimate.
+fn refuse_conflicts(field: &Field<'_>, name: &str, limit: &RawLimit) {
+    let conflicts = [
+        ("concurrent", limit.concurrent.is_some()),
+        ("wait", limit.wait.is_some()),
+        ("mode", limit.mode.is_some_and(|mode| mode != RawMode::Exact)),
+        ("on_unavailable: local", limit.on_unavailable == Some(RawOnUnavailable::Local)),
+    ];
+    for (setting, _) in conflicts.into_iter().filter(|(_, is_set)| *is_set) {
+        field.reject(
+            format!("limit `{name}` has `{setting}`, so it cannot have a cost from the response"),
+            "define a second limit without that setting for this cost",
+        );
+    }
+}

@@ -1,0 +1,101 @@
+//! Connects the ends of the edge's requests to their holds, and sends the holder's updates.
+
+use std::sync::Arc;
+use std::thread::JoinHandle;
+
+use anyhow::Context as _;
+use http::HeaderMap;
+use prost::Message as _;
+use tollgate_core::command::{HoldUpdate, UpdateResult};
+use tollgate_core::key::KeySecret;
+use tollgate_core::response::ResponseSummary;
+use tollgate_edge::{Completion, DecisionRequest, GrpcClient};
+use tollgate_proto::edge::{HoldUpdates, UpdateResults};
+use tollgate_service::decide::Decider;
+use tollgate_service::holds::{Hold, Holder, Ticket};
+use tollgate_service::snapshot::ActiveConfig;
+
+const PATH: &str = "/tollgate.edge.v1.Holds/Update";
+
+/// Runs the holder on a thread of its own, which outlives the cores and their last requests.
+pub(super) struct HolderThread {
+    pub(super) holder: Arc<Holder>,
+    thread: JoinHandle<()>,
+}
+
+/// The holds of one running request.
+struct RequestHold {
+    hold: Hold,
+    /// With estimates: their ticket, the request's configuration and its route.
+    budgets: Option<(Box<Ticket>, Arc<ActiveConfig>, Arc<str>)>,
+}
+
+impl HolderThread {
+    pub(super) fn start(decider: &Arc<Decider>, is_standalone: bool) -> anyhow::Result<Self> {
+        let mut secret = [0; 16];
+        getrandom::fill(&mut secret)
+            .context("cannot generate random bytes for the IDs of holds")?;
+        let local = (!is_standalone && !decider.may_wait()).then(|| Arc::clone(decider));
+        let holder =
+            Arc::new(Holder::new(local, Arc::clone(decider.clock()), KeySecret::new(secret)));
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let (own, decider) = (Arc::clone(&holder), Arc::clone(decider));
+        let run = async move || {
+            if !is_standalone {
+                return own.run(async |updates| decider.update_holds(updates, None).await).await;
+            }
+            let nodes = GrpcClient::new(Arc::clone(decider.clock()));
+            own.run(async |updates| send(&nodes, &decider, &updates).await.unwrap_or_default())
+                .await;
+        };
+        let thread = std::thread::Builder::new().name("holds".to_owned());
+        let thread =
+            thread.spawn(move || tokio::task::LocalSet::new().block_on(&runtime, run()))?;
+        Ok(Self { holder, thread })
+    }
+
+    /// Sends the last updates.
+    pub(super) fn shutdown(self) {
+        self.holder.stop();
+        let _ = self.thread.join();
+    }
+}
+
+/// Gives an admitted request the holds of its ticket.
+pub(super) fn attach(
+    holder: &Arc<Holder>,
+    ticket: Box<Ticket>,
+    active: &Arc<ActiveConfig>,
+    request: &DecisionRequest<'_>,
+) {
+    let hold = holder.keep(&ticket, request.client);
+    let has_budgets = !ticket.estimates.is_empty();
+    let budgets = has_budgets.then(|| (ticket, Arc::clone(active), Arc::clone(&request.route.id)));
+    if let Some(admission) = request.admission {
+        admission.completion.set(Some(Box::new(RequestHold { hold, budgets })));
+    }
+}
+
+impl Completion for RequestHold {
+    fn settle(&mut self, response: &ResponseSummary) -> Option<Box<str>> {
+        let Some((ticket, active, route)) = self.budgets.take() else {
+            self.hold.set_costs(&[]);
+            return None;
+        };
+        let costs = ticket.costs(active.authorization.authorizer.limits(&route), response);
+        self.hold.set_costs(&costs);
+        Some(costs.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ").into())
+    }
+}
+
+async fn send(
+    nodes: &GrpcClient,
+    decider: &Decider,
+    updates: &[HoldUpdate],
+) -> Option<Vec<UpdateResult>> {
+    let service = decider.snapshot().authorization.table.decided_by.clone()?;
+    let message = HoldUpdates::from(updates).encode_to_vec();
+    let decode = |bytes| UpdateResults::decode(bytes).ok()?.try_into().ok();
+    let is_failure = |all: &Vec<UpdateResult>| all.iter().all(|one| *one == UpdateResult::Failed);
+    nodes.call(&service, PATH, &HeaderMap::new(), &message, decode, is_failure).await.ok()
+}

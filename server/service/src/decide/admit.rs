@@ -1,0 +1,140 @@
+//! Admits a route's request that holds slots or estimates, and applies its holder's updates.
+
+use tollgate_core::bucket::Outcome;
+use tollgate_core::command::{Command, HashSlot, HoldOp, HoldUpdate, Reply, UpdateResult};
+use tollgate_core::decision::Code;
+use tollgate_core::descriptor::Request;
+use tollgate_core::key::ReservationId;
+use tollgate_core::plan::{Item, Operation, Plan};
+use tollgate_core::time::Monotonic;
+
+use super::{CallOptions, ChargeResult, CheckResult, DecideError, Decider};
+use crate::ledger::LedgerReply;
+use crate::ledger::leases::add_slices_to_remaining;
+use crate::snapshot::ActiveConfig;
+
+/// The part of a request that is held until it ends.
+#[derive(Clone, Copy, Debug)]
+pub struct HoldRequest {
+    /// The id that a remote holder has chosen, so that it can cancel if the response is lost.
+    pub id: Option<ReservationId>,
+    /// One bit for each descriptor whose hits are held.
+    pub descriptors: u32,
+}
+
+impl HoldRequest {
+    /// Whether the plan's operation at `index` is held. An agent's file may not know that a limit
+    /// has become a concurrency limit.
+    fn includes(self, plan: &Plan<'_>, index: usize) -> bool {
+        let is_listed = |(item, bit): (&Item<'_>, u32)| {
+            self.descriptors >> bit & 1 == 1
+                && matches!(item, Item::Counted(it) if it.contains(&index))
+        };
+        plan.operations.get(index).is_some_and(|one| one.quota.is_concurrent())
+            || plan.items.iter().zip(0..u32::BITS).any(is_listed)
+    }
+}
+
+impl Decider {
+    /// Charges rates, takes slots and holds estimates, all or nothing. Returns the id of the holds
+    /// if there are any; the caller must end them with [`Self::update_holds`].
+    ///
+    /// # Errors
+    /// [`DecideError`], as for [`Self::check`].
+    pub async fn admit<'a>(
+        &self,
+        active: &'a ActiveConfig,
+        request: &Request<'a>,
+        hold: HoldRequest,
+        options: CallOptions,
+    ) -> Result<(CheckResult<'a>, Option<ReservationId>), DecideError> {
+        let plan = options.plan(active, request);
+        let (charged, id) = match self.nodes() {
+            _ if !active.can_decide(request.domain) => return Err(DecideError::NotLoaded),
+            Some(nodes) => {
+                Box::pin(self.charge_at_node(nodes, request, &plan, active, Some(hold), options))
+                    .await?
+            }
+            None => match self.execute(self.admission(&plan, active, hold)?, options).await {
+                Ok(LedgerReply { reply: Reply::Held { id, outcomes, is_held }, at, .. }) => {
+                    let mut outcomes = in_plan_order(&plan, hold, outcomes)?;
+                    add_slices_to_remaining(&plan, &mut outcomes, |key| self.ledger.held(key, at));
+                    (ChargeResult::new(&plan, active, outcomes, at), is_held.then_some(id))
+                }
+                Ok(_) => return Err(DecideError::Internal),
+                Err(error) => (self.fall_back(&plan, active, error.into())?, None),
+            },
+        };
+        // An estimate counts when it is settled.
+        let is_estimate = |operation: &Operation<'_>| {
+            let index = plan.operations.iter().position(|one| std::ptr::eq(one, operation));
+            !operation.quota.is_concurrent() && index.is_some_and(|at| hold.includes(&plan, at))
+        };
+        let is_allowed = charged.decision.overall == Code::Ok;
+        self.reporter.count_matching(&plan, &charged, active, |operation, outcome| {
+            outcome.over || is_allowed && !is_estimate(operation)
+        });
+        Ok((charged.with_plan(plan), id))
+    }
+
+    /// Renews, settles or cancels admissions, and returns a result for each. Ready immediately on a
+    /// local ledger.
+    pub async fn update_holds(
+        &self,
+        updates: Vec<HoldUpdate>,
+        deadline: Option<Monotonic>,
+    ) -> Vec<UpdateResult> {
+        let count = updates.len();
+        let failed = || vec![UpdateResult::Failed; count];
+        if let Some(nodes) = self.nodes() {
+            let results = Box::pin(nodes.update_holds(&updates, nodes.timeout(deadline))).await;
+            return results.unwrap_or_else(failed);
+        }
+        let options = CallOptions { deadline, ..CallOptions::default() };
+        let reply = self.execute(Command::UpdateHolds { updates }, options).await;
+        let Ok(LedgerReply { reply: Reply::Updated(results), .. }) = reply else { return failed() };
+        for (part, outcome) in results.iter().flat_map(UpdateResult::budgets) {
+            self.reporter.count_spent(None, part, outcome, 0, &self.active());
+        }
+        results
+    }
+
+    fn admission(
+        &self,
+        plan: &Plan<'_>,
+        active: &ActiveConfig,
+        hold: HoldRequest,
+    ) -> Result<Command, DecideError> {
+        let (mut holds, mut charges) = (Vec::with_capacity(plan.operations.len()), Vec::new());
+        for (index, operation) in plan.operations.iter().enumerate() {
+            let slot = if self.may_wait() { operation.slot(self.secret()) } else { HashSlot(0) };
+            let mut op = operation.to_charge_op_in(slot);
+            op.shadow |= active.responses.modes.shadow;
+            if hold.includes(plan, index) {
+                let name = operation.limit.and_then(|limit| limit.name.clone());
+                holds.push(HoldOp { op, is_fixed: true, name });
+            } else {
+                charges.push(op);
+            }
+        }
+        let id = hold.id.map_or_else(|| self.ledger.reservation_id(&[]), Ok)?;
+        Ok(Command::Admit { id, holds, charges })
+    }
+}
+
+/// Reorders the outcomes of an admission, in which the holds come first.
+fn in_plan_order(
+    plan: &Plan<'_>,
+    hold: HoldRequest,
+    mut outcomes: Vec<Outcome>,
+) -> Result<Vec<Outcome>, DecideError> {
+    if outcomes.len() != plan.operations.len() {
+        return Err(DecideError::Internal);
+    }
+    let charges = (0..outcomes.len()).filter(|index| !hold.includes(plan, *index));
+    let first = outcomes.len() - charges.clone().count();
+    for (to, from) in charges.zip(first..) {
+        outcomes[to..=from].rotate_right(1);
+    }
+    Ok(outcomes)
+}

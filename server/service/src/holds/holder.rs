@@ -1,0 +1,271 @@
+//! Keeps the holds of an edge's running requests, and reports their ends, in batches.
+//!
+//! A request owns a [`Hold`], whose drop ends it, so no way in which a request ends leaks a slot.
+//! Updates are repeated until the ledger has taken them, or until expiry has made them needless.
+
+use std::collections::BTreeSet;
+use std::hash::BuildHasher as _;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use futures_util::{FutureExt as _, StreamExt as _, stream};
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+use tokio::time::timeout;
+use tollgate_core::command::{HoldAction, HoldUpdate, UpdateResult};
+use tollgate_core::key::{KeySecret, ReservationId};
+use tollgate_core::reservation::HOLD_TERM;
+use tollgate_core::time::{Clock, Monotonic};
+use tollgate_proto::log::UPDATES_MAX;
+use tollgate_runtime::log_throttle::LogThrottle;
+
+use super::{SettledCost, Ticket, report_lost};
+use crate::decide::Decider;
+
+/// A fifth of the term, so that holds outlast an outage of 20 seconds.
+const RENEW_INTERVAL: Duration = Duration::from_secs(5);
+/// The pause before a failed update is repeated.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// An admission whose response was lost may still be on its way, so it is cancelled again after the
+/// time for which a node waits for its cluster.
+const LATE_CANCEL: Duration = Duration::from_millis(1_500);
+/// Updates that may wait, beyond which such cancellations are left to expiry. All other updates are
+/// bounded by the ledger's reservations.
+const PENDING_MAX: usize = 16_384;
+/// Batches in flight.
+const BATCHES_MAX: usize = 16;
+/// The longest time for which a request waits for its client's earlier ends.
+const ORDER_WAIT_MAX: Duration = Duration::from_millis(500);
+/// Clients are hashed to this many entries. A collision only makes a request wait for one round.
+const CLIENTS: usize = 4_096;
+/// How long a stopping edge repeats its last updates: longer than an election.
+const FLUSH_MAX: Duration = Duration::from_secs(5);
+
+/// The holds of one process.
+pub struct Holder {
+    /// The decider of a single node, whose ledger takes an update at once.
+    local: Option<Arc<Decider>>,
+    clock: Arc<dyn Clock>,
+    secret: KeySecret,
+    next_id: AtomicU64,
+    state: Mutex<State>,
+    wake: Notify,
+    /// The number of rounds that have ended.
+    rounds: watch::Sender<u64>,
+    /// For each client, the round that sends its latest end.
+    last_ends: Box<[AtomicU64]>,
+    hasher: std::hash::RandomState,
+    lost: LogThrottle,
+}
+
+#[derive(Default)]
+struct State {
+    running: BTreeSet<ReservationId>,
+    pending: Vec<Pending>,
+    /// The number of rounds that have begun.
+    round: u64,
+    stop_at: Option<Monotonic>,
+}
+
+struct Pending {
+    update: HoldUpdate,
+    due: Monotonic,
+    /// When a newer renewal or the expiry replaces the update.
+    until: Monotonic,
+    is_repeated: bool,
+}
+
+/// One request's slots and estimates. Dropping it ends them; without costs, they spend nothing.
+pub struct Hold {
+    holder: Arc<Holder>,
+    id: ReservationId,
+    client: Option<IpAddr>,
+    stage: Stage,
+}
+
+enum Stage {
+    /// A node was asked, and may or may not have admitted the request.
+    Asked,
+    /// The request runs, and will end with this update.
+    Running(HoldAction),
+    Ended,
+}
+
+impl Holder {
+    /// A holder for which [`Self::run`] must run. `local` is the decider if the counters are in this
+    /// process alone, and `secret` must be random.
+    pub fn new(local: Option<Arc<Decider>>, clock: Arc<dyn Clock>, secret: KeySecret) -> Self {
+        let last_ends = (0..CLIENTS).map(|_| AtomicU64::new(0)).collect();
+        let (next_id, state, wake, rounds, hasher, lost) = Default::default();
+        Self { local, clock, secret, next_id, state, wake, rounds, last_ends, hasher, lost }
+    }
+
+    /// Chooses the id for a call to a node, so that a lost response leaks nothing.
+    pub fn expect(self: &Arc<Self>, client: Option<IpAddr>) -> Hold {
+        let id = self.secret.reservation_id(self.next_id.fetch_add(1, Ordering::Relaxed));
+        Hold { holder: Arc::clone(self), id: id.in_groups(0), client, stage: Stage::Asked }
+    }
+
+    /// Takes over the holds of an admitted request.
+    pub fn keep(self: &Arc<Self>, ticket: &Ticket, client: Option<IpAddr>) -> Hold {
+        let (id, mut state) = (ticket.id, self.state.lock());
+        state.running.insert(id);
+        // Only after a renewal does this process's death spend the estimates.
+        if self.local.is_none() && !ticket.estimates.is_empty() {
+            self.push(&mut state, id, HoldAction::Renew(HOLD_TERM), Duration::ZERO);
+        }
+        Hold { holder: Arc::clone(self), id, client, stage: Stage::Running(HoldAction::Cancel) }
+    }
+
+    /// Waits until the ends of this client's earlier requests were sent, if any are pending. A client
+    /// that sends one request after the other must find its slot free and its last cost charged.
+    #[inline]
+    pub fn earlier_ends(&self, client: Option<IpAddr>) -> Option<impl Future<Output = ()> + use<>> {
+        let needed = self.local.is_none().then(|| self.last_end(client).load(Ordering::Relaxed))?;
+        let mut rounds = (*self.rounds.borrow() < needed).then(|| self.rounds.subscribe())?;
+        Some(Box::pin(async move {
+            drop(timeout(ORDER_WAIT_MAX, rounds.wait_for(|ended| *ended >= needed)).await);
+        }))
+    }
+
+    /// Lets [`Self::run`] return once the last updates are sent.
+    pub fn stop(&self) {
+        self.state.lock().stop_at = Some(self.clock.monotonic().plus(FLUSH_MAX));
+        self.wake.notify_one();
+    }
+
+    /// Sends updates in rounds, until [`Self::stop`]. An update without a result has failed.
+    pub async fn run(&self, send: impl AsyncFn(Vec<HoldUpdate>) -> Vec<UpdateResult>) {
+        let mut renew_at = self.clock.monotonic().plus(RENEW_INTERVAL);
+        loop {
+            let now = self.clock.monotonic();
+            if now >= renew_at {
+                renew_at = now.plus(RENEW_INTERVAL);
+                self.renew_all();
+            }
+            let (round, due) = {
+                let mut state = self.state.lock();
+                state.round += 1;
+                (state.round, Vec::from_iter(state.pending.extract_if(.., |one| one.due <= now)))
+            };
+            let send_batch = async |batch: &[Pending]| {
+                let results = send(batch.iter().map(|one| one.update.clone()).collect()).await;
+                self.record(batch, &results);
+            };
+            stream::iter(due.chunks(UPDATES_MAX))
+                .for_each_concurrent(BATCHES_MAX, send_batch)
+                .await;
+            self.rounds.send_replace(round);
+            let Some(next) = self.next_due(renew_at) else { return };
+            drop(timeout(next.since(self.clock.monotonic()), self.wake.notified()).await);
+        }
+    }
+
+    fn renew_all(&self) {
+        let mut state = self.state.lock();
+        for id in state.running.clone() {
+            self.push(&mut state, id, HoldAction::Renew(HOLD_TERM), Duration::ZERO);
+        }
+    }
+
+    /// The time of the next round; `None` after the last.
+    fn next_due(&self, renew_at: Monotonic) -> Option<Monotonic> {
+        let state = self.state.lock();
+        let next = state.pending.iter().map(|one| one.due).min();
+        match state.stop_at {
+            Some(stop_at) => next.filter(|_| self.clock.monotonic() < stop_at),
+            None => Some(next.unwrap_or(renew_at).min(renew_at)),
+        }
+    }
+
+    fn record(&self, batch: &[Pending], results: &[UpdateResult]) {
+        let (now, mut state) = (self.clock.monotonic(), self.state.lock());
+        let results = results.iter().chain(std::iter::repeat(&UpdateResult::Failed));
+        for (Pending { update, until, is_repeated, .. }, result) in batch.iter().zip(results) {
+            let is_lost = match (result, &update.action) {
+                (UpdateResult::Failed, _) if now < *until => {
+                    let (update, due) = (update.clone(), now.plus(RETRY_INTERVAL));
+                    state.pending.push(Pending { update, due, until: *until, is_repeated: true });
+                    false
+                }
+                (UpdateResult::Failed, HoldAction::Settle(_)) => true,
+                (UpdateResult::Unknown, HoldAction::Settle(_)) => !is_repeated,
+                (UpdateResult::Unknown, HoldAction::Renew(_)) => state.running.remove(&update.id),
+                _ => false,
+            };
+            if is_lost {
+                report_lost(&self.lost);
+            }
+        }
+    }
+
+    fn push(&self, state: &mut State, id: ReservationId, action: HoldAction, delay: Duration) {
+        let now = self.clock.monotonic();
+        let until =
+            now.plus(if let HoldAction::Renew(_) = action { RENEW_INTERVAL } else { HOLD_TERM });
+        // Without a delay it belongs to the next round, even if that has already read the clock.
+        let due = if delay.is_zero() { Monotonic::from_nanos(0) } else { now.plus(delay) };
+        state.pending.push(Pending {
+            update: HoldUpdate { id, action },
+            due,
+            until,
+            is_repeated: false,
+        });
+        self.wake.notify_one();
+    }
+
+    fn end(&self, id: ReservationId, action: HoldAction, client: Option<IpAddr>) {
+        if let Some(decider) = &self.local {
+            let updates = vec![HoldUpdate { id, action: action.clone() }];
+            let results = decider.update_holds(updates, None).now_or_never();
+            if let Some([UpdateResult::Applied(_)]) = results.as_deref() {
+                return;
+            }
+        }
+        let mut state = self.state.lock();
+        self.push(&mut state, id, action, Duration::ZERO);
+        self.last_end(client).store(state.round + 1, Ordering::Relaxed);
+    }
+
+    fn last_end(&self, client: Option<IpAddr>) -> &AtomicU64 {
+        &self.last_ends[self.hasher.hash_one(client) as usize % CLIENTS]
+    }
+}
+
+impl Hold {
+    /// The admission's id.
+    pub const fn id(&self) -> ReservationId {
+        self.id
+    }
+
+    /// Notes that the node has responded, so that nothing is left to cancel.
+    pub fn answered(mut self) {
+        self.stage = Stage::Ended;
+    }
+
+    /// Sets the costs that are charged when this is dropped.
+    pub fn set_costs(&mut self, costs: &[SettledCost]) {
+        costs.iter().for_each(SettledCost::count);
+        self.stage = Stage::Running(SettledCost::action(costs));
+    }
+}
+
+impl Drop for Hold {
+    fn drop(&mut self) {
+        let Self { holder, id, client, stage } = self;
+        let mut state = holder.state.lock();
+        let action = match std::mem::replace(stage, Stage::Ended) {
+            Stage::Asked if state.pending.len() < PENDING_MAX => {
+                holder.push(&mut state, *id, HoldAction::Cancel, LATE_CANCEL);
+                HoldAction::Cancel
+            }
+            // Otherwise the loss is already reported.
+            Stage::Running(action) if state.running.remove(id) => action,
+            _ => return,
+        };
+        drop(state);
+        holder.end(*id, action, *client);
+    }
+}

@@ -1,0 +1,31 @@
+//! `tollgate.edge.v1.Holds`: takes the updates of standalone edges and agents.
+
+use std::sync::Arc;
+
+use tollgate_proto::edge::holds_server::Holds;
+use tollgate_proto::edge::{HoldUpdates, UpdateResults};
+use tollgate_proto::log::MalformedError;
+use tonic::{Request, Response, Status};
+
+use crate::decide::Decider;
+
+/// Applies remote holders' updates.
+#[derive(Clone)]
+pub(crate) struct HoldService(pub(crate) Arc<Decider>);
+
+#[tonic::async_trait]
+impl Holds for HoldService {
+    async fn update(
+        &self,
+        request: Request<HoldUpdates>,
+    ) -> Result<Response<UpdateResults>, Status> {
+        let invalid = |error: MalformedError| Status::invalid_argument(error.to_string());
+        let updates = request.into_inner().try_into().map_err(invalid)?;
+        let mut response = UpdateResults::from(&*self.0.update_holds(updates, None).await);
+        // This node has counted the budgets, and their keys stay in the cluster.
+        for result in &mut response.results {
+            (result.parts, result.outcomes) = Default::default();
+        }
+        Ok(Response::new(response))
+    }
+}

@@ -1,0 +1,69 @@
+//! All that is needed to settle an admitted request, in any process that has its route.
+
+use std::fmt;
+use std::sync::Arc;
+
+use tollgate_auth::{CostBasis, Estimate, RouteLimit};
+use tollgate_core::command::HoldAction;
+use tollgate_core::key::ReservationId;
+use tollgate_core::response::ResponseSummary;
+use tollgate_telemetry::metrics;
+
+/// Names a request's holds. Only its proxy learns the id, so the id is the permission to end them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Ticket {
+    /// The admission's id.
+    pub id: ReservationId,
+    /// The budgets, whose costs are still unknown.
+    pub estimates: Vec<Estimate>,
+}
+
+/// The final cost of a request in one limit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SettledCost {
+    limit: Arc<str>,
+    hits: u64,
+    basis: CostBasis,
+}
+
+impl Ticket {
+    /// The text in the metadata of an ext_authz response.
+    pub(crate) fn to_text(&self, route: &str) -> String {
+        serde_json::json!([self.id.to_string(), route, self.estimates]).to_string()
+    }
+
+    /// Reads that text: the ticket and its route.
+    pub fn parse(text: &str) -> Option<(Self, String)> {
+        let (id, route, estimates): (&str, _, _) = serde_json::from_str(text).ok()?;
+        Some((Self { id: id.parse().ok()?, estimates }, route))
+    }
+
+    /// The costs of the request by its route's `limits`. A limit that the route no longer has is
+    /// left out, and so charged its estimate.
+    pub fn costs(&self, limits: &[RouteLimit], response: &ResponseSummary) -> Vec<SettledCost> {
+        let settle = |limit: &RouteLimit| {
+            let estimate = self.estimates.iter().find(|it| *it.limit == *limit.name)?;
+            let (hits, basis) = limit.response_cost()?.settle(estimate, response);
+            Some(SettledCost { limit: Arc::clone(&limit.name), hits, basis })
+        };
+        limits.iter().filter_map(settle).collect()
+    }
+}
+
+impl SettledCost {
+    /// The update that charges these costs.
+    pub(super) fn action(all: &[Self]) -> HoldAction {
+        HoldAction::Settle(all.iter().map(|cost| (Arc::clone(&cost.limit), cost.hits)).collect())
+    }
+
+    pub(super) fn count(&self) {
+        metrics::count_settlement(&self.limit, self.basis.name(), self.hits);
+    }
+}
+
+/// `tokens cost=42 basis=response`.
+impl fmt::Display for SettledCost {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} cost={} basis={}", self.limit, self.hits, self.basis.name())
+    }
+}

@@ -1,0 +1,178 @@
+//! The edge, in a node and standalone: what each end of a request frees and is charged.
+
+use std::net::SocketAddr;
+
+use anyhow::ensure;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tollgate_tests::held_port::HeldPort;
+use tollgate_tests::http;
+use tollgate_tests::tollgate::Tollgate;
+
+use super::model::{DELTA, DONE, Model, TOKENS};
+use super::{STREAM, TIMEOUT, open, remaining, send, status, wait_remaining};
+use crate::edge::standalone::{StandaloneEdge, config_dir_with};
+
+pub(super) const HELD: u64 = 100;
+pub(super) const BUDGET: u64 = 100_000;
+
+pub(super) fn sections(model: SocketAddr, gone: SocketAddr) -> String {
+    format!(
+        r#"limits:
+  calls: {{limit: 1000, window: 365d}}
+  slots: {{concurrent: 1}}
+  tokens: {{limit: {BUDGET}, window: 365d}}
+  money: {{limit: 9000000000000, window: 365d}}
+route_defaults: {{auth: none, limits: [calls, slots, {{name: tokens, usage: openai_chat, reserve: {HELD}}}]}}
+routes:
+  - {{id: chat, match: {{path: /chat}}, upstream: model}}
+  - {{id: gone, match: {{path: /gone}}, upstream: gone}}
+  - {{id: late, match: {{path: /late}}, upstream: {{service: model, timeout: 1s}}}}
+  - {{id: login, match: {{path: /login}}, upstream: model, limits: [{{name: tokens, cost: "response.status == 401 ? 1 : 0"}}]}}
+  - {{id: header, match: {{path: /header}}, upstream: model, limits: [{{name: tokens, usage: "header:X-Cost"}}]}}
+  - {{id: trailer, match: {{path: /trailer}}, upstream: model, limits: [{{name: tokens, usage: "trailer:x-rows"}}]}}
+  - {{id: member, match: {{path: /member}}, upstream: model, limits: [{{name: tokens, cost: "response.body['/usage/prompt_tokens'] + size(request.path)"}}]}}
+  - {{id: own, match: {{path: /own}}, direct_response: {{status: 202}}, limits: [{{name: tokens, cost: response.status}}]}}
+  - {{id: money, match: {{path: /money}}, upstream: model, limits: [{{name: money, usage: openai_chat, cost: "usage.output * 1000000000", reserve: {{from_request: true}}}}]}}
+upstreams:
+  model: {{endpoints: ['{model}'], retries: 0, circuit_breaker: {{consecutive_failures: 0}}}}
+  gone: {{endpoints: ['{gone}']}}
+"#
+    )
+}
+
+/// Runs `test` with the model, the node's HTTP listener, and each kind of edge.
+async fn at_both_edges(
+    test: impl AsyncFn(&Model, SocketAddr, SocketAddr) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let (model, gone) = (Model::start().await?, HeldPort::any()?);
+    let sections = sections(model.address, gone.address()?);
+    for is_standalone in [false, true] {
+        let node = Tollgate::builder().sections(&sections).edge("").start().await?;
+        let dir = config_dir_with(node.decide_addr(), &sections)?;
+        let standalone = StandaloneEdge::start(&dir, &[]).await?;
+        test(
+            &model,
+            node.http_addr(),
+            if is_standalone { standalone.address } else { node.edge_addr()? },
+        )
+        .await?;
+    }
+    Ok(())
+}
+
+/// Sends a request for each path and action, and checks its cost and that its slot is free.
+pub(super) async fn expect_costs(
+    node: SocketAddr,
+    proxy: SocketAddr,
+    cases: &[(&str, &str, u64)],
+) -> anyhow::Result<()> {
+    for (path, action, cost) in cases {
+        let before = remaining(node, "tokens").await?;
+        let mut stream = send(proxy, path, action).await?;
+        if *action == "wait" {
+            ensure!(status(&mut stream).await? == 200);
+        } else {
+            let _may_be_reset = stream.read_to_end(&mut Vec::new()).await;
+        }
+        drop(stream);
+        wait_remaining(node, "slots", 1, TIMEOUT).await?;
+        let charged = before - remaining(node, "tokens").await?;
+        ensure!(charged == *cost, "{path} {action}: {charged}");
+    }
+    Ok(())
+}
+
+/// The ends that cost the same behind every proxy.
+pub(super) const ENDS: [(&str, &str, u64); 10] = [
+    ("/chat", "json", TOKENS),
+    ("/chat", "wait", HELD),
+    ("/chat", "cut", HELD),
+    ("/chat", "reset", HELD),
+    ("/chat", "200", HELD),
+    ("/chat", "400", 0),
+    ("/login", "401", 1),
+    ("/login", "200", 0),
+    ("/header", "json", 7),
+    ("/member", "json", 17),
+];
+
+#[tokio::test]
+async fn each_end_is_settled_once() -> anyhow::Result<()> {
+    let own = [
+        ("/chat", "stream", TOKENS),
+        ("/gone", "json", 0),
+        ("/late", "hang", HELD),
+        ("/trailer", "json", 9),
+        ("/own", "json", 202),
+    ];
+    at_both_edges(async |_, node, edge| expect_costs(node, edge, &[&ENDS[..], &own].concat()).await)
+        .await
+}
+
+#[tokio::test]
+async fn sequential_streams_pass_unchanged() -> anyhow::Result<()> {
+    at_both_edges(async |model, node, edge| {
+        let headers = [("x-do", "stream"), ("accept-encoding", "br")];
+        for _ in 0..30 {
+            let response = http::post(edge, "/chat", &headers, STREAM).await?;
+            ensure!(response.text() == [DELTA, DONE].concat(), "{response:?}");
+        }
+        ensure!(model.seen.lock().last_head.contains("accept-encoding: identity"));
+        wait_remaining(node, "tokens", BUDGET - 30 * TOKENS, TIMEOUT).await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn websocket_keeps_its_slot() -> anyhow::Result<()> {
+    at_both_edges(async |_, node, edge| {
+        let mut socket = TcpStream::connect(edge).await?;
+        let upgrade = "connection: upgrade\r\nupgrade: websocket\r\nx-do: upgrade";
+        socket
+            .write_all(format!("GET /login HTTP/1.1\r\nhost: a\r\n{upgrade}\r\n\r\n").as_bytes())
+            .await?;
+        ensure!(status(&mut socket).await? == 101);
+        let denied = http::get(edge, "/chat", &[]).await?;
+        ensure!(denied.status == 429 && denied.header("retry-after") == Some("1"), "{denied:?}");
+        drop(socket);
+        wait_remaining(node, "slots", 1, TIMEOUT).await?;
+        ensure!(
+            [remaining(node, "calls").await?, remaining(node, "tokens").await?] == [999, BUDGET]
+        );
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn large_estimate_follows_the_request() -> anyhow::Result<()> {
+    at_both_edges(async |_, _, edge| {
+        let (json, body) = (
+            [("content-type", "application/json")],
+            r#"{"max_tokens":1,"max_completion_tokens":50,"n":2}"#,
+        );
+        for left in ["r=8900000000000", "r=8880000000000"] {
+            let response = http::post(edge, "/money", &json, body).await?;
+            ensure!(
+                response.header("ratelimit").is_some_and(|it| it.contains(left)),
+                "{response:?}"
+            );
+        }
+        ensure!(http::post(edge, "/money", &json, r#"{"max_tokens":9001}"#).await?.status == 429);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn client_that_leaves_early_leaks_nothing() -> anyhow::Result<()> {
+    at_both_edges(async |_, node, edge| {
+        for _ in 0..200 {
+            drop(send(edge, "/login", "hang").await?);
+        }
+        drop(open(edge, "/login").await?);
+        wait_remaining(node, "slots", 1, TIMEOUT).await
+    })
+    .await
+}

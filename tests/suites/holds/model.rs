@@ -1,0 +1,125 @@
+//! An upstream with OpenAI's chat API that ends each request as its `x-do` header says, and counts
+//! the requests that are open at once.
+
+use std::collections::HashMap;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::os::fd::AsFd as _;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+/// The tokens of every response.
+pub(super) const TOKENS: u64 = 30;
+pub(super) const DELTA: &str = "data: {\"choices\":[{\"delta\":{\"content\":\"hi\"}}]}\n\n";
+pub(super) const DONE: &str = "data: [DONE]\n\n";
+const USAGE: &str = r#"{"choices":[],"usage":{"prompt_tokens":10,"completion_tokens":20}}"#;
+
+pub(super) struct Model {
+    pub(super) address: SocketAddr,
+    pub(super) seen: Arc<Mutex<Seen>>,
+    finish: watch::Sender<()>,
+    _server: JoinSet<()>,
+}
+
+#[derive(Default)]
+pub(super) struct Seen {
+    open: HashMap<usize, std::net::TcpStream>,
+    /// The most requests that were open at once.
+    pub(super) peak: usize,
+    pub(super) requests: usize,
+    pub(super) last_head: String,
+}
+
+impl Model {
+    pub(super) async fn start() -> anyhow::Result<Self> {
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let (address, seen, finish) =
+            (listener.local_addr()?, Arc::default(), watch::Sender::new(()));
+        let (mut server, shared, finished) = (JoinSet::new(), Arc::clone(&seen), finish.clone());
+        server.spawn(async move {
+            let mut connections = JoinSet::new();
+            while let Ok((stream, _)) = listener.accept().await {
+                connections.spawn(serve(
+                    BufReader::new(stream),
+                    Arc::clone(&shared),
+                    finished.subscribe(),
+                ));
+            }
+        });
+        Ok(Self { address, seen, finish, _server: server })
+    }
+
+    /// Completes the streams that wait.
+    pub(super) fn finish(&self) {
+        self.finish.send_replace(());
+    }
+}
+
+impl Seen {
+    /// Asks the kernel which requests are still open, because their tasks learn of it later.
+    fn add(&mut self, stream: std::net::TcpStream, head: &str) -> usize {
+        self.requests += 1;
+        self.open.insert(self.requests, stream);
+        self.open.retain(|_, it| {
+            it.peek(&mut [0]).is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
+        });
+        (self.peak, self.last_head) = (self.peak.max(self.open.len()), head.to_owned());
+        self.requests
+    }
+}
+
+async fn serve(
+    mut stream: BufReader<TcpStream>,
+    seen: Arc<Mutex<Seen>>,
+    mut finished: watch::Receiver<()>,
+) -> anyhow::Result<()> {
+    let mut head = String::new();
+    while !head.ends_with("\r\n\r\n") {
+        anyhow::ensure!(stream.read_line(&mut head).await? > 0);
+    }
+    let header =
+        |name: &str| head.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
+    let mut body = vec![0; header("content-length").map_or(Ok(0), str::parse)?];
+    stream.read_exact(&mut body).await?;
+    let id = seen.lock().add(stream.get_ref().as_fd().try_clone_to_owned()?.into(), &head);
+    let action = header("x-do").unwrap_or("json");
+    let (first, last) =
+        response(action, str::from_utf8(&body)?.contains(r#""include_usage":true"#));
+    stream.write_all(first.as_bytes()).await?;
+    if ["wait", "hang", "upgrade"].contains(&action) {
+        tokio::select! {
+            _ = finished.changed() => {}
+            _ = stream.read_u8() => {}
+        }
+    }
+    seen.lock().open.remove(&id);
+    Ok(stream.write_all(last.as_bytes()).await?)
+}
+
+/// The bytes before and after the wait.
+fn response(action: &str, has_usage: bool) -> (String, String) {
+    let chunk = |text: &str| format!("{:x}\r\n{text}\r\n", text.len());
+    let head = |status: &str, kind: &str| {
+        format!(
+            "HTTP/1.1 {status} X\r\nconnection: close\r\ntransfer-encoding: chunked\r\ncontent-type: {kind}\r\nx-cost: 7\r\n\r\n"
+        )
+    };
+    let (start, end) = (head("200", "text/event-stream") + &chunk(DELTA), "0\r\nx-rows: 9\r\n\r\n");
+    let usage = if has_usage { format!("data: {USAGE}\n\n") } else { String::new() };
+    match action {
+        "stream" | "wait" => (start, chunk(&(usage + DONE)) + end),
+        "cut" => (start, String::new()),
+        "hang" | "reset" => Default::default(),
+        "upgrade" => (
+            "HTTP/1.1 101 X\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n".into(),
+            String::new(),
+        ),
+        "json" => (String::new(), head("200", "application/json") + &chunk(USAGE) + end),
+        status => (String::new(), head(status, "application/json") + &chunk("{}") + end),
+    }
+}

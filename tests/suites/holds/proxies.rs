@@ -1,0 +1,68 @@
+//! Envoy with the manual's recipe, at a node and at an agent; and proxies that report no end.
+
+use anyhow::ensure;
+use tollgate_tests::agent::Agent;
+use tollgate_tests::envoy::{self, Envoy};
+use tollgate_tests::http;
+use tollgate_tests::tollgate::Tollgate;
+
+use super::costs::{BUDGET, ENDS, HELD, expect_costs, sections};
+use super::model::{Model, TOKENS};
+use super::{TIMEOUT, open, remaining, wait_remaining};
+
+const RECIPE: &str = include_str!("../../../deploy/examples/envoy-budgets/envoy.yaml");
+
+#[tokio::test]
+async fn envoy_holds_and_settles() -> anyhow::Result<()> {
+    let Some(binary) = envoy::binary_or_skip("holds::proxies::envoy_holds_and_settles")? else {
+        return Ok(());
+    };
+    let model = Model::start().await?;
+    let sections = sections(model.address, model.address);
+    let node =
+        Tollgate::builder().sections(&sections).decide("permissions: [agent]").start().await?;
+    let agent = Agent::start(node.dir(), "agent", &[node.decide_addr()], "", &sections).await?;
+    for decider in [node.decide_addr(), agent.address("decide")?] {
+        let mut text = RECIPE.replace("timeout: 1s", "timeout: 20s");
+        for (written, free) in [(8081, decider.port()), (3_000, model.address.port()), (10_000, 0)]
+        {
+            text =
+                text.replace(&format!("port_value: {written}}}"), &format!("port_value: {free}}}"));
+        }
+        text.push_str("admin: {address: {socket_address: {address: 127.0.0.1, port_value: 0}}}\n");
+        let envoy = Envoy::start_text(&binary, &text, &[]).await?;
+        let (node, proxy) = (node.http_addr(), envoy.address());
+        expect_costs(node, proxy, &ENDS).await?;
+
+        let before = remaining(node, "tokens").await?;
+        let asks = r#"{"stream":true,"stream_options":{"include_usage":true}}"#;
+        ensure!(http::post(proxy, "/chat", &[("x-do", "stream")], asks).await?.status == 200);
+        wait_remaining(node, "tokens", before - TOKENS, TIMEOUT).await?;
+
+        // Envoy also reports the end of a denied request, which must free nothing.
+        let (status, _running) = open(proxy, "/chat").await?;
+        ensure!(
+            [status, open(proxy, "/chat").await?.0, open(proxy, "/chat").await?.0]
+                == [200, 429, 429]
+        );
+        model.finish();
+        wait_remaining(node, "slots", 1, TIMEOUT).await?;
+        ensure!(remaining(node, "tokens").await? == before - TOKENS - HELD);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn forward_auth_is_refused() -> anyhow::Result<()> {
+    let model = Model::start().await?;
+    let node = Tollgate::builder().sections(&sections(model.address, model.address));
+    let node = node.http("forward_auth: {proxies: [127.0.0.1]}").start().await?;
+    let headers =
+        [("x-forwarded-method", "GET"), ("x-forwarded-host", "a"), ("x-forwarded-uri", "/chat")];
+    let response = http::get(node.http_addr(), "/auth/forward", &headers).await?;
+    ensure!(response.status == 503 && response.text().contains("`slots`"), "{response:?}");
+    ensure!(remaining(node.http_addr(), "tokens").await? == BUDGET);
+    let checked = node.command_line()?.arg("check").arg(node.config_file()).output()?;
+    ensure!(String::from_utf8(checked.stderr)?.contains("`slots`"));
+    Ok(())
+}
