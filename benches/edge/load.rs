@@ -72,6 +72,12 @@ async fn send_request(
             let head = String::from_utf8_lossy(&buffer[..end]).to_ascii_lowercase();
             let status = format!("http/1.1 {} ", case.status);
             ensure!(head.starts_with(&status), "{head}");
+            if head.contains("text/event-stream") {
+                while !buffer.ends_with(b"\r\n0\r\n\r\n") {
+                    ensure!(stream.read_buf(buffer).await? > 0, "the stream ended");
+                }
+                return Ok(());
+            }
             let length = head.lines().find_map(|line| line.strip_prefix("content-length:"));
             let length: usize = length.context("no length")?.trim().parse()?;
             // A proxy may return 200 without calling the upstream.

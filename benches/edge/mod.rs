@@ -8,6 +8,7 @@
 //! not keep results and does not say whether they are good.
 
 pub(crate) mod bare_hyper;
+mod holds;
 mod idle;
 mod load;
 mod nodes;
@@ -40,6 +41,9 @@ pub(crate) struct Arguments {
     /// Compares a limit by `ip` with one by a header, instead of the usual requests.
     #[arg(long, requires = "against")]
     keys: bool,
+    /// Compares a concurrency limit with a rate, and a scanned event stream with a forwarded one.
+    #[arg(long, conflicts_with = "against")]
+    holds: bool,
 }
 
 #[derive(Debug, clap::Args)]
@@ -62,6 +66,9 @@ pub(crate) struct Options {
 }
 
 pub(crate) async fn measure(arguments: &Arguments, report: &mut Report) -> anyhow::Result<()> {
+    if arguments.holds {
+        return holds::measure(&arguments.options, report).await;
+    }
     if arguments.pair.against.is_some() {
         return paired::measure(arguments, report).await;
     }

@@ -1,7 +1,8 @@
-//! The upstream: responds to every request with one kilobyte.
+//! The upstream: responds to every request with one kilobyte, or to a POST with a chat stream.
 
 use std::net::SocketAddr;
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -16,6 +17,15 @@ static BODY: LazyLock<Vec<u8>> = LazyLock::new(|| {
     let (begin, end) = empty.split_at(empty.len() - 3);
     [begin, &vec![b'x'; BODY_BYTES - empty.len()], end].concat()
 });
+
+/// Events of a stream: a short answer, over which the admission's own cost is spread.
+const EVENTS: usize = 200;
+const DELTA: &str = concat!(
+    r#"{"id":"chatcmpl-nEPxSfVgCVpolIb2GWD10XIZkoBXB","object":"chat.completion.chunk","#,
+    r#""created":1798518644,"model":"gpt-4o-mini-2024-07-18","choices":[{"index":0,"#,
+    r#""delta":{"content":" word"},"logprobs":null,"finish_reason":null}],"usage":null}"#,
+);
+const USAGE: &str = r#"{"choices":[],"usage":{"prompt_tokens":20,"completion_tokens":200}}"#;
 
 /// Answers until the process is ended.
 pub(crate) async fn serve(address: SocketAddr) -> anyhow::Result<()> {
@@ -32,14 +42,38 @@ pub(crate) async fn serve(address: SocketAddr) -> anyhow::Result<()> {
     }
 }
 
-/// Requests have no bodies, so that each head is one.
+/// A body has no empty line, so it is dropped with the next head.
 async fn respond_all(mut stream: TcpStream, response: &[u8]) -> std::io::Result<()> {
     let mut read = Vec::new();
     while stream.read_buf(&mut read).await? > 0 {
         while let Some(end) = read.windows(4).position(|end| end == b"\r\n\r\n") {
+            if read[0] == b'G' {
+                stream.write_all(response).await?;
+            } else {
+                let head = String::from_utf8_lossy(&read[..end]);
+                match head.contains("POST ") {
+                    true => send_events(&mut stream, head.contains("/paced ")).await?,
+                    false => stream.write_all(response).await?,
+                }
+            }
             read.drain(..end + 4);
-            stream.write_all(response).await?;
         }
     }
     Ok(())
+}
+
+/// Writes each event by itself, as a model's server does.
+async fn send_events(stream: &mut TcpStream, is_paced: bool) -> std::io::Result<()> {
+    let head =
+        "HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\ntransfer-encoding: chunked\r\n\r\n";
+    stream.write_all(head.as_bytes()).await?;
+    let mut pace = tokio::time::interval(Duration::from_millis(1));
+    for data in std::iter::repeat_n(DELTA, EVENTS).chain([USAGE, "[DONE]"]) {
+        if is_paced {
+            pace.tick().await;
+        }
+        let event = format!("data: {data}\n\n");
+        stream.write_all(format!("{:x}\r\n{event}\r\n", event.len()).as_bytes()).await?;
+    }
+    stream.write_all(b"0\r\n\r\n").await
 }

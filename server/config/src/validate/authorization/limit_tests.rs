@@ -38,6 +38,16 @@ fn invalid_settings_are_errors() {
         ("", "{name: a, cost: 1.5}", "routes[0].limits[0].cost"),
         ("", "{name: a, cost: '1.5'}", "routes[0].limits[0].cost"),
         ("", "{name: a, cost: request.path}", "routes[0].limits[0].cost"),
+        ("concurrent: 8", "a", "limits.a.rate: concurrent"),
+        ("overdraft: true, mode: leased", "a", "limits.a.overdraft"),
+        ("mode: leased", "{name: a, cost: response.status}", "routes[0].limits[0]: mode"),
+        ("", "{name: a, when: response.status == 200}", "routes[0].limits[0].when: cost"),
+        ("", "{name: a, cost: usage.total}", "routes[0].limits[0].cost: anthropic"),
+        ("", "{name: a, usage: openai}", "routes[0].limits[0].usage: openai_chat"),
+        ("", "{name: a, usage: gemini, cost: 2}", "routes[0].limits[0].usage"),
+        ("", "{name: a, usage: gemini, reserve: 2}", "routes[0].limits: upstream"),
+        ("", "{name: a, reserve: 2}", "routes[0].limits[0].reserve"),
+        ("", "{name: a, cost: response.status, reserve: 0}", "routes[0].limits[0].reserve"),
     ] {
         assert_issues(&errors_in(&file(limit, entry)), &[expected]);
     }
@@ -50,6 +60,11 @@ fn evadable_and_ineffective_settings_are_warnings() {
         (file(&format!("when: {by_header}"), "a"), "limits.a.when"),
         (file("", &format!("{{name: a, when: {by_header}}}")), "routes[0].limits[0].when"),
         (file("", "{name: a, cost: size(request.query)}"), "routes[0].limits[0].cost"),
+        (file("", "a").replace("auth:", "hold_for: 1m, auth:"), "routes[0].hold_for"),
+        (
+            file("", "{name: a, cost: response.status}").replace(", direct_response: {}", ""),
+            "routes[0].limits[0]: 503",
+        ),
         (file("", "{name: a, cost: 6}"), "routes[0].limits[0].cost: 5"),
         (file("by: ['header:x-real-ip']", "a"), "routes[0].limits[0]: x-real-ip"),
         (file("by: [key]", "a"), "routes[0].limits[0]: key"),
