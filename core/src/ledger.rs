@@ -269,9 +269,9 @@ fn close(
 
 /// Removes an expired reservation and its holds.
 fn expire(state: &mut impl LedgerState, id: ReservationId) {
-    let Some(expired) = state.reservations().0.take_expired(id) else { return };
+    let Some(mut expired) = state.reservations().0.take_expired(id) else { return };
     if expired.kind == ReservationKind::Running
-        && admission::spend(state, &expired, Some(&[])).is_ok()
+        && admission::spend(state, &mut expired, Some(&[])).is_ok()
     {
         return;
     }
@@ -289,3 +289,10 @@ fn reset(state: &mut impl LedgerState, key: Key) -> Option<(Bucket, Box<str>)> {
     shard.reset(key);
     previous
 }
+
+#[cfg(test)]
+mod admission_tests;
+#[cfg(test)]
+mod debt_tests;
+#[cfg(test)]
+mod fixtures;

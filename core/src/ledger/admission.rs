@@ -5,6 +5,8 @@
 
 use std::sync::Arc;
 
+use smallvec::SmallVec;
+
 use super::{LedgerState, make_room};
 use crate::bucket::Outcome;
 use crate::command::{
@@ -52,9 +54,10 @@ pub(super) fn update(state: &mut impl LedgerState, update: &HoldUpdate) -> Updat
         HoldAction::Settle(costs) => Some(&**costs),
         HoldAction::Cancel => None,
     };
-    match spend(state, &admission, costs) {
+    match spend(state, &mut admission, costs) {
         Ok(budgets) => UpdateResult::Applied(budgets),
         Err(_) => {
+            admission.kind = ReservationKind::Running;
             state.reservations().0.insert(admission);
             UpdateResult::Failed
         }
@@ -62,29 +65,28 @@ pub(super) fn update(state: &mut impl LedgerState, update: &HoldUpdate) -> Updat
 }
 
 /// Frees an admission's holds, and charges each budget its entry of `costs`, or else its estimate.
-/// `None` charges nothing. After an error, nothing has changed.
+/// `None` charges nothing. If the store is full, the slots are free all the same, and `admission`
+/// keeps its budgets with these costs, for a repeated update or its expiry.
 pub(super) fn spend(
     state: &mut impl LedgerState,
-    admission: &Reservation,
+    admission: &mut Reservation,
     costs: Option<&[(Arc<str>, u64)]>,
 ) -> Result<Vec<(Part, Outcome)>, SettleError> {
     let (hold, now) = (admission.hold_key(), state.now());
-    let with_cost = |part: &Part| {
-        let cost = costs.map_or(Cost::Fixed(0), |costs| {
+    let parts = &mut admission.parts;
+    let mut shards = state.lock(parts.iter().map(|part| part.key).collect::<SmallVec<[_; 4]>>());
+    let slots = parts.extract_if(.., |part| part.quota.is_concurrent());
+    store::release_holds(&mut shards, slots.map(|part| part.key), hold);
+    if parts.is_empty() {
+        return Ok(Vec::new());
+    }
+    for part in parts.iter_mut() {
+        part.quota = part.quota.with_overdraft();
+        part.cost = costs.map_or(Cost::Fixed(0), |costs| {
             let reported = costs.iter().find(|(name, _)| Some(name) == part.name.as_ref());
             reported.map_or(part.cost, |(_, hits)| Cost::Fixed(*hits))
         });
-        Part { cost, quota: part.quota.with_overdraft(), ..part.clone() }
-    };
-    let budgets = admission.parts.iter().filter(|part| !part.quota.is_concurrent());
-    let budgets: Vec<_> = budgets.map(with_cost).collect();
-    let keys = || admission.parts.iter().map(|part| part.key);
-    let mut shards = state.lock(keys());
-    let mut spent = Vec::new();
-    if !budgets.is_empty() {
-        let outcomes = store::settle(&mut shards, &budgets, hold, 0, now)?.outcomes;
-        spent.extend(budgets.into_iter().zip(outcomes));
     }
-    store::release_holds(&mut shards, keys(), hold);
-    Ok(spent)
+    let outcomes = store::settle(&mut shards, parts, hold, 0, now)?.outcomes;
+    Ok(parts.drain(..).zip(outcomes).collect())
 }

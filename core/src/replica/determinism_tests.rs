@@ -204,16 +204,19 @@ fn batch_reply_size_is_bounded() {
 #[test]
 #[cfg(target_pointer_width = "64")]
 fn accounted_sizes_match_released_versions() {
-    use crate::bucket::{Bucket, Outcome, PenaltyBucket, SlidingWindow};
+    use crate::bucket::{Bucket, PenaltyBucket, SlidingWindow};
 
     let sizes = [
         size_of::<CallResult>(),
-        size_of::<Outcome>(),
-        size_of::<crate::reservation::Reservation>(),
         size_of::<Option<(Bucket, Box<str>)>>(),
         size_of::<Option<crate::lease::Grant>>(),
         size_of::<PenaltyBucket>(),
         size_of::<SlidingWindow>(),
     ];
-    assert_eq!(sizes, [80, 56, 80, 32, 88, 72, 48]);
+    assert_eq!(sizes, [80, 32, 88, 72, 48]);
+    let calls =
+        vec![hit(0, 1), hold(1, 3, 1, Duration::ZERO), call(Command::Release { id: id(1) })];
+    let weights: Vec<_> = bounded().apply(&batch(0, calls)).iter().map(weight).collect();
+    // An outcome has 56 bytes, a reservation 80, and a part 120 and its texts.
+    assert_eq!(weights, [80 + 56, 80 + 56, 80 + 56 + 80 + 120 + 13]);
 }

@@ -7,7 +7,8 @@ use proptest::prelude::*;
 
 use super::{Batch, CallResult, Replica, Session, SessionSnapshot, SnapshotHead, Totals};
 use crate::command::{
-    Atomicity, Call, ChargeOp, Combiner, Command, GroupBounds, HoldOp, Idempotency, Reply,
+    Atomicity, Call, ChargeOp, Combiner, Command, GroupBounds, HoldAction, HoldOp, HoldUpdate,
+    Idempotency, Reply,
 };
 use crate::decision::{DescriptorMatch, Modes};
 use crate::descriptor::Charge;
@@ -20,18 +21,23 @@ use crate::time::{LogTime, Now, Wall};
 
 /// The window of every limit, in nanoseconds.
 pub(super) const LENGTH: u64 = 60_000_000;
-pub(super) const BOUNDS: GroupBounds =
+pub(crate) const BOUNDS: GroupBounds =
     GroupBounds { keys_max: 10_000, bytes_max: 16 << 20, reservations_max: 8 };
-pub(super) const LIMITS: u64 = 10;
+pub(super) const LIMITS: u64 = 14;
+/// A further limit, on requests in flight. It has no bucket.
+const CONCURRENT: u64 = LIMITS;
 
 /// Both clocks at so many nanoseconds.
-pub(super) fn at(nanos: u64) -> Now {
+pub(crate) fn at(nanos: u64) -> Now {
     Now { log: LogTime::from_nanos(nanos), epoch: Wall::from_nanos(nanos) }
 }
 
 pub(super) fn quota(limit: u64) -> Quota {
     let window = Window::from_duration(Duration::from_nanos(LENGTH)).unwrap();
     let (number, algorithm) = match limit {
+        CONCURRENT => return Quota::concurrent(3),
+        10..13 => return quota(limit - 10).with_overdraft(),
+        13 => return Quota { limit: 1 << 40, ..quota(4) },
         0 => (3, Algorithm::FixedWindow),
         1 => (3, Algorithm::SlidingWindow),
         2 => (3, Algorithm::TokenBucket { burst: 4 }),
@@ -65,7 +71,7 @@ pub(super) fn id(number: u64) -> ReservationId {
     ReservationId::from_halves(number.wrapping_mul(0x2545_f491_4f6c_dd1d), number)
 }
 
-pub(super) fn charge_op(limit: u64, charge: Charge) -> ChargeOp {
+pub(crate) fn charge_op(limit: u64, charge: Charge) -> ChargeOp {
     ChargeOp {
         key: key(limit),
         slot: HashSlot(0),
@@ -84,7 +90,7 @@ pub(super) fn combiner(charges: usize) -> Combiner {
     Combiner { items, modes: Modes::default() }
 }
 
-pub(super) fn call(command: Command) -> Call {
+pub(crate) fn call(command: Command) -> Call {
     Call { idempotency: None, command }
 }
 
@@ -113,7 +119,7 @@ pub(super) fn session_batch(node: u64, seq: u64, nanos: u64, calls: Vec<Call>) -
 }
 
 /// A replica that knows its bounds.
-pub(super) fn bounded() -> Replica {
+pub(crate) fn bounded() -> Replica {
     let mut replica = Replica::new();
     replica.apply(&batch(0, vec![call(Command::SetBounds(BOUNDS))]));
     replica
@@ -129,7 +135,7 @@ pub(super) fn passed(result: &CallResult) -> bool {
 
 /// All that later behaviour depends on, to be compared.
 #[derive(Debug, PartialEq)]
-pub(super) struct StateDump {
+pub(crate) struct StateDump {
     head: SnapshotHead,
     totals: Totals,
     shards: Vec<ShardSnapshot>,
@@ -146,7 +152,7 @@ impl StateDump {
     }
 }
 
-pub(super) fn dump(replica: &Replica) -> StateDump {
+pub(crate) fn dump(replica: &Replica) -> StateDump {
     let view = replica.view();
     let idempotency = (0..).map_while(|part| view.idempotency_part(part));
     let idempotency = idempotency.map(|(latest, entries)| (latest, entries.collect()));
@@ -163,7 +169,7 @@ pub(super) fn dump(replica: &Replica) -> StateDump {
 }
 
 /// Round-trips a replica through a snapshot.
-pub(super) fn restore(replica: &Replica) -> Replica {
+pub(crate) fn restore(replica: &Replica) -> Replica {
     let StateDump { head, shards, reservations, idempotency, sessions, .. } = dump(replica);
     let shards =
         shards.into_iter().map(|snapshot| Arc::new(Shard::from_snapshot(snapshot).unwrap()));
@@ -173,7 +179,8 @@ pub(super) fn restore(replica: &Replica) -> Replica {
 }
 
 fn charges() -> impl Strategy<Value = Vec<ChargeOp>> {
-    let one = (0..LIMITS, 0..4_u64, 0..8_u8).prop_map(|(limit, hits, kind)| {
+    let one = (0..=CONCURRENT, 0..4_u64, 0..8_u8).prop_map(|(limit, hits, kind)| {
+        let hits = if quota(limit).is_large() { hits << 38 } else { hits };
         charge_op(limit, if kind == 0 { Charge::Refund(hits) } else { Charge::Hits(hits) })
     });
     proptest::collection::vec(one, 1..4)
@@ -201,6 +208,24 @@ fn hold_command() -> impl Strategy<Value = Command> {
     })
 }
 
+fn admission_command() -> impl Strategy<Value = Command> {
+    let admit = (0..4_u64, charges(), charges()).prop_map(|(number, holds, mut charges)| {
+        let hold = |op: ChargeOp| HoldOp { name: Some((*op.text).into()), op, is_fixed: true };
+        charges.pop();
+        Command::Admit { id: id(number), holds: holds.into_iter().map(hold).collect(), charges }
+    });
+    let cost = (0..LIMITS, 0..9_u64).prop_map(|(of, hits)| (format!("text of {of}").into(), hits));
+    let action = prop_oneof![
+        (0..2_000_u64).prop_map(|millis| HoldAction::Renew(Duration::from_millis(millis))),
+        proptest::collection::vec(cost, 0..9).prop_map(HoldAction::Settle),
+        Just(HoldAction::Cancel),
+    ];
+    let update =
+        (0..4_u64, action).prop_map(|(number, action)| HoldUpdate { id: id(number), action });
+    let updates = proptest::collection::vec(update, 1..3);
+    prop_oneof![admit, updates.prop_map(|updates| Command::UpdateHolds { updates })]
+}
+
 /// Any command that a group may be given after its bounds.
 pub(super) fn command() -> impl Strategy<Value = Command> {
     let numbers = 0..16_u64;
@@ -223,6 +248,9 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
         4 => hold_command(),
         1 => numbers.clone().prop_map(|number| Command::Describe { id: id(number) }),
         2 => settle,
+        6 => admission_command(),
+        1 => (numbers.clone().prop_map(id), (0..6_u64).prop_map(Duration::from_secs))
+            .prop_map(|(id, hold_for)| Command::Extend { id, hold_for }),
         1 => numbers.prop_map(|number| Command::Release { id: id(number) }),
         1 => proptest::collection::vec(0..LIMITS, 1..3)
             .prop_map(|limits| Command::Reset { keys: limits.into_iter().map(key).collect() }),

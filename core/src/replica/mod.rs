@@ -279,7 +279,7 @@ impl Replica {
 }
 
 #[cfg(test)]
-mod fixtures;
+pub(crate) mod fixtures;
 
 #[cfg(test)]
 #[path = "determinism_tests.rs"]

@@ -110,10 +110,14 @@ impl Shard {
 impl SlotOrigin {
     /// The origin of a new key's slot after its first charge; `None` if no slot is needed.
     /// `is_spent` is whether the key starts spent.
-    pub(super) fn for_new_key(charge: Charge, is_spent: bool, outcome: &Outcome) -> Option<Self> {
-        match charge {
+    pub(super) fn for_new_key(
+        request: &ChargeRequest<'_>,
+        is_spent: bool,
+        outcome: &Outcome,
+    ) -> Option<Self> {
+        match request.charge {
             Charge::Hits(0) | Charge::Refund(0) => None,
-            Charge::Hits(_) if is_spent => Some(Self::AssumedSpent.after(charge, outcome)),
+            Charge::Hits(_) if is_spent => Some(Self::AssumedSpent.after(request, outcome)),
             Charge::Hits(_) => Some(Self::Charged),
             // Refunding a fresh bucket has no effect.
             Charge::Refund(_) => is_spent.then_some(Self::Reopened),
@@ -121,9 +125,12 @@ impl SlotOrigin {
     }
 
     /// The origin after a charge with this `outcome`.
-    pub(super) fn after(self, charge: Charge, outcome: &Outcome) -> Self {
-        let is_admitted = matches!(charge, Charge::Hits(1..)) && !outcome.over;
-        if self == Self::AssumedSpent && is_admitted { Self::Charged } else { self }
+    pub(super) fn after(self, request: &ChargeRequest<'_>, outcome: &Outcome) -> Self {
+        let is_counted = || {
+            matches!(request.charge, Charge::Hits(1..))
+                && (!outcome.over || request.quota.overdraws())
+        };
+        if self == Self::AssumedSpent && is_counted() { Self::Charged } else { self }
     }
 }
 

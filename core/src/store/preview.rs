@@ -71,7 +71,7 @@ impl<S: Fn(Key, &Quota) -> (Bucket, HeldHits)> ScratchBuckets<S> {
     }
 
     /// Recreates the state after a rollback: each bucket as before its first admitted charge, with
-    /// the effects of earlier refusals, such as a penalty.
+    /// the effects of earlier refusals, such as a penalty, and with the hits that may overdraw.
     fn replay_refusals<'a, A>(&mut self, charges: &'a [A], outcomes: &[Outcome])
     where
         &'a A: Into<ChargeRequest<'a>>,
@@ -79,7 +79,7 @@ impl<S: Fn(Key, &Quota) -> (Bucket, HeldHits)> ScratchBuckets<S> {
         let mut rolled_back = Vec::new();
         for (request, outcome) in charges.iter().map(Into::<ChargeRequest<'a>>::into).zip(outcomes)
         {
-            if !outcome.over {
+            if !outcome.over && !request.quota.overdraws() {
                 rolled_back.push(request.key);
             } else if !rolled_back.contains(&request.key) {
                 self.charge(&request);

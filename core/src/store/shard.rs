@@ -170,7 +170,7 @@ impl Shard {
         let frees_capacity = frees_capacity(request, &slot.bucket);
         let outcome = apply(request, held, &mut slot.bucket, now);
         slot.fill = fill(&outcome, quota.burst());
-        let origin = slot.origin.after(request.charge, &outcome);
+        let origin = slot.origin.after(request, &outcome);
         slot.origin = if reopens { SlotOrigin::Reopened } else { origin };
         let (after, domain) = (slot.bucket.heap_bytes(), slot.domain);
         if frees_capacity {
@@ -196,11 +196,12 @@ impl Shard {
         now: Now,
     ) -> Result<Outcome, StoreFullError> {
         let quota = request.quota;
+        if quota.is_concurrent() {
+            return Ok(held.unwrap_or(&HeldHits::NOTHING).take_slots(quota, request.charge));
+        }
         let (mut bucket, spent_until) = Bucket::for_unknown_key(quota, self.cold_start.at, now);
         let outcome = apply(request, held, &mut bucket, now);
-        if let Some(origin) =
-            SlotOrigin::for_new_key(request.charge, spent_until.is_some(), &outcome)
-        {
+        if let Some(origin) = SlotOrigin::for_new_key(request, spent_until.is_some(), &outcome) {
             self.extend_cold_start(spent_until);
             self.sweep_unpinned(pinned, SWEEP_STEPS, now);
             let text = request.text.to_text();

@@ -5,13 +5,13 @@ use std::time::Duration;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use tollgate_core::command::{
-    Atomicity, Call, ChargeOp, Combiner, Command, DescriptorMatch, GroupBounds, HashSlot, HoldOp,
-    Idempotency, SLOTS,
+    Atomicity, Call, ChargeOp, Combiner, Command, DescriptorMatch, GroupBounds, HashSlot,
+    HoldAction, HoldOp, HoldUpdate, Idempotency, SLOTS,
 };
 use tollgate_core::decision::Modes;
-use tollgate_core::descriptor::Charge;
+use tollgate_core::descriptor::{Charge, HITS_MAX};
 use tollgate_core::key::{DomainTag, Fingerprint, Key, ReservationId};
-use tollgate_core::limit::{Algorithm, ColdStartMode, Excess, Quota, Window};
+use tollgate_core::limit::{Algorithm, ColdStartMode, Excess, Quota, SMALL_MAX, Window};
 use tollgate_core::replica::{Batch, Session};
 use tollgate_core::time::{LogTime, Now, Wall};
 
@@ -57,12 +57,18 @@ fn now() -> impl Strategy<Value = Now> {
     })
 }
 
+/// Mostly below `usual`, but also around 32 bits and up to the largest.
+fn number_below(usual: u64) -> impl Strategy<Value = u64> {
+    prop_oneof![6 => 0..usual, 1 => SMALL_MAX - 1..SMALL_MAX + 2, 1 => 0..=HITS_MAX]
+}
+
 /// Few keys, so that they collide; several algorithms, each of its own keys.
 pub(super) fn any_charge_op() -> impl Strategy<Value = ChargeOp> {
-    let numbers = (0..9_u64, 0..40_u64, 0..300_u64);
+    let numbers = (0..10_u64, number_below(40), number_below(300));
     (numbers, any::<(u32, u16, bool, bool, bool)>(), "\\PC{0,20}").prop_map(
         |((number, hits, limit), (domain, slot, refund, shadow, quota_mode), text)| {
             let algorithm = match number % 3 {
+                _ if number == 9 => Algorithm::Concurrent,
                 0 => Algorithm::FixedWindow,
                 1 => Algorithm::SlidingWindow,
                 _ => Algorithm::TokenBucket { burst: limit / 2 },
@@ -82,6 +88,7 @@ pub(super) fn any_charge_op() -> impl Strategy<Value = ChargeOp> {
                 excess: match number % 4 {
                     2 => Excess::Queue { millis: 300 },
                     3 if shadow => Excess::Allow,
+                    0 | 1 if refund => Excess::Overdraw,
                     _ => Excess::Deny,
                 },
             };
@@ -121,12 +128,22 @@ fn id() -> impl Strategy<Value = ReservationId> {
 }
 
 fn hold_op() -> impl Strategy<Value = HoldOp> {
-    let name = prop_oneof![Just(None), "[a-z]{0,9}".prop_map(Some)];
+    let name = prop_oneof![Just(None), "[ab]{0,2}".prop_map(Some)];
     (any_charge_op(), any::<bool>(), name).prop_map(|(op, is_fixed, name)| HoldOp {
         op,
         is_fixed,
         name: name.map(|name| name.into()),
     })
+}
+
+fn hold_update() -> impl Strategy<Value = HoldUpdate> {
+    let action = prop_oneof![
+        (0..5 * SECOND).prop_map(|nanos| HoldAction::Renew(Duration::from_nanos(nanos))),
+        vec(("[ab]{0,2}".prop_map(Into::into), number_below(400)), 0..4)
+            .prop_map(HoldAction::Settle),
+        Just(HoldAction::Cancel),
+    ];
+    (id(), action).prop_map(|(id, action)| HoldUpdate { id, action })
 }
 
 fn command() -> impl Strategy<Value = Command> {
@@ -154,6 +171,11 @@ fn command() -> impl Strategy<Value = Command> {
                 let weights = (0..keys_max as u32 % 3).map(|tag| (DomainTag(tag), 300 << tag)).collect();
     Command::Resize { bounds, evicts_exhausted: keys_max % 2 == 0, weights }
             }),
+            1 => (id(), (0..5 * SECOND).prop_map(Duration::from_nanos))
+                .prop_map(|(id, hold_for)| Command::Extend { id, hold_for }),
+            4 => (id(), vec(hold_op(), 0..3), vec(any_charge_op(), 0..2))
+                .prop_map(|(id, holds, charges)| Command::Admit { id, holds, charges }),
+            3 => vec(hold_update(), 0..4).prop_map(|updates| Command::UpdateHolds { updates }),
             1 => Just(Command::Tick),
         ]
 }

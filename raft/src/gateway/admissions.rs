@@ -21,6 +21,8 @@ use super::dispatch::CallTiming;
 use super::multi_group::{bit_of, merge_responses, select_part};
 use super::split::{GroupPart, in_order, rolled_back_outcome, single_group, split};
 use super::{CallError, CallResponse, Gateway};
+#[cfg(test)]
+use crate::sim::bugs::{self, InjectedBug};
 
 /// A hold's denial with this wait or less is due to running requests, and is not cached.
 const UNCACHED_WAIT: Duration = Duration::from_secs(1);
@@ -81,6 +83,10 @@ impl Gateway {
         for (position, update) in updates.iter().enumerate() {
             for holder in self.holders(update.id).unwrap_or_default() {
                 by_group.entry(holder.group).or_default().push(position);
+                #[cfg(test)]
+                if bugs::is_active(InjectedBug::SkippedGroups) {
+                    break;
+                }
             }
         }
         let parts = by_group.into_iter().map(|(group, positions)| GroupPart { group, positions });
@@ -136,10 +142,12 @@ impl Attempt<'_> {
         let rule = Atomicity::AllOrNone(Combiner::all_of(charges.len()));
         let call =
             plain_call(Command::Charge { charges: charges.to_vec(), atomicity: rule.clone() });
-        let reply = gateway.charge(&call, charges, &rule, self.timing).await?;
+        // A second look at the cache would deny the hit that has to lengthen a penalty.
+        let reply = gateway.charge_uncached(&call, charges, &rule, self.timing).await?;
         let Reply::Outcomes(outcomes) = &reply.response else {
             return Err(CommandError::Malformed.into());
         };
+        self.index = reply.index;
         Ok(self.record(holds.len().., outcomes, reply.at, all_allow(charges, outcomes)))
     }
 
@@ -221,3 +229,7 @@ impl Drop for Attempt<'_> {
 const fn plain_call(command: Command) -> Call {
     Call { idempotency: None, command }
 }
+
+#[cfg(test)]
+#[path = "admissions_tests.rs"]
+mod tests;

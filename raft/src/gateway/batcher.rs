@@ -5,7 +5,7 @@
 //! serve more callers than many small ones. Batches overlap only if enough calls are queued or the
 //! first is slow. `in_flight.rs` handles a batch once it is sent.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,6 +42,12 @@ const BATCH_CALLS_MAX: usize = 1_000;
 /// Bytes of a batch's calls, unless a single one is larger.
 const BATCH_BYTES_MAX: usize = 64 * 1_024;
 
+/// Copies that wait to be sent. Beyond this, a missed cancellation is left to expiry.
+const COPIES_MAX: usize = 4_096;
+
+/// How often waiting copies look for a leader, because nothing signals this node's own quorum.
+const LEADER_POLL: Duration = Duration::from_millis(50);
+
 /// The state that in-flight batches share.
 pub(super) struct BatchContext {
     pub(super) me: NodeId,
@@ -66,18 +72,21 @@ pub(super) struct Batcher {
     /// When the last batch was sent.
     last_sent: Monotonic,
     in_flight: FuturesUnordered<BoxFuture<'static, u64>>,
+    /// Copies of calls that are sent twice, with the number of the original's batch.
+    copies: VecDeque<(u64, PendingCall)>,
 }
 
 impl Batcher {
     pub(super) fn new(context: BatchContext, queue: Arc<CallQueue>) -> Self {
         let (seqs, in_flight) = (BTreeSet::new(), FuturesUnordered::new());
-        let last_sent = Monotonic::default();
-        Self { context: Arc::new(context), queue, next_seq: 1, seqs, last_sent, in_flight }
+        let (last_sent, copies) = Default::default();
+        Self { context: Arc::new(context), queue, next_seq: 1, seqs, last_sent, in_flight, copies }
     }
 
     /// Runs for as long as it is polled.
     pub(super) async fn run(mut self) {
         loop {
+            self.queue_copies();
             while self.should_flush() && self.flush() {}
             let has_capacity = self.has_capacity();
             // Queued calls now wait for capacity, more calls, or the previous batch.
@@ -85,6 +94,8 @@ impl Batcher {
             let earliest =
                 self.queue.earliest().map(|at| flush_at.map_or(at, |flush_at| at.min(flush_at)));
             let wait = earliest.map(|at| at.since(self.context.clock.monotonic()));
+            let poll = (!self.copies.is_empty()).then_some(LEADER_POLL);
+            let wait = wait.into_iter().chain(poll).min();
             tokio::select! {
                 biased;
                 Some(seq) = self.in_flight.next(), if !self.in_flight.is_empty() => {
@@ -95,6 +106,19 @@ impl Batcher {
                 () = tokio::time::sleep(wait.unwrap_or(Duration::ZERO)), if wait.is_some() => {
                     self.expire();
                 }
+            }
+        }
+    }
+
+    /// Queues the copies that can no longer overtake a batch.
+    fn queue_copies(&mut self) {
+        while let Some((_, copy)) = self.copies.pop_front_if(|(seq, _)| {
+            self.seqs.first().is_none_or(|oldest| *oldest > *seq)
+                && self.context.group.leader().is_some()
+        }) {
+            let enqueued_at = self.context.clock.monotonic();
+            if self.queue.push(PendingCall { enqueued_at, ..copy }).is_err() {
+                self.context.stats.overloaded.inc();
             }
         }
     }
@@ -135,6 +159,12 @@ impl Batcher {
         let now = self.context.clock.monotonic();
         self.last_sent = now;
         self.record_batch(&calls, now);
+        for first in calls.iter().filter(|it| it.is_sent_twice).take(COPIES_MAX - self.copies.len())
+        {
+            let call = first.call.clone();
+            let copy = PendingCall { call, responder: None, is_sent_twice: false, ..*first };
+            self.copies.push_back((seq, copy));
+        }
         let batch = InFlightBatch::new(Arc::clone(&self.context), seq, calls, now);
         self.in_flight.push(Box::pin(async move {
             batch.run().await;

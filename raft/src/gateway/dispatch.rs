@@ -67,7 +67,7 @@ impl Gateway {
         timing: CallTiming,
     ) -> Result<GroupReply, CallError> {
         let (responder, receiver) = oneshot::channel();
-        self.enqueue(group, call, Some(responder), timing)?;
+        self.enqueue(group, call, Some(responder), false, timing)?;
         // A stopped batcher drops the sender.
         let CallReply { executed, index, may_be_duplicate } =
             batched_wake(receiver).await.unwrap_or(Err(CallError::TimedOut))?;
@@ -86,7 +86,8 @@ impl Gateway {
     }
 
     /// Sends a call without waiting for its result, ordered after the connection's queued calls. It
-    /// counts against that connection and gets no reserved capacity. It outlasts an election.
+    /// counts against that connection and gets no reserved capacity. It is
+    /// [sent twice](PendingCall::is_sent_twice), so it must be safe to repeat.
     pub(super) fn send_ordered(&self, owner: Owner, group: GroupId, call: &Call) {
         let current = Owner::current();
         owner.set_current();
@@ -103,7 +104,8 @@ impl Gateway {
     ) {
         let started = self.clock.monotonic();
         let timing = CallTiming { started, deadline: started.plus(timeout) };
-        if self.enqueue(group, call, responder, timing).is_err() {
+        let is_sent_twice = responder.is_some();
+        if self.enqueue(group, call, responder, is_sent_twice, timing).is_err() {
             self.stats.overloaded.inc();
         }
     }
@@ -113,6 +115,7 @@ impl Gateway {
         group: GroupId,
         call: &Call,
         responder: Option<oneshot::Sender<CallResult>>,
+        is_sent_twice: bool,
         timing: CallTiming,
     ) -> Result<(), CallError> {
         let client = self.client(group).ok_or(CommandError::Malformed)?;
@@ -124,7 +127,7 @@ impl Gateway {
         if call.len() > wire::CALL_BYTES_MAX {
             return Err(CommandError::Malformed.into());
         }
-        let pending = PendingCall { call, responder, enqueued_at: now, deadline };
+        let pending = PendingCall { call, responder, enqueued_at: now, deadline, is_sent_twice };
         client.queue.push(pending).map_err(|_| CallError::Overloaded)?;
         self.stats.calls.inc();
         Ok(())
@@ -196,7 +199,7 @@ impl Gateway {
         Ok(CallResponse { response: Reply::Outcomes(outcomes), ..reply })
     }
 
-    async fn charge_uncached(
+    pub(super) async fn charge_uncached(
         &self,
         call: &Call,
         charges: &[ChargeOp],

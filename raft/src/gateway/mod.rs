@@ -1,9 +1,8 @@
 //! The gateway: a node's client for the Raft groups that hold the counters.
 //!
 //! A call is split by group (`split.rs`, `multi_group.rs`, `reservations.rs`, `admissions.rs`),
-//! each part waits in
-//! its group's bounded queue (`queue.rs`), is taken into a batch (`batcher.rs`) and sent to the
-//! leader (`in_flight.rs`); on the leader one task per group puts batches into the log
+//! each part waits in its group's bounded queue (`queue.rs`), is taken into a batch (`batcher.rs`)
+//! and sent to the leader (`in_flight.rs`); there one task per group puts batches into the log
 //! (`proposer.rs`). Denials are cached (`denial_cache.rs`), so that a flood of them costs the
 //! groups nothing.
 //!

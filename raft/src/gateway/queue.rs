@@ -39,6 +39,9 @@ pub(super) struct PendingCall {
     pub(super) responder: Option<oneshot::Sender<CallResult>>,
     pub(super) enqueued_at: Monotonic,
     pub(super) deadline: Monotonic,
+    /// The call undoes an earlier one. Its batch may overtake one that is resent, or fail for lack
+    /// of a leader, so a copy follows once those batches have ended and there is a leader.
+    pub(super) is_sent_twice: bool,
 }
 
 impl PendingCall {
@@ -185,7 +188,8 @@ mod tests {
         let push = || {
             let responder = (!is_internal).then(|| oneshot::channel().0);
             let (enqueued_at, deadline) = (Monotonic::default(), Monotonic::default());
-            queue.push(PendingCall { call: call(), responder, enqueued_at, deadline }).ok()
+            let (call, is_sent_twice) = (call(), false);
+            queue.push(PendingCall { call, responder, enqueued_at, deadline, is_sent_twice }).ok()
         };
         std::iter::from_fn(push).count()
     }

@@ -8,9 +8,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tollgate_core::command::{Atomicity, Call, ChargeOp, Command, GroupBounds, HashSlot, LeaseOp};
+use tollgate_core::command::{
+    Atomicity, Call, ChargeOp, Combiner, Command, GroupBounds, HashSlot, HoldAction, HoldOp,
+    HoldUpdate, LeaseOp,
+};
 use tollgate_core::descriptor::Charge;
-use tollgate_core::key::{DomainTag, Key};
+use tollgate_core::key::{DomainTag, Key, ReservationId};
 use tollgate_core::lease::{LeaseId, Renewal, RoundTrip};
 use tollgate_core::limit::{Algorithm, ColdStartMode, Excess, Mode, Quota, Window};
 use tollgate_core::replica::{Batch, Session};
@@ -20,9 +23,9 @@ use tollgate_proto::log::{decode_batch, encode_batch};
 use super::{Effects, GroupState};
 use crate::meta::tests::{incarnation, three_members};
 use crate::meta::{
-    ClusterId, LEVEL_MAX, LEVEL_OF_BLOCKS, LEVEL_OF_COLD_STARTS, LEVEL_OF_LEASES,
-    LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_RECORDS, LEVEL_OF_RESIZING, LEVEL_OF_ROUND_TRIPS,
-    LEVEL_OF_WEIGHTS, META_GROUP, MetaState, Precondition, RecordWrite,
+    ClusterId, LEVEL_MAX, LEVEL_OF_ADMISSIONS, LEVEL_OF_BLOCKS, LEVEL_OF_COLD_STARTS,
+    LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_RECORDS, LEVEL_OF_RESIZING,
+    LEVEL_OF_ROUND_TRIPS, LEVEL_OF_WEIGHTS, META_GROUP, MetaState, Precondition, RecordWrite,
 };
 use crate::snapshot::{GroupRef, SnapshotDecoder, SnapshotEncoder};
 use crate::types::{SnapshotMeta, log_id};
@@ -105,6 +108,9 @@ fn batches(level: u32) -> Vec<Batch> {
     if level >= LEVEL_OF_BLOCKS {
         commands.push(each(excessive().collect()));
     }
+    if level >= LEVEL_OF_ADMISSIONS {
+        commands.extend(admissions());
+    }
     let at = |position: usize| {
         let nanos = 1_700_000_000_000_000_000 + position as u64 * 1_000_000;
         Now { log: LogTime::from_nanos(nanos), epoch: Wall::from_nanos(nanos + 5) }
@@ -130,6 +136,48 @@ fn excessive() -> impl Iterator<Item = ChargeOp> {
         ChargeOp { quota: op.quota.unlimited(), ..op }
     });
     std::iter::repeat_n(queued, 20).chain(unlimited)
+}
+
+/// Admissions in every state, an extended slot, and each algorithm with a large limit and in debt.
+fn admissions() -> Vec<Command> {
+    let op = |number, hits| ChargeOp {
+        key: Key::from_halves(number, number),
+        ..charging(number, Charge::Hits(hits))
+    };
+    let large = |number| {
+        let op = op(number, 1 << 32);
+        let quota = Quota { limit: 1 << 35, tracks_last_request: true, ..op.quota };
+        ChargeOp { quota: quota.with_burst(1 << 35).unwrap_or(quota), ..op }
+    };
+    let debt = |op: ChargeOp| ChargeOp { quota: op.quota.with_overdraft(), ..op };
+    let slot = ChargeOp { quota: Quota::concurrent(4), ..op(1, 1) };
+    let hold = |op: ChargeOp| HoldOp { name: Some((*op.text).into()), op, is_fixed: true };
+    let holds = [slot, large(4), large(5), large(6)].map(hold);
+    let id = |number| ReservationId::from_halves(number, 1);
+    let admit =
+        |number| Command::Admit { id: id(number), holds: holds.to_vec(), charges: vec![op(7, 1)] };
+    let hold_for = Duration::from_secs(9);
+    let settle = HoldAction::Settle(vec![("tenant/4".into(), 1 << 53), ("tenant/5".into(), 3)]);
+    let updates = [
+        (1, HoldAction::Renew(hold_for)),
+        (2, settle),
+        (3, HoldAction::Cancel),
+        (5, HoldAction::Cancel),
+    ];
+    let updates = updates.map(|(number, action)| HoldUpdate { id: id(number), action }).into();
+    let charges = (8..11).map(|number| debt(op(number, 99))).collect();
+    let rest = [
+        Command::UpdateHolds { updates },
+        Command::Hold {
+            id: id(6),
+            hold_for,
+            holds: holds[..1].to_vec(),
+            combiner: Combiner::all_of(1),
+        },
+        Command::Extend { id: id(6), hold_for: hold_for * 2 },
+        Command::Charge { charges, atomicity: Atomicity::Independent },
+    ];
+    (1..=5).map(admit).chain(rest).collect()
 }
 
 /// All keys are in one shard, which grows, and is then trimmed and compacted.

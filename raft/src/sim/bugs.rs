@@ -9,10 +9,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use openraft::EntryPayload;
+use tollgate_core::command::{Atomicity, Call, ChargeOp, Command, HashSlot, HoldAction};
+use tollgate_core::descriptor::Charge;
 use tollgate_core::replica::{
     Batch, IDEMPOTENCY_PARTS, RESERVATION_PARTS, Replica, ReplicaSnapshot,
 };
-use tollgate_core::store::Shard;
+use tollgate_core::reservation::HOLD_MAX;
+use tollgate_core::store::{Part, Shard};
 use tollgate_core::time::{LogTime, NANOS_PER_SECOND, Now, saturating_nanos};
 use tollgate_proto::log::{decode_batch, encode_batch};
 
@@ -41,6 +44,12 @@ pub(crate) enum InjectedBug {
     IgnoredIdentity,
     /// A mere majority of empty nodes bootstraps a cluster.
     DoubleBootstrap,
+    /// The ledger acknowledges a cancellation, and keeps the holds.
+    LeakedHolds,
+    /// The gateway sends an update only to the first of its groups.
+    SkippedGroups,
+    /// The ledger charges a settlement whose admission has already ended.
+    DoubleSettlement,
 }
 
 thread_local! {
@@ -87,6 +96,9 @@ pub(crate) fn entry(
                 calls.map(|(position, call)| ((hash(position), position), call)).collect();
             batch.calls = map.into_values().collect();
         }),
+        Some(InjectedBug::LeakedHolds | InjectedBug::DoubleSettlement) => {
+            rewrite_batch(&data, |batch| *batch = mishandle_updates(replica, batch.clone()))
+        }
         _ => data.clone(),
     };
     if let EntryPayload::Normal(data) = &mut entry.payload {
@@ -102,6 +114,38 @@ pub(super) fn forget_sessions(replica: &mut Replica, before: Option<LogId>, id: 
     if is_other_term && is_active(InjectedBug::ForgottenSessions) {
         *replica = without_sessions(replica);
     }
+}
+
+/// Likewise for the ledger's bugs with holds. Returns the batch to execute.
+pub(super) fn mishandle_updates(replica: &mut Replica, mut batch: Batch) -> Batch {
+    for call in &mut batch.calls {
+        let Command::UpdateHolds { updates } = &mut call.command else { continue };
+        for update in updates {
+            match (ACTIVE.get(), &update.action) {
+                (Some(InjectedBug::LeakedHolds), HoldAction::Cancel) => {
+                    update.action = HoldAction::Renew(HOLD_MAX);
+                }
+                (Some(InjectedBug::DoubleSettlement), HoldAction::Settle(costs))
+                    if replica.reservations().all(|open| open.id != update.id.in_groups(0)) =>
+                {
+                    costs.iter().for_each(|(name, hits)| charge_budget(replica, name, *hits));
+                }
+                _ => {}
+            }
+        }
+    }
+    batch
+}
+
+/// Charges the budget of this name, if another admission tells its key and quota.
+fn charge_budget(replica: &mut Replica, name: &str, hits: u64) {
+    let is_named = |part: &&Part| part.name.as_deref() == Some(name) && !part.quota.is_concurrent();
+    let found = replica.reservations().flat_map(|open| &open.parts).find(is_named).cloned();
+    let Some(Part { key, quota, domain, text, shadow, quota_mode, .. }) = found else { return };
+    let (slot, charge) = (HashSlot(0), Charge::Hits(hits));
+    let charges = vec![ChargeOp { key, slot, quota, charge, domain, text, shadow, quota_mode }];
+    let command = Command::Charge { charges, atomicity: Atomicity::Independent };
+    replica.apply_call(&Call { idempotency: None, command }, replica.latest());
 }
 
 /// With [`InjectedBug::DoubleBootstrap`], pretends that a responding majority is the whole node

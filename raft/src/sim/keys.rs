@@ -1,5 +1,6 @@
 //! The limits that a run's calls use: every algorithm, hot and cold, in every group.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tollgate_core::command::{ChargeOp, HashSlot, HoldOp};
@@ -8,6 +9,9 @@ use tollgate_core::key::{DomainTag, Key};
 use tollgate_core::limit::{Algorithm, ColdStartMode, Excess, Quota, Window};
 
 use super::rng::SimRng;
+
+/// The window of a budget. No run is long enough to refill one hit of it.
+const YEAR_MILLIS: u64 = 365 * 86_400_000;
 
 /// The operations that a bucket gets, so that invariants know what to expect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,6 +24,8 @@ pub(super) enum Usage {
     Plans,
     /// Reservations.
     Holds,
+    /// Slots or estimates of admissions.
+    Admissions,
 }
 
 /// A limit for a key.
@@ -39,6 +45,10 @@ pub(super) fn charge_tag(op: usize, position: usize) -> Box<str> {
 }
 
 impl SimLimit {
+    pub(super) fn name(&self) -> Arc<str> {
+        self.key.low().to_string().into()
+    }
+
     pub(super) fn charging(&self, charge: Charge, text: Box<str>) -> ChargeOp {
         ChargeOp {
             key: self.key,
@@ -109,6 +119,17 @@ pub(super) fn limits(rng: &mut SimRng, groups: u16) -> Vec<SimLimit> {
     for cold in 0..12 {
         let usage = if cold % 2 == 0 { Usage::Hits } else { Usage::Plans };
         add(cold % groups, quota(3, 4_000, Algorithm::FixedWindow), usage, 1);
+    }
+    for slot in 0..groups {
+        add(slot, Quota::concurrent(rng.between(2, 4)), Usage::Admissions, 1);
+        add(slot, Quota::concurrent(rng.between(4, 12)), Usage::Admissions, 2);
+        let (burst, scale) = (rng.between(15, 100), *rng.pick(&[1, 1 << 40]));
+        let bucket = quota(burst, YEAR_MILLIS, Algorithm::TokenBucket { burst });
+        add(slot, bucket, Usage::Admissions, 5);
+        for algorithm in [Algorithm::FixedWindow, Algorithm::SlidingWindow] {
+            let budget = quota(rng.between(15, 100) * scale, YEAR_MILLIS, algorithm);
+            add(slot, budget, Usage::Admissions, 5 * scale);
+        }
     }
     all
 }

@@ -12,6 +12,7 @@ mod disk;
 mod faults;
 mod harness;
 mod history;
+mod holders;
 mod invariants;
 mod keys;
 mod network;

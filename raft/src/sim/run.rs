@@ -4,6 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use tollgate_core::replica::RESERVATION_PARTS;
+use tollgate_core::reservation::HOLD_TERM;
+
 use super::availability::{expect_decisions, survive_one_fault};
 use super::bugs::{self, InjectedBug};
 use super::clock::advance;
@@ -14,12 +17,16 @@ use super::invariants;
 use super::rng::SimRng;
 use super::workload::Caller;
 use crate::durable::kill::kill;
+use crate::machine::StateView;
 
 /// Timeout for bootstrap.
 const BOOTSTRAP_MAX: Duration = Duration::from_secs(15);
 
 /// Once faults are over, every key is decided again within this on a fast network.
 const PROGRESS_MAX: Duration = Duration::from_secs(8);
+
+/// With the term, this makes the 30 seconds within which a dead holder's slots are free.
+const SWEEP_MAX: Duration = Duration::from_secs(5);
 
 /// The longest that a run takes.
 const RUN_MAX: Duration = Duration::from_secs(90);
@@ -142,7 +149,33 @@ async fn drive(harness: Arc<Harness>, mut rng: SimRng) {
     let probed = callers.into_iter().map(|caller| caller.exhaust_and_refund(rng.fork()));
     let probed: Vec<_> = probed.collect();
     futures_util::future::join_all(probed).await;
+    outlast_holds(&harness).await;
     converge(&harness).await;
+}
+
+/// Skips a term, after which the leaders must sweep what dead holders have left.
+async fn outlast_holds(harness: &Harness) {
+    let replica = |group| {
+        let cluster = harness.cluster(*harness.members().first()?)?;
+        let (_, StateView::Counters(view)) = cluster.group(group)?.machine().view_at() else {
+            return None;
+        };
+        Some(view)
+    };
+    let due = |group| Some((group, replica(group)?.latest().log.plus(HOLD_TERM)));
+    let due: Vec<_> = (1..=GROUPS).filter_map(due).collect();
+    harness.event("a term passes".to_owned());
+    harness.true_time.pause_all(HOLD_TERM);
+    harness.hosts.iter().for_each(|host| host.clock.jump(HOLD_TERM));
+    let is_swept = |(group, due): &(_, _)| {
+        replica(*group).is_some_and(|view| {
+            let mut all = (0..RESERVATION_PARTS).flat_map(|part| view.reservation_part(part));
+            all.all(|reservation| reservation.expiry > *due)
+        })
+    };
+    if !wait_until(SWEEP_MAX, || due.iter().all(is_swept)).await {
+        harness.history.lock().record_violation("holds end", "a hold outlasts its term".to_owned());
+    }
 }
 
 /// [`PROGRESS_MAX`], and the round trips of new connections and two elections.

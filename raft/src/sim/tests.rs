@@ -125,3 +125,18 @@ fn ignored_identity_bug_is_caught() {
 fn double_bootstrap_bug_is_caught() {
     assert_caught(InjectedBug::DoubleBootstrap, &["one cluster", "one log"]);
 }
+
+#[test]
+fn leaked_hold_bug_is_caught() {
+    assert_caught(InjectedBug::LeakedHolds, &["holds end"]);
+}
+
+#[test]
+fn skipped_group_bug_is_caught() {
+    assert_caught(InjectedBug::SkippedGroups, &["holders"]);
+}
+
+#[test]
+fn double_settlement_bug_is_caught() {
+    assert_caught(InjectedBug::DoubleSettlement, &["budgets"]);
+}

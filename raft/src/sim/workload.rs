@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tollgate_core::command::{Atomicity, Call, Combiner, Command, DescriptorMatch, Idempotency};
+use tollgate_core::command::{
+    Atomicity, Call, Combiner, Command, DescriptorMatch, HoldUpdate, Idempotency, UpdateResult,
+};
 use tollgate_core::decision::Modes;
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::{Fingerprint, ReservationId};
@@ -35,6 +37,8 @@ pub(super) struct WorkloadState {
     retries: Vec<Call>,
     open: Vec<ReservationId>,
     key_count: u64,
+    /// Updates of admissions to repeat on any node.
+    pub(super) updates: Vec<HoldUpdate>,
 }
 
 /// A client of one node.
@@ -58,6 +62,9 @@ impl Caller {
             advance(Duration::from_millis(rng.between(1, PAUSE_MILLIS_MAX))).await;
             if rng.percent(6) {
                 drop(tokio::spawn(self.clone().exhaust_and_refund(rng.fork())));
+            }
+            if rng.percent(40) {
+                drop(tokio::spawn(self.clone().run_request(rng.fork())));
             }
             for _ in 0..rng.between(1, BURST_MAX) {
                 let caller = self.clone();
@@ -107,6 +114,7 @@ impl Caller {
             response: tollgate_core::command::Reply::Held { id, is_held: true, .. },
             ..
         }) = result
+            && matches!(call.command, Command::Hold { .. })
             && workload.open.len() < OPEN_MAX
         {
             workload.open.push(*id);
@@ -256,6 +264,10 @@ fn tagged(mut call: Call, op: usize) -> Call {
             let all = holdings.iter_mut().enumerate();
             all.for_each(|(at, one)| name(at, &mut one.op.text));
         }
+        Command::Admit { holds, charges, .. } => {
+            let all = holds.iter_mut().map(|hold| &mut hold.op).chain(charges);
+            all.enumerate().for_each(|(at, one)| name(at, &mut one.text));
+        }
         _ => {}
     }
     call
@@ -275,7 +287,7 @@ fn format_call(call: &Call) -> String {
                 charges.map(|one| format!("{:?} of {} ({})", one.charge, one.key.low(), one.text));
             format!("{rule} {}", charges.collect::<Vec<_>>().join(", "))
         }
-        Command::Hold { id, holds: holdings, .. } => {
+        Command::Hold { id, holds: holdings, .. } | Command::Admit { id, holds: holdings, .. } => {
             let keys: Vec<_> = holdings.iter().map(|one| one.op.key.low()).collect();
             format!("hold {id} of {keys:?}")
         }
@@ -297,6 +309,14 @@ fn format_result(result: &Result<CallResponse, CallError>) -> String {
                 }
                 Reply::Held { is_held, .. } => format!("held {is_held}"),
                 Reply::Settled { settled, .. } => format!("charged {}", settled.charged),
+                Reply::Updated(all) => {
+                    let word = |result: &UpdateResult| match result {
+                        UpdateResult::Applied(_) => "applied",
+                        UpdateResult::Unknown => "unknown",
+                        UpdateResult::Failed => "failed",
+                    };
+                    all.iter().map(word).collect::<Vec<_>>().join(", ")
+                }
                 Reply::Reset(_) => "forgotten".to_owned(),
                 other => format!("{other:?}"),
             };

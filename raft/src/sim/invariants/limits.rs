@@ -90,6 +90,13 @@ fn add(buckets: &mut BTreeMap<Key, Vec<TimedEvent>>, entry: &Entry, call: &Call,
                 }
             }
         }
+        (Command::Admit { charges, .. }, Reply::Held { is_held: true, .. }) => {
+            for charging in charges {
+                if let Charge::Hits(hits) = charging.charge {
+                    record(charging.key, Event::Admitted(hits), Some(charging.quota));
+                }
+            }
+        }
         (Command::RollBack { charges, .. }, Reply::Done) => {
             for charging in charges {
                 if let Charge::Hits(hits) = charging.charge {
@@ -114,7 +121,8 @@ fn check_bucket(quota: &Quota, events: &[TimedEvent]) -> Result<(), String> {
     let window = quota.window.nanos();
     let shorter = window - window / DRIFT_DIVISOR;
     match quota.algorithm {
-        Algorithm::Concurrent => unreachable!("slots are never spent"),
+        // See `holds.rs`.
+        Algorithm::Concurrent => Ok(()),
         Algorithm::SlidingWindow => check_spans(events, |_| shorter, |_| quota.limit),
         Algorithm::FixedWindow => {
             let mut windows: BTreeMap<u64, (u64, u64)> = BTreeMap::new();

@@ -1,5 +1,7 @@
 //! Invariants of every run, one per file. Each reads only the history.
 
+mod holders;
+mod holds;
 mod idempotency;
 mod limits;
 mod order;
@@ -17,6 +19,8 @@ pub(super) fn check(history: &History) -> Vec<Violation> {
     idempotency::check(&replayed, &mut violations);
     order::check(history, &replayed, &mut violations);
     limits::check(history, &replayed, &mut violations);
+    holds::check(&replayed, &mut violations);
+    holders::check(history, &replayed, &mut violations);
     violations
 }
 

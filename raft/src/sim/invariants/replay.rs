@@ -5,7 +5,10 @@ use std::collections::{BTreeMap, BTreeSet, btree_map};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tollgate_core::command::{CommandError, Reply};
+use tollgate_core::command::{Command, CommandError, Reply};
+use tollgate_core::descriptor::Charge;
+use tollgate_core::key::Key;
+use tollgate_core::limit::Quota;
 use tollgate_core::replica::{Batch, CallResult, Replica, Session};
 use tollgate_core::time::Now;
 use tollgate_proto::log::decode_batch;
@@ -28,6 +31,15 @@ pub(super) struct Entry {
     pub(super) stamped: Duration,
     /// False for a duplicate batch.
     pub(super) is_executed: bool,
+    /// The state after the entry of every key that an admission has asked to hold.
+    pub(super) counts: Vec<(Key, Count)>,
+}
+
+/// The hits of a key.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Count {
+    pub(super) held: u64,
+    pub(super) spent: u64,
 }
 
 pub(super) struct ReplayedLog {
@@ -49,6 +61,7 @@ impl ReplayedLog {
 
     fn replay(&mut self, group: GroupId, history: &History, violations: &mut Vec<Violation>) {
         let mut replica = Replica::new();
+        let mut quotas = BTreeMap::new();
         let mut next = None;
         let mut before = None;
         for (&(_, index), logged) in history.logs.range((group, 0)..=(group, u64::MAX)) {
@@ -58,7 +71,9 @@ impl ReplayedLog {
             next = Some(index + 1);
             bugs::forget_sessions(&mut replica, before.replace(logged.id), logged.id);
             if let Ok(batch) = decode_batch(&logged.data) {
-                let responses = replica.apply(&batch);
+                let executed = bugs::mishandle_updates(&mut replica, batch.clone());
+                let responses = replica.apply(&executed);
+                let counts = counts(&replica, &batch, &mut quotas);
                 let at = replica.latest();
                 let is_executed = self.is_executed(group, batch.session, &responses);
                 let stamped = history.stamped.get(&(group, logged.data.clone())).copied();
@@ -66,7 +81,8 @@ impl ReplayedLog {
                     report(violations, "one log", format!("nobody proposed {index} of {group}"));
                     continue;
                 };
-                let entry = Entry { group, index, batch, responses, at, stamped, is_executed };
+                let entry =
+                    Entry { group, index, batch, responses, at, stamped, is_executed, counts };
                 self.entries.insert((group, index), entry);
             }
             if let Some(digest) = history.digests.get(&(group, index))
@@ -100,4 +116,23 @@ impl ReplayedLog {
             }
         }
     }
+}
+
+/// Adds the keys that `batch` holds to `quotas`, and reads all of them.
+fn counts(
+    replica: &Replica,
+    batch: &Batch,
+    quotas: &mut BTreeMap<Key, Quota>,
+) -> Vec<(Key, Count)> {
+    for call in &batch.calls {
+        if let Command::Admit { holds, .. } = &call.command {
+            quotas.extend(holds.iter().map(|hold| (hold.op.key, hold.op.quota)));
+        }
+    }
+    let count = |(key, quota): (&Key, &Quota)| {
+        let (mut bucket, held) = replica.inspect(*key, quota);
+        let spent = bucket.charge(quota, Charge::Hits(0), replica.latest()).before;
+        (*key, Count { held: held.total(), spent })
+    };
+    quotas.iter().map(count).collect()
 }

@@ -26,6 +26,8 @@ pub(super) fn check(history: &History, replayed: &ReplayedLog, violations: &mut 
         let Some((_, Ok(response))) = &op.response else { continue };
         let checked = match &op.call.command {
             Command::Charge { .. } => check_charges(op, response, &executed),
+            // See `holders.rs`.
+            Command::Admit { .. } | Command::UpdateHolds { .. } => Ok(()),
             _ => check_other(op, response, replayed),
         };
         if let Err(detail) = checked {
