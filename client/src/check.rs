@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tollgate_proto::large::split;
 use tollgate_proto::v1;
 use tollgate_proto::v1::subject::Kind;
 
@@ -80,7 +81,7 @@ impl Check {
         self
     }
 
-    /// Sets the number of hits. Default 1; range 0 to 1 000 000 000. A check of 0 hits is a peek.
+    /// Sets the number of hits. Default 1; range 0 to 2^53. A check of 0 hits is a peek.
     #[must_use]
     pub fn hits(mut self, hits: u64) -> Self {
         self.request.hits = Some(hits);
@@ -107,8 +108,8 @@ impl Check {
         self
     }
 
-    /// Sets the time until a reservation expires. Default 60 s; range 1 s to 1 h. Only
-    /// [`Decide::reserve`](crate::Decide::reserve) uses it.
+    /// Sets the time until a reservation expires. Default 60 s, or 25 s for a slot; range 1 s to
+    /// 1 h. Only [`Decide::reserve`](crate::Decide::reserve) and [`Slots`](crate::Slots) use it.
     #[must_use]
     pub fn hold_for(mut self, hold_for: Duration) -> Self {
         self.hold_for = Some(hold_for);
@@ -176,6 +177,18 @@ impl Inline {
         Self(v1::InlineLimit { name: name.into(), limit, window, ..v1::InlineLimit::default() })
     }
 
+    /// [`Inline::new`] for a limit of up to 2^53.
+    pub fn new_64(name: impl Into<String>, limit: u64, window: Duration) -> Self {
+        let (limit, limit_64) = split(limit);
+        Self(v1::InlineLimit { limit_64, ..Self::new(name, limit, window).0 })
+    }
+
+    /// Creates a limit of `limit` requests in flight; see [`Slots`](crate::Slots).
+    pub fn concurrent(name: impl Into<String>, limit: u32) -> Self {
+        let algorithm = v1::Algorithm::Concurrent.into();
+        Self(v1::InlineLimit { name: name.into(), limit, algorithm, ..v1::InlineLimit::default() })
+    }
+
     /// Sets the algorithm. Default: [`Algorithm::FixedWindow`].
     #[must_use]
     pub fn algorithm(mut self, algorithm: Algorithm) -> Self {
@@ -185,9 +198,15 @@ impl Inline {
 
     /// Sets the capacity of a token bucket. Default: the limit.
     #[must_use]
-    pub fn burst(mut self, burst: u32) -> Self {
-        self.0.burst = Some(burst);
-        self
+    pub fn burst(self, burst: u32) -> Self {
+        self.burst_64(burst.into())
+    }
+
+    /// [`Inline::burst`] for a capacity of up to 2^53.
+    #[must_use]
+    pub fn burst_64(self, burst: u64) -> Self {
+        let (burst, burst_64) = split(burst);
+        Self(v1::InlineLimit { burst: Some(burst), burst_64, ..self.0 })
     }
 
     /// Adds a value to count by. Each combination of values has its own counter.

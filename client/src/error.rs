@@ -178,6 +178,11 @@ macro_rules! reasons {
 reasons! {
     /// The request is malformed or exceeds a bound of the node.
     BadRequest = "bad_request", "BAD_REQUEST";
+    /// A check or a refund matched a concurrency limit. Use [`Slots`](crate::Slots) instead.
+    NeedsReservation = "needs_reservation", "NEEDS_RESERVATION";
+    /// The cluster's feature level is too low for the call. This is not an outage, because it lasts
+    /// until an operator upgrades the cluster.
+    FeatureLevel = "feature_level", "FEATURE_LEVEL";
     /// No limit has this name.
     UnknownLimit = "unknown_limit", "UNKNOWN_LIMIT";
     /// The reservation never existed, has expired, or was already committed or cancelled.
@@ -263,7 +268,13 @@ mod tests {
 
     #[test]
     fn caller_errors_are_not_outages() {
-        for reason in [Reason::AddressFull, Reason::BadRequest, Reason::PermissionDenied] {
+        for reason in [
+            Reason::AddressFull,
+            Reason::BadRequest,
+            Reason::PermissionDenied,
+            Reason::NeedsReservation,
+            Reason::FeatureLevel,
+        ] {
             assert!(!Error::refused(reason, "").is_outage());
         }
         assert!(!Error::Overloaded { in_flight_max: 1 }.is_outage());

@@ -15,9 +15,10 @@
 //! # }
 //! ```
 //!
-//! - [`Decide`] is the trait to write services against: check, batch, peek, reserve, commit, cancel
-//!   and refund.
+//! - [`Decide`] is the trait to write services against: check, batch, peek, reserve, extend,
+//!   commit, cancel and refund.
 //! - [`Client`] calls nodes over gRPC, or decides from [leases](Builder::leases).
+//! - [`Slots`] takes slots of concurrency limits, and renews them until they are dropped.
 //! - [`layer::RateLimitLayer`] limits any `tower` HTTP service.
 //! - [`testing::Fake`] runs the node's algorithms in a test's process, with a manual clock.
 //!
@@ -50,6 +51,7 @@ mod error;
 pub mod layer;
 mod remote;
 mod reservation;
+mod slots;
 pub mod testing;
 pub mod wire;
 
@@ -61,6 +63,7 @@ pub use error::{Error, Executed, Reason};
 pub use remote::Tls;
 pub use remote::{Builder, Client, OnUnavailable, Transport, TryCheck};
 pub use reservation::{Reservation, Ticket};
+pub use slots::{Slot, Slots};
 
 // Compiles the examples of the README and of the manual as doctests.
 #[cfg(doctest)]

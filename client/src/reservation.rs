@@ -44,7 +44,7 @@ impl Ticket {
         is_id.then_some(Self { id, ends_after, timeout: None, endpoint: None, subject: None })
     }
 
-    /// Sets the timeout of commit and cancel, including retries. Default: the client's timeout.
+    /// Sets the timeout of extend, commit and cancel, with retries. Default: the client's timeout.
     #[must_use]
     pub fn timeout(self, timeout: Duration) -> Self {
         Self { timeout: Some(timeout), ..self }
@@ -60,7 +60,7 @@ impl Ticket {
         Self { endpoint: Some(endpoint), subject: subject.cloned().map(Arc::new), ..self }
     }
 
-    /// The time from the reservation's creation until it expires.
+    /// The time from the reservation's creation until it expires, unless it is extended.
     pub fn ends_after(&self) -> Duration {
         self.ends_after
     }
@@ -137,6 +137,19 @@ impl<D: Decide> Reservation<D> {
     /// ```
     pub fn timeout(self, timeout: Duration) -> Self {
         Self { ticket: self.ticket.map(|ticket| ticket.timeout(timeout)), ..self }
+    }
+
+    /// Makes the reservation last for `hold_for` from now (1 s to 1 h), unless it already lasts
+    /// longer. Returns the granted time, which may be less for a caller without credentials, and is
+    /// zero if the reservation holds nothing.
+    ///
+    /// # Errors
+    /// The same as for [`Reservation::commit`].
+    pub async fn extend(&self, hold_for: Duration) -> Result<Duration, Error> {
+        match &self.ticket {
+            Some(ticket) => self.decider.extend(ticket, hold_for).await,
+            None => Ok(Duration::ZERO),
+        }
     }
 
     /// Spends the actual cost and releases the remaining hits. The cost may exceed the reservation.

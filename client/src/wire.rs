@@ -35,6 +35,12 @@ pub fn refund_request(check: &Check) -> v1::RefundRequest {
     v1::RefundRequest { subject, hits, idempotency_key }
 }
 
+/// The extend request.
+pub fn extend_request(ticket: &Ticket, hold_for: Duration) -> v1::ExtendRequest {
+    let hold_for = Some(crate::check::wire_duration(hold_for));
+    v1::ExtendRequest { reservation: ticket.id().to_owned(), hold_for }
+}
+
 /// The commit request. Its idempotency key derives from the reservation ID, so it is safe to retry.
 pub fn commit_request(ticket: &Ticket, hits: u64) -> v1::CommitRequest {
     let reservation = ticket.id().to_owned();
@@ -110,6 +116,15 @@ pub fn reserved(response: v1::ReserveResponse) -> Result<(Decision, Option<Ticke
     Ok((decision, Some(ticket)))
 }
 
+/// Parses the response to an extension: the granted time.
+///
+/// # Errors
+/// [`Error::BadAnswer`] if the time is missing or invalid.
+pub fn extended(response: v1::ExtendResponse) -> Result<Duration, Error> {
+    duration(response.ends_after)
+        .ok_or(Error::BadAnswer { what: "the `ends_after` field is missing or invalid" })
+}
+
 /// Parses the response to a commit.
 ///
 /// # Errors
@@ -147,6 +162,7 @@ fn status(status: v1::LimitStatus) -> Result<Status, Error> {
         allowed: is_allowed(status.verdict)?,
         limit: status.limit.map(counted_limit),
         remaining: status.remaining,
+        remaining_64: status.remaining_64,
         reset_after: duration(status.reset_after).unwrap_or_default(),
         quota_mode: status.quota_mode,
     })
@@ -159,9 +175,20 @@ pub(crate) fn counted_limit(limit: v1::CountedLimit) -> CountedLimit {
         v1::Algorithm::SlidingWindow => Some(Algorithm::SlidingWindow),
         v1::Algorithm::TokenBucket => Some(Algorithm::TokenBucket),
     };
-    let v1::CountedLimit { name, limit, window, burst, hidden, .. } = limit;
+    let is_concurrent = limit.algorithm() == v1::Algorithm::Concurrent;
+    let v1::CountedLimit { name, limit, window, burst, hidden, limit_64, burst_64, .. } = limit;
     let window = duration(window).unwrap_or_default();
-    CountedLimit { name, limit, window, algorithm, burst, is_hidden: hidden }
+    CountedLimit {
+        name,
+        limit,
+        window,
+        algorithm,
+        burst,
+        is_hidden: hidden,
+        is_concurrent,
+        limit_64,
+        burst_64,
+    }
 }
 
 fn check_error(error: v1::CheckError) -> Error {

@@ -103,6 +103,13 @@ impl Decisions for FakeService {
         Err(Status::unimplemented("not played"))
     }
 
+    async fn extend(
+        &self,
+        _: Request<v1::ExtendRequest>,
+    ) -> Result<Response<v1::ExtendResponse>, Status> {
+        Err(Status::unimplemented("not played"))
+    }
+
     async fn commit(
         &self,
         _: Request<v1::CommitRequest>,

@@ -7,8 +7,8 @@ use std::time::Duration;
 use prost::Message;
 use tollgate_proto::v1::decisions_server::Decisions as _;
 use tollgate_proto::v1::{
-    CancelRequest, CheckBatchRequest, CheckRequest, CommitRequest, PeekRequest, RefundRequest,
-    ReserveRequest, ResetRequest,
+    CancelRequest, CheckBatchRequest, CheckRequest, CommitRequest, ExtendRequest, PeekRequest,
+    RefundRequest, ReserveRequest, ResetRequest,
 };
 use tollgate_runtime::drain::Drain;
 use tollgate_service::decision_api::Service;
@@ -44,6 +44,9 @@ pub fn native(data: &[u8]) {
 /// The verb under which no call is made: time passes, a second for each unit of each byte.
 const ADVANCE: u8 = 8;
 
+/// Only this byte extends, so that the other bytes keep their verbs in the corpus.
+const EXTEND: u8 = 9;
+
 /// A call: its verb, a byte of length, the message.
 struct EncodedCall<'a> {
     verb: u8,
@@ -55,7 +58,7 @@ fn calls(mut data: &[u8]) -> impl Iterator<Item = EncodedCall<'_>> {
         let (&[verb, length], rest) = data.split_first_chunk()?;
         let (bytes, rest) = rest.split_at(usize::from(length).min(rest.len()));
         data = rest;
-        Some(EncodedCall { verb: verb % (ADVANCE + 1), bytes })
+        Some(EncodedCall { verb: if verb == EXTEND { verb } else { verb % (ADVANCE + 1) }, bytes })
     };
     std::iter::from_fn(next).take(CALLS_MAX)
 }
@@ -96,6 +99,10 @@ impl Caller {
             5 => with_decoded(bytes, |mut message: CancelRequest| {
                 self.name(&mut message.reservation);
                 expect_ready(service.cancel(Request::new(message)))
+            }),
+            EXTEND => with_decoded(bytes, |mut message: ExtendRequest| {
+                self.name(&mut message.reservation);
+                expect_ready(service.extend(Request::new(message)))
             }),
             6 => with_decoded(bytes, |message: RefundRequest| {
                 expect_ready(service.refund(Request::new(message)))

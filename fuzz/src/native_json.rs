@@ -18,7 +18,7 @@ const CALLS_MAX: usize = 64;
 const NEWEST: &str = "RESERVATION";
 
 /// By the line's first digit.
-const PATHS: [&str; 8] = [
+const PATHS: [&str; 10] = [
     "/v1/check",
     "/v1/check/batch",
     "/v1/peek",
@@ -27,6 +27,8 @@ const PATHS: [&str; 8] = [
     "/v1/cancel",
     "/v1/refund",
     "/v1/reset",
+    "",
+    "/v1/extend",
 ];
 
 /// Panics if a response is not JSON, is a 500, or is an error without code and message; or if spent
@@ -40,7 +42,7 @@ pub fn native_json(data: &[u8]) {
     let mut newest = String::new();
     for line in data.split(|byte| *byte == b'\n').take(CALLS_MAX) {
         let Some((first, body)) = line.split_first() else { continue };
-        match PATHS.get(usize::from(first.wrapping_sub(b'0'))) {
+        match PATHS.get(usize::from(first.wrapping_sub(b'0'))).filter(|path| !path.is_empty()) {
             Some(path) => {
                 let body = with_reservation(body, &newest);
                 let response =

@@ -258,6 +258,13 @@ impl Decide for Client {
         Ok(Reservation::new(self.clone(), decision, ticket))
     }
 
+    async fn extend(&self, ticket: &Ticket, hold_for: Duration) -> Result<Duration, Error> {
+        let send = |mut client: Decisions, request| async move { client.extend(request).await };
+        let send = unary(wire::extend_request(ticket, hold_for), send);
+        let (response, _) = self.0.call(Call::for_ticket("extend", ticket), send).await?;
+        wire::extended(response)
+    }
+
     async fn commit(&self, ticket: &Ticket, hits: u64) -> Result<Settled, Error> {
         let message = wire::commit_request(ticket, hits);
         let send =

@@ -98,7 +98,7 @@ impl Inner {
         let since = clock::now();
         self.balancer.check_health(since);
         // A reservation may exist only at its endpoint, whereas a lease can move to a better one.
-        let is_bound = || matches!(call.operation, "commit" | "cancel");
+        let is_bound = || matches!(call.operation, "extend" | "commit" | "cancel");
         let preferred = call.preferred.filter(|index| is_bound() || self.balancer.is_best(*index));
         let call = Call { preferred, ..call };
         let result = self.run_attempts(call, since, since + timeout, &span, attempt).await;

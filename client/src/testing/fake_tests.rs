@@ -129,7 +129,7 @@ async fn oversized_commit_is_refused() {
     let fake = Fake::new().limit("tokens", 100, MINUTE);
     let reservation = fake.reserve(&Check::limit("tokens")).await.unwrap();
     let ticket = reservation.ticket().unwrap().clone();
-    assert_eq!(error_code(reservation.commit(1_000_000_001).await), "bad_request");
+    assert_eq!(error_code(reservation.commit((1_u64 << 53) + 1).await), "bad_request");
     assert_eq!(fake.commit(&ticket, 1).await.unwrap().charged, 1);
 }
 
@@ -137,7 +137,7 @@ async fn oversized_commit_is_refused() {
 async fn invalid_checks_are_refused() {
     let fake = Fake::new().limit("login", 2, MINUTE);
     assert_eq!(error_code(fake.check(&Check::limit("none")).await), "unknown_limit");
-    assert_eq!(error_code(fake.check(&login().hits(1_000_000_001)).await), "bad_request");
+    assert_eq!(error_code(fake.check(&login().hits((1_u64 << 53) + 1)).await), "bad_request");
     assert_eq!(error_code(fake.check(&login().idempotency_key("ä")).await), "bad_request");
     assert_eq!(error_code(fake.reserve(&login().hold_for(Duration::ZERO)).await), "bad_request");
     assert_eq!(

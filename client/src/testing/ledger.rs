@@ -37,6 +37,9 @@ const SECRET: KeySecret = KeySecret::new([0; 16]);
 const NO_RESERVATION: &str =
     "no open reservation has this ID; it may have expired or been committed or cancelled";
 
+const NEEDS_RESERVATION: &str = "a concurrency limit cannot be checked or refunded, because \
+    nothing would free the slot; use Reserve and Cancel, or list the limit on a route";
+
 const MODES: Modes = Modes { shadow: false, quota: false };
 
 #[derive(Debug)]
@@ -129,6 +132,19 @@ impl Ledger {
         }
     }
 
+    pub(super) fn extend(
+        &mut self,
+        ticket: &Ticket,
+        hold_for: Duration,
+    ) -> Result<Duration, Error> {
+        v1::hold_for(wire::extend_request(ticket, hold_for).hold_for.as_ref()).map_err(refused)?;
+        let reply = match ticket.id().parse() {
+            Ok(id) => self.store.execute(Command::Extend { id, hold_for }),
+            Err(_) => Reply::Failed(CommandError::UnknownReservation),
+        };
+        if matches!(reply, Reply::Done) { Ok(hold_for) } else { Err(failure(&reply)) }
+    }
+
     pub(super) fn commit(&mut self, ticket: &Ticket, hits: u64) -> Result<Settled, Error> {
         if hits > HITS_MAX {
             return Err(out_of_range(hits, 0));
@@ -192,6 +208,10 @@ impl Store {
         charge: fn(u64) -> Charge,
     ) -> Result<Response, Error> {
         parsed.with_plan(&SECRET, charge, |plan, _| {
+            let mut charged = plan.operations.iter().filter(|one| one.charge != Charge::Hits(0));
+            if charged.any(|one| one.quota.is_concurrent()) {
+                return Err(Error::refused(Reason::NeedsReservation, NEEDS_RESERVATION));
+            }
             let (charges, atomicity) = (plan.charges(&SECRET), atomicity(plan, parsed));
             match self.execute(Command::Charge { charges, atomicity }) {
                 Reply::Outcomes(outcomes) => Ok((decision(plan, &outcomes, parsed)?, None)),
@@ -200,10 +220,15 @@ impl Store {
         })
     }
 
-    fn hold(&mut self, parsed: &ParsedCheck<'_>, hold_for: Duration) -> Result<Response, Error> {
+    fn hold(
+        &mut self,
+        parsed: &ParsedCheck<'_>,
+        hold_for: Option<Duration>,
+    ) -> Result<Response, Error> {
         self.last_id += 1;
         let id = SECRET.reservation_id(self.last_id);
         parsed.with_plan(&SECRET, Charge::Hits, |plan, request| {
+            let hold_for = hold_for.unwrap_or_else(|| v1::default_hold(plan));
             let (holds, combiner) = (plan.holds(request, &SECRET), plan.combiner(MODES));
             let reply = self.execute(Command::Hold { id, hold_for, holds, combiner });
             let Reply::Held { outcomes, is_held, .. } = reply else { return Err(failure(&reply)) };

@@ -1,7 +1,8 @@
 //! An in-process fake decider with a manual clock, for testing services.
 //!
 //! The fake uses the node's code for algorithms, validation, reservations and idempotency keys. The
-//! test supplies the limits. The fake does not support shadow mode, penalties or descriptor trees.
+//! test supplies the limits. The fake does not support shadow mode, penalties, overdrafts or
+//! descriptor trees.
 //!
 //! ```
 //! use std::time::Duration;
@@ -84,6 +85,8 @@ pub enum RecordedCall {
     Cancel(Ticket),
     /// [`Decide::refund`].
     Refund(Check),
+    /// [`Decide::extend`], with the requested time.
+    Extend(Ticket, Duration),
 }
 
 impl Fake {
@@ -104,8 +107,21 @@ impl Fake {
     /// Adds a named limit with the given algorithm. A token bucket's capacity is `limit`.
     #[must_use]
     pub fn limit_by(self, name: &str, limit: u32, window: Duration, algorithm: Algorithm) -> Self {
-        let quota = quota(limit, window, algorithm, limit);
-        self.lock().ledger.config.limits.insert(name.into(), quota);
+        self.limit_64(name, limit.into(), window, algorithm)
+    }
+
+    /// [`Fake::limit_by`] for a limit of up to 2^53.
+    #[must_use]
+    pub fn limit_64(self, name: &str, limit: u64, window: Duration, algorithm: Algorithm) -> Self {
+        self.lock().ledger.config.limits.insert(name.into(), quota(limit, window, algorithm));
+        self
+    }
+
+    /// Adds a named limit of `limit` requests in flight. Slots expire by the fake's clock, whereas
+    /// [`Slots`](crate::Slots) renews them by Tokio's.
+    #[must_use]
+    pub fn concurrent(self, name: &str, limit: u32) -> Self {
+        self.lock().ledger.config.limits.insert(name.into(), Quota::concurrent(limit.into()));
         self
     }
 
@@ -135,7 +151,7 @@ impl Fake {
     #[must_use]
     pub fn rule(self, domain: &str, keys: &[&str], limit: u32, window: Duration) -> Self {
         let keys = keys.iter().map(|key| (*key).to_owned()).collect();
-        let quota = quota(limit, window, Algorithm::FixedWindow, limit);
+        let quota = quota(limit.into(), window, Algorithm::FixedWindow);
         let quota = Quota { counts_refused: true, ..quota };
         self.lock().ledger.config.rules.insert((domain.to_owned(), keys), quota);
         self
@@ -209,6 +225,12 @@ impl Decide for Fake {
         Ok(Reservation::new(self.clone(), decision, ticket))
     }
 
+    async fn extend(&self, ticket: &Ticket, hold_for: Duration) -> Result<Duration, Error> {
+        self.execute(RecordedCall::Extend(ticket.clone(), hold_for), |ledger| {
+            ledger.extend(ticket, hold_for)
+        })
+    }
+
     async fn commit(&self, ticket: &Ticket, hits: u64) -> Result<Settled, Error> {
         self.execute(RecordedCall::Commit(ticket.clone(), hits), |ledger| {
             ledger.commit(ticket, hits)
@@ -227,15 +249,15 @@ impl Decide for Fake {
 /// Shorter windows are rounded up to this.
 const WINDOW_MIN: Duration = Duration::from_millis(1);
 
-fn quota(limit: u32, window: Duration, algorithm: Algorithm, burst: u32) -> Quota {
+fn quota(limit: u64, window: Duration, algorithm: Algorithm) -> Quota {
     let unit = tollgate_core::limit::Unit::Second;
     let window = Window::from_duration(window.max(WINDOW_MIN)).unwrap_or(Window::from_unit(unit));
     let algorithm = match algorithm {
         Algorithm::FixedWindow => CoreAlgorithm::FixedWindow,
         Algorithm::SlidingWindow => CoreAlgorithm::SlidingWindow,
-        Algorithm::TokenBucket => CoreAlgorithm::TokenBucket { burst: burst.into() },
+        Algorithm::TokenBucket => CoreAlgorithm::TokenBucket { burst: limit },
     };
-    let quota = Quota::per_unit(limit.into(), window.unit());
+    let quota = Quota::per_unit(limit, window.unit());
     Quota { window, algorithm, counts_refused: false, ..quota }
 }
 

@@ -78,10 +78,10 @@ pub struct InlineLimit {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
-    /// The hits allowed per window. 0 denies every hit.
+    /// The hits allowed per window, or the slots of a concurrency limit. 0 denies every hit.
     #[prost(uint32, tag = "3")]
     pub limit: u32,
-    /// The window's length, from 1 ms to 365 days.
+    /// The window's length, from 1 ms to 365 days. Must be unset for a concurrency limit.
     #[prost(message, optional, tag = "4")]
     pub window: ::core::option::Option<::prost_types::Duration>,
     /// Default: a fixed window.
@@ -90,6 +90,12 @@ pub struct InlineLimit {
     /// The capacity of a token bucket. Default: `limit`.
     #[prost(uint32, optional, tag = "6")]
     pub burst: ::core::option::Option<u32>,
+    /// Replaces `limit` if it is larger. At most 2^53.
+    #[prost(uint64, tag = "7")]
+    pub limit_64: u64,
+    /// Replaces `burst` if it is larger. At most 2^53.
+    #[prost(uint64, tag = "8")]
+    pub burst_64: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CheckRequest {
@@ -155,6 +161,9 @@ pub struct LimitStatus {
     /// descriptors of the request are also over their limits.
     #[prost(bool, tag = "5")]
     pub quota_mode: bool,
+    /// The hits remaining, if they do not fit `remaining`.
+    #[prost(uint64, tag = "6")]
+    pub remaining_64: u64,
 }
 /// The parameters of a limit.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -162,9 +171,10 @@ pub struct CountedLimit {
     /// The limit's name. Empty if the limit is unnamed.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// The hits allowed per window.
+    /// The hits allowed per window, or the slots of a concurrency limit.
     #[prost(uint32, tag = "2")]
     pub limit: u32,
+    /// Unset for a concurrency limit.
     #[prost(message, optional, tag = "3")]
     pub window: ::core::option::Option<::prost_types::Duration>,
     #[prost(enumeration = "Algorithm", tag = "4")]
@@ -172,9 +182,16 @@ pub struct CountedLimit {
     /// The maximum number of hits allowed at once.
     #[prost(uint32, tag = "5")]
     pub burst: u32,
-    /// Whether response headers must omit the limit: it has `headers: false`, or is in shadow mode.
+    /// Whether response headers must omit the limit: it has `headers: false`, is in shadow mode, or
+    /// limits concurrency.
     #[prost(bool, tag = "6")]
     pub hidden: bool,
+    /// The limit, if it does not fit `limit`.
+    #[prost(uint64, tag = "7")]
+    pub limit_64: u64,
+    /// The burst, if it does not fit `burst`.
+    #[prost(uint64, tag = "8")]
+    pub burst_64: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CheckBatchRequest {
@@ -254,7 +271,8 @@ pub struct ReserveRequest {
     /// The hits to reserve: the maximum expected cost. Must be at least 1. Default: 1.
     #[prost(uint64, optional, tag = "2")]
     pub hits: ::core::option::Option<u64>,
-    /// The time until the reservation expires, from 1 second to 1 hour. Default: 60 seconds.
+    /// The time until the reservation expires, from 1 second to 1 hour. Default: 60 seconds, or 25
+    /// seconds if the subject has a concurrency limit.
     #[prost(message, optional, tag = "3")]
     pub hold_for: ::core::option::Option<::prost_types::Duration>,
     #[prost(string, tag = "4")]
@@ -273,6 +291,20 @@ pub struct ReserveResponse {
     pub ends_after: ::core::option::Option<::prost_types::Duration>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExtendRequest {
+    #[prost(string, tag = "1")]
+    pub reservation: ::prost::alloc::string::String,
+    /// The time from now until the reservation expires, from 1 second to 1 hour. Default: 25 seconds.
+    #[prost(message, optional, tag = "2")]
+    pub hold_for: ::core::option::Option<::prost_types::Duration>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExtendResponse {
+    /// The reservation lasts at least this long. May be less than `hold_for` for an anonymous caller.
+    #[prost(message, optional, tag = "1")]
+    pub ends_after: ::core::option::Option<::prost_types::Duration>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CommitRequest {
     #[prost(string, tag = "1")]
     pub reservation: ::prost::alloc::string::String,
@@ -288,7 +320,7 @@ pub struct CommitResponse {
     #[prost(uint64, tag = "1")]
     pub charged: u64,
     /// The hits that did not fit in the quota, because the cost exceeded the reservation or the limit
-    /// was lowered in the meantime. They are never consumed, so no limit is exceeded.
+    /// was lowered in the meantime. Only a limit with `overdraft` records them, as debt.
     #[prost(uint64, tag = "2")]
     pub uncharged: u64,
     /// The state of the limits after the commit. See CheckResponse.statuses.
@@ -580,6 +612,7 @@ pub mod decisions_client {
         }
         /// Reserves hits until the actual cost is known. Reserved hits are unavailable to other requests.
         /// The call is atomic: it reserves on all limits or on none.
+        /// On a concurrency limit, each hit takes a slot until the reservation ends.
         pub async fn reserve(
             &mut self,
             request: impl tonic::IntoRequest<super::ReserveRequest>,
@@ -602,6 +635,28 @@ pub mod decisions_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("tollgate.v1.Decisions", "Reserve"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Postpones the expiry of a reservation. It never shortens one, and is safe to retry.
+        pub async fn extend(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ExtendRequest>,
+        ) -> std::result::Result<tonic::Response<super::ExtendResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tollgate.v1.Decisions/Extend",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tollgate.v1.Decisions", "Extend"));
             self.inner.unary(req, path, codec).await
         }
         /// Consumes the actual cost of a reservation and releases the rest.
@@ -742,10 +797,16 @@ pub mod decisions_server {
         ) -> std::result::Result<tonic::Response<super::CheckResponse>, tonic::Status>;
         /// Reserves hits until the actual cost is known. Reserved hits are unavailable to other requests.
         /// The call is atomic: it reserves on all limits or on none.
+        /// On a concurrency limit, each hit takes a slot until the reservation ends.
         async fn reserve(
             &self,
             request: tonic::Request<super::ReserveRequest>,
         ) -> std::result::Result<tonic::Response<super::ReserveResponse>, tonic::Status>;
+        /// Postpones the expiry of a reservation. It never shortens one, and is safe to retry.
+        async fn extend(
+            &self,
+            request: tonic::Request<super::ExtendRequest>,
+        ) -> std::result::Result<tonic::Response<super::ExtendResponse>, tonic::Status>;
         /// Consumes the actual cost of a reservation and releases the rest.
         async fn commit(
             &self,
@@ -1051,6 +1112,49 @@ pub mod decisions_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReserveSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tollgate.v1.Decisions/Extend" => {
+                    #[allow(non_camel_case_types)]
+                    struct ExtendSvc<T: Decisions>(pub Arc<T>);
+                    impl<T: Decisions> tonic::server::UnaryService<super::ExtendRequest>
+                    for ExtendSvc<T> {
+                        type Response = super::ExtendResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ExtendRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Decisions>::extend(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ExtendSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -90,6 +90,9 @@ pub enum FieldErrorKind {
     /// A burst for an algorithm that has none.
     #[error("`burst` requires the token bucket algorithm")]
     UnexpectedBurst,
+    /// A window for an algorithm that has none.
+    #[error("a concurrency limit has no window")]
+    UnexpectedWindow,
     /// The configuration has no tier of this name.
     #[error("unknown tier; define it under `tiers`, where `NAME: {{}}` keeps the default quotas")]
     UnknownTier,

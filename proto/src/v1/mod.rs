@@ -16,7 +16,8 @@ pub use error::{FieldError, FieldErrorKind, RequestError};
 pub use generated::*;
 pub use lease::{LEASED_SUBJECT_BYTES_MAX, RENEWALS_MAX, renewals};
 pub use read::{
-    BATCH_MAX, ParsedSubject, batch, hold_for, idempotency_key, max_wait, reservation, timeout,
+    BATCH_MAX, ParsedSubject, batch, default_hold, hold_for, idempotency_key, max_wait,
+    reservation, timeout,
 };
 pub use view::{CheckView, encode_stream_response};
 pub use write::{batch_error, counted_limit, response, statuses};

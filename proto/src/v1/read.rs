@@ -9,11 +9,14 @@ use tollgate_core::descriptor::{
 };
 use tollgate_core::limit::{Algorithm as CoreAlgorithm, LimitSet, NAMED_DOMAIN, NAMED_KEY};
 use tollgate_core::limit::{Quota, Window};
+use tollgate_core::plan::Plan;
+use tollgate_core::reservation::{HOLD_DEFAULT, HOLD_TERM};
 
 use super::subject::Kind;
 use super::{Algorithm, CheckBatchRequest, Descriptors, InlineLimit, NamedLimit, Subject};
 use super::{FieldError, FieldErrorKind, RequestError, duration};
 use crate::RequestBounds;
+use crate::large::join;
 
 /// Checks in one batch.
 pub const BATCH_MAX: usize = 1_000;
@@ -28,9 +31,8 @@ const INLINE_KEY: &str = "inline";
 const WINDOW: RangeInclusive<Duration> =
     Duration::from_millis(1)..=Duration::from_secs(365 * 24 * 3_600);
 
-/// The range and default of a reservation's TTL.
+/// The range of a reservation's TTL.
 const HOLD: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(3_600);
-const HOLD_DEFAULT: Duration = Duration::from_secs(60);
 
 /// Characters of an idempotency key.
 const IDEMPOTENCY_KEY_MAX: usize = 128;
@@ -212,15 +214,18 @@ pub fn batch(batch: &CheckBatchRequest) -> Result<(), FieldError> {
     }
 }
 
-/// How long a reservation is to be held.
+/// How long a reservation is to be held, if set.
 ///
 /// # Errors
 /// [`FieldError`] for less than a second or more than an hour.
-pub fn hold_for(wire: Option<&prost_types::Duration>) -> Result<Duration, FieldError> {
-    const FIELD: &str = "hold_for";
-    let Some(wire) = wire else { return Ok(HOLD_DEFAULT) };
-    let hold_for = duration(wire).map_err(|fault| fault.at(FIELD))?;
-    within(hold_for, HOLD).map_err(|fault| fault.at(FIELD))
+pub fn hold_for(wire: Option<&prost_types::Duration>) -> Result<Option<Duration>, FieldError> {
+    wire.map(|wire| within(duration(wire)?, HOLD)).transpose().map_err(|fault| fault.at("hold_for"))
+}
+
+/// How long a reservation without `hold_for` is held. A dead holder's slots must be free soon.
+pub fn default_hold(plan: &Plan<'_>) -> Duration {
+    let takes_slot = plan.operations.iter().any(|operation| operation.quota.is_concurrent());
+    if takes_slot { HOLD_TERM } else { HOLD_DEFAULT }
 }
 
 /// The caller's timeout, if set.
@@ -271,32 +276,39 @@ fn read_hits(hits: Option<u64>, field: &str) -> Result<Option<u64>, FieldError> 
     }
 }
 
-fn read_quota(limit: &InlineLimit) -> Result<Quota, FieldError> {
-    const WINDOW_FIELD: &str = "subject.inline.window";
+fn read_quota(inline: &InlineLimit) -> Result<Quota, FieldError> {
     const ALGORITHM: &str = "subject.inline.algorithm";
-    const BURST: &str = "subject.inline.burst";
-    let window = limit.window.as_ref().ok_or_else(|| FieldErrorKind::Missing.at(WINDOW_FIELD))?;
-    let window = duration(window).and_then(|window| within(window, WINDOW));
-    let window = window.map_err(|fault| fault.at(WINDOW_FIELD))?;
-    let window = Window::from_duration(window)
-        .ok_or_else(|| FieldErrorKind::InvalidDuration.at(WINDOW_FIELD))?;
-    let algorithm = Algorithm::try_from(limit.algorithm)
-        .map_err(|_| FieldErrorKind::UnknownAlgorithm(limit.algorithm).at(ALGORITHM))?;
+    let window = read_window(inline).map_err(|fault| fault.at("subject.inline.window"))?;
+    read_hits(Some(inline.limit_64), "subject.inline.limit_64")?;
+    let limit = join(inline.limit, inline.limit_64);
+    let burst_64 = read_hits(Some(inline.burst_64), "subject.inline.burst_64")?;
+    let burst = inline.burst.map(u64::from).max(burst_64.filter(|burst| *burst > 0));
+    let algorithm = Algorithm::try_from(inline.algorithm)
+        .map_err(|_| FieldErrorKind::UnknownAlgorithm(inline.algorithm).at(ALGORITHM))?;
     let algorithm = match algorithm {
         Algorithm::Unspecified | Algorithm::FixedWindow => CoreAlgorithm::FixedWindow,
         Algorithm::SlidingWindow => CoreAlgorithm::SlidingWindow,
-        Algorithm::Concurrent => {
-            return Err(FieldErrorKind::UnknownAlgorithm(limit.algorithm).at(ALGORITHM));
-        }
-        Algorithm::TokenBucket => {
-            CoreAlgorithm::TokenBucket { burst: limit.burst.unwrap_or(limit.limit).into() }
-        }
+        Algorithm::TokenBucket => CoreAlgorithm::TokenBucket { burst: burst.unwrap_or(limit) },
+        Algorithm::Concurrent => CoreAlgorithm::Concurrent,
     };
-    if limit.burst.is_some() && algorithm.burst().is_none() {
-        return Err(FieldErrorKind::UnexpectedBurst.at(BURST));
+    if burst.is_some() && algorithm.burst().is_none() {
+        return Err(FieldErrorKind::UnexpectedBurst.at("subject.inline.burst"));
     }
-    let quota = Quota::per_unit(limit.limit.into(), window.unit());
-    Ok(Quota { window, algorithm, counts_refused: false, ..quota })
+    let quota = window.map_or(Quota::concurrent(limit), |window| Quota::per_window(limit, window));
+    Ok(Quota { algorithm, counts_refused: false, ..quota })
+}
+
+/// `None` for a concurrency limit.
+fn read_window(inline: &InlineLimit) -> Result<Option<Window>, FieldErrorKind> {
+    match (&inline.window, inline.algorithm()) {
+        (None, Algorithm::Concurrent) => Ok(None),
+        (Some(_), Algorithm::Concurrent) => Err(FieldErrorKind::UnexpectedWindow),
+        (None, _) => Err(FieldErrorKind::Missing),
+        (Some(window), _) => {
+            let window = Window::from_duration(within(duration(window)?, WINDOW)?);
+            window.map(Some).ok_or(FieldErrorKind::InvalidDuration)
+        }
+    }
 }
 
 fn within(found: Duration, range: RangeInclusive<Duration>) -> Result<Duration, FieldErrorKind> {

@@ -68,8 +68,7 @@ fn inline() -> InlineLimit {
         values: values(&[("u", "1")]),
         limit: 10,
         window: Some(WireDuration { seconds: 60, nanos: 0 }),
-        algorithm: 0,
-        burst: None,
+        ..InlineLimit::default()
     }
 }
 
@@ -170,7 +169,7 @@ fn descriptor_hits_override_request_hits() {
     assert_eq!(charges(Some(0)), [Charge::Hits(0), Charge::Hits(7)]);
     assert_eq!(charges(Some(HITS_MAX))[0], Charge::Hits(HITS_MAX));
     let over = HITS_MAX + 1;
-    let too_large = |found| OutOfRange { found, min: 0, max: 1_000_000_000 };
+    let too_large = |found| OutOfRange { found, min: 0, max: HITS_MAX };
     assert_eq!(refused(Some(&subject), Some(over)), too_large(over).at("hits").into());
     let Some(Kind::Descriptors(all)) = &mut subject.kind else { panic!() };
     all.descriptors[1].hits = Some(u64::MAX);
@@ -205,6 +204,10 @@ fn an_inline_limit_brings_its_quota() {
     assert_eq!(bucket.algorithm, CoreAlgorithm::TokenBucket { burst: 20 });
     let bucket = read(InlineLimit { algorithm: 3, ..inline() }).1;
     assert_eq!(bucket.algorithm, CoreAlgorithm::TokenBucket { burst: 10 });
+    let large = InlineLimit { algorithm: 3, limit_64: 1 << 33, burst_64: 1 << 34, ..inline() };
+    let large = read(large).1;
+    assert_eq!((large.limit, large.burst()), (1 << 33, 1 << 34));
+    assert!(read(InlineLimit { algorithm: 4, window: None, ..inline() }).1.is_concurrent());
 }
 
 #[test]
@@ -214,6 +217,7 @@ fn inline_limit_errors_name_the_field() {
     let year = 365 * 24 * 3_600;
     let (min, max) = (Duration::from_millis(1), Duration::from_secs(31_536_000));
     let out_of_range = |found| DurationOutOfRange { found, min, max };
+    let too_large = OutOfRange { found: u64::MAX, min: 0, max: HITS_MAX };
     let with_values = |pairs: &[(&str, &str)]| InlineLimit { values: values(pairs), ..inline() };
     for (limit, field, fault) in [
         (InlineLimit { name: String::new(), ..inline() }, "name", InvalidName),
@@ -225,7 +229,10 @@ fn inline_limit_errors_name_the_field() {
         (window(1, 1_000_000_000), "window", InvalidDuration),
         (window(0, 999_999), "window", out_of_range(Duration::from_nanos(999_999))),
         (window(year, 1), "window", out_of_range(max + Duration::from_nanos(1))),
-        (InlineLimit { algorithm: 4, ..inline() }, "algorithm", UnknownAlgorithm(4)),
+        (InlineLimit { algorithm: 4, ..inline() }, "window", FieldErrorKind::UnexpectedWindow),
+        (InlineLimit { algorithm: 5, ..inline() }, "algorithm", UnknownAlgorithm(5)),
+        (InlineLimit { limit_64: u64::MAX, ..inline() }, "limit_64", too_large.clone()),
+        (InlineLimit { burst_64: u64::MAX, ..inline() }, "burst_64", too_large),
         (InlineLimit { burst: Some(9), ..inline() }, "burst", UnexpectedBurst),
         (with_values(&[("a", ""), ("b", ""), ("c", "")]), "values", TooMany { found: 3, max: 2 }),
         (with_values(&[("toolo", "")]), "values", TooLong { found: 5, max: 4 }),
@@ -239,9 +246,9 @@ fn inline_limit_errors_name_the_field() {
 #[test]
 fn reservation_ttl_is_bounded() {
     let hold = |seconds, nanos| hold_for(Some(&WireDuration { seconds, nanos }));
-    assert_eq!(hold_for(None), Ok(Duration::from_secs(60)));
-    assert_eq!(hold(1, 0), Ok(Duration::from_secs(1)));
-    assert_eq!(hold(3_600, 0), Ok(Duration::from_secs(3_600)));
+    assert_eq!(hold_for(None), Ok(None));
+    assert_eq!(hold(1, 0), Ok(Some(Duration::from_secs(1))));
+    assert_eq!(hold(3_600, 0), Ok(Some(Duration::from_secs(3_600))));
     for (seconds, nanos) in [(0, 999_999_999), (3_600, 1), (-1, 0), (i64::MIN, i32::MIN)] {
         assert_eq!(hold(seconds, nanos).unwrap_err().field, "hold_for");
     }

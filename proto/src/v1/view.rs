@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use tollgate_core::decision::Decision;
+use tollgate_core::decision::{CurrentLimit, Decision};
 use tollgate_core::descriptor::{Entry, HITS_MAX};
 use tollgate_core::limit::{LimitSet, NAMED_DOMAIN, NAMED_KEY};
 
 use super::write::{algorithm, exceeds_limit, retry_after, verdict};
 use super::{ParsedSubject, duration};
 use crate::RequestBounds;
-use crate::large::saturate;
+use crate::large::split;
 use crate::protobuf::{Encoder, for_each_field, set_once, string_pair};
 
 /// A check of a named limit or of descriptors, without an idempotency key, a tier or `max_wait`.
@@ -41,7 +41,8 @@ impl<'a> CheckView<'a> {
         })?;
         for_each_field(check?, |number, field| match number {
             1 => set_once(&mut subject, field.bytes()?),
-            2 => hits(field.varint()?).map(|hits| view.hits = Some(hits)),
+            // An agent relays larger checks as whole messages.
+            2 => u32::try_from(field.varint()?).ok().map(|hits| view.hits = Some(hits.into())),
             3 | 5 => None,
             4 => set_once(&mut view.timeout, timeout(field.bytes()?)?),
             _ => Some(()),
@@ -159,20 +160,15 @@ fn encode_response(decision: &Decision<'_>, response: &mut Encoder<'_>) {
         response.message(2, |wire| {
             wire.varint(1, verdict(status.code) as u32);
             if let Some(current) = &status.current {
-                wire.message(2, |limit| {
-                    limit.string(1, current.name.map_or("", |name| name));
-                    limit.varint(2, saturate(current.quota.limit));
-                    limit.duration(3, Duration::from_nanos(current.quota.window.nanos()));
-                    limit.varint(4, algorithm(current.quota.algorithm) as u32);
-                    limit.varint(5, saturate(current.quota.burst()));
-                    limit.varint(6, current.is_hidden || status.shadow);
-                });
+                wire.message(2, |limit| encode_limit(current, status.shadow, limit));
             }
-            wire.varint(3, saturate(status.available));
+            let (remaining, remaining_64) = split(status.available);
+            wire.varint(3, remaining);
             if let Some(current) = &status.current {
                 wire.duration(4, current.reset_after);
             }
             wire.varint(5, status.quota_mode);
+            wire.varint(6, remaining_64);
         });
     }
     if let Some(wait) = retry_after(decision) {
@@ -180,4 +176,20 @@ fn encode_response(decision: &Decision<'_>, response: &mut Encoder<'_>) {
     }
     response.varint(4, decision.shadowed);
     response.varint(5, exceeds_limit(decision));
+}
+
+#[inline]
+fn encode_limit(current: &CurrentLimit<'_>, is_shadow: bool, wire: &mut Encoder<'_>) {
+    let quota = &current.quota;
+    let ((limit, limit_64), (burst, burst_64)) = (split(quota.limit), split(quota.burst()));
+    wire.string(1, current.name.map_or("", |name| name));
+    wire.varint(2, limit);
+    if !quota.is_concurrent() {
+        wire.duration(3, Duration::from_nanos(quota.window.nanos()));
+    }
+    wire.varint(4, algorithm(quota.algorithm) as u32);
+    wire.varint(5, burst);
+    wire.varint(6, current.is_hidden || is_shadow || quota.is_concurrent());
+    wire.varint(7, limit_64);
+    wire.varint(8, burst_64);
 }

@@ -8,7 +8,7 @@ use super::{
     Algorithm, CheckError, CheckResponse, CheckResult, CountedLimit, LimitStatus, Verdict,
 };
 use super::{Subject, subject, to_duration};
-use crate::large::saturate;
+use crate::large::split;
 
 /// The response for `subject`.
 pub fn response(decision: &Decision<'_>, subject: Option<&Subject>) -> CheckResponse {
@@ -47,13 +47,15 @@ pub fn batch_error(error: CheckError) -> CheckResult {
 }
 
 fn status(status: &Status<'_>, inline: &str) -> LimitStatus {
+    let (remaining, remaining_64) = split(status.available);
     LimitStatus {
         verdict: verdict(status.code).into(),
-        limit: status.current.as_ref().map(|current| CountedLimit {
-            hidden: current.is_hidden || status.shadow,
-            ..counted_limit(current, inline)
+        limit: status.current.as_ref().map(|current| {
+            let limit = counted_limit(current, inline);
+            CountedLimit { hidden: limit.hidden || status.shadow, ..limit }
         }),
-        remaining: saturate(status.available),
+        remaining,
+        remaining_64,
         reset_after: status.current.as_ref().map(|current| to_duration(current.reset_after)),
         quota_mode: status.quota_mode,
     }
@@ -63,13 +65,16 @@ fn status(status: &Status<'_>, inline: &str) -> LimitStatus {
 pub fn counted_limit(current: &CurrentLimit<'_>, inline: &str) -> CountedLimit {
     let CurrentLimit { quota, name, .. } = current;
     let window = std::time::Duration::from_nanos(quota.window.nanos());
+    let ((limit, limit_64), (burst, burst_64)) = (split(quota.limit), split(quota.burst()));
     CountedLimit {
         name: name.map_or(inline, |name| name).to_owned(),
-        limit: saturate(quota.limit),
-        window: Some(to_duration(window)),
+        limit,
+        limit_64,
+        window: (!quota.is_concurrent()).then(|| to_duration(window)),
         algorithm: algorithm(quota.algorithm).into(),
-        burst: saturate(quota.burst()),
-        hidden: current.is_hidden,
+        burst,
+        burst_64,
+        hidden: current.is_hidden || quota.is_concurrent(),
     }
 }
 

@@ -3,6 +3,7 @@
 
 use std::fmt;
 use std::future::Future;
+use std::time::Duration;
 
 use tollgate_admin_api::role::{ListenerPermissions, PermissionSet};
 use tollgate_client::{
@@ -70,6 +71,11 @@ impl Decide for InProcess {
         let response = run(self.api.reserve(&message, CALL)).await?;
         let (decision, ticket) = wire::reserved(response)?;
         Ok(Reservation::new(self.clone(), decision, ticket))
+    }
+
+    async fn extend(&self, ticket: &Ticket, hold_for: Duration) -> Result<Duration, Error> {
+        let message = wire::extend_request(ticket, hold_for);
+        wire::extended(run(self.api.extend(&message, CALL)).await?)
     }
 
     async fn commit(&self, ticket: &Ticket, hits: u64) -> Result<Settled, Error> {

@@ -39,6 +39,7 @@ async fn agent_answers_json_like_node() -> anyhow::Result<()> {
         ("/v1/check", json!({"subject": {"limit": {"name": "unknown"}}})),
         ("/v1/peek", json!({"subject": {"limit": {"name": "plan"}}})),
         ("/v1/reserve", json!({"subject": subject, "hold_for_seconds": 1e8})),
+        ("/v1/extend", json!({"reservation": "0123456789abcdef".repeat(2)})),
         ("/v1/cancel", json!({"reservation": "0123456789abcdef".repeat(2)})),
         ("/v1/refund", check),
     ] {

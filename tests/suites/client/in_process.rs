@@ -21,7 +21,9 @@ use tollgate_service::snapshot::ActiveConfig;
 /// Long enough that no hits are replenished during a test.
 pub(super) const YEAR: Duration = Duration::from_secs(365 * 86_400);
 pub(super) const LIMITS: &str = "limits:\n  login: { by: [user], limit: 5, window: 365d }\n  \
-                      tokens: { by: [user], limit: 100, window: 365d }";
+                      tokens: { by: [user], limit: 100, window: 365d }\n  \
+                      money: { limit: 50000000000, window: 365d }\n  \
+                      jobs: { concurrent: 2 }";
 
 /// Where the fake's clock stands at first.
 const START: Wall = Wall::from_nanos(19_675 * 86_400 * NANOS_PER_SECOND);
@@ -140,7 +142,7 @@ async fn reservations(decider: &impl Decide, transcript: &mut Transcript) {
 async fn refusals(decider: &impl Decide, transcript: &mut Transcript) {
     for check in [
         Check::limit("nobody"),
-        login("ann").hits(1_000_000_001),
+        login("ann").hits((1_u64 << 53) + 1),
         login("ann").idempotency_key("ä"),
         Check::inline(Inline::new("i", 1, Duration::ZERO)),
     ] {

@@ -4,11 +4,12 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use tollgate_admin_api::role::PermissionSet;
 use tollgate_client::testing::Fake;
 use tollgate_client::{
-    Algorithm, Check, Decide, Decision, Descriptor, Error, Inline, Reservation, Settled, Ticket,
+    Algorithm, Check, Decide, Decision, Descriptor, Error, Inline, Reservation, Settled, Slots,
+    Ticket, Transport,
 };
 use tollgate_proto::v1::decisions_client::DecisionsClient;
 use tollgate_proto::v1::{NamedLimit, ResetRequest, Subject, subject};
@@ -21,8 +22,12 @@ use crate::client::lease_fixture::builder;
 
 const PERMISSIONS: &str = "permissions: [agent, refund, reset, inline_limits]";
 
+const BILLION: u64 = 1_000_000_000;
+
 fn fake() -> Fake {
     let fake = Fake::new().limit("login", 5, YEAR).limit("tokens", 100, YEAR);
+    let fake =
+        fake.limit_64("money", 50 * BILLION, YEAR, Algorithm::FixedWindow).concurrent("jobs", 2);
     fake.counts_by("login", &["user"]).counts_by("tokens", &["user"])
 }
 
@@ -52,12 +57,12 @@ fn malformed() -> Vec<Check> {
         Check::limit("login").value("path", "/"),
         login().value("path", "/"),
         login().value("user", long(8_193)),
-        login().hits(1_000_000_001),
+        login().hits((1_u64 << 53) + 1),
         Check::descriptors("", [entry(1, 1)]),
         Check::descriptors(long(257), [entry(1, 1)]),
         Check::descriptors("domain", [entry(257, 1)]),
         Check::descriptors("domain", [entry(1, 8_193)]),
-        Check::descriptors("domain", [entry(1, 1).hits(1_000_000_001)]),
+        Check::descriptors("domain", [entry(1, 1).hits((1_u64 << 53) + 1)]),
         with_descriptors(0, 0),
         with_descriptors(101, 1),
         with_descriptors(1, 33),
@@ -67,6 +72,8 @@ fn malformed() -> Vec<Check> {
         inline("Upper"),
         inline(&long(65)),
         inline("burst").burst(1),
+        Inline::new_64("huge", u64::MAX, YEAR),
+        Inline::concurrent("slots", 1).burst(1),
         Inline::new("short", 3, Duration::ZERO),
         Inline::new("long", 3, YEAR + Duration::from_secs(1)),
         inline("key").value(long(257), "value"),
@@ -92,6 +99,7 @@ fn odd() -> Vec<Check> {
         with_descriptors(100, 32),
         with_descriptors(1, 0),
         Check::inline(bucket),
+        Check::inline(Inline::concurrent("odd", 3)),
         Check::inline(Inline::new("nothing", 0, YEAR)),
     ]
 }
@@ -136,7 +144,7 @@ async fn settlements(decider: &impl Decide) -> anyhow::Result<Vec<String>> {
     let Some(unknown) = Ticket::new("0".repeat(32), YEAR) else { anyhow::bail!("no ticket") };
     let mut responses = Vec::new();
     for (ticket, hits) in
-        [(&unknown, 1), (ticket, 1_000_000_001), (ticket, 4), (ticket, 4), (ticket, 5)]
+        [(&unknown, 1), (ticket, (1_u64 << 53) + 1), (ticket, 4), (ticket, 4), (ticket, 5)]
     {
         responses.push(settled(decider.commit(ticket, hits).await.as_ref()));
     }
@@ -144,6 +152,46 @@ async fn settlements(decider: &impl Decide) -> anyhow::Result<Vec<String>> {
         responses.push(settled(decider.cancel(ticket).await.as_ref()));
     }
     Ok(responses)
+}
+
+/// Takes, extends and frees the two slots of a limit. Returns the errors.
+async fn slots(decider: &impl Decide, check: &Check) -> anyhow::Result<Vec<String>> {
+    let (slots, minute) = (Slots::new(decider.clone()), Duration::from_secs(60));
+    let (reservation, guard) = (decider.reserve(check).await?, slots.acquire(check).await?);
+    let ticket = reservation.ticket().context("no slot")?.clone();
+    ensure!(ticket.ends_after() == Duration::from_secs(25));
+    let limit = guard.decision().statuses()[0].limit.as_ref().context("no limit")?;
+    ensure!(limit.is_concurrent && limit.is_hidden && limit.window.is_zero(), "{limit:?}");
+    ensure!(reservation.extend(minute).await? == minute);
+    ensure!(guard.allowed() && !slots.acquire(check).await?.allowed());
+    reservation.commit(1).await?;
+    guard.release().await?;
+    ensure!(decider.reserve(&check.clone().hits(2)).await?.allowed(), "slots are never spent");
+    let mut lines = Vec::new();
+    for (error, word) in [
+        (decider.extend(&ticket, minute).await.err(), "unknown_reservation"),
+        (decider.extend(&ticket, Duration::ZERO).await.err(), "bad_request"),
+        (decider.check(check).await.err(), "needs_reservation"),
+        (decider.refund(check).await.err(), "needs_reservation"),
+    ] {
+        let error = error.context(word)?;
+        ensure!(error.word() == word && !error.is_unavailable(), "{error}");
+        lines.push(refusal(&error));
+    }
+    Ok(lines)
+}
+
+/// Spends 11 billion hits of a limit of 50 billion.
+async fn spend_large_numbers(decider: &impl Decide, check: &Check) -> anyhow::Result<()> {
+    let checked = decider.check(&check.clone().hits(5 * BILLION)).await?;
+    ensure!(checked.remaining() == Some(u32::MAX));
+    ensure!(checked.remaining_64() == Some(45 * BILLION), "{checked:?}");
+    let limit = checked.statuses()[0].limit.as_ref().context("no limit")?;
+    ensure!(limit.limit == u32::MAX && [limit.limit_64(), limit.burst_64()] == [50 * BILLION; 2]);
+    let reservation = decider.reserve(&check.clone().hits(20 * BILLION)).await?;
+    ensure!(reservation.decision().remaining_64() == Some(25 * BILLION));
+    ensure!(reservation.commit(6 * BILLION).await?.statuses[0].remaining_64() == 39 * BILLION);
+    Ok(())
 }
 
 /// One line for each response to ordinary, malformed and odd calls.
@@ -159,6 +207,13 @@ async fn transcript(decider: &impl Decide) -> anyhow::Result<Vec<String>> {
         lines.extend(run_operations(decider, check).await.map(|line| format!("odd {at}: {line}")));
     }
     lines.extend(settlements(decider).await?);
+    for check in [Check::limit("jobs"), Check::inline(Inline::concurrent("jobs", 2))] {
+        lines.extend(slots(decider, &check).await?);
+    }
+    for check in [Check::limit("money"), Check::inline(Inline::new_64("money", 50 * BILLION, YEAR))]
+    {
+        spend_large_numbers(decider, &check).await?;
+    }
     Ok(lines)
 }
 
@@ -170,6 +225,12 @@ async fn run_suite(decider: &impl Decide) -> anyhow::Result<()> {
 async fn run_suite_at(address: SocketAddr) -> anyhow::Result<()> {
     let client = builder(&[address]).build()?;
     run_suite(&client).await?;
+    // Streams have their own encoder.
+    let stream = builder(&[address]).transport(Transport::Stream).build()?;
+    let money = Check::limit("money");
+    let (first, second) = (client.check(&money).await?, stream.check(&money).await?);
+    ensure!(first.statuses()[0].limit == second.statuses()[0].limit);
+    ensure!(second.remaining_64() == Some(39 * BILLION - 2), "{second:?}");
     let check = Check::limit("login").value("user", "reset").hits(2);
     ensure!(client.check(&check).await?.allowed());
     let _held = client.reserve(&check).await?;

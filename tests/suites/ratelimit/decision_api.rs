@@ -157,7 +157,7 @@ async fn errors_name_the_invalid_field() -> anyhow::Result<()> {
     let key = "k".repeat(129);
     for (body, field) in [
         (json!({ "subject": named("u"), "idempotency_key": key }), "idempotency_key"),
-        (json!({ "subject": named("u"), "hits": 1_000_000_001 }), "hits"),
+        (json!({ "subject": named("u"), "hits": (1_u64 << 53) + 1 }), "hits"),
         (json!({ "subject": named("u"), "timeout_seconds": -1 }), "timeout_seconds"),
         (json!({ "subject": named("u"), "nobody": 1 }), "nobody"),
         (json!({ "subject": { "limit": { "name": "hundred" } } }), "subject.limit.values"),

@@ -6,6 +6,7 @@ use std::time::Duration;
 use ::http::Method;
 use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
+use tollgate_client::{Check, Client, Decide as _};
 use tollgate_tests::cluster::Cluster;
 use tollgate_tests::http;
 use tollgate_tests::tollgate::Tollgate;
@@ -188,4 +189,44 @@ async fn cluster_bounds_addresses_and_releases_anywhere() -> anyhow::Result<()> 
     expect_bounded(a.addresses().http, token).await?;
     expect_released([b.addresses().http, c.addresses().http], |arguments| c.run_json(arguments))
         .await
+}
+
+#[tokio::test]
+async fn anonymous_extensions_are_bounded() -> anyhow::Result<()> {
+    let node = Tollgate::builder().sections(SECTIONS).start().await?;
+    let client = Client::builder().endpoint(format!("http://{}", node.decide_addr()));
+    let client = client.timeout(PROPAGATION_TIMEOUT).build()?;
+    let (check, hour) = (Check::limit("hundred").value("user", "ann"), Duration::from_secs(3_600));
+    let (first, second) = (client.reserve(&check).await?, client.reserve(&check).await?);
+    // An hour counts as six reservations.
+    ensure!(first.extend(hour).await? == hour);
+    ensure!(second.extend(hour).await.is_err_and(|error| error.word() == "address_full"));
+    let id = second.ticket().context("no ticket")?.id();
+    let extend = |body| post_from(ONE, node.http_addr(), "/v1/extend", None, body);
+    ensure!(extend(json!({ "reservation": id, "hold_for_seconds": 3_600 })).await?.0 == 429);
+    ensure!(extend(json!({ "reservation": id })).await?.1["ends_after_seconds"] == 25.0);
+    Ok(())
+}
+
+#[tokio::test]
+async fn json_reports_slots_and_large_limits() -> anyhow::Result<()> {
+    let node = Tollgate::builder().sections(SECTIONS).http("permissions: [inline_limits]");
+    let node = node.start().await?;
+    let reserve = async |inline: Value| {
+        let body = json!({ "subject": { "inline": inline } }).to_string();
+        let response = http::post(node.http_addr(), "/v1/reserve", &[], body).await?;
+        let body: Value = serde_json::from_slice(&response.body)?;
+        let policy = response.headers.get("ratelimit-policy").cloned();
+        anyhow::Ok((body["decision"]["statuses"][0].clone(), policy))
+    };
+    let (status, policy) =
+        reserve(json!({ "name": "a", "limit": 2, "algorithm": "concurrent" })).await?;
+    ensure!(status["limit"]["algorithm"] == "concurrent" && policy.is_none(), "{status}");
+    ensure!(status["remaining"] == 1 && status.get("remaining_64").is_none(), "{status}");
+    let large = 5_000_000_000_u64;
+    let inline = json!({ "name": "a", "limit": u32::MAX, "limit_64": large, "window_seconds": 60 });
+    let (status, policy) = reserve(inline).await?;
+    ensure!(status["remaining"] == u32::MAX && status["remaining_64"] == large - 1, "{status}");
+    ensure!(policy.context("no policy")? == r#""a";q=5000000000;w=60"#);
+    Ok(())
 }

@@ -13,6 +13,7 @@ use prost::Message as _;
 use tokio::sync::Notify;
 use tollgate_core::lease::{LeaseId, SLICES_MAX, SliceEntry, SliceTable, Spend};
 use tollgate_core::time::Monotonic;
+use tollgate_proto::large::split;
 use tollgate_proto::v1::subject::Kind;
 use tollgate_proto::v1::{LEASED_SUBJECT_BYTES_MAX, Subject};
 
@@ -86,25 +87,30 @@ impl Leases {
     /// The same, as a whole decision.
     pub(super) fn decide(&self, check: &Check) -> Option<Decision> {
         self.spend(check, |entry, result, now| {
-            let burst = entry.subject.limit.as_ref().map(|limit| limit.burst);
+            let burst = entry.subject.limit.as_ref().map(CountedLimit::burst_64);
             let (remaining, retry_after) = match result {
-                TryCheck::Allowed { remaining } => (
-                    burst.map_or(remaining, |burst| {
-                        tollgate_proto::large::saturate(entry.slice.remaining(burst.into()))
-                    }),
-                    None,
-                ),
+                TryCheck::Allowed { remaining } => {
+                    (burst.map_or(remaining.into(), |burst| entry.slice.remaining(burst)), None)
+                }
                 TryCheck::Denied { retry_after } => (0, Some(retry_after)),
                 TryCheck::Undecided => {
                     let hits = check.request.hits.unwrap_or(1);
-                    entry.slice.record_exact(hits, burst.unwrap_or(u32::MAX).into());
+                    entry.slice.record_exact(hits, burst.unwrap_or(u32::MAX.into()));
                     return None;
                 }
             };
             let (allowed, limit) = (retry_after.is_none(), entry.subject.limit.clone());
             let reset_after = retry_after.unwrap_or_else(|| entry.slice.reset_after(now));
-            let statuses =
-                [Status { allowed, limit, remaining, reset_after, quota_mode: false }].into();
+            let (remaining, remaining_64) = split(remaining);
+            let statuses = [Status {
+                allowed,
+                limit,
+                remaining,
+                remaining_64,
+                reset_after,
+                quota_mode: false,
+            }]
+            .into();
             let (shadowed, exceeds_limit, delay, local) = (false, false, Duration::ZERO, None);
             Some(Decision { allowed, statuses, retry_after, shadowed, exceeds_limit, delay, local })
         })?

@@ -7,6 +7,8 @@ use tollgate_service::decision_api::json::{PATHS, Verb, request, response};
 use super::operation::{Operation, STALE_TOKENS, Security, header, json_response};
 use super::schemas::Schemas;
 
+const NEEDS_RESERVATION: &str = "`needs_reservation`: the subject has a concurrency limit.";
+
 pub(super) fn operations(schemas: &mut Schemas) -> Vec<Operation> {
     PATHS.iter().map(|(path, verb)| build(schemas, path, *verb)).collect()
 }
@@ -18,6 +20,7 @@ fn build(schemas: &mut Schemas, path: &str, verb: Verb) -> Operation {
             .post::<request::Check, response::Check<'static>>("check", Security::OptionalToken)
             .with_denial::<response::Check<'static>>()
             .idempotent()
+            .error(400, NEEDS_RESERVATION)
             .error(504, "`deadline_exceeded`: `timeout_seconds` passed before the decision."),
         Verb::CheckBatch => builder.post::<request::Batch, response::Batch<'static>>(
             "checkBatch",
@@ -33,8 +36,12 @@ fn build(schemas: &mut Schemas, path: &str, verb: Verb) -> Operation {
             )
             .with_denial::<response::Reserve<'static>>()
             .with_address_bound()
-            .settled_by(["commit", "cancel"])
+            .linked_to(["extend", "commit", "cancel"])
             .idempotent(),
+        Verb::Extend => builder
+            .post::<request::Extend, response::Extend>("extend", Security::OptionalToken)
+            .settles()
+            .error(429, "`address_full`: anonymous callers at this address hold too much."),
         Verb::Commit => builder
             .post::<request::Commit, response::Commit<'static>>("commit", Security::Public)
             .settles()
@@ -45,6 +52,7 @@ fn build(schemas: &mut Schemas, path: &str, verb: Verb) -> Operation {
             .idempotent(),
         Verb::Refund => builder
             .post::<request::Refund, response::Check<'static>>("refund", Security::Token)
+            .error(400, NEEDS_RESERVATION)
             .with_subject()
             .idempotent(),
         Verb::Reset => {
@@ -86,7 +94,8 @@ impl OperationBuilder<'_> {
                  `reservations_full`, `idempotency_full` or `no_room`: the node is at capacity \
                  for counters, reservations, idempotency keys (100,000) or request memory. \
                  `overloaded`, `no_leader` or `timed_out`: the cluster is unavailable. `removed`: \
-                 this node was removed from its cluster.",
+                 this node was removed from its cluster. `feature_level`: the cluster's feature \
+                 level is too low for the request.",
             )
     }
 }
@@ -138,8 +147,8 @@ impl Operation {
         )
     }
 
-    /// The reservation that it makes is settled by one of these operations.
-    fn settled_by<const N: usize>(mut self, operations: [&str; N]) -> Self {
+    /// The reservation that it makes is the input of these operations.
+    fn linked_to<const N: usize>(mut self, operations: [&str; N]) -> Self {
         let body = json!({ "reservation": "$response.body#/reservation" });
         let link = |id: &str| (id.to_owned(), json!({ "operationId": id, "requestBody": body }));
         if let Some(allowed) = self.responses.get_mut("200") {

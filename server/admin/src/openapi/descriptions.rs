@@ -45,12 +45,21 @@ pub(super) const OPERATIONS: &[(&str, &str)] = &[
          an `idempotency_key` is released immediately if its call times out or is cancelled.",
     ),
     (
+        "extend",
+        "The call never shortens a reservation, and is safe to retry. The reservation's ID is the \
+         only credential needed. In a cluster, any node accepts the extension.\n\n\
+         The bounds on anonymous callers apply as they do to a new reservation. A reservation \
+         that was made at another node, or with credentials, counts as if it had the most \
+         descriptors that a request may have.",
+    ),
+    (
         "commit",
         "The hits count in the window of the commit, against the limits as they are configured \
          then. A limit that was removed applies as it did at the reservation. Hits beyond the \
          reservation are used only as far as every enforced limit has room, and the rest is \
          returned as `uncharged`. A shadow limit counts the hits as far as it has room. During \
-         a penalty, a commit uses at most the held hits.\n\n\
+         a penalty, a commit uses at most the held hits. A limit with `overdraft` is charged in \
+         full. A concurrency limit frees its slots and is not charged.\n\n\
          The reservation's ID is the only credential needed. In a cluster, any node accepts the \
          commit.",
     ),

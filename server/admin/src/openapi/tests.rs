@@ -52,7 +52,8 @@ fn ids_are_unique_and_errors_uniform() {
         assert!(operation["summary"].as_str().unwrap().ends_with('.'), "{at}");
         let is_text = plain::PLAIN.iter().any(|row| at == format!("GET {}", row.0));
         for (status, response) in operation["responses"].as_object().unwrap() {
-            let is_error = !is_text && status != "200" && status != "429";
+            let is_denial = status == "429" && at != "POST /v1/extend";
+            let is_error = !is_text && status != "200" && !is_denial;
             let schema = &response["content"]["application/json"]["schema"]["$ref"];
             assert_eq!(schema == "#/components/schemas/Error", is_error, "{at} {status}");
         }

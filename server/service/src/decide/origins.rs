@@ -1,8 +1,8 @@
 //! Limits anonymous callers' reservations per address, so that one caller cannot take all capacity
 //! and none has to authenticate.
 //!
-//! A node counts the reservations made through it. On a replicated ledger another node may have
-//! settled one since, so the counts are reconciled with the ledger before an address is refused.
+//! A node counts the reservations made or extended through it. On a replicated ledger another node
+//! may have settled one since, so the counts are reconciled with the ledger before a refusal.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -56,6 +56,7 @@ struct Admissions {
 #[derive(Debug)]
 struct Admission {
     origin: Origin,
+    descriptors: usize,
     weight: usize,
     at: Monotonic,
     expires_at: Monotonic,
@@ -89,8 +90,7 @@ impl OriginLimiter {
         if self.max == 0 {
             return reserve(hold_for).await;
         }
-        let weight = weight(request.descriptors.len(), hold_for);
-        let number = self.admit(ledger, origin, weight, hold_for)?;
+        let number = self.admit(ledger, origin, None, request.descriptors.len(), hold_for)?;
         // If the caller stops waiting, it counts until expiry, because it may still be made.
         let reserved = reserve(hold_for).await;
         match &reserved {
@@ -101,18 +101,39 @@ impl OriginLimiter {
         reserved
     }
 
+    /// Counts a reservation for longer, and returns the time that it may be extended by.
+    pub(super) fn extend(
+        &self,
+        ledger: &Ledger,
+        origin: Origin,
+        id: ReservationId,
+        descriptors_max: usize,
+        hold_for: Duration,
+    ) -> Result<Duration, ReserveError> {
+        let hold_for = hold_for.min(self.bounds.hold_max);
+        if self.max > 0 {
+            self.admit(ledger, origin, Some(id), descriptors_max, hold_for)?;
+        }
+        Ok(hold_for)
+    }
+
+    /// A reservation that is counted already keeps its address and its number of descriptors.
     fn admit(
         &self,
         ledger: &Ledger,
         origin: Origin,
-        weight: usize,
+        id: Option<ReservationId>,
+        descriptors: usize,
         hold_for: Duration,
     ) -> Result<u64, ReserveError> {
         let now = ledger.clock.monotonic();
-        let admission =
-            Admission { origin, weight, at: now, expires_at: now.plus(hold_for), id: None };
         let mut admissions = self.admissions.lock();
         admissions.sweep(now);
+        let known = id.and_then(|id| admissions.find(id));
+        let (origin, descriptors) =
+            known.map_or((origin, descriptors), |known| (known.origin, known.descriptors));
+        let (weight, expires_at) = (weight(descriptors, hold_for), now.plus(hold_for));
+        let admission = Admission { origin, descriptors, weight, at: now, expires_at, id };
         let mut capacity = self.check_capacity(&admissions, &admission);
         // On a local ledger, settled reservations are removed immediately.
         if capacity.is_err() && ledger.is_replicated() && admissions.is_reconcile_due(now) {
@@ -136,8 +157,7 @@ impl OriginLimiter {
     }
 
     pub(super) fn origin_of(&self, id: ReservationId) -> Option<Origin> {
-        let admissions = self.admissions.lock();
-        Some(admissions.open.get(admissions.by_id.get(&id)?)?.origin)
+        Some(self.admissions.lock().find(id)?.origin)
     }
 
     /// Counts a reservation no more.
@@ -153,11 +173,13 @@ impl OriginLimiter {
         admissions: &Admissions,
         admission: &Admission,
     ) -> Result<(), ReserveError> {
-        if admissions.open.len() >= self.max {
+        let known = admission.id.and_then(|id| admissions.find(id));
+        if known.is_none() && admissions.open.len() >= self.max {
             return Err(ReserveError::Full);
         }
         let max = self.max.saturating_mul(self.bounds.percent.into()).div_ceil(100);
         let sum = admissions.sums.get(&admission.origin).copied().unwrap_or(0);
+        let sum = sum.saturating_sub(known.map_or(0, |known| known.weight));
         // The first one always fits, whatever its weight.
         let fits = sum == 0 || sum.saturating_add(admission.weight) <= max;
         if fits || self.bounds.percent >= 100 { Ok(()) } else { Err(ReserveError::OriginFull) }
@@ -165,8 +187,23 @@ impl OriginLimiter {
 }
 
 impl Admissions {
-    fn insert(&mut self, admission: Admission) -> u64 {
+    fn find(&self, id: ReservationId) -> Option<&Admission> {
+        self.open.get(self.by_id.get(&id)?)
+    }
+
+    /// Replaces an admission of the same reservation, which never gets shorter.
+    fn insert(&mut self, mut admission: Admission) -> u64 {
         self.last_number += 1;
+        if let Some(id) = admission.id {
+            if let Some(&number) = self.by_id.get(&id)
+                && let Some(known) = self.open.get(&number)
+            {
+                admission.weight = admission.weight.max(known.weight);
+                admission.expires_at = admission.expires_at.max(known.expires_at);
+                self.remove(number);
+            }
+            self.by_id.insert(id, self.last_number);
+        }
         *self.sums.entry(admission.origin).or_default() += admission.weight;
         self.by_expiry.insert((admission.expires_at, self.last_number));
         self.open.insert(self.last_number, admission);

@@ -101,7 +101,43 @@ fn first_reservation_always_fits(kind: LedgerKind) {
     reserve(&decider, Some(from("192.0.2.1")), HOLD_MAX).unwrap();
 }
 
+/// Extends anonymously, where a request may have eight descriptors.
+fn extend(
+    decider: &Decider,
+    origin: Origin,
+    id: ReservationId,
+    hold_for: Duration,
+) -> Result<Duration, ReserveError> {
+    let granted = decider.admit_extension(origin, id, 8, hold_for)?;
+    decider.extend(id, granted, CallOptions::default()).block_on().unwrap();
+    Ok(granted)
+}
+
+fn extended_reservations_stay_counted(kind: LedgerKind) {
+    let (clock, decider) = decider(kind, 10, HALF);
+    let (one, other) = (from("192.0.2.1"), from("192.0.2.2"));
+    let ids = [(); 5].map(|()| reserve(&decider, Some(one), MINUTE).unwrap().0);
+    for id in ids {
+        assert_eq!(extend(&decider, other, id, HOLD_MAX), Err(ReserveError::OriginFull));
+        extend(&decider, one, id, MINUTE * 2).unwrap();
+        extend(&decider, one, id, MINUTE / 2).unwrap();
+    }
+    clock.advance(MINUTE);
+    assert_eq!(reserve(&decider, Some(one), MINUTE), Err(ReserveError::OriginFull));
+    decider.cancel(ids[0], CallOptions::default()).block_on().unwrap();
+    reserve(&decider, Some(one), MINUTE).unwrap();
+}
+
+fn extension_counts_reservations_made_elsewhere(kind: LedgerKind) {
+    let (_, decider) = decider(kind, 10, OriginBounds { hold_max: MINUTE, ..HALF });
+    let ids = [(); 3].map(|()| reserve(&decider, None, MINUTE).unwrap().0);
+    let granted = ids.map(|id| extend(&decider, from("192.0.2.1"), id, HOLD_MAX));
+    assert_eq!(granted, [Ok(MINUTE), Ok(MINUTE), Err(ReserveError::OriginFull)]);
+}
+
 on_both!(
+    extended_reservations_stay_counted,
+    extension_counts_reservations_made_elsewhere,
     full_address_does_not_block_others,
     a_long_reservation_counts_as_several,
     authenticated_caller_may_hold_longer,

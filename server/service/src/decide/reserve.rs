@@ -112,6 +112,19 @@ impl Decider {
         self.origins.limit(&self.ledger, origin, request, hold_for, reserve).await
     }
 
+    /// Counts an extension by a caller without credentials, and returns the time to pass to
+    /// [`Decider::extend`]. A reservation that this node has not counted yet has an unknown size,
+    /// so it counts as one of `descriptors_max` descriptors.
+    pub(crate) fn admit_extension(
+        &self,
+        origin: Origin,
+        id: ReservationId,
+        descriptors_max: usize,
+        hold_for: Duration,
+    ) -> Result<Duration, ReserveError> {
+        self.origins.extend(&self.ledger, origin, id, descriptors_max, hold_for)
+    }
+
     /// The address whose caller without credentials made a reservation on this node.
     pub fn origin_of(&self, id: ReservationId) -> Option<Origin> {
         self.origins.origin_of(id)

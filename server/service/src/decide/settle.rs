@@ -1,7 +1,9 @@
-//! Commits and cancels reservations: spends what was needed and frees the holds.
+//! Commits, cancels and extends reservations.
 //!
 //! A reservation owns its data, because it outlives the configuration that made it. If a limit
 //! still exists, its current quota applies.
+
+use std::time::Duration;
 
 use tollgate_core::bucket::Outcome;
 use tollgate_core::command::{Command, CommandError, Reply};
@@ -14,7 +16,7 @@ use tollgate_core::store::{Part, SettleOutcome};
 use super::{CallOptions, DecideError, Decider};
 use crate::ledger::{LedgerError, LedgerReply};
 
-/// Why a reservation could not be committed or cancelled. Nothing was spent then.
+/// Why a reservation could not be committed, cancelled or extended. Nothing was spent then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SettleError {
     /// The reservation never existed, has expired, or was committed or cancelled.
@@ -80,6 +82,23 @@ impl Decider {
         let settlement = self.close(id, Command::Release { id }, options).await?;
         self.reporter.forget_held(&settlement.reservation);
         Ok(settlement)
+    }
+
+    /// Makes a reservation last for at least `hold_for` from now.
+    ///
+    /// # Errors
+    /// [`SettleError`].
+    pub async fn extend(
+        &self,
+        id: ReservationId,
+        hold_for: Duration,
+        options: CallOptions,
+    ) -> Result<(), SettleError> {
+        match self.execute(Command::Extend { id, hold_for }, options).await {
+            Ok(LedgerReply { reply: Reply::Done, .. }) => Ok(()),
+            Ok(_) => Err(DecideError::Internal.into()),
+            Err(error) => Err(self.settle_error(id, error)),
+        }
     }
 
     /// Executes a command that closes the reservation `id`.

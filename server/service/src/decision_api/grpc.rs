@@ -8,8 +8,9 @@ use http::header::AUTHORIZATION;
 use tollgate_proto::v1::decisions_server::Decisions;
 use tollgate_proto::v1::{
     CancelRequest, CancelResponse, CheckBatchRequest, CheckBatchResponse, CheckRequest,
-    CheckResponse, CheckStreamRequest, CommitRequest, CommitResponse, PeekRequest, RefundRequest,
-    ReserveRequest, ReserveResponse, ResetRequest, ResetResponse,
+    CheckResponse, CheckStreamRequest, CommitRequest, CommitResponse, ExtendRequest,
+    ExtendResponse, PeekRequest, RefundRequest, ReserveRequest, ReserveResponse, ResetRequest,
+    ResetResponse,
 };
 use tollgate_runtime::drain::DrainSignal;
 use tollgate_runtime::time_slice;
@@ -131,6 +132,14 @@ impl Decisions for Service {
         let metadata = CallMetadata::from_request(&request, &self.api);
         time_slice::wait_if_large(decision_count(request.get_ref().subject.as_ref())).await;
         respond(self.api.reserve(request.get_ref(), metadata.call())).await
+    }
+
+    async fn extend(
+        &self,
+        request: Request<ExtendRequest>,
+    ) -> Result<Response<ExtendResponse>, Status> {
+        let metadata = CallMetadata::from_request(&request, &self.api);
+        respond(self.api.extend(request.get_ref(), metadata.call())).await
     }
 
     async fn commit(

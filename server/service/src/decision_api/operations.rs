@@ -6,15 +6,17 @@ use tollgate_admin_api::role::Permission;
 use tollgate_core::descriptor::Request;
 use tollgate_core::key::ReservationId;
 use tollgate_core::plan::Plan;
+use tollgate_core::reservation::HOLD_TERM;
 use tollgate_proto::v1::{
     self, CancelRequest, CancelResponse, CheckResponse, CommitRequest, CommitResponse,
-    FieldErrorKind, RefundRequest, ReserveRequest, ReserveResponse, ResetRequest, ResetResponse,
+    ExtendRequest, ExtendResponse, FieldErrorKind, RefundRequest, ReserveRequest, ReserveResponse,
+    ResetRequest, ResetResponse,
 };
 use tollgate_registry::access::Caller;
 use tollgate_registry::audit::{self, Action};
 
 use super::{CallContext, DecisionApi, DecisionApiError};
-use crate::decide::{CallOptions, CheckResult, audit_counter};
+use crate::decide::{CallOptions, CheckResult, Origin, audit_counter};
 use crate::snapshot::ActiveConfig;
 
 impl DecisionApi {
@@ -49,16 +51,16 @@ impl DecisionApi {
     async fn execute_reserve(
         &self,
         message: &ReserveRequest,
-        hold_for: Duration,
+        hold_for: Option<Duration>,
         call: CallContext<'_>,
         options: CallOptions,
     ) -> Result<ReserveResponse, DecisionApiError> {
         let subject = message.subject.as_ref();
         self.with_request(subject, message.hits, call, async |active, request| {
             let decider = &self.shared.decider;
-            let origin =
-                call.origin.filter(|_| !self.shared.access.is_authenticated(call.authorization));
-            let reserved = match origin {
+            let hold_for =
+                hold_for.unwrap_or_else(|| v1::default_hold(&Plan::new(&active.limits, request)));
+            let reserved = match self.anonymous_origin(call) {
                 Some(origin) => {
                     decider.reserve_from(origin, active, request, hold_for, options).await?
                 }
@@ -71,6 +73,31 @@ impl DecisionApi {
                 decision: Some(decision),
                 reservation: id.unwrap_or_default(),
             })
+        })
+        .await
+    }
+
+    /// The address of a caller without credentials.
+    fn anonymous_origin(&self, call: CallContext<'_>) -> Option<Origin> {
+        call.origin.filter(|_| !self.shared.access.is_authenticated(call.authorization))
+    }
+
+    /// `ExtendRequest`.
+    pub(crate) async fn extend(
+        &self,
+        message: &ExtendRequest,
+        call: CallContext<'_>,
+    ) -> Result<ExtendResponse, DecisionApiError> {
+        self.at_node(message, call, || async move {
+            let (decider, id) = (&self.shared.decider, parse_id(&message.reservation)?);
+            let mut hold_for = v1::hold_for(message.hold_for.as_ref())?.unwrap_or(HOLD_TERM);
+            self.check_deadline(call)?;
+            if let Some(origin) = self.anonymous_origin(call) {
+                let descriptors_max = self.shared.bounds.descriptors_max;
+                hold_for = decider.admit_extension(origin, id, descriptors_max, hold_for)?;
+            }
+            decider.extend(id, hold_for, call.options()).await?;
+            Ok(ExtendResponse { ends_after: Some(v1::to_duration(hold_for)) })
         })
         .await
     }

@@ -7,8 +7,8 @@ use tollgate_proto::v1::decisions_client::DecisionsClient;
 use tollgate_proto::v1::subject::Kind;
 use tollgate_proto::v1::{
     CancelRequest, CancelResponse, CheckError, CheckRequest, CheckResponse, CommitRequest,
-    CommitResponse, PeekRequest, RefundRequest, ReserveRequest, ReserveResponse, ResetRequest,
-    ResetResponse, to_duration,
+    CommitResponse, ExtendRequest, ExtendResponse, PeekRequest, RefundRequest, ReserveRequest,
+    ReserveResponse, ResetRequest, ResetResponse, to_duration,
 };
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
@@ -43,6 +43,7 @@ relayed! {
     check: CheckRequest => CheckResponse,
     peek: PeekRequest => CheckResponse,
     reserve: ReserveRequest => ReserveResponse,
+    extend: ExtendRequest => ExtendResponse,
     commit: CommitRequest => CommitResponse,
     cancel: CancelRequest => CancelResponse,
     refund: RefundRequest => CheckResponse,
@@ -87,9 +88,10 @@ impl DecisionApi {
     }
 
     /// Whether only a node can take this check: it has an idempotency key, brings its own limit or
-    /// tier, or names a limit that the agent's file lacks.
+    /// tier, has more hits than fit 32 bits, or names a limit that the agent's file lacks.
     pub(super) fn needs_node(&self, message: &CheckRequest) -> bool {
         !message.idempotency_key.is_empty()
+            || message.hits > Some(u32::MAX.into())
             || match message.subject.as_ref().and_then(|subject| subject.kind.as_ref()) {
                 Some(Kind::Inline(_)) => true,
                 Some(Kind::Limit(limit)) => {

@@ -3,6 +3,7 @@
 use http::{HeaderMap, HeaderName, HeaderValue};
 use tollgate_core::limit::HeaderStyle;
 use tollgate_core::time::Wall;
+use tollgate_proto::large::join;
 use tollgate_proto::limit_headers::{self, DEFAULT_NAMES, LimitState, Retry};
 use tollgate_proto::v1::{CheckResponse, LimitStatus, Verdict, duration};
 
@@ -28,10 +29,10 @@ fn state(index: usize, status: &LimitStatus) -> Option<LimitState<'_>> {
     Some(LimitState {
         name: &limit.name,
         index,
-        limit: limit.limit.into(),
-        burst: limit.burst.into(),
+        limit: join(limit.limit, limit.limit_64),
+        burst: join(limit.burst, limit.burst_64),
         window: read(limit.window),
-        remaining: status.remaining.into(),
+        remaining: join(status.remaining, status.remaining_64),
         reset_after: read(status.reset_after),
         is_over: status.verdict() == Verdict::Denied,
         // The response does not say.

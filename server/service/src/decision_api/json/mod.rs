@@ -7,6 +7,9 @@ mod headers;
 mod object;
 pub mod request;
 pub mod response;
+mod subject;
+
+use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use http::header::{AUTHORIZATION, RETRY_AFTER, WWW_AUTHENTICATE};
@@ -37,6 +40,8 @@ pub enum Verb {
     Peek,
     /// Holds hits.
     Reserve,
+    /// Holds hits for longer.
+    Extend,
     /// Spends held hits.
     Commit,
     /// Releases held hits.
@@ -48,11 +53,12 @@ pub enum Verb {
 }
 
 /// Every path, each of which takes a POST.
-pub const PATHS: [(&str, Verb); 8] = [
+pub const PATHS: [(&str, Verb); 9] = [
     ("/v1/check", Verb::Check),
     ("/v1/check/batch", Verb::CheckBatch),
     ("/v1/peek", Verb::Peek),
     ("/v1/reserve", Verb::Reserve),
+    ("/v1/extend", Verb::Extend),
     ("/v1/commit", Verb::Commit),
     ("/v1/cancel", Verb::Cancel),
     ("/v1/refund", Verb::Refund),
@@ -111,6 +117,11 @@ impl Json<'_> {
             Verb::Reserve => {
                 let message = self.read::<request::Reserve>(body)?.into_wire();
                 Ok(reserve_response(&api.reserve(&self.validated(message)?, call).await?))
+            }
+            Verb::Extend => {
+                let message = self.read::<request::Extend>(body)?.into_wire();
+                let reply = api.extend(&self.validated(message)?, call).await?;
+                Ok(json_response(StatusCode::OK, &response::Extend::from_wire(&reply)))
             }
             Verb::Commit => {
                 let reply =
@@ -247,4 +258,9 @@ fn error_field(error: &serde_json::Error) -> Option<String> {
 /// Seconds with a fraction, exact to the nanosecond as far as a double is.
 fn seconds(duration: &prost_types::Duration) -> f64 {
     duration.seconds as f64 + f64::from(duration.nanos) / NANOS_PER_SECOND as f64
+}
+
+fn wire_duration(seconds: f64, field: &str) -> Result<prost_types::Duration, v1::FieldError> {
+    let duration = Duration::try_from_secs_f64(seconds);
+    duration.map(v1::to_duration).map_err(|_| v1::FieldErrorKind::InvalidDuration.at(field))
 }

@@ -1,5 +1,7 @@
 //! JSON counterparts of the response messages, with durations in seconds.
 
+use std::num::NonZeroU64;
+
 use serde::Serialize;
 use tollgate_proto::v1::{self, check_result::Outcome};
 
@@ -52,6 +54,9 @@ struct LimitStatus<'a> {
     /// Fixed windows in a domain without `atomic` count denied hits, so 0 remain. It is 0 during a
     /// penalty. In a cluster it may be 100 ms old.
     remaining: u32,
+    /// The true number, present only if it exceeds the 4,294,967,295 at which `remaining` stops.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    remaining_64: Option<NonZeroU64>,
     /// Time until the limit is fully available again. In a denial, the time until the request would
     /// be allowed. With `exceeds_limit`, the time until smaller requests are allowed again.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -67,14 +72,20 @@ struct LimitStatus<'a> {
 struct CountedLimit<'a> {
     /// The limit's name. Empty if it has none.
     name: &'a str,
-    /// Hits allowed per window.
+    /// Hits allowed per window, or the slots of a concurrency limit.
     limit: u32,
-    /// The window's length.
+    /// The true number, present only if it exceeds the 4,294,967,295 at which `limit` stops.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    limit_64: Option<NonZeroU64>,
+    /// The window's length. 0 for a concurrency limit.
     window_seconds: f64,
-    /// `fixed_window`, `sliding_window` or `token_bucket`.
+    /// `fixed_window`, `sliding_window`, `token_bucket` or `concurrent`.
     algorithm: &'static str,
     /// Hits allowed at once.
     burst: u32,
+    /// The true number, present only if it exceeds the 4,294,967,295 at which `burst` stops.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    burst_64: Option<NonZeroU64>,
 }
 
 /// The response to a batch of checks.
@@ -127,13 +138,21 @@ pub struct Reserve<'a> {
     ends_after_seconds: Option<f64>,
 }
 
+/// The response to an extension.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "ExtendResponse"))]
+pub struct Extend {
+    /// The reservation lasts at least this long, which may be less than `hold_for_seconds`.
+    ends_after_seconds: f64,
+}
+
 /// The response to a commit.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "CommitResponse"))]
 pub struct Commit<'a> {
     /// The hits that were spent.
     charged: u64,
-    /// The part of the cost that did not fit into the limits. These hits are never spent.
+    /// The part of the cost that did not fit. Only a limit with `overdraft` records it, as debt.
     uncharged: u64,
     /// The status of each limit after the commit.
     statuses: Vec<LimitStatus<'a>>,
@@ -199,6 +218,12 @@ impl<'a> Reserve<'a> {
     }
 }
 
+impl Extend {
+    pub(super) fn from_wire(response: &v1::ExtendResponse) -> Self {
+        Self { ends_after_seconds: response.ends_after.as_ref().map_or(0.0, seconds) }
+    }
+}
+
 impl<'a> Commit<'a> {
     pub(super) fn from_wire(response: &'a v1::CommitResponse) -> Self {
         let v1::CommitResponse { charged, uncharged, statuses: all } = response;
@@ -229,6 +254,7 @@ fn statuses(all: &[v1::LimitStatus]) -> Vec<LimitStatus<'_>> {
             verdict: Verdict::from_wire(one(status)),
             limit: status.limit.as_ref().map(limit),
             remaining: status.remaining,
+            remaining_64: NonZeroU64::new(status.remaining_64),
             reset_after_seconds: status.reset_after.as_ref().map(seconds),
             quota_mode: status.quota_mode,
         })
@@ -239,14 +265,15 @@ fn limit(limit: &v1::CountedLimit) -> CountedLimit<'_> {
     CountedLimit {
         name: &limit.name,
         limit: limit.limit,
+        limit_64: NonZeroU64::new(limit.limit_64),
         window_seconds: limit.window.as_ref().map_or(0.0, seconds),
         algorithm: match limit.algorithm() {
             v1::Algorithm::SlidingWindow => "sliding_window",
             v1::Algorithm::TokenBucket => "token_bucket",
-            v1::Algorithm::FixedWindow | v1::Algorithm::Concurrent | v1::Algorithm::Unspecified => {
-                "fixed_window"
-            }
+            v1::Algorithm::Concurrent => "concurrent",
+            v1::Algorithm::FixedWindow | v1::Algorithm::Unspecified => "fixed_window",
         },
         burst: limit.burst,
+        burst_64: NonZeroU64::new(limit.burst_64),
     }
 }
