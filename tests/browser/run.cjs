@@ -281,6 +281,23 @@ async function killedNodeIsNamed(page) {
   await assertAccessible(page, "the overview without a node");
 }
 
+/** `tests/suites/holds/seen.rs` checks that nodes send such rows. */
+async function countersShowHoldsAndDebt(page) {
+  const row = { hits: 0, held: 2, leased: 0, remaining: 0 };
+  const counters = [
+    { ...row, key: "a", label: "a", limit: { path: "a", algorithm: "concurrent", burst: 2 } },
+    { ...row, key: "b", label: "b", debt: 7, limit: { burst: 2 ** 32 - 1, burst_64: 9e9 } },
+  ];
+  await page.route(/v1\/counters\?/, (route) => route.fulfill({ json: { counters } }));
+  await go(page, "Counters");
+  await page.getByLabel("Counter contains").fill("held");
+  await page.keyboard.press("Enter");
+  await shown(page, "2 of 2 in flight");
+  await shown(page, "of 9,000,000,000 (2 held, 7 in debt)");
+  await button(page, "Release a").waitFor();
+  await page.unrouteAll();
+}
+
 async function main() {
   const args = [
     "--disable-gpu",
@@ -307,6 +324,7 @@ async function main() {
     await steerRollout(page, "Abort", "rolled_back");
     await edgeLinkOpensUpstreams(page);
     await everyDenialReasonHasLabel(page);
+    await countersShowHoldsAndDebt(page);
     await themeIsKept(page);
     await killedNodeIsNamed(page);
     assert.deepEqual(faults, []);

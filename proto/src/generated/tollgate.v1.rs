@@ -1532,6 +1532,21 @@ pub struct Counter {
     /// `over`.
     #[prost(bool, tag = "15")]
     pub denied_recently: bool,
+    /// The full `limit` and `remaining`. Each is set only if its 32-bit field is saturated.
+    #[prost(uint64, tag = "16")]
+    pub limit_64: u64,
+    #[prost(uint64, tag = "17")]
+    pub remaining_64: u64,
+    /// Whether the limit is a concurrency limit. `held` then has the slots in flight, and
+    /// `reset_after` is unset. To free slots, call ReleaseReservations.
+    #[prost(bool, tag = "18")]
+    pub concurrent: bool,
+    /// The running requests of routes that hold slots or estimates. `reservations` omits them.
+    #[prost(uint64, tag = "19")]
+    pub requests: u64,
+    /// The used hits beyond the quota, which a settlement or `overdraft` recorded.
+    #[prost(uint64, tag = "20")]
+    pub debt: u64,
 }
 /// Selects reservations. Empty and zero fields are ignored.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1615,6 +1630,10 @@ pub struct Reservation {
     /// The hits reserved on each counter.
     #[prost(message, repeated, tag = "4")]
     pub holds: ::prost::alloc::vec::Vec<Hold>,
+    /// Whether a route's running request holds it. `id` is then an alias for the admin API, which
+    /// cannot settle the request.
+    #[prost(bool, tag = "5")]
+    pub request: bool,
 }
 /// The hits that a reservation has reserved on one counter.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1628,6 +1647,9 @@ pub struct Hold {
     /// The reserved hits, which are unavailable to other requests.
     #[prost(uint64, tag = "3")]
     pub hits: u64,
+    /// Whether the hits are slots of a concurrency limit.
+    #[prost(bool, tag = "4")]
+    pub concurrent: bool,
 }
 /// An API key, without its secrets.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1721,7 +1743,8 @@ pub struct CreateApiKeyRequest {
     #[prost(string, repeated, tag = "6")]
     pub scopes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Quota overrides for limits that are keyed by `client`, `user` or `key`. Each is a rate such as
-    /// `500/m`, a rate with a burst such as `500/m,burst=50`, or `unlimited`.
+    /// `500/m`, a rate with a burst such as `500/m,burst=50`, a number of slots such as `16`, or
+    /// `unlimited`.
     #[prost(btree_map = "string, string", tag = "7")]
     pub limits: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,

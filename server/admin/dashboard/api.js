@@ -46,7 +46,15 @@ async function send(path, { headers, ...options }) {
 
 /** One call; `path` is below /v1/. @param {string} method @param {string} path @param {object} [body] */
 export async function call(method, path, body) {
-  return (await send(`../v1/${path}`, { method, body: body && JSON.stringify(body) })).json();
+  const response = await send(`../v1/${path}`, { method, body: body && JSON.stringify(body) });
+  return parse(await response.text());
+}
+
+/** Reads JSON in which `NAME_64` has the full number of a saturated field. @param {string} text */
+function parse(text) {
+  return JSON.parse(text, function (name, value) {
+    return value === 2 ** 32 - 1 ? (this[`${name}_64`] ?? value) : value;
+  });
 }
 
 /** A query string of the values that are not empty. @param {Record<string, unknown>} values */
@@ -128,7 +136,7 @@ async function* events(response) {
     const lines = (pending + chunk.value).split("\n");
     pending = lines.pop();
     for (const line of lines) {
-      if (line.startsWith("data: ")) yield JSON.parse(line.slice("data: ".length));
+      if (line.startsWith("data: ")) yield parse(line.slice("data: ".length));
     }
   }
 }

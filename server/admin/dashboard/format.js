@@ -59,6 +59,12 @@ export function plural(count, noun) {
   return `${number(count)} ${noun}${count === 1 ? "" : "s"}`;
 }
 
+/** ` (100 held, 20 in debt)`, without the parts that are zero. */
+export function heldAndDebt({ held, debt }) {
+  const parts = [held && `${number(held)} held`, debt && `${number(debt)} in debt`].filter(Boolean);
+  return parts.length > 0 ? ` (${parts.join(", ")})` : "";
+}
+
 /** @param {string} text */
 export function capitalize(text) {
   return text.charAt(0).toUpperCase() + text.slice(1);

@@ -5,7 +5,7 @@ use serde::Serialize;
 use serde_json::Value;
 use tollgate_admin_api::view::{
     ConfigView, CounterRow, Counters, EntryView, Explained, ExplainedCounter, ExplainedDescriptor,
-    ExplainedRequest, HeaderView, HoldRow, IdentityView, LedgerView, LimitRow, Limits,
+    ExplainedRequest, HeaderView, HoldRow, HoldState, IdentityView, LedgerView, LimitRow, Limits,
     ListenerView, MetCounter, ProviderSays, ReservationRow, Reservations, ReservationsReleased,
     Reset, Revoked, RouteMismatchView, ServerView, Status, Step, TlsView, TokenCreated, TokenRow,
     Tokens, Whoami,
@@ -46,6 +46,7 @@ pub(super) fn some() -> Option<String> {
 pub(super) fn limit() -> LimitRow {
     LimitRow {
         mode: None,
+        overdraft: false,
         domain: text(),
         path: text(),
         name: some(),
@@ -68,6 +69,8 @@ pub(super) fn limit() -> LimitRow {
 /// Without the fields of its limit, which have a test of their own.
 fn counter() -> CounterRow {
     CounterRow {
+        requests: 0,
+        debt: 0,
         key: text(),
         label: text(),
         domain: some(),
@@ -120,8 +123,9 @@ fn counters_have_their_fields() {
 
 #[test]
 fn reservations_have_their_fields() {
-    let hold = HoldRow { key: text(), label: text(), hits: 1 };
+    let hold = HoldRow { key: text(), label: text(), hits: 1, concurrent: false };
     let row = || ReservationRow {
+        request: false,
         id: text(),
         ends_after_seconds: 1.0,
         address: some(),
@@ -169,6 +173,7 @@ fn tokens_have_their_fields() {
 fn an_explanation_has_its_fields() {
     let step = Step { entry: entry(), rule: text(), by: text(), shared: true };
     let counter = ExplainedCounter {
+        state: HoldState::default(),
         key: text(),
         limit: None,
         number: 1,
@@ -226,6 +231,9 @@ fn an_explained_request_has_its_fields() {
     };
     let provider = ProviderSays { provider: text(), says: text(), reason: some(), detail: some() };
     let counter = MetCounter {
+        state: HoldState::default(),
+        over_by_holds: false,
+        overdraft: false,
         shadow: false,
         limit: text(),
         number: 1,

@@ -9,7 +9,8 @@ use super::client::AdminClient;
 use super::error::{CliError, CliResult, next};
 use super::exit::{Cause, Exit};
 use super::output::{
-    Style, Table, Tone, cell, human_time, limit_name, limit_title, print_warnings, quota, sanitize,
+    Style, Table, Tone, cell, human_time, limit_name, limit_quota, limit_title, print_warnings,
+    quota, sanitize,
 };
 
 const AFTER_HELP: &str = "\
@@ -135,7 +136,7 @@ fn list(limits: &Limits, domain: Option<&str>, style: &Style) -> String {
             mode(limit),
             cell(limit.on_unavailable.clone()),
             cell(limit.unit.clone()),
-            cell(limit.burst),
+            cell(limit.burst.filter(|_| !limit.is_concurrent())),
             cell(limit.penalty_max_seconds.map(human_time)),
             cell(initial_state(limit)),
             cell(limit.named.clone()),
@@ -158,6 +159,7 @@ fn show(limit: &LimitRow, style: &Style) -> String {
     line("name", cell(limit.name.clone()));
     match limit.limit {
         None => line("quota", "unlimited: requests are allowed without counting".to_owned()),
+        Some(number) if limit.is_concurrent() => line("quota", limit_quota(number, limit)),
         Some(number) => {
             line("quota", quota(number, limit.window_seconds));
             line("Envoy unit", cell(limit.unit.as_ref()));
@@ -169,6 +171,9 @@ fn show(limit: &LimitRow, style: &Style) -> String {
             limit.wait_seconds.into_iter().for_each(|wait| line("max wait", human_time(wait)));
             line("max penalty", limit.penalty_max_seconds.map_or("none".to_owned(), human_time));
         }
+    }
+    if limit.overdraft {
+        line("overdraft", "costs that callers report afterwards can become debt".to_owned());
     }
     line("mode", mode(limit));
     if let Some(policy) = &limit.on_unavailable {
@@ -212,6 +217,7 @@ mod tests {
     fn row(algorithm: &str) -> LimitRow {
         LimitRow {
             mode: None,
+            overdraft: false,
             domain: "d".into(),
             path: "d.a".into(),
             name: None,

@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use http::Method;
 use serde_json::json;
 use tollgate_admin_api::query::encode;
-use tollgate_admin_api::view::{ReservationRow, Reservations, ReservationsReleased};
+use tollgate_admin_api::view::{HoldRow, ReservationRow, Reservations, ReservationsReleased};
 use tollgate_core::text::counted;
 
 use super::client::{AdminClient, ListRequest, Watch};
@@ -34,6 +34,9 @@ received the call knows it, so use `--address` on that node.
 The role `viewer` can list reservation IDs. An ID is enough to commit or cancel
 the reservation on the gRPC and HTTP listeners.
 
+`HOLDER` is `request` for the slots and estimates of a route's running request.
+Its ID works only with `release`. An edge renews it until the request ends.
+
 Examples:
   tollgate reservations list user=alice
   tollgate reservations list --key KEY
@@ -43,6 +46,7 @@ Examples:
 const RELEASE_HELP: &str = "\
 Select reservations either by ID or by filters. Their hits are available again
 immediately. A later commit fails with `unknown_reservation` and spends nothing.
+A released request keeps running without its slots, and its cost is not charged.
 
 Examples:
   tollgate reservations release ID --dry-run
@@ -251,18 +255,23 @@ fn list(page: &Reservations, style: &Style) -> String {
 
 /// A line for each counter that a reservation holds of.
 fn table(rows: &[ReservationRow]) -> Table {
-    let mut table = Table::new(&["=ID", "COUNTER", "+KEY", ">HITS", ">EXPIRES", "ADDRESS"]);
+    let holder = if rows.iter().any(|row| row.request) { "HOLDER" } else { "" };
+    let amount = |hold: &HoldRow| {
+        if hold.concurrent { counted(hold.hits, "slot") } else { hold.hits.to_string() }
+    };
+    let mut table = Table::new(&["=ID", "COUNTER", "+KEY", ">HITS", ">EXPIRES", holder, "ADDRESS"]);
     for row in rows {
-        let of = row.holds.iter().map(|hold| (Some(&hold.label), Some(&hold.key), hold.hits));
+        let of = row.holds.iter().map(|hold| (Some(&hold.label), Some(&hold.key), amount(hold)));
         // A reservation that matched no limit holds nothing but is still listed.
-        let nothing = row.holds.is_empty().then_some((None, None, 0));
+        let nothing = row.holds.is_empty().then(|| (None, None, "0".to_owned()));
         for (label, key, hits) in of.chain(nothing) {
             table.row([
                 Cell::from(row.id.clone()),
                 cell(label.map(|label| counter_label(label))).into(),
                 cell(key).into(),
-                hits.to_string().into(),
+                hits.into(),
                 format!("in {}", countdown(row.ends_after_seconds)).into(),
+                if row.request { "request" } else { "API" }.to_owned().into(),
                 cell(row.address.clone()).into(),
             ]);
         }
@@ -284,17 +293,27 @@ pub(super) fn released_text(rows: &[ReservationRow], dry_run: bool, style: &Styl
 
 #[cfg(test)]
 mod tests {
-    use tollgate_admin_api::view::HoldRow;
 
     use super::*;
 
     fn row(holds: Vec<HoldRow>) -> ReservationRow {
-        ReservationRow { id: "ab".into(), ends_after_seconds: 60.0, address: None, holds }
+        ReservationRow {
+            id: "ab".into(),
+            ends_after_seconds: 60.0,
+            address: None,
+            holds,
+            request: false,
+        }
     }
 
     #[test]
     fn each_hold_has_its_own_line() {
-        let hold = |label: &str| HoldRow { key: "k".into(), label: label.into(), hits: 7 };
+        let hold = |label: &str| HoldRow {
+            key: "k".into(),
+            label: label.into(),
+            hits: 7,
+            concurrent: false,
+        };
         let rows = vec![row(vec![hold("d a=b"), hold("d a=c")]), row(Vec::new())];
         let text = list(&Reservations { reservations: rows, next: None }, &Style::default());
         assert_eq!(text.lines().count(), 4, "{text}");

@@ -22,6 +22,7 @@ estimated from samples.
 A counter is `limited` if it has no hits left, or denied a request in the last
 10 s. It is `shadow` if it would be limited without shadow mode.
 For a limit in shadow mode, `DENIED` has the hits that it would have denied.
+`HITS` omits costs from the response; `tollgate usage` has them.
 
 Examples:
   tollgate top
@@ -144,6 +145,7 @@ fn counters(all: &Activity, style: &Style) -> String {
     let mut table = Table::new(&["COUNTER", "=STATE", ">REMAINING", ">QUOTA", ">RESET", "~KEY"]);
     for row in &all.counters {
         let (state, tone) = match (row.is_over(), row.shadow) {
+            (true, false) if row.state.debt > 0 => ("in debt", Some(Tone::Bad)),
             (true, false) => ("limited", Some(Tone::Bad)),
             (true, true) => ("shadow", None),
             (false, _) => ("near limit", None),
@@ -152,8 +154,9 @@ fn counters(all: &Activity, style: &Style) -> String {
             Cell::from(counter_label(&row.label).to_owned()),
             Cell::toned(state, tone),
             Cell::toned(row.remaining.to_string(), tone),
-            row.number.to_string().into(),
-            countdown(row.reset_after_seconds).into(),
+            format!("{}{}", row.number, if row.state.concurrent { " in flight" } else { "" })
+                .into(),
+            cell((!row.state.concurrent).then(|| countdown(row.reset_after_seconds))).into(),
             row.key.clone().into(),
         ]);
     }

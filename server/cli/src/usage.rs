@@ -2,7 +2,7 @@
 
 use clap::Args;
 use tollgate_admin_api::query::encode;
-use tollgate_admin_api::view::Usage;
+use tollgate_admin_api::view::{Usage, UsageRow};
 
 use super::client::{AdminClient, ListRequest, Watch};
 use super::error::CliResult;
@@ -24,6 +24,10 @@ A limit by `client` counts a user under the client of the user's API key, or as
 
 `REMAINING` excludes hits that reservations and leases hold. `-o wide` shows
 them, and the burst. A limit with `(shadow)` denies nothing.
+
+`IN FLIGHT` has the taken slots of a concurrency limit. For a cost from the
+response, `HELD` has the estimates of running requests, and `USED` the settled
+costs. `DEBT` is the part of `USED` beyond the quota.
 
 Examples:
   tollgate usage --client acme             every limit that applies to acme
@@ -98,6 +102,7 @@ fn text(usage: &Usage, style: &Style) -> String {
         Some(_) => "SCOPE",
     };
     let tier = usage.tier.as_ref().map_or(String::new(), |tier| format!(", tier {tier}"));
+    let any = |has: fn(&UsageRow) -> bool| usage.limits.iter().any(has);
     let mut table = Table::new(&[
         "LIMIT",
         entries,
@@ -105,23 +110,28 @@ fn text(usage: &Usage, style: &Style) -> String {
         ">WINDOW",
         "+>BURST",
         ">USED",
-        "+>HELD",
+        if any(|row| row.response_cost) { ">HELD" } else { "+>HELD" },
+        if any(|row| row.concurrent) { ">IN FLIGHT" } else { "" },
+        if any(|row| row.debt > 0) { ">DEBT" } else { "" },
         ">REMAINING",
         ">RESET",
     ]);
     for row in &usage.limits {
         let over = (row.remaining == 0 && !row.shadow).then_some(Tone::Bad);
         let shadow = if row.shadow { " (shadow)" } else { "" };
+        let windowed = |text: String| Cell::from(cell((!row.concurrent).then_some(text)));
         table.row([
             Cell::from(format!("{}{shadow}", row.limit)),
             cell(Some(&row.of).filter(|entries| !entries.is_empty())).into(),
             if row.unlimited { "unlimited".to_owned() } else { row.number.to_string() }.into(),
-            human_time(row.window_seconds).into(),
-            cell(row.burst.filter(|_| !row.unlimited)).into(),
-            row.hits.to_string().into(),
-            row.held.to_string().into(),
+            windowed(human_time(row.window_seconds)),
+            windowed(cell(row.burst.filter(|_| !row.unlimited))),
+            windowed(row.hits.to_string()),
+            windowed(row.held.to_string()),
+            cell(row.concurrent.then_some(row.held)).into(),
+            windowed(row.debt.to_string()),
             Cell::toned(cell((!row.unlimited).then_some(row.remaining)), over),
-            countdown(row.reset_after_seconds).into(),
+            windowed(countdown(row.reset_after_seconds)),
         ]);
     }
     format!("{}\n{}", sanitize(&format!("{title}{tier}")), table.text(style, ""))
@@ -129,9 +139,32 @@ fn text(usage: &Usage, style: &Style) -> String {
 
 #[cfg(test)]
 mod tests {
-    use tollgate_admin_api::view::UsageRow;
 
     use super::*;
+
+    #[test]
+    fn columns_follow_the_kinds_of_limit() {
+        let plain =
+            UsageRow { limit: "a".into(), number: 8, window_seconds: 60.0, ..UsageRow::default() };
+        for (row, expected) in [
+            (plain.clone(), "USED REMAINING RESET a 8 1m 0 0 0s"),
+            (
+                UsageRow { concurrent: true, held: 8, ..plain.clone() },
+                "USED IN FLIGHT REMAINING RESET a 8 - - 8 0 -",
+            ),
+            (
+                UsageRow { response_cost: true, hits: 9, held: 2, debt: 1, ..plain },
+                "USED HELD DEBT REMAINING RESET a 8 1m 9 2 1 0 0s",
+            ),
+        ] {
+            let usage = Usage { client: Some("c".into()), limits: vec![row], ..Usage::default() };
+            let text = text(&usage, &Style::default());
+            assert!(
+                Vec::from_iter(text.split_whitespace()).join(" ").ends_with(expected),
+                "{text}"
+            );
+        }
+    }
 
     #[test]
     fn full_list_of_older_node_warns() {

@@ -43,7 +43,7 @@ use tokio::sync::watch;
 use tollgate_auth::{ApiKeyStore, CachedKey, KeyQuota, QuotaOverride, SecretHash};
 use tollgate_core::time::{Clock, ManualClock, Monotonic, saturating_nanos};
 use tollgate_raft::machine::ApplyWatcher;
-use tollgate_raft::meta::{LEVEL_OF_BLOCKS, Record, RecordWrite, Records};
+use tollgate_raft::meta::{LEVEL_OF_ADMISSIONS, LEVEL_OF_BLOCKS, Record, RecordWrite, Records};
 use tollgate_raft::node::WriteError;
 use tollgate_telemetry::metrics;
 
@@ -241,6 +241,11 @@ impl Registry {
     /// Whether all members enforce blocks, queues and unlimited quotas.
     pub fn has_level_9(&self) -> bool {
         self.store.get().is_none_or(|store| store.level() >= LEVEL_OF_BLOCKS)
+    }
+
+    /// Whether all members know admissions, debt and numbers above 32 bits.
+    pub fn has_level_10(&self) -> bool {
+        self.store.get().is_none_or(|store| store.level() >= LEVEL_OF_ADMISSIONS)
     }
 
     /// Whether the records survive a restart.

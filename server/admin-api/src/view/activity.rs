@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{CallerView, ClusterView, EntryView, RolloutRow, Status};
+use super::{CallerView, ClusterView, EntryView, HoldState, RolloutRow, Status, large};
 
 /// The response of `GET /v1/activity`: recent activity of all nodes and their edges. It contains
 /// the lists selected by `show` and omits empty ones.
@@ -182,6 +182,7 @@ pub struct KeyHits {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
+#[cfg_attr(feature = "schema", schemars(transform = large::split_schema))]
 pub struct NearCounter {
     /// The counter's key, as 32 hexadecimal digits.
     pub key: String,
@@ -190,8 +191,12 @@ pub struct NearCounter {
     /// The limit's name in metrics.
     pub limit: String,
     /// The hits that the limit allows at once.
+    #[serde(flatten, with = "large::number")]
+    #[cfg_attr(feature = "schema", schemars(!flatten, with = "u32"))]
     pub number: u64,
     /// Hits left now.
+    #[serde(flatten, with = "large::remaining")]
+    #[cfg_attr(feature = "schema", schemars(!flatten, with = "u32"))]
     pub remaining: u64,
     /// Time until the limit is fully available again.
     pub reset_after_seconds: f64,
@@ -207,6 +212,9 @@ pub struct NearCounter {
     /// The descriptor entries. Only with `domain`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub entries: Vec<EntryView>,
+    /// Its holds and its debt.
+    #[serde(flatten)]
+    pub state: HoldState,
 }
 
 impl NearCounter {
@@ -220,6 +228,7 @@ impl NearCounter {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
+#[cfg_attr(feature = "schema", schemars(transform = large::split_schema))]
 pub struct DecisionRow {
     /// The time of the decision, to the millisecond.
     pub at: String,
@@ -264,6 +273,8 @@ pub struct DecisionRow {
     pub key: Option<String>,
     /// Hits left in the counter.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(flatten, with = "large::remaining")]
+    #[cfg_attr(feature = "schema", schemars(!flatten, with = "Option<u32>"))]
     pub remaining: Option<u64>,
     /// Time until the same request would be allowed, if it was over the limit.
     #[serde(skip_serializing_if = "Option::is_none")]

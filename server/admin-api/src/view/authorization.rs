@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::EntryView;
 use super::blocks::BlockRow;
 use super::traffic::ChosenView;
+use super::{EntryView, HoldState, large};
 
 /// The body of `POST /v1/explain/request`: an HTTP request, as a proxy would submit it for
 /// authorization.
@@ -172,15 +172,20 @@ pub struct LegView {
 /// A limit that a request would be charged against.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(transform = large::split_schema))]
 pub struct MetCounter {
     /// The limit's name.
     pub limit: String,
     /// The hits allowed per window for this client: from its API key, else its tier, else the
     /// limit.
+    #[serde(flatten, with = "large::number")]
+    #[cfg_attr(feature = "schema", schemars(!flatten, with = "u32"))]
     pub number: u64,
     /// Hits counted before this request.
     pub hits: u64,
     /// Hits that would be left after this request.
+    #[serde(flatten, with = "large::remaining")]
+    #[cfg_attr(feature = "schema", schemars(!flatten, with = "u32"))]
     pub remaining: u64,
     /// Time until the limit is fully available again.
     pub reset_after_seconds: f64,
@@ -192,6 +197,15 @@ pub struct MetCounter {
     /// Whether the caller's tier or API key is unlimited, so that `number` does not apply.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unlimited: bool,
+    /// Its holds and its debt.
+    #[serde(flatten)]
+    pub state: HoldState,
+    /// Whether the request would fit without the holds of others.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub over_by_holds: bool,
+    /// Whether costs that callers report afterwards are recorded as debt if they do not fit.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overdraft: bool,
 }
 
 /// How a limit would apply to a request.
@@ -215,6 +229,10 @@ pub struct LimitUseView {
     /// The message with which the limit would reject the request, because it cannot count it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rejected: Option<String>,
+    /// Whether `cost` is only held until the request ends: slots, or an estimate that is settled
+    /// from the response.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub held: bool,
 }
 
 /// A provider's result for a request.

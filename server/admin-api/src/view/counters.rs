@@ -2,11 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{EntryView, LimitRow, ReservationRow};
+use super::reservations::is_zero;
+use super::{EntryView, LimitRow, ReservationRow, large};
 
 /// An active counter.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(transform = large::split_schema))]
 pub struct CounterRow {
     /// The counter's key, as 32 hexadecimal digits.
     pub key: String,
@@ -23,8 +25,11 @@ pub struct CounterRow {
     /// Hits counted now. Null without `limit`.
     pub hits: Option<u64>,
     /// Hits that are not used, reserved or leased. Null without `limit`.
+    #[serde(flatten, with = "large::remaining")]
+    #[cfg_attr(feature = "schema", schemars(!flatten, with = "Option<u32>"))]
     pub remaining: Option<u64>,
-    /// Hits that reservations hold now.
+    /// Hits that reservations and running requests hold now. For a concurrency limit: the slots in
+    /// flight.
     #[serde(default)]
     pub held: u64,
     /// The IDs of the reservations that hold hits: the ten that expire first.
@@ -39,7 +44,8 @@ pub struct CounterRow {
     /// The ten largest leases.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub leases: Vec<LeaseRow>,
-    /// Time until the limit is fully available again. Null without `limit`.
+    /// Time until the limit is fully available again. Null without `limit`, and for a concurrency
+    /// limit.
     pub reset_after_seconds: Option<f64>,
     /// The share of the limit that was used as of the last charge. It is 100 only if nothing was
     /// left.
@@ -56,6 +62,12 @@ pub struct CounterRow {
     /// Whether a request was over the limit in the last 10 seconds. Only in a search with `over`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub denied_recently: bool,
+    /// Running requests of routes that hold slots or estimates. `reservations` omits them.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub requests: u64,
+    /// The counted hits beyond the quota, which a settlement or `overdraft` recorded.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub debt: u64,
 }
 
 /// One lease on a counter.

@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::large;
+use super::reservations::is_zero;
+
 /// An API key, without its secrets.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "ApiKey"))]
@@ -22,7 +25,7 @@ pub struct KeyRow {
     pub roles: Vec<String>,
     /// The key's scopes.
     pub scopes: Vec<String>,
-    /// Rates that override named limits for this key, such as `{"plan": "500/m"}`.
+    /// Quotas that override named limits for this key, such as `{"plan": "500/m", "streams": "16"}`.
     pub limits: BTreeMap<String, String>,
     /// `active`, `suspended` or `revoked`.
     pub status: String,
@@ -192,6 +195,7 @@ pub struct Usage {
 /// The usage of one limit.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(transform = large::split_schema))]
 pub struct UsageRow {
     /// The limit's name.
     pub limit: String,
@@ -199,17 +203,23 @@ pub struct UsageRow {
     /// empty.
     pub of: String,
     /// Hits allowed per window.
+    #[serde(flatten, with = "large::number")]
+    #[cfg_attr(feature = "schema", schemars(!flatten, with = "u32"))]
     pub number: u64,
     /// The window's length.
     pub window_seconds: f64,
     /// Hits counted now.
     pub hits: u64,
     /// Hits left now.
+    #[serde(flatten, with = "large::remaining")]
+    #[cfg_attr(feature = "schema", schemars(!flatten, with = "u32"))]
     pub remaining: u64,
     /// Time until the limit is fully available again.
     pub reset_after_seconds: f64,
     /// Hits allowed at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(flatten, with = "large::burst")]
+    #[cfg_attr(feature = "schema", schemars(!flatten, with = "Option<u32>"))]
     pub burst: Option<u64>,
     /// Hits that reservations and leases hold. They are neither counted nor left.
     #[serde(default)]
@@ -220,4 +230,14 @@ pub struct UsageRow {
     /// Whether the tier or API key is unlimited, so that `number` and `remaining` do not apply.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unlimited: bool,
+    /// Whether it is a concurrency limit. `held` then has the slots in flight, and `hits` and the
+    /// times are 0.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub concurrent: bool,
+    /// Whether a route settles its costs from the response. `held` then includes the estimates.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub response_cost: bool,
+    /// The counted hits beyond the quota, which a settlement or `overdraft` recorded.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub debt: u64,
 }

@@ -8,6 +8,7 @@ mod blocks;
 mod cluster;
 mod counters;
 mod keys;
+mod large;
 mod reservations;
 mod tokens;
 mod traffic;
@@ -33,7 +34,9 @@ pub use self::keys::{
     KeyChanged, KeyIssued, KeyRow, Keys, KeysImported, RevocationChanged, RevocationRow,
     Revocations, SecretRow, Usage, UsageRow,
 };
-pub use self::reservations::{HoldRow, ReservationRow, Reservations, ReservationsReleased};
+pub use self::reservations::{
+    HoldRow, HoldState, ReservationRow, Reservations, ReservationsReleased,
+};
 pub use self::tokens::{Revoked, TokenCreated, TokenRow, Tokens, Whoami};
 pub use self::traffic::{
     ChosenView, EdgeView, NodeView, RolloutChanged, RolloutRow, Rollouts, ServerOutView,
@@ -43,6 +46,7 @@ pub use self::traffic::{
 /// One configured limit.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(transform = large::split_schema))]
 pub struct LimitRow {
     /// The limit's domain.
     pub domain: String,
@@ -50,16 +54,20 @@ pub struct LimitRow {
     pub path: String,
     /// The name used in responses and in `replaces` of other limits.
     pub name: Option<String>,
-    /// `fixed_window`, `sliding_window` or `token_bucket`. Null if unlimited.
+    /// `fixed_window`, `sliding_window`, `token_bucket` or `concurrent`. Null if unlimited.
     pub algorithm: Option<String>,
-    /// Hits allowed per window. Null if unlimited.
+    /// Hits allowed per window, or slots of a concurrency limit. Null if unlimited.
+    #[serde(flatten, with = "large::limit")]
+    #[cfg_attr(feature = "schema", schemars(!flatten, with = "Option<u32>"))]
     pub limit: Option<u64>,
-    /// The window's length.
+    /// The window's length. Null for a concurrency limit.
     pub window_seconds: Option<f64>,
     /// The window as a unit of Envoy's protocol in lower case, such as `minute`. Null if no unit
     /// matches.
     pub unit: Option<String>,
     /// Hits allowed at once.
+    #[serde(flatten, with = "large::burst")]
+    #[cfg_attr(feature = "schema", schemars(!flatten, with = "Option<u32>"))]
     pub burst: Option<u64>,
     /// The longest penalty for a client that retries too early. Null without a penalty.
     pub penalty_max_seconds: Option<f64>,
@@ -85,6 +93,16 @@ pub struct LimitRow {
     /// or `spent` (exhausted).
     /// Null if unlimited.
     pub cold_start: Option<String>,
+    /// Whether costs that callers report afterwards are recorded as debt if they do not fit.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overdraft: bool,
+}
+
+impl LimitRow {
+    /// Whether it limits requests in flight.
+    pub fn is_concurrent(&self) -> bool {
+        self.algorithm.as_deref() == Some("concurrent")
+    }
 }
 
 /// The response of `GET /v1/limits`.
@@ -135,6 +153,7 @@ pub struct Explained {
 /// The matching rules and the result for one descriptor.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(transform = large::split_schema))]
 pub struct ExplainedDescriptor {
     /// The descriptor's entries.
     pub entries: Vec<EntryView>,
@@ -149,6 +168,8 @@ pub struct ExplainedDescriptor {
     /// The code that it would receive: `OK` or `OVER_LIMIT`.
     pub code: String,
     /// Hits that would be left. Null if nothing is counted.
+    #[serde(flatten, with = "large::remaining")]
+    #[cfg_attr(feature = "schema", schemars(!flatten, with = "Option<u32>"))]
     pub remaining: Option<u64>,
     /// Time until the limit is fully available again, or until a denied request would be allowed.
     pub reset_after_seconds: Option<f64>,
@@ -176,19 +197,27 @@ pub struct Step {
 /// One counter that a descriptor would charge.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(transform = large::split_schema))]
 pub struct ExplainedCounter {
     /// The counter's key, as 32 hexadecimal digits.
     pub key: String,
     /// The configured limit. Null if the caller sent an override.
     pub limit: Option<LimitRow>,
     /// Hits allowed per window.
+    #[serde(flatten, with = "large::number")]
+    #[cfg_attr(feature = "schema", schemars(!flatten, with = "u32"))]
     pub number: u64,
     /// Hits counted now.
     pub hits: u64,
     /// Hits left now.
+    #[serde(flatten, with = "large::remaining")]
+    #[cfg_attr(feature = "schema", schemars(!flatten, with = "u32"))]
     pub remaining: u64,
     /// Time until the limit is fully available again.
     pub reset_after_seconds: f64,
+    /// Its holds and its debt.
+    #[serde(flatten)]
+    pub state: HoldState,
 }
 
 /// The response of `GET /v1/status`.

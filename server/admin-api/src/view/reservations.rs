@@ -16,6 +16,10 @@ pub struct ReservationRow {
     pub address: Option<String>,
     /// The hits held on each counter.
     pub holds: Vec<HoldRow>,
+    /// Whether a route's running request holds it. `id` is then an alias for the admin API, which
+    /// cannot settle the request.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub request: bool,
 }
 
 /// The hits that a reservation holds on one counter.
@@ -28,6 +32,9 @@ pub struct HoldRow {
     pub label: String,
     /// The held hits, which other requests cannot use.
     pub hits: u64,
+    /// Whether the hits are slots of a concurrency limit.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub concurrent: bool,
 }
 
 /// The response of `GET /v1/reservations`.
@@ -56,4 +63,23 @@ pub struct ReservationsReleased {
     /// Warnings about a filter that can match nothing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+}
+
+/// The holds and the debt of a counter.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct HoldState {
+    /// Whether it is a concurrency limit, which counts no hits and never resets.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub concurrent: bool,
+    /// Hits that reservations and running requests hold, or the slots in flight.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub held: u64,
+    /// The counted hits beyond the quota, which a settlement or `overdraft` recorded.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub debt: u64,
+}
+
+pub(super) fn is_zero<T: Default + PartialEq>(number: &T) -> bool {
+    *number == T::default()
 }

@@ -4,7 +4,7 @@ import { call, query } from "../api.js";
 import { block, callerOf } from "../block-dialog.js";
 import { confirm } from "../dialog.js";
 import { el } from "../dom.js";
-import { NONE, counterName, duration, number, shortLabel } from "../format.js";
+import { NONE, counterName, duration, heldAndDebt, number, shortLabel } from "../format.js";
 import { table } from "../table.js";
 import {
   badge,
@@ -40,7 +40,9 @@ export default function counters(context) {
     title: "Action",
     kind: "actions",
     cell: (row) => [
-      button("Reset", shortLabel(row.label), () => reset(row, search)),
+      isConcurrent(row)
+        ? button("Release", shortLabel(row.label), () => release(row, search))
+        : button("Reset", shortLabel(row.label), () => reset(row, search)),
       callerOf(row) && button("Block", callerOf(row).name, () => block(callerOf(row)), "danger"),
     ],
   };
@@ -92,6 +94,14 @@ export default function counters(context) {
   };
 }
 
+const isConcurrent = (row) => row.concurrent || row.limit?.algorithm === "concurrent";
+
+function usedMeter(row, quota, tone) {
+  const taken = isConcurrent(row) ? (row.held ?? 0) : quota - row.remaining;
+  const detail = isConcurrent(row) ? " in flight" : heldAndDebt(row);
+  return meter(taken, quota, `${number(taken)} of ${number(quota)}${detail}`, tone);
+}
+
 const label = {
   title: "Counter",
   kind: "text",
@@ -101,7 +111,7 @@ const label = {
 const resets = {
   title: "Resets in",
   kind: "number",
-  cell: (row) => duration(row.reset_after_seconds),
+  cell: (row) => (isConcurrent(row) ? NONE : duration(row.reset_after_seconds)),
   sort: (row) => row.reset_after_seconds,
 };
 
@@ -114,7 +124,7 @@ function nearTable(title, rows, actions, empty, note) {
       cell: (row) => [limitLink(row.limit), row.shadow && [" ", badge("shadow", "Shadow")]],
       sort: (row) => row.limit,
     },
-    { title: "Used", cell: (row) => meter(row.number - row.remaining, row.number) },
+    { title: "Used", cell: (row) => usedMeter(row, row.number) },
     {
       title: "Denied (last minute)",
       kind: "number",
@@ -128,10 +138,10 @@ function nearTable(title, rows, actions, empty, note) {
 }
 
 function foundTable({ counters: rows, next }, actions) {
-  const used = ({ limit, remaining, hits }) =>
-    limit.unlimited
-      ? `${number(hits)} of unlimited`
-      : meter(limit.burst - remaining, limit.burst, undefined, remaining === 0 ? "bad" : "all");
+  const used = (row) =>
+    row.limit.unlimited
+      ? `${number(isConcurrent(row) ? row.held : row.hits)} of unlimited`
+      : usedMeter(row, row.limit.burst, row.remaining === 0 ? "bad" : "all");
   return table({
     title: "Search results",
     note: `Search again to refresh.${next ? ` Showing ${ROWS} per page.` : ""}`,
@@ -162,6 +172,22 @@ function reset({ key, label }, then) {
     ],
     verb: "Reset",
     run: () => call("DELETE", `counters/${key}`).then(() => `Reset ${shortLabel(label)}.`),
+    then,
+  });
+}
+
+function release({ key, label }, then) {
+  confirm({
+    title: "Release the slots of this counter?",
+    body: [
+      el("p", {}, code(shortLabel(label))),
+      el("p", {}, "Their requests keep running, and their costs are not charged."),
+    ],
+    verb: "Release",
+    run: () =>
+      call("POST", "reservations/release", { key }).then(
+        ({ more }) => `Released ${more ? "some" : "the"} slots of ${shortLabel(label)}.`,
+      ),
     then,
   });
 }

@@ -3,7 +3,7 @@
 import { call } from "../api.js";
 import { blocked } from "../block-dialog.js";
 import { el, patch } from "../dom.js";
-import { NONE, duration, number, plural, shellWord } from "../format.js";
+import { NONE, duration, heldAndDebt, number, plural, shellWord } from "../format.js";
 import { reasonLabel, stateLabel } from "../labels.js";
 import { table } from "../table.js";
 import { badge, code, facts, field, form, limitLink } from "../widgets.js";
@@ -136,6 +136,8 @@ async function explainRequest(values) {
     caller,
   });
   const { identity, service, providers = [], counters = [], limit_uses: uses = [] } = result;
+  const useOf = (row) => uses.findLast((use) => use.limit === row.limit) ?? { values: [] };
+  const limitsWith = (has) => counters.flatMap((row) => (has(row) ? row.limit : [])).join("; ");
   const way = facts([
     ["Route", result.route ?? "No matching route"],
     [
@@ -162,6 +164,9 @@ async function explainRequest(values) {
     ["Transformations", result.changes?.join("; ")],
     ["Detail", result.detail],
     ["Block", result.block && code(`${blocked(result.block)}: ${result.block.reason}`)],
+    ["Estimated, then settled", limitsWith((row) => useOf(row).held && !row.concurrent)],
+    ["Only holds in the way", limitsWith((row) => row.over_by_holds)],
+    ["Overdraft", limitsWith((row) => row.overdraft)],
     ["Queued for", result.delay_seconds && duration(result.delay_seconds)],
     [
       "Failed conditions",
@@ -183,7 +188,6 @@ async function explainRequest(values) {
     { title: "Credential", cell: (row) => stateLabel(row.says) },
     { title: "Reason", kind: "text", cell: (row) => row.detail ?? reasonLabel(row.reason ?? NONE) },
   ];
-  const useOf = (row) => uses.findLast((use) => use.limit === row.limit) ?? { values: [] };
   const limitColumns = [
     { title: "Limit", cell: (row) => row.limit },
     {
@@ -237,9 +241,18 @@ async function explainRequest(values) {
 
 const COUNTER_COLUMNS = [
   { title: "Quota", kind: "number", cell: (row) => (row.unlimited ? "Unlimited" : number(row.number)) },
-  { title: "Used", kind: "number", cell: (row) => number(row.hits) },
+  {
+    title: "Used",
+    kind: "number",
+    cell: (row) =>
+      row.concurrent ? `${number(row.held ?? 0)} in flight` : number(row.hits) + heldAndDebt(row),
+  },
   { title: "Remaining", kind: "number", cell: (row) => (row.unlimited ? NONE : number(row.remaining)) },
-  { title: "Resets in", kind: "number", cell: (row) => duration(row.reset_after_seconds) },
+  {
+    title: "Resets in",
+    kind: "number",
+    cell: (row) => (row.concurrent ? NONE : duration(row.reset_after_seconds)),
+  },
 ];
 
 /** Why a descriptor is allowed, by its `outcome`. */
@@ -275,8 +288,10 @@ async function explainDescriptor({ domain, entries: text }) {
     isAllowed,
     sentence: isAllowed
       ? `The request would be allowed: ${reason}.`
-      : "The request would be denied: rate limit exceeded. " +
-        `Resets in ${duration(descriptor.reset_after_seconds)}.`,
+      : descriptor.counters.some((row) => row.concurrent)
+        ? "The request would be denied: no slot is free."
+        : "The request would be denied: rate limit exceeded. " +
+          `Resets in ${duration(descriptor.reset_after_seconds)}.`,
     command: [
       "--domain",
       domain,

@@ -70,6 +70,7 @@ function join(configured, used) {
 
 function allowance(row) {
   if (row.unlimited) return "unlimited";
+  if (row.algorithm === "concurrent") return `${number(row.limit)} in flight`;
   const period = duration(row.window_seconds).replace(/^1 /, "");
   return row.limit == null ? NONE : `${number(row.limit)} per ${period}`;
 }
@@ -148,6 +149,7 @@ function summary(row) {
       ["Quota", allowance(row)],
       ["Burst", row.burst !== row.limit && number(row.burst)],
       ["Algorithm", row.algorithm && words(row.algorithm)],
+      ["Overdraft", row.overdraft && "Costs that callers report afterwards can become debt"],
       ["Named limit", row.named],
       ["If store unavailable", row.on_unavailable],
       ["Hits (last minute)", number(row.used.hits)],

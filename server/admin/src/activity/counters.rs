@@ -3,7 +3,7 @@
 //! Samples only say which counters to look at. Their figures are the ledger's, so a reset shows at
 //! once. A denial keeps a counter on the list for some seconds, whatever it has left.
 
-use tollgate_admin_api::view::{EntryView, NearCounter};
+use tollgate_admin_api::view::{EntryView, HoldState, NearCounter};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::Key;
 use tollgate_core::limit::Quota;
@@ -15,6 +15,7 @@ use tollgate_telemetry::time_format;
 
 use super::query::ActivityQuery;
 use crate::counters::{format_key, label_contains};
+use crate::limits;
 
 /// The watched counters that are still near their limit, or were denied in the last seconds. It
 /// stops watching the others.
@@ -50,7 +51,14 @@ pub(super) fn near(
         };
         if is_near {
             let (domain, entries) = Label::parse(&watched.label).unzip();
+            let hits = found.map_or(0, |found| found.before);
+            let debt = active
+                .with_operation(key, &watched.label, |operation| {
+                    limits::debt(&active, operation.limit, &quota, hits)
+                })
+                .unwrap_or(0);
             rows.push(NearCounter {
+                state: HoldState { concurrent: quota.is_concurrent(), held, debt },
                 key: format_key(key),
                 label: Label::printable(&watched.label),
                 limit: watched.limit.to_string(),

@@ -6,6 +6,7 @@
 
 mod quotas;
 mod row;
+mod scan;
 mod search;
 mod slot_copy;
 pub(crate) mod usage;
@@ -23,6 +24,7 @@ use tollgate_service::decide::{CallOptions, DecideError, Decider};
 use tollgate_telemetry::activity::Collected;
 
 pub(crate) use self::row::format_key;
+use self::scan::Holders;
 pub(crate) use self::search::{Search, SortBy};
 use self::slot_copy::SlotCopy;
 use crate::codes;
@@ -74,17 +76,18 @@ impl CounterHandler<'_> {
 
     /// The `count` counters with the most of `by`, the greatest first.
     pub(crate) fn top(self, by: SortBy, count: usize) -> Counters {
-        let (active, now) = (self.decider.active(), self.decider.now());
+        let active = self.decider.active();
         let mut best = TopK::new(count);
-        self.decider.ledger().visit(now, |slot, now| {
-            if slot.bucket.is_expired(now) {
+        scan::visit(self.decider, None, |slot, holders, now| {
+            if holders.is_none() && slot.bucket.is_expired(now) {
                 return;
             }
+            let held = holders.map_or(0, |it| it.hits);
             let measure = match by {
-                SortBy::Hits => row::hits(&active, slot, now).unwrap_or(0),
-                SortBy::Fill => u64::from(slot.fill),
+                SortBy::Hits => row::hits(&active, slot, now).unwrap_or(0).saturating_add(held),
+                SortBy::Fill => holders.map_or(slot.fill, |it| it.fill(slot.bucket, now)).into(),
             };
-            best.offer((u64::MAX - measure, slot.key), || Some(SlotCopy::new(slot, now)));
+            best.offer((u64::MAX - measure, slot.key), || Some(SlotCopy::new(slot, holders, now)));
         });
         let (copies, more) = best.finish();
         Counters { counters: self.rows(None, &copies), more, ..Counters::default() }
@@ -92,12 +95,12 @@ impl CounterHandler<'_> {
 
     /// One counter.
     pub(crate) fn show(self, key: Key) -> Option<CounterRow> {
-        self.decider.ledger().bucket(key)?;
+        if self.decider.ledger().held(key, self.decider.now()) == 0 {
+            self.decider.ledger().bucket(key)?;
+        }
         let mut found = None;
-        self.decider.ledger().visit(self.decider.now(), |slot, now| {
-            if slot.key == key {
-                found = Some(SlotCopy::new(slot, now));
-            }
+        scan::visit(self.decider, Some(key), |slot, holders, now| {
+            found = Some(SlotCopy::new(slot, holders, now));
         });
         self.rows(None, &[found?]).pop()
     }
@@ -108,7 +111,8 @@ impl CounterHandler<'_> {
         Write { actor, dry_run }: Write<'_>,
         key: Key,
     ) -> Result<Option<CounterRow>, DecideError> {
-        let Some(row) = self.show(key) else { return Ok(None) };
+        let row = self.decider.ledger().bucket(key).and_then(|_| self.show(key));
+        let Some(row) = row else { return Ok(None) };
         if dry_run {
             return Ok(Some(row));
         }
@@ -132,8 +136,13 @@ impl CounterHandler<'_> {
 
     /// A reservation charges nothing, so what it holds may be all that there is of a counter.
     pub(crate) fn not_found(self, key: Key, text: &str) -> ApiError {
+        let limit = self.show(key).and_then(|row| row.limit);
         let message = match self.decider.ledger().held(key, self.decider.now()) {
             0 => format!("counter `{text}` not found; it may have expired or been reset"),
+            held if limit.is_some_and(|limit| limit.is_concurrent()) => format!(
+                "counter `{text}` of a concurrency limit has no hits to reset, but {held} in \
+                 flight; free its slots with `tollgate reservations release --key {text}`"
+            ),
             held => format!(
                 "counter `{text}` has no used hits, but reservations hold {held}; see `tollgate \
                  reservations list --key {text}` and `tollgate reservations release`"
@@ -156,12 +165,18 @@ impl CounterHandler<'_> {
         let row = |(copy, numbers): (&SlotCopy, Vec<_>)| {
             let (ledger, now) = (self.decider.ledger(), copy.now);
             let held = ledger.held(copy.key, now);
+            let chosen = copy.holders.and_then(|holders| holders.choose(&numbers));
+            let numbers = chosen.map_or(numbers, |quota| vec![quota]);
             let row = row::build(&active, &copy.slot(), held, numbers.as_slice(), now);
             let max = if held > 0 { HOLDERS_MAX + 1 } else { 0 };
             let holders = ledger.holders(copy.key, max, now);
             let reservations = holders.iter().take(HOLDERS_MAX).map(ToString::to_string).collect();
-            let row =
-                CounterRow { reservations, more_reservations: holders.len() > HOLDERS_MAX, ..row };
+            let row = CounterRow {
+                reservations,
+                requests: copy.holders.map_or(0, |holders| holders.requests),
+                more_reservations: holders.len() > HOLDERS_MAX,
+                ..row
+            };
             match leased.get(&copy.key) {
                 Some(bucket) => row::with_leases(row, bucket, now),
                 None => row,
@@ -179,27 +194,31 @@ fn first_keys(
     after: Option<Key>,
     count: usize,
 ) -> (Vec<SlotCopy>, bool) {
-    let (mut best, ledger, now) = (TopK::new(count), decider.ledger(), decider.now());
+    let (mut best, now) = (TopK::new(count), decider.now());
     let mut unseen = search.denied.clone();
-    let mut offer = |slot: &Slot<'_>, is_denied: bool, now| {
+    let mut offer = |slot: &Slot<'_>, holders: Option<Holders>, is_denied: bool, now| {
         if after.is_some_and(|after| slot.key <= after) {
             return;
         }
+        let is_full =
+            || slot.fill == FULL || holders.is_some_and(|it| it.fill(slot.bucket, now) == FULL);
+        let is_live = || holders.is_some() || !slot.bucket.is_expired(now);
         let is_candidate = || {
             search.domain.as_ref().is_none_or(|domain| Label::is_in_domain(slot.text, domain))
-                && (is_denied
-                    || ((!search.over || slot.fill == FULL) && !slot.bucket.is_expired(now)))
+                && (is_denied || ((!search.over || is_full()) && is_live()))
                 && search.contains.as_ref().is_none_or(|part| label_contains(slot.text, part))
                 && is_wanted(slot.text)
         };
-        best.offer(slot.key, || is_candidate().then(|| SlotCopy::new(slot, now)));
+        best.offer(slot.key, || is_candidate().then(|| SlotCopy::new(slot, holders, now)));
     };
-    ledger.visit(now, |slot, now| offer(slot, unseen.remove(&slot.key).is_some(), now));
+    scan::visit(decider, None, |slot, holders, now| {
+        offer(slot, holders, unseen.remove(&slot.key).is_some(), now);
+    });
     // The counter of a short window is freed within seconds of a denial.
     let active = decider.active();
     for (key, label) in unseen {
         if let Some(copy) = label.and_then(|label| SlotCopy::fresh(&active, key, &label, now)) {
-            offer(&copy.slot(), true, now);
+            offer(&copy.slot(), None, true, now);
         }
     }
     best.finish()

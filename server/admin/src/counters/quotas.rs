@@ -11,7 +11,7 @@ use tollgate_auth::{ApiKey, Identity, IdentityField, KeyStatus, LimitAttribute, 
 use tollgate_core::descriptor::Override;
 use tollgate_core::limit::{NAMED_DOMAIN, Quota};
 use tollgate_core::plan::Label;
-use tollgate_core::store::Slot;
+use tollgate_core::store::{FULL, Slot};
 use tollgate_core::time::Wall;
 use tollgate_registry::Registry;
 use tollgate_service::snapshot::ActiveConfig;
@@ -78,6 +78,13 @@ pub(crate) fn effective(slot: &Slot<'_>, own: &Quota, quotas: &[Quota]) -> Quota
     let fits = quotas.iter().find(|quota| slot.matches_last_charge(quota));
     let quota = fits.or(quotas.first()).unwrap_or(own);
     Quota { counts_refused: own.counts_refused, ..*quota }
+}
+
+/// The quota of an exhausted window that may be in debt. Every smaller candidate is exhausted too,
+/// and would overstate the debt.
+pub(crate) fn largest_exhausted(slot: &Slot<'_>, quotas: &[Quota]) -> Option<Quota> {
+    let windows = quotas.iter().filter(|it| slot.fill == FULL && !it.algorithm.refills_steadily());
+    windows.filter(|it| slot.matches_last_charge(it)).max_by_key(|it| it.limit).copied()
 }
 
 /// The valid API keys of each owner, newest first, without those that give the same quotas as a

@@ -34,17 +34,23 @@ pub(crate) fn build(
     now: Now,
 ) -> CounterRow {
     let parsed = Label::parse(slot.text);
+    let mut debt = 0;
     let matched = active.with_operation(slot.key, slot.text, |operation| {
-        let quota = quotas::effective(slot, &operation.quota, quotas);
+        let quota = quotas::largest_exhausted(slot, quotas)
+            .filter(|_| operation.limit.is_some_and(|it| limits::records_debt(active, it)))
+            .unwrap_or_else(|| quotas::effective(slot, &operation.quota, quotas));
         let row: Option<LimitRow> = operation.limit.map(|limit| {
             let domain = parsed.as_ref().map_or("", |(domain, _)| domain);
             limits::row_with_quota(domain, limit, &quota)
         });
-        (row, peek(slot.bucket, &quota, now))
+        let found = peek(slot.bucket, &quota, now);
+        debt = limits::debt(active, operation.limit, &quota, found.before);
+        (row, found)
     });
     let (limit, outcome) = matched.map_or((None, None), |(limit, outcome)| (limit, Some(outcome)));
     let domain = parsed.as_ref().map(|(domain, _)| (*domain).to_owned());
     let has_prefix = |domain: &&Domain| Label::is_in_domain(slot.text, domain.name());
+    let resetting = outcome.filter(|_| !limit.as_ref().is_some_and(LimitRow::is_concurrent));
     let by_prefix = || active.limits.domains().find(has_prefix);
     CounterRow {
         key: format_key(slot.key),
@@ -54,12 +60,10 @@ pub(crate) fn build(
         shadow: active.responses.modes.shadow || limit.as_ref().is_some_and(|limit| limit.shadow),
         limit,
         hits: outcome.map(|outcome| outcome.before),
-        remaining: outcome.map(|outcome| {
-            // What does not fit into 32 bits is more than any limit has.
-            outcome.remaining.saturating_sub(held)
-        }),
+        remaining: outcome.map(|outcome| outcome.remaining.saturating_sub(held)),
         held,
-        reset_after_seconds: outcome.map(|outcome| time_format::seconds(outcome.recovery())),
+        debt,
+        reset_after_seconds: resetting.map(|outcome| time_format::seconds(outcome.recovery())),
         fill_percent: percent(slot.fill),
         ..CounterRow::default()
     }

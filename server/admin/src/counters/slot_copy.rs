@@ -6,6 +6,8 @@ use tollgate_core::store::Slot;
 use tollgate_core::time::Now;
 use tollgate_service::snapshot::ActiveConfig;
 
+use super::scan::Holders;
+
 /// A slot outside its shard's lock.
 pub(super) struct SlotCopy {
     pub(super) key: Key,
@@ -13,21 +15,22 @@ pub(super) struct SlotCopy {
     pub(super) text: Box<str>,
     domain: DomainTag,
     fill: u8,
+    pub(super) holders: Option<Holders>,
     /// When the slot was copied.
     pub(super) now: Now,
 }
 
 impl SlotCopy {
-    pub(super) fn new(slot: &Slot<'_>, now: Now) -> Self {
+    pub(super) fn new(slot: &Slot<'_>, holders: Option<Holders>, now: Now) -> Self {
         let Slot { key, bucket, text, domain, fill } = *slot;
-        Self { key, bucket: bucket.clone(), text: text.into(), domain, fill, now }
+        Self { key, bucket: bucket.clone(), text: text.into(), domain, fill, holders, now }
     }
 
     /// The slot that a configured limit would create for this label.
     pub(super) fn fresh(active: &ActiveConfig, key: Key, label: &str, now: Now) -> Option<Self> {
         active.with_operation(key, label, |operation| {
             let (bucket, domain) = (Bucket::new(&operation.quota, now), operation.domain);
-            Self { key, bucket, text: label.into(), domain, fill: 0, now }
+            Self { key, bucket, text: label.into(), domain, fill: 0, holders: None, now }
         })
     }
 

@@ -17,6 +17,7 @@ use tollgate_telemetry::time_format::seconds;
 use super::quotas::{self, Owner};
 use super::{CounterHandler, Search, label_contains};
 use crate::error::{ApiError, ApiResult};
+use crate::limits::{Reading, has_response_cost};
 use crate::request::{Query, ROWS_MAX, parse_counter_key};
 use crate::warnings;
 
@@ -90,6 +91,10 @@ pub(crate) async fn page(
     if after.is_none() {
         usage.limits.splice(0..0, single_usage(counters, &always, &identity, tier).await?);
     }
+    for rows in usage.limits.chunk_by_mut(|one, other| one.limit == other.limit) {
+        let response_cost = rows.first().is_some_and(|row| has_response_cost(&active, &row.limit));
+        rows.iter_mut().for_each(|row| row.response_cost = response_cost);
+    }
     usage.warnings.extend(tier.and_then(|tier| warnings::tier(&active, tier)));
     let (client, user) = (client.map(str::to_owned), user.map(str::to_owned));
     Ok(Usage { client, user, tier: identity.tier.map(String::from), ..usage })
@@ -133,16 +138,23 @@ async fn single_usage(
             let live = live.flatten().and_then(|row| selection.row(&row));
             let live =
                 live.filter(|row| (row.number, row.burst) != (quota.limit, Some(quota.burst())));
+            let held = held(counters.decider, operation.key);
+            let Reading { hits, reset_after_seconds, state } =
+                Reading::new(&active, operation.limit, &quota, found, held);
+            let window_nanos = if state.concurrent { 0 } else { quota.window.nanos() };
             rows.push(live.unwrap_or_else(|| UsageRow {
                 limit: limit.name.to_string(),
                 of: selection.describe(&entries),
                 number: quota.limit,
-                window_seconds: seconds(Duration::from_nanos(quota.window.nanos())),
-                hits: found.before,
+                window_seconds: seconds(Duration::from_nanos(window_nanos)),
+                hits,
                 remaining: found.remaining,
-                reset_after_seconds: seconds(found.recovery()),
+                reset_after_seconds,
                 burst: Some(quota.burst()),
-                held: held(counters.decider, operation.key),
+                held: state.held,
+                concurrent: state.concurrent,
+                response_cost: false,
+                debt: state.debt,
                 shadow: is_shadow || active.responses.modes.shadow,
                 unlimited: quota.is_unlimited(),
             }));
@@ -231,12 +243,15 @@ impl<'a> Selection<'a> {
             limit: self.limit.name.to_string(),
             of: self.describe(&entries),
             number: limit.limit?,
-            window_seconds: limit.window_seconds?,
+            window_seconds: limit.window_seconds.unwrap_or(0.0),
             hits: row.hits?,
             remaining: row.remaining?,
-            reset_after_seconds: row.reset_after_seconds?,
+            reset_after_seconds: row.reset_after_seconds.unwrap_or(0.0),
             burst: limit.burst,
             held: row.held.saturating_add(row.leased),
+            concurrent: limit.is_concurrent(),
+            response_cost: false,
+            debt: row.debt,
             shadow: row.shadow,
             unlimited: limit.unlimited,
         })

@@ -15,7 +15,7 @@ use tollgate_telemetry::time_format;
 
 use crate::counters::format_key;
 use crate::error::{ApiError, ApiResult};
-use crate::limits;
+use crate::limits::{self, Reading};
 
 /// Explains the request in `body`, a `RateLimitRequest` in JSON.
 pub(crate) async fn explain(
@@ -53,7 +53,7 @@ pub(crate) async fn explain(
             counters: operations
                 .iter()
                 .zip(found)
-                .map(|(o, f)| counter(plan.domain, o, f))
+                .map(|(o, f)| counter(decider, plan.domain, o, f))
                 .collect(),
             ..explain_descriptor(descriptor, item, status, trace)
         }
@@ -152,18 +152,23 @@ fn step(node: &Node, entry: Entry<'_>) -> Step {
 }
 
 fn counter(
+    decider: &Decider,
     domain: Option<&Domain>,
     operation: &Operation<'_>,
     found: &Outcome,
 ) -> ExplainedCounter {
     let domain = domain.map_or("", |domain| domain.name());
+    let held = decider.ledger().held(operation.key, decider.now());
+    let Reading { hits, reset_after_seconds, state } =
+        Reading::new(&decider.active(), operation.limit, &operation.quota, found, held);
     ExplainedCounter {
         key: format_key(operation.key),
         limit: operation.limit.map(|limit| limits::row_with_quota(domain, limit, &operation.quota)),
         number: operation.quota.limit,
-        hits: found.before,
+        hits,
         remaining: found.remaining,
-        reset_after_seconds: time_format::seconds(found.recovery()),
+        reset_after_seconds,
+        state,
     }
 }
 

@@ -12,6 +12,7 @@ use tollgate_auth::{
     AuthRequest, AuthVerdict, AuthnResult, CredentialError, Fingerprint, Headers, Identity,
     LimitAttribute, ROUTE_KEY, Uncounted, body_context_value,
 };
+use tollgate_core::limit::NAMED_DOMAIN;
 use tollgate_core::time::Wall;
 use tollgate_edge::{BodyValues, Route};
 use tollgate_service::authorize::{
@@ -22,6 +23,7 @@ use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format;
 
 use crate::error::{ApiError, ApiResult};
+use crate::limits::Reading;
 use crate::{blocks, caller, upstreams, warnings};
 
 /// Explains the request in `body`, a [`ExplainInput`] in JSON.
@@ -89,7 +91,7 @@ pub(crate) async fn explain(decider: &Decider, body: &[u8]) -> ApiResult<Explain
         omissions,
         ..explain_verdict(&auth, &verdict, providers)
     };
-    Ok(apply_limits(explained, limits))
+    Ok(apply_limits(decider, explained, limits))
 }
 
 /// Notes on an identity that the operator describes.
@@ -123,11 +125,11 @@ async fn preview_at_edge(
 }
 
 fn limit_use(report: LimitReport) -> LimitUseView {
-    let LimitReport { limit, values, cost, has_failing_condition: when_failed, .. } = report;
+    let LimitReport { limit, values, cost, has_failing_condition: when_failed, is_held } = report;
     let values = values.into_iter().map(|(key, value)| EntryView { key, value }).collect();
     let view = LimitUseView { limit, values, when_failed, ..LimitUseView::default() };
     match cost {
-        Ok(cost) => LimitUseView { cost: Some(cost), ..view },
+        Ok(cost) => LimitUseView { cost: Some(cost), held: is_held, ..view },
         Err(Uncounted::Skipped(why)) => LimitUseView { skipped: Some(why.to_owned()), ..view },
         Err(Uncounted::Refused(denial)) => {
             LimitUseView { rejected: Some(denial.message().to_owned()), ..view }
@@ -141,17 +143,12 @@ fn parse_client_ip(text: &str) -> ApiResult<IpAddr> {
 }
 
 /// Adds the counters, and replaces the verdict if limits deny the request.
-fn apply_limits(explained: ExplainedRequest, limits: LimitPreview) -> ExplainedRequest {
-    let counter = |counter: PreviewedCounter| MetCounter {
-        limit: counter.limit,
-        number: counter.number,
-        hits: counter.hits,
-        remaining: counter.remaining,
-        reset_after_seconds: time_format::seconds(counter.reset_after),
-        is_over: counter.is_over,
-        shadow: counter.is_shadow,
-        unlimited: counter.is_unlimited,
-    };
+fn apply_limits(
+    decider: &Decider,
+    explained: ExplainedRequest,
+    limits: LimitPreview,
+) -> ExplainedRequest {
+    let counter = |counter| met_counter(decider, counter, &limits.reports);
     let counters = limits.counters.into_iter().map(counter).collect();
     let explained = ExplainedRequest {
         counters,
@@ -169,6 +166,36 @@ fn apply_limits(explained: ExplainedRequest, limits: LimitPreview) -> ExplainedR
         detail: None,
         upstream_headers: Vec::new(),
         ..explained
+    }
+}
+
+fn met_counter(
+    decider: &Decider,
+    counter: PreviewedCounter,
+    reports: &[LimitReport],
+) -> MetCounter {
+    let PreviewedCounter { limit: name, key, quota, found, remaining, is_over, is_shadow } =
+        counter;
+    let (active, held) = (decider.active(), decider.ledger().held(key, decider.now()));
+    let named = active.limits.limits().filter(|(domain, _)| **domain.name() == *NAMED_DOMAIN);
+    let limit = named.map(|(_, limit)| limit).find(|it| it.name.as_deref() == Some(&*name));
+    let Reading { hits, reset_after_seconds, state } =
+        Reading::new(&active, limit, &quota, &found, held);
+    let cost = reports.iter().rfind(|it| it.limit == name).and_then(|it| it.cost.as_ref().ok());
+    let needed = hits.saturating_add(cost.copied().unwrap_or(1));
+    MetCounter {
+        limit: name,
+        number: quota.limit,
+        hits,
+        remaining,
+        reset_after_seconds,
+        is_over,
+        shadow: is_shadow,
+        unlimited: quota.is_unlimited(),
+        state,
+        over_by_holds: is_over
+            && (needed..needed.saturating_add(state.held)).contains(&quota.burst()),
+        overdraft: limit.is_some_and(|limit| limit.overdraft),
     }
 }
 

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use tollgate_admin_api::query::parse_key;
-use tollgate_admin_api::view::{CounterRow, Counters};
+use tollgate_admin_api::view::{CounterRow, Counters, LimitRow};
 use tollgate_core::key::Key;
-use tollgate_proto::large::saturate;
+use tollgate_proto::large::split;
 use tollgate_proto::v1::{
     self, Counter, FieldError, FieldErrorKind, GetCounterRequest, ListCountersRequest,
     ListCountersResponse, ResetCounterRequest, TopCountersRequest, top_counters_request,
@@ -69,14 +69,21 @@ fn page(page: Counters) -> ListCountersResponse {
 fn counter(row: CounterRow) -> Counter {
     let seconds = row.reset_after_seconds;
     let reset_after = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    let (limit, limit_64) = row.limit.as_ref().and_then(|limit| limit.limit).map(split).unzip();
+    let (remaining, remaining_64) = row.remaining.map(split).unzip();
     Counter {
         key: row.key,
         label: row.label,
         domain: row.domain.unwrap_or_default(),
-        limit: row.limit.as_ref().and_then(|limit| limit.limit).map(saturate),
+        limit,
+        limit_64: limit_64.unwrap_or(0),
+        concurrent: row.limit.as_ref().is_some_and(LimitRow::is_concurrent),
         limit_path: row.limit.map(|limit| limit.path).unwrap_or_default(),
         hits: row.hits,
-        remaining: row.remaining.map(saturate),
+        remaining,
+        remaining_64: remaining_64.unwrap_or(0),
+        requests: row.requests,
+        debt: row.debt,
         reset_after: reset_after.map(v1::to_duration),
         fill_percent: row.fill_percent.into(),
         held: row.held,

@@ -49,9 +49,9 @@ fn request(filter: Option<ReservationFilter>, ids: Vec<String>) -> ReleaseReques
 }
 
 fn reservation(row: ReservationRow) -> Reservation {
-    let ReservationRow { id, ends_after_seconds, address, holds } = row;
+    let ReservationRow { id, ends_after_seconds, address, holds, request } = row;
     let ends_after = Duration::try_from_secs_f64(ends_after_seconds).ok().map(v1::to_duration);
-    let hold = |HoldRow { key, label, hits }| Hold { key, label, hits };
+    let hold = |HoldRow { key, label, hits, concurrent }| Hold { key, label, hits, concurrent };
     let holds = holds.into_iter().map(hold).collect();
-    Reservation { id, ends_after, address: address.unwrap_or_default(), holds }
+    Reservation { id, ends_after, address: address.unwrap_or_default(), holds, request }
 }

@@ -33,7 +33,8 @@ pub(crate) struct CreateKeyRequest {
     /// The key's scopes.
     pub(crate) scopes: Vec<String>,
     /// Quotas that override named limits which count by `client`, `user` or `key`, such as
-    /// `{"plan": "500/m"}`. A quota can also be `500/m,burst=50` or `unlimited`.
+    /// `{"plan": "500/m"}`. A quota can also be `500/m,burst=50`, `unlimited`, or a number of
+    /// slots such as `16` for a concurrency limit.
     pub(crate) limits: BTreeMap<String, KeyQuotaText>,
     /// Time until the key expires. Default: 0, which means never.
     pub(crate) expires_seconds: u64,
@@ -200,6 +201,12 @@ impl KeyValidator<'_> {
                 let window =
                     charged.quota.map_or(per, |quota| Duration::from_nanos(quota.window.nanos()));
                 let example = Rate { hits, per: window };
+                if per.is_zero() {
+                    return Err(ApiError::bad_request(format!(
+                        "`{}` is not a concurrency limit; write a rate, such as `{example}`",
+                        number.limit
+                    )));
+                }
                 return Err(ApiError::bad_request(format!(
                     "cannot override the window of limit `{}`; write the rate with the limit's \
                      window, such as `{example}`",

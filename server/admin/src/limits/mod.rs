@@ -1,5 +1,7 @@
 //! The configured limits, as rows and as the reference service's `/rlconfig` text.
 
+mod reading;
+
 use tollgate_admin_api::view::{LimitRow, Limits};
 use tollgate_core::limit::{Bound, Domain, Limit, LimitSet, Quota, Unit};
 use tollgate_core::plan::is_unprintable;
@@ -8,6 +10,7 @@ use tollgate_reload::{ServerState, StatusSnapshot};
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format;
 
+pub(crate) use self::reading::{Reading, debt, has_response_cost, records_debt};
 use crate::error::ApiResult;
 use crate::request::Query;
 use crate::warnings;
@@ -45,6 +48,7 @@ fn row(domain: &str, limit: &Limit) -> LimitRow {
         Bound::Limited(quota) => Some(quota),
         Bound::Unlimited => None,
     };
+    let windowed = quota.filter(|quota| !quota.is_concurrent());
     let seconds = |quota: Quota| quota.window.nanos() as f64 / NANOS_PER_SECOND as f64;
     LimitRow {
         domain: domain.to_owned(),
@@ -52,18 +56,19 @@ fn row(domain: &str, limit: &Limit) -> LimitRow {
         name: limit.name.as_ref().map(ToString::to_string),
         algorithm: quota.map(|quota| quota.algorithm.name().to_owned()),
         limit: quota.map(|quota| quota.limit),
-        window_seconds: quota.map(seconds),
-        unit: quota.and_then(|quota| Some(quota.window.whole_unit()?.name().to_lowercase())),
+        window_seconds: windowed.map(seconds),
+        unit: windowed.and_then(|quota| Some(quota.window.whole_unit()?.name().to_lowercase())),
         burst: quota.map(|quota| quota.burst()),
         penalty_max_seconds: quota.and_then(|quota| quota.penalty_max).map(time_format::seconds),
         wait_seconds: (!limit.wait.is_zero()).then(|| time_format::seconds(limit.wait)),
+        overdraft: limit.overdraft,
         shadow: limit.shadow,
         quota_mode: limit.quota_mode,
         unlimited: quota.is_none(),
         named: limit.named.as_ref().map(|named| named.name.to_string()),
         on_unavailable: quota.map(|_| limit.on_unavailable.name().to_owned()),
         mode: quota.map(|_| limit.mode.name().to_owned()),
-        cold_start: quota.map(|quota| quota.cold_start.name().to_owned()),
+        cold_start: windowed.map(|quota| quota.cold_start.name().to_owned()),
     }
 }
 
@@ -94,6 +99,7 @@ pub(crate) fn rlconfig(set: &LimitSet, status: &StatusSnapshot) -> String {
         // An unlimited rule has neither unit nor number there; these are its zero values. A window
         // that is no whole unit has none either.
         let (unit, number) = match limit.bound {
+            Bound::Limited(quota) if quota.is_concurrent() => (None, quota.limit),
             Bound::Limited(quota) => (quota.window.whole_unit(), quota.limit),
             Bound::Unlimited => (None, 0),
         };

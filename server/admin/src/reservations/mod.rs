@@ -12,6 +12,7 @@ use serde::Deserialize;
 use tollgate_admin_api::view::{HoldRow, ReservationRow, Reservations, ReservationsReleased};
 use tollgate_core::key::{Key, ReservationId};
 use tollgate_core::plan::Label;
+use tollgate_core::reservation::{Reservation, ReservationKind};
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent};
 use tollgate_service::decide::{CallOptions, DecideError, Decider, Origin, SettleError};
@@ -85,7 +86,7 @@ impl Search {
 pub(crate) fn find(decider: &Decider, search: &Search) -> Reservations {
     let mut first = TopK::new(search.limit);
     decider.ledger().visit_reservations(|one| {
-        let id = one.reservation.id;
+        let id = listed_id(decider, one.reservation);
         if search.after.is_none_or(|after| id > after) {
             first.offer(id, || search.matches(decider, one).then_some(id));
         }
@@ -95,15 +96,32 @@ pub(crate) fn find(decider: &Decider, search: &Search) -> Reservations {
     Reservations { reservations: rows(decider, &ids.into_iter().collect()), next }
 }
 
+/// The ID that operators see. That of an admission is the permission to settle it, so it gets an
+/// alias, which is the same on every member. Pages are in that order, or `after` would reveal it.
+fn listed_id(decider: &Decider, reservation: &Reservation) -> ReservationId {
+    let id = reservation.id;
+    if reservation.kind == ReservationKind::Api {
+        return id;
+    }
+    let hash =
+        decider.secret().fingerprint([id.high(), id.low()].map(u64::to_le_bytes).as_flattened());
+    ReservationId::from_halves(hash.high(), hash.low())
+}
+
 /// Releases reservations, a batch at a time, and returns those that were still open.
 async fn release_rows(
     decider: &Decider,
     rows: Vec<ReservationRow>,
     actor: &Actor,
 ) -> Result<Vec<ReservationRow>, DecideError> {
+    let listed = rows.iter().filter_map(|row| row.id.parse().ok());
+    let mut ids: BTreeMap<ReservationId, _> = listed.map(|id| (id, id)).collect();
+    decider.ledger().visit_reservations(|one| {
+        ids.entry(listed_id(decider, one.reservation)).and_modify(|id| *id = one.reservation.id);
+    });
     let mut released = Vec::with_capacity(rows.len());
     for rows in rows.chunks(RELEASE_BATCH) {
-        let all = rows.iter().cloned().map(|row| release_one(decider, row, actor));
+        let all = rows.iter().cloned().map(|row| release_one(decider, &ids, row, actor));
         // Await all of them, so that each release gets its audit event.
         for one in join_all(all).await {
             released.extend(one?);
@@ -112,12 +130,14 @@ async fn release_rows(
     Ok(released)
 }
 
+/// `ids` has the real ID for each listed one.
 async fn release_one(
     decider: &Decider,
+    ids: &BTreeMap<ReservationId, ReservationId>,
     row: ReservationRow,
     actor: &Actor,
 ) -> Result<Option<ReservationRow>, DecideError> {
-    let Ok(id) = row.id.parse() else { return Ok(None) };
+    let Some(&id) = row.id.parse().ok().and_then(|id| ids.get(&id)) else { return Ok(None) };
     let log = |write: fn(&AuditEvent<'_>)| {
         let (action, target, label) = (Action::ReservationReleased, &row.id, &label(&row));
         write(&AuditEvent { who: actor, action, target, label, before: &hits(&row), after: &0 });
@@ -270,23 +290,23 @@ fn rows(decider: &Decider, ids: &BTreeSet<ReservationId>) -> Vec<ReservationRow>
     let mut rows: BTreeMap<ReservationId, ReservationRow> = BTreeMap::new();
     decider.ledger().visit_reservations(|one| {
         let (reservation, now) = (one.reservation, one.now);
-        if !ids.contains(&reservation.id) {
+        let id = listed_id(decider, reservation);
+        if !ids.contains(&id) {
             return;
         }
-        let row = rows.entry(reservation.id).or_insert_with(|| ReservationRow {
-            id: reservation.id.to_string(),
+        let row = rows.entry(id).or_insert_with(|| ReservationRow {
+            id: id.to_string(),
             ends_after_seconds: time_format::seconds(reservation.expiry.since(now.log)),
             address: decider.origin_of(reservation.id).map(|origin| origin.to_string()),
             holds: Vec::new(),
+            request: reservation.kind != ReservationKind::Api,
         });
-        for part in reservation.parts.iter().filter(|part| part.is_held) {
-            let key = format_key(part.key);
-            // Descriptors that share a counter share its hold.
-            if !row.holds.iter().any(|hold| hold.key == key) {
-                let (label, hits) = (Label::printable(&part.text), one.held(part.key));
-                row.holds.push(HoldRow { key, label, hits });
-            }
-        }
+        row.holds.extend(one.holds().map(|(part, hits)| HoldRow {
+            key: format_key(part.key),
+            label: Label::printable(&part.text),
+            hits,
+            concurrent: part.quota.is_concurrent(),
+        }));
     });
     rows.into_values().collect()
 }

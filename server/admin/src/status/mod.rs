@@ -1,5 +1,6 @@
 //! Node status: `/v1/status` as JSON, `/stats` as lines of text.
 
+mod feature_level;
 mod listeners;
 mod nodes;
 
@@ -98,12 +99,15 @@ impl LocalNode {
     pub(crate) fn problems(&self) -> Vec<String> {
         let outdated = self.outdated_agents();
         if let Some(cluster) = &self.cluster {
+            let unsupported = (!self.registry.has_level_10())
+                .then(|| feature_level::below_10(&self.decider.snapshot()));
             return cluster
                 .view(false)
                 .troubles
                 .into_iter()
                 .chain(outdated)
                 .chain(self.idle_queue())
+                .chain(unsupported.into_iter().flatten())
                 .collect();
         }
         let describe = |error| format!("this node cannot write to its data directory: {error}");

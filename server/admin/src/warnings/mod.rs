@@ -33,10 +33,14 @@ pub(crate) fn tier(active: &ActiveConfig, tier: &str) -> Option<String> {
 pub(crate) fn own_rate(active: &ActiveConfig, own: &QuotaOverride) -> Option<String> {
     let mut limits = active.authorization.personal.iter();
     let is_accepted = limits.any(|one| *one.name == *own.limit && one.accepts(own));
+    let (noun, shape) = match own.quota {
+        KeyQuota::Rate { per, .. } if per.is_zero() => ("concurrency", "`concurrent`"),
+        _ => ("rate", "window"),
+    };
     (!is_accepted).then(|| {
         format!(
-            "the API key's rate override for `{}` has no effect because no per-client or per-user \
-             limit has that name and window",
+            "the API key's {noun} override for `{}` has no effect because no per-client or \
+             per-user limit has that name and {shape}",
             excerpt(&own.limit)
         )
     })

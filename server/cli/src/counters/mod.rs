@@ -46,8 +46,9 @@ Examples:
   tollgate counters find bob -o name | xargs -n 1 tollgate counters reset --yes";
 
 const SHOW_HELP: &str = "\
-`reserved` is the number of hits that reservations hold. `remaining` excludes
-used, reserved and leased hits.
+`reserved` is the number of hits that reservations and running requests hold.
+`remaining` excludes used, reserved and leased hits. `debt` is the part of the
+hits beyond the quota.
 
 Examples:
   tollgate counters show plan client=acme
@@ -56,7 +57,8 @@ Examples:
 
 const RESET_HELP: &str = "\
 Hits held by reservations stay held unless you pass `--release`. If no hits were
-counted yet, use `tollgate reservations release --key KEY` instead.
+counted yet, or to free the slots of a concurrency limit, use
+`tollgate reservations release --key KEY` instead.
 
 Examples:
   tollgate counters reset KEY --dry-run        preview the reset

@@ -1,11 +1,11 @@
 //! Human-readable output for counters.
 
-use tollgate_admin_api::view::{CounterRow, Counters, LeaseRow, Reset};
+use tollgate_admin_api::view::{CounterRow, Counters, LeaseRow, LimitRow, Reset};
 use tollgate_core::text::counted;
 
 use crate::output::{
-    Cell, Style, Table, Tone, cell, countdown, counter_label, human_time, limit_name, limit_title,
-    quota, sanitize,
+    Cell, Style, Table, Tone, cell, countdown, counter_label, human_time, limit_name, limit_quota,
+    limit_title, sanitize,
 };
 use crate::reservations;
 
@@ -14,6 +14,7 @@ const NO_LIMIT: &str = "the limit was removed, changed or overridden by the call
                         counter's label was truncated";
 
 pub(super) fn list(page: &Counters, style: &Style) -> String {
+    let any = |has: fn(&CounterRow) -> bool| page.counters.iter().any(has);
     let mut table = Table::new(&[
         "=KEY",
         "COUNTER",
@@ -22,7 +23,9 @@ pub(super) fn list(page: &Counters, style: &Style) -> String {
         "~>QUOTA",
         "+>WINDOW",
         ">HITS",
-        "+>RESERVED",
+        if any(|row| row.requests > 0 && !is_concurrent(row)) { ">RESERVED" } else { "+>RESERVED" },
+        if any(is_concurrent) { ">IN FLIGHT" } else { "" },
+        if any(|row| row.debt > 0) { ">DEBT" } else { "" },
         "+>LEASED",
         ">REMAINING",
         ">RESET",
@@ -37,6 +40,7 @@ pub(super) fn list(page: &Counters, style: &Style) -> String {
             (false, true) => " (denied)",
             (false, false) => "",
         };
+        let windowed = |hits: Option<u64>| Cell::from(cell(hits.filter(|_| !is_concurrent(row))));
         table.row([
             Cell::from(row.key.clone()),
             format!("{}{mark}", counter_label(&row.label)).into(),
@@ -47,8 +51,10 @@ pub(super) fn list(page: &Counters, style: &Style) -> String {
                 .map_or_else(|| cell(limit.and_then(|it| it.limit)), |_| "unlimited".to_owned())
                 .into(),
             cell(limit.and_then(|limit| limit.window_seconds).map(human_time)).into(),
-            cell(row.hits).into(),
-            row.held.to_string().into(),
+            windowed(row.hits),
+            windowed(Some(row.held)),
+            cell(is_concurrent(row).then_some(row.held)).into(),
+            windowed(Some(row.debt)),
             row.leased.to_string().into(),
             Cell::toned(cell(row.remaining), over),
             cell(row.reset_after_seconds.map(countdown)).into(),
@@ -72,7 +78,7 @@ pub(super) fn show(row: &CounterRow, style: &Style) -> String {
     line("domain", sanitize(&cell(row.domain.clone())));
     match &row.limit {
         Some(limit) => {
-            let quota = cell(limit.limit.map(|hits| quota(hits, limit.window_seconds)));
+            let quota = cell(limit.limit.map(|hits| limit_quota(hits, limit)));
             let quota = if limit.unlimited { "unlimited".to_owned() } else { quota };
             line("limit", format!("{}, {quota}", sanitize(&limit_title(&limit.path))));
         }
@@ -82,12 +88,22 @@ pub(super) fn show(row: &CounterRow, style: &Style) -> String {
         line("", "shadow mode: requests over the limit are allowed".to_owned());
     }
     line("used", format!("{}%", used_percent(row)));
-    line("hits", cell(row.hits));
-    line("reserved", row.held.to_string());
+    if is_concurrent(row) {
+        line("in flight", row.held.to_string());
+    } else {
+        line("hits", cell(row.hits));
+        if row.debt > 0 {
+            line("debt", style.tone(Tone::Bad, row.debt));
+        }
+        line("reserved", row.held.to_string());
+    }
+    if row.requests > 0 {
+        line("", counted(row.requests, "running request"));
+    }
     for id in &row.reservations {
         line("", format!("reservation {}", sanitize(id)));
     }
-    if row.more_reservations {
+    if row.more_reservations || row.requests > 0 {
         line("", format!("for all reservations, run `tollgate reservations list --key {key}`"));
     }
     if row.leased > 0 {
@@ -106,7 +122,9 @@ pub(super) fn show(row: &CounterRow, style: &Style) -> String {
         remaining => cell(remaining),
     };
     line("remaining", remaining);
-    line("resets in", cell(row.reset_after_seconds.map(countdown)));
+    if !is_concurrent(row) {
+        line("resets in", cell(row.reset_after_seconds.map(countdown)));
+    }
     text
 }
 
@@ -132,6 +150,10 @@ pub(super) fn reset_text(Reset { reset, dry_run, released, .. }: &Reset, style: 
     text
 }
 
+fn is_concurrent(row: &CounterRow) -> bool {
+    row.limit.as_ref().is_some_and(LimitRow::is_concurrent)
+}
+
 fn lease_text(lease: &LeaseRow, style: &Style) -> String {
     let LeaseRow { holder, hits, spent, silent, ends_after_seconds } = lease;
     let expiry = countdown(*ends_after_seconds);
@@ -155,7 +177,6 @@ fn used_percent(row: &CounterRow) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use tollgate_admin_api::view::LimitRow;
 
     use super::*;
     use crate::json_output_tests::limit;

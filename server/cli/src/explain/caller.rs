@@ -26,7 +26,7 @@ pub(super) struct CallerArgs {
     /// Assume this scope; repeatable
     #[arg(long, value_name = "SCOPE", requires = "url")]
     as_scope: Vec<String>,
-    /// Assume an API key with this rate override; repeatable
+    /// Assume an API key with this rate or number of slots; repeatable
     #[arg(long, value_name = "LIMIT=RATE", value_parser = parse_quota, requires = "url")]
     as_limit: Vec<(String, String)>,
 }

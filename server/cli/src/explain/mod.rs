@@ -13,7 +13,9 @@ use self::request::RequestArgs;
 use super::client::AdminClient;
 use super::error::{CliError, CliResult};
 use super::exit::{Cause, Exit};
-use super::output::{Style, Tone, countdown, limit_title, quota, sanitize};
+use super::output::{
+    Style, Tone, countdown, held_and_debt, limit_quota, limit_title, quota, sanitize,
+};
 
 /// The answer to a request that is denied.
 const OVER: &str = "OVER_LIMIT";
@@ -173,24 +175,37 @@ fn lines(descriptor: &ExplainedDescriptor, line: &mut dyn FnMut(&str, String)) {
     for counter in &descriptor.counters {
         let name = counter.limit.as_ref().map(|limit| limit_title(&limit.path));
         let name = name.unwrap_or_else(|| "override sent by the caller".to_owned());
-        let window = counter.limit.as_ref().and_then(|limit| limit.window_seconds);
+        let quota = counter.limit.as_ref().map_or_else(
+            || quota(counter.number, None),
+            |limit| limit_quota(counter.number, limit),
+        );
         let shadow = counter.limit.as_ref().is_some_and(|limit| limit.shadow);
         let shadow = if shadow { " (shadow mode, not enforced)" } else { "" };
-        line("limit", format!("{name}, {}{shadow}", quota(counter.number, window)));
+        line("limit", format!("{name}, {quota}{shadow}"));
         line("counter", counter.key.clone());
+        if counter.state.concurrent {
+            line("before", format!("{} in flight, {} free", counter.state.held, counter.remaining));
+            continue;
+        }
+        if counter.limit.as_ref().is_some_and(|limit| limit.overdraft) {
+            line("note", "overdraft: hits that do not fit are recorded as debt".to_owned());
+        }
         line(
             "before",
             format!(
-                "{} used, {} remaining, resets in {}",
+                "{} used{}, {} remaining, resets in {}",
                 counter.hits,
+                held_and_debt(counter.state),
                 counter.remaining,
                 countdown(counter.reset_after_seconds)
             ),
         );
     }
     if let (Some(remaining), Some(reset)) = (descriptor.remaining, descriptor.reset_after_seconds) {
-        let reset = countdown(reset);
-        line("after", format!("{}, {remaining} remaining, resets in {reset}", descriptor.code));
+        let has_slots = descriptor.counters.iter().any(|counter| counter.state.concurrent);
+        let reset =
+            if has_slots { String::new() } else { format!(", resets in {}", countdown(reset)) };
+        line("after", format!("{}, {remaining} remaining{reset}", descriptor.code));
         if descriptor.quota_mode {
             let note = "quota mode: the request is denied only if all of its quotas are exhausted";
             line("note", note.to_owned());

@@ -12,7 +12,7 @@ use tollgate_admin_api::view::{
     ProviderSays,
 };
 
-use super::super::output::{Style, Tone, countdown, sanitize};
+use super::super::output::{Style, Tone, countdown, held_and_debt, sanitize};
 use super::caller::CallerArgs;
 
 /// How much of a PEM file is searched for its first certificate.
@@ -133,8 +133,9 @@ pub(super) fn text(explained: &ExplainedRequest, style: &Style) -> String {
         line("block", &format!("{block}, until {end}: {} ({})", block.reason, block.id));
     }
     for counter in &explained.counters {
-        let mut uses = explained.limit_uses.iter();
-        line("limit", &counter_text(counter, uses.rfind(|it| it.limit == counter.limit)));
+        let applied = explained.limit_uses.iter().rfind(|it| it.limit == counter.limit);
+        line("limit", &counter_text(counter, applied));
+        counter_notes(counter, applied).for_each(|note| line("", note));
     }
     explained.limit_uses.iter().filter_map(uncounted_text).for_each(|text| line("limit", &text));
     explained.delay_seconds.iter().for_each(|delay| line("queued", &format!("for {delay:.3}s")));
@@ -150,10 +151,14 @@ pub(super) fn text(explained: &ExplainedRequest, style: &Style) -> String {
 
 fn counter_text(counter: &MetCounter, applied: Option<&LimitUseView>) -> String {
     let MetCounter { limit, number, hits, remaining, .. } = counter;
+    let (hits, used) = match counter.state.concurrent {
+        true => (counter.state.held, "in flight".to_owned()),
+        false => (*hits, format!("used{}", held_and_debt(counter.state))),
+    };
     let state = match counter {
-        MetCounter { unlimited: true, .. } => format!("{hits} used, unlimited"),
-        MetCounter { is_over: true, .. } => format!("{hits} of {number} used, over the limit"),
-        _ => format!("{hits} of {number} used, {remaining} remaining after this request"),
+        MetCounter { unlimited: true, .. } => format!("{hits} {used}, unlimited"),
+        MetCounter { is_over: true, .. } => format!("{hits} of {number} {used}, over the limit"),
+        _ => format!("{hits} of {number} {used}, {remaining} remaining after this request"),
     };
     let reset = countdown(counter.reset_after_seconds);
     let reset = if reset == "0s" { String::new() } else { format!(", resets in {reset}") };
@@ -166,6 +171,19 @@ fn counter_text(counter: &MetCounter, applied: Option<&LimitUseView>) -> String 
     let details =
         if details.is_empty() { String::new() } else { format!("  [{}]", details.join(" ")) };
     format!("{limit}{shadow}: {state}{reset}{details}")
+}
+
+fn counter_notes(
+    counter: &MetCounter,
+    applied: Option<&LimitUseView>,
+) -> impl Iterator<Item = &'static str> {
+    let is_estimate = applied.is_some_and(|it| it.held) && !counter.state.concurrent;
+    let notes = [
+        (is_estimate, "the cost is an estimate, and is settled from the response"),
+        (counter.over_by_holds, "only holds are in the way; see `tollgate reservations list`"),
+        (counter.overdraft, "overdraft: costs that callers report afterwards can become debt"),
+    ];
+    notes.into_iter().filter_map(|(applies, note)| applies.then_some(note))
 }
 
 /// Why a limit would not count the request, if it would not.

@@ -25,6 +25,8 @@ Examples:
   tollgate keys create --client acme --scope orders:read --expires 90d
   tollgate keys create --client acme --limit plan=500/m
         override the tier's quota for the limit `plan`
+  tollgate keys create --client acme --limit streams=16
+        allow 16 requests in flight in the concurrency limit `streams`
   tollgate keys create --client acme -o name > key";
 
 pub(super) const LIST_HELP: &str = "\

@@ -71,6 +71,7 @@ fn revocations_and_usage_have_their_fields() {
         held: 1,
         shadow: true,
         unlimited: false,
+        ..UsageRow::default()
     };
     let usage = Usage {
         client: some(),

@@ -151,7 +151,7 @@ struct KeyAttributes {
     #[arg(long = "scope", value_name = "SCOPE")]
     scopes: Vec<String>,
     /// Quota for a limit keyed by `client`, `user` or `key`: `plan=500/m`,
-    /// `plan=500/m,burst=50` or `plan=unlimited`; repeatable
+    /// `plan=500/m,burst=50`, `plan=unlimited`, or `streams=16` for a concurrency limit; repeatable
     #[arg(long = "limit", value_name = "LIMIT=RATE", value_parser = parse_quota)]
     limits: Vec<(String, String)>,
     /// Lifetime from now, such as `12h` or `90d`, or `never`
@@ -213,7 +213,8 @@ impl KeyAttributes {
 }
 
 pub(super) fn parse_quota(text: &str) -> Result<(String, String), String> {
-    let (limit, rate) = text.split_once('=').ok_or("expected LIMIT=RATE, such as `plan=500/m`")?;
+    let (limit, rate) =
+        text.split_once('=').ok_or("expected LIMIT=RATE, such as `plan=500/m` or `streams=16`")?;
     Ok((limit.to_owned(), rate.to_owned()))
 }
 

@@ -21,7 +21,9 @@ pub(super) use self::colour::{Paint, Tone};
 pub use self::diagnostics::Diagnostics;
 pub(super) use self::json::JsonOutput;
 pub(super) use self::names::{counter_label, limit_name, limit_title};
-pub(super) use self::quantity::{countdown, human_count, human_size, quota};
+pub(super) use self::quantity::{
+    countdown, held_and_debt, human_count, human_size, limit_quota, quota,
+};
 pub use self::table::sanitize;
 pub(super) use self::table::{Cell, Table, cell, human_time};
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! Counts, sizes and quotas for people.
 
+use tollgate_admin_api::view::{HoldState, LimitRow};
+
 use super::table::human_time;
 
 /// A number with thousands separators.
@@ -38,6 +40,20 @@ pub(crate) fn quota(hits: u64, window_seconds: Option<f64>) -> String {
         other => other.unwrap_or("window"),
     };
     format!("{} per {window}", human_count(hits))
+}
+
+/// "5 per minute", or "8 in flight".
+pub(crate) fn limit_quota(hits: u64, limit: &LimitRow) -> String {
+    match limit.is_concurrent() {
+        true => format!("{} in flight", human_count(hits)),
+        false => quota(hits, limit.window_seconds),
+    }
+}
+
+/// ", 100 held, 20 in debt", without the parts that are zero.
+pub(crate) fn held_and_debt(state: HoldState) -> String {
+    let part = |hits: u64, word| if hits > 0 { format!(", {hits} {word}") } else { String::new() };
+    part(state.held, "held") + &part(state.debt, "in debt")
 }
 
 #[cfg(test)]

@@ -73,7 +73,7 @@ pub(crate) struct Table {
 impl Table {
     /// A table with these headings. Before its name a heading may have `+` for a column of wide
     /// tables only or `~` for one that is left out where a terminal has no room for all, then `>`
-    /// for one of numbers or `=` for one that is never cut.
+    /// for one of numbers or `=` for one that is never cut. An empty heading hides its column.
     pub(crate) fn new(headings: &[&str]) -> Self {
         let (columns, names) = headings.iter().map(|heading| column(heading)).unzip();
         Self { columns, rows: vec![names] }
@@ -92,7 +92,7 @@ impl Table {
         let is =
             |index: &usize, test: fn(&Column) -> bool| self.columns.get(*index).is_some_and(test);
         let all = (0..self.columns.len()).filter(|index| style.wide || !is(index, |it| it.wide));
-        let mut visible: Vec<_> = all.collect();
+        let mut visible: Vec<_> = all.filter(|index| self.rows[0][*index].width() > 0).collect();
         if style.width.is_some_and(|width| line_width(&self.widths(&visible, None)) > width) {
             visible.retain(|index| !is(index, |it| it.optional));
         }

@@ -102,8 +102,8 @@ impl JsonSchema for KeyQuotaText {
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         json_schema!({
             "type": "string",
-            "pattern": format!("^({}(,burst=[0-9]+)?|unlimited)$", rate_pattern()),
-            "examples": ["600/m", "600/m,burst=20", "unlimited"],
+            "pattern": format!("^({}(,burst=[0-9]+)?|[0-9]{{1,9}}|unlimited)$", rate_pattern()),
+            "examples": ["600/m", "600/m,burst=20", "16", "unlimited"],
         })
     }
 }

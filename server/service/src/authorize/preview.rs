@@ -6,9 +6,11 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tollgate_auth::{AuthRequest, AuthVerdict, Denial, DenialKind, RouteLimit};
+use tollgate_core::bucket::Outcome;
 use tollgate_core::decision::Code;
 use tollgate_core::descriptor::{Charge, Descriptor, Request};
-use tollgate_core::limit::{Excess, NAMED_DOMAIN};
+use tollgate_core::key::Key;
+use tollgate_core::limit::{Excess, NAMED_DOMAIN, Quota};
 use tollgate_registry::Block;
 
 use super::applied::LimitReport;
@@ -36,20 +38,18 @@ pub struct LimitPreview {
 pub struct PreviewedCounter {
     /// The limit's name.
     pub limit: String,
-    /// The hits per window that apply to the request.
-    pub number: u64,
-    /// Hits counted so far.
-    pub hits: u64,
+    /// The counter's key.
+    pub key: Key,
+    /// The quota that applies to the request.
+    pub quota: Quota,
+    /// The counter before the request.
+    pub found: Outcome,
     /// Hits that would be left.
     pub remaining: u64,
-    /// Time until it resets.
-    pub reset_after: std::time::Duration,
     /// Whether it would be exceeded.
     pub is_over: bool,
     /// Whether it would deny nothing.
     pub is_shadow: bool,
-    /// Whether the caller's quota is unlimited.
-    pub is_unlimited: bool,
 }
 
 /// Previews the limits of a request that gets this verdict. Nothing is spent.
@@ -127,14 +127,13 @@ impl PreviewLog {
         let all = limits.zip(found).zip(&decision.statuses);
         let counters = all.map(|((limit, (operation, found)), status)| PreviewedCounter {
             limit: limit.name.to_string(),
-            number: operation.quota.limit,
-            hits: found.before,
+            key: operation.key,
+            quota: operation.quota,
+            found: *found,
             remaining: status.remaining,
-            reset_after: found.recovery(),
             is_over: status.code == Code::OverLimit
                 || found.remaining == 0 && operation.quota.excess == Excess::Deny,
             is_shadow: status.shadow || decision.shadowed,
-            is_unlimited: operation.quota.is_unlimited(),
         });
         self.counters.lock().extend(counters.filter(|counter| !is_peek || counter.is_over));
     }

@@ -227,6 +227,7 @@ impl Decider {
         let now = self.ledger.tick();
         self.config.sweep();
         self.leases.measure(&self.active().limits);
+        self.reporter.measure_holds(&self.active().limits);
         self.reporter.tick(now);
     }
 

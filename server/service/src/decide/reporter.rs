@@ -8,19 +8,23 @@ use parking_lot::Mutex;
 use tollgate_core::bucket::Outcome;
 use tollgate_core::decision::{Code, Decision};
 use tollgate_core::descriptor::Request;
-use tollgate_core::key::HoldKey;
+use tollgate_core::key::{DomainTag, HoldKey};
+use tollgate_core::limit::{Bound, LimitSet};
 use tollgate_core::plan::{Label, Operation, Plan};
 use tollgate_core::time::{Now, Wall};
 use tollgate_telemetry::activity::{
     Activity, Api, DecisionDetails, DecisionSample, LimitOutcome, SampleVerdict, Subject,
 };
-use tollgate_telemetry::metrics::{self, PrometheusHandle};
+use tollgate_telemetry::metrics::{self, HeldLimit, HoldGauges, PrometheusHandle};
 use tollgate_telemetry::statistics::{LimitStats, Statistics};
 use tollgate_telemetry::trace::{OpenSpan, ParentSpan, Tracer, decision_span};
 
 use super::ChargeResult;
 use crate::ledger::Ledger;
 use crate::snapshot::ActiveConfig;
+
+/// Holds that the gauges read per tick, on average. More holds are measured less often.
+const HOLDS_PER_TICK: usize = 10_000;
 
 /// Reports decisions to the statistics, the recent activity and traces.
 pub(crate) struct Reporter {
@@ -31,6 +35,8 @@ pub(crate) struct Reporter {
     /// The stats of each part of a single node's open reservations. A part's label does not lead
     /// back to them if it is truncated or its rule is gone.
     pub(super) held: Mutex<BTreeMap<HoldKey, Vec<Arc<LimitStats>>>>,
+    /// The gauges of holds, and the ticks to skip before they are set again.
+    gauges: Mutex<(HoldGauges, usize)>,
 }
 
 /// The API and the span that requested a decision.
@@ -71,8 +77,8 @@ pub struct Tightest {
 
 impl Reporter {
     pub(super) fn new(ledger: Arc<Ledger>) -> Self {
-        let (statistics, activity, tracer, held) = Default::default();
-        Self { ledger, statistics, activity, tracer, held }
+        let (statistics, activity, tracer, held, gauges) = Default::default();
+        Self { ledger, statistics, activity, tracer, held, gauges }
     }
 
     /// Collects the recent activity, and drops the stats of expired reservations.
@@ -84,6 +90,34 @@ impl Reporter {
         {
             first.remove();
         }
+    }
+
+    /// Sets the gauges of each configured limit's slots in flight or held hits.
+    pub(super) fn measure_holds(&self, limits: &LimitSet) {
+        let (gauges, pause) = &mut *self.gauges.lock();
+        if *pause > 0 {
+            return *pause -= 1;
+        }
+        let (mut by_tag, mut count) = (BTreeMap::<(DomainTag, bool), f64>::new(), 0);
+        self.ledger.visit_reservations(|one| {
+            for (part, hits) in one.holds() {
+                *by_tag.entry((part.domain, part.quota.is_concurrent())).or_default() +=
+                    hits as f64;
+                count += 1;
+            }
+        });
+        *pause = count / HOLDS_PER_TICK;
+        let mut by_limit = BTreeMap::new();
+        let configured = (count > 0).then(|| limits.limits()).into_iter().flatten();
+        // A rule that counts in a named limit has its tag.
+        for (domain, limit) in configured.filter(|(_, limit)| limit.named.is_none()) {
+            let is_concurrent = matches!(limit.bound, Bound::Limited(it) if it.is_concurrent());
+            if let Some(hits) = by_tag.remove(&(limits.tag(limit), is_concurrent)) {
+                let (domain, path) = (Arc::clone(domain.name()), Arc::clone(&limit.path));
+                *by_limit.entry(HeldLimit { domain, path, is_concurrent }).or_default() += hits;
+            }
+        }
+        gauges.set(by_limit);
     }
 
     pub(super) fn render_metrics(&self, recorder: &PrometheusHandle) -> String {

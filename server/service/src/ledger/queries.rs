@@ -1,9 +1,9 @@
 //! Reads a ledger's state on this node, without waiting. An agent has none.
 
 use tollgate_core::bucket::Bucket;
-use tollgate_core::key::{Key, ReservationId};
+use tollgate_core::key::{HoldKey, Key, ReservationId};
 use tollgate_core::reservation::Reservation;
-use tollgate_core::store::{Leases, Slot};
+use tollgate_core::store::{Leases, Part, Slot};
 use tollgate_core::time::Now;
 use tollgate_telemetry::statistics::Totals;
 
@@ -19,9 +19,13 @@ pub struct OpenReservation<'a> {
 }
 
 impl OpenReservation<'_> {
-    /// Hits that it holds of the bucket of one of its parts.
-    pub fn held(&self, key: Key) -> u64 {
-        (self.held)(key)
+    /// Each counter that it holds, with the hits. Parts that share a counter share its hold.
+    pub fn holds(&self) -> impl Iterator<Item = (&Part, u64)> {
+        let parts = || self.reservation.parts.iter().filter(|part| part.is_held);
+        let first = parts()
+            .enumerate()
+            .filter(move |(at, part)| parts().take(*at).all(|it| it.key != part.key));
+        first.map(|(_, part)| (part, (self.held)(part.key)))
     }
 }
 
@@ -59,6 +63,9 @@ impl Ledger {
     pub fn visit_reservations(&self, mut visit: impl FnMut(&OpenReservation<'_>)) {
         match &self.backend {
             Backend::Local(local) => local.visit_reservations(self.local_now(), visit),
+            // Copies make the next writes slower.
+            Backend::Replicated(store)
+                if !store.any_replica(&mut |it| it.reservations().next().is_some()) => {}
             Backend::Replicated(store) => store.visit_copies(&mut |replica| {
                 for reservation in replica.reservations() {
                     let held = |key| replica.held_by(key, reservation.hold_key());
@@ -90,14 +97,19 @@ impl Ledger {
         held.unwrap_or(0)
     }
 
-    /// Up to `max` reservations that hold hits of a key, earliest expiry first.
+    /// Up to `max` reservations that hold hits of a key, earliest expiry first. Admissions, which sort
+    /// last, are left out: their IDs are secret.
     pub fn holders(&self, key: Key, max: usize, local_now: Now) -> Vec<ReservationId> {
+        let admission = |id: &ReservationId| HoldKey { end: HoldKey::OPEN_END, id: *id };
         let holders = match &self.backend {
-            Backend::Local(local) => {
-                local.read(key, |shard| shard.holders(key, local_now).take(max).collect())
-            }
+            Backend::Local(local) => local.read(key, |shard| {
+                let ids = shard.holders(key, local_now).take(max);
+                ids.filter(|id| shard.held_by(key, admission(id), local_now) == 0).collect()
+            }),
             Backend::Replicated(store) => store.find(|replica| {
-                Some(Vec::from_iter(replica.holders(key).take(max))).filter(|ids| !ids.is_empty())
+                let ids = replica.holders(key).take(max);
+                let ids = ids.filter(|id| replica.held_by(key, admission(id)) == 0);
+                Some(Vec::from_iter(ids)).filter(|ids| !ids.is_empty())
             }),
             Backend::Agent(_) => None,
         };

@@ -1,27 +1,66 @@
 //! Slots and estimates that running requests hold, and how they were settled.
 
-use metrics::counter;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use metrics::{counter, gauge};
 
 use crate::declare_metrics;
 
 declare_metrics! {
+    /// Slots of a concurrency limit that are taken. Every member reports the whole cluster, so
+    /// aggregate with `max`.
+    SLOTS: Gauge = "tollgate_slots_in_flight" { domain: "", limit: "" };
+    /// Hits that reservations and the estimates of running requests hold. Every member reports the
+    /// whole cluster.
+    HELD: Gauge = "tollgate_held_hits" { domain: "", limit: "" };
     /// Costs that were settled when a request ended. The edge counts them, or behind Envoy the node.
     SETTLEMENTS: Counter = "tollgate_settlements_total" {
-        limit: "",
+        name: "the limit's name in `limits`",
         basis: "`response` (computed from it); `not_sent`, `upstream_error` (free); `incomplete`, \
                 `no_usage`, `cost_failed` (at least the estimate)",
     };
     /// The hits of those costs.
-    SETTLED_HITS: Counter = "tollgate_settled_hits_total" { limit: "", basis: "as above" };
+    SETTLED_HITS: Counter = "tollgate_settled_hits_total" { name: "as above", basis: "as above" };
     /// Hits that were recorded beyond a limit, by a settlement or with `overdraft`.
-    DEBT: Counter = "tollgate_debt_hits_total" { limit: "the name in statistics" };
+    DEBT: Counter = "tollgate_debt_hits_total" { limit: "" };
     /// Requests whose holds were gone before they ended, or whose end could not be reported.
     LOST: Counter = "tollgate_holds_lost_total";
 }
 
+/// The gauges of slots and held hits.
+#[derive(Debug, Default)]
+pub struct HoldGauges {
+    shown: BTreeMap<HeldLimit, f64>,
+}
+
+/// A configured limit that has holds.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct HeldLimit {
+    /// Its domain.
+    pub domain: Arc<str>,
+    /// Its path.
+    pub path: Arc<str>,
+    /// Whether the holds are slots.
+    pub is_concurrent: bool,
+}
+
+impl HoldGauges {
+    /// Shows these sums, and 0 for the limits that no longer have any.
+    pub fn set(&mut self, held: BTreeMap<HeldLimit, f64>) {
+        let freed = self.shown.keys().filter(|limit| !held.contains_key(limit));
+        for (limit, hits) in freed.map(|limit| (limit, &0.0)).chain(&held) {
+            let name = if limit.is_concurrent { SLOTS } else { HELD };
+            let labels = [("domain", limit.domain.to_string()), ("limit", limit.path.to_string())];
+            gauge!(name, &labels).set(*hits);
+        }
+        self.shown = held;
+    }
+}
+
 /// Counts the final cost of one request in one named limit.
 pub fn count_settlement(limit: &str, basis: &'static str, hits: u64) {
-    let labels = [("limit", limit.to_owned()), ("basis", basis.to_owned())];
+    let labels = [("name", limit.to_owned()), ("basis", basis.to_owned())];
     counter!(SETTLEMENTS, &labels).increment(1);
     counter!(SETTLED_HITS, &labels).increment(hits);
 }

@@ -1,0 +1,73 @@
+//! Visits all counters, including those that consist only of holds.
+//!
+//! A concurrency limit never has a slot in the store, and a budget has none before its first
+//! settlement. Their labels and quotas are in the open reservations, whose number is bounded.
+
+use std::collections::BTreeMap;
+
+use tollgate_core::bucket::Bucket;
+use tollgate_core::descriptor::Charge;
+use tollgate_core::key::Key;
+use tollgate_core::limit::Quota;
+use tollgate_core::reservation::ReservationKind;
+use tollgate_core::store::{FULL, Slot};
+use tollgate_core::time::Now;
+use tollgate_service::decide::Decider;
+
+/// The slots or estimates that are held of one counter.
+#[derive(Clone, Copy)]
+pub(super) struct Holders {
+    /// The largest quota by which a holder was admitted.
+    quota: Quota,
+    pub(super) hits: u64,
+    /// The holders that are requests of routes.
+    pub(super) requests: u64,
+}
+
+impl Holders {
+    /// Like [`Slot::fill`], but now and with the holds.
+    pub(super) fn fill(&self, bucket: &Bucket, now: Now) -> u8 {
+        let used = bucket.clone().charge(&self.quota, Charge::Hits(0), now).before;
+        let scaled = used.saturating_add(self.hits).saturating_mul(FULL.into());
+        u8::try_from(scaled / self.quota.ceiling().max(1)).unwrap_or(FULL)
+    }
+
+    /// The holders' quota among a counter's candidates; the likeliest if it has changed since.
+    pub(super) fn choose(&self, quotas: &[Quota]) -> Option<Quota> {
+        let numbers = |quota: &Quota| (quota.limit, quota.ceiling());
+        quotas.iter().find(|it| numbers(it) == numbers(&self.quota)).or(quotas.first()).copied()
+    }
+}
+
+/// Visits every counter, or `only` one, with its holders and its time.
+pub(super) fn visit(
+    decider: &Decider,
+    only: Option<Key>,
+    mut visit: impl FnMut(&Slot<'_>, Option<Holders>, Now),
+) {
+    let is_wanted = |key| only.is_none_or(|only| only == key);
+    let mut held = BTreeMap::new();
+    decider.ledger().visit_reservations(|one| {
+        let is_request = one.reservation.kind != ReservationKind::Api;
+        for (part, hits) in one.holds() {
+            if is_wanted(part.key) && (is_request || part.quota.is_concurrent()) {
+                let none = Holders { quota: part.quota, hits: 0, requests: 0 };
+                let first = || (none, part.text.clone(), part.domain, one.now);
+                let (holders, ..) = held.entry(part.key).or_insert_with(first);
+                holders.quota = std::cmp::max_by_key(holders.quota, part.quota, Quota::ceiling);
+                holders.hits = holders.hits.saturating_add(hits);
+                holders.requests += u64::from(is_request);
+            }
+        }
+    });
+    decider.ledger().visit(decider.now(), |slot, now| {
+        if is_wanted(slot.key) {
+            visit(slot, held.remove(&slot.key).map(|(holders, ..)| holders), now);
+        }
+    });
+    for (key, (holders, text, domain, now)) in held {
+        let bucket = &Bucket::new(&holders.quota, now);
+        let fill = holders.fill(bucket, now);
+        visit(&Slot { key, bucket, text: &text, domain, fill }, Some(holders), now);
+    }
+}

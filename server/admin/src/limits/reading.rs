@@ -1,0 +1,62 @@
+//! Turns a peek at a counter into the figures that operators see: used, held and in debt.
+//!
+//! A peek reports slots as hits, and hits beyond a quota whether or not they are debt.
+
+use tollgate_admin_api::view::HoldState;
+use tollgate_core::bucket::Outcome;
+use tollgate_core::limit::{Limit, NAMED_DOMAIN, Quota};
+use tollgate_service::snapshot::ActiveConfig;
+use tollgate_telemetry::time_format;
+
+/// The figures of a counter.
+pub(crate) struct Reading {
+    pub(crate) hits: u64,
+    pub(crate) reset_after_seconds: f64,
+    pub(crate) state: HoldState,
+}
+
+impl Reading {
+    /// `found` is the ledger's preview of a counter of which `held` hits are held.
+    pub(crate) fn new(
+        active: &ActiveConfig,
+        limit: Option<&Limit>,
+        quota: &Quota,
+        found: &Outcome,
+        held: u64,
+    ) -> Self {
+        if quota.is_concurrent() {
+            let state = HoldState { concurrent: true, held: found.before, debt: 0 };
+            return Self { hits: 0, reset_after_seconds: 0.0, state };
+        }
+        let debt = debt(active, limit, quota, found.before);
+        Self {
+            hits: found.before,
+            reset_after_seconds: time_format::seconds(found.recovery()),
+            state: HoldState { concurrent: false, held, debt },
+        }
+    }
+}
+
+/// The part of `hits` that is debt.
+pub(crate) fn debt(active: &ActiveConfig, limit: Option<&Limit>, quota: &Quota, hits: u64) -> u64 {
+    let excess = if quota.is_unlimited() { 0 } else { hits.saturating_sub(quota.burst()) };
+    if excess > 0 && limit.is_some_and(|limit| records_debt(active, limit)) { excess } else { 0 }
+}
+
+/// Whether hits beyond the quota are debt. In other limits they were refused or queued, or the
+/// quota was lowered.
+pub(crate) fn records_debt(active: &ActiveConfig, limit: &Limit) -> bool {
+    let is_named = limit.path.split('.').next() == Some(NAMED_DOMAIN);
+    let name =
+        limit.named.as_ref().map(|it| &*it.name).or(limit.name.as_deref().filter(|_| is_named));
+    limit.wait.is_zero()
+        && (limit.overdraft || name.is_some_and(|name| has_response_cost(active, name)))
+}
+
+/// Whether a route settles the named limit from the response.
+pub(crate) fn has_response_cost(active: &ActiveConfig, name: &str) -> bool {
+    let routes = active.authorization.table.routes.iter();
+    let mut limits =
+        routes.flat_map(|(_, route)| active.authorization.authorizer.limits(&route.id));
+    limits.any(|limit| limit.response_cost().is_some() && *limit.name == *name)
+}

@@ -1,0 +1,37 @@
+//! Names the limits that a cluster below feature level 10 cannot apply as configured.
+
+use tollgate_core::limit::{Bound, Quota, SMALL_MAX};
+use tollgate_service::snapshot::ActiveConfig;
+
+/// One message for each effect, with the first limit that suffers it.
+pub(super) fn below_10(active: &ActiveConfig) -> Vec<String> {
+    let (mut held, mut overdraft, mut large) = (None, None, None);
+    for (_, limit) in active.limits.limits() {
+        let Bound::Limited(quota) = limit.bound else { continue };
+        let name = limit.name.as_deref().unwrap_or(&limit.path);
+        held = held.or(quota.is_concurrent().then_some(name));
+        overdraft = overdraft.or(limit.overdraft.then_some(name));
+        large = large.or(quota.is_large().then_some(name));
+    }
+    let authorization = &active.authorization;
+    let routes = authorization.table.routes.iter();
+    let of_routes = routes.flat_map(|(_, route)| authorization.authorizer.limits(&route.id));
+    for limit in authorization.named.iter().chain(of_routes) {
+        held = held.or(limit.hold.is_some().then_some(&*limit.name));
+        let is_large = limit.tiers.iter().map(|tier| &tier.quota).any(Quota::is_large);
+        large = large.or(is_large.then_some(&*limit.name));
+    }
+    let cut = format!("is cut to {SMALL_MAX}, because larger numbers need");
+    let effects = [
+        (held, "returns 503, because `concurrent` and costs from the response need"),
+        (overdraft, "records no debt, because `overdraft` needs"),
+        (large, &*cut),
+    ];
+    let help = "upgrade all members, and remove `cluster.max_feature_level`";
+    effects
+        .into_iter()
+        .filter_map(|(name, effect)| {
+            Some(format!("limit `{}` {effect} feature level 10; {help}", name?))
+        })
+        .collect()
+}
