@@ -46,7 +46,7 @@ pub struct Request<'a> {
     /// The descriptors; each is counted by itself.
     pub descriptors: &'a [Descriptor<'a>],
     /// Hits for each descriptor without its own charge. Zero means one.
-    pub hits_addend: u32,
+    pub hits_addend: u64,
 }
 
 impl Request<'_> {
@@ -65,7 +65,7 @@ impl Request<'_> {
         match descriptor.charge {
             Some(Charge::Hits(hits)) => Charge::Hits(hits.min(HITS_MAX)),
             Some(Charge::Refund(hits)) => Charge::Refund(hits.min(HITS_MAX)),
-            None => Charge::Hits(u64::from(self.hits_addend).max(1)),
+            None => Charge::Hits(self.hits_addend.clamp(1, HITS_MAX)),
         }
     }
 }
@@ -74,7 +74,7 @@ impl Request<'_> {
 mod tests {
     use super::*;
 
-    fn charge(own: Option<Charge>, hits_addend: u32) -> Charge {
+    fn charge(own: Option<Charge>, hits_addend: u64) -> Charge {
         let descriptor = Descriptor { entries: &[], limit_override: None, charge: own };
         Request { domain: "d", descriptors: &[], hits_addend }.charge_of(&descriptor)
     }
@@ -94,6 +94,6 @@ mod tests {
     #[test]
     fn excessive_hits_are_clamped() {
         assert_eq!(charge(Some(Charge::Hits(u64::MAX)), 0), Charge::Hits(HITS_MAX));
-        assert_eq!(charge(None, u32::MAX), Charge::Hits(u32::MAX.into()));
+        assert_eq!(charge(None, u64::MAX), Charge::Hits(HITS_MAX));
     }
 }

@@ -63,8 +63,11 @@ impl<D: Decide> Edge<D> {
             self.decide(ctx, &parts.headers, exchange.snapshot, trace, Some(&state)).await;
         let delay = state.delay.get();
         exchange.record.limits = state.applied.take();
-        let meter = state.completion.take().map(|it| Meter::new(it, admission.response.clone()));
+        let meter = state.completion.take().map(|it| Meter::new(it, admission.response.as_ref()));
         *exchange.meter = meter.map(Rc::new);
+        if let Some(confirmed) = state.confirmed.take() {
+            confirmed.await;
+        }
         if delay > Duration::ZERO {
             exchange.record.queued = Some(delay);
             Box::pin(self.wait(delay, ctx, parts, exchange)).await?;

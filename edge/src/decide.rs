@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::fmt;
 use std::net::IpAddr;
 use std::ops::Deref;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -87,6 +88,8 @@ pub struct AdmissionState {
     pub holds: bool,
     /// Output: the slots and estimates that the allowed request holds.
     pub completion: Cell<Option<Box<dyn Completion>>>,
+    /// Output: completes when the request may leave, if its holds must be confirmed first.
+    pub confirmed: Cell<Option<Pin<Box<dyn Future<Output = ()> + Send>>>>,
     /// Output: how long the allowed request must wait.
     pub delay: Cell<Duration>,
     /// Output: the limits with the values, conditions and costs that applied.

@@ -70,11 +70,13 @@ impl<D: Decide> Edge<D> {
         let trailers = hop_options.trailers || meter.as_deref().is_some_and(Meter::reads_trailers);
         let dispatch = Dispatch { forward, caller, deadline, trailers, interim };
         self.set_upstream_headers(&mut headers, ctx, &exchange.conn.forwarded, forward, &allowed);
-        meter.iter().for_each(|meter| meter.start(&mut headers));
         let method = forward.method.as_ref().unwrap_or(ctx.method).clone();
         let mut head = RequestHead { method, uri, headers };
         let mut call = dispatch.call(service);
         let is_h1 = service.protocol == Protocol::Http1;
+        meter
+            .iter()
+            .for_each(|it| it.start(&mut head.headers, is_h1 && forward.fallback.is_none()));
         if let (Some(client), Some(active), &Method::GET, true) =
             (upgrade, exchange.active, ctx.method, is_h1)
         {

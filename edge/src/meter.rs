@@ -17,6 +17,8 @@ use tokio_util::task::TaskTracker;
 use tollgate_core::response::{ResponseSelection, ResponseSummary, UsageFormat};
 use tollgate_usage::{BodyHead, Scanner};
 
+use crate::grpc::grpc_status;
+
 type Polled = Option<Result<Frame<Bytes>, Box<dyn std::error::Error + Send + Sync>>>;
 
 /// Lines that are kept of one header or trailer.
@@ -24,6 +26,12 @@ const LINES_MAX: usize = 8;
 
 /// The slots and estimates of one request. Dropping it ends them.
 pub trait Completion {
+    /// Whether the request holds estimates, and not only slots.
+    fn has_estimates(&self) -> bool;
+
+    /// Whether a limit outside shadow mode needs the response's usage.
+    fn enforces_usage(&self) -> bool;
+
     /// Sets the final costs, and describes them for the access log. Called at most once.
     fn settle(&mut self, response: &ResponseSummary) -> Option<Box<str>>;
 }
@@ -45,6 +53,8 @@ struct State {
     hides_usage_event: bool,
     /// The edge makes the response itself.
     is_local: bool,
+    /// Dropping the request closes its upstream connection at once.
+    owns_connection: bool,
     /// The upstream's stream may still be open.
     is_cut_short: bool,
 }
@@ -52,14 +62,19 @@ struct State {
 impl Meter {
     pub(crate) fn new(
         completion: Box<dyn Completion>,
-        selection: Option<Arc<ResponseSelection>>,
+        selection: Option<&Arc<ResponseSelection>>,
     ) -> Self {
+        let selection = selection.filter(|_| completion.has_estimates()).cloned();
         Self { selection, state: State { completion: Some(completion), ..State::default() }.into() }
     }
 
     /// Whether a stream has usage only if the request asks for it.
     pub(crate) fn must_ask_for_usage(&self) -> bool {
         self.selection.as_ref().is_some_and(|it| it.usage == Some(UsageFormat::OpenAiChat))
+    }
+
+    pub(crate) fn enforces_usage(&self) -> bool {
+        self.state.borrow().completion.as_ref().is_some_and(|it| it.enforces_usage())
     }
 
     pub(crate) fn hide_usage_event(&self) {
@@ -81,8 +96,9 @@ impl Meter {
     }
 
     /// Notes that the request leaves for its upstream, and asks for a body that can be scanned.
-    pub(crate) fn start(&self, headers: &mut HeaderMap) {
-        self.state.borrow_mut().response.reached_upstream = true;
+    pub(crate) fn start(&self, headers: &mut HeaderMap, owns_connection: bool) {
+        let state = &mut *self.state.borrow_mut();
+        (state.response.reached_upstream, state.owns_connection) = (true, owns_connection);
         if self.selection.as_ref().is_some_and(|it| it.reads_body()) {
             headers.insert(ACCEPT_ENCODING, HeaderValue::from_static("identity"));
             headers.remove(RANGE);
@@ -105,6 +121,10 @@ impl Meter {
         (state.response.status, state.response.is_complete) = (Some(status.as_u16()), is_end);
         let Some(selection) = &self.selection else { return false };
         state.response.headers = lines(headers, &selection.headers);
+        // A gRPC response without a message has its trailers in the head.
+        if grpc_status(headers).is_some() {
+            state.response.trailers = lines(headers, &selection.trailers);
+        }
         if selection.reads_body() && !is_end {
             let [content_type, content_encoding] = [CONTENT_TYPE, CONTENT_ENCODING]
                 .map(|name| headers.get(name).map_or(&[][..], HeaderValue::as_bytes));
@@ -159,9 +179,10 @@ impl Meter {
 
     /// Sets the final costs, and describes them. `is_sent` means that the whole response was sent.
     pub(crate) fn settle(&self, is_sent: bool) -> Option<Box<str>> {
-        let State { completion, response, scanner, is_cut_short, .. } =
+        let State { completion, response, scanner, owns_connection, is_cut_short, .. } =
             &mut *self.state.borrow_mut();
-        *is_cut_short = response.reached_upstream && !(is_sent && response.status.is_some());
+        let has_ended = response.is_complete || is_sent && response.status.is_some();
+        *is_cut_short = response.reached_upstream && !has_ended && !*owns_connection;
         if let Some(scanner) = scanner.take() {
             scanner.finish(response);
         }

@@ -146,7 +146,10 @@ impl<D: Decide> Edge<D> {
         };
         let (max, failed) =
             (forward.body_bytes_max, |error| TransformError::Buffer(error).to_request_error());
-        let encoding = Encoding::from_headers(&message.headers).map_err(failed)?;
+        let encoding = match Encoding::from_headers(&message.headers) {
+            Err(_) if !meter.enforces_usage() => return Ok(()),
+            encoding => encoding.map_err(failed)?,
+        };
         let body = self.read_request(message.edited.take(), exchange, max).await?;
         if body.bytes.is_empty() {
             return Ok(());
@@ -155,7 +158,7 @@ impl<D: Decide> Edge<D> {
         let edited = match tollgate_usage::ask_for_usage(&body.bytes) {
             Ok(edited) => edited,
             // No server reads a multipart upload as JSON.
-            Err(_) if body.bytes.starts_with(b"--") => None,
+            Err(_) if body.bytes.starts_with(b"--") || !meter.enforces_usage() => None,
             Err(_) => return Err(TransformError::Json.to_request_error()),
         };
         if edited.is_some() || encoding != Encoding::Identity {

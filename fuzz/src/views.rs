@@ -30,7 +30,10 @@ pub fn rls_view(data: &[u8]) {
     let expected = ratelimit::descriptors(&message, &entries).expect("it is valid");
     let descriptors = view.descriptors();
     let request = view.request(&descriptors);
-    assert_eq!((request.domain, request.hits_addend), (&*message.domain, message.hits_addend));
+    assert_eq!(
+        (request.domain, request.hits_addend),
+        (&*message.domain, message.hits_addend.into())
+    );
     assert_eq!(descriptors, expected);
 }
 

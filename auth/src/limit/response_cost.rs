@@ -1,5 +1,6 @@
 //! A cost that is known only when its request ends: what it reads, and what each end is charged.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -111,7 +112,18 @@ impl ResponseCost {
         if self.usage.is_some() && usage.is_none() && status >= 300 {
             return (0, CostBasis::UpstreamError);
         }
-        let cost = self.evaluate(&estimate.saved, response, usage.as_ref());
+        let mut saved = Cow::from(&estimate.saved);
+        // Rounding 0.00025 dollars up before the expression scales it would charge a whole one.
+        if let Some(fraction) =
+            self.usage.as_ref().and_then(|it| it.number(response)).filter(|it| it.fract() > 0.0)
+        {
+            for values in saved.to_mut() {
+                values.extend(
+                    ["usage.input", "usage.total"].map(|name| (name.to_owned(), fraction.into())),
+                );
+            }
+        }
+        let cost = self.evaluate(&saved, response, usage.as_ref());
         let lacks_usage = self.usage.is_some() && !usage.is_some_and(|usage| usage.is_final);
         let reads_end = || {
             let named = self.expression.selection();
@@ -141,16 +153,25 @@ impl ResponseCost {
 impl UsageSource {
     /// A single number counts as input, and so as the total.
     fn read(&self, response: &ResponseSummary) -> Option<Usage> {
-        let (all, name, is_final) = match self {
-            Self::Format(_) => return response.usage.clone(),
-            Self::Header(name) => (&response.headers, name, true),
-            Self::Trailer(name) => (&response.trailers, name, true),
-            Self::Member(pointer) => (&response.members, pointer, response.is_complete),
+        if let Self::Format(_) = self {
+            return response.usage.clone();
+        }
+        let input = round_up(self.number(response)?)?.min(HITS_MAX);
+        let is_final = response.is_complete || !matches!(self, Self::Member(_));
+        Some(Usage { input, is_final, ..Usage::default() })
+    }
+
+    /// The single number; of several lines, the largest.
+    fn number(&self, response: &ResponseSummary) -> Option<f64> {
+        let (all, name) = match self {
+            Self::Format(_) => return None,
+            Self::Header(name) => (&response.headers, name),
+            Self::Trailer(name) => (&response.trailers, name),
+            Self::Member(pointer) => (&response.members, pointer),
         };
         let texts =
             all.iter().filter(|one| one.0 == *name).map(|one| one.1.trim_matches([' ', '"']));
-        let input = texts.filter_map(|text| round_up(text.parse().ok()?)).max()?.min(HITS_MAX);
-        Some(Usage { input, is_final, ..Usage::default() })
+        texts.filter_map(|text| text.parse().ok()).reduce(f64::max)
     }
 }
 

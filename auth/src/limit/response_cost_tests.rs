@@ -83,6 +83,16 @@ fn cost_reads_the_saved_request() {
 
 #[test]
 fn fractions_round_up_without_noise() {
+    let members = vec![("/cost".into(), "0.00025".to_owned())];
+    let priced = ResponseSummary { members, ..response(200, true, None) };
+    assert_eq!(
+        settle(
+            "double(usage.total) * 1000000.0",
+            Some(UsageSource::Member("/cost".into())),
+            &priced
+        ),
+        (250, Response)
+    );
     for (tokens, hits) in [(100, 110), (101, 112)] {
         let response = response(200, true, used(tokens, true));
         assert_eq!(settle("double(usage.total) * 1.1", CHAT, &response).0, hits);

@@ -36,7 +36,7 @@ impl Expression {
         response: &ResponseSummary,
         usage: Option<&Usage>,
     ) -> Option<u64> {
-        self.0.run(None, &[&variables(&self.0, response, usage), saved], |result| {
+        self.0.run(None, &[saved, &variables(&self.0, response, usage)], |result| {
             let value = result.ok()?;
             let fraction = value.downcast_ref::<CelDouble>().map(|number| *number.inner());
             unsigned(value).or_else(|| round_up(fraction?))

@@ -4,6 +4,8 @@
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
+use cel::ExecutionError::UnsupportedBinaryOperator;
+use cel::Value::{Float, Int};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::json;
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
@@ -66,6 +68,12 @@ fn run_sample(policy: &Policy, context: &PolicyContext<'_>, types: &[&str]) -> S
     policy.run(Some(context), &[&response::sample(policy)], |found| match found {
         Ok(value) if types.contains(&value.get_type().name()) => SampleResult::Expected,
         Ok(value) => SampleResult::Other(value.get_type().name().to_owned()),
+        Err(EvalError::Type(
+            UnsupportedBinaryOperator(_, Int(_), Float(_))
+            | UnsupportedBinaryOperator(_, Float(_), Int(_)),
+        )) => SampleResult::AlwaysFails(
+            "it mixes an integer and a fraction; write `double(x) * 0.5`".to_owned(),
+        ),
         Err(EvalError::Type(error)) => SampleResult::AlwaysFails(excerpt(&error.to_string())),
         // Too costly for a sample means too costly for every request.
         Err(EvalError::TooCostly) => {

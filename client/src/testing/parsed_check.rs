@@ -16,7 +16,7 @@ pub(super) struct ParsedCheck<'a> {
     pub(super) subject: Option<&'a Subject>,
     domain: String,
     parts: Vec<Part>,
-    hits: u32,
+    hits: u64,
     pub(super) is_atomic: bool,
 }
 
@@ -81,7 +81,7 @@ impl<'a> ParsedCheck<'a> {
             plan.operations.push(Operation {
                 key: self.key(secret, entries, quota),
                 quota: *quota,
-                charge: charge(own.unwrap_or(self.hits.into())),
+                charge: charge(own.unwrap_or(self.hits)),
                 domain: secret.domain_tag(&self.domain),
                 limit: Some(limit),
                 label: Label { domain: &self.domain, entries, named: None },

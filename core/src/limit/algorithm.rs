@@ -80,7 +80,7 @@ impl Algorithm {
     }
 
     /// Whether capacity returns one hit at a time, at the limit's rate.
-    pub(crate) const fn refills_steadily(self) -> bool {
+    pub const fn refills_steadily(self) -> bool {
         match self {
             Self::FixedWindow | Self::SlidingWindow | Self::Concurrent => false,
             Self::TokenBucket { .. } => true,

@@ -50,8 +50,16 @@ impl Shard {
             return self.charge(request, pinned, now);
         }
         self.holds.add(request.key, hold, hits);
-        let outcome =
-            Outcome { over: false, retry_after: None, remaining: trial.remaining, ..peeked };
+        // A route's headers count its estimate as spent.
+        let Outcome { reset_after, .. } =
+            if hold.end == HoldKey::OPEN_END { trial } else { peeked };
+        let outcome = Outcome {
+            over: false,
+            retry_after: None,
+            remaining: trial.remaining,
+            reset_after,
+            ..peeked
+        };
         self.set_fill(request.key, &quota, &outcome);
         Ok(outcome)
     }

@@ -60,7 +60,7 @@ impl<'a> RequestView<'a> {
 
     /// The request of these descriptors.
     pub const fn request<'d>(&'d self, descriptors: &'d [Descriptor<'d>]) -> Request<'d> {
-        Request { domain: self.domain, descriptors, hits_addend: self.hits_addend }
+        Request { domain: self.domain, descriptors, hits_addend: self.hits_addend as u64 }
     }
 
     fn add_descriptor(&mut self, message: &'a [u8], bounds: &RequestBounds) -> Option<()> {

@@ -94,9 +94,7 @@ impl<'a> ParsedSubject<'a> {
 
     /// The request of these descriptors.
     pub fn request<'d>(&'d self, descriptors: &'d [Descriptor<'d>]) -> Request<'d> {
-        // At most a thousand millions, so within u32.
-        let hits_addend = u32::try_from(self.hits).unwrap_or(u32::MAX);
-        Request { domain: self.domain, descriptors, hits_addend }
+        Request { domain: self.domain, descriptors, hits_addend: self.hits }
     }
 
     fn with_named_limit(

@@ -68,15 +68,29 @@ pub(super) fn attach(
     active: &Arc<ActiveConfig>,
     request: &DecisionRequest<'_>,
 ) {
-    let hold = holder.keep(&ticket, request.client);
+    let (hold, confirmed) = holder.keep(&ticket, request.client);
     let has_budgets = !ticket.estimates.is_empty();
     let budgets = has_budgets.then(|| (ticket, Arc::clone(active), Arc::clone(&request.route.id)));
     if let Some(admission) = request.admission {
+        admission.confirmed.set(confirmed);
         admission.completion.set(Some(Box::new(RequestHold { hold, budgets })));
     }
 }
 
 impl Completion for RequestHold {
+    fn has_estimates(&self) -> bool {
+        self.budgets.is_some()
+    }
+
+    fn enforces_usage(&self) -> bool {
+        let Some((ticket, active, route)) = &self.budgets else { return false };
+        active.authorization.authorizer.limits(route).iter().any(|limit| {
+            !limit.is_shadow
+                && limit.response_cost().is_some_and(|cost| cost.usage.is_some())
+                && ticket.estimates.iter().any(|it| *it.limit == *limit.name)
+        })
+    }
+
     fn settle(&mut self, response: &ResponseSummary) -> Option<Box<str>> {
         let Some((ticket, active, route)) = self.budgets.take() else {
             self.hold.set_costs(&[]);

@@ -38,7 +38,7 @@ routes:
   - {{id: work, match: {{path: /work}}, upstream: {{service: model, timeout: 200ms}}}}
   - {{id: chat, match: {{path: /chat}}, upstream: model, limits: [{{name: tokens, usage: openai_chat, reserve: 100}}]}}
 upstreams:
-  model: {{endpoints: ['{}'], circuit_breaker: {{consecutive_failures: 0}}}}
+  model: {{endpoints: ['{}']}}
 ",
             model.address
         );
@@ -83,9 +83,9 @@ fn edit(dir: &TempDir, from: &str, to: &str) -> anyhow::Result<()> {
     Ok(fs::write(&file, fs::read_to_string(&file)?.replace(from, to))?)
 }
 
-/// Sends requests that end in every way, five a second.
+/// Sends requests that end in every way, one a second.
 async fn call_forever(edge: SocketAddr, number: usize) -> anyhow::Result<()> {
-    let mut pace = tokio::time::interval(Duration::from_millis(200 + number as u64));
+    let mut pace = tokio::time::interval(Duration::from_millis(800 + 2 * number as u64));
     pace.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     // The milliseconds after which the client leaves.
     let ends = [
@@ -97,6 +97,7 @@ async fn call_forever(edge: SocketAddr, number: usize) -> anyhow::Result<()> {
         ("503", 5_000),
         ("wait", 2),
     ];
+    pace.reset();
     for (action, patience) in ends.into_iter().cycle().skip(number) {
         pace.tick().await;
         let mut stream = send(edge, "/work", action).await?;

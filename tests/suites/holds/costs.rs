@@ -35,7 +35,7 @@ routes:
   - {{id: own, match: {{path: /own}}, direct_response: {{status: 202}}, limits: [{{name: tokens, cost: response.status}}]}}
   - {{id: money, match: {{path: /money}}, upstream: model, limits: [{{name: money, usage: openai_chat, cost: "usage.output * 1000000000", reserve: {{from_request: true}}}}]}}
 upstreams:
-  model: {{endpoints: ['{model}'], retries: 0, circuit_breaker: {{consecutive_failures: 0}}}}
+  model: {{endpoints: ['{model}'], retries: 0}}
   gone: {{endpoints: ['{gone}']}}
 "#
     )
@@ -175,4 +175,21 @@ async fn client_that_leaves_early_leaks_nothing() -> anyhow::Result<()> {
         wait_remaining(node, "slots", 1, TIMEOUT).await
     })
     .await
+}
+
+#[tokio::test]
+async fn shadow_budget_rejects_nothing() -> anyhow::Result<()> {
+    let model = Model::start().await?;
+    let sections = sections(model.address, model.address)
+        .replace("concurrent: 1", "concurrent: 1, shadow: true")
+        .replace(&format!("limit: {BUDGET}"), "limit: 1, shadow: true");
+    let sections = format!("counter_store: {{max_reservations: 1}}\n{sections}");
+    let node = Tollgate::builder().sections(&sections).edge("").start().await?;
+    let edge = node.edge_addr()?;
+    ensure!(http::post(edge, "/chat", &[], "no JSON").await?.status == 200);
+    // The second finds no room for its reservation.
+    let streams = [open(edge, "/chat").await?, open(edge, "/chat").await?];
+    ensure!(streams.iter().all(|(status, _)| *status == 200));
+    ensure!(remaining(node.http_addr(), "calls").await? == 997);
+    Ok(())
 }

@@ -160,7 +160,7 @@ fn buckets(decider: &Decider) -> BTreeMap<Key, (Bucket, u8)> {
 /// A request's owned parts.
 struct OwnedRequest {
     domain: &'static str,
-    hits_addend: u32,
+    hits_addend: u64,
     descriptors: Vec<(Pairs, Option<Override>, Option<Charge>)>,
 }
 
@@ -185,7 +185,7 @@ impl OwnedRequest {
         let count = 1 + rng.below(4);
         Self {
             domain: rng.pick(["each", "all", "all", NAMED_DOMAIN, "unknown"]),
-            hits_addend: u32::try_from(rng.below(3)).unwrap(),
+            hits_addend: rng.below(3),
             descriptors: (0..count).map(|_| descriptor(rng)).collect(),
         }
     }

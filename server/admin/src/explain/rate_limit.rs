@@ -30,7 +30,7 @@ pub(crate) async fn explain(
     let request = Request {
         domain: &message.domain,
         descriptors: &descriptors,
-        hits_addend: message.hits_addend,
+        hits_addend: message.hits_addend.into(),
     };
     let active = decider.active();
     if !active.can_decide(request.domain) {

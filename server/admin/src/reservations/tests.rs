@@ -36,7 +36,7 @@ fn with_request<T>(users: &[&str], hits: u32, run: impl FnOnce(&Request<'_>) -> 
     let entries: Vec<_> = users.iter().map(|&value| [Entry { key: "user", value }]).collect();
     let descriptor = |entries| Descriptor { entries, limit_override: None, charge: None };
     let descriptors: Vec<_> = entries.iter().map(|one| descriptor(&one[..])).collect();
-    run(&Request { domain: "d", descriptors: &descriptors, hits_addend: hits })
+    run(&Request { domain: "d", descriptors: &descriptors, hits_addend: hits.into() })
 }
 
 fn reserve(decider: &Decider, users: &[&str], hits: u32, hold_for: Duration) -> String {

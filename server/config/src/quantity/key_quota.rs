@@ -70,7 +70,7 @@ mod tests {
         for text in ["500/m", "500/m,burst=50", "unlimited"] {
             assert_eq!(text.parse::<KeyQuotaText>().unwrap().to_string(), text);
         }
-        for text in ["", "500", "500/m,", "500/m,burst=0", "500/m,50", "unlimited,burst=1"] {
+        for text in ["", "-500", "500/m,", "500/m,burst=0", "500/m,50", "unlimited,burst=1"] {
             assert!(text.parse::<KeyQuotaText>().is_err(), "{text}");
         }
     }

@@ -330,7 +330,7 @@ pub(super) struct RawLedger {
     /// Maximum duration of an unauthenticated caller's reservation. Default: 1h. Range: 1s to 1h.
     ///
     /// A longer reservation is shortened, and `ends_after` in the response reports the granted
-    /// duration.
+    /// duration. The bound applies to each extension, not to their sum.
     pub(super) max_anonymous_hold: HumanDuration,
 }
 

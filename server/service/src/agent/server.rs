@@ -102,8 +102,11 @@ impl Agents for AgentService {
         time_slice::wait_if_large(message.descriptors.len()).await;
         let entries = self.entries(&message.domain, &message.descriptors).ok_or_else(malformed)?;
         let descriptors = &descriptors(&message.descriptors, &entries).ok_or_else(malformed)?;
-        let request =
-            CoreRequest { domain: &message.domain, descriptors, hits_addend: message.hits_addend };
+        let request = CoreRequest {
+            domain: &message.domain,
+            descriptors,
+            hits_addend: message.hits_addend.into(),
+        };
         let deadline =
             Some(decider.clock().monotonic().plus(Duration::from_nanos(message.timeout)));
         let source = Some(CallSource { api: Api::Decision, parent: None });

@@ -1,7 +1,10 @@
 //! Admits a route's request that holds slots or estimates, and applies its holder's updates.
 
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::{Command, HashSlot, HoldOp, HoldUpdate, Reply, UpdateResult};
+use tollgate_core::command::{
+    Atomicity, Call, ChargeOp, Combiner, Command, CommandError, HashSlot, HoldOp, HoldUpdate,
+    Reply, UpdateResult,
+};
 use tollgate_core::decision::Code;
 use tollgate_core::descriptor::Request;
 use tollgate_core::key::ReservationId;
@@ -9,8 +12,9 @@ use tollgate_core::plan::{Item, Operation, Plan};
 use tollgate_core::time::Monotonic;
 
 use super::{CallOptions, ChargeResult, CheckResult, DecideError, Decider};
-use crate::ledger::LedgerReply;
+use crate::ledger::LedgerError::{self, Rejected, Unsupported};
 use crate::ledger::leases::add_slices_to_remaining;
+use crate::ledger::{LedgerReply, uncounted};
 use crate::snapshot::ActiveConfig;
 
 /// The part of a request that is held until it ends.
@@ -55,7 +59,7 @@ impl Decider {
                 Box::pin(self.charge_at_node(nodes, request, &plan, active, Some(hold), options))
                     .await?
             }
-            None => match self.execute(self.admission(&plan, active, hold)?, options).await {
+            None => match self.execute_admission(&plan, active, hold, options.deadline).await {
                 Ok(LedgerReply { reply: Reply::Held { id, outcomes, is_held }, at, .. }) => {
                     let mut outcomes = in_plan_order(&plan, hold, outcomes)?;
                     add_slices_to_remaining(&plan, &mut outcomes, |key| self.ledger.held(key, at));
@@ -99,12 +103,41 @@ impl Decider {
         results
     }
 
-    fn admission(
+    /// Shadow limits must deny nothing, so a request goes on without their holds if the ledger
+    /// cannot take any.
+    async fn execute_admission(
         &self,
         plan: &Plan<'_>,
         active: &ActiveConfig,
         hold: HoldRequest,
-    ) -> Result<Command, DecideError> {
+        deadline: Option<Monotonic>,
+    ) -> Result<LedgerReply, LedgerError> {
+        let execute = |command| self.ledger.execute(Call { idempotency: None, command }, deadline);
+        let id = hold.id.map_or_else(|| self.ledger.reservation_id(&[]), Ok)?;
+        let (holds, charges) = self.operands(plan, active, hold);
+        let error = match execute(Command::Admit { id, holds, charges }).await {
+            Err(error @ (Unsupported | Rejected(CommandError::ReservationsFull))) => error,
+            result => return result,
+        };
+        let (holds, charges) = self.operands(plan, active, hold);
+        if !holds.iter().all(|hold| hold.op.shadow) {
+            return Err(error);
+        }
+        let atomicity = Atomicity::AllOrNone(Combiner::all_of(charges.len()));
+        let mut charged = execute(Command::Charge { charges, atomicity }).await?;
+        if let Reply::Outcomes(of_charges) = charged.reply {
+            let outcomes = holds.iter().map(|hold| uncounted(&hold.op.quota)).chain(of_charges);
+            charged.reply = Reply::Held { id, outcomes: outcomes.collect(), is_held: false };
+        }
+        Ok(charged)
+    }
+
+    fn operands(
+        &self,
+        plan: &Plan<'_>,
+        active: &ActiveConfig,
+        hold: HoldRequest,
+    ) -> (Vec<HoldOp>, Vec<ChargeOp>) {
         let (mut holds, mut charges) = (Vec::with_capacity(plan.operations.len()), Vec::new());
         for (index, operation) in plan.operations.iter().enumerate() {
             let slot = if self.may_wait() { operation.slot(self.secret()) } else { HashSlot(0) };
@@ -117,8 +150,7 @@ impl Decider {
                 charges.push(op);
             }
         }
-        let id = hold.id.map_or_else(|| self.ledger.reservation_id(&[]), Ok)?;
-        Ok(Command::Admit { id, holds, charges })
+        (holds, charges)
     }
 }
 

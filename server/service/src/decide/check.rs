@@ -182,7 +182,7 @@ impl Decider {
         let message = DecideRequest {
             domain: request.domain.to_owned(),
             descriptors: request.descriptors.iter().map(Into::into).collect(),
-            hits_addend: request.hits_addend,
+            hits_addend: tollgate_proto::large::saturate(request.hits_addend),
             timeout: saturating_nanos(timeout),
             is_route: options.is_route,
             caller_authorization,

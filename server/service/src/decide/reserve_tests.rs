@@ -70,7 +70,7 @@ fn with_request<R>(
             charge: own.map(Charge::Hits),
         })
         .collect();
-    call(&Request { domain: "d", descriptors: &descriptors, hits_addend: hits })
+    call(&Request { domain: "d", descriptors: &descriptors, hits_addend: hits.into() })
 }
 
 fn reserve(
@@ -164,7 +164,7 @@ fn commit_after_reload_uses_current_quota(kind: LedgerKind) {
             let settlement = commit(&decider, id, requested).unwrap();
             assert_eq!(settlement.charged, charged, "{algorithm:?} {now}");
             assert_eq!(settlement.uncharged, requested - charged);
-            assert_eq!(u64::from(remaining(&decider, "a")), u64::from(now) - charged);
+            assert_eq!(remaining(&decider, "a"), now - charged);
         }
     }
 }

@@ -33,8 +33,8 @@ use crate::origin::Origin;
 /// single byte of a compressed head can stand for one.
 const FIELDS_MAX: usize = 100;
 
-/// The only call that needs the caller's origin; others skip that cost.
-const RESERVE: &str = "/tollgate.v1.Decisions/Reserve";
+/// The only calls that need the caller's origin; others skip that cost.
+const NEED_ORIGIN: [&str; 2] = ["/tollgate.v1.Decisions/Reserve", "/tollgate.v1.Decisions/Extend"];
 
 /// The calls of one connection.
 pub(super) struct Calls {
@@ -136,7 +136,7 @@ impl Handlers {
         }
         let path = head.uri.path();
         let (refuse, timeout) = (refuser_for(path), CallTimeout::for_path(path));
-        if let Some(origin) = self.origin.filter(|_| path == RESERVE) {
+        if let Some(origin) = self.origin.filter(|_| NEED_ORIGIN.contains(&path)) {
             head.extensions.insert(origin);
         }
         let budget = self.executor.budget();

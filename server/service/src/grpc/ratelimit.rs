@@ -163,7 +163,7 @@ impl RateLimit {
         let request = Request {
             domain: &message.domain,
             descriptors: &descriptors,
-            hits_addend: message.hits_addend,
+            hits_addend: message.hits_addend.into(),
         };
         let active = self.decider.active();
         if request.domain == envoy::DOMAIN && active.limits.domain(envoy::DOMAIN).is_none() {

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
@@ -36,8 +37,8 @@ const LATE_CANCEL: Duration = Duration::from_millis(1_500);
 const PENDING_MAX: usize = 16_384;
 /// Batches in flight.
 const BATCHES_MAX: usize = 16;
-/// The longest time for which a request waits for its client's earlier ends.
-const ORDER_WAIT_MAX: Duration = Duration::from_millis(500);
+/// The longest time for which a request waits for a round.
+const ROUND_WAIT_MAX: Duration = Duration::from_millis(500);
 /// Clients are hashed to this many entries. A collision only makes a request wait for one round.
 const CLIENTS: usize = 4_096;
 /// How long a stopping edge repeats its last updates: longer than an election.
@@ -108,26 +109,37 @@ impl Holder {
         Hold { holder: Arc::clone(self), id: id.in_groups(0), client, stage: Stage::Asked }
     }
 
-    /// Takes over the holds of an admitted request.
-    pub fn keep(self: &Arc<Self>, ticket: &Ticket, client: Option<IpAddr>) -> Hold {
+    /// Takes over the holds of an admitted request. The request must await the future, if there is
+    /// one: only after a first renewal does this process's death spend the estimates.
+    pub fn keep(
+        self: &Arc<Self>,
+        ticket: &Ticket,
+        client: Option<IpAddr>,
+    ) -> (Hold, Option<BoxFuture<'static, ()>>) {
         let (id, mut state) = (ticket.id, self.state.lock());
         state.running.insert(id);
-        // Only after a renewal does this process's death spend the estimates.
-        if self.local.is_none() && !ticket.estimates.is_empty() {
+        let confirmed = (self.local.is_none() && !ticket.estimates.is_empty()).then(|| {
             self.push(&mut state, id, HoldAction::Renew(HOLD_TERM), Duration::ZERO);
-        }
-        Hold { holder: Arc::clone(self), id, client, stage: Stage::Running(HoldAction::Cancel) }
+            self.end_of_round(state.round + 1)
+        });
+        let stage = Stage::Running(HoldAction::Cancel);
+        (Hold { holder: Arc::clone(self), id, client, stage }, confirmed)
     }
 
     /// Waits until the ends of this client's earlier requests were sent, if any are pending. A client
     /// that sends one request after the other must find its slot free and its last cost charged.
     #[inline]
-    pub fn earlier_ends(&self, client: Option<IpAddr>) -> Option<impl Future<Output = ()> + use<>> {
+    pub fn earlier_ends(&self, client: Option<IpAddr>) -> Option<BoxFuture<'static, ()>> {
         let needed = self.local.is_none().then(|| self.last_end(client).load(Ordering::Relaxed))?;
-        let mut rounds = (*self.rounds.borrow() < needed).then(|| self.rounds.subscribe())?;
-        Some(Box::pin(async move {
-            drop(timeout(ORDER_WAIT_MAX, rounds.wait_for(|ended| *ended >= needed)).await);
-        }))
+        let is_pending = *self.rounds.borrow() < needed;
+        is_pending.then(|| self.end_of_round(needed))
+    }
+
+    fn end_of_round(&self, needed: u64) -> BoxFuture<'static, ()> {
+        let mut rounds = self.rounds.subscribe();
+        Box::pin(async move {
+            drop(timeout(ROUND_WAIT_MAX, rounds.wait_for(|ended| *ended >= needed)).await);
+        })
     }
 
     /// Lets [`Self::run`] return once the last updates are sent.

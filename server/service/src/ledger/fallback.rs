@@ -1,6 +1,7 @@
 //! Fallback decisions while a replicated ledger is unavailable, by each limit's `on_unavailable`.
 //!
-//! It applies only to charges. Reservations, refunds and resets are replicated or not done at all.
+//! It applies only to charges and admissions. Reservations, refunds and resets are replicated or not
+//! done at all.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -9,7 +10,7 @@ use std::time::Duration;
 use tollgate_core::bucket::Outcome;
 use tollgate_core::decision::{Code, Decision, Modes};
 use tollgate_core::descriptor::Charge;
-use tollgate_core::limit::OnUnavailable;
+use tollgate_core::limit::{OnUnavailable, Quota};
 use tollgate_core::plan::{Operation, Plan};
 use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{Clock, Monotonic, Now};
@@ -115,6 +116,12 @@ fn policy_for(operation: &Operation<'_>, modes: Modes) -> OnUnavailable {
     }
 }
 
+/// The outcome of hits that pass without being counted.
+pub(crate) fn uncounted(quota: &Quota) -> Outcome {
+    let (remaining, reset_after) = (quota.burst(), Duration::ZERO);
+    Outcome { over: false, before: 0, after: 0, remaining, reset_after, retry_after: None }
+}
+
 /// The outcome of each operation, given the locally counted ones in order. A missing one is over
 /// the limit.
 fn merge_outcomes(plan: &Plan<'_>, policies: &[OnUnavailable], local: &[Outcome]) -> Vec<Outcome> {
@@ -129,13 +136,7 @@ fn merge_outcomes(plan: &Plan<'_>, policies: &[OnUnavailable], local: &[Outcome]
     };
     let outcome = |(operation, policy): (&Operation<'_>, &OnUnavailable)| match policy {
         OnUnavailable::Error | OnUnavailable::Deny => over,
-        OnUnavailable::Allow => Outcome {
-            over: false,
-            remaining: operation.quota.burst(),
-            reset_after: Duration::ZERO,
-            retry_after: None,
-            ..over
-        },
+        OnUnavailable::Allow => uncounted(&operation.quota),
         OnUnavailable::Local => local.next().unwrap_or(over),
     };
     std::iter::zip(&plan.operations, policies).map(outcome).collect()

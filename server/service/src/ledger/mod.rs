@@ -23,6 +23,7 @@ pub use self::agent::NodeClient;
 pub(crate) use self::agent::{NodeConnection, transport_error};
 pub use self::error::DecideError;
 use self::fallback::Fallback;
+pub(crate) use self::fallback::uncounted;
 pub use self::leases::{LeaseBroker, is_silent};
 pub use self::local::{LocalLedger, RESERVATIONS_MAX};
 pub use self::queries::OpenReservation;

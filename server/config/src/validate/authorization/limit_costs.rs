@@ -7,7 +7,7 @@ use http::HeaderName;
 use tollgate_auth::{Cost, HoldSettings, ResponseCost, ResultType, RouteLimit, UsageSource};
 use tollgate_core::descriptor::HITS_MAX;
 use tollgate_core::reservation::{HOLD_MAX, HOLD_MIN};
-use tollgate_core::response::UsageFormat;
+use tollgate_core::response::{ResponseSelection, UsageFormat};
 use tollgate_json::Pointer;
 
 use super::Field;
@@ -34,7 +34,7 @@ pub(super) fn validate(
     let total = (!entry.usage.is_empty()).then(|| RawCost::Expression("usage.total".to_owned()));
     let written = entry.cost.as_ref().or(total.as_ref());
     let cost = hits(&field.key("cost"), written, ResultType::Cost, expressions);
-    if field.key("cost").is_reported() || field.key("usage").is_reported() {
+    if is_invalid(&field.key("cost")) || is_invalid(&field.key("usage")) {
         return (Cost::One, None);
     }
     let reads_usage = matches!(&cost, Cost::Expression(cost) if cost.inputs().has_usage);
@@ -100,11 +100,17 @@ pub(super) fn validate_route(
     for pointer in selection.pointers.iter().filter(|it| Pointer::parse(it).is_err()) {
         section.error(format!("a cost reads the invalid JSON pointer `{}`", excerpt(pointer)));
     }
-    let reads_end = selection.reads_body() || !selection.trailers.is_empty();
-    if reads_end && route.has_action() && route.upstream.is_none() {
-        let message = "a cost that reads the response's body or trailers requires `upstream`";
-        section
-            .reject(message, "on this route, read only `response.status` and `response.headers`");
+    if route.request_body.is_some() && costs().any(|cost| cost.is_estimated_from_request) {
+        let message = "`from_request` estimates the body as the client sent it, before `request_body` edits it";
+        section.warn(
+            message,
+            "if the edits change the output cap or the prompt, give `reserve` a number",
+        );
+    }
+    if selection != ResponseSelection::default() && route.has_action() && route.upstream.is_none() {
+        let message =
+            "a cost that reads the response's headers, body or trailers requires `upstream`";
+        section.reject(message, "on this route, read only `response.status`");
     }
 }
 
@@ -141,7 +147,7 @@ fn reserve(
     match raw {
         Some(RawReserve::Cost(cost)) => {
             let held = hits(&field, Some(cost), ResultType::Number, expressions);
-            if held == Cost::Fixed(0) && !field.is_reported() {
+            if held == Cost::Fixed(0) && !is_invalid(&field) {
                 field.error("`reserve` must be at least 1, found 0");
             }
             held
@@ -152,14 +158,14 @@ fn reserve(
                     "`from_request` must be true",
                     "for a fixed estimate, write `reserve: 4096`",
                 );
-            } else if !is_tokens && !entry.key("usage").is_reported() {
+            } else if !is_tokens && !is_invalid(&entry.key("usage")) {
                 let help = "set `usage` to a format such as `openai_chat`, or write a number";
                 field.reject("`from_request` requires the `usage` of a language model", help);
             }
             Cost::Fixed(field.key("default").in_range(estimate.default, 0..=HITS_MAX, |hits| hits))
         }
         None => {
-            if is_tokens && !field.is_reported() {
+            if is_tokens && !is_invalid(&field) {
                 entry.key("usage").warn(
                     "a request holds only 1 hit, so parallel requests can overspend, and an aborted one may not pay for its prompt",
                     "add `reserve: {from_request: true}`, or the cost of a large request, such as `reserve: 4096`",
@@ -213,4 +219,8 @@ fn refuse_conflicts(field: &Field<'_>, name: &str, limit: &RawLimit) {
             "define a second limit without that setting for this cost",
         );
     }
+}
+
+fn is_invalid(field: &Field<'_>) -> bool {
+    field.is_reported() || field.has_errors()
 }

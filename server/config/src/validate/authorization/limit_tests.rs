@@ -46,6 +46,11 @@ fn invalid_settings_are_errors() {
         ("", "{name: a, usage: openai}", "routes[0].limits[0].usage: openai_chat"),
         ("", "{name: a, usage: gemini, cost: 2}", "routes[0].limits[0].usage"),
         ("", "{name: a, usage: gemini, reserve: 2}", "routes[0].limits: upstream"),
+        (
+            "",
+            "{name: a, usage: gemini, cost: usage.input * 0.1}",
+            "routes[0].limits[0].cost: double",
+        ),
         ("", "{name: a, reserve: 2}", "routes[0].limits[0].reserve"),
         ("", "{name: a, cost: response.status, reserve: 0}", "routes[0].limits[0].reserve"),
     ] {

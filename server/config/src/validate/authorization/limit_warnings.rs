@@ -151,7 +151,7 @@ fn warn_of_cost(field: &Field<'_>, limit: &RouteLimit, route: &RawRoute) {
         (Cost::Fixed(hits), Some(burst)) if *hits > burst && route.tiers.is_empty() => {
             field.warn(
                 format!("no request can pass: limit `{}` allows {burst} hits at once", limit.name),
-                "lower `cost`, or raise the limit's `burst` or number of hits",
+                "lower `cost`, or raise the limit's `burst`, `limit` or `concurrent`",
             );
         }
         _ => {}
