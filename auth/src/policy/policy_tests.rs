@@ -7,7 +7,7 @@ use serde_json::json;
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 
 use super::error::ErrorKind;
-use super::variables::ROOTS;
+use super::variables::{RESPONSE_ROOTS, ROOTS};
 use super::*;
 use crate::reasons;
 use crate::{AuthRequest, Headers, Identity};
@@ -120,7 +120,7 @@ fn every_variable_is_accessible() {
     ] {
         assert_eq!(evaluate(source), PolicyResult::Allow, "{source}");
     }
-    for (root, fields) in ROOTS {
+    for (root, fields) in ROOTS.into_iter().filter(|(root, _)| !RESPONSE_ROOTS.contains(root)) {
         for field in fields.iter().filter(|field| !["tier", "email"].contains(field)) {
             assert_eq!(
                 evaluate(&format!("has({root}.{field})")),

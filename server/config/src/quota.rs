@@ -191,7 +191,7 @@ mod tests {
         let too_fast = QuotaSpec { limit: 1_000_000_001, window: second, ..BUCKET };
         assert_eq!(errors(&too_fast), [QuotaField::Limit]);
         valid(&QuotaSpec { limit: 1_000_000_000, window: second, ..BUCKET });
-        valid(&QuotaSpec { limit: u64::MAX, window: second, ..FIXED });
+        valid(&QuotaSpec { limit: HITS_MAX, window: second, ..FIXED });
     }
 
     #[test]

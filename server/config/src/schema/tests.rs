@@ -95,7 +95,7 @@ fn objects_are_closed_and_properties_described() {
 fn example_is_valid_against_the_schema() {
     let config = Config::parse("config.example.yaml", EXAMPLE, Path::new(""));
     let config = config.unwrap_or_else(|report| panic!("{report}"));
-    assert_eq!(config.limits.nodes().len(), 2);
+    assert_eq!(config.limits.nodes().len(), 3);
     let validator = jsonschema::draft202012::new(&published()).unwrap();
     let errors: Vec<_> =
         validator.iter_errors(&json_of(EXAMPLE)).map(|error| error.to_string()).collect();

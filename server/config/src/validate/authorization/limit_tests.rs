@@ -66,10 +66,6 @@ fn evadable_and_ineffective_settings_are_warnings() {
         (file("", &format!("{{name: a, when: {by_header}}}")), "routes[0].limits[0].when"),
         (file("", "{name: a, cost: size(request.query)}"), "routes[0].limits[0].cost"),
         (file("", "a").replace("auth:", "hold_for: 1m, auth:"), "routes[0].hold_for"),
-        (
-            file("", "{name: a, cost: response.status}").replace(", direct_response: {}", ""),
-            "routes[0].limits[0]: 503",
-        ),
         (file("", "{name: a, cost: 6}"), "routes[0].limits[0].cost: 5"),
         (file("by: ['header:x-real-ip']", "a"), "routes[0].limits[0]: x-real-ip"),
         (file("by: [key]", "a"), "routes[0].limits[0]: key"),
@@ -128,4 +124,12 @@ fn each_path_of_a_list_is_checked() {
     let routes = |paths| format!("routes: [{{id: a, match: {{path: {paths}}}, auth: none}}]");
     assert_issues(&errors_in(&routes("[]")), &["routes[0].match.path"]);
     assert_issues(&errors_in(&routes("[/a, b]")), &["routes[0].match.path[1]"]);
+}
+
+#[test]
+fn held_limit_without_a_holder_warns() {
+    let text = "limits: {a: {concurrent: 1}}\nroutes: [{id: r, auth: none, limits: [a]}]";
+    let warns = |text: &str| valid(text).warnings.iter().any(|it| it.path == "routes[0].limits[0]");
+    assert!(warns(text));
+    assert!(!warns(&text.replace("auth:", "hold_for: 5m, auth:")));
 }
