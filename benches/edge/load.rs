@@ -6,6 +6,7 @@ use anyhow::{Context as _, ensure};
 use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::Code;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
+use tokio::task::JoinSet;
 
 use super::origin::BODY_BYTES;
 use super::servers::Case;
@@ -14,11 +15,13 @@ use crate::load::measurement::Sample;
 
 pub(crate) async fn measure(case: &Case, connections: usize, pace: Pace) -> anyhow::Result<Sample> {
     // Connect and check the first responses before measuring.
-    let (shared, mut clients) = (Arc::new(case.clone()), Vec::new());
-    for _ in 0..connections {
-        let (stream, case) = (connect(case).await?, Arc::clone(&shared));
-        clients.push(HttpCaller { stream, case, buffer: Vec::new() });
+    let (shared, mut connecting) = (Arc::new(case.clone()), JoinSet::new());
+    for case in std::iter::repeat_n(shared, connections) {
+        connecting.spawn(async move {
+            Ok(HttpCaller { stream: connect(&case).await?, case, buffer: Vec::new() })
+        });
     }
+    let clients: Vec<_> = connecting.join_all().await.into_iter().collect::<anyhow::Result<_>>()?;
     let run = callers::run(clients, pace, RUN_TIME_MAX);
     Sample::measure(&case.pids, Code::Ok, run).await.context(case.name)
 }

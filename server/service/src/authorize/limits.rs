@@ -45,7 +45,7 @@ pub(super) struct LimitResult<'a> {
     /// The counter that mattered most.
     pub(super) tightest: Option<Tightest>,
     /// The limits that the client must obey.
-    states: SmallVec<[LimitState<'a>; 4]>,
+    states: SmallVec<[LimitState<'a>; 3]>,
     /// Time until each of them has a hit left.
     wait: Duration,
     /// The time of the latest charge.
