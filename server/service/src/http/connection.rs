@@ -24,8 +24,8 @@ use super::FullResponse;
 use super::http1_only::Http1Only;
 use crate::origin::Origin;
 
-/// The only path that needs the caller's origin; others skip that cost.
-const RESERVE: &str = "/v1/reserve";
+/// The only paths that need the caller's origin; others skip that cost.
+const NEED_ORIGIN: [&str; 2] = ["/v1/reserve", "/v1/extend"];
 
 /// The resource limits of one HTTP/1.1 connection.
 #[derive(Clone, Copy, Debug)]
@@ -164,7 +164,8 @@ impl<H: Handler> Serve for HttpServer<H> {
                 async move {
                     let (mut head, incoming) = request.into_parts();
                     head.extensions.insert(peer);
-                    if let Some(origin) = origin.filter(|_| head.uri.path() == RESERVE) {
+                    if let Some(origin) = origin.filter(|_| NEED_ORIGIN.contains(&head.uri.path()))
+                    {
                         head.extensions.insert(origin);
                     }
                     let body = Body::new(incoming, budget, bounds);
