@@ -173,7 +173,7 @@ proptest! {
         let length = 3_000_000_u64;
         let exact = length.is_multiple_of(limit);
         let window = Window::from_duration(Duration::from_nanos(length)).unwrap();
-        let quota = quota(u64::try_from(limit).unwrap(), window);
+        let quota = quota(limit, window);
         let mut bucket = TokenBucket::new(&quota, at(0));
         // Tokens in units of 1/length, so that a nanosecond adds `limit` of them.
         let size = burst * length;
@@ -234,7 +234,7 @@ proptest! {
     ) {
         let length = 3_000_000_u64;
         let window = Window::from_duration(Duration::from_nanos(length)).unwrap();
-        let quota = quota(u64::try_from(limit).unwrap(), window);
+        let quota = quota(limit, window);
         let start = 1_000_000;
         let mut bucket = TokenBucket::new(&quota, at(start));
         let (mut clock, mut latest, mut admitted) = (start, start, 0);
