@@ -15,7 +15,7 @@ pub const ITEMS_MAX: usize = 1_024;
 /// Keys reset by one call. Each returns its bucket, which may be 2 KiB.
 pub const RESET_MAX: usize = 128;
 
-/// Updates of holds in one call. Each may return [`COSTS_MAX`] budgets with their labels.
+/// Updates of holds in one call. Each may return `COSTS_MAX` budgets with their labels.
 pub const UPDATES_MAX: usize = 64;
 
 /// Costs of one admission: the limits of a route.
