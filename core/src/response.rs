@@ -87,6 +87,8 @@ pub struct ResponseSummary {
     pub status: Option<u16>,
     /// Whether the upstream's response was read to its end.
     pub is_complete: bool,
+    /// Whether the stream sent `[DONE]`. OpenAI's SDK hangs up there, before the body's end.
+    pub is_done: bool,
     /// The name and value of each selected header line.
     pub headers: Vec<(Box<str>, String)>,
     /// The name and value of each selected trailer line.
@@ -95,4 +97,11 @@ pub struct ResponseSummary {
     pub members: Vec<(Box<str>, String)>,
     /// The usage that was seen, if any.
     pub usage: Option<Usage>,
+}
+
+impl ResponseSummary {
+    /// Whether all of the body's content was seen; its trailers may still be missing.
+    pub const fn has_whole_body(&self) -> bool {
+        self.is_complete || self.is_done
+    }
 }

@@ -127,7 +127,7 @@ impl ResponseCost {
         let lacks_usage = self.usage.is_some() && !usage.is_some_and(|usage| usage.is_final);
         let reads_end = || {
             let named = self.expression.selection();
-            !named.trailers.is_empty() || named.reads_body()
+            !named.trailers.is_empty() || named.reads_body() && !response.is_done
         };
         let basis = match cost {
             _ if !response.is_complete && (lacks_usage || reads_end()) => CostBasis::Incomplete,
@@ -157,7 +157,7 @@ impl UsageSource {
             return response.usage.clone();
         }
         let input = round_up(self.number(response)?)?.min(HITS_MAX);
-        let is_final = response.is_complete || !matches!(self, Self::Member(_));
+        let is_final = response.has_whole_body() || !matches!(self, Self::Member(_));
         Some(Usage { input, is_final, ..Usage::default() })
     }
 

@@ -76,6 +76,16 @@ fn abort_cannot_hide_a_member() {
 }
 
 #[test]
+fn done_completes_members_but_no_trailers() {
+    let members = vec![("/n".into(), "7".to_owned())];
+    let done = ResponseSummary { members, is_done: true, ..response(200, false, None) };
+    let member = Some(UsageSource::Member("/n".into()));
+    assert_eq!(settle("usage.total", member, &done), (7, Response));
+    assert_eq!(settle("response.body['/n']", None, &done), (7, Response));
+    assert_eq!(settle("'n' in response.trailers ? 9 : 0", None, &done), (HELD, Incomplete));
+}
+
+#[test]
 fn cost_reads_the_saved_request() {
     let cost = "identity.tier == 'pro' ? usage.total * int(request.query['n'][0]) : 0";
     assert_eq!(settle(cost, CHAT, &response(200, true, used(7, true))), (21, Response));

@@ -2,7 +2,7 @@
 # request and holds its estimated cost. When the request ends, Envoy reports the real cost.
 #
 # A chat stream has usage only if the client sets `stream_options.include_usage`. Otherwise it is
-# charged its hold, so reserve as much as one request can cost.
+# charged its estimate, or one token for each event with text if that costs more.
 layered_runtime:
   layers:
   - name: static # expands the %…% in the descriptor
@@ -63,8 +63,27 @@ static_resources:
               "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
               default_source_code:
                 inline_string: |
-                  local headers, trailers = {"x-cost"}, {"x-cost"}
-                  local members = {usage = 1, model = 1, usageMetadata = 1, modelVersion = 1}
+                  local headers, trailers = {"x-cost", "grpc-status"}, {"x-cost", "grpc-status"}
+                  local members = {usage = 1, model = 1, status = 1, usageMetadata = 1, modelVersion = 1}
+                  local kinds = {
+                    content = "text", reasoning_content = "text", reasoning = "text", refusal = "text",
+                    arguments = "text", delta = "text", text = "text", thinking = "text", partial_json = "text",
+                    finish_reason = "finish", finishReason = "finish", stop_reason = "finish", model = "model",
+                  }
+                  -- Each event with text is at least one token, and usage is final only after the last.
+                  local function read_line(line, seen)
+                    local found = {}
+                    for name, value in line:gmatch('"([%w_]+)": ?"([^"]+)') do
+                      local kind = kinds[name] or "other"
+                      found[kind] = found[kind] or value
+                    end
+                    if found.text then seen.deltas, seen.last = (seen.deltas or 0) + 1, "text" end
+                    if found.finish then seen.last = "finish" end
+                    if found.model then seen["body:/model"] = '"' .. found.model .. '"' end
+                    if line:find('"choices": ?%[%]') and line:find('"usage": ?{') then seen.last = "usage" end
+                    -- OpenAI's SDK can hang up here, before the body ends.
+                    if line:find("^data: ?%[DONE%]") then seen.done = true end
+                  end
                   function envoy_on_response(handle)
                     local namespace = "envoy.content_parsers.json"
                     local function is_long(key, value) return #tostring(value) > (key:find("usage") and 4096 or 256) end
@@ -73,14 +92,15 @@ static_resources:
                     end
                     for _, name in ipairs(headers) do set("header:" .. name, handle:headers():get(name)) end
                     local is_events = (handle:headers():get("content-type") or ""):find("event-stream", 1, true)
-                    local depth, kept, quoted, escaped = 0, "", false, false
+                    local seen, depth, kept, quoted, escaped = {}, 0, "", false, false
                     for chunk in handle:bodyChunks() do
                       local text, from = chunk:length() > 0 and chunk:getBytes(0, chunk:length()) or "", 1
                       if is_events then
-                        -- OpenAI's SDK can hang up here, before the body ends.
                         text = kept .. text
-                        if text:find("\ndata: [DONE]", 1, true) then set("done", true) end
-                        kept = text:sub(-12)
+                        local lines = text:match("^.*[\r\n]") or ""
+                        for line in lines:gmatch("[^\r\n]+") do read_line(line, seen) end
+                        kept = text:sub(#lines + 1):sub(-8192)
+                        for key, value in pairs(seen) do set(key, value) end
                         -- A server may echo a long model name, which would crowd out the usage.
                         for key, value in pairs(handle:streamInfo():dynamicMetadata():get(namespace) or {}) do
                           if is_long(key, value) then set(key, nil) end
@@ -118,7 +138,6 @@ static_resources:
                     "@type": type.googleapis.com/envoy.extensions.content_parsers.json.v3.JsonContentParser
                     rules:
                     - rule: {selectors: [key: usage], on_present: {key: "body:/usage"}}
-                    - rule: {selectors: [key: model], on_present: {key: "body:/model"}}
                     - rule: {selectors: [key: response, key: usage], on_present: {key: "body:/response/usage"}}
                     - rule: {selectors: [key: response, key: model], on_present: {key: "body:/response/model"}}
                     - rule: {selectors: [key: response, key: status], on_present: {key: "body:/response/status"}}

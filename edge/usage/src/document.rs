@@ -14,15 +14,15 @@ pub(crate) struct Document {
     pub(crate) has_finish_reason: bool,
     pub(crate) has_delta: bool,
     has_error: bool,
-    pub(crate) compactions: Option<Box<Compactions>>,
+    pub(crate) extra: Option<Box<ExtraIterations>>,
 }
 
-/// Sums the iterations of type `compaction`, which Anthropic leaves out of its main counts.
+/// Sums the iterations that Anthropic leaves out of its main counts: compactions and advisors.
 #[derive(Debug, Default)]
-pub(crate) struct Compactions {
+pub(crate) struct ExtraIterations {
     earlier: Counts,
     current: Counts,
-    is_compaction: bool,
+    is_extra: bool,
 }
 
 impl Document {
@@ -31,8 +31,8 @@ impl Document {
         self.has_choice |= field == Field::Choice;
         self.has_error |= field == Field::Error;
         if field == Field::Iteration {
-            let compactions = self.compactions.get_or_insert_default();
-            **compactions = Compactions { earlier: compactions.sum(), ..Compactions::default() };
+            let extra = self.extra.get_or_insert_default();
+            **extra = ExtraIterations { earlier: extra.sum(), ..ExtraIterations::default() };
         }
         matches!(field, Field::Parent | Field::Choice | Field::Iteration)
     }
@@ -56,11 +56,11 @@ impl Document {
             Field::FinishReason => self.has_finish_reason |= !string.is_empty(),
             Field::Delta => self.has_delta |= !string.is_empty(),
             Field::IterationType => {
-                self.compactions.get_or_insert_default().is_compaction = string == b"compaction";
+                self.extra.get_or_insert_default().is_extra =
+                    matches!(string, b"compaction" | b"advisor_message");
             }
             Field::IterationCount(count) => {
-                self.compactions.get_or_insert_default().current[count as usize] =
-                    parse_count(text);
+                self.extra.get_or_insert_default().current[count as usize] = parse_count(text);
             }
             Field::Parent | Field::Choice | Field::Iteration | Field::Model => {}
         }
@@ -76,9 +76,9 @@ impl Document {
     }
 }
 
-impl Compactions {
+impl ExtraIterations {
     pub(crate) fn sum(&self) -> Counts {
-        if self.is_compaction { add_counts(&self.earlier, &self.current) } else { self.earlier }
+        if self.is_extra { add_counts(&self.earlier, &self.current) } else { self.earlier }
     }
 }
 

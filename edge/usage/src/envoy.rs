@@ -9,6 +9,8 @@
 //! | `header:NAME`, `trailer:NAME` | the field's value |
 //! | `body:/POINTER` | the last value there, as JSON or bare text; an object covers its members |
 //! | `done` | anything, if a chat stream sent `[DONE]` |
+//! | `deltas` | the number of events with generated text |
+//! | `last` | the last of these events: generated `text`, a `finish` reason, or only `usage` |
 //! | `metadata` | a JSON object of further entries |
 //!
 //! Envoy prints a missing value as `-`.
@@ -19,6 +21,7 @@ use serde_json::{Map, Value};
 use tollgate_core::descriptor::Entry;
 use tollgate_core::response::{ResponseSelection, ResponseSummary, Usage, UsageFormat};
 
+use crate::fields::parse_count;
 use crate::tally::Tally;
 use crate::tokenizer::Visitor as _;
 
@@ -26,7 +29,7 @@ use crate::tokenizer::Visitor as _;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "unknown descriptor key {key:?}: expected `hold`, `sent`, `responded`, `complete`, `status`, \
-     `done`, `metadata`, `body:/POINTER`, `header:NAME` or `trailer:NAME`"
+     `done`, `deltas`, `last`, `metadata`, `body:/POINTER`, `header:NAME` or `trailer:NAME`"
 )]
 pub struct UnknownKeyError {
     /// The key.
@@ -57,16 +60,14 @@ pub fn summary_from_envoy<'a>(
             }
         }
     }
-    let Report { mut summary, parts, is_unsent, has_responded, is_done } = report;
+    let Report { mut summary, parts, is_unsent, has_responded, events } = report;
     if !has_responded {
         // The status, headers and body are Envoy's own.
         return Ok(ResponseSummary { reached_upstream: !is_unsent, ..ResponseSummary::default() });
     }
     summary.reached_upstream = true;
     summary.members = selection.pointers.iter().filter_map(|at| member(&parts, at)).collect();
-    // OpenAI's SDK can hang up at `[DONE]`, before the body's end.
-    let has_ended = summary.is_complete || is_done;
-    summary.usage = selection.usage.and_then(|format| usage(&parts, format, has_ended));
+    summary.usage = selection.usage.and_then(|format| usage(&parts, format, &summary, &events));
     Ok(summary)
 }
 
@@ -76,7 +77,16 @@ struct Report {
     parts: Parts,
     is_unsent: bool,
     has_responded: bool,
-    is_done: bool,
+    events: Events,
+}
+
+/// What the recipe's script saw of a stream. Envoy keeps only the last usage, so this tells whether
+/// that usage covers the whole answer.
+#[derive(Default)]
+struct Events {
+    deltas: u64,
+    ends_with_text: bool,
+    ends_with_usage: bool,
 }
 
 impl Report {
@@ -98,7 +108,12 @@ impl Report {
             ("sent", _) => self.is_unsent = !is_set,
             ("responded", _) => self.has_responded = is_number,
             ("complete", _) => summary.is_complete = is_number,
-            ("done", _) => self.is_done = is_set,
+            ("done", _) => summary.is_done = is_set,
+            ("deltas", _) => self.events.deltas = parse_count(value.as_bytes()).unwrap_or(0),
+            ("last", _) => {
+                self.events.ends_with_text = value == "text";
+                self.events.ends_with_usage = value == "usage";
+            }
             // Envoy reports 0 if the client left before the headers.
             ("status", _) => summary.status = value.parse().ok().filter(|status| *status >= 100),
             (_, Some(("body", pointer))) if pointer.starts_with('/') => {
@@ -121,22 +136,38 @@ fn member(parts: &Parts, pointer: &str) -> Option<(Box<str>, String)> {
     Some((pointer.into(), value.to_string()))
 }
 
-fn usage(parts: &Parts, format: UsageFormat, is_complete: bool) -> Option<Usage> {
-    let mut tally = Tally::new(format);
+fn usage(
+    parts: &Parts,
+    format: UsageFormat,
+    summary: &ResponseSummary,
+    events: &Events,
+) -> Option<Usage> {
+    let (mut tally, has_ended) = (Tally::new(format), summary.has_whole_body());
     // `/message/usage` sorts before `/usage`, which is also their order in Anthropic's stream.
-    parts.iter().for_each(|(pointer, part)| visit(&mut tally, pointer, part));
-    let has = |pointer| member(parts, pointer).is_some();
+    for (pointer, part) in parts {
+        visit(&mut tally, pointer, part);
+        tally.end_document();
+    }
+    let Some(seen) = tally.finish(has_ended) else {
+        return (events.deltas > 0).then(|| Usage { output: events.deltas, ..Usage::default() });
+    };
     let is_final = match format {
-        UsageFormat::Anthropic => has("/usage/output_tokens"),
+        UsageFormat::Anthropic => {
+            member(parts, "/usage/output_tokens").is_some() && (has_ended || !events.ends_with_text)
+        }
         UsageFormat::OpenAiEmbeddings => true,
         UsageFormat::OpenAiResponses => {
             let status = parts.get("/response/status").or_else(|| parts.get("/status"));
-            status.map_or(is_complete, |status| status != "queued" && status != "in_progress")
+            status.map_or(has_ended, |status| status != "queued" && status != "in_progress")
         }
-        // These may be running counts.
-        UsageFormat::OpenAiChat | UsageFormat::Gemini => is_complete,
+        // These may be running counts, or zeros in every event.
+        UsageFormat::OpenAiChat | UsageFormat::Gemini => {
+            let is_placeholder = seen.output == 0 && events.deltas > 0 && !events.ends_with_usage;
+            has_ended && !events.ends_with_text && !is_placeholder
+        }
     };
-    Some(Usage { is_final, ..tally.finish(is_complete)? })
+    let output = if is_final { seen.output } else { seen.output.max(events.deltas) };
+    Some(Usage { output, is_final, ..seen })
 }
 
 fn visit(tally: &mut Tally, pointer: &str, value: &Value) {

@@ -183,6 +183,11 @@ pub(crate) fn add_counts(left: &Counts, right: &Counts) -> Counts {
     std::array::from_fn(|at| left[at].into_iter().chain(right[at]).reduce(u64::saturating_add))
 }
 
+/// Whether any of `which` is above zero.
+pub(crate) fn has_any(counts: &Counts, which: &[Count]) -> bool {
+    which.iter().any(|count| counts[*count as usize] > Some(0))
+}
+
 /// A number that is not negative, also in quotes. Fractions round up, and large numbers saturate.
 pub(crate) fn parse_count(text: &[u8]) -> Option<u64> {
     let text = str::from_utf8(text).ok()?.trim_matches('"');

@@ -16,6 +16,7 @@ pub(crate) struct Reader {
     tokenizer: Tokenizer,
     found: Found,
     model_events_left: u8,
+    is_done: bool,
     /// An event with running counts that has not been tokenized, or nothing.
     deferred: Vec<u8>,
     deferred_usage_bytes: usize,
@@ -36,6 +37,7 @@ impl Reader {
             tokenizer: Tokenizer::new(selection.usage == Some(UsageFormat::Gemini)),
             found: Found { tally: selection.usage.map(Tally::new), members },
             model_events_left: MODEL_EVENTS_MAX,
+            is_done: false,
             deferred: Vec::new(),
             deferred_usage_bytes: 0,
         }
@@ -45,6 +47,7 @@ impl Reader {
     pub(crate) fn event(&mut self, data: &[u8]) -> bool {
         let (data, seeks_model) = (data.trim_ascii(), self.model_events_left > 0);
         if data.starts_with(b"[DONE]") {
+            self.is_done = true;
             self.read_deferred();
             self.found.tally.iter_mut().for_each(Tally::confirm);
         } else if !seeks_model && !self.prefilter.may_match(data) {
@@ -62,7 +65,7 @@ impl Reader {
     }
 
     /// Gemini and vLLM put usage into every event. If two events differ only in digits from there
-    /// on, the second overwrites every count, so the first need not be tokenized.
+    /// on, the second updates every count, so the first need not be tokenized.
     fn defer(&mut self, data: &[u8], usage_bytes: usize) {
         let old = &self.deferred[self.deferred.len() - self.deferred_usage_bytes..];
         let new = &data[data.len() - usage_bytes..];
@@ -112,6 +115,7 @@ impl Reader {
     pub(crate) fn finish(mut self, is_complete: bool, summary: &mut ResponseSummary) {
         self.read_deferred();
         let Found { tally, members } = self.found;
+        summary.is_done = self.is_done;
         summary.usage = tally.and_then(|tally| tally.finish(is_complete));
         summary.members =
             members.into_iter().filter_map(|(pointer, value)| Some((pointer, value?))).collect();

@@ -107,7 +107,7 @@ impl Scanner {
         }
     }
 
-    /// Sets the summary's `usage` and `members`. Its `is_complete` must be set already.
+    /// Sets the summary's `usage`, `members` and `is_done`. Its `is_complete` must be set already.
     pub fn finish(mut self, summary: &mut ResponseSummary) {
         self.flush();
         let is_cut = matches!(&self.mode, Mode::Inflate(inflater) if !inflater.is_complete());

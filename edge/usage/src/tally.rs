@@ -5,15 +5,17 @@
 use tollgate_core::response::{Usage, UsageFormat};
 
 use crate::document::Document;
-use crate::fields::{Count, Counts, Field, add_counts, parse_model};
+use crate::fields::{Count, Counts, Field, add_counts, has_any, parse_model};
 use crate::tokenizer::Visitor;
+
+const INPUT_PARTS: [Count; 3] = [Count::Input, Count::CacheRead, Count::CacheWrite];
 
 #[derive(Debug)]
 pub(crate) struct Tally {
     format: UsageFormat,
     current: Document,
     counts: Counts,
-    compactions: Counts,
+    extra: Counts,
     /// As JSON.
     model: Vec<u8>,
     documents: u64,
@@ -41,7 +43,7 @@ impl Tally {
             format,
             current: Document::default(),
             counts: Counts::default(),
-            compactions: Counts::default(),
+            extra: Counts::default(),
             model: Vec::new(),
             documents: 0,
             deltas: 0,
@@ -91,12 +93,16 @@ impl Tally {
         }
     }
 
+    /// Counts are cumulative, so a zero after a real count is a placeholder. Only a new division of
+    /// the input can empty one of its parts.
     fn merge(&mut self, document: &Document) {
-        if let Some(compactions) = &document.compactions {
-            self.compactions = compactions.sum();
+        if let Some(extra) = &document.extra {
+            self.extra = extra.sum();
         }
-        for (known, new) in self.counts.iter_mut().zip(document.counts) {
-            *known = new.or(*known);
+        let restates_input = has_any(&document.counts, &INPUT_PARTS);
+        for (at, (known, new)) in self.counts.iter_mut().zip(document.counts).enumerate() {
+            let may_drop = restates_input && INPUT_PARTS.iter().any(|part| *part as usize == at);
+            *known = if new > Some(0) || may_drop { new.or(*known) } else { known.or(new) };
         }
     }
 
@@ -104,6 +110,8 @@ impl Tally {
     fn finality_of(&self, document: &Document) -> Finality {
         let is_first = self.counts == Counts::default();
         let has = |count| document.counts[count as usize].is_some();
+        let has_output = |counts| has_any(counts, &[Count::Output, Count::Total]);
+        let is_empty = !has_output(&self.counts) && !has_output(&document.counts);
         match self.format {
             _ if document.is_interim => Finality::Interim,
             UsageFormat::OpenAiEmbeddings => Finality::Final,
@@ -115,6 +123,10 @@ impl Tally {
             UsageFormat::Anthropic if self.has_finish_reason => Finality::Final,
             UsageFormat::Anthropic => Finality::Likely,
             UsageFormat::OpenAiChat if !document.has_choice => Finality::Final,
+            // Some servers put zeros into every event, until the real usage follows.
+            UsageFormat::OpenAiChat if is_empty && !is_first && self.deltas > 0 => {
+                Finality::Interim
+            }
             // Usage that first appears after the text is no running count.
             UsageFormat::OpenAiChat if is_first && self.deltas > 0 && !document.has_delta => {
                 Finality::Final
@@ -132,7 +144,7 @@ impl Tally {
             return None;
         }
         let [input, output, cache_read, cache_write, reasoning, tool_input, total] =
-            add_counts(&self.counts, &self.compactions).map(Option::unwrap_or_default);
+            add_counts(&self.counts, &self.extra).map(Option::unwrap_or_default);
         let (input, output) = match self.format {
             // Some compatible servers count reasoning only in the total.
             UsageFormat::OpenAiChat => (input, output.max(total.saturating_sub(input))),

@@ -41,6 +41,26 @@ fn reports_carry_every_formats_usage() {
 }
 
 #[test]
+fn usage_must_cover_the_last_text() {
+    let real = r#"{"prompt_tokens":3,"completion_tokens":5}"#;
+    let zero = r#"{"prompt_tokens":0,"completion_tokens":0}"#;
+    for (complete, usage, last, expected) in [
+        ("1", "-", "finish", (0, 70, false)),
+        ("-", real, "finish", (3, 70, false)),
+        ("1", real, "text", (3, 70, false)),
+        ("1", real, "finish", (3, 5, true)),
+        ("1", zero, "finish", (0, 70, false)),
+        ("1", zero, "usage", (0, 0, true)),
+    ] {
+        let keys = ["responded", "complete", "body:/usage", "deltas", "last"];
+        let entries = keys.into_iter().zip(["0", complete, usage, "70", last]);
+        let entries = entries.map(|(key, value)| Entry { key, value });
+        let summary = summary_from_envoy(&Case::new(OpenAiChat).selection, entries).unwrap();
+        assert_eq!(tokens(&summary), Some(expected), "{complete} {usage} {last}");
+    }
+}
+
+#[test]
 fn failures_are_told_apart() {
     for (name, expected) in [
         ("refused", (false, None, false)),

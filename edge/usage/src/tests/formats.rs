@@ -2,7 +2,7 @@
 
 use tollgate_core::response::UsageFormat::{self, Anthropic, Gemini, OpenAiChat, OpenAiResponses};
 
-use super::{Case, DELTA, USAGE, events};
+use super::{Case, DELTA, USAGE, events, tokens};
 
 #[test]
 fn errors_and_lookalikes_have_no_usage() {
@@ -73,7 +73,7 @@ fn failed_responses_have_final_usage() {
 }
 
 #[test]
-fn anthropic_adds_caches_and_compactions() {
+fn anthropic_adds_caches_and_extra_iterations() {
     let start = concat!(
         r#"{"type":"message_start","message":{"usage":{"input_tokens":1,"output_tokens":1,"#,
         r#""cache_read_input_tokens":2,"cache_creation_input_tokens":4}}}"#,
@@ -81,9 +81,31 @@ fn anthropic_adds_caches_and_compactions() {
     let end = concat!(
         r#"{"type":"message_delta","usage":{"input_tokens":null,"output_tokens":5,"iterations":["#,
         r#"{"input_tokens":100,"output_tokens":10,"type":"compaction"},"#,
-        r#"{"type":"message","input_tokens":1},{"type":"compaction","input_tokens":200}]}}"#,
+        r#"{"type":"message","input_tokens":1},{"type":"advisor_message","input_tokens":200}]}}"#,
     );
     let case = Case::new(Anthropic);
     assert_eq!(case.tokens(events(&[start, r#"{"type":"error"}"#])), Some((7, 1, false)));
     assert_eq!(case.tokens(events(&[start, end, end])), Some((307, 15, true)));
+}
+
+#[test]
+fn zeros_do_not_erase_real_counts() {
+    let start = r#"{"type":"message_start","message":{"usage":{"input_tokens":90}}}"#;
+    for (cached, input) in [(0, 90), (80, 80)] {
+        let usage =
+            format!(r#""input_tokens":0,"cache_read_input_tokens":{cached},"output_tokens":5"#);
+        let end = format!(r#"{{"type":"message_delta","usage":{{{usage}}}}}"#);
+        assert_eq!(Case::new(Anthropic).tokens(events(&[start, &end])), Some((input, 5, true)));
+    }
+    let zero = USAGE.replace(['7', '5'], "0");
+    assert_eq!(Case::new(OpenAiChat).tokens(events(&[USAGE, &zero])), Some((7, 5, true)));
+}
+
+#[test]
+fn zeros_in_every_event_are_not_final() {
+    let text = DELTA.replace("null", r#"{"prompt_tokens":0,"completion_tokens":0}"#);
+    let (start, case) = (events(&[text.as_str(); 9]), Case::new(OpenAiChat));
+    let (failed, _) = case.run_splits(start.clone() + &events(&[r#"{"error":{}}"#, "[DONE]"]));
+    assert_eq!((tokens(&failed), failed.is_done), (Some((0, 9, false)), true));
+    assert_eq!(case.tokens(start + &events(&[USAGE, "[DONE]"])), Some((7, 5, true)));
 }

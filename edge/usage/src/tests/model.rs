@@ -37,7 +37,7 @@ fn event() -> impl Strategy<Value = Value> {
     let usage = (option::of(0..99), 0..9).prop_map(|(input, output)| {
         json!({"choices": [], "usage": {"prompt_tokens": input, "completion_tokens": output}})
     });
-    let running = (option::of(0..99), 0..12).prop_map(|(input, output)| {
+    let running = (option::of(1..99), 1..12).prop_map(|(input, output)| {
         let usage = json!({"prompt_tokens": input, "completion_tokens": output});
         json!({"choices": [{"delta": {"content": "a"}}], "model": "m", "usage": usage})
     });
@@ -53,8 +53,8 @@ fn expected_tokens(events: &[Value]) -> Option<(u64, u64, bool)> {
     let (mut input, mut output, mut deltas, mut is_final) = (0, 0, 0, None);
     for event in events {
         if let Some(count) = event["usage"]["completion_tokens"].as_u64() {
-            input = event["usage"]["prompt_tokens"].as_u64().unwrap_or(input);
-            (output, is_final) = (count, Some(true));
+            input = event["usage"]["prompt_tokens"].as_u64().filter(|it| *it > 0).unwrap_or(input);
+            (output, is_final) = (if count > 0 { count } else { output }, Some(true));
         }
         if event["choices"][0]["delta"]["content"].as_str().is_some_and(|text| !text.is_empty()) {
             (deltas, is_final) = (deltas + 1, Some(false));
