@@ -215,13 +215,16 @@ fn list(
     list
 }
 
+/// The largest integer of a structured field (RFC 9651 §3.3.1).
+const INTEGER_MAX: u64 = 999_999_999_999_999;
+
 fn push_policy(list: &mut String, limit: &LimitState<'_>) {
-    push(list, ";q=", limit.limit);
+    push(list, ";q=", limit.limit.min(INTEGER_MAX));
     push(list, ";w=", ceil_seconds(limit.window));
 }
 
 fn push_remaining(list: &mut String, limit: &LimitState<'_>) {
-    push(list, ";r=", limit.remaining);
+    push(list, ";r=", limit.remaining.min(INTEGER_MAX));
     if let Some(wait) = limit.reset() {
         push(list, ";t=", ceil_seconds(wait));
     }

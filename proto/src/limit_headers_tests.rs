@@ -56,6 +56,13 @@ fn limit_of_zero_names_no_wait() {
 }
 
 #[test]
+fn structured_integers_stop_at_fifteen_digits() {
+    let large = LimitState { limit: 1 << 53, ..limit("a", 1 << 53, 0) };
+    let expected = ["\"a\";q=999999999999999;w=60", "\"a\";r=999999999999999;t=0"];
+    assert_eq!(values(&[large], HeaderStyle::Draft11), expected);
+}
+
+#[test]
 fn long_list_keeps_the_tightest_limit() {
     let mut limits: Vec<_> =
         (0..40).map(|index| LimitState { index, ..limit("", 4, 1_000) }).collect();

@@ -85,7 +85,8 @@ impl RouteLimit {
             return Err(self.refuse(reasons::VALUE_UNAVAILABLE, message));
         };
         let Ok([bytes, cap, choices, model]) = serde_json::from_str::<[String; 4]>(size) else {
-            let message = "cannot estimate the request's cost: the body must be application/json";
+            let message = "cannot estimate the request's cost: the body must be application/json, \
+                           compressed only with gzip or deflate";
             return Err(self.refuse(reasons::INVALID_VALUE, message));
         };
         let [bytes, cap, choices] = [bytes, cap, choices].map(|text| text.parse::<u64>().ok());

@@ -33,6 +33,8 @@ pub struct Inputs {
     pub has_response: bool,
     /// `usage`.
     pub has_usage: bool,
+    /// A part of `usage` that only a language model reports.
+    pub has_model_usage: bool,
 }
 
 /// Why an expression has no result.
@@ -119,6 +121,7 @@ impl Inputs {
             _ if variable.starts_with("response.") => self.has_response = true,
             _ if variable.starts_with("usage.") => {
                 (self.has_response, self.has_usage) = (true, true);
+                self.has_model_usage |= !matches!(variable, "usage.total" | "usage.input");
             }
             _ => self.has_identity = true,
         }

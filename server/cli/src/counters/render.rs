@@ -56,7 +56,7 @@ pub(super) fn list(page: &Counters, style: &Style) -> String {
             cell(is_concurrent(row).then_some(row.held)).into(),
             windowed(Some(row.debt)),
             row.leased.to_string().into(),
-            Cell::toned(cell(row.remaining), over),
+            Cell::toned(cell(remaining(row)), over),
             cell(row.reset_after_seconds.map(countdown)).into(),
             Cell::toned(format!("{}%", used_percent(row)), over),
         ]);
@@ -117,7 +117,7 @@ pub(super) fn show(row: &CounterRow, style: &Style) -> String {
         let hits = counted(row.stranded, "leased hit");
         line("", format!("{hits} will count as used unless the leases are renewed"));
     }
-    let remaining = match row.remaining {
+    let remaining = match remaining(row) {
         Some(0) => style.tone(Tone::Bad, 0),
         remaining => cell(remaining),
     };
@@ -152,6 +152,11 @@ pub(super) fn reset_text(Reset { reset, dry_run, released, .. }: &Reset, style: 
 
 fn is_concurrent(row: &CounterRow) -> bool {
     row.limit.as_ref().is_some_and(LimitRow::is_concurrent)
+}
+
+/// An unlimited quota has no meaningful rest.
+fn remaining(row: &CounterRow) -> Option<u64> {
+    row.remaining.filter(|_| !row.limit.as_ref().is_some_and(|limit| limit.unlimited))
 }
 
 fn lease_text(lease: &LeaseRow, style: &Style) -> String {

@@ -58,7 +58,7 @@ pub(super) struct ExplainArgs {
     descriptors: Vec<Descriptor>,
     /// Hits for each descriptor; 0 only reads the counters
     #[arg(long, value_name = "N", default_value_t = 1)]
-    hits: u32,
+    hits: u64,
     /// Exit with 6 if the request would be denied
     #[arg(long)]
     exit_code: bool,

@@ -51,6 +51,11 @@ pub(super) fn validate(
     };
     refuse_conflicts(field, &entry.name, limit);
     let is_tokens = matches!(usage, Some(UsageSource::Format(_)));
+    if usage.is_some() && !is_tokens && expression.inputs().has_model_usage {
+        let message = "`cost` reads a part of `usage` that is always empty for a single number";
+        field.key("cost").reject(message, "read `usage.total`");
+        return (Cost::One, None);
+    }
     let held = reserve(field, entry.reserve.as_ref(), is_tokens, expressions);
     let is_estimated_from_request = matches!(entry.reserve, Some(RawReserve::Estimate(_)));
     (held, Some(hold(Some(ResponseCost { expression, usage, is_estimated_from_request }))))
@@ -148,7 +153,7 @@ fn reserve(
         Some(RawReserve::Cost(cost)) => {
             let held = hits(&field, Some(cost), ResultType::Number, expressions);
             if held == Cost::Fixed(0) && !is_invalid(&field) {
-                field.error("`reserve` must be at least 1, found 0");
+                field.error("`reserve` must be at least 1");
             }
             held
         }

@@ -51,6 +51,7 @@ fn invalid_settings_are_errors() {
             "{name: a, usage: gemini, cost: usage.input * 0.1}",
             "routes[0].limits[0].cost: double",
         ),
+        ("", "{name: a, usage: 'header:n', cost: usage.output}", "routes[0].limits[0].cost"),
         ("", "{name: a, reserve: 2}", "routes[0].limits[0].reserve"),
         ("", "{name: a, cost: response.status, reserve: 0}", "routes[0].limits[0].reserve"),
     ] {
@@ -68,6 +69,11 @@ fn evadable_and_ineffective_settings_are_warnings() {
         (file("", "a").replace("auth:", "hold_for: 1m, auth:"), "routes[0].hold_for"),
         (file("", "{name: a, cost: 6}"), "routes[0].limits[0].cost: 5"),
         (file("by: ['header:x-real-ip']", "a"), "routes[0].limits[0]: x-real-ip"),
+        (
+            file("", "{name: a, cost: response.status, reserve: 5}"),
+            "routes[0].limits[0].reserve: 5",
+        ),
+        (file("", "a").replace("rate: 5/m", "concurrent: 200000"), "routes[0].limits[0]: 100000"),
         (file("by: [key]", "a"), "routes[0].limits[0]: key"),
         (file("by: ['claim:org']", "a"), "routes[0].limits[0]: claim:org"),
         (file("by: ['path:id']", "a").replace("/:id", "[/:id, /]"), "routes[0].limits[0]: path:id"),

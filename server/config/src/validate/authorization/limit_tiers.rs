@@ -40,7 +40,7 @@ fn tier_quota(
         RawTierQuota::Unlimited(_) => return Some(own.unlimited()),
         RawTierQuota::Rate(_) | RawTierQuota::Bucket(_) if own.is_concurrent() => {
             let help = "write the number of requests in flight, such as `64`, or `unlimited`";
-            field.reject("a concurrency limit has no rate", help);
+            field.reject("the quota of a concurrency limit must be a number", help);
             return None;
         }
         RawTierQuota::Rate(rate) => (rate, None),

@@ -37,6 +37,7 @@ pub(super) fn warn_of_use(
     let name = &limit.name;
     warn_of_condition(&field.key("when"), limit.route_when.as_deref());
     warn_of_cost(&field.key("cost"), limit, route);
+    warn_of_holds(field, raw, limit);
     warn_of_keys(field, limit, |header| {
         let mut names = raw.authorization.headers.keys().chain(route.identity_headers.keys());
         names.any(|name| name.eq_ignore_ascii_case(header))
@@ -152,6 +153,35 @@ fn warn_of_cost(field: &Field<'_>, limit: &RouteLimit, route: &RawRoute) {
             field.warn(
                 format!("no request can pass: limit `{}` allows {burst} hits at once", limit.name),
                 "lower `cost`, or raise the limit's `burst`, `limit` or `concurrent`",
+            );
+        }
+        _ => {}
+    }
+}
+
+/// Warns of holds that deny requests long before their limit is reached.
+fn warn_of_holds(field: &Field<'_>, raw: &RawConfig, limit: &RouteLimit) {
+    let Some(quota) = limit.quota.filter(|_| limit.hold.is_some()) else { return };
+    let (name, size, room) = (&limit.name, quota.ceiling(), raw.counter_store.max_reservations);
+    match (limit.response_cost(), &limit.cost) {
+        (None, Cost::One) if (1..size).contains(&room) => field.warn(
+            format!(
+                "limit `{name}` allows {size} requests in flight, but those beyond {room} get 503"
+            ),
+            "raise `counter_store.max_reservations`",
+        ),
+        // With `from_request` the number counts tokens, and another `cost` may scale them.
+        (Some(cost), Cost::Fixed(hits))
+            if (1..=*hits).contains(&size)
+                && (!cost.is_estimated_from_request
+                    || cost.expression.source() == "usage.total") =>
+        {
+            field.key("reserve").warn(
+                format!(
+                    "an estimate of {hits} takes all {size} hits of limit `{name}`, so a request \
+                     passes only while none are spent"
+                ),
+                "lower `reserve`, or raise the limit",
             );
         }
         _ => {}
