@@ -55,7 +55,11 @@ impl<D: Decide> Edge<D> {
             let edited = self.transform_request(&mut message, edits, forward, &vars, &mut exchange);
             edited.await.map_err(charged)?;
         }
-        self.ask_for_usage(forward, &mut message, &mut exchange).await.map_err(charged)?;
+        // Some servers reject the member, and report their usage without it.
+        let mut removed = transform.request.iter().flat_map(|it| &it.edits.remove);
+        if !removed.any(|pointer| pointer.covers(&["stream_options", "include_usage"])) {
+            self.ask_for_usage(forward, &mut message, &mut exchange).await.map_err(charged)?;
+        }
         let mut has_edited_copy = false;
         if let Some(edits) = &transform.response {
             request_readable(&mut message.headers);

@@ -75,6 +75,16 @@ impl Pointer {
         !self.0.contains(&Token::Wildcard)
     }
 
+    /// Whether the pointer selects the member at `path`, or an object that contains it.
+    pub fn covers(&self, path: &[&str]) -> bool {
+        let selects = |(token, name): (&Token, &&str)| match token {
+            Token::Name(own) => **own == **name,
+            Token::AnyCase(own) => own.eq_ignore_ascii_case(name),
+            Token::Wildcard => true,
+        };
+        self.0.len() <= path.len() && self.0.iter().zip(path).all(selects)
+    }
+
     /// Makes its names match in any letter case.
     pub(super) fn ignore_case(&mut self) {
         for token in &mut self.0 {

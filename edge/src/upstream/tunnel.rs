@@ -1,14 +1,17 @@
 //! Protocol upgrades such as WebSocket (RFC 9110 §7.8).
 
 use std::io;
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::Response;
 use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncWriteExt as _, copy_bidirectional};
+use tokio::io::{AsyncWriteExt as _, copy, copy_bidirectional, split};
+use tokio::time::timeout;
 use tollgate_core::traffic::Outcome;
 use tollgate_runtime::io_timeout::TimeoutStream;
 
@@ -27,6 +30,10 @@ use super::{
     connect,
 };
 use crate::meter::Meter;
+
+/// How long a tunnel keeps its slots after one side has closed. WebSocket has no use for a
+/// half-closed connection (RFC 6455 §7.1.1), and the other side may never notice it.
+const HALF_CLOSED_MAX: Duration = Duration::from_secs(2);
 
 /// An upgraded upstream connection.
 #[derive(Debug)]
@@ -73,12 +80,33 @@ pub(crate) struct Tunnel {
 impl Tunnel {
     /// Carries bytes until both sides have ended.
     pub(crate) async fn run(self) -> io::Result<()> {
-        let _dropped_last = self.meter;
+        // Declared first, so that it is dropped after the upstream's connection.
+        let meter = self.meter;
         let UpgradedStream { mut stream, buffered } = self.upstream;
         let client: Upgraded = self.client.await.map_err(io::Error::other)?;
         let mut client = TokioIo::new(client);
         client.write_all(&buffered).await?;
-        copy_bidirectional(&mut client, &mut stream).await.map(drop)
+        if meter.is_none() {
+            return copy_bidirectional(&mut client, &mut stream).await.map(drop);
+        }
+        let (mut from_client, mut to_client) = split(client);
+        let (mut from_upstream, mut to_upstream) = split(stream);
+        let mut download = pin!(async {
+            copy(&mut from_upstream, &mut to_client).await?;
+            to_client.shutdown().await
+        });
+        let mut upload = pin!(async {
+            copy(&mut from_client, &mut to_upstream).await?;
+            to_upstream.shutdown().await
+        });
+        tokio::select! {
+            ended = &mut download => ended?,
+            ended = &mut upload => {
+                ended?;
+                return timeout(HALF_CLOSED_MAX, download).await?;
+            }
+        }
+        timeout(HALF_CLOSED_MAX, upload).await?
     }
 }
 

@@ -14,6 +14,10 @@ tollgate_runtime::declare_events! {
         /// the caller an admin token, or raise `counter_store.anonymous_reservations_percent`.
         pub(crate) ANONYMOUS_RESERVATION_REFUSED = WARN "anonymous_reservation_refused"
             [origin, number],
+        /// A cost from the response failed or was negative, so its request was charged the
+        /// estimate. Action: Let `cost` cover every model, and test for values that can be absent,
+        /// as in `'/cost' in response.body`.
+        pub(crate) COST_FAILED = WARN "cost_failed" [limit, number],
         /// A request's slots and estimates were gone before it ended, or its end could not be
         /// reported. Its real cost was not charged. Action: Check the connection to the nodes;
         /// behind Envoy, raise the route's `hold_for`.
@@ -23,6 +27,9 @@ tollgate_runtime::declare_events! {
         /// The counter store became unavailable. Limits follow their `on_unavailable`. Action:
         /// Check `tollgate cluster status`, or `tollgate status` on an agent.
         pub(crate) LEDGER_OUT_OF_REACH = WARN "ledger_out_of_reach" [reason],
+        /// Envoy's call at the end of a request has an unknown key, so the request was charged its
+        /// estimate. Action: Compare Envoy's configuration with the recipe of this version.
+        pub(crate) SETTLEMENT_INVALID = WARN "settlement_invalid" [error, number],
     }
     Authorization {
         /// A request was allowed or denied. See its section below.

@@ -38,9 +38,9 @@ routes:
   - {{id: work, match: {{path: /work}}, upstream: {{service: model, timeout: 200ms}}}}
   - {{id: chat, match: {{path: /chat}}, upstream: model, limits: [{{name: tokens, usage: openai_chat, reserve: 100}}]}}
 upstreams:
-  model: {{endpoints: ['{}']}}
+  model: {{endpoints: ['{}', '{}'], circuit_breaker: {{consecutive_failures: 10000, error_percent: 0}}}}
 ",
-            model.address
+            model.address, model.other_address
         );
         let options = ClusterOptions { limits: LIMITS, sections: &sections, ..Default::default() };
         let cluster =
@@ -133,8 +133,9 @@ async fn upstream_never_has_a_ninth_request() -> anyhow::Result<()> {
     ensure!(callers.try_join_next().is_none(), "a caller has failed");
     callers.shutdown().await;
     wait_remaining(fleet.node(), "slots", 8, TIMEOUT).await?;
-    let peak = fleet.model.seen.lock().peak;
-    ensure!((2..=8).contains(&peak), "{peak} requests were open at once");
+    let seen = fleet.model.seen.lock();
+    ensure!((2..=8).contains(&seen.peak), "{} requests were open at once", seen.peak);
+    ensure!((1..seen.requests).contains(&seen.request_ids.len()), "no request was retried");
     Ok(())
 }
 

@@ -9,7 +9,7 @@ use tollgate_tests::held_port::HeldPort;
 use tollgate_tests::http;
 use tollgate_tests::tollgate::Tollgate;
 
-use super::model::{DELTA, DONE, Model, TOKENS};
+use super::model::{DELTA, DONE, LONG_EVENTS, Model, TOKENS};
 use super::{STREAM, TIMEOUT, open, remaining, send, status, wait_remaining};
 use crate::edge::standalone::{StandaloneEdge, config_dir_with};
 
@@ -32,6 +32,8 @@ routes:
   - {{id: header, match: {{path: /header}}, upstream: model, limits: [{{name: tokens, usage: "header:X-Cost"}}]}}
   - {{id: trailer, match: {{path: /trailer}}, upstream: model, limits: [{{name: tokens, usage: "trailer:x-rows"}}]}}
   - {{id: member, match: {{path: /member}}, upstream: model, limits: [{{name: tokens, cost: "response.body['/usage/prompt_tokens'] + size(request.path)"}}]}}
+  - {{id: strict, match: {{path: /strict}}, upstream: model, request_body: {{remove: [/stream_options]}}}}
+  - {{id: unpriced, match: {{path: /unpriced}}, upstream: model, limits: [{{name: tokens, cost: "response.body['/absent']", reserve: 3}}]}}
   - {{id: own, match: {{path: /own}}, direct_response: {{status: 202}}, limits: [{{name: tokens, cost: response.status}}]}}
   - {{id: money, match: {{path: /money}}, upstream: model, limits: [{{name: money, usage: openai_chat, cost: "usage.output * 1000000000", reserve: {{from_request: true}}}}]}}
 upstreams:
@@ -84,9 +86,11 @@ pub(super) async fn expect_costs(
 }
 
 /// The ends that cost the same behind every proxy.
-pub(super) const ENDS: [(&str, &str, u64); 10] = [
+pub(super) const ENDS: [(&str, &str, u64); 12] = [
     ("/chat", "json", TOKENS),
     ("/chat", "wait", HELD),
+    ("/chat", "long", LONG_EVENTS),
+    ("/chat", "failed", HELD),
     ("/chat", "cut", HELD),
     ("/chat", "reset", HELD),
     ("/chat", "200", HELD),
@@ -124,15 +128,23 @@ async fn sequential_streams_pass_unchanged() -> anyhow::Result<()> {
     .await
 }
 
+async fn open_websocket(edge: SocketAddr, action: &str) -> anyhow::Result<TcpStream> {
+    let mut socket = TcpStream::connect(edge).await?;
+    let head = "GET /login HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\nupgrade: websocket";
+    socket.write_all(format!("{head}\r\nx-do: {action}\r\n\r\n").as_bytes()).await?;
+    ensure!(status(&mut socket).await? == 101);
+    // Unread bytes would turn a close into a reset.
+    let mut rest = Vec::new();
+    while !rest.ends_with(b"\r\n\r\n") {
+        rest.push(socket.read_u8().await?);
+    }
+    Ok(socket)
+}
+
 #[tokio::test]
 async fn websocket_keeps_its_slot() -> anyhow::Result<()> {
     at_both_edges(async |_, node, edge| {
-        let mut socket = TcpStream::connect(edge).await?;
-        let upgrade = "connection: upgrade\r\nupgrade: websocket\r\nx-do: upgrade";
-        socket
-            .write_all(format!("GET /login HTTP/1.1\r\nhost: a\r\n{upgrade}\r\n\r\n").as_bytes())
-            .await?;
-        ensure!(status(&mut socket).await? == 101);
+        let socket = open_websocket(edge, "upgrade").await?;
         let denied = http::get(edge, "/chat", &[]).await?;
         ensure!(denied.status == 429 && denied.header("retry-after") == Some("1"), "{denied:?}");
         drop(socket);
@@ -143,6 +155,36 @@ async fn websocket_keeps_its_slot() -> anyhow::Result<()> {
         Ok(())
     })
     .await
+}
+
+#[tokio::test]
+async fn half_closed_websocket_frees_its_slot() -> anyhow::Result<()> {
+    at_both_edges(async |_, node, edge| {
+        drop(open_websocket(edge, "deaf").await?);
+        wait_remaining(node, "slots", 1, TIMEOUT).await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn removed_stream_options_stay_removed() -> anyhow::Result<()> {
+    at_both_edges(async |_, node, edge| {
+        let headers = [("x-do", "stream"), ("content-type", "application/json")];
+        ensure!(http::post(edge, "/strict", &headers, STREAM).await?.status == 200);
+        // The model reports no usage unless it is asked.
+        wait_remaining(node, "tokens", BUDGET - HELD, TIMEOUT).await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn failed_cost_is_logged() -> anyhow::Result<()> {
+    let model = Model::start().await?;
+    let sections = sections(model.address, model.address);
+    let node = Tollgate::builder().sections(&sections).edge("").start().await?;
+    expect_costs(node.http_addr(), node.edge_addr()?, &[("/unpriced", "json", 3)]).await?;
+    ensure!(node.wait_events("cost_failed", 1).await?[0]["limit"] == "tokens");
+    Ok(())
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! An upstream with OpenAI's chat API that ends each request as its `x-do` header says, and counts
 //! the requests that are open at once.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::os::fd::AsFd as _;
@@ -15,12 +15,25 @@ use tokio::task::JoinSet;
 
 /// The tokens of every response.
 pub(super) const TOKENS: u64 = 30;
+/// The events of a long stream, which reports no usage.
+pub(super) const LONG_EVENTS: u64 = 150;
 pub(super) const DELTA: &str = "data: {\"choices\":[{\"delta\":{\"content\":\"hi\"}}]}\n\n";
 pub(super) const DONE: &str = "data: [DONE]\n\n";
 const USAGE: &str = r#"{"choices":[],"usage":{"prompt_tokens":10,"completion_tokens":20}}"#;
+const ZEROS_AND_ERROR: &str = r#"data: {"choices":[{"delta":{"content":"a"}}],"usage":{"completion_tokens":0}}
+
+data: {"choices":[{"delta":{"content":"b"}}],"usage":{"completion_tokens":0}}
+
+data: {"error":{"message":"overloaded"}}
+
+data: [DONE]
+
+"#;
 
 pub(super) struct Model {
     pub(super) address: SocketAddr,
+    /// A second endpoint, for retries.
+    pub(super) other_address: SocketAddr,
     pub(super) seen: Arc<Mutex<Seen>>,
     finish: watch::Sender<()>,
     _server: JoinSet<()>,
@@ -32,26 +45,28 @@ pub(super) struct Seen {
     /// The most requests that were open at once.
     pub(super) peak: usize,
     pub(super) requests: usize,
+    /// A retry repeats its request's ID.
+    pub(super) request_ids: HashSet<String>,
     pub(super) last_head: String,
 }
 
 impl Model {
     pub(super) async fn start() -> anyhow::Result<Self> {
-        let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let (address, seen, finish) =
-            (listener.local_addr()?, Arc::default(), watch::Sender::new(()));
-        let (mut server, shared, finished) = (JoinSet::new(), Arc::clone(&seen), finish.clone());
-        server.spawn(async move {
-            let mut connections = JoinSet::new();
-            while let Ok((stream, _)) = listener.accept().await {
-                connections.spawn(serve(
-                    BufReader::new(stream),
-                    Arc::clone(&shared),
-                    finished.subscribe(),
-                ));
-            }
-        });
-        Ok(Self { address, seen, finish, _server: server })
+        let bind = || TcpListener::bind("127.0.0.1:0");
+        let listeners = [bind().await?, bind().await?];
+        let (address, other_address) = (listeners[0].local_addr()?, listeners[1].local_addr()?);
+        let (seen, finish, mut server) = (Arc::default(), watch::Sender::new(()), JoinSet::new());
+        for listener in listeners {
+            let (shared, finished) = (Arc::clone(&seen), finish.clone());
+            server.spawn(async move {
+                let mut connections = JoinSet::new();
+                while let Ok((stream, _)) = listener.accept().await {
+                    let (stream, seen) = (BufReader::new(stream), Arc::clone(&shared));
+                    connections.spawn(serve(stream, seen, finished.subscribe()));
+                }
+            });
+        }
+        Ok(Self { address, other_address, seen, finish, _server: server })
     }
 
     /// Completes the streams that wait.
@@ -64,6 +79,7 @@ impl Seen {
     /// Asks the kernel which requests are still open, because their tasks learn of it later.
     fn add(&mut self, stream: std::net::TcpStream, head: &str) -> usize {
         self.requests += 1;
+        self.request_ids.extend(header(head, "x-request-id").map(str::to_owned));
         self.open.insert(self.requests, stream);
         self.open.retain(|_, it| {
             it.peek(&mut [0]).is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
@@ -82,23 +98,25 @@ async fn serve(
     while !head.ends_with("\r\n\r\n") {
         anyhow::ensure!(stream.read_line(&mut head).await? > 0);
     }
-    let header =
-        |name: &str| head.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
-    let mut body = vec![0; header("content-length").map_or(Ok(0), str::parse)?];
+    let mut body = vec![0; header(&head, "content-length").map_or(Ok(0), str::parse)?];
     stream.read_exact(&mut body).await?;
     let id = seen.lock().add(stream.get_ref().as_fd().try_clone_to_owned()?.into(), &head);
-    let action = header("x-do").unwrap_or("json");
+    let action = header(&head, "x-do").unwrap_or("json");
     let (first, last) =
         response(action, str::from_utf8(&body)?.contains(r#""include_usage":true"#));
     stream.write_all(first.as_bytes()).await?;
-    if ["wait", "hang", "upgrade"].contains(&action) {
+    if ["wait", "hang", "upgrade", "deaf"].contains(&action) {
         tokio::select! {
             _ = finished.changed() => {}
-            _ = stream.read_u8() => {}
+            _ = stream.read_u8(), if action != "deaf" => {}
         }
     }
     seen.lock().open.remove(&id);
     Ok(stream.write_all(last.as_bytes()).await?)
+}
+
+fn header<'a>(head: &'a str, name: &str) -> Option<&'a str> {
+    head.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
 }
 
 /// The bytes before and after the wait.
@@ -113,9 +131,11 @@ fn response(action: &str, has_usage: bool) -> (String, String) {
     let usage = if has_usage { format!("data: {USAGE}\n\n") } else { String::new() };
     match action {
         "stream" | "wait" => (start, chunk(&(usage + DONE)) + end),
+        "long" => (start, chunk(&DELTA.repeat(LONG_EVENTS as usize - 1)) + end),
+        "failed" => (start, chunk(ZEROS_AND_ERROR) + end),
         "cut" => (start, String::new()),
         "hang" | "reset" => Default::default(),
-        "upgrade" => (
+        "upgrade" | "deaf" => (
             "HTTP/1.1 101 X\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n".into(),
             String::new(),
         ),

@@ -12,9 +12,9 @@ use tollgate_auth::{ResponseCost, RouteLimit};
 use tollgate_core::command::{HoldAction, HoldUpdate, UpdateResult};
 use tollgate_core::descriptor::Request;
 use tollgate_core::reservation::HOLD_TERM;
-use tollgate_runtime::log_throttle::LogThrottle;
 
-use super::{SettledCost, Ticket, report_lost};
+use super::reporter::HoldReporter;
+use super::{SettledCost, Ticket};
 use crate::decide::{DecideError, Decider};
 use crate::error::CallError;
 
@@ -33,7 +33,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 pub(crate) struct EnvoyHolds {
     decider: Arc<Decider>,
     retrying: Arc<Semaphore>,
-    lost: LogThrottle,
+    reporter: HoldReporter,
 }
 
 impl EnvoyHolds {
@@ -41,7 +41,7 @@ impl EnvoyHolds {
         Self {
             decider,
             retrying: Arc::new(Semaphore::new(RETRYING_MAX)),
-            lost: LogThrottle::default(),
+            reporter: HoldReporter::default(),
         }
     }
 
@@ -64,7 +64,8 @@ impl EnvoyHolds {
         }
         let selection =
             ResponseCost::selection(limits.iter().filter_map(RouteLimit::response_cost));
-        let response = tollgate_usage::summary_from_envoy(&selection, entries());
+        let response = tollgate_usage::summary_from_envoy(&selection, entries())
+            .inspect_err(|error| self.reporter.invalid(error));
         // A mistake in Envoy's configuration charges the estimates, and frees the slots.
         let costs = response.as_ref().map(|it| ticket.costs(limits, it)).unwrap_or_default();
         let permit = Arc::clone(&self.retrying).try_acquire_owned();
@@ -97,13 +98,13 @@ impl EnvoyHolds {
             match self.send(ticket, SettledCost::action(costs)).await {
                 UpdateResult::Unknown if !is_repeated => break,
                 UpdateResult::Applied(_) | UpdateResult::Unknown => {
-                    return costs.iter().for_each(SettledCost::count);
+                    return self.reporter.settled(costs);
                 }
                 UpdateResult::Failed => is_repeated = true,
             }
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
-        report_lost(&self.lost);
+        self.reporter.lost();
     }
 
     async fn send(&self, ticket: &Ticket, action: HoldAction) -> UpdateResult {

@@ -20,18 +20,18 @@ use tollgate_core::key::{KeySecret, ReservationId};
 use tollgate_core::reservation::HOLD_TERM;
 use tollgate_core::time::{Clock, Monotonic};
 use tollgate_proto::log::UPDATES_MAX;
-use tollgate_runtime::log_throttle::LogThrottle;
 
-use super::{SettledCost, Ticket, report_lost};
+use super::reporter::HoldReporter;
+use super::{SettledCost, Ticket};
 use crate::decide::Decider;
 
 /// A fifth of the term, so that holds outlast an outage of 20 seconds.
 const RENEW_INTERVAL: Duration = Duration::from_secs(5);
 /// The pause before a failed update is repeated.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-/// An admission whose response was lost may still be on its way, so it is cancelled again after the
-/// time for which a node waits for its cluster.
-const LATE_CANCEL: Duration = Duration::from_millis(1_500);
+/// An admission whose response was lost may still be on its way. So it is cancelled again after its
+/// usual delay, and after the time for which a node waits for its cluster.
+const LATE_CANCELS: [Duration; 2] = [Duration::from_millis(50), Duration::from_millis(1_500)];
 /// Updates that may wait, beyond which such cancellations are left to expiry. All other updates are
 /// bounded by the ledger's reservations.
 const PENDING_MAX: usize = 16_384;
@@ -58,7 +58,7 @@ pub struct Holder {
     /// For each client, the round that sends its latest end.
     last_ends: Box<[AtomicU64]>,
     hasher: std::hash::RandomState,
-    lost: LogThrottle,
+    reporter: HoldReporter,
 }
 
 #[derive(Default)]
@@ -99,8 +99,8 @@ impl Holder {
     /// process alone, and `secret` must be random.
     pub fn new(local: Option<Arc<Decider>>, clock: Arc<dyn Clock>, secret: KeySecret) -> Self {
         let last_ends = (0..CLIENTS).map(|_| AtomicU64::new(0)).collect();
-        let (next_id, state, wake, rounds, hasher, lost) = Default::default();
-        Self { local, clock, secret, next_id, state, wake, rounds, last_ends, hasher, lost }
+        let (next_id, state, wake, rounds, hasher, reporter) = Default::default();
+        Self { local, clock, secret, next_id, state, wake, rounds, last_ends, hasher, reporter }
     }
 
     /// Chooses the id for a call to a node, so that a lost response leaks nothing.
@@ -208,7 +208,7 @@ impl Holder {
                 _ => false,
             };
             if is_lost {
-                report_lost(&self.lost);
+                self.reporter.lost();
             }
         }
     }
@@ -259,7 +259,7 @@ impl Hold {
 
     /// Sets the costs that are charged when this is dropped.
     pub fn set_costs(&mut self, costs: &[SettledCost]) {
-        costs.iter().for_each(SettledCost::count);
+        self.holder.reporter.settled(costs);
         self.stage = Stage::Running(SettledCost::action(costs));
     }
 }
@@ -270,7 +270,9 @@ impl Drop for Hold {
         let mut state = holder.state.lock();
         let action = match std::mem::replace(stage, Stage::Ended) {
             Stage::Asked if state.pending.len() < PENDING_MAX => {
-                holder.push(&mut state, *id, HoldAction::Cancel, LATE_CANCEL);
+                for delay in LATE_CANCELS {
+                    holder.push(&mut state, *id, HoldAction::Cancel, delay);
+                }
                 HoldAction::Cancel
             }
             // Otherwise the loss is already reported.

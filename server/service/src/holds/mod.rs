@@ -5,25 +5,10 @@
 
 pub(crate) mod envoy;
 mod holder;
+mod reporter;
 mod service;
 mod ticket;
-
-use tollgate_runtime::log_throttle::LogThrottle;
-use tollgate_telemetry::metrics;
 
 pub use self::holder::{Hold, Holder};
 pub(crate) use self::service::HoldService;
 pub use self::ticket::{SettledCost, Ticket};
-use crate::events::{self, log};
-
-/// Reports a request whose holds did not last until its end.
-fn report_lost(throttle: &LogThrottle) {
-    metrics::count_lost_hold();
-    if let Some(number) = throttle.count() {
-        log!(
-            events::HOLD_LOST,
-            number,
-            "a request lost its slots and estimates before its end was recorded"
-        );
-    }
-}

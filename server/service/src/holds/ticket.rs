@@ -7,7 +7,6 @@ use tollgate_auth::{CostBasis, Estimate, RouteLimit};
 use tollgate_core::command::HoldAction;
 use tollgate_core::key::ReservationId;
 use tollgate_core::response::ResponseSummary;
-use tollgate_telemetry::metrics;
 
 /// Names a request's holds. Only its proxy learns the id, so the id is the permission to end them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,9 +20,9 @@ pub struct Ticket {
 /// The final cost of a request in one limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SettledCost {
-    limit: Arc<str>,
-    hits: u64,
-    basis: CostBasis,
+    pub(super) limit: Arc<str>,
+    pub(super) hits: u64,
+    pub(super) basis: CostBasis,
 }
 
 impl Ticket {
@@ -54,10 +53,6 @@ impl SettledCost {
     /// The update that charges these costs.
     pub(super) fn action(all: &[Self]) -> HoldAction {
         HoldAction::Settle(all.iter().map(|cost| (Arc::clone(&cost.limit), cost.hits)).collect())
-    }
-
-    pub(super) fn count(&self) {
-        metrics::count_settlement(&self.limit, self.basis.name(), self.hits);
     }
 }
 
