@@ -8,6 +8,7 @@ mod admission;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+pub use self::admission::{admit, update_hold};
 use crate::bucket::{Bucket, Outcome};
 use crate::command::{
     Atomicity, ChargeOp, Combiner, Command, CommandError, HoldOp, LeaseOp, Reply,
@@ -65,9 +66,9 @@ pub fn execute(state: &mut impl LedgerState, command: &Command) -> Result<Reply,
             close(state, *id, parts, released)
         }
         Command::Extend { id, hold_for } => extend(state, *id, *hold_for),
-        Command::Admit { id, holds, charges } => admission::admit(state, *id, holds, charges),
+        Command::Admit { id, holds, charges } => admit(state, *id, holds, charges),
         Command::UpdateHolds { updates } => {
-            Ok(Reply::Updated(updates.iter().map(|one| admission::update(state, one)).collect()))
+            Ok(Reply::Updated(updates.iter().map(|one| update_hold(state, one)).collect()))
         }
         Command::Renew { leases } => {
             let renew = |lease: &LeaseOp| {
@@ -164,6 +165,7 @@ fn hold(
 }
 
 /// Checks that a new reservation of this weight fits, and returns the time.
+#[inline]
 fn make_room(
     state: &mut impl LedgerState,
     id: ReservationId,

@@ -79,6 +79,8 @@ pub struct AccessRecord {
     pub attempts: u32,
     /// Why the last failed attempt got no response, or why the response's body ended early.
     pub cause: Option<Box<str>>,
+    /// Whether the response has started.
+    pub(crate) has_response: bool,
     /// The response status.
     pub status: StatusCode,
     /// The gRPC status, for gRPC requests.
@@ -156,13 +158,13 @@ impl AccessRecord {
     }
 
     /// Counts the request for its version. Runs at the end, since gRPC reports its status last.
-    pub(crate) fn count_version(&self, has_response: bool) {
+    pub(crate) fn count_version(&self) {
         let Some(sample) = &self.sample else { return };
         sample.count(&Ending {
-            time_to_headers: has_response.then_some(self.time_to_headers),
+            time_to_headers: self.has_response.then_some(self.time_to_headers),
             duration: self.duration,
             // Over HTTP/1, the body of a response to HEAD is dropped unread.
-            is_complete: self.is_complete || has_response && self.method == Method::HEAD,
+            is_complete: self.is_complete || self.has_response && self.method == Method::HEAD,
             is_broken: self.is_truncated || self.reason.is_empty() && self.status.is_server_error(),
             grpc_status: self.grpc_status,
             attempts: self.attempts,
@@ -196,6 +198,7 @@ impl AccessRecord {
             endpoint: None,
             attempts: 0,
             cause: None,
+            has_response: false,
             status: StatusCode::OK,
             grpc_status: None,
             reason: "",

@@ -134,8 +134,7 @@ impl<D: Decide> Edge<D> {
         head.headers.insert(REQUEST_ID, id.clone());
         let record = Box::new(AccessRecord::new(&head, id.clone(), &conn.client, wall, monotonic));
         let (observer, clock) = (Rc::clone(&self.observer), Arc::clone(&self.clock));
-        let mut guard =
-            RecordGuard { record, upload: None, meter: None, has_response: false, observer, clock };
+        let mut guard = RecordGuard { record, upload: None, meter: None, observer, clock };
         let (record, upload) = (&mut *guard.record, &mut guard.upload);
         record.refused_head = refused_head.cloned().map(Box::new);
         record.trace = self.observer.start_trace(&mut head.headers, is_trusted_proxy);
@@ -179,7 +178,7 @@ impl<D: Decide> Edge<D> {
             record.grpc_status = grpc_status(response.headers());
         }
         record.time_to_headers = self.clock.monotonic().since(record.started);
-        guard.has_response = true;
+        record.has_response = true;
         if record.method == Method::HEAD && active.is_none() {
             // Over HTTP/1, hyper omits the body itself.
             response = without_body(response);

@@ -60,6 +60,7 @@ struct State {
 }
 
 impl Meter {
+    #[inline]
     pub(crate) fn new(
         completion: Box<dyn Completion>,
         selection: Option<&Arc<ResponseSelection>>,
@@ -91,11 +92,13 @@ impl Meter {
         (state.is_local, state.response.reached_upstream) = (true, true);
     }
 
+    #[inline]
     pub(crate) fn is_local(&self) -> bool {
         self.state.borrow().is_local
     }
 
     /// Notes that the request leaves for its upstream, and asks for a body that can be scanned.
+    #[inline]
     pub(crate) fn start(&self, headers: &mut HeaderMap, owns_connection: bool) {
         let state = &mut *self.state.borrow_mut();
         (state.response.reached_upstream, state.owns_connection) = (true, owns_connection);

@@ -42,8 +42,6 @@ pub(crate) struct RecordGuard {
     pub(crate) record: Box<AccessRecord>,
     pub(crate) upload: Option<Upload>,
     pub(crate) meter: Option<Rc<Meter>>,
-    /// Whether the response has started.
-    pub(crate) has_response: bool,
     pub(crate) observer: Rc<dyn RequestObserver>,
     pub(crate) clock: Arc<dyn Clock>,
 }
@@ -197,14 +195,14 @@ impl Drop for ResponseBody {
 
 impl Drop for RecordGuard {
     fn drop(&mut self) {
-        let Self { record, upload, meter, has_response, observer, clock } = self;
-        if !*has_response {
+        let Self { record, upload, meter, observer, clock } = self;
+        if !record.has_response {
             record.status = failure::status(codes::CANCELLED);
             record.reason = codes::CANCELLED.name();
         }
         record.received = upload.as_ref().map_or(0, Upload::received);
         record.duration = clock.monotonic().since(record.started);
-        record.count_version(*has_response);
+        record.count_version();
         if let Some(meter) = meter {
             record.settled = meter.settle(record.is_complete);
         }

@@ -78,9 +78,7 @@ impl<D: Decide> Edge<D> {
                 let trace = exchange.record.trace.as_deref();
                 self.decide(ctx, &parts.headers, exchange.snapshot, trace, None).await
             }
-            Some(admission) => {
-                Box::pin(self.admit(admission, ctx, &mut parts, &mut exchange)).await?
-            }
+            Some(admission) => self.admit(admission, ctx, &mut parts, &mut exchange).await?,
         };
         if let Some(trace) = &exchange.record.trace {
             let allowed =

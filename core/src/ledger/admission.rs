@@ -16,7 +16,11 @@ use crate::key::{HoldKey, ReservationId};
 use crate::reservation::{HOLD_MAX, HOLD_MIN, HOLD_TERM, Reservation, ReservationKind};
 use crate::store::{self, Cost, Part, SettleError};
 
-pub(super) fn admit(
+/// Executes [`Command::Admit`](crate::command::Command::Admit).
+///
+/// # Errors
+/// [`CommandError`] if it was refused.
+pub fn admit(
     state: &mut impl LedgerState,
     id: ReservationId,
     holds: &[HoldOp],
@@ -35,8 +39,8 @@ pub(super) fn admit(
     Ok(Reply::Held { id, outcomes, is_held })
 }
 
-/// A late update is as good as any until the sweep, because the holds still count.
-pub(super) fn update(state: &mut impl LedgerState, update: &HoldUpdate) -> UpdateResult {
+/// Applies one update. A late one is as good as any until the sweep, because the holds still count.
+pub fn update_hold(state: &mut impl LedgerState, update: &HoldUpdate) -> UpdateResult {
     let (open, now) = state.reservations();
     let Some(mut admission) = open.take(update.id.in_groups(0)) else {
         return UpdateResult::Unknown;
@@ -67,6 +71,7 @@ pub(super) fn update(state: &mut impl LedgerState, update: &HoldUpdate) -> Updat
 /// Frees an admission's holds, and charges each budget its entry of `costs`, or else its estimate.
 /// `None` charges nothing. If the store is full, the slots are free all the same, and `admission`
 /// keeps its budgets with these costs, for a repeated update or its expiry.
+#[inline]
 pub(super) fn spend(
     state: &mut impl LedgerState,
     admission: &mut Reservation,

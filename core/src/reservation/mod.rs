@@ -66,6 +66,7 @@ pub enum ReservationKind {
 impl Reservation {
     /// Builds a reservation from a command's holds and the outcomes of
     /// [`hold_all_or_none`](crate::store::hold_all_or_none).
+    #[inline]
     pub fn from_holds(
         hold: HoldKey,
         holds: &[HoldOp],
@@ -82,16 +83,19 @@ impl Reservation {
         holds.len().max(combiner.items.len())
     }
 
+    #[inline]
     pub(crate) fn weight(&self) -> usize {
         self.parts.len().max(self.combiner.items.len())
     }
 
     /// The key of its holds in the store.
+    #[inline]
     pub fn hold_key(&self) -> HoldKey {
         let end = if self.kind == ReservationKind::Api { self.expiry } else { HoldKey::OPEN_END };
         HoldKey { end, id: self.id }
     }
 
+    #[inline]
     fn expiry_key(&self) -> HoldKey {
         HoldKey { end: self.expiry, id: self.id }
     }
@@ -102,6 +106,7 @@ impl Reservation {
     }
 }
 
+#[inline]
 fn part(hold: &HoldOp, outcome: &Outcome, modes: Modes) -> Part {
     let ChargeOp { key, quota, charge, domain, shadow, quota_mode, .. } = hold.op;
     let hits = match charge {

@@ -59,12 +59,14 @@ impl Reservations {
     }
 
     /// Whether one more reservation of this weight fits.
+    #[inline]
     pub(crate) fn has_room(&self, weight: usize) -> bool {
         let weight_max = self.capacity.saturating_mul(PARTS_MEAN_MAX);
         self.count < self.capacity && self.weight.saturating_add(weight) <= weight_max
     }
 
     /// Inserts a reservation with a unique id.
+    #[inline]
     pub(crate) fn insert(&mut self, reservation: Reservation) {
         let Some(partition) = self.partitions.get_mut(index(reservation.id)) else { return };
         let partition = Arc::make_mut(partition);
@@ -80,6 +82,7 @@ impl Reservations {
     }
 
     /// Removes a reservation that was committed or cancelled.
+    #[inline]
     pub(crate) fn take(&mut self, id: ReservationId) -> Option<Reservation> {
         let partition = Arc::make_mut(self.partitions.get_mut(index(id))?);
         let taken = partition.by_id.remove(&id)?;
@@ -130,12 +133,14 @@ impl Reservations {
     }
 
     /// Looks up a reservation, even if it has expired.
+    #[inline]
     pub(crate) fn get(&self, id: ReservationId) -> Option<&Reservation> {
         self.partitions.get(index(id))?.by_id.get(&id)
     }
 }
 
 /// Ids are keyed hashes, so callers cannot pick a partition.
+#[inline]
 fn index(id: ReservationId) -> usize {
     (id.high() % PARTITIONS as u64) as usize
 }

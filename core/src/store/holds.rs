@@ -65,6 +65,7 @@ impl Holds {
     }
 
     /// Holds more of `key` for a reservation.
+    #[inline]
     pub(super) fn add(&mut self, key: Key, hold: HoldKey, hits: u64) {
         let holds = self.by_key.entry(key).or_default();
         let held = holds.by_expiry.entry(hold).or_default();
@@ -112,6 +113,7 @@ impl Holds {
     }
 
     /// Releases what a reservation holds of `key`, and returns how much that was.
+    #[inline]
     pub(super) fn remove(&mut self, key: Key, hold: HoldKey) -> Option<u64> {
         let holds = self.by_key.get_mut(&key)?;
         let hits = holds.by_expiry.remove(&hold)?;
@@ -221,6 +223,7 @@ impl HeldHits {
     }
 
     /// The outcome of taking slots of a concurrency limit. A peek asks for one.
+    #[inline]
     pub(super) fn take_slots(&self, quota: &Quota, charge: Charge) -> Outcome {
         let slots = if let Charge::Hits(slots) = charge { slots } else { 0 };
         let over = self.total.saturating_add(slots.max(1)) > quota.limit;

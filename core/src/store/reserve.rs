@@ -17,6 +17,7 @@ impl Shard {
     ///
     /// # Errors
     /// [`StoreFullError`] if the shard cannot store the refusal.
+    #[inline]
     pub fn hold<'a>(
         &mut self,
         request: impl Into<ChargeRequest<'a>>,
@@ -29,17 +30,17 @@ impl Shard {
             Charge::Hits(hits) => hits,
             Charge::Refund(_) => 0,
         };
-        let quota = request.quota.without_overdraft();
-        let request = ChargeRequest { quota: &quota, charge: Charge::Hits(hits), ..request };
         let now = self.advance_clock(now);
         let held = self.current_holds(request.key, now);
-        if quota.is_concurrent() {
-            let outcome = held.take_slots(&quota, request.charge);
+        if request.quota.is_concurrent() {
+            let outcome = held.take_slots(request.quota, Charge::Hits(hits));
             if hits > 0 && !outcome.over {
                 self.holds.add(request.key, hold, hits);
             }
             return Ok(outcome);
         }
+        let quota = request.quota.without_overdraft();
+        let request = ChargeRequest { quota: &quota, charge: Charge::Hits(hits), ..request };
         let mut copy = self.copy_bucket(request.key, &quota, now);
         let peeked = held.charge(&mut copy, &quota, Charge::Hits(0), now);
         if hits == 0 {
@@ -95,6 +96,7 @@ impl Shard {
     }
 
     /// Releases what a reservation holds of `key`.
+    #[inline]
     pub(super) fn remove_hold(&mut self, key: Key, hold: HoldKey) -> Option<u64> {
         self.holds.remove(key, hold)
     }

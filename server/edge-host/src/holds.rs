@@ -62,6 +62,7 @@ impl HolderThread {
 }
 
 /// Gives an admitted request the holds of its ticket.
+#[inline]
 pub(super) fn attach(
     holder: &Arc<Holder>,
     ticket: Box<Ticket>,

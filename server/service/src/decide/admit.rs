@@ -97,10 +97,24 @@ impl Decider {
         let options = CallOptions { deadline, ..CallOptions::default() };
         let reply = self.execute(Command::UpdateHolds { updates }, options).await;
         let Ok(LedgerReply { reply: Reply::Updated(results), .. }) = reply else { return failed() };
-        for (part, outcome) in results.iter().flat_map(UpdateResult::budgets) {
+        results.iter().for_each(|result| self.count_settled(result));
+        results
+    }
+
+    /// Applies one update if the counters are in this process alone, and returns whether it did.
+    #[inline]
+    pub(crate) fn update_local_hold(&self, update: &HoldUpdate) -> bool {
+        let Some(local) = self.ledger.local() else { return false };
+        let result = local.update_hold(update, &|| self.ledger.local_now());
+        self.count_settled(&result);
+        matches!(result, UpdateResult::Applied(_))
+    }
+
+    #[inline]
+    fn count_settled(&self, result: &UpdateResult) {
+        for (part, outcome) in result.budgets() {
             self.reporter.count_spent(None, part, outcome, 0, &self.active());
         }
-        results
     }
 
     /// Shadow limits must deny nothing, so a request goes on without their holds if the ledger
@@ -112,10 +126,17 @@ impl Decider {
         hold: HoldRequest,
         deadline: Option<Monotonic>,
     ) -> Result<LedgerReply, LedgerError> {
-        let execute = |command| self.ledger.execute(Call { idempotency: None, command }, deadline);
+        let execute =
+            |command| Box::pin(self.ledger.execute(Call { idempotency: None, command }, deadline));
         let id = hold.id.map_or_else(|| self.ledger.reservation_id(&[]), Ok)?;
         let (holds, charges) = self.operands(plan, active, hold);
-        let error = match execute(Command::Admit { id, holds, charges }).await {
+        let admitted = match self.ledger.local() {
+            Some(local) => {
+                local.admit(id, &holds, &charges, &|| self.ledger.local_now()).map_err(Into::into)
+            }
+            None => execute(Command::Admit { id, holds, charges }).await,
+        };
+        let error = match admitted {
             Err(error @ (Unsupported | Rejected(CommandError::ReservationsFull))) => error,
             result => return result,
         };
@@ -132,6 +153,7 @@ impl Decider {
         Ok(charged)
     }
 
+    #[inline]
     fn operands(
         &self,
         plan: &Plan<'_>,
@@ -155,6 +177,7 @@ impl Decider {
 }
 
 /// Reorders the outcomes of an admission, in which the holds come first.
+#[inline]
 fn in_plan_order(
     plan: &Plan<'_>,
     hold: HoldRequest,

@@ -3,7 +3,6 @@
 //! A request owns a [`Hold`], whose drop ends it, so no way in which a request ends leaks a slot.
 //! Updates are repeated until the ledger has taken them, or until expiry has made them needless.
 
-use std::collections::BTreeSet;
 use std::hash::BuildHasher as _;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -11,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use futures_util::{FutureExt as _, StreamExt as _, stream};
+use futures_util::{StreamExt as _, stream};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
@@ -63,7 +62,7 @@ pub struct Holder {
 
 #[derive(Default)]
 struct State {
-    running: BTreeSet<ReservationId>,
+    running: foldhash::HashSet<ReservationId>,
     pending: Vec<Pending>,
     /// The number of rounds that have begun.
     round: u64,
@@ -111,6 +110,7 @@ impl Holder {
 
     /// Takes over the holds of an admitted request. The request must await the future, if there is
     /// one: only after a first renewal does this process's death spend the estimates.
+    #[inline]
     pub fn keep(
         self: &Arc<Self>,
         ticket: &Ticket,
@@ -229,15 +229,12 @@ impl Holder {
     }
 
     fn end(&self, id: ReservationId, action: HoldAction, client: Option<IpAddr>) {
-        if let Some(decider) = &self.local {
-            let updates = vec![HoldUpdate { id, action: action.clone() }];
-            let results = decider.update_holds(updates, None).now_or_never();
-            if let Some([UpdateResult::Applied(_)]) = results.as_deref() {
-                return;
-            }
+        let update = HoldUpdate { id, action };
+        if self.local.as_ref().is_some_and(|decider| decider.update_local_hold(&update)) {
+            return;
         }
         let mut state = self.state.lock();
-        self.push(&mut state, id, action, Duration::ZERO);
+        self.push(&mut state, id, update.action, Duration::ZERO);
         self.last_end(client).store(state.round + 1, Ordering::Relaxed);
     }
 
@@ -258,6 +255,7 @@ impl Hold {
     }
 
     /// Sets the costs that are charged when this is dropped.
+    #[inline]
     pub fn set_costs(&mut self, costs: &[SettledCost]) {
         self.holder.reporter.settled(costs);
         self.stage = Stage::Running(SettledCost::action(costs));

@@ -7,8 +7,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use crossbeam_utils::CachePadded;
 use parking_lot::{Mutex, MutexGuard};
+use smallvec::SmallVec;
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::{Command, CommandError};
+use tollgate_core::command::{ChargeOp, Command, CommandError, HoldOp, HoldUpdate, UpdateResult};
 use tollgate_core::key::{Key, KeySecret, ReservationId};
 use tollgate_core::ledger::{self, LedgerState};
 use tollgate_core::plan::Operation;
@@ -35,6 +36,9 @@ const SHARD_MIN: ShardBounds = ShardBounds { keys_max: 250, bytes_max: 32 << 10 
 
 /// Maximum shards, which bounds the memory of an empty ledger.
 const SHARDS_MAX: usize = 16_384;
+
+/// Keys of one command whose locks need no allocation.
+const KEYS_USUAL: usize = 4;
 
 /// Ticks in a full background sweep.
 const SWEEP_TICKS: u16 = 30;
@@ -108,6 +112,26 @@ impl LocalLedger {
         Ok(LedgerReply { reply, at: transaction.now, is_replay: false })
     }
 
+    /// Executes an admission without building a command, because a route has one for each request.
+    #[inline]
+    pub(crate) fn admit(
+        &self,
+        id: ReservationId,
+        holds: &[HoldOp],
+        charges: &[ChargeOp],
+        clock: &dyn Fn() -> Now,
+    ) -> Result<LedgerReply, CommandError> {
+        let mut transaction = self.begin_with_reservations(clock);
+        let reply = ledger::admit(&mut transaction, id, holds, charges)?;
+        Ok(LedgerReply { reply, at: transaction.now, is_replay: false })
+    }
+
+    /// Likewise for an admission's end.
+    #[inline]
+    pub(crate) fn update_hold(&self, update: &HoldUpdate, clock: &dyn Fn() -> Now) -> UpdateResult {
+        ledger::update_hold(&mut self.begin_with_reservations(clock), update)
+    }
+
     pub(super) fn reservation_id(&self, secret: &KeySecret) -> ReservationId {
         secret.reservation_id(self.next_id.fetch_add(1, Ordering::Relaxed))
     }
@@ -146,6 +170,12 @@ impl LocalLedger {
         Transaction { ledger: self, clock, now: clock(), reservations: None }
     }
 
+    #[inline]
+    fn begin_with_reservations<'a>(&'a self, clock: &'a dyn Fn() -> Now) -> Transaction<'a> {
+        let reservations = Some(self.reservations.lock());
+        Transaction { ledger: self, clock, now: clock(), reservations }
+    }
+
     /// The low half of a key hashes inside its shard, so the high half chooses the shard.
     fn index(&self, key: Key) -> usize {
         key.high() as usize % self.shards.len()
@@ -157,7 +187,7 @@ impl LocalLedger {
 
     /// Locks the shards of all keys in index order, to avoid deadlock.
     fn lock_all(&self, keys: impl Iterator<Item = Key>) -> LockedShards<'_> {
-        let mut indexes: Vec<_> = keys.map(|key| self.index(key)).collect();
+        let mut indexes: SmallVec<[_; KEYS_USUAL]> = keys.map(|key| self.index(key)).collect();
         indexes.sort_unstable();
         indexes.dedup();
         let lock = |at: usize| self.shards.get(at).map(|shard| (at, shard.lock()));
@@ -212,6 +242,7 @@ impl LedgerState for Transaction<'_> {
         self.ledger.lock_all(keys.into_iter())
     }
 
+    #[inline]
     fn reservations(&mut self) -> (&mut Reservations, Now) {
         let locked = self.reservations.get_or_insert_with(|| {
             let locked = self.ledger.reservations.lock();
@@ -225,7 +256,7 @@ impl LedgerState for Transaction<'_> {
 /// Shards that are locked together, by number.
 struct LockedShards<'a> {
     ledger: &'a LocalLedger,
-    shards: Vec<(usize, MutexGuard<'a, Shard>)>,
+    shards: SmallVec<[(usize, MutexGuard<'a, Shard>); KEYS_USUAL]>,
 }
 
 impl Shards for LockedShards<'_> {

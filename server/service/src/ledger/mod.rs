@@ -96,6 +96,7 @@ impl Ledger {
     }
 
     /// A unique id for a reservation of these holds.
+    #[inline]
     pub(crate) fn reservation_id(&self, holds: &[HoldOp]) -> Result<ReservationId, LedgerError> {
         match &self.backend {
             Backend::Local(local) => Ok(local.reservation_id(&self.secret)),
