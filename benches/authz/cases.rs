@@ -52,7 +52,7 @@ pub(crate) const LIMITED_CASES: [Case; 1] = [Case {
     path: "/keyed/4711?expand=items",
     credential: Credential::Key,
     expected: Code::Ok,
-    allocations: 31,
+    allocations: 29,
     goal_nanos: KEY_NANOS,
 }];
 
@@ -90,7 +90,7 @@ pub(crate) const CASES: [Case; 5] = [
         path: "/planned/4711?expand=items",
         credential: Credential::Token,
         expected: Code::Ok,
-        allocations: 36,
+        allocations: 34,
         goal_nanos: PLAN_NANOS,
     },
     Case {
