@@ -1,9 +1,12 @@
 //! The authenticated identity.
 
+mod client;
+
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use self::client::{Client, ClientStore};
 use crate::claim::{Claims, ValueError};
 
 /// The sender of a request, as authenticated by a provider.
@@ -27,6 +30,8 @@ pub struct Identity {
     pub scopes: Vec<Box<str>>,
     /// Quotas that override those of named limits and of the tier.
     pub overrides: Vec<QuotaOverride>,
+    /// The client's record, if that has quotas of its own.
+    pub record: Option<Arc<Client>>,
     /// No credential was presented, and the route allows that.
     pub is_anonymous: bool,
     /// All JWT claims; `None` for other credentials.
@@ -87,14 +92,15 @@ pub struct QuotaOverride {
     pub quota: KeyQuota,
 }
 
-/// An API key's own quota for a limit.
+/// An API key's or a client's own quota for a limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyQuota {
     /// Other numbers.
     Rate {
         /// Hits in each window.
         hits: u64,
-        /// The window. The quota is ignored if the limit's window has changed; zero for a concurrency limit.
+        /// The window. The quota is ignored if the limit's window has changed; zero for a concurrency
+        /// limit, a calendar window and credits.
         per: Duration,
         /// The capacity of a token bucket.
         burst: Option<u64>,

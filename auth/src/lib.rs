@@ -47,7 +47,9 @@ pub use self::certificate::{
 pub use self::claim::{Claims, ValueError, has_stray_bracket};
 pub use self::credential::{Carrier, CredentialSource};
 pub use self::denial::{CustomResponse, Denial, DenialKind};
-pub use self::identity::{Identity, IdentityField, KeyQuota, QuotaOverride, UnusableClaim};
+pub use self::identity::{
+    Client, ClientStore, Identity, IdentityField, KeyQuota, QuotaOverride, UnusableClaim,
+};
 pub use self::issuer::Issuer;
 pub use self::limit::{
     BODY_KEY, Cost, CostBasis, Estimate, HoldSettings, LimitAttribute, LimitInput, Location,

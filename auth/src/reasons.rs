@@ -85,6 +85,11 @@ declare_errors! {
         /// The client's address, user or client ID is blocked. `tollgate explain` names the block,
         /// and `tollgate blocks delete` ends it.
         BLOCKED = 403 "blocked",
+        /// The client's record does not list the provider of this credential. Add it with
+        /// `tollgate clients set NAME --provider`.
+        CLIENT_PROVIDER = 403 "client_provider",
+        /// The client is suspended. `tollgate clients resume` ends that.
+        CLIENT_SUSPENDED = 403 "client_suspended",
         /// The client's address is unknown, or not in the route's `allow_from`.
         CLIENT_IP = 403 "client_ip",
         /// The `allow` policy failed with an evaluation error, such as a division by zero.

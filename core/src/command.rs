@@ -13,10 +13,13 @@ use crate::key::{Fingerprint, Key, ReservationId};
 pub use crate::key::{HashSlot, SLOTS};
 use crate::lease::Grant;
 use crate::limit::Quota;
-pub use crate::operands::{ChargeOp, Combiner, HoldAction, HoldOp, HoldUpdate, LeaseOp, all_allow};
+pub use crate::operands::{
+    AccountAction, AccountUpdate, ChargeOp, Combiner, HoldAction, HoldOp, HoldUpdate, LeaseOp,
+    all_allow,
+};
 use crate::plan::Plan;
 use crate::reservation::Reservation;
-use crate::store::{Part, SettleOutcome, Weights};
+use crate::store::{Balance, Part, SettleOutcome, Weights};
 use crate::time::Now;
 
 /// How the charges of a request depend on each other.
@@ -142,6 +145,20 @@ pub enum Command {
         /// The buckets, each once.
         keys: Vec<Key>,
     },
+    /// Adds credits, or takes them away: [`Reply::ToppedUp`].
+    TopUp {
+        /// The counter; its charge is ignored.
+        op: Box<ChargeOp>,
+        /// The hash of the caller's ID. A counter applies each once.
+        id: u64,
+        /// The change of the balance.
+        hits: i64,
+    },
+    /// Acknowledges notices or deletes durable counters. Returns [`Reply::Done`].
+    UpdateAccounts {
+        /// A group ignores those of other groups' counters.
+        updates: Vec<AccountUpdate>,
+    },
     /// Sets a group's capacity. The first command of every group; a repeated one has no effect,
     /// so that it cannot undo a [`Command::Resize`]. Returns [`Reply::Done`].
     SetBounds(GroupBounds),
@@ -223,6 +240,8 @@ pub enum Reply {
     Granted(Vec<Option<Grant>>),
     /// A result for each update, in order.
     Updated(Vec<UpdateResult>),
+    /// The balance after a top-up.
+    ToppedUp(Balance),
     /// Success without a result.
     Done,
     /// The command was not executed.
@@ -260,7 +279,7 @@ pub enum CommandError {
     /// No open reservation has this id.
     #[error("no open reservation has this ID")]
     UnknownReservation,
-    /// The idempotency key was used for another request.
+    /// The idempotency key, or a top-up's ID, was used for another request.
     #[error("the idempotency key was already used for a different request")]
     Conflict,
     /// The idempotency cache is full.

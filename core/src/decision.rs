@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::bucket::Outcome;
-use crate::charge::Charge;
+use crate::charge::{Charge, HITS_MAX};
 use crate::limit::{Limit, Mode, Quota, SMALL_MAX};
 use crate::plan::{Item, Operation, Plan};
 
@@ -156,8 +156,12 @@ fn wait_after_spending(operation: &Operation<'_>, outcome: &Outcome) -> Option<D
 
 /// Whether the request would be over if nothing was spent of any limit.
 fn exceeds(plan: &Plan<'_>, statuses: &[Status<'_>]) -> bool {
-    let never_passes = |operation: &Operation<'_>| {
+    let never_passes = |operation: &Operation<'_>, status: &Status<'_>| {
         let is_enforced = operation.limit.is_none_or(|limit| !limit.shadow);
+        if operation.quota.window.is_endless() {
+            // Credits have a wait only while others hold them.
+            return is_enforced && status.wait().is_zero();
+        }
         is_enforced && operation.quota.is_exceeded_by(operation.charge)
     };
     let operations = |item: &Item<'_>| match item {
@@ -165,7 +169,8 @@ fn exceeds(plan: &Plan<'_>, statuses: &[Status<'_>]) -> bool {
         Item::Unmatched | Item::Unlimited(_) | Item::Replaced => None,
     };
     is_over(plan.items.iter().zip(statuses).map(|(item, status)| {
-        let is_exceeded = operations(item).is_some_and(|all| all.iter().any(never_passes));
+        let is_exceeded =
+            operations(item).is_some_and(|all| all.iter().any(|it| never_passes(it, status)));
         let over = status.code == Code::OverLimit && is_exceeded;
         Status { code: if over { Code::OverLimit } else { Code::Ok }, ..*status }
     }))
@@ -263,10 +268,14 @@ fn tightest<'a>(
 }
 
 fn limit_status<'a>(limit: LimitInfo<'a>, outcome: Option<&Outcome>, modes: Modes) -> Status<'a> {
-    let LimitInfo { quota, name, shadow, quota_mode, is_hidden } = limit;
+    let LimitInfo { mut quota, name, shadow, quota_mode, is_hidden } = limit;
     let over = outcome.is_none_or(|outcome| outcome.over);
     if quota.is_unlimited() && !over {
         return Status::unlimited();
+    }
+    if let Some(outcome) = outcome.filter(|_| quota.window.is_endless()) {
+        // Callers see the balance after the latest top-up as the limit.
+        quota.limit = outcome.after.saturating_add(outcome.remaining).min(HITS_MAX);
     }
     let reset_after = outcome
         .map_or(Duration::ZERO, |outcome| outcome.retry_after.unwrap_or(outcome.reset_after));

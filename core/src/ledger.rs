@@ -11,13 +11,14 @@ use std::time::Duration;
 pub use self::admission::{admit, update_hold};
 use crate::bucket::{Bucket, Outcome};
 use crate::command::{
-    Atomicity, ChargeOp, Combiner, Command, CommandError, HoldOp, LeaseOp, Reply,
+    AccountUpdate, Atomicity, ChargeOp, Combiner, Command, CommandError, HoldOp, LeaseOp, Reply,
 };
 use crate::key::{HoldKey, Key, ReservationId};
 use crate::limit::Quota;
 use crate::reservation::{HOLD_MAX, HOLD_MIN, Reservation, ReservationKind, Reservations};
 use crate::store::{
     self, HeldHits, Part, Preview, SettleError, SettleOutcome, Shard, Shards, StoreFullError,
+    TopUpError,
 };
 use crate::time::Now;
 
@@ -78,6 +79,18 @@ pub fn execute(state: &mut impl LedgerState, command: &Command) -> Result<Reply,
         }
         Command::Reset { keys } => {
             Ok(Reply::Reset(keys.iter().map(|key| reset(state, *key)).collect()))
+        }
+        Command::TopUp { op, id, hits } => {
+            let mut shards = state.lock([op.key]);
+            match shards.shard(op.key).ok_or(StoreFullError)?.top_up(op, *id, *hits, now) {
+                Ok(balance) => Ok(Reply::ToppedUp(balance)),
+                Err(TopUpError::Full) => Err(CommandError::Full),
+                Err(TopUpError::Conflict) => Err(CommandError::Conflict),
+            }
+        }
+        Command::UpdateAccounts { updates } => {
+            updates.iter().for_each(|update| update_account(state, update));
+            Ok(Reply::Done)
         }
         // Only a replica is maintained through commands, and it applies them itself.
         Command::SetBounds(_) | Command::Resize { .. } | Command::Tick => Ok(Reply::Done),
@@ -279,6 +292,16 @@ fn expire(state: &mut impl LedgerState, id: ReservationId) {
     }
     // The expiry error is expected.
     drop(release(state, expired.hold_key(), &expired.parts));
+}
+
+fn update_account(state: &mut impl LedgerState, update: &AccountUpdate) {
+    let key = update.key;
+    // As for a reset, a miss must only read.
+    if state.read(key, |shard| shard.accounts().get(key).is_some()) == Some(true)
+        && let Some(shard) = state.lock([key]).shard(key)
+    {
+        shard.update_account(update);
+    }
 }
 
 /// Removes a bucket, and returns it with its text.

@@ -2,23 +2,16 @@
 //!
 //! Planning spends nothing and knows no time, so `explain` and the decision share it.
 
+mod label;
+
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use arrayvec::ArrayString;
-
+pub use self::label::{INLINE_LABEL, LABEL_BYTES_MAX, Label, is_unprintable};
 use crate::descriptor::{Charge, Descriptor, Entry, INLINE_DOMAIN, Override, Request};
 use crate::key::{DomainTag, Key};
-use crate::limit::{
-    Bound, Domain, Excess, Limit, LimitSet, NAMED_DOMAIN, NamedLimitRef, Quota, RuleMatch,
-};
-
-/// Maximum length of a stored label, in bytes.
-pub const LABEL_BYTES_MAX: usize = 256;
-
-/// Replaces the domain in the labels of inline limits.
-pub const INLINE_LABEL: &str = "(inline)";
+use crate::limit::{Bound, Domain, Excess, Limit, LimitSet, NAMED_DOMAIN, Quota, RuleMatch};
 
 /// One charge of one bucket.
 #[derive(Clone, Copy, Debug)]
@@ -40,152 +33,25 @@ pub struct Operation<'a> {
 }
 
 impl Operation<'_> {
+    /// Whether it counts in a named limit's counter.
+    #[inline]
+    pub fn is_named(&self) -> bool {
+        self.label.named.is_some() || self.label.domain == NAMED_DOMAIN
+    }
+
+    /// The request's value for one of the keys that its named limit counts by.
+    pub fn named_value(&self, key: &str) -> Option<&str> {
+        let counts_by =
+            self.label.named.map_or(self.is_named(), |it| it.by.iter().any(|by| **by == *key));
+        let entry = self.label.entries.iter().find(|entry| entry.key == key);
+        entry.filter(|_| counts_by).map(|entry| entry.value)
+    }
+
     /// Whether it returns hits to a named limit's counter. An override in the domain of named
     /// limits reaches that counter too, if it has the same window.
     pub fn is_named_refund(&self) -> bool {
-        matches!(self.charge, Charge::Refund(_))
-            && (self.label.named.is_some() || self.label.domain == NAMED_DOMAIN)
+        matches!(self.charge, Charge::Refund(_)) && self.is_named()
     }
-}
-
-/// The readable form of a key; rendered only when a bucket is created.
-#[derive(Clone, Copy, Debug)]
-pub struct Label<'a> {
-    /// The domain.
-    pub domain: &'a str,
-    /// The entries as the caller sent them.
-    pub entries: &'a [Entry<'a>],
-    /// The named limit that owns the bucket. If set, its descriptor is rendered instead.
-    pub named: Option<&'a NamedLimitRef>,
-}
-
-/// Precedes each entry in a label.
-const ENTRY: char = '\u{1e}';
-/// Separates an entry's key and value.
-const VALUE: char = '\u{1f}';
-/// Terminates an incomplete label.
-const TRUNCATED: char = '\u{18}';
-
-impl<'a> Label<'a> {
-    /// Renders at most [`LABEL_BYTES_MAX`] bytes for [`Label::parse`]. A label that is longer or
-    /// contains separators is truncated or marked, and can then only be displayed.
-    pub fn to_text(&self) -> Box<str> {
-        let mut text = String::with_capacity(64);
-        let entries = match self.named {
-            None => {
-                text.push_str(self.domain);
-                push_entries(&mut text, self.entries.iter().copied())
-            }
-            Some(named) => {
-                text.push_str(NAMED_DOMAIN);
-                push_entries(&mut text, named.entries(self.entries))
-            }
-        };
-        let separators = text.bytes().filter(|byte| matches!(byte, 0x18 | 0x1e | 0x1f)).count();
-        let is_complete = text.len() < LABEL_BYTES_MAX && separators == 2 * entries;
-        if !is_complete {
-            text.truncate(text.floor_char_boundary(LABEL_BYTES_MAX - TRUNCATED.len_utf8()));
-            text.push(TRUNCATED);
-        }
-        text.into_boxed_str()
-    }
-
-    /// The same text as [`Self::to_text`], without an allocation.
-    pub fn to_inline(&self) -> ArrayString<LABEL_BYTES_MAX> {
-        match self.named {
-            None => inline_label(self.domain, self.entries.iter().copied()),
-            Some(named) => inline_label(NAMED_DOMAIN, named.entries(self.entries)),
-        }
-    }
-
-    /// Parses a complete label into domain and entries.
-    pub fn parse(text: &'a str) -> Option<(&'a str, Vec<Entry<'a>>)> {
-        if text.ends_with(TRUNCATED) {
-            return None;
-        }
-        let mut parts = text.split(ENTRY);
-        let domain = parts.next()?;
-        let entry = |part: &'a str| {
-            let (key, value) = part.split_once(VALUE)?;
-            Some(Entry { key, value })
-        };
-        Some((domain, parts.map(entry).collect::<Option<Vec<_>>>()?))
-    }
-
-    /// The label's domain, or a prefix of it if truncated.
-    pub fn domain_of(text: &str) -> &str {
-        text.split([ENTRY, TRUNCATED]).next().unwrap_or_default()
-    }
-
-    /// Whether a label belongs to `domain`. A truncated domain matches by prefix.
-    pub fn is_in_domain(text: &str, domain: &str) -> bool {
-        let prefix_len = domain.floor_char_boundary(LABEL_BYTES_MAX - TRUNCATED.len_utf8());
-        let rest = text.strip_prefix(&domain[..prefix_len]);
-        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with([ENTRY, TRUNCATED]))
-    }
-
-    /// A label's text for people: `domain key=value key=value`, with `…` where something is cut.
-    pub fn printable(text: &str) -> String {
-        let render = |c: char| match c {
-            ENTRY => ' ',
-            VALUE => '=',
-            TRUNCATED => '…',
-            c if is_unprintable(c) => char::REPLACEMENT_CHARACTER,
-            c => c,
-        };
-        text.chars().map(render).collect()
-    }
-}
-
-/// Whether a terminal may interpret the character: controls, line separators and bidirectional
-/// formatting.
-pub fn is_unprintable(c: char) -> bool {
-    let is_bidi = matches!(c,
-        '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    c.is_control() || matches!(c, '\u{2028}' | '\u{2029}') || is_bidi
-}
-
-/// Adds entries until the text is full; returns how many it added.
-fn push_entries<'e>(text: &mut String, entries: impl Iterator<Item = Entry<'e>>) -> usize {
-    let mut count = 0;
-    for entry in entries {
-        if text.len() >= LABEL_BYTES_MAX {
-            break;
-        }
-        text.push(ENTRY);
-        text.push_str(entry.key);
-        text.push(VALUE);
-        text.push_str(entry.value);
-        count += 1;
-    }
-    count
-}
-
-fn inline_label<'e>(
-    domain: &'e str,
-    entries: impl Iterator<Item = Entry<'e>>,
-) -> ArrayString<LABEL_BYTES_MAX> {
-    let mut text = ArrayString::new();
-    let mut is_complete = true;
-    let parts = entries.flat_map(|entry| [(Some(ENTRY), entry.key), (Some(VALUE), entry.value)]);
-    for (separator, part) in [(None, domain)].into_iter().chain(parts) {
-        // The last byte is kept for the mark.
-        let room = (LABEL_BYTES_MAX - 1 - text.len()).checked_sub(usize::from(separator.is_some()));
-        let Some(room) = room else {
-            is_complete = false;
-            break;
-        };
-        separator.into_iter().for_each(|separator| text.push(separator));
-        text.push_str(&part[..part.floor_char_boundary(room)]);
-        is_complete &= part.len() <= room && !part.contains([ENTRY, VALUE, TRUNCATED]);
-        if part.len() > room {
-            break;
-        }
-    }
-    if !is_complete {
-        text.push(TRUNCATED);
-    }
-    text
 }
 
 /// What one descriptor matched.
@@ -212,6 +78,8 @@ pub struct Plan<'a> {
     pub operations: Vec<Operation<'a>>,
     /// Every limit must allow the request, whatever the global quota mode says.
     pub ignores_quota_mode: bool,
+    /// One of its quotas [is billed](Quota::is_billed).
+    pub is_billed: bool,
 }
 
 impl<'a> Plan<'a> {
@@ -229,7 +97,7 @@ impl<'a> Plan<'a> {
             domain: Some(domain),
             items: Vec::with_capacity(count),
             operations: Vec::with_capacity(count),
-            ignores_quota_mode: false,
+            ..Self::default()
         };
         let mut replaced = Vec::new();
         for descriptor in request.descriptors {
@@ -242,17 +110,19 @@ impl<'a> Plan<'a> {
         plan
     }
 
-    /// Whether its domain charges all operations or none.
+    /// Whether it charges all operations or none.
     #[inline]
     pub fn is_atomic(&self) -> bool {
-        self.domain.is_some_and(|domain| domain.options.atomic)
+        self.is_billed || self.domain.is_some_and(|domain| domain.options.atomic)
     }
 
     /// Lets limits that have a `wait` queue the request, for at most `max`.
     #[cold]
     pub fn allow_waiting(&mut self, max: Duration) {
         for Operation { quota, limit, .. } in &mut self.operations {
-            if let Some(limit) = limit.filter(|_| !quota.is_unlimited()) {
+            if let Some(limit) =
+                limit.filter(|_| !matches!(quota.excess, Excess::Allow | Excess::Record))
+            {
                 quota.excess = Excess::queue(limit.wait.min(max));
             }
         }
@@ -319,7 +189,9 @@ impl<'a> Plan<'a> {
             replaced.extend(limit.replaces.iter());
             let Bound::Limited(quota) = limit.bound else { return Item::Unlimited(limit) };
             let quota = match descriptor.limit_override {
-                Some(Override::Tier(other)) if other.shape(0) == quota.shape(0) => other,
+                Some(Override::Tier(other)) if other.shape(0) == quota.shape(0) => {
+                    quota.with_numbers_of(other)
+                }
                 _ => quota,
             };
             let quota = Quota { counts_refused: !domain.options.atomic, ..quota };

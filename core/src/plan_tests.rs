@@ -3,7 +3,7 @@
 use super::*;
 use crate::descriptor::Override;
 use crate::key::KeySecret;
-use crate::limit::{Node, Options, Rules, Unit, Window};
+use crate::limit::{NamedLimitRef, Node, Options, Rules, Unit, Window};
 
 fn limit(name: &str, replaces: &[&str]) -> Limit {
     Limit {

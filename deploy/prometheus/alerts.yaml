@@ -139,6 +139,22 @@ groups:
         annotations:
           summary: "The counter store of {{ $labels.instance }} is {{ $value | humanizePercentage }} full."
           runbook: docs/alerts.md#tollgateledgernearfull
+      - alert: TollgateDurableCountersNearFull
+        expr: tollgate_durable_counters / tollgate_durable_counters_max > 0.85
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its maximum of durable counters."
+          runbook: docs/alerts.md#tollgatedurablecountersnearfull
+      - alert: TollgateWebhookFailing
+        expr: |
+          sum by (namespace, job, webhook) (increase(tollgate_webhook_attempts_total{result="failed"}[15m])) > 0
+          and sum by (namespace, job, webhook) (increase(tollgate_webhook_attempts_total{result="delivered"}[15m])) == 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} cannot deliver events to the webhook {{ $labels.webhook }}."
+          runbook: docs/alerts.md#tollgatewebhookfailing
       - alert: TollgateLiveKeyEvicted
         expr: sum by (namespace, job) (increase(tollgate_ledger_evicted_total[10m])) > 0
         labels: {severity: warning}

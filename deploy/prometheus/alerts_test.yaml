@@ -226,6 +226,38 @@ tests:
       - {series: 'tollgate_ledger_bytes_max{job="t"}', values: 100x20}
     alert_rule_test: [{alertname: TollgateLedgerNearFull, eval_time: 6m, exp_alerts: []}]
 
+  - name: TollgateDurableCountersNearFull fires when 90% are used
+    interval: 1m
+    input_series:
+      - {series: 'tollgate_durable_counters{job="t"}', values: 90x20}
+      - {series: 'tollgate_durable_counters_max{job="t"}', values: 100x20}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="TollgateDurableCountersNearFull", alertstate="firing"})
+        eval_time: 6m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: TollgateDurableCountersNearFull is silent when 80% are used
+    interval: 1m
+    input_series:
+      - {series: 'tollgate_durable_counters{job="t"}', values: 80x20}
+      - {series: 'tollgate_durable_counters_max{job="t"}', values: 100x20}
+    alert_rule_test: [{alertname: TollgateDurableCountersNearFull, eval_time: 6m, exp_alerts: []}]
+
+  - name: TollgateWebhookFailing fires when every attempt fails
+    interval: 1m
+    input_series:
+      - {series: 'tollgate_webhook_attempts_total{job="t", webhook="w", result="failed"}', values: 0+1x40}
+      - {series: 'tollgate_webhook_attempts_total{job="t", webhook="w", result="delivered"}', values: 0x40}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="TollgateWebhookFailing", alertstate="firing"})
+        eval_time: 35m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: TollgateWebhookFailing is silent when some attempts succeed
+    interval: 1m
+    input_series:
+      - {series: 'tollgate_webhook_attempts_total{job="t", webhook="w", result="failed"}', values: 0+1x40}
+      - {series: 'tollgate_webhook_attempts_total{job="t", webhook="w", result="delivered"}', values: 0+1x40}
+    alert_rule_test: [{alertname: TollgateWebhookFailing, eval_time: 35m, exp_alerts: []}]
+
   - name: TollgateLiveKeyEvicted fires when one counter is evicted
     interval: 1m
     input_series:

@@ -147,6 +147,8 @@ pub struct Allowed {
     pub client: Option<Arc<str>>,
     /// The service version to which the request gets early access, if the route has several.
     pub preferred_version: Option<Arc<str>>,
+    /// The body for [`Action::Quotas`](crate::Action::Quotas).
+    pub quotas: Option<Box<str>>,
     /// The available values of [`Route::identity`].
     pub identity: Vec<(Arc<str>, Box<str>)>,
 }

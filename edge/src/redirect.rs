@@ -81,6 +81,19 @@ pub(crate) fn redirect_response(status: StatusCode, location: Option<&str>) -> R
 }
 
 impl DirectResponse {
+    /// The response with a caller's quotas. A node that does not know the route's action yet sends
+    /// none.
+    #[cold]
+    pub(crate) fn with_quotas(quotas: Option<&str>) -> Response<Bytes> {
+        let missing = r#"{"error":"unavailable","message":"the quotas are unavailable"}"#;
+        let status = quotas.map_or(StatusCode::SERVICE_UNAVAILABLE, |_| StatusCode::OK);
+        let body = Bytes::copy_from_slice(quotas.unwrap_or(missing).as_bytes());
+        let mut response = Self { status, body }.to_response();
+        let no_store = HeaderValue::from_static("no-store");
+        response.headers_mut().insert(http::header::CACHE_CONTROL, no_store);
+        response
+    }
+
     pub(crate) fn to_response(&self) -> Response<Bytes> {
         let mut response = Response::new(self.body.clone());
         *response.status_mut() = self.status;

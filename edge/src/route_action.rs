@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use http::header::{CONTENT_LENGTH, ORIGIN};
 use http::{HeaderMap, Response};
 
+use crate::DirectResponse;
 use crate::cors::{Cors, UpstreamHeaders};
 use crate::decide::{AdmissionState, Decide, DecisionRequest, EdgeVerdict};
 use crate::entity_tag;
@@ -116,6 +117,10 @@ impl<D: Decide> Edge<D> {
             }
             Action::Reply(reply) => {
                 Ok(finalize_response(ResponseBody::local(reply.to_response()), ctx, allowed))
+            }
+            Action::Quotas => {
+                let response = DirectResponse::with_quotas(allowed.quotas.as_deref());
+                Ok(finalize_response(ResponseBody::local(response), ctx, allowed))
             }
         }
     }

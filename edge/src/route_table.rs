@@ -155,6 +155,8 @@ pub enum Action {
     Redirect(Redirect),
     /// Send a direct response.
     Reply(DirectResponse),
+    /// Send the caller's quotas, which the decider supplies.
+    Quotas,
 }
 
 impl Action {
@@ -163,7 +165,7 @@ impl Action {
         match self {
             Self::Forward(forward) => Some(forward.body_bytes_max),
             Self::Compose(compose) => Some(compose.body_bytes_max),
-            Self::None | Self::Redirect(_) | Self::Reply(_) => None,
+            Self::None | Self::Redirect(_) | Self::Reply(_) | Self::Quotas => None,
         }
     }
 
@@ -185,6 +187,7 @@ impl Action {
             Self::Compose(compose) => Some(compose.describe()),
             Self::Redirect(redirect) => Some(format!("redirect ({})", redirect.status.as_u16())),
             Self::Reply(reply) => Some(format!("direct response ({})", reply.status.as_u16())),
+            Self::Quotas => Some("the caller's quotas".to_owned()),
         }
     }
 }

@@ -33,7 +33,7 @@ pub struct LimitState<'a> {
     pub limit: u64,
     /// Hits at once.
     pub burst: u64,
-    /// The window's length.
+    /// The window's length; zero for credits.
     pub window: Duration,
     /// Hits that are left.
     pub remaining: u64,
@@ -57,7 +57,7 @@ impl<'a> LimitState<'a> {
             index,
             limit: current.quota.limit,
             burst: current.quota.burst(),
-            window: Duration::from_nanos(current.quota.window.nanos()),
+            window: current.quota.length().unwrap_or_default(),
             remaining: status.available,
             reset_after: current.reset_after,
             is_over: status.code == Code::OverLimit,
@@ -81,11 +81,11 @@ impl<'a> LimitState<'a> {
         if self.is_over { 0 } else { self.remaining }
     }
 
-    /// Time until it resets; `None` if no wait refills it: its limit is zero, or reservations hold
-    /// all of it.
+    /// Time until it resets; `None` if no wait refills it: its limit is zero, its hits are
+    /// credits, or reservations hold all of it.
     fn reset(&self) -> Option<Duration> {
         let is_held = self.remaining == 0 && self.reset_after.is_zero();
-        (self.limit > 0 && !is_held).then_some(self.reset_after)
+        (self.limit > 0 && !is_held && !self.window.is_zero()).then_some(self.reset_after)
     }
 }
 
@@ -220,7 +220,9 @@ const INTEGER_MAX: u64 = 999_999_999_999_999;
 
 fn push_policy(list: &mut String, limit: &LimitState<'_>) {
     push(list, ";q=", limit.limit.min(INTEGER_MAX));
-    push(list, ";w=", ceil_seconds(limit.window));
+    if !limit.window.is_zero() {
+        push(list, ";w=", ceil_seconds(limit.window));
+    }
 }
 
 fn push_remaining(list: &mut String, limit: &LimitState<'_>) {

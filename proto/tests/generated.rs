@@ -33,6 +33,9 @@ const GENERATED: [&str; 6] = [
 /// Packages whose `bytes` are shared, not copied: entries of a log.
 const SHARED_BYTES: [&str; 1] = [".tollgate.peer.v1"];
 
+/// Large, rare fields, which would enlarge every call, slot and reply.
+const BOXED: [&str; 3] = ["Call.command.top_up", "Bucket.plain.account", "DurableCounter.account"];
+
 /// Every field of every message that nodes of two versions exchange or read from disk, one per
 /// line. Lines are added and never changed: an older node would read something else.
 const FIELDS: &str = "tests/fields-between-nodes.txt";
@@ -76,6 +79,9 @@ fn generated_code_is_up_to_date() {
     let mut config = tonic_prost_build::configure();
     for package in SHARED_BYTES {
         config = config.bytes(package);
+    }
+    for field in BOXED {
+        config = config.boxed(format!(".tollgate.log.v1.{field}"));
     }
     config.btree_map(".").build_transport(false).out_dir(out.path()).compile_fds(set).unwrap();
     for generated in GENERATED {

@@ -19,6 +19,9 @@ tollgate_runtime::declare_events! {
         /// The counter store started empty. `limits_spent` counts the limits that start exhausted
         /// because of their `initial_state`.
         pub(crate) COLD_START = INFO "cold_start" [limits_spent],
+        /// Monthly counters are in memory alone, or a cluster ignores those of a single node. Action:
+        /// See the message.
+        pub(crate) COUNTERS_NOT_KEPT = WARN "counters_not_kept" [],
         /// Shutdown is complete.
         pub(crate) DRAINED = INFO "drained" [],
         /// Shutdown has begun. Health checks fail, while the listeners keep serving for

@@ -72,12 +72,19 @@ impl FaultInjector {
     /// # Errors
     /// When the node's file cannot be written.
     pub(crate) fn attach(&self, name: &str, command: &mut Command) -> anyhow::Result<()> {
+        command.envs(self.variables(name)?);
+        Ok(())
+    }
+
+    /// The variables that do so.
+    ///
+    /// # Errors
+    /// When the node's file cannot be written.
+    pub fn variables(&self, name: &str) -> anyhow::Result<[(&'static str, PathBuf); 2]> {
         if !self.file(name).exists() {
             fs::write(self.file(name), encode(Faults::default()))?;
         }
-        command.env("LD_PRELOAD", self.dir.path().join("failing.so"));
-        command.env("NODE_FAULTS", self.file(name));
-        Ok(())
+        Ok([("LD_PRELOAD", self.dir.path().join("failing.so")), ("NODE_FAULTS", self.file(name))])
     }
 
     /// Sets a started node's faults; they survive restarts.

@@ -9,6 +9,7 @@ mod auth;
 mod client;
 mod cluster;
 mod config;
+mod customers;
 mod deploy;
 mod edge;
 mod harness;

@@ -29,6 +29,11 @@ impl<'a> Authorized<'a> {
         self.rule.fails_open
     }
 
+    /// Whether the response lists the caller's quotas.
+    pub fn shows_quotas(&self) -> bool {
+        self.rule.shows_quotas
+    }
+
     /// The service version to which this request gets early access, if the route has several.
     pub fn preferred_version(&self) -> Option<&'a Arc<str>> {
         self.preferred_version

@@ -5,10 +5,13 @@
 //! route           named by the proxy's operator, or found in the table (404)
 //! client address  one that the route allows (403)
 //! credentials     those that the route requires (400, 401, 503)
+//! client record   not suspended, and open to this provider (403)
 //! scopes, policy  whether this identity is authorized (403)
 //! ```
 
 mod authorized;
+mod client_record;
+mod describe;
 mod provider;
 #[cfg(test)]
 mod provider_tests;
@@ -35,8 +38,8 @@ pub use self::rule::{RouteAccess, Rule};
 use crate::denial::{Denial, DenialKind};
 use crate::reasons;
 use crate::{
-    AuthRequest, AuthnResult, Carrier, CredentialError, Identity, NormalizedTarget, Policy,
-    PolicyContext, PolicyResult, RouteLimit, jwt,
+    AuthRequest, AuthnResult, Carrier, ClientStore, CredentialError, Identity, NormalizedTarget,
+    Policy, PolicyContext, PolicyResult, RouteLimit, jwt,
 };
 
 /// The context key with which a proxy names a request's route.
@@ -54,6 +57,7 @@ pub struct Authorizer {
     tolerated: PathOptions,
     /// The identity of every request on a public route.
     anonymous: Arc<Identity>,
+    clients: Option<Arc<dyn ClientStore>>,
 }
 
 /// Common credential headers, possibly meant only for the upstream.
@@ -98,7 +102,22 @@ impl Authorizer {
         let carriers = CARRIERS.into_iter().chain(providers.iter().flat_map(Provider::headers));
         let carriers = carriers.map(Into::into).collect();
         let (routes, anonymous) = (Routes::new(routes)?, Arc::new(Identity::anonymous(None)));
-        Ok(Self { by_index, by_id, routes, providers, carriers, tolerated, anonymous })
+        Ok(Self {
+            by_index,
+            by_id,
+            routes,
+            providers,
+            carriers,
+            tolerated,
+            anonymous,
+            clients: None,
+        })
+    }
+
+    /// Applies the records of `clients` to every identity.
+    #[must_use]
+    pub fn with_clients(self, clients: Arc<dyn ClientStore>) -> Self {
+        Self { clients: Some(clients), ..self }
     }
 
     /// Whether nothing at all is allowed, because there are no routes.
@@ -169,7 +188,7 @@ impl Authorizer {
             (Some(assumed), RouteAccess::Required { .. }) => (Arc::clone(assumed), Vec::new()),
             _ => self.authenticate(rule, newer, request, now).await?,
         };
-        verdict.identity = Some(Arc::clone(&identity));
+        let identity = self.apply_record(identity, assumed.is_some(), verdict)?;
         if !rule.scopes.iter().all(|scope| identity.scopes.contains(scope)) {
             let challenges = rule.scope_challenges();
             return Err(Denial {

@@ -29,6 +29,8 @@ pub struct Rule {
     pub limits: Box<[RouteLimit]>,
     /// Whether requests pass when the ledger is unavailable.
     pub fails_open: bool,
+    /// Whether the response lists the caller's quotas.
+    pub shows_quotas: bool,
     /// Early access to service versions; the first matching policy wins.
     pub first: Box<[(Arc<str>, Arc<Policy>)]>,
 }

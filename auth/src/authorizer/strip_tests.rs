@@ -30,6 +30,7 @@ fn authorizer(providers: Vec<ProviderKind>, is_optional: bool) -> Authorizer {
         header_policy: HeaderPolicy::new(&ReservedHeaders::default(), Vec::new()).unwrap(),
         limits: Box::default(),
         fails_open: false,
+        shows_quotas: false,
         first: Box::default(),
         allow_from: Box::default(),
     };

@@ -63,6 +63,7 @@ pub(super) fn rule(id: &str, access: RouteAccess) -> Rule {
         header_policy,
         limits: Box::default(),
         fails_open: false,
+        shows_quotas: false,
         first: Box::default(),
         allow_from: Box::default(),
     }

@@ -1,8 +1,10 @@
 //! An HTTP/1.1 connection to an external server, for sequential requests.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use http::header::{self, HeaderValue};
-use http::{Request, Response, StatusCode};
+use http::{Request, Response, StatusCode, response};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{self, SendRequest};
@@ -14,6 +16,12 @@ use super::FetchError;
 
 /// Maximum size of a response head.
 const HEAD_BYTES_MAX: usize = 32 * 1024;
+
+/// The most of an unwanted body that is read to keep the connection.
+const DISCARDED_BYTES_MAX: usize = 64 << 10;
+
+/// How long such a body may take.
+const DISCARD_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Marks requests as absolute-form, for a forward proxy (RFC 9112 §3.2.2).
 #[derive(Clone, Debug)]
@@ -53,9 +61,7 @@ impl Connection {
         request: &Request<Bytes>,
         bytes_max: usize,
     ) -> Result<Response<Bytes>, FetchError> {
-        self.sender.ready().await.map_err(FetchError::Http)?;
-        let sent = self.sender.send_request(build_request(request, self.proxied.as_ref())?);
-        let response = sent.await.map_err(FetchError::Http)?;
+        let response = self.request(request).await?;
         match response.status() {
             StatusCode::OK => read_body(response, bytes_max).await,
             StatusCode::NOT_MODIFIED if request.headers().contains_key(header::IF_NONE_MATCH) => {
@@ -63,6 +69,28 @@ impl Connection {
             }
             other => Err(FetchError::Status(other.as_u16())),
         }
+    }
+
+    /// Sends one request and discards the response's body. Also returns whether the connection can
+    /// be used again.
+    pub(super) async fn exchange(
+        &mut self,
+        request: &Request<Bytes>,
+    ) -> Result<(response::Parts, bool), FetchError> {
+        let (head, body) = self.request(request).await?.into_parts();
+        // The status is the answer, even if the body never ends.
+        let body = Limited::new(body, DISCARDED_BYTES_MAX).collect();
+        let is_read = matches!(tokio::time::timeout(DISCARD_TIMEOUT, body).await, Ok(Ok(_)));
+        Ok((head, is_read))
+    }
+
+    async fn request(
+        &mut self,
+        request: &Request<Bytes>,
+    ) -> Result<Response<Incoming>, FetchError> {
+        self.sender.ready().await.map_err(FetchError::Http)?;
+        let sent = self.sender.send_request(build_request(request, self.proxied.as_ref())?);
+        sent.await.map_err(FetchError::Http)
     }
 
     /// Whether the server has closed it already.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, Either, select};
-use http::{Request, Response, Uri};
+use http::{Request, Response, Uri, response};
 use parking_lot::Mutex;
 use rustls::ClientConfig;
 use tokio::time::timeout;
@@ -183,6 +183,35 @@ impl HttpFetcher {
             Either::Right((Err(_), pooled)) => pooled.await,
             Either::Left((response, _)) | Either::Right((response, _)) => response,
         }
+    }
+
+    /// Sends a request once, and returns the head of the response, whatever its status. The caller
+    /// applies the timeout, and may have `pooled_max` requests in flight.
+    ///
+    /// # Errors
+    /// [`FetchError`] if there is no response.
+    pub async fn deliver(
+        &self,
+        request: &Request<Bytes>,
+        pooled_max: usize,
+    ) -> Result<response::Parts, FetchError> {
+        self.policy.permits(request.uri())?;
+        let origin = Origin::from_url(request.uri());
+        let exchange = async |mut conn: Connection| {
+            let (head, is_read) = conn.exchange(request).await?;
+            let mut pooled = self.pooled.lock();
+            if is_read && pooled.len() < pooled_max {
+                pooled.push((origin.clone(), conn));
+            }
+            Ok(head)
+        };
+        // The server may just have closed a pooled connection.
+        if let Some(conn) = self.take_pooled(&origin)
+            && let Ok(head) = exchange(conn).await
+        {
+            return Ok(head);
+        }
+        exchange(self.open(&origin).await?).await
     }
 
     /// Sends one request and pools the connection if the response was fully read.

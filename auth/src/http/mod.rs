@@ -1,4 +1,4 @@
-//! The HTTP client for identity providers, whose URLs and responses are not trusted.
+//! The HTTP client for identity providers and webhooks, whose URLs and responses are not trusted.
 //!
 //! It restricts destinations, uses the environment's proxies, and bounds each response.
 

@@ -52,6 +52,7 @@ impl ClaimMapping {
         };
         let roles = |value: &Value| claim::list(value).map(Some);
         Identity {
+            record: None,
             key: None,
             provider: Arc::clone(provider),
             user: reader.read(IdentityField::User, &self.user, key),

@@ -64,10 +64,12 @@ impl RouteLimit {
             true => self.estimate_from_request(cost, &saved, hits, input)?,
             false => (hits, !matches!(self.cost, Cost::Expression(_))),
         };
-        // A guess above the caller's whole quota would deny every request.
+        // A guess above the caller's whole quota would deny every request. Credits have no
+        // such bound, because top-ups add to them.
         let own = self.override_for(input.identity);
         let quota = if let Some(Override::Tier(quota)) = own { Some(quota) } else { self.quota };
-        let max = quota.filter(|_| is_default).map_or(HITS_MAX, |quota| quota.ceiling());
+        let max = quota.filter(|it| is_default && !it.window.is_endless());
+        let max = max.map_or(HITS_MAX, |quota| quota.ceiling());
         Ok(hits.min(max).max(1))
     }
 

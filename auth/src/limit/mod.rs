@@ -132,6 +132,16 @@ impl RouteLimit {
         std::iter::once(Entry { key: NAMED_KEY, value: &self.name }).chain(by)
     }
 
+    /// The values for [`Self::by`] that all of a caller's requests have; `None` if they depend on
+    /// the request.
+    pub fn caller_values<'a>(&'a self, input: &LimitInput<'a>) -> Option<Vec<Cow<'a, str>>> {
+        use LimitAttribute::{Client, Key, Provider, Tier, User};
+        let value = |(_, by): &'a (_, LimitAttribute)| {
+            by.value(input).ok().filter(|_| matches!(by, Client | User | Key | Tier | Provider))
+        };
+        self.by.iter().map(value).collect()
+    }
+
     /// Whether the limit applies only because a condition cannot be evaluated.
     pub fn has_failing_condition(&self, input: &LimitInput<'_>) -> bool {
         let fails = |condition: &Arc<Policy>| {

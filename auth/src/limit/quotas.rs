@@ -1,4 +1,4 @@
-//! Chooses a caller's quota for a limit: its API key's, its tier's, or the limit's own.
+//! Chooses a caller's quota for a limit: its API key's, its client's, its tier's, or the limit's.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use tollgate_core::descriptor::Override;
 use tollgate_core::limit::Quota;
 
 use super::{LimitAttribute, RouteLimit};
-use crate::{Identity, KeyQuota, QuotaOverride, UnusableClaim};
+use crate::{Client, Identity, KeyQuota, QuotaOverride, UnusableClaim};
 
 /// A limit's quota for one tier.
 #[derive(Clone, Debug, PartialEq)]
@@ -18,11 +18,18 @@ pub struct Tier {
 }
 
 impl RouteLimit {
-    /// The identity's quota override, if any: from its API key, or else its tier.
+    /// The identity's quota override, if any: from its API key, its client, or else its tier.
     pub fn override_for(&self, identity: &Identity) -> Option<Override> {
         let own = identity.overrides.iter().find(|custom| *custom.limit == *self.name);
         let own = own.and_then(|custom| self.quota_of(custom));
+        let own = own.or_else(|| self.client_quota(identity.record.as_deref()?));
         own.or_else(|| self.tier_quota(identity.tier.as_deref()?)).map(Override::Tier)
+    }
+
+    /// A client's own quota, if it has one and the limit counts by client.
+    pub fn client_quota(&self, client: &Client) -> Option<Quota> {
+        let own = client.quotas.iter().find(|custom| *custom.limit == *self.name)?;
+        self.quota_of(own).filter(|_| self.is_keyed_by(&LimitAttribute::Client))
     }
 
     /// The quota of a tier, if it has one of its own.
@@ -35,6 +42,14 @@ impl RouteLimit {
     pub fn is_per_identity(&self) -> bool {
         use LimitAttribute::{Client, Key, User};
         self.by.iter().any(|(_, by)| matches!(by, Client | User | Key))
+    }
+
+    /// Whether both count in the same counters.
+    pub fn has_counters_of(&self, other: &Self) -> bool {
+        let shape = |limit: &Self| limit.quota.map(|quota| quota.shape(0));
+        self.name == other.name
+            && self.by.iter().map(|by| &by.0).eq(other.by.iter().map(|by| &by.0))
+            && shape(self) == shape(other)
     }
 
     /// Whether `attribute` is among the limit's keys.
@@ -64,7 +79,8 @@ impl RouteLimit {
             return Some(own.unlimited());
         };
         let window = Duration::from_nanos(if own.is_concurrent() { 0 } else { own.window.nanos() });
-        let quota = own.with_limit(hits).filter(|_| window == per);
+        let is_same = window == per || per.is_zero() && own.window.name().is_some();
+        let quota = own.with_limit(hits).filter(|_| is_same);
         // The limit may have become a window since, which has no burst.
         quota.map(|quota| burst.and_then(|burst| quota.with_burst(burst)).unwrap_or(quota))
     }

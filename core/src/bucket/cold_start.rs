@@ -26,6 +26,7 @@ impl Bucket {
         let plain = match self {
             Self::Plain(plain) => plain,
             Self::Penalised(penalised) => &penalised.inner,
+            Self::Account(account) => return account.reset(now),
         };
         *self = Self::Plain(match plain {
             PlainBucket::SlidingWindow(window) => {

@@ -1,4 +1,5 @@
-//! Fixed windows: hits since the last multiple of the window's length since the UNIX epoch.
+//! Fixed windows: hits since the last multiple of the window's length since the UNIX epoch, or
+//! since a boundary of the calendar.
 //!
 //! The reference service's rules: a hit is over if the count *with it* exceeds the limit; refused
 //! hits stay counted, so an oversized charge closes the window for everyone behind it; zero hits
@@ -8,10 +9,12 @@
 //! On a rule change, a new limit applies from the next hit and keeps the count; a new length uses
 //! another bucket.
 
+use std::time::Duration;
+
 use super::Outcome;
 use super::compact::{Compact, NUMBER_MAX};
 use crate::descriptor::Charge;
-use crate::limit::{Quota, SMALL_MAX, Window};
+use crate::limit::{Alignment, Quota, SMALL_MAX, Window};
 use crate::time::{Now, Wall};
 
 /// The count of one window.
@@ -30,11 +33,21 @@ impl FixedWindow {
         Self { ends: Wall::from_nanos(ends), hits: 0 }
     }
 
+    /// The same for any kind of window.
+    #[inline]
+    pub(super) fn for_quota(quota: &Quota, now: Now) -> Self {
+        match quota.window.alignment() {
+            Alignment::Epoch => Self::new(quota.window, now),
+            Alignment::Calendar => Self { ends: quota.window_at(now.epoch).end, hits: 0 },
+            Alignment::Endless => Self { ends: Wall::from_nanos(u64::MAX), hits: 0 },
+        }
+    }
+
     /// Applies `charge`. A `now` before the window is clamped to its start, so setting the clock
     /// back frees nothing.
     pub fn charge(&mut self, quota: &Quota, charge: Charge, now: Now) -> Outcome {
         if self.is_expired(now) {
-            *self = Self::new(quota.window, now);
+            *self = Self::for_quota(quota, now);
         }
         let (before, limit) = (self.hits, quota.limit);
         let (after, over) = match charge {
@@ -48,7 +61,8 @@ impl FixedWindow {
         // Replicas of earlier versions saturate at 32 bits.
         self.hits = after.min(if before.max(limit) > SMALL_MAX { NUMBER_MAX } else { SMALL_MAX });
         let left = limit.saturating_sub(after);
-        let reset_after = self.ends.since(now.epoch);
+        let reset_after =
+            if quota.window.is_endless() { Duration::ZERO } else { self.ends.since(now.epoch) };
         Outcome {
             over,
             before,
@@ -67,9 +81,7 @@ impl FixedWindow {
     /// Rolls back hits admitted at `charged_at` if that lies in the current window; otherwise they
     /// have already expired.
     pub fn roll_back(&mut self, quota: &Quota, hits: u64, charged_at: Now, now: Now) {
-        let ends = self.ends.as_nanos();
-        let starts = ends.saturating_sub(quota.window.nanos());
-        let in_window = (starts..ends).contains(&charged_at.epoch.as_nanos());
+        let in_window = Self::for_quota(quota, charged_at).ends == self.ends;
         // A saturated count has lost the true total.
         if in_window && !self.is_expired(now) && ![SMALL_MAX, NUMBER_MAX].contains(&self.hits) {
             self.hits = self.hits.saturating_sub(hits);
@@ -96,8 +108,6 @@ impl From<Compact> for FixedWindow {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use proptest::prelude::*;
 
     use super::*;

@@ -4,6 +4,7 @@
 //! holds only what its algorithm must remember; the numbers of the limit come with every operation,
 //! so a raised or lowered limit acts with the next hit.
 
+mod account;
 mod cold_start;
 mod compact;
 mod fixed_window;
@@ -14,6 +15,10 @@ mod token_bucket;
 
 use std::time::Duration;
 
+pub use account::{
+    Account, DAYS_MAX, History, NOTICES_MAX, Notice, OTHER_THRESHOLDS_MAX, TOP_UPS_MAX,
+    WINDOWS_MAX, WindowTotal,
+};
 use compact::PackedDuration;
 pub use compact::{Compact, Kind};
 pub use fixed_window::FixedWindow;
@@ -24,7 +29,7 @@ pub use token_bucket::TokenBucket;
 
 use crate::descriptor::Charge;
 use crate::limit::{Algorithm, Quota, Unit};
-use crate::time::Now;
+use crate::time::{Now, Wall};
 
 /// The result of one operation on a bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +50,15 @@ pub struct Outcome {
 }
 
 impl Outcome {
+    /// The same with fewer hits left, because the others are held. Credits count those in `after`,
+    /// so that it adds up to their limit with `remaining`.
+    #[inline]
+    pub(crate) const fn with_remaining(self, quota: &Quota, remaining: u64) -> Self {
+        let held = self.remaining.saturating_sub(remaining);
+        let after = self.after.saturating_add(if quota.window.is_endless() { held } else { 0 });
+        Self { after, remaining, ..self }
+    }
+
     /// Time until the bucket has reset and its penalty, if any, has ended.
     pub fn recovery(&self) -> Duration {
         self.reset_after.max(self.retry_after.unwrap_or_default())
@@ -58,6 +72,8 @@ pub enum Bucket {
     Plain(PlainBucket),
     /// Limited by the algorithm, with a penalty for early retries.
     Penalised(Box<PenaltyBucket>),
+    /// A durable counter.
+    Account(Box<Account>),
 }
 
 /// The live state of one algorithm.
@@ -72,7 +88,36 @@ pub enum PlainBucket {
 impl Bucket {
     /// The bucket of a key that was never seen.
     pub fn new(quota: &Quota, now: Now) -> Self {
+        if quota.is_durable() {
+            return Self::Account(Box::default());
+        }
         Self::wrap(PlainBucket::new(quota, now), quota, now)
+    }
+
+    /// The state of a durable counter.
+    #[inline]
+    pub fn account(&self) -> Option<&Account> {
+        if let Self::Account(account) = self { Some(account) } else { None }
+    }
+
+    /// A durable counter with the hits of this one.
+    pub(crate) fn to_account(&self, quota: &Quota, now: Now) -> Account {
+        match (self, self.plain()) {
+            (Self::Account(account), _) => (**account).clone(),
+            (_, Some(PlainBucket::Compact(it))) if it.kind == Kind::FixedWindow => {
+                Account::continuing(quota, Wall::from_nanos(it.at), it.number(), now)
+            }
+            _ => Account::default(),
+        }
+    }
+
+    #[inline]
+    fn plain(&self) -> Option<&PlainBucket> {
+        match self {
+            Self::Plain(plain) => Some(plain),
+            Self::Penalised(penalised) => Some(&penalised.inner),
+            Self::Account(_) => None,
+        }
     }
 
     fn wrap(plain: PlainBucket, quota: &Quota, now: Now) -> Self {
@@ -94,6 +139,7 @@ impl Bucket {
             }
             // Keep the penalty state: an override without a penalty shares this bucket.
             (Self::Penalised(penalised), None) => penalised.inner.charge(quota, charge, now),
+            (Self::Account(account), _) => account.charge(quota, charge, now),
         };
         if quota.tracks_last_request {
             self.record_request(quota, now);
@@ -114,6 +160,7 @@ impl Bucket {
         let plain = match self {
             Self::Plain(plain) => plain,
             Self::Penalised(penalised) => &mut penalised.inner,
+            Self::Account(account) => return account.spend(quota, hits, now),
         };
         // A penalty refuses without bringing the algorithm up to date.
         plain.charge(quota, Charge::Hits(0), now);
@@ -136,6 +183,7 @@ impl Bucket {
                 penalised.record_request(quota);
                 &mut penalised.inner
             }
+            Self::Account(_) => return,
         };
         if let PlainBucket::Compact(compact) = plain {
             compact.record_request(now.log.as_nanos());
@@ -152,29 +200,29 @@ impl Bucket {
         match self {
             Self::Plain(plain) => plain.roll_back(quota, hits, charged_at, now),
             Self::Penalised(penalised) => penalised.inner.roll_back(quota, hits, charged_at, now),
+            Self::Account(account) => account.roll_back(quota, hits, charged_at),
         }
     }
 
     /// Whether a hit now would precede the retry-after time. Always false without a penalty.
     pub fn is_early(&self, now: Now) -> bool {
         match self {
-            Self::Plain(_) => false,
+            Self::Plain(_) | Self::Account(_) => false,
             Self::Penalised(penalised) => penalised.is_early(now),
         }
     }
 
     /// Whether charging with this quota rescales a token bucket's deficit.
     pub(crate) fn changes_rate(&self, quota: &Quota) -> bool {
-        let plain = match self {
-            Self::Plain(plain) => plain,
-            Self::Penalised(penalised) => &penalised.inner,
-        };
-        matches!(plain, PlainBucket::Compact(compact)
+        matches!(self.plain(), Some(PlainBucket::Compact(compact))
             if compact.kind != Kind::FixedWindow && compact.number() != quota.limit)
     }
 
     /// The hits that count now, if the bucket can tell without its quota.
     pub fn hits_without_quota(&self, now: Now) -> Option<u64> {
+        if let Self::Account(account) = self {
+            return Some(if account.is_unused(now) { 0 } else { account.used() });
+        }
         let Self::Plain(PlainBucket::Compact(compact)) = self else { return None };
         match compact.kind {
             Kind::FixedWindow => {
@@ -190,6 +238,7 @@ impl Bucket {
         match self {
             Self::Plain(plain) => plain.is_expired(now),
             Self::Penalised(penalised) => penalised.is_expired(now),
+            Self::Account(account) => account.is_unused(now),
         }
     }
 
@@ -198,6 +247,7 @@ impl Bucket {
         match self {
             Self::Plain(plain) => plain.heap_bytes(),
             Self::Penalised(penalised) => size_of::<PenaltyBucket>() + penalised.inner.heap_bytes(),
+            Self::Account(account) => account.bytes(),
         }
     }
 }
@@ -206,7 +256,7 @@ impl PlainBucket {
     fn new(quota: &Quota, now: Now) -> Self {
         match quota.algorithm {
             Algorithm::FixedWindow | Algorithm::Concurrent => {
-                Self::Compact(FixedWindow::new(quota.window, now).into())
+                Self::Compact(FixedWindow::for_quota(quota, now).into())
             }
             Algorithm::SlidingWindow => {
                 Self::SlidingWindow(Box::new(SlidingWindow::new(quota.window)))

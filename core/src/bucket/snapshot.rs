@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use super::compact::{NUMBER_MAX, PackedDuration};
 use super::sliding_window::SlidingWindow;
-use super::{Bucket, Compact, Kind, PenaltyBucket, PlainBucket};
+use super::{
+    Account, Bucket, Compact, History, Kind, NOTICES_MAX, OTHER_THRESHOLDS_MAX, PenaltyBucket,
+    PlainBucket, TOP_UPS_MAX,
+};
 use crate::limit::Window;
 use crate::time::{LogTime, Wall, saturating_nanos};
 
@@ -43,6 +46,8 @@ pub enum PlainSnapshot {
         /// Admitted hits with the time that they are counted at; ascending.
         runs: Vec<(LogTime, u64)>,
     },
+    /// See [`Account`].
+    Account(Box<Account>),
 }
 
 /// The penalty state of a bucket.
@@ -74,6 +79,9 @@ pub enum InvalidBucketError {
     /// More doublings than are counted.
     #[error("invalid counter state: the penalty was doubled too many times ({0})")]
     Steps(u32),
+    /// A durable counter's history is unreadable, or one of its lists is too long.
+    #[error("invalid counter state: a durable counter's history is corrupt")]
+    Account,
 }
 
 impl Bucket {
@@ -85,6 +93,9 @@ impl Bucket {
                 plain: penalised.inner.snapshot(),
                 penalty: Some(penalised.snapshot()),
             },
+            Self::Account(account) => {
+                BucketSnapshot { plain: PlainSnapshot::Account(account.clone()), penalty: None }
+            }
         }
     }
 
@@ -93,7 +104,12 @@ impl Bucket {
     /// # Errors
     /// [`InvalidBucketError`] if the snapshot is inconsistent.
     pub fn from_snapshot(snapshot: BucketSnapshot) -> Result<Self, InvalidBucketError> {
-        let plain = PlainBucket::from_snapshot(snapshot.plain)?;
+        let plain = match snapshot.plain {
+            PlainSnapshot::Account(account) if is_valid(&account) && snapshot.penalty.is_none() => {
+                return Ok(Self::Account(account));
+            }
+            plain => PlainBucket::from_snapshot(plain)?,
+        };
         match snapshot.penalty {
             None => Ok(Self::Plain(plain)),
             Some(penalty) => {
@@ -134,7 +150,15 @@ impl PlainBucket {
                 let window = SlidingWindow::from_snapshot(length_nanos, &runs)?;
                 return Ok(Self::SlidingWindow(Box::new(window)));
             }
+            PlainSnapshot::Account(_) => return Err(InvalidBucketError::Account),
         };
         Ok(Self::Compact(compact))
     }
+}
+
+fn is_valid(account: &Account) -> bool {
+    account.notices.len() <= NOTICES_MAX
+        && account.other_thresholds.len() <= OTHER_THRESHOLDS_MAX
+        && account.top_ups.as_deref().is_none_or(|all| all.len() <= TOP_UPS_MAX)
+        && account.past.as_deref().is_none_or(|past| History::unpack(past).is_some())
 }

@@ -4,6 +4,7 @@
 //! belongs to the server's configuration.
 
 mod algorithm;
+mod calendar;
 pub mod headers;
 mod mode;
 mod pattern;
@@ -11,17 +12,20 @@ mod quota;
 mod set;
 mod tree;
 mod unit;
+mod window;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 pub use algorithm::Algorithm;
+pub use calendar::{Calendar, Day, Period};
 pub use mode::Mode;
 pub use pattern::Pattern;
-pub use quota::{ColdStartMode, Excess, Quota, SMALL_MAX, Window};
+pub use quota::{ColdStartMode, Excess, Quota, SMALL_MAX, Storage};
 pub use set::{Domain, HeaderStyle, LimitSet, Options};
 pub use tree::{DuplicateKeyError, Node, RuleMatch, Rules, level};
 pub use unit::Unit;
+pub use window::{Alignment, Window};
 
 use crate::entry::Entry;
 use crate::metadata::Map;
@@ -53,6 +57,8 @@ pub struct Limit {
     pub overdraft: bool,
     /// Whether response headers omit the limit.
     pub is_hidden: bool,
+    /// The boundaries of its windows, unless they have a fixed length.
+    pub calendar: Option<Arc<dyn Calendar>>,
     /// Counts in the buckets of a named limit instead of its own.
     pub named: Option<NamedLimitRef>,
     /// Whether the limit's name in statistics depends on the request: see
@@ -110,6 +116,7 @@ impl Limit {
             wait: Duration::ZERO,
             overdraft: false,
             is_hidden: false,
+            calendar: None,
             named: None,
             has_dynamic_stats: false,
             id: 0,

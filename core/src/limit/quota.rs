@@ -1,11 +1,12 @@
 //! How much is allowed: a number of hits, a window, and the algorithm that counts them.
 
+use std::ops::Range;
 use std::time::Duration;
 
-use super::{Algorithm, Unit};
+use super::{Algorithm, Alignment, Period, Unit, Window};
 use crate::charge::{Charge, HITS_MAX};
 use crate::key::Shape;
-use crate::time::{NANOS_PER_SECOND, saturating_nanos};
+use crate::time::Wall;
 
 /// The largest number in released 32-bit fields, and the count at which a quota saturates unless it
 /// is [large](Quota::is_large).
@@ -50,6 +51,9 @@ pub enum Excess {
     /// Excess hits are denied but recorded, because their work is already done. Later hits are
     /// denied until that debt is paid off.
     Overdraw,
+    /// Excess hits are over but recorded, because a limit in shadow mode lets them pass. Unlike
+    /// debt, they are rolled back if another limit denies the request.
+    Record,
 }
 
 impl Excess {
@@ -65,50 +69,21 @@ impl Excess {
     pub const fn wait(self) -> Duration {
         match self {
             Self::Queue { millis } => Duration::from_millis(millis as u64),
-            Self::Deny | Self::Allow | Self::Overdraw => Duration::ZERO,
+            Self::Deny | Self::Allow | Self::Overdraw | Self::Record => Duration::ZERO,
         }
     }
 }
 
-/// The length of a window.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Window {
-    unit: Unit,
-    nanos: u64,
-}
-
-impl Window {
-    /// One whole unit.
-    pub fn from_unit(unit: Unit) -> Self {
-        Self { unit, nanos: u64::from(unit.seconds()) * NANOS_PER_SECOND }
-    }
-
-    /// A window of any length of at least one millisecond; `None` for a shorter one.
-    pub fn from_duration(length: Duration) -> Option<Self> {
-        let nanos = saturating_nanos(length);
-        if nanos < 1_000_000 {
-            return None;
-        }
-        let fits = |unit: &Unit| u64::from(unit.seconds()) * NANOS_PER_SECOND <= nanos;
-        let unit = Unit::ALL.into_iter().rev().find(fits).unwrap_or(Unit::Second);
-        Some(Self { unit, nanos })
-    }
-
-    /// The longest unit that is not longer than this window; a second where it is shorter than
-    /// that.
-    pub const fn unit(self) -> Unit {
-        self.unit
-    }
-
-    /// The unit that is exactly this window, if one is.
-    pub fn whole_unit(self) -> Option<Unit> {
-        (self == Self::from_unit(self.unit)).then_some(self.unit)
-    }
-
-    /// The length in nanoseconds; never zero.
-    pub const fn nanos(self) -> u64 {
-        self.nanos
-    }
+/// The part of the store that holds a quota's counters.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum Storage {
+    /// The part that evicts when it is full.
+    #[default]
+    Evictable,
+    /// The [accounts](crate::bucket::Account), which are never evicted.
+    Durable,
+    /// The accounts, which are at their bound: a charge that needs a new one is refused.
+    DurableIfPresent,
 }
 
 /// A number of hits, a window, and how they are counted.
@@ -132,6 +107,14 @@ pub struct Quota {
     pub tracks_last_request: bool,
     /// Whether hits beyond the limit are denied, queued, allowed or recorded.
     pub excess: Excess,
+    /// The current boundaries of a window that has no fixed length.
+    pub period: Period,
+    /// Where a new counter is stored.
+    pub storage: Storage,
+    /// Whether durable counters keep their usage history.
+    pub is_metered: bool,
+    /// Whether durable counters record [notices](crate::bucket::Notice) for webhooks.
+    pub notifies: bool,
 }
 
 impl Quota {
@@ -151,6 +134,10 @@ impl Quota {
             cold_start: ColdStartMode::default(),
             tracks_last_request: true,
             excess: Excess::Deny,
+            period: Period::default(),
+            storage: Storage::Evictable,
+            is_metered: false,
+            notifies: false,
         }
     }
 
@@ -165,6 +152,68 @@ impl Quota {
         matches!(self.algorithm, Algorithm::Concurrent)
     }
 
+    /// The length of its window; `None` for credits and for requests in flight.
+    #[inline]
+    pub fn length(&self) -> Option<Duration> {
+        let has_window = !self.is_concurrent() && !self.window.is_endless();
+        has_window.then_some(Duration::from_nanos(self.window.nanos()))
+    }
+
+    /// Whether its counters are never evicted.
+    #[inline]
+    pub const fn is_durable(&self) -> bool {
+        !matches!(self.storage, Storage::Evictable)
+    }
+
+    /// Whether its hits are paid for, so that a denied request must leave none.
+    #[inline]
+    pub const fn is_billed(&self) -> bool {
+        self.is_metered || self.window.is_endless()
+    }
+
+    /// Whether it depends on a calendar, or has durable counters.
+    #[inline]
+    pub const fn is_long_term(&self) -> bool {
+        self.is_durable() || self.is_metered || !matches!(self.window.alignment(), Alignment::Epoch)
+    }
+
+    /// The nearest quota with windows of a fixed length and evictable counters.
+    pub fn to_short_term(self) -> Self {
+        let window = Window::from_duration(Duration::from_nanos(self.window.nanos()));
+        let plain = Self::per_window(self.limit, window.unwrap_or(self.window));
+        let Self { window, period, storage, is_metered, notifies, .. } = plain;
+        Self { window, period, storage, is_metered, notifies, ..self }
+    }
+
+    /// The numbers of `other`, such as a tier's, with the calendar and the storage of this quota.
+    #[inline]
+    pub const fn with_numbers_of(self, other: Self) -> Self {
+        let Self { window, period, storage, is_metered, notifies, .. } = self;
+        Self { window, period, storage, is_metered, notifies, ..other }
+    }
+
+    /// The window that contains `at`. For credits, that is the month of their history.
+    #[inline]
+    pub fn window_at(&self, at: Wall) -> Range<Wall> {
+        self.period.window_at(self.window, at)
+    }
+
+    /// The same quota for hits that were admitted already, which no bound may refuse.
+    pub(crate) fn for_admitted(self) -> Self {
+        let storage = if self.is_durable() { Storage::Durable } else { self.storage };
+        Self { penalty_max: None, counts_refused: false, storage, ..self }
+    }
+
+    /// Whether a charge that was `over` or not has recorded hits that a denial must roll back.
+    #[inline]
+    pub const fn is_rolled_back(&self, over: bool) -> bool {
+        match self.excess {
+            Excess::Overdraw => false,
+            Excess::Record => true,
+            Excess::Deny | Excess::Queue { .. } | Excess::Allow => !over,
+        }
+    }
+
     /// The same quota for hits that must be recorded even if they do not fit.
     pub fn with_overdraft(self) -> Self {
         if self.is_unlimited() { self } else { Self { excess: Excess::Overdraw, ..self } }
@@ -173,7 +222,7 @@ impl Quota {
     /// Whether it records the hits that it denies as debt.
     #[inline]
     pub const fn overdraws(&self) -> bool {
-        matches!(self.excess, Excess::Overdraw)
+        matches!(self.excess, Excess::Overdraw | Excess::Record)
     }
 
     /// The same quota for hits that must leave no trace if they are denied.
@@ -308,48 +357,14 @@ impl Quota {
         Self { limit: share(self.limit), algorithm, cold_start, ..self }
     }
 
-    /// The part of this quota that belongs to its buckets' identity; the number does not.
+    /// The part of this quota that belongs to its buckets' identity; the number and the calendar do
+    /// not.
     pub fn shape(&self, index: u8) -> Shape {
-        Shape { algorithm: self.algorithm.key_tag(), window_nanos: self.window.nanos(), index }
+        let window_nanos = if self.window.is_endless() { u64::MAX } else { self.window.nanos() };
+        Shape { algorithm: self.algorithm.key_tag(), window_nanos, index }
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn window_uses_longest_fitting_unit() {
-        let unit = |seconds| Window::from_duration(Duration::from_secs(seconds)).unwrap().unit();
-        assert_eq!(unit(15), Unit::Second);
-        assert_eq!(unit(60), Unit::Minute);
-        assert_eq!(unit(300), Unit::Minute);
-        assert_eq!(unit(86_400 * 31), Unit::Month);
-        assert_eq!(Window::from_duration(Duration::from_millis(1)).unwrap().unit(), Unit::Second);
-    }
-
-    #[test]
-    fn sub_millisecond_window_is_refused() {
-        assert_eq!(Window::from_duration(Duration::ZERO), None);
-        assert_eq!(Window::from_duration(Duration::from_micros(999)), None);
-    }
-
-    #[test]
-    fn share_rounds_down_but_stays_positive() {
-        let share = |limit| Quota::per_unit(limit, Unit::Minute).shared_by(3).limit;
-        assert_eq!([0, 1, 2, 3, 5, 6, 100].map(share), [0, 1, 1, 1, 1, 2, 33]);
-        let algorithm = Algorithm::TokenBucket { burst: 10 };
-        let bucket = Quota { algorithm, ..Quota::per_unit(100, Unit::Minute) };
-        assert_eq!((bucket.shared_by(3).limit, bucket.shared_by(3).burst()), (33, 3));
-        assert_eq!(bucket.shared_by(1), bucket.shared_by(0));
-        let spent = Quota { cold_start: ColdStartMode::Spent, ..bucket };
-        assert_eq!(spent.shared_by(3), bucket.shared_by(3));
-    }
-
-    #[test]
-    fn shape_includes_window_but_not_limit() {
-        let ten = Quota::per_unit(10, Unit::Minute);
-        assert_eq!(ten.shape(0), Quota::per_unit(20, Unit::Minute).shape(0));
-        assert_ne!(ten.shape(0), Quota::per_unit(10, Unit::Hour).shape(0));
-    }
-}
+#[path = "quota_tests.rs"]
+mod tests;

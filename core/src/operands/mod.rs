@@ -15,6 +15,7 @@ use crate::descriptor::Charge;
 use crate::key::{DomainTag, HashSlot, Key, ReservationId};
 use crate::lease::Renewal;
 use crate::limit::{Mode, Quota};
+use crate::time::Wall;
 
 /// One charge of one bucket.
 #[derive(Clone, Debug, PartialEq)]
@@ -69,6 +70,24 @@ pub enum HoldAction {
     Settle(Vec<(Arc<str>, u64)>),
     /// The request never ran, and spends nothing.
     Cancel,
+}
+
+/// A change to a durable counter that needs no quota. It can be repeated safely.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AccountUpdate {
+    /// The counter's key.
+    pub key: Key,
+    /// The change.
+    pub action: AccountAction,
+}
+
+/// What an [`AccountUpdate`] does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AccountAction {
+    /// Removes the notice of this time, whose delivery has ended.
+    Acknowledge(Wall),
+    /// Removes the counter with its balance and its history.
+    Delete,
 }
 
 /// The renewal of a lease on one bucket.

@@ -7,14 +7,14 @@ use proptest::prelude::*;
 
 use super::{Batch, CallResult, Replica, Session, SessionSnapshot, SnapshotHead, Totals};
 use crate::command::{
-    Atomicity, Call, ChargeOp, Combiner, Command, GroupBounds, HoldAction, HoldOp, HoldUpdate,
-    Idempotency, Reply,
+    AccountAction, AccountUpdate, Atomicity, Call, ChargeOp, Combiner, Command, GroupBounds,
+    HoldAction, HoldOp, HoldUpdate, Idempotency, Reply,
 };
 use crate::decision::{DescriptorMatch, Modes};
 use crate::descriptor::Charge;
 use crate::idempotency::Entry;
 use crate::key::{DomainTag, Fingerprint, HashSlot, Key, ReservationId};
-use crate::limit::{Algorithm, ColdStartMode, Quota, Unit, Window};
+use crate::limit::{Algorithm, ColdStartMode, Period, Quota, Storage, Unit, Window};
 use crate::reservation::Reservation;
 use crate::store::{Shard, ShardSnapshot};
 use crate::time::{LogTime, Now, Wall};
@@ -226,6 +226,33 @@ fn admission_command() -> impl Strategy<Value = Command> {
     prop_oneof![admit, updates.prop_map(|updates| Command::UpdateHolds { updates })]
 }
 
+/// A command on a metered window, a calendar's month or credits.
+fn durable_command() -> impl Strategy<Value = Command> {
+    let op = (0..3_u64, 0..4_u64, 0..6_u8).prop_map(|(kind, hits, variant)| {
+        let window =
+            [Window::from_unit(Unit::Second), Window::calendar(Unit::Month), Window::ENDLESS];
+        let storage = if variant == 1 { Storage::DurableIfPresent } else { Storage::Durable };
+        let period =
+            Period { boundaries: [0, kind as u32 % 2, kind as u32 % 2 * 3], utc_offset: 0 };
+        let plain = Quota::per_window(5, window[kind as usize]);
+        let quota = Quota { period, storage, is_metered: true, notifies: true, ..plain };
+        let charge = if variant == 0 { Charge::Refund(hits) } else { Charge::Hits(hits) };
+        ChargeOp { key: key(20 + kind), quota, ..charge_op(1, charge) }
+    });
+    (op, charges(), 0..4_u64, -3..9_i64).prop_map(|(op, mut charges, id, hits)| match id {
+        0 if op.quota.window.is_endless() => {
+            Command::TopUp { op: Box::new(op), id: hits as u64 % 3, hits }
+        }
+        0 => Command::UpdateAccounts {
+            updates: vec![AccountUpdate { key: op.key, action: AccountAction::Delete }],
+        },
+        _ => {
+            charges.insert(0, op);
+            Command::Charge { atomicity: Atomicity::AllOrNone(combiner(charges.len())), charges }
+        }
+    })
+}
+
 /// Any command that a group may be given after its bounds.
 pub(super) fn command() -> impl Strategy<Value = Command> {
     let numbers = 0..16_u64;
@@ -249,6 +276,7 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
         1 => numbers.clone().prop_map(|number| Command::Describe { id: id(number) }),
         2 => settle,
         6 => admission_command(),
+        5 => durable_command(),
         1 => (numbers.clone().prop_map(id), (0..6_u64).prop_map(Duration::from_secs))
             .prop_map(|(id, hold_for)| Command::Extend { id, hold_for }),
         1 => numbers.prop_map(|number| Command::Release { id: id(number) }),

@@ -65,6 +65,12 @@ pub struct Totals {
     pub keys: usize,
     /// Bytes that the keys account for.
     pub bytes: usize,
+    /// Durable counters, which are not among the keys.
+    pub durable: usize,
+    /// The memory that they take.
+    pub durable_bytes: usize,
+    /// Those of them that have notices.
+    pub notifying: usize,
     /// Expiry and eviction counts.
     pub stats: Stats,
     /// Reservations, including expired ones not yet swept.
@@ -225,6 +231,11 @@ impl Replica {
         self.state.shards.iter().flat_map(|shard| shard.slots())
     }
 
+    /// The shard at an index.
+    pub fn shard(&self, at: usize) -> Option<&Shard> {
+        self.state.shards.at(at)
+    }
+
     /// The leases of each shard.
     pub fn leases(&self) -> impl Iterator<Item = &Leases> {
         self.state.shards.iter().map(Shard::leases)
@@ -240,7 +251,8 @@ impl Replica {
     /// the first one.
     pub fn has_expiring_state(&self) -> bool {
         let State { open, shards, .. } = &self.state;
-        let is_used = |shard: &Shard| shard.keys() + shard.leases().by_key.len() > 0;
+        let is_used =
+            |shard: &Shard| shard.keys() + shard.accounts().len() + shard.leases().by_key.len() > 0;
         open.count() + self.idempotency.len() > 0 || shards.iter().any(is_used)
     }
 
@@ -272,6 +284,9 @@ impl Replica {
         for shard in self.state.shards.iter() {
             totals.keys += shard.keys();
             totals.bytes += shard.bytes();
+            totals.durable += shard.accounts().len();
+            totals.durable_bytes += shard.accounts().bytes();
+            totals.notifying += shard.accounts().notifying_count();
             totals.stats += shard.stats();
         }
         totals

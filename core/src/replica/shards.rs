@@ -140,10 +140,16 @@ impl Shards {
         self.hand
     }
 
-    /// Settles all expired leases, and frees expired buckets in the next few shards.
+    /// Settles all expired leases, closes some windows, and frees expired buckets in the next few shards.
     pub(super) fn sweep(&mut self, now: Now) {
         for shard in self.all.iter_mut().filter(|shard| shard.has_expired_leases(now)) {
             make_mut(shard, self.each, &self.weights).expire_leases(now);
+        }
+        let mut budget = store::ACCOUNTS_PER_SWEEP;
+        for shard in self.all.iter_mut().filter(|shard| shard.accounts().is_due(now.epoch)) {
+            if budget > 0 {
+                budget -= Arc::make_mut(shard).accounts_mut().sweep(budget, now.epoch);
+            }
         }
         let count = self.all.len();
         for _ in 0..count.div_ceil(SWEEP_TICKS) {

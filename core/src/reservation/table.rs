@@ -42,7 +42,7 @@ impl Reservations {
     }
 
     /// Restores a table; `None` if an id occurs twice.
-    pub(crate) fn restore(all: Vec<Reservation>, capacity: usize, expired: u64) -> Option<Self> {
+    pub fn restore(all: Vec<Reservation>, capacity: usize, expired: u64) -> Option<Self> {
         let mut table = Self { expired, ..Self::new(capacity) };
         for reservation in all {
             if table.get(reservation.id).is_some() {

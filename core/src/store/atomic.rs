@@ -69,7 +69,7 @@ where
     let admitted = outcomes
         .iter()
         .zip(requests(charges))
-        .map(|(outcome, request)| !outcome.over && !request.quota.overdraws());
+        .map(|(outcome, request)| request.quota.is_rolled_back(outcome.over));
     let to_restore = saved.into_iter().zip(admitted).filter(|(_, admitted)| *admitted);
     restore(shards, to_restore.map(|(saved, _)| saved));
     refresh_outcomes(shards, charges, &mut outcomes, now)?;

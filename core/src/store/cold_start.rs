@@ -55,6 +55,11 @@ impl Shard {
         shard
     }
 
+    /// When its ledger started without counters.
+    pub fn started_at(&self) -> Now {
+        self.cold_start.at
+    }
+
     /// A copy of the bucket that a charge of `key` would use at `now`, and what is held of it.
     pub fn inspect(&self, key: Key, quota: &Quota, now: Now) -> (Bucket, HeldHits) {
         (self.copy_bucket(key, quota, now), self.held(key, now))
@@ -69,9 +74,11 @@ impl Shard {
 
     /// Resets the key's bucket; true if there was one.
     pub fn reset(&mut self, key: Key) -> bool {
-        let Some(at) = self.find(key) else { return false };
-        self.note_refund();
         let now = self.latest();
+        let Some(at) = self.find(key) else {
+            return self.accounts.update(key, |bucket| bucket.reset(now)).is_some();
+        };
+        self.note_refund();
         if now.log >= self.cold_start.counts_until {
             self.remove(at);
             return true;
@@ -118,6 +125,8 @@ impl SlotOrigin {
         match request.charge {
             Charge::Hits(0) | Charge::Refund(0) => None,
             Charge::Hits(_) if is_spent => Some(Self::AssumedSpent.after(request, outcome)),
+            // A slot without hits would stay for months, or for ever.
+            Charge::Hits(_) if request.quota.is_long_term() && outcome.after == 0 => None,
             Charge::Hits(_) => Some(Self::Charged),
             // Refunding a fresh bucket has no effect.
             Charge::Refund(_) => is_spent.then_some(Self::Reopened),

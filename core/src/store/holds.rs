@@ -202,12 +202,12 @@ impl HeldHits {
             return bucket.charge(quota, charge, now);
         }
         match charge {
-            Charge::Refund(_) => self.deduct_holds(bucket.charge(quota, charge, now)),
+            Charge::Refund(_) => self.deduct_holds(quota, bucket.charge(quota, charge, now)),
             Charge::Hits(0) => self.peek(bucket, quota, now),
             Charge::Hits(hits) => {
                 let peeked = bucket.charge(quota, Charge::Hits(0), now);
                 if hits.saturating_add(self.total) <= peeked.remaining {
-                    return self.deduct_holds(bucket.charge(quota, charge, now));
+                    return self.deduct_holds(quota, bucket.charge(quota, charge, now));
                 }
                 // No hit is due at a known time while a holder may still spend the bucket.
                 let quota = Quota { counts_refused: false, excess: Excess::Deny, ..*quota };
@@ -215,9 +215,15 @@ impl HeldHits {
                 let trial = unheld.charge(&quota, charge, now);
                 if trial.over {
                     *bucket = unheld;
-                    return self.refuse(self.deduct_holds(trial), bucket, &quota, hits, now);
+                    return self.refuse(
+                        self.deduct_holds(&quota, trial),
+                        bucket,
+                        &quota,
+                        hits,
+                        now,
+                    );
                 }
-                self.refuse(self.deduct_holds(peeked), bucket, &quota, hits, now)
+                self.refuse(self.deduct_holds(&quota, peeked), bucket, &quota, hits, now)
             }
         }
     }
@@ -254,16 +260,15 @@ impl HeldHits {
     }
 
     fn peek(&self, bucket: &mut Bucket, quota: &Quota, now: Now) -> Outcome {
-        let peeked = self.deduct_holds(bucket.charge(quota, Charge::Hits(0), now));
+        let peeked = self.deduct_holds(quota, bucket.charge(quota, Charge::Hits(0), now));
         if peeked.remaining > 0 || !quota.algorithm.peek_needs_capacity() {
             return peeked;
         }
         self.refuse(Outcome { over: true, ..peeked }, bucket, quota, 1, now)
     }
 
-    fn deduct_holds(&self, outcome: Outcome) -> Outcome {
-        let left = outcome.remaining.saturating_sub(self.total);
-        Outcome { remaining: left, ..outcome }
+    fn deduct_holds(&self, quota: &Quota, outcome: Outcome) -> Outcome {
+        outcome.with_remaining(quota, outcome.remaining.saturating_sub(self.total))
     }
 
     fn refuse(
@@ -286,6 +291,13 @@ impl HeldHits {
         let quota = Quota { counts_refused: false, penalty_max: None, ..*quota };
         let simulate = |hits| bucket.clone().charge(&quota, Charge::Hits(hits), now);
         let unheld = simulate(hits);
+        if quota.window.is_endless() {
+            return if unheld.over {
+                Duration::ZERO
+            } else {
+                self.time_to_drop(unheld.remaining, now)
+            };
+        }
         let burst = quota.burst();
         if hits > burst || quota.limit == 0 {
             return unheld.retry_after.unwrap_or_default();

@@ -1,6 +1,7 @@
 //! Infers the quota of a bucket's last charge from the slot's fill; the quota is not stored.
 
-use super::shard::{Slot, fill};
+use super::shard::Slot;
+use super::slots::fill;
 use crate::descriptor::Charge;
 use crate::limit::Quota;
 use crate::time::Now;
@@ -9,6 +10,9 @@ impl Slot<'_> {
     /// Whether the last charge may have used `quota`, which must have this bucket's shape: whether
     /// it yields the recorded fill.
     pub fn matches_last_charge(&self, quota: &Quota) -> bool {
+        if let Some(account) = self.bucket.account() {
+            return account.limit == (!quota.is_unlimited()).then_some(quota.limit);
+        }
         if quota.algorithm.refills_steadily() {
             return !self.bucket.changes_rate(quota);
         }

@@ -233,7 +233,7 @@ impl Shard {
         if hits == 0 {
             return true;
         }
-        let quota = Quota { penalty_max: None, counts_refused: false, ..leased.quota };
+        let quota = leased.quota.for_admitted();
         let (domain, text) = (leased.domain, KeyText::Rendered(&leased.text));
         let request =
             ChargeRequest { key, quota: &quota, charge: Charge::Hits(hits), domain, text };

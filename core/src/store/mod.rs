@@ -3,9 +3,11 @@
 //! A [`Shard`] belongs to one thread at a time; ledgers put a lock around many of them. What it
 //! holds depends only on the operations it was given, in their order, so replicas stay equal.
 
+mod accounts;
 mod atomic;
 mod charge_request;
 mod cold_start;
+mod durable;
 mod eviction;
 #[cfg(test)]
 mod fixtures;
@@ -16,6 +18,7 @@ mod leases;
 mod limit_change_tests;
 mod preview;
 mod reserve;
+mod restart;
 mod rollback;
 mod savepoint;
 mod settle;
@@ -28,13 +31,17 @@ mod text_arena;
 mod trim;
 mod weights;
 
+pub use accounts::{ACCOUNTS_PER_SWEEP, Accounts, DurableCounter};
 pub use atomic::{Shards, charge_all_or_none, hold_all_or_none};
 pub(crate) use atomic::{admit_all_or_none, release_holds};
 pub use charge_request::{ChargeRequest, KeyText};
 pub use cold_start::{ColdStart, SlotOrigin};
+pub use durable::Balance;
+pub(crate) use durable::TopUpError;
 pub use holds::HeldHits;
 pub use leases::{LEASE_TOTALS_MAX, LEASES_MAX, LeasedBucket, Leases};
 pub use preview::{Preview, preview};
+pub use restart::adopt;
 pub use savepoint::Savepoint;
 pub(crate) use settle::extend;
 pub use settle::{Cost, Part, SettleError, SettleOutcome, release, settle};

@@ -79,7 +79,7 @@ impl<S: Fn(Key, &Quota) -> (Bucket, HeldHits)> ScratchBuckets<S> {
         let mut rolled_back = Vec::new();
         for (request, outcome) in charges.iter().map(Into::<ChargeRequest<'a>>::into).zip(outcomes)
         {
-            if !outcome.over && !request.quota.overdraws() {
+            if request.quota.is_rolled_back(outcome.over) {
                 rolled_back.push(request.key);
             } else if !rolled_back.contains(&request.key) {
                 self.charge(&request);

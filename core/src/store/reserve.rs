@@ -3,7 +3,8 @@
 use super::charge_request::{ChargeRequest, KeyText};
 use super::holds::HeldHits;
 use super::settle::Part;
-use super::shard::{Shard, StoreFullError, fill};
+use super::shard::{Shard, StoreFullError};
+use super::slots::fill;
 use crate::bucket::Outcome;
 use crate::descriptor::Charge;
 use crate::key::{HoldKey, Key, ReservationId};
@@ -50,17 +51,15 @@ impl Shard {
         if trial.over {
             return self.charge(request, pinned, now);
         }
+        if self.lacks_account(&request) {
+            return Err(StoreFullError);
+        }
         self.holds.add(request.key, hold, hits);
         // A route's headers count its estimate as spent.
         let Outcome { reset_after, .. } =
             if hold.end == HoldKey::OPEN_END { trial } else { peeked };
-        let outcome = Outcome {
-            over: false,
-            retry_after: None,
-            remaining: trial.remaining,
-            reset_after,
-            ..peeked
-        };
+        let left = peeked.with_remaining(&quota, trial.remaining);
+        let outcome = Outcome { over: false, retry_after: None, reset_after, ..left };
         self.set_fill(request.key, &quota, &outcome);
         Ok(outcome)
     }
@@ -131,7 +130,7 @@ impl Shard {
         pinned: &[Key],
         now: Now,
     ) -> Result<Outcome, StoreFullError> {
-        let quota = Quota { penalty_max: None, counts_refused: false, ..part.quota };
+        let quota = part.quota.for_admitted();
         let (key, domain, text) = (part.key, part.domain, KeyText::Rendered(&part.text));
         let charge = Charge::Hits(hits);
         self.charge(ChargeRequest { key, quota: &quota, charge, domain, text }, pinned, now)

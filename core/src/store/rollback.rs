@@ -14,7 +14,7 @@ impl Shard {
     /// A bucket does not track whose hits it counts. So nothing is rolled back if they may now be
     /// others': after an eviction or reset in this shard, a refund, or a token bucket's rate
     /// change. The charge then counts until its window passes or its bucket refills, which is safe,
-    /// and rare because rollbacks follow within moments.
+    /// and rare because rollbacks follow within moments. A durable counter tracks that itself.
     pub fn roll_back<'a>(
         &mut self,
         request: impl Into<ChargeRequest<'a>>,
@@ -24,7 +24,11 @@ impl Shard {
         let request = request.into();
         let now = self.advance_clock(now);
         let Charge::Hits(hits) = request.charge else { return };
-        if self.last_refund.is_some_and(|at| at >= charged_at.log) {
+        let roll_back =
+            |bucket: &mut Bucket| bucket.roll_back(request.quota, hits, charged_at, now);
+        if self.accounts.update(request.key, roll_back).is_some()
+            || self.last_refund.is_some_and(|at| at >= charged_at.log)
+        {
             return;
         }
         let Some(at) = self.find(request.key) else { return };

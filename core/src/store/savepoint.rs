@@ -38,12 +38,18 @@ impl Shard {
     /// Saves the state that [`Self::restore`] needs to undo every charge of `key` made since.
     pub fn save(&self, key: Key) -> Savepoint {
         let slot = self.find(key).and_then(|at| self.slots.at(at));
-        Savepoint { key, state: slot.map(State::from) }
+        let durable = || {
+            let bucket = self.accounts.get(key)?.bucket.clone();
+            Some(State { bucket, fill: 0, origin: SlotOrigin::default() })
+        };
+        Savepoint { key, state: slot.map(State::from).or_else(durable) }
     }
 
     /// Restores the saved bucket.
     pub fn restore(&mut self, saved: Savepoint) {
-        let Some(at) = self.find(saved.key) else { return };
+        let Some(at) = self.find(saved.key) else {
+            return self.restore_account(saved.key, saved.state.map(|state| state.bucket));
+        };
         let Some(state) = saved.state else { return self.remove(at) };
         self.restore_state(at, state);
     }

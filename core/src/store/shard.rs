@@ -8,6 +8,7 @@
 
 use hashbrown::HashTable;
 
+use super::accounts::Accounts;
 use super::charge_request::{ChargeRequest, apply};
 use super::cold_start::{ColdStart, SlotOrigin};
 use super::eviction::Demand;
@@ -16,7 +17,7 @@ use super::leases::Leases;
 use super::rollback::frees_capacity;
 use super::savepoint::State;
 use super::shares::{ShareId, Shares};
-use super::slots::{self, FULL, SLOTS_MAX, Slots};
+use super::slots::{self, SLOTS_MAX, Slots, fill};
 use super::stats::Stats;
 use super::text_arena::{self, TextArena};
 use crate::bucket::{Bucket, Outcome};
@@ -29,7 +30,7 @@ const SWEEP_STEPS: u16 = 2;
 
 /// A key's bytes beside its text and its heap: the slot, three bytes of index at a load between
 /// 7/16 and 7/8, and two bytes before the text.
-const OVERHEAD_BYTES: usize = size_of::<slots::Slot>() + 5 + text_arena::PREFIX;
+pub(super) const OVERHEAD_BYTES: usize = size_of::<slots::Slot>() + 5 + text_arena::PREFIX;
 
 /// Preallocated index entries, because growing rehashes everything while callers wait. Costs one
 /// byte per unused entry.
@@ -63,7 +64,7 @@ pub struct Slot<'a> {
     pub text: &'a str,
     /// The share of the store that the bucket counts against.
     pub domain: DomainTag,
-    /// The spent part of the limit, in 254ths; [`FULL`] once nothing is left.
+    /// The spent part of the limit, in 254ths; [`FULL`](super::FULL) once nothing is left.
     pub fill: u8,
 }
 
@@ -72,6 +73,7 @@ pub struct Slot<'a> {
 pub struct Shard {
     pub(super) index: HashTable<u16>,
     pub(super) slots: Slots,
+    pub(super) accounts: Accounts,
     pub(super) holds: Holds,
     pub(super) leases: Leases,
     pub(super) bytes: usize,
@@ -99,6 +101,7 @@ impl Shard {
         Self {
             index: HashTable::with_capacity(bounds.keys_max.min(INDEX_PREALLOC)),
             slots: Slots::default(),
+            accounts: Accounts::default(),
             holds: Holds::default(),
             leases: Leases::default(),
             bytes: 0,
@@ -148,7 +151,11 @@ impl Shard {
         now: Now,
     ) -> Result<Outcome, StoreFullError> {
         match self.find(request.key) {
+            _ if request.quota.is_durable() => self.charge_account(request, held, now),
             Some(at) => self.charge_existing(at, request, pinned, held, now),
+            None if self.accounts.get(request.key).is_some() => {
+                self.charge_account(request, held, now)
+            }
             None => self.charge_new(request, pinned, held, now),
         }
     }
@@ -220,7 +227,8 @@ impl Shard {
 
     /// The slot of `key`.
     pub fn slot(&self, key: Key) -> Option<Slot<'_>> {
-        Some(self.view(self.slots.at(self.find(key)?)?))
+        let Some(at) = self.find(key) else { return Some(self.accounts.get(key)?.to_slot(key)) };
+        Some(self.view(self.slots.at(at)?))
     }
 
     /// Scans the next `steps` cells and frees expired buckets.
@@ -255,7 +263,7 @@ impl Shard {
         self.latest
     }
 
-    /// The number of keys.
+    /// The number of evictable keys.
     pub fn keys(&self) -> usize {
         self.slots.occupied()
     }
@@ -275,9 +283,10 @@ impl Shard {
         self.stats
     }
 
-    /// The shard's buckets, in a fixed order.
+    /// The shard's buckets, durable ones included, in a fixed order.
     pub fn slots(&self) -> impl Iterator<Item = Slot<'_>> {
-        self.slots.iter().map(|slot| self.view(slot))
+        let durable = self.accounts.iter_after(None).map(|(key, counter)| counter.to_slot(key));
+        self.slots.iter().map(|slot| self.view(slot)).chain(durable)
     }
 
     fn view<'a>(&'a self, slot: &'a slots::Slot) -> Slot<'a> {
@@ -295,7 +304,7 @@ impl Shard {
         self.index.find(key.low(), same).copied()
     }
 
-    fn insert(
+    pub(super) fn insert(
         &mut self,
         request: &ChargeRequest<'_>,
         bucket: Bucket,
@@ -363,16 +372,6 @@ impl Shard {
         self.hand = if at + 1 < self.slots.cell_count() { at + 1 } else { 0 };
         at
     }
-}
-
-/// The part of the limit that is spent or held; [`FULL`] exactly when nothing remains or the last
-/// charge was refused.
-pub(super) fn fill(outcome: &Outcome, limit: u64) -> u8 {
-    if outcome.over || outcome.remaining == 0 {
-        return FULL;
-    }
-    let spent = limit - outcome.remaining.min(limit);
-    u8::try_from(spent * u64::from(FULL - 1) / limit.max(1)).unwrap_or(FULL - 1)
 }
 
 #[cfg(test)]

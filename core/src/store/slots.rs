@@ -6,7 +6,7 @@
 use super::cold_start::SlotOrigin;
 use super::shares::ShareId;
 use super::text_arena::TextOffset;
-use crate::bucket::Bucket;
+use crate::bucket::{Bucket, Outcome};
 use crate::key::Key;
 
 /// Maximum slots: two-byte indices keep the table at three bytes per entry.
@@ -34,6 +34,16 @@ pub(super) struct Slot {
 
 /// The fill of a bucket that allows nothing more.
 pub const FULL: u8 = u8::MAX;
+
+/// The part of the limit that is spent or held; [`FULL`] exactly when nothing remains or the last
+/// charge was refused.
+pub(super) fn fill(outcome: &Outcome, limit: u64) -> u8 {
+    if outcome.over || outcome.remaining == 0 {
+        return FULL;
+    }
+    let spent = limit - outcome.remaining.min(limit);
+    u8::try_from(spent * u64::from(FULL - 1) / limit.max(1)).unwrap_or(FULL - 1)
+}
 
 #[derive(Clone, Debug)]
 enum SlotCell {

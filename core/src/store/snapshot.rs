@@ -4,6 +4,7 @@
 //! original, evictions included. Derived data, such as bytes per domain, is omitted so that it
 //! cannot be inconsistent.
 
+use super::accounts::DurableCounter;
 use super::cold_start::{ColdStart, SlotOrigin};
 use super::holds::Holds;
 use super::leases::Leases;
@@ -41,6 +42,8 @@ pub struct ShardSnapshot {
     pub holds: Vec<HoldSnapshot>,
     /// The shard's leases.
     pub leases: Leases,
+    /// The durable counters, sorted by key.
+    pub accounts: Vec<(Key, DurableCounter)>,
 }
 
 /// A slot's complete state.
@@ -129,6 +132,7 @@ impl Shard {
             free: self.slots.free(),
             holds: self.holds.iter().map(hold).collect(),
             leases: self.leases.clone(),
+            accounts: self.accounts.iter_after(None).map(|(key, it)| (key, it.clone())).collect(),
         }
     }
 
@@ -160,6 +164,12 @@ impl Shard {
         }
         let holds = snapshot.holds.iter().map(|hold| (hold.key, hold.expiry, hold.id, hold.hits));
         shard.holds = Holds::from_sorted(holds).ok_or(InvalidShardError::Holds)?;
+        for (key, counter) in snapshot.accounts {
+            if shard.slot(key).is_some() {
+                return Err(InvalidShardError::Duplicate);
+            }
+            shard.accounts.set(key, Some(counter));
+        }
         shard.leases = snapshot.leases;
         shard.hand = snapshot.hand;
         shard.stats = snapshot.stats;

@@ -183,6 +183,8 @@ pub struct ReadRecordsResponse {
     /// The XOR of the digests of all partitions of blocks.
     #[prost(fixed64, tag = "6")]
     pub blocks_digest: u64,
+    #[prost(bool, tag = "7")]
+    pub has_clients: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Record {

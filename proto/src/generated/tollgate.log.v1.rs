@@ -30,7 +30,7 @@ pub struct Call {
     pub idempotency: ::core::option::Option<Idempotency>,
     #[prost(
         oneof = "call::Command",
-        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17"
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19"
     )]
     pub command: ::core::option::Option<call::Command>,
 }
@@ -70,6 +70,10 @@ pub mod call {
         Admit(super::Admit),
         #[prost(message, tag = "17")]
         UpdateHolds(super::HoldUpdates),
+        #[prost(message, tag = "18")]
+        TopUp(::prost::alloc::boxed::Box<super::TopUp>),
+        #[prost(message, tag = "19")]
+        UpdateAccounts(super::AccountUpdates),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -150,6 +154,35 @@ pub struct Quota {
     /// If true, denied hits are recorded as debt. Requires feature level 10.
     #[prost(bool, tag = "13")]
     pub overdraws: bool,
+    /// Requires feature level 11.
+    #[prost(message, optional, tag = "14")]
+    pub long_term: ::core::option::Option<LongTerm>,
+}
+/// The part of a quota that calendar windows, credits and metering add.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LongTerm {
+    #[prost(enumeration = "Alignment", tag = "1")]
+    pub alignment: i32,
+    /// The boundaries of two consecutive calendar windows, in seconds since the Unix epoch.
+    #[prost(fixed32, tag = "2")]
+    pub first_start: u32,
+    #[prost(fixed32, tag = "3")]
+    pub second_start: u32,
+    #[prost(fixed32, tag = "4")]
+    pub second_end: u32,
+    /// The time zone's offset from UTC, in minutes.
+    #[prost(sint32, tag = "5")]
+    pub utc_offset: i32,
+    #[prost(enumeration = "Storage", tag = "6")]
+    pub storage: i32,
+    #[prost(bool, tag = "7")]
+    pub is_metered: bool,
+    /// If true, a durable counter records notices for webhooks.
+    #[prost(bool, tag = "8")]
+    pub notifies: bool,
+    /// If true, hits that overdraw are rolled back when another limit denies the request.
+    #[prost(bool, tag = "9")]
+    pub is_overdraft_undone: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Combiner {
@@ -313,6 +346,40 @@ pub struct Cost {
     #[prost(uint64, tag = "2")]
     pub hits: u64,
 }
+/// Requires feature level 11.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TopUp {
+    #[prost(message, optional, tag = "1")]
+    pub op: ::core::option::Option<ChargeOp>,
+    #[prost(fixed64, tag = "2")]
+    pub id: u64,
+    #[prost(sint64, tag = "3")]
+    pub hits: i64,
+}
+/// Requires feature level 11.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AccountUpdates {
+    #[prost(message, repeated, tag = "1")]
+    pub updates: ::prost::alloc::vec::Vec<AccountUpdate>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AccountUpdate {
+    #[prost(message, optional, tag = "1")]
+    pub key: ::core::option::Option<Key>,
+    #[prost(oneof = "account_update::Action", tags = "2, 3")]
+    pub action: ::core::option::Option<account_update::Action>,
+}
+/// Nested message and enum types in `AccountUpdate`.
+pub mod account_update {
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Action {
+        /// The time of the notice to remove.
+        #[prost(fixed64, tag = "2")]
+        Acknowledge(u64),
+        #[prost(message, tag = "3")]
+        Delete(super::Done),
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeyQuota {
     #[prost(fixed64, tag = "1")]
@@ -399,7 +466,7 @@ pub struct Reply {
     /// Replayed from an earlier call with the same idempotency key; this one was not executed.
     #[prost(bool, tag = "10")]
     pub is_repeated: bool,
-    #[prost(oneof = "reply::Reply", tags = "2, 3, 4, 5, 6, 7, 8, 9, 11, 12")]
+    #[prost(oneof = "reply::Reply", tags = "2, 3, 4, 5, 6, 7, 8, 9, 11, 12, 13")]
     pub reply: ::core::option::Option<reply::Reply>,
 }
 /// Nested message and enum types in `Reply`.
@@ -426,6 +493,8 @@ pub mod reply {
         Granted(super::Granted),
         #[prost(message, tag = "12")]
         Updated(super::UpdateResults),
+        #[prost(message, tag = "13")]
+        ToppedUp(super::Balance),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -545,12 +614,20 @@ pub struct UpdateResult {
     #[prost(message, repeated, tag = "4")]
     pub outcomes: ::prost::alloc::vec::Vec<Outcome>,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Balance {
+    #[prost(sint64, tag = "1")]
+    pub hits: i64,
+    /// An earlier top-up had the same ID.
+    #[prost(bool, tag = "2")]
+    pub is_repeated: bool,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ResetResult {
     #[prost(message, repeated, tag = "1")]
     pub buckets: ::prost::alloc::vec::Vec<PreviousBucket>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PreviousBucket {
     /// Unset if the bucket did not exist.
     #[prost(message, optional, tag = "1")]
@@ -572,16 +649,16 @@ pub struct LeaseResult {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Done {}
 /// The live state of a limit for a key.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Bucket {
     #[prost(message, optional, tag = "4")]
     pub penalty: ::core::option::Option<Penalty>,
-    #[prost(oneof = "bucket::Plain", tags = "1, 2, 3")]
+    #[prost(oneof = "bucket::Plain", tags = "1, 2, 3, 5")]
     pub plain: ::core::option::Option<bucket::Plain>,
 }
 /// Nested message and enum types in `Bucket`.
 pub mod bucket {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Plain {
         #[prost(message, tag = "1")]
         FixedWindow(super::FixedWindow),
@@ -589,7 +666,80 @@ pub mod bucket {
         SlidingWindow(super::SlidingWindow),
         #[prost(message, tag = "3")]
         TokenBucket(super::TokenBucket),
+        #[prost(message, tag = "5")]
+        Account(::prost::alloc::boxed::Box<super::Account>),
     }
+}
+/// A durable counter. Requires feature level 11.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Account {
+    /// The latest window, with its metered hits until it is closed.
+    #[prost(message, optional, tag = "1")]
+    pub window: ::core::option::Option<WindowTotal>,
+    #[prost(uint64, tag = "2")]
+    pub hits: u64,
+    /// Unset if the latest charge was unlimited.
+    #[prost(uint64, optional, tag = "3")]
+    pub limit: ::core::option::Option<u64>,
+    #[prost(bool, tag = "4")]
+    pub is_endless: bool,
+    #[prost(bool, tag = "5")]
+    pub notifies: bool,
+    #[prost(uint32, tag = "6")]
+    pub threshold: u32,
+    #[prost(sint64, tag = "7")]
+    pub granted: i64,
+    #[prost(uint64, tag = "8")]
+    pub hits_at_top_up: u64,
+    #[prost(fixed64, tag = "9")]
+    pub cleared_at: u64,
+    #[prost(uint32, tag = "10")]
+    pub day: u32,
+    #[prost(uint64, tag = "11")]
+    pub day_hits: u64,
+    /// Varints: the number of closed windows; the start, length, first day and hits of each, with times
+    /// in seconds; then each earlier day, counted from the one before it, and its hits.
+    #[prost(bytes = "vec", tag = "12")]
+    pub past: ::prost::alloc::vec::Vec<u8>,
+    #[prost(fixed64, repeated, tag = "13")]
+    pub top_up_ids: ::prost::alloc::vec::Vec<u64>,
+    #[prost(sint64, repeated, tag = "14")]
+    pub top_up_hits: ::prost::alloc::vec::Vec<i64>,
+    #[prost(message, repeated, tag = "15")]
+    pub notices: ::prost::alloc::vec::Vec<Notice>,
+    #[prost(uint32, tag = "16")]
+    pub notices_dropped: u32,
+    #[prost(fixed64, tag = "17")]
+    pub kept_until: u64,
+    /// The thresholds that were noted for other limits of the window.
+    #[prost(uint64, repeated, tag = "18")]
+    pub other_limits: ::prost::alloc::vec::Vec<u64>,
+    #[prost(uint32, repeated, tag = "19")]
+    pub other_thresholds: ::prost::alloc::vec::Vec<u32>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WindowTotal {
+    #[prost(fixed64, tag = "1")]
+    pub starts: u64,
+    #[prost(fixed64, tag = "2")]
+    pub ends: u64,
+    /// The local date of the start, in days since 1970.
+    #[prost(uint32, tag = "3")]
+    pub first_day: u32,
+    #[prost(uint64, tag = "4")]
+    pub hits: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Notice {
+    #[prost(fixed64, tag = "1")]
+    pub at: u64,
+    /// In percent. Unset if the window has closed.
+    #[prost(uint32, optional, tag = "2")]
+    pub threshold: ::core::option::Option<u32>,
+    #[prost(message, optional, tag = "3")]
+    pub window: ::core::option::Option<WindowTotal>,
+    #[prost(uint64, optional, tag = "4")]
+    pub quota: ::core::option::Option<u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FixedWindow {
@@ -642,6 +792,65 @@ pub struct Penalty {
     pub last_limit: ::core::option::Option<u32>,
     #[prost(uint64, tag = "7")]
     pub last_limit_64: u64,
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Alignment {
+    Epoch = 0,
+    Calendar = 1,
+    Endless = 2,
+}
+impl Alignment {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Epoch => "ALIGNMENT_EPOCH",
+            Self::Calendar => "ALIGNMENT_CALENDAR",
+            Self::Endless => "ALIGNMENT_ENDLESS",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "ALIGNMENT_EPOCH" => Some(Self::Epoch),
+            "ALIGNMENT_CALENDAR" => Some(Self::Calendar),
+            "ALIGNMENT_ENDLESS" => Some(Self::Endless),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Storage {
+    Evictable = 0,
+    Durable = 1,
+    /// A charge that needs a new durable counter is refused.
+    DurableIfPresent = 2,
+}
+impl Storage {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Evictable => "STORAGE_EVICTABLE",
+            Self::Durable => "STORAGE_DURABLE",
+            Self::DurableIfPresent => "STORAGE_DURABLE_IF_PRESENT",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "STORAGE_EVICTABLE" => Some(Self::Evictable),
+            "STORAGE_DURABLE" => Some(Self::Durable),
+            "STORAGE_DURABLE_IF_PRESENT" => Some(Self::DurableIfPresent),
+            _ => None,
+        }
+    }
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -765,7 +974,7 @@ pub struct Chunk {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Record {
-    #[prost(oneof = "record::Record", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    #[prost(oneof = "record::Record", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
     pub record: ::core::option::Option<record::Record>,
 }
 /// Nested message and enum types in `Record`.
@@ -794,6 +1003,9 @@ pub mod record {
         Reply(super::Reply),
         #[prost(message, tag = "11")]
         Tail(super::Tail),
+        /// Requires feature level 11.
+        #[prost(message, tag = "12")]
+        Durable(super::DurableCounter),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -918,7 +1130,7 @@ pub struct LeaseTotals {
     #[prost(uint64, tag = "6")]
     pub lapsed: u64,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Slot {
     #[prost(fixed64, tag = "1")]
     pub key_high: u64,
@@ -934,6 +1146,22 @@ pub struct Slot {
     pub fill: u32,
     #[prost(enumeration = "SlotOrigin", tag = "7")]
     pub origin: i32,
+}
+/// Also a record of a single node's journal.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DurableCounter {
+    #[prost(message, optional, tag = "1")]
+    pub key: ::core::option::Option<Key>,
+    /// In a journal, unset if the counter was removed.
+    #[prost(message, optional, boxed, tag = "2")]
+    pub account: ::core::option::Option<::prost::alloc::boxed::Box<Account>>,
+    #[prost(string, tag = "3")]
+    pub text: ::prost::alloc::string::String,
+    #[prost(fixed32, tag = "4")]
+    pub domain: u32,
+    /// In a journal: the text, the past and the top-ups are left out, because they have not changed.
+    #[prost(bool, tag = "5")]
+    pub is_partial: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeyHold {
@@ -998,6 +1226,8 @@ pub struct Tail {
     pub batches: u64,
     #[prost(uint64, tag = "9")]
     pub replies: u64,
+    #[prost(uint64, tag = "10")]
+    pub durable: u64,
 }
 /// Why a counter is stored, which determines whether it may expire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]

@@ -52,6 +52,51 @@ pub struct QuotaOverride {
     #[prost(uint64, tag = "7")]
     pub burst_64: u64,
 }
+/// A customer. Its name is in the record's key. From feature level 11, like the keys `t` and `w`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Client {
+    /// Empty if the tier of each key or token applies.
+    #[prost(string, tag = "1")]
+    pub tier: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub quotas: ::prost::alloc::vec::Vec<QuotaOverride>,
+    /// The day on which its months start; 0 if not set.
+    #[prost(uint32, tag = "3")]
+    pub billing_day: u32,
+    #[prost(btree_map = "string, string", tag = "4")]
+    pub labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The providers whose credentials may name the client.
+    #[prost(string, repeated, tag = "5")]
+    pub providers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "6")]
+    pub suspended: bool,
+    /// This field and the next are in seconds since the UNIX epoch.
+    #[prost(uint64, tag = "7")]
+    pub created: u64,
+    #[prost(uint64, tag = "8")]
+    pub changed: u64,
+}
+/// A client's latest audit events, oldest first.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Trail {
+    #[prost(message, repeated, tag = "1")]
+    pub entries: ::prost::alloc::vec::Vec<TrailEntry>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TrailEntry {
+    /// In seconds since the UNIX epoch.
+    #[prost(uint64, tag = "1")]
+    pub at: u64,
+    #[prost(string, tag = "2")]
+    pub who: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub action: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub detail: ::prost::alloc::string::String,
+}
 /// A stored secret: HMAC-SHA-256 under a pepper.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Secret {

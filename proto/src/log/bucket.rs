@@ -34,6 +34,7 @@ impl From<BucketSnapshot> for wire::Bucket {
                 }
                 Plain::SlidingWindow(wire::SlidingWindow { length, run_at, run_hits, run_hits_64 })
             }
+            PlainSnapshot::Account(account) => Plain::Account(Box::new((&*account).into())),
         };
         Self { plain: Some(plain), penalty: snapshot.penalty.map(wire::Penalty::from) }
     }
@@ -55,6 +56,7 @@ impl TryFrom<wire::Bucket> for BucketSnapshot {
                 PlainSnapshot::TokenBucket { full_at, limit, full_after }
             }
             Plain::SlidingWindow(message) => read_sliding_window(message)?,
+            Plain::Account(message) => PlainSnapshot::Account(Box::new((*message).try_into()?)),
         };
         Ok(Self { plain, penalty: bucket.penalty.map(PenaltySnapshot::try_from).transpose()? })
     }

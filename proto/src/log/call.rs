@@ -98,6 +98,14 @@ impl From<&Command> for Kind {
             Command::Reset { keys } => {
                 Self::Reset(wire::Reset { keys: keys.iter().map(|key| (*key).into()).collect() })
             }
+            Command::TopUp { op, id, hits } => Self::TopUp(Box::new(wire::TopUp {
+                op: Some((&**op).into()),
+                id: *id,
+                hits: *hits,
+            })),
+            Command::UpdateAccounts { updates } => Self::UpdateAccounts(wire::AccountUpdates {
+                updates: updates.iter().map(Into::into).collect(),
+            }),
             Command::SetBounds(bounds) => Self::SetBounds((*bounds).into()),
             Command::Resize { bounds, evicts_exhausted, weights } => Self::Resize(wire::Resize {
                 bounds: Some((*bounds).into()),
@@ -159,6 +167,13 @@ impl TryFrom<Kind> for Command {
             Kind::Reset(message) => {
                 MalformedError::check_max(RESET_MAX, "keys", message.keys.len())?;
                 Self::Reset { keys: message.keys.into_iter().map(Key::from).collect() }
+            }
+            Kind::TopUp(message) => {
+                let wire::TopUp { op, id, hits } = *message;
+                Self::TopUp { op: Box::new(required("top_up.op", op)?.try_into()?), id, hits }
+            }
+            Kind::UpdateAccounts(message) => {
+                Self::UpdateAccounts { updates: read_all(CHARGES_MAX, "updates", message.updates)? }
             }
             Kind::SetBounds(bounds) => Self::SetBounds(bounds.try_into()?),
             Kind::Resize(message) => Self::Resize {

@@ -5,13 +5,15 @@ use std::time::Duration;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use tollgate_core::command::{
-    Atomicity, Call, ChargeOp, Combiner, Command, DescriptorMatch, GroupBounds, HashSlot,
-    HoldAction, HoldOp, HoldUpdate, Idempotency, SLOTS,
+    AccountAction, AccountUpdate, Atomicity, Call, ChargeOp, Combiner, Command, DescriptorMatch,
+    GroupBounds, HashSlot, HoldAction, HoldOp, HoldUpdate, Idempotency, SLOTS,
 };
 use tollgate_core::decision::Modes;
 use tollgate_core::descriptor::{Charge, HITS_MAX};
 use tollgate_core::key::{DomainTag, Fingerprint, Key, ReservationId};
-use tollgate_core::limit::{Algorithm, ColdStartMode, Excess, Quota, SMALL_MAX, Window};
+use tollgate_core::limit::{
+    Algorithm, ColdStartMode, Excess, Period, Quota, SMALL_MAX, Storage, Unit, Window,
+};
 use tollgate_core::replica::{Batch, Session};
 use tollgate_core::time::{LogTime, Now, Wall};
 
@@ -64,7 +66,7 @@ fn number_below(usual: u64) -> impl Strategy<Value = u64> {
 
 /// Few keys, so that they collide; several algorithms, each of its own keys.
 pub(super) fn any_charge_op() -> impl Strategy<Value = ChargeOp> {
-    let numbers = (0..10_u64, number_below(40), number_below(300));
+    let numbers = (0..14_u64, number_below(40), number_below(300));
     (numbers, any::<(u32, u16, bool, bool, bool)>(), "\\PC{0,20}").prop_map(
         |((number, hits, limit), (domain, slot, refund, shadow, quota_mode), text)| {
             let algorithm = match number % 3 {
@@ -91,7 +93,9 @@ pub(super) fn any_charge_op() -> impl Strategy<Value = ChargeOp> {
                     0 | 1 if refund => Excess::Overdraw,
                     _ => Excess::Deny,
                 },
+                ..Quota::per_unit(limit, Unit::Second)
             };
+            let quota = if number >= 10 { long_term(number, quota) } else { quota };
             let charge = if refund && shadow { Charge::Refund(hits) } else { Charge::Hits(hits) };
             let slot = HashSlot(slot % SLOTS);
             let domain = DomainTag(domain % 3);
@@ -99,6 +103,28 @@ pub(super) fn any_charge_op() -> impl Strategy<Value = ChargeOp> {
             ChargeOp { charge, domain, slot, text, shadow, quota_mode, ..charge_op(number, quota) }
         },
     )
+}
+
+/// Each kind of durable counter.
+fn long_term(number: u64, plain: Quota) -> Quota {
+    let window = [Window::ENDLESS, Window::calendar(Unit::Month), Window::from_unit(Unit::Second)];
+    let storage = if plain.counts_refused { Storage::DurableIfPresent } else { Storage::Durable };
+    let period = Period { boundaries: [1, 3, 8], utc_offset: -210 };
+    let window = window[number as usize % 3];
+    Quota {
+        period: if window.name().is_some() { period } else { Period::default() },
+        storage,
+        is_metered: number > 10,
+        notifies: plain.tracks_last_request,
+        excess: if number == 13 { Excess::Record } else { Excess::Deny },
+        ..Quota::per_window(plain.limit, window)
+    }
+}
+
+fn account_update() -> impl Strategy<Value = AccountUpdate> {
+    let acknowledge = now().prop_map(|at| AccountAction::Acknowledge(at.epoch));
+    (any_charge_op(), prop_oneof![Just(AccountAction::Delete), acknowledge])
+        .prop_map(|(op, action)| AccountUpdate { key: op.key, action })
 }
 
 fn charges() -> impl Strategy<Value = Vec<ChargeOp>> {
@@ -176,6 +202,9 @@ fn command() -> impl Strategy<Value = Command> {
             4 => (id(), vec(hold_op(), 0..3), vec(any_charge_op(), 0..2))
                 .prop_map(|(id, holds, charges)| Command::Admit { id, holds, charges }),
             3 => vec(hold_update(), 0..4).prop_map(|updates| Command::UpdateHolds { updates }),
+            1 => (any_charge_op(), 0..3_u64, -9..50_i64)
+                .prop_map(|(op, id, hits)| Command::TopUp { op: Box::new(op), id, hits }),
+            1 => vec(account_update(), 0..3).prop_map(|updates| Command::UpdateAccounts { updates }),
             1 => Just(Command::Tick),
         ]
 }

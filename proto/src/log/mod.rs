@@ -4,6 +4,7 @@
 //! A replica decodes what another node wrote, so all input is bounded and untrusted. Invalid input
 //! yields the same [`MalformedError`] on every node. Unknown fields are skipped.
 
+mod account;
 mod batch;
 mod bounds;
 mod bucket;
@@ -17,6 +18,7 @@ mod reply;
 mod reservation;
 mod snapshot;
 
+pub use account::JournalRecord;
 pub use batch::{
     call_field, decode_batch, encode_batch, encode_call, encode_session, peek_timestamp,
     with_timestamp,
@@ -26,7 +28,9 @@ pub use bounds::{
 };
 pub use error::MalformedError;
 pub use reply::{decode_replies, encode_replies};
-pub use snapshot::{Builder, CHUNK_BYTES, CHUNK_BYTES_MAX, Chunks, SnapshotError, chunks};
+pub use snapshot::{
+    Builder, CHUNK_BYTES, CHUNK_BYTES_MAX, Chunks, SavedPart, SnapshotError, chunks,
+};
 
 /// The path by which other packages' generated code refers to this package's messages.
 pub(crate) mod v1 {

@@ -5,7 +5,9 @@ use std::time::Duration;
 use tollgate_core::command::GroupBounds;
 use tollgate_core::descriptor::HITS_MAX;
 use tollgate_core::key::{DomainTag, Key, ReservationId};
-use tollgate_core::limit::{Algorithm, ColdStartMode, Excess, Quota, Window};
+use tollgate_core::limit::{
+    Algorithm, Alignment, ColdStartMode, Excess, Period, Quota, Storage, Window,
+};
 use tollgate_core::store::Weights;
 use tollgate_core::time::{LogTime, Now, Wall, saturating_nanos};
 
@@ -102,6 +104,7 @@ impl From<&Quota> for wire::Quota {
             },
             unlimited: quota.is_unlimited(),
             overdraws: quota.overdraws(),
+            long_term: quota.is_long_term().then(|| write_long_term(quota)),
         }
     }
 }
@@ -121,9 +124,8 @@ impl TryFrom<wire::Quota> for Quota {
                 return Err(MalformedError::Unknown { what: "algorithm", found });
             }
         };
-        Ok(Self {
-            limit: large::join(quota.limit, quota.limit_64).min(HITS_MAX),
-            window: read_window(quota.window)?,
+        let limit = large::join(quota.limit, quota.limit_64).min(HITS_MAX);
+        let read = Self {
             algorithm,
             counts_refused: quota.counts_refused,
             penalty_max: quota.penalty_max.map(Duration::from_nanos),
@@ -140,8 +142,69 @@ impl TryFrom<wire::Quota> for Quota {
             } else {
                 Excess::queue(Duration::from_millis(quota.wait_millis.into()))
             },
-        })
+            ..Self::per_window(limit, read_window(quota.window)?)
+        };
+        quota.long_term.map_or(Ok(read), |more| read_long_term(read, more))
     }
+}
+
+#[cold]
+fn write_long_term(quota: &Quota) -> wire::LongTerm {
+    let alignment = match quota.window.alignment() {
+        Alignment::Epoch => wire::Alignment::Epoch,
+        Alignment::Calendar => wire::Alignment::Calendar,
+        Alignment::Endless => wire::Alignment::Endless,
+    };
+    let storage = match quota.storage {
+        Storage::Evictable => wire::Storage::Evictable,
+        Storage::Durable => wire::Storage::Durable,
+        Storage::DurableIfPresent => wire::Storage::DurableIfPresent,
+    };
+    let [first_start, second_start, second_end] = quota.period.boundaries;
+    wire::LongTerm {
+        alignment: alignment.into(),
+        first_start,
+        second_start,
+        second_end,
+        utc_offset: quota.period.utc_offset.into(),
+        storage: storage.into(),
+        is_metered: quota.is_metered,
+        notifies: quota.notifies,
+        is_overdraft_undone: quota.excess == Excess::Record,
+    }
+}
+
+#[cold]
+fn read_long_term(quota: Quota, more: wire::LongTerm) -> Result<Quota, MalformedError> {
+    let unknown = |what, found| Err(MalformedError::Unknown { what, found });
+    let window = match wire::Alignment::try_from(more.alignment) {
+        _ if quota.algorithm != Algorithm::FixedWindow => {
+            return unknown("alignment", more.alignment);
+        }
+        Ok(wire::Alignment::Epoch) => quota.window,
+        Ok(wire::Alignment::Calendar) => Window::calendar(quota.window.unit()),
+        Ok(wire::Alignment::Endless) => Window::ENDLESS,
+        Err(_) => return unknown("alignment", more.alignment),
+    };
+    let storage = match wire::Storage::try_from(more.storage) {
+        Ok(wire::Storage::Evictable) => Storage::Evictable,
+        Ok(wire::Storage::Durable) => Storage::Durable,
+        Ok(wire::Storage::DurableIfPresent) => Storage::DurableIfPresent,
+        Err(_) => return unknown("storage", more.storage),
+    };
+    let Ok(utc_offset) = more.utc_offset.try_into() else {
+        return unknown("utc_offset", more.utc_offset);
+    };
+    let boundaries = [more.first_start, more.second_start, more.second_end];
+    Ok(Quota {
+        window,
+        storage,
+        period: Period { boundaries, utc_offset },
+        is_metered: more.is_metered,
+        notifies: more.notifies,
+        excess: if more.is_overdraft_undone { Excess::Record } else { quota.excess },
+        ..quota
+    })
 }
 
 /// A window of this length; its unit follows from it.

@@ -8,7 +8,7 @@ use tollgate_core::bucket::{Bucket, Outcome};
 use tollgate_core::command::{CommandError, Reply};
 use tollgate_core::lease::Grant;
 use tollgate_core::replica::CallResult;
-use tollgate_core::store::SettleOutcome;
+use tollgate_core::store::{Balance, SettleOutcome};
 use tollgate_core::time::{Now, saturating_nanos};
 
 use super::bounds::{CALLS_MAX, CHARGES_MAX, REPLIES_BYTES_MAX, RESET_MAX};
@@ -86,6 +86,9 @@ impl From<&Reply> for Kind {
                 Self::Granted(wire::Granted { results: all.iter().map(result).collect() })
             }
             Reply::Updated(all) => Self::Updated(all.as_slice().into()),
+            &Reply::ToppedUp(Balance { hits, is_repeated }) => {
+                Self::ToppedUp(wire::Balance { hits, is_repeated })
+            }
             Reply::Done => Self::Done(wire::Done {}),
             Reply::Failed(error) => Self::Failed(write_error(*error).into()),
         }
@@ -107,6 +110,9 @@ impl TryFrom<Kind> for Reply {
                 outcomes: read_outcomes(held.outcomes)?,
                 is_held: held.is_held,
             },
+            Kind::ToppedUp(wire::Balance { hits, is_repeated }) => {
+                Self::ToppedUp(Balance { hits, is_repeated })
+            }
             Kind::Described(message) => {
                 Self::Described(read_all(CHARGES_MAX, "parts", message.parts)?)
             }

@@ -80,6 +80,7 @@ fn limit(current: &CurrentLimit<'_>, reads_multiplier: &dyn Fn() -> bool) -> Rat
 fn wire_window(window: Window, reads_multiplier: &dyn Fn() -> bool) -> (WireUnit, Option<u32>) {
     match window.whole_unit() {
         Some(whole) => (unit(whole), None),
+        None if window.is_endless() => (WireUnit::Unknown, None),
         None => factor(window).filter(|_| reads_multiplier()).unwrap_or((WireUnit::Unknown, None)),
     }
 }

@@ -64,13 +64,12 @@ fn status(status: &Status<'_>, inline: &str) -> LimitStatus {
 /// The numbers of a limit; `inline` is the name of one that has none.
 pub fn counted_limit(current: &CurrentLimit<'_>, inline: &str) -> CountedLimit {
     let CurrentLimit { quota, name, .. } = current;
-    let window = std::time::Duration::from_nanos(quota.window.nanos());
     let ((limit, limit_64), (burst, burst_64)) = (split(quota.limit), split(quota.burst()));
     CountedLimit {
         name: name.map_or(inline, |name| name).to_owned(),
         limit,
         limit_64,
-        window: (!quota.is_concurrent()).then(|| to_duration(window)),
+        window: quota.length().map(to_duration),
         algorithm: algorithm(quota.algorithm).into(),
         burst,
         burst_64,

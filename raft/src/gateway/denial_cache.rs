@@ -22,6 +22,7 @@ use tollgate_core::bucket::Outcome;
 use tollgate_core::command::ChargeOp;
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::Key;
+use tollgate_core::limit::Excess;
 use tollgate_core::limit::Quota;
 use tollgate_core::time::{LogTime, Monotonic, Now, Wall};
 
@@ -178,9 +179,12 @@ impl DenialCache {
         origin: &DenialOrigin,
     ) -> InsertResult {
         let Charge::Hits(hits @ 1..) = charging.charge else { return InsertResult::Skipped };
-        let Some(wait) = outcome.retry_after.filter(|_| outcome.over) else {
+        let is_denied = outcome.over && charging.quota.excess != Excess::Record;
+        let Some(wait) = outcome.retry_after.filter(|_| is_denied) else {
             return InsertResult::Skipped;
         };
+        // No time returns credits, and a top-up invalidates the denial.
+        let wait = if charging.quota.window.is_endless() { REMAINING_TTL } else { wait };
         let mut expires_at = origin.sent.plus(wait - wait / DRIFT_DIVISOR);
         let covers_more = opens_at_once(&charging.quota, outcome);
         if outcome.remaining > 0 || hits > 1 && !covers_more {

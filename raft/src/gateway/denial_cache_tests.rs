@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use tollgate_core::bucket::Bucket;
 use tollgate_core::command::HashSlot;
 use tollgate_core::key::DomainTag;
-use tollgate_core::limit::{Algorithm, ColdStartMode, Excess, Unit, Window};
+use tollgate_core::limit::{Algorithm, ColdStartMode, Unit, Window};
 
 use super::*;
 
@@ -221,14 +221,12 @@ fn quotas() -> impl Strategy<Value = Quota> {
             let penalty_max = None;
             let notes_requests = true;
             Quota {
-                limit,
-                window,
                 algorithm,
                 counts_refused,
                 penalty_max,
                 cold_start,
                 tracks_last_request: notes_requests,
-                excess: Excess::Deny,
+                ..Quota::per_window(limit, window)
             }
         },
     )

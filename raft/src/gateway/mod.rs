@@ -9,6 +9,7 @@
 //! Calls come from any thread and reach the gateway's tasks ([`GatewayTasks`]) only through the
 //! queues. The gateway decides nothing: the groups produce outcomes and the caller interprets them.
 
+mod accounts;
 mod admissions;
 mod batcher;
 mod capacity;
@@ -277,6 +278,10 @@ impl Gateway {
             Command::UpdateHolds { updates } => Ok(self.update_holds(updates, timing).await),
             Command::Renew { leases } => self.renew(&call, leases, timing).await,
             Command::Reset { keys } => self.forget(&call, keys, timing).await,
+            Command::TopUp { op, .. } => self.top_up(&call, op, timing).await,
+            Command::UpdateAccounts { updates } => {
+                self.update_accounts(&call, updates, timing).await
+            }
             // Only a group's leader sets its bounds and time.
             Command::SetBounds(_) | Command::Resize { .. } | Command::Tick => {
                 Err(CommandError::Malformed.into())

@@ -4,6 +4,9 @@
 //! none. If the request fails as a whole, charged parts are rolled back in the background, never
 //! freeing more capacity than if they had not been charged. So no limit is exceeded, but unused
 //! capacity may be briefly unavailable.
+//!
+//! Billed hits are charged last, one group after the other, so that a denial usually finds none to
+//! roll back. If it does, the caller hears of the denial only once they are undone.
 
 use futures_util::future::join_all;
 use tollgate_core::bucket::Outcome;
@@ -15,10 +18,10 @@ use tollgate_core::key::Key;
 
 use super::dispatch::{CallTiming, GroupReply};
 use super::split::{
-    GroupPart, combining_for, group_of, in_order, rolled_back_outcome, spent, split,
+    BILLED, GroupPart, combining_for, group_of, in_order, rolled_back_outcome, spent, split, step,
 };
 use super::traits::GroupId;
-use super::{CallError, CallResponse, Gateway};
+use super::{CallError, CallResponse, Gateway, TIMEOUT_MAX};
 
 /// Distinguishes a rollback's idempotency key from its call's.
 const ROLLBACK_SUFFIX: &str = "~undone";
@@ -40,18 +43,14 @@ impl Gateway {
             charges: select_part(charges, part),
             atomicity: rule_of(rule, charges, part),
         };
-        // A queued hit cannot be rolled back, so it is booked only once the other parts have passed.
-        let queues = |part: &GroupPart| {
-            let mut own = part.positions.iter().filter_map(|position| charges.get(*position));
-            matches!(rule, Atomicity::AllOrNone(_))
-                && own.any(|it| !it.quota.excess.wait().is_zero())
-        };
         let mut parts = self.parts_of(charges);
-        let mut queueing: Vec<_> = parts.extract_if(.., |part| queues(part)).collect();
+        let mut later: Vec<_> = parts.extract_if(.., |it| step(rule, charges, it) > 0).collect();
+        later.sort_by_key(|part| step(rule, charges, part));
         let mut results = self.call_parts(call, parts, command, timing).await;
-        if !queueing.is_empty() && results.iter().all(|result| is_charged(rule, charges, result)) {
-            let queueing = std::mem::take(&mut queueing);
-            results.extend(Box::pin(self.call_parts(call, queueing, command, timing)).await);
+        while !later.is_empty() && results.iter().all(|result| is_charged(rule, charges, result)) {
+            let count = if step(rule, charges, &later[0]) == BILLED { 1 } else { later.len() };
+            let next = later.drain(..count).collect();
+            results.extend(Box::pin(self.call_parts(call, next, command, timing)).await);
         }
         for (part, reply) in &results {
             if let Ok(reply) = reply {
@@ -63,22 +62,26 @@ impl Gateway {
         if let Some(error) = merge_errors(results.iter().map(|(_, reply)| reply.as_ref())) {
             // A retry with the same idempotency key resumes where this call stopped.
             if *rule != Atomicity::Independent && call.idempotency.is_none() {
-                self.roll_back_all(call, charges, rule, &results);
+                let undone = self.roll_back_all(call, charges, rule, &results, timing).await;
+                return Err(undone.err().unwrap_or(error));
             }
             return Err(error);
         }
         let is_denied = match rule {
-            Atomicity::AllOrNone(combining) if queueing.is_empty() => {
+            Atomicity::AllOrNone(combining) if later.is_empty() => {
                 !combining.passes(charges, &merge_outcomes(charges.len(), &results)?)
             }
-            _ => !queueing.is_empty(),
+            _ => !later.is_empty(),
         };
-        let rolled_back = is_denied.then(|| self.roll_back_all(call, charges, rule, &results));
-        if !queueing.is_empty() {
-            results.extend(Box::pin(self.peek_parts(charges, queueing, timing)).await?);
+        let rolled_back = match is_denied {
+            true => self.roll_back_all(call, charges, rule, &results, timing).await?,
+            false => Vec::new(),
+        };
+        if !later.is_empty() {
+            results.extend(Box::pin(self.peek_parts(charges, later, timing)).await?);
         }
         let mut outcomes = merge_outcomes(charges.len(), &results)?;
-        for position in rolled_back.into_iter().flatten().flatten() {
+        for position in rolled_back.into_iter().flatten() {
             let pair = charges.get(position).zip(outcomes.get_mut(position));
             pair.into_iter().for_each(|(charge, outcome)| {
                 *outcome = rolled_back_outcome(charge, outcome);
@@ -111,36 +114,49 @@ impl Gateway {
         join_all(parts.into_iter().map(send)).await.into_iter().collect()
     }
 
-    /// Rolls back the charged parts in the background and returns their positions.
-    fn roll_back_all(
+    /// Rolls back the charged parts and returns their positions. It waits only for billed hits, and
+    /// fails if they may still count.
+    async fn roll_back_all(
         &self,
         call: &Call,
         charges: &[ChargeOp],
         rule: &Atomicity,
         results: &[PartResult],
-    ) -> Vec<Vec<usize>> {
-        let mut rolled_back = Vec::new();
+        timing: CallTiming,
+    ) -> Result<Vec<Vec<usize>>, CallError> {
+        let (mut rolled_back, mut billed) = (Vec::new(), Vec::new());
         for (part, reply) in results.iter().filter(|result| is_charged(rule, charges, result)) {
             let Ok(reply) = reply else { continue };
             let subset = select_part(charges, part);
             let Ok(outcomes) = reply.outcomes(subset.len()) else { continue };
-            self.roll_back(call, reply, spent(&subset, outcomes).cloned().collect());
+            let spent: Vec<_> = spent(&subset, outcomes).cloned().collect();
+            if spent.iter().any(|op| op.quota.is_billed()) {
+                billed.push((reply.group, self.rollback_call(call, reply, spent)));
+            } else {
+                self.roll_back(call, reply, spent);
+            }
             rolled_back.push(part.positions.clone());
         }
-        rolled_back
+        // The rollback must not be dropped unsent because the caller's time is up.
+        let timing = CallTiming { deadline: self.clock.monotonic().plus(TIMEOUT_MAX), ..timing };
+        let wait = join_all(billed.iter().map(|(group, it)| self.call_group(*group, it, timing)));
+        if wait.await.iter().any(Result::is_err) {
+            return Err(CallError::TimedOut);
+        }
+        Ok(rolled_back)
     }
 
     /// Rolls back, in the background, the charges reported in `reply`.
     pub(super) fn roll_back(&self, call: &Call, reply: &GroupReply, charges: Vec<ChargeOp>) {
-        if charges.is_empty() {
-            return;
+        if !charges.is_empty() {
+            self.send_detached(reply.group, &self.rollback_call(call, reply, charges));
         }
+    }
+
+    fn rollback_call(&self, call: &Call, reply: &GroupReply, charges: Vec<ChargeOp>) -> Call {
         self.stats.rolled_back.add(charges.len() as u64);
         let command = Command::RollBack { charges, charged_at: reply.at };
-        self.send_detached(
-            reply.group,
-            &Call { idempotency: call.idempotency.as_ref().map(rollback_key), command },
-        );
+        Call { idempotency: call.idempotency.as_ref().map(rollback_key), command }
     }
 
     /// Computes the outcomes without charging.
@@ -222,9 +238,7 @@ impl Gateway {
         keys: &[Key],
         timing: CallTiming,
     ) -> Result<CallResponse, CallError> {
-        let all_groups = (1..).take(self.groups.len());
-        let parts = all_groups.map(|group| GroupPart { group, positions: Vec::new() }).collect();
-        let results = self.call_parts(call, parts, |_| call.command.clone(), timing).await;
+        let results = self.call_all_groups(call, timing).await;
         let mut forgotten = vec![None; keys.len()];
         for (_, reply) in &results {
             let Ok(reply) = reply else { continue };
@@ -238,6 +252,13 @@ impl Gateway {
             Some(error) => Err(error),
             None => Ok(merge_responses(Reply::Reset(forgotten), &results)),
         }
+    }
+
+    /// Sends the whole call to every group.
+    pub(super) async fn call_all_groups(&self, call: &Call, timing: CallTiming) -> Vec<PartResult> {
+        let all_groups = (1..).take(self.groups.len());
+        let parts = all_groups.map(|group| GroupPart { group, positions: Vec::new() }).collect();
+        self.call_parts(call, parts, |_| call.command.clone(), timing).await
     }
 
     /// Calls all of a call's groups concurrently.

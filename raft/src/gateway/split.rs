@@ -1,7 +1,7 @@
 //! Splits a request by group and merges the results. Pure.
 
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::{ChargeOp, Combiner, DescriptorMatch, HashSlot};
+use tollgate_core::command::{Atomicity, ChargeOp, Combiner, DescriptorMatch, HashSlot};
 use tollgate_core::decision::Modes;
 use tollgate_core::descriptor::Charge;
 
@@ -48,6 +48,22 @@ pub(super) fn split(slots: impl Iterator<Item = HashSlot>, groups: usize) -> Vec
         }
     }
     parts
+}
+
+/// The [`step`] of parts with billed hits.
+pub(super) const BILLED: u8 = 1;
+
+/// When a part of an atomic request is charged: at once, or only after the parts of lower steps have
+/// passed. A queued hit is last, because it cannot be rolled back.
+pub(super) fn step(rule: &Atomicity, charges: &[ChargeOp], part: &GroupPart) -> u8 {
+    let step = |op: &ChargeOp| match op.quota {
+        _ if !matches!(rule, Atomicity::AllOrNone(_)) => 0,
+        quota if !quota.excess.wait().is_zero() => BILLED + 1,
+        // Debt is recorded whatever the other parts say.
+        quota if quota.is_billed() && quota.is_rolled_back(false) => BILLED,
+        _ => 0,
+    };
+    part.positions.iter().filter_map(|at| charges.get(*at)).map(step).max().unwrap_or(0)
 }
 
 /// Restores request order from positioned values; `None` if one is missing.
@@ -101,7 +117,7 @@ pub(super) fn combining_for<C: AsRef<ChargeOp>>(
 
 /// A charge's outcome after it is rolled back.
 pub(super) fn rolled_back_outcome(charging: &ChargeOp, outcome: &Outcome) -> Outcome {
-    if outcome.over || charging.quota.overdraws() {
+    if outcome.over || !charging.quota.is_rolled_back(false) {
         return *outcome;
     }
     let hits = match charging.charge {
@@ -120,7 +136,7 @@ pub(super) fn spent<'a>(
 ) -> impl Iterator<Item = &'a ChargeOp> {
     let pairs = charges.iter().zip(outcomes);
     let spent = |(charging, outcome): &(&ChargeOp, &Outcome)| {
-        !outcome.over && !charging.quota.overdraws() && matches!(charging.charge, Charge::Hits(1..))
+        charging.quota.is_rolled_back(outcome.over) && matches!(charging.charge, Charge::Hits(1..))
     };
     pairs.filter(spent).map(|(charging, _)| charging)
 }

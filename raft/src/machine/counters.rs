@@ -1,7 +1,7 @@
 //! Decodes and executes a counter group's batch, and encodes its responses.
 
 use bytes::Bytes;
-use tollgate_core::command::{Call, Command, Reply, UpdateResult};
+use tollgate_core::command::{AccountAction, Call, Command, Reply, UpdateResult};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::Key;
 use tollgate_core::replica::{Batch, CallResult, Replica};
@@ -58,6 +58,11 @@ fn collect_for_call(call: &Call, response: &CallResult, invalidated: &mut Vec<Ke
         }
         Command::Renew { leases } => invalidated.extend(leases.iter().map(|lease| lease.op.key)),
         Command::Reset { keys } => invalidated.extend(keys),
+        Command::TopUp { op, .. } => invalidated.push(op.key),
+        Command::UpdateAccounts { updates } => {
+            let deleted = updates.iter().filter(|update| update.action == AccountAction::Delete);
+            invalidated.extend(deleted.map(|update| update.key));
+        }
         Command::Settle { .. } | Command::Release { .. } => {
             if let Reply::Settled { reservation, .. } = &response.reply {
                 invalidated.extend(reservation.parts.iter().map(|part| part.key));

@@ -9,13 +9,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tollgate_core::command::{
-    Atomicity, Call, ChargeOp, Combiner, Command, GroupBounds, HashSlot, HoldAction, HoldOp,
-    HoldUpdate, LeaseOp,
+    AccountAction, AccountUpdate, Atomicity, Call, ChargeOp, Combiner, Command, GroupBounds,
+    HashSlot, HoldAction, HoldOp, HoldUpdate, LeaseOp,
 };
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::{DomainTag, Key, ReservationId};
 use tollgate_core::lease::{LeaseId, Renewal, RoundTrip};
-use tollgate_core::limit::{Algorithm, ColdStartMode, Excess, Mode, Quota, Window};
+use tollgate_core::limit::{
+    Algorithm, ColdStartMode, Excess, Mode, Period, Quota, Storage, Unit, Window,
+};
 use tollgate_core::replica::{Batch, Session};
 use tollgate_core::time::{LogTime, Now, Wall};
 use tollgate_proto::log::{decode_batch, encode_batch};
@@ -24,8 +26,9 @@ use super::{Effects, GroupState};
 use crate::meta::tests::{incarnation, three_members};
 use crate::meta::{
     ClusterId, LEVEL_MAX, LEVEL_OF_ADMISSIONS, LEVEL_OF_BLOCKS, LEVEL_OF_COLD_STARTS,
-    LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_RECORDS, LEVEL_OF_RESIZING,
-    LEVEL_OF_ROUND_TRIPS, LEVEL_OF_WEIGHTS, META_GROUP, MetaState, Precondition, RecordWrite,
+    LEVEL_OF_CUSTOMERS, LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_RECORDS,
+    LEVEL_OF_RESIZING, LEVEL_OF_ROUND_TRIPS, LEVEL_OF_WEIGHTS, META_GROUP, MetaState, Precondition,
+    RecordWrite,
 };
 use crate::snapshot::{GroupRef, SnapshotDecoder, SnapshotEncoder};
 use crate::types::{SnapshotMeta, log_id};
@@ -44,14 +47,11 @@ fn charging(number: u64, charge: Charge) -> ChargeOp {
         key: Key::from_halves(number << 40, number),
         slot: HashSlot(5),
         quota: Quota {
-            limit: 10,
-            window,
             algorithm,
             counts_refused: false,
             penalty_max,
-            cold_start: ColdStartMode::Fresh,
             tracks_last_request: false,
-            excess: Excess::Deny,
+            ..Quota::per_window(10, window)
         },
         charge,
         domain: DomainTag(1),
@@ -110,6 +110,9 @@ fn batches(level: u32) -> Vec<Batch> {
     }
     if level >= LEVEL_OF_ADMISSIONS {
         commands.extend(admissions());
+    }
+    if level >= LEVEL_OF_CUSTOMERS {
+        commands.extend(accounts());
     }
     let at = |position: usize| {
         let nanos = 1_700_000_000_000_000_000 + position as u64 * 1_000_000;
@@ -178,6 +181,38 @@ fn admissions() -> Vec<Command> {
         Command::Charge { charges, atomicity: Atomicity::Independent },
     ];
     (1..=5).map(admit).chain(rest).collect()
+}
+
+/// A metered month and credits, with top-ups, notices and a deletion.
+fn accounts() -> Vec<Command> {
+    let period =
+        Period { boundaries: [1_698_793_200, 1_701_385_200, 1_704_063_600], utc_offset: 60 };
+    let op = |number: u64, window, hits| {
+        let (storage, is_metered, notifies) = (Storage::Durable, number != 21, true);
+        let quota =
+            Quota { period, storage, is_metered, notifies, ..Quota::per_window(10, window) };
+        ChargeOp { quota, ..charging(number, Charge::Hits(hits)) }
+    };
+    let (month, credits) = (op(18, Window::calendar(Unit::Month), 8), op(21, Window::ENDLESS, 14));
+    let shadow =
+        ChargeOp { quota: Quota { excess: Excess::Record, ..month.quota }, ..month.clone() };
+    let refused = op(24, Window::ENDLESS, 1);
+    let refused = ChargeOp {
+        quota: Quota { storage: Storage::DurableIfPresent, ..refused.quota },
+        ..refused
+    };
+    let deleted = op(27, Window::calendar(Unit::Month), 1);
+    let updates = vec![
+        AccountUpdate { key: deleted.key, action: AccountAction::Delete },
+        AccountUpdate { key: month.key, action: AccountAction::Acknowledge(Wall::default()) },
+    ];
+    let each = |charges| Command::Charge { charges, atomicity: Atomicity::Independent };
+    vec![
+        Command::TopUp { op: Box::new(credits.clone()), id: 9, hits: 5 },
+        each(vec![month, shadow, credits, deleted]),
+        each(vec![refused]),
+        Command::UpdateAccounts { updates },
+    ]
 }
 
 /// All keys are in one shard, which grows, and is then trimmed and compacted.

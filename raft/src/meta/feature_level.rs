@@ -18,7 +18,8 @@
 /// | 8 | weights, by which a full group finds the largest limits of the whole store |
 /// | 9 | queued and unlimited quotas; blocks; API keys with a burst or an unlimited quota |
 /// | 10 | admissions; concurrency limits; debt; numbers beyond 32 bits; extended reservations |
-pub const LEVEL_MAX: u32 = 10;
+/// | 11 | calendar windows; credits; durable counters; clients; events for webhooks |
+pub const LEVEL_MAX: u32 = 11;
 
 /// The first level.
 pub const LEVEL_MIN: u32 = 1;
@@ -59,3 +60,6 @@ pub const LEVEL_OF_BLOCKS: u32 = 9;
 /// The first level at which routes hold slots and estimates, limits record debt, and a quota may
 /// exceed 32 bits.
 pub const LEVEL_OF_ADMISSIONS: u32 = 10;
+
+/// The first level with calendar windows, credits, durable counters and the records of clients.
+pub const LEVEL_OF_CUSTOMERS: u32 = 11;

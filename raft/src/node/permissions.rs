@@ -14,8 +14,8 @@ use super::data_dir::{GROUPS, LOST, UNBORN};
 use crate::events::{self, log};
 
 /// The entries of a dedicated data directory: the node's and the file system's.
-const OWN_FILES: [&str; 7] =
-    ["lock", "identity", "identity.new", GROUPS, LOST, UNBORN, "lost+found"];
+const OWN_FILES: [&str; 8] =
+    ["counters", "lock", "identity", "identity.new", GROUPS, LOST, UNBORN, "lost+found"];
 
 /// Others may write.
 const WRITABLE: u32 = 0o002;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tollgate_core::command::{ChargeOp, HashSlot, HoldOp};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::{DomainTag, Key};
-use tollgate_core::limit::{Algorithm, ColdStartMode, Excess, Quota, Window};
+use tollgate_core::limit::{Algorithm, Quota, Window};
 
 use super::rng::SimRng;
 
@@ -81,16 +81,8 @@ pub(super) fn sim_limit(
 }
 
 pub(super) fn quota(limit: u64, millis: u64, algorithm: Algorithm) -> Quota {
-    Quota {
-        limit,
-        window: Window::from_duration(Duration::from_millis(millis)).unwrap(),
-        algorithm,
-        counts_refused: false,
-        penalty_max: None,
-        cold_start: ColdStartMode::Fresh,
-        tracks_last_request: true,
-        excess: Excess::Deny,
-    }
+    let window = Window::from_duration(Duration::from_millis(millis)).unwrap();
+    Quota { algorithm, counts_refused: false, ..Quota::per_window(limit, window) }
 }
 
 /// The limits of a run, in these many groups.

@@ -8,4 +8,5 @@ pub mod query;
 pub mod role;
 pub mod socket;
 pub mod tokens;
+pub mod usage_csv;
 pub mod view;

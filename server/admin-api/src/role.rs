@@ -12,10 +12,10 @@ use serde::{Deserialize, Serialize};
 pub enum Role {
     /// Has read-only access.
     Viewer,
-    /// Also manages counters, reservations, API keys, revocations and rollouts, and has all
-    /// permissions.
+    /// Also manages counters, reservations, clients, credits, API keys, revocations and rollouts,
+    /// and has all permissions.
     Operator,
-    /// Also manages admin tokens, the cluster and dashboard links.
+    /// Also manages admin tokens, the cluster and dashboard links, and deletes usage history.
     Admin,
 }
 

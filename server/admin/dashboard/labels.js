@@ -76,6 +76,7 @@ export const REASONS = {
   keys_not_refreshed: "JWKS refresh failed",
   keys_too_old: "JWKS out of date",
   large: "JWT has too many fields",
+  disk_fault: "cannot write to the disk",
   ledger_full: "counter store full",
   lifetime: "JWT lifetime too long",
   limit: "rate limit exceeded",

@@ -15,6 +15,8 @@ declare_errors! {
         PERMISSION_DENIED = 403 "permission_denied",
         /// The process is an agent, which has no counters, API keys or cluster. Call a node.
         AGENT = 404 "agent",
+        /// No client of this name has a record. See `tollgate clients list`.
+        NO_CLIENT = 404 "no_client",
         /// The node is a single node, not a cluster member.
         NO_CLUSTER = 404 "no_cluster",
         /// The counter does not exist. It may have expired or been reset.

@@ -8,6 +8,7 @@ mod activity;
 mod api;
 mod blocks;
 mod caller;
+mod clients;
 mod cluster;
 pub mod codes;
 mod counters;

@@ -26,6 +26,8 @@ pub mod next {
     pub(crate) const RESERVATIONS: &str = "tollgate reservations list";
     /// Lists tokens.
     pub(crate) const TOKENS: &str = "tollgate admin token list";
+    /// Lists clients.
+    pub(crate) const CLIENTS: &str = "tollgate clients list";
     /// Lists API keys.
     pub(crate) const KEYS: &str = "tollgate keys list";
     /// Lists revocations.

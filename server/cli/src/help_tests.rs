@@ -113,8 +113,8 @@ fn every_help_fits_a_terminal() {
 fn every_group_has_default_subcommand() {
     for (words, command) in all() {
         let is_group = command.get_subcommands().next().is_some() && words != "tollgate";
-        // What is imported cannot be guessed.
-        if is_group && words != "tollgate import" {
+        // These have no subcommand that only reads.
+        if is_group && !["tollgate import", "tollgate credits"].contains(&&*words) {
             let call = with_default_subcommand(words.split(' ').map(Into::into).collect());
             assert!(Cli::try_parse_from(&call).is_ok(), "{call:?}");
         }

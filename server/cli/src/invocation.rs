@@ -9,10 +9,11 @@ use clap::{CommandFactory as _, Parser as _};
 use super::Cli;
 
 /// The default subcommand of each group.
-const DEFAULT_SUBCOMMANDS: [(&str, &str); 11] = [
+const DEFAULT_SUBCOMMANDS: [(&str, &str); 12] = [
     ("tollgate limits", "list"),
     ("tollgate counters", "top"),
     ("tollgate reservations", "list"),
+    ("tollgate clients", "list"),
     ("tollgate keys", "list"),
     ("tollgate revocations", "list"),
     ("tollgate blocks", "list"),

@@ -63,6 +63,9 @@ pub(super) fn limit() -> LimitRow {
         on_unavailable: some(),
         cold_start: some(),
         wait_seconds: None,
+        window: None,
+        time_zone: None,
+        metered: false,
     }
 }
 
@@ -307,6 +310,9 @@ fn a_status_has_its_fields() {
         evicted: 1,
         evicted_over_limit: 1,
         refused: 1,
+        durable: 1,
+        durable_max: 1,
+        durable_bytes: 1,
     };
     let mismatch = RouteMismatchView { edge: text(), route: text(), requests: 1, last_at: text() };
     let status = Status {
@@ -330,7 +336,8 @@ fn a_status_has_its_fields() {
                     config.limits config.loaded_at config.loads_failed config.loads_ok \
                     config.server config.server.connected config.server.failure \
                     config.server.since config.source config.warnings draining ledger ledger.bytes \
-                    ledger.bytes_max ledger.evicted ledger.evicted_over_limit ledger.expired \
+                    ledger.bytes_max ledger.durable ledger.durable_bytes ledger.durable_max \
+                    ledger.evicted ledger.evicted_over_limit ledger.expired \
                     ledger.keys ledger.keys_max ledger.refused listeners listeners[].address \
                     listeners[].connections listeners[].connections_max listeners[].name \
                     listeners[].tls listeners[].tls.is_expired listeners[].tls.not_after \

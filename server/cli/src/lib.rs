@@ -7,11 +7,13 @@ mod blocks;
 mod canary;
 mod check;
 mod client;
+mod clients;
 mod cluster;
 mod cluster_status;
 mod completion;
 mod confirm;
 mod counters;
+mod credits;
 mod dashboard;
 mod duration;
 pub mod env_flags;
@@ -35,6 +37,7 @@ mod status;
 mod tail;
 mod top;
 mod usage;
+mod usage_history;
 mod version;
 
 use std::ffi::OsString;
@@ -140,13 +143,17 @@ enum Command {
     Counters(counters::CountersArgs),
     /// List and release open reservations
     Reservations(reservations::ReservationsArgs),
+    /// Manage customers: tier, quotas, billing day and labels
+    Clients(clients::ClientsArgs),
+    /// Add or remove a client's credits
+    Credits(credits::CreditsArgs),
     /// Create, list, rotate, revoke and import API keys
     Keys(keys::KeysArgs),
     /// Revoke JWTs before they expire
     Revocations(revocations::RevocationsArgs),
     /// Deny all requests of a network, a user or a client
     Blocks(blocks::BlocksArgs),
-    /// Show the used and remaining quota of a client or user
+    /// Show the used and remaining quota of a client or user, or export the history
     Usage(usage::UsageArgs),
     /// Start, inspect and control canary rollouts
     Canary(canary::CanaryArgs),
@@ -238,6 +245,8 @@ pub fn run(
         Some(Command::Tail(tail)) => tail.run(),
         Some(Command::Limits(limits)) => limits.run(),
         Some(Command::Counters(counters)) => counters.run(),
+        Some(Command::Clients(clients)) => clients.run(),
+        Some(Command::Credits(credits)) => credits.run(),
         Some(Command::Keys(keys)) => keys.run(),
         Some(Command::Reservations(reservations)) => reservations.run(),
         Some(Command::Blocks(blocks)) => blocks.run(),

@@ -10,7 +10,7 @@ use super::error::{CliError, CliResult, next};
 use super::exit::{Cause, Exit};
 use super::output::{
     Style, Table, Tone, cell, human_time, limit_name, limit_quota, limit_title, print_warnings,
-    quota, sanitize,
+    sanitize, window,
 };
 
 const AFTER_HELP: &str = "\
@@ -130,7 +130,7 @@ fn list(limits: &Limits, domain: Option<&str>, style: &Style) -> String {
         table.row([
             limit_name(&limit.path).to_owned(),
             limit.limit.map_or_else(|| "unlimited".to_owned(), |number| number.to_string()),
-            cell(limit.window_seconds.map(human_time)),
+            cell(limit.window_seconds.map(|seconds| window(limit.window.as_ref(), seconds))),
             cell(limit.algorithm.clone()),
             cell(limit.name.clone()),
             mode(limit),
@@ -161,7 +161,11 @@ fn show(limit: &LimitRow, style: &Style) -> String {
         None => line("quota", "unlimited: requests are allowed without counting".to_owned()),
         Some(number) if limit.is_concurrent() => line("quota", limit_quota(number, limit)),
         Some(number) => {
-            line("quota", quota(number, limit.window_seconds));
+            line("quota", limit_quota(number, limit));
+            limit.time_zone.iter().for_each(|zone| line("time zone", zone.clone()));
+            if limit.metered {
+                line("metered", "keeps a usage history; see `tollgate usage --period`".to_owned());
+            }
             line("Envoy unit", cell(limit.unit.as_ref()));
             line("algorithm", cell(limit.algorithm.clone()));
             let algorithm = limit.algorithm.as_deref().and_then(Algorithm::from_name);
@@ -224,6 +228,9 @@ mod tests {
             algorithm: Some(algorithm.into()),
             limit: Some(5),
             window_seconds: Some(60.0),
+            window: None,
+            time_zone: None,
+            metered: false,
             unit: Some("minute".into()),
             burst: Some(5),
             penalty_max_seconds: None,

@@ -179,9 +179,18 @@ fn counters_text(store: &LedgerView) -> String {
         0 => String::new(),
         count => format!(" ({} while over their limit)", human_count(count)),
     };
+    let [durable, durable_max] =
+        [store.durable, store.durable_max].map(|count| human_count(count as u64));
+    let durable = match store.durable {
+        0 => String::new(),
+        _ => format!(
+            "durable   {durable} of {durable_max}, {}\n",
+            human_size(store.durable_bytes as u64)
+        ),
+    };
     format!(
         "counters  {count} of {count_max}, {size} of {size_max}; {evicted} evicted{exhausted}; \
-         {} rejected\n",
+         {} rejected\n{durable}",
         human_count(store.refused)
     )
 }

@@ -156,7 +156,11 @@ fn counters(all: &Activity, style: &Style) -> String {
             Cell::toned(row.remaining.to_string(), tone),
             format!("{}{}", row.number, if row.state.concurrent { " in flight" } else { "" })
                 .into(),
-            cell((!row.state.concurrent).then(|| countdown(row.reset_after_seconds))).into(),
+            cell(
+                (!row.state.concurrent && !row.state.credits)
+                    .then(|| countdown(row.reset_after_seconds)),
+            )
+            .into(),
             row.key.clone().into(),
         ]);
     }

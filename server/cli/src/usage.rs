@@ -7,9 +7,8 @@ use tollgate_admin_api::view::{Usage, UsageRow};
 use super::client::{AdminClient, ListRequest, Watch};
 use super::error::CliResult;
 use super::exit::Exit;
-use super::output::{
-    Cell, Style, Table, Tone, cell, countdown, human_time, print_warnings, sanitize,
-};
+use super::output::{Cell, Style, Table, Tone, cell, countdown, print_warnings, sanitize, window};
+use super::usage_history::HistoryArgs;
 
 /// The most rows of one limit that a node without pages returns.
 const OLD_ROWS_MAX: usize = 1_000;
@@ -29,7 +28,13 @@ them, and the burst. A limit with `(shadow)` denies nothing.
 response, `HELD` has the estimates of running requests, and `USED` the settled
 costs. `DEBT` is the part of `USED` beyond the quota.
 
+With `--period`, it prints the totals of metered limits instead: one row for
+each window that starts in the period, in the limit's time zone. A counter keeps
+its last 13 windows and 62 days.
+
 Examples:
+  tollgate usage --period 2026-11 -o csv   November's totals, for invoices
+  tollgate usage --period all --by day --client acme
   tollgate usage --client acme             every limit that applies to acme
   tollgate usage --user ann --watch
   tollgate usage
@@ -45,12 +50,14 @@ pub(super) struct UsageArgs {
     /// User to show
     #[arg(long)]
     user: Option<String>,
-    /// Use this tier's quotas instead of those of the newest API key
+    /// Use this tier's quotas instead of the client's or its newest API key's
     #[arg(long, default_value = "")]
     tier: String,
     /// Continue after this key from an earlier, incomplete list
     #[arg(long, value_name = "KEY", value_parser = super::counters::key)]
     after: Option<String>,
+    #[command(flatten)]
+    history: HistoryArgs,
     #[command(flatten)]
     watch: Watch,
     #[command(flatten)]
@@ -59,6 +66,9 @@ pub(super) struct UsageArgs {
 
 impl UsageArgs {
     pub(super) fn run(&self) -> CliResult {
+        if let Some(result) = self.history.run(&self.reach, self.client.as_deref()) {
+            return result;
+        }
         let part = |text: &Option<String>| encode(text.as_deref().unwrap_or_default());
         let target = format!(
             "/v1/usage?client={}&user={}&tier={}",
@@ -124,14 +134,18 @@ fn text(usage: &Usage, style: &Style) -> String {
             Cell::from(format!("{}{shadow}", row.limit)),
             cell(Some(&row.of).filter(|entries| !entries.is_empty())).into(),
             if row.unlimited { "unlimited".to_owned() } else { row.number.to_string() }.into(),
-            windowed(human_time(row.window_seconds)),
+            windowed(window(row.window.as_ref(), row.window_seconds)),
             windowed(cell(row.burst.filter(|_| !row.unlimited))),
             windowed(row.hits.to_string()),
             windowed(row.held.to_string()),
             cell(row.concurrent.then_some(row.held)).into(),
             windowed(row.debt.to_string()),
             Cell::toned(cell((!row.unlimited).then_some(row.remaining)), over),
-            windowed(countdown(row.reset_after_seconds)),
+            windowed(if row.window.as_deref() == Some("never") {
+                "never".to_owned()
+            } else {
+                countdown(row.reset_after_seconds)
+            }),
         ]);
     }
     format!("{}\n{}", sanitize(&format!("{title}{tier}")), table.text(style, ""))

@@ -3,24 +3,20 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use tollgate_admin::{ClusterAdmin, InspectFn};
 use tollgate_admin_api::view::ClusterView;
-use tollgate_core::command::{Call, ChargeOp, Command, HashSlot, Reply};
+use tollgate_core::command::{Call, Command, HashSlot, Reply};
 use tollgate_core::key::{KeySecret, ReservationId};
 use tollgate_core::lease::Grant;
-use tollgate_core::limit::{ColdStartMode, Quota};
-use tollgate_core::plan::{INLINE_LABEL, Label};
 use tollgate_core::replica::{self, Replica};
 use tollgate_core::time::{Monotonic, Now};
 use tollgate_raft::gateway::{self, CallError, Gateway};
 use tollgate_raft::group::{Group, GroupId, GroupStatus};
 use tollgate_raft::machine::StateView;
-use tollgate_raft::meta::{
-    LEVEL_OF_ADMISSIONS, LEVEL_OF_BLOCKS, LEVEL_OF_COLD_STARTS, LEVEL_OF_LEASES,
-    LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_ROUND_TRIPS,
-};
+use tollgate_raft::meta::{LEVEL_MAX, LEVEL_OF_LEASES, META_GROUP};
 use tollgate_raft::node::{ChangeError, Cluster, ClusterChange, Inspection};
 use tollgate_raft::status::ClusterStatus;
 use tollgate_service::ledger::{LedgerError, LedgerReply, ReplicatedStore};
@@ -28,7 +24,7 @@ use tollgate_telemetry::statistics::Totals;
 
 use super::diagnostics::quorum_loss;
 use super::inspect::Inspector;
-use super::{telemetry, view};
+use super::{levels, telemetry, view};
 use crate::events::{self, log};
 
 /// The cluster's counters, accessed through this node.
@@ -48,6 +44,10 @@ pub struct ReplicatedLedger {
 
 /// Seconds without a majority before it is logged, so that one late reply does not count.
 const NO_QUORUM_LOG_SECS: u32 = 2;
+
+/// How often, and for how long, a reader looks whether this node has applied an entry.
+const CATCH_UP_POLL: Duration = Duration::from_millis(2);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl ReplicatedLedger {
     /// `None` until this node is a member.
@@ -196,7 +196,7 @@ impl ReplicatedStore for ReplicatedLedger {
             return Box::pin(std::future::ready(Err(LedgerError::Removed)));
         }
         let mut level = self.level.load(Ordering::Relaxed);
-        if level < LEVEL_OF_ADMISSIONS && needs_admissions(&call.command) {
+        if level < LEVEL_MAX && level < levels::required(&call.command) {
             // The level may have risen within the last second.
             level = self.cluster.spec().map_or(level, |spec| spec.level());
         }
@@ -208,16 +208,11 @@ impl ReplicatedStore for ReplicatedLedger {
             let reply = LedgerReply { reply, at: self.now(), is_replay: false };
             return Box::pin(std::future::ready(Ok(reply)));
         }
-        if let Command::Renew { leases } = &mut call.command
-            && level < LEVEL_OF_ROUND_TRIPS
-        {
-            leases.iter_mut().for_each(|lease| lease.renewal.round_trip = None);
-        }
-        if level < LEVEL_OF_ADMISSIONS {
-            if needs_admissions(&call.command) {
+        if level < LEVEL_MAX {
+            if level < levels::required(&call.command) {
                 return Box::pin(std::future::ready(Err(LedgerError::Unsupported)));
             }
-            downgrade(level, &self.secret, &mut call.command);
+            levels::downgrade(level, &self.secret, &mut call.command);
         }
         let reply = Arc::clone(&self.gateway).execute_boxed(call, deadline);
         Box::pin(async move {
@@ -263,56 +258,25 @@ impl ReplicatedStore for ReplicatedLedger {
             }
         }
     }
-}
 
-/// Whether a command has no equivalent below [`LEVEL_OF_ADMISSIONS`].
-fn needs_admissions(command: &Command) -> bool {
-    match command {
-        Command::Admit { .. } | Command::UpdateHolds { .. } | Command::Extend { .. } => true,
-        Command::Hold { holds, .. } => holds.iter().any(|hold| hold.op.quota.is_concurrent()),
-        Command::Renew { leases } => leases.iter().any(|lease| lease.op.quota.is_concurrent()),
-        Command::Charge { charges, .. } | Command::Preview { charges, .. } => {
-            charges.iter().any(|op| op.quota.is_concurrent())
-        }
-        _ => false,
+    fn catch_up(&self) -> BoxFuture<'_, Result<(), LedgerError>> {
+        Box::pin(async {
+            let indexes = self.gateway.barrier().await.map_err(map_unavailable)?;
+            let applied = |group: &Group| group.machine().applied().map_or(0, |id| id.index);
+            let catching_up = async {
+                while self.groups.iter().zip(&indexes).any(|(group, index)| applied(group) < *index)
+                {
+                    tokio::time::sleep(CATCH_UP_POLL).await;
+                }
+            };
+            tokio::time::timeout(CATCH_UP_TIMEOUT, catching_up)
+                .await
+                .map_err(|_| LedgerError::NoLeader)
+        })
     }
-}
 
-/// Downgrades a command to an older feature level. An older member does not know every quota field
-/// and would diverge; it also shares a full ledger among domains, not limits.
-fn downgrade(level: u32, secret: &KeySecret, command: &mut Command) {
-    let change = |quota: &mut Quota| {
-        *quota = quota.to_small();
-        if level < LEVEL_OF_BLOCKS {
-            *quota = quota.without_excess();
-        }
-        quota.tracks_last_request &= level >= LEVEL_OF_NOTED_REQUESTS;
-        if level < LEVEL_OF_COLD_STARTS {
-            quota.cold_start = ColdStartMode::Fresh;
-        }
-    };
-    let charge = |charging: &mut ChargeOp| {
-        change(&mut charging.quota);
-        let domain = Label::domain_of(&charging.text);
-        if domain != INLINE_LABEL && level < LEVEL_OF_NOTED_REQUESTS {
-            charging.domain = secret.domain_tag(domain);
-        }
-    };
-    match command {
-        Command::Charge { charges, .. }
-        | Command::Preview { charges, .. }
-        | Command::RollBack { charges, .. }
-        | Command::Penalize { charges } => {
-            charges.iter_mut().for_each(charge);
-        }
-        Command::Hold { holds: holdings, .. } => {
-            holdings.iter_mut().for_each(|holding| charge(&mut holding.op));
-        }
-        Command::Renew { leases } => {
-            leases.iter_mut().for_each(|it| it.op.quota = it.op.quota.to_small());
-        }
-        Command::Settle { quotas, .. } => quotas.iter_mut().for_each(|(_, quota)| change(quota)),
-        _ => {}
+    fn is_coordinator(&self) -> bool {
+        self.cluster.group(META_GROUP).is_some_and(|group| group.is_leader().is_some())
     }
 }
 
@@ -328,36 +292,7 @@ fn map_unavailable(unavailable: CallError) -> LedgerError {
 
 #[cfg(test)]
 mod tests {
-    use tollgate_core::command::Atomicity;
-    use tollgate_core::descriptor::{Charge, Entry};
-    use tollgate_core::key::DomainTag;
-    use tollgate_core::limit::Unit;
-    use tollgate_raft::meta::LEVEL_MIN;
-
     use super::*;
-
-    #[test]
-    fn older_levels_share_by_domain() {
-        let secret = KeySecret::new([7; 16]);
-        let charging = |domain, entries: &[Entry<'_>]| ChargeOp {
-            key: secret.hasher(domain).finish(Quota::per_unit(1, Unit::Day).shape(0)),
-            slot: HashSlot(0),
-            quota: Quota::per_unit(1, Unit::Day),
-            charge: Charge::Hits(1),
-            domain: DomainTag(5),
-            text: Label { domain, entries, named: None }.to_text(),
-            shadow: false,
-            quota_mode: false,
-        };
-        let entries = [Entry { key: "host", value: "a" }];
-        let charges = vec![charging("d", &entries), charging(INLINE_LABEL, &entries)];
-        let mut command = Command::Charge { charges, atomicity: Atomicity::Independent };
-        downgrade(LEVEL_MIN, &secret, &mut command);
-        let Command::Charge { charges, .. } = &command else { panic!("{command:?}") };
-        let tags: Vec<_> = charges.iter().map(|charging| charging.domain).collect();
-        assert_eq!(tags, [secret.domain_tag("d"), DomainTag(5)]);
-        assert!(charges.iter().all(|charging| !charging.quota.tracks_last_request));
-    }
 
     #[test]
     fn expired_deadline_has_its_own_reason() {

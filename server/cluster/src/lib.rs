@@ -10,6 +10,7 @@ pub mod events;
 mod inspect;
 mod lazy_accept;
 mod ledger;
+mod levels;
 mod peers;
 mod telemetry;
 mod thread;

@@ -54,6 +54,10 @@ pub struct Authorization {
     pub log: DecisionLog,
     /// New versions of services that may take over.
     pub rollouts: Arc<[Rollout]>,
+    /// The receivers of events.
+    pub webhooks: Arc<[crate::webhook::Webhook]>,
+    /// Limits whose balances and history a reload may orphan.
+    pub retired_limits: Arc<[String]>,
     /// Files that keys were read from.
     pub files: Vec<PathBuf>,
 }

@@ -2,6 +2,7 @@
 # The demo fills in each $(NAME) at startup.
 node:
   shutdown_delay: 0s # Ctrl-C stops the demo at once.
+  data_dir: unused # Monthly limits require one, but the demo stores nothing.
 # Loopback only, so that trying the demo exposes nothing to the network.
 listeners:
   grpc: {address: "127.0.0.1:8081"}
@@ -24,8 +25,18 @@ limits:
     limit: 60
     window: 60s
     algorithm: sliding_window
+  monthly:
+    by: [client]
+    limit: 1000
+    window: month
+    metered: true
+  tokens:
+    by: [client]
+    limit: 0
+    window: never
 tiers:
-  pro: {plan: 50/60s}
+  free: {}
+  pro: {plan: 50/60s, monthly: 100000}
 providers:
   keys: {api_key: {}}
   users: {jwt: {issuer: "https://demo.invalid", audiences: [demo], keys: {inline: '$(KEYS)'}}}
@@ -42,6 +53,15 @@ routes:
     auth: key-or-jwt
     limits: [plan]
     upstream: {service: orders, path: "/orders?user_id=:id"}
+  - id: reports
+    match: {path: /api/v2/reports, methods: [GET]}
+    auth: key-or-jwt
+    limits: [monthly]
+    upstream: orders
+  - id: quotas
+    match: {path: /rate_limit, methods: [GET]}
+    auth: key-or-jwt
+    show_quotas: true
   - id: v1
     match: {path: "/api/v1/*"}
     auth: none

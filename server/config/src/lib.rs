@@ -8,6 +8,7 @@
 mod agent;
 pub mod authorization;
 mod bearer_token;
+mod calendar;
 mod cardinality;
 mod check;
 pub mod cluster;
@@ -35,6 +36,7 @@ mod suggest;
 pub mod telemetry;
 mod unresolved;
 mod validate;
+mod webhook;
 pub mod xds;
 
 use std::num::NonZeroUsize;
@@ -47,6 +49,7 @@ use tollgate_core::limit::{NAMED_DOMAIN, Options, Rules};
 pub use self::agent::Agent;
 pub use self::authorization::Authorization;
 pub use self::bearer_token::BearerToken;
+pub use self::calendar::ZonedCalendar;
 pub use self::check::{FileKind, Summary, check};
 pub use self::cluster::Cluster;
 pub use self::document::{Document, KeyPath};
@@ -66,6 +69,7 @@ pub use self::suggest::did_you_mean;
 pub use self::telemetry::{LogFormat, LogLevel, RatelimitPrometheus, Statsd, Telemetry};
 pub use self::unresolved::{Component, UnresolvedReference};
 pub(crate) use self::validate::{is_header_name, overlap};
+pub use self::webhook::{Webhook, WebhookEvent};
 
 /// The demo's configuration, with its placeholders.
 pub const EMBEDDED: &str = include_str!("embedded.yaml");
@@ -124,7 +128,7 @@ pub struct Node {
     pub workers: Option<NonZeroUsize>,
     /// How long a node keeps serving after a shutdown signal while health checks fail.
     pub drain_notice: Duration,
-    /// Where a single node stores API keys and revocations; in memory without it.
+    /// Where a single node stores its records and counters; in memory without it.
     pub data: Option<PathBuf>,
 }
 
@@ -154,6 +158,8 @@ pub struct Ledger {
     pub keys_max: usize,
     /// Bytes that buckets and their printable names take; not zero.
     pub bytes_max: usize,
+    /// Durable counters, which are bounded apart from the others.
+    pub durable_max: usize,
     /// Open reservations; with zero none can be made.
     pub reservations_max: usize,
     /// The bounds for anonymous callers.
@@ -204,8 +210,9 @@ impl Config {
     /// into the text.
     #[expect(clippy::expect_used, reason = "constant text; a test proves that it is valid")]
     pub fn embedded(fill: impl FnOnce(&str) -> String) -> Self {
-        Self::parse(EMBEDDED_SOURCE, &fill(EMBEDDED), Path::new(""))
-            .expect("the embedded configuration is valid")
+        let config = Self::parse(EMBEDDED_SOURCE, &fill(EMBEDDED), Path::new(""));
+        let config = config.expect("the embedded configuration is valid");
+        Self { node: Node { data: None, ..config.node }, ..config }
     }
 
     /// Every domain with its rules: that of the named limits, if there are any, and those of the

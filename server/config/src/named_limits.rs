@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use tollgate_core::descriptor::Entry;
 use tollgate_core::limit::{
-    Bound, DuplicateKeyError, Limit, Mode, NAMED_DOMAIN, NAMED_KEY, NamedLimitRef, Node,
+    Bound, Calendar, DuplicateKeyError, Limit, Mode, NAMED_DOMAIN, NAMED_KEY, NamedLimitRef, Node,
     OnUnavailable, Quota, Rules,
 };
 
 /// A named limit's options beside its quota.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct LimitOptions {
+    pub(super) calendar: Option<Arc<dyn Calendar>>,
     pub(super) shadow: bool,
     pub(super) on_unavailable: OnUnavailable,
     pub(super) mode: Mode,
@@ -32,8 +33,10 @@ pub(super) fn add(
     name: &str,
     by: &[String],
     quota: Quota,
-    LimitOptions { shadow, on_unavailable, mode, wait, overdraft, is_hidden }: LimitOptions,
+    options: LimitOptions,
 ) -> Result<(), DuplicateKeyError> {
+    let LimitOptions { calendar, shadow, on_unavailable, mode, wait, overdraft, is_hidden } =
+        options;
     let mut path = format!("{NAMED_DOMAIN}.{NAMED_KEY}_{name}");
     for key in by {
         path.push('.');
@@ -47,6 +50,7 @@ pub(super) fn add(
         wait,
         overdraft,
         is_hidden,
+        calendar,
         ..Limit::new(Bound::Limited(quota), Arc::from(path))
     };
     let keys = by.iter().map(|key| (key.as_str(), ""));

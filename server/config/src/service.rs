@@ -19,6 +19,8 @@ use tollgate_proto::ratelimit::HeaderNames;
 pub struct ResponseOptions {
     /// Modes of combining.
     pub modes: Modes,
+    /// A month of envoyproxy/ratelimit's rules is one of the calendar.
+    pub calendar_month: bool,
     /// The header style for domains that set none.
     pub headers: HeaderStyle,
     /// The header names of [`HeaderStyle::RateLimit`].
@@ -49,6 +51,7 @@ impl Default for ResponseOptions {
     fn default() -> Self {
         Self {
             modes: Modes::default(),
+            calendar_month: false,
             headers: HeaderStyle::default(),
             header_names: HeaderNames::default(),
             dynamic_metadata: false,

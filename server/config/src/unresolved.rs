@@ -14,6 +14,8 @@ pub enum Component {
     Authorizer,
     /// An agent's connection to its nodes.
     Agent,
+    /// The counters and their webhooks.
+    Node,
 }
 
 /// A reference without a value. The configuration lacks its setting, or holds a stand-in.
@@ -44,6 +46,7 @@ impl Component {
             Self::Edge => "a process that runs the edge",
             Self::Authorizer => "a node or an agent",
             Self::Agent => "an agent",
+            Self::Node => "a node",
         }
     }
 }

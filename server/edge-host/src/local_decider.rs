@@ -148,7 +148,8 @@ fn verdict(
     }));
     match &result.verdict.outcome {
         Ok(allowed) => {
-            EdgeVerdict::Allowed(Allowed { limit_headers, ..to_allowed(request, auth, allowed) })
+            let allowed = to_allowed(request, auth, allowed);
+            EdgeVerdict::Allowed(Allowed { limit_headers, quotas: result.quotas, ..allowed })
         }
         Err(denied) => {
             let response = denial_response(request, denied, limit_headers);
@@ -191,6 +192,7 @@ pub(super) fn to_allowed(
         set: set.chain(cookies.map(|left| (COOKIE, left))).collect(),
         stripped_parameters: allowed.stripped_parameters().map(str::to_owned).collect(),
         limit_headers: Vec::new(),
+        quotas: None,
         is_private: !allowed.identity().is_anonymous,
         user: allowed.identity().user.as_deref().map(Arc::from),
         client: allowed.identity().client.as_deref().map(Arc::from),

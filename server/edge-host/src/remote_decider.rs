@@ -22,7 +22,7 @@ use tollgate_proto::authorization::{
 };
 use tollgate_service::authorize::{
     AuthzService, DELAY_METADATA, EDGE_KEY, FIRST_KEY, HOLD_METADATA, IDENTITY_KEY,
-    LIMITS_METADATA, ROUTE_HASH_KEY,
+    LIMITS_METADATA, QUOTAS_METADATA, ROUTE_HASH_KEY,
 };
 use tollgate_service::holds::{Hold, Holder, Ticket};
 use tollgate_telemetry::metrics;
@@ -222,6 +222,8 @@ fn verdict(request: &DecisionRequest<'_>, response: CheckResponse) -> EdgeVerdic
     let is_private = user.is_some()
         || client.is_some()
         || metadata("provider").is_some_and(|it| it != "anonymous");
+    let is_asked = matches!(request.route.action, tollgate_edge::Action::Quotas);
+    let quotas = is_asked.then(|| metadata(QUOTAS_METADATA)).flatten().map(Box::from);
     match response.http_response {
         Some(HttpResponse::OkResponse(ok)) if code == Some(0) => EdgeVerdict::Allowed(Allowed {
             reserved: Arc::default(),
@@ -233,6 +235,7 @@ fn verdict(request: &DecisionRequest<'_>, response: CheckResponse) -> EdgeVerdic
             user,
             client,
             preferred_version,
+            quotas,
             identity,
         }),
         Some(HttpResponse::DeniedResponse(denied)) => {

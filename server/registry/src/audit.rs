@@ -79,6 +79,17 @@ declare_actions! {
     /// External API keys were imported. If unknown: Run `tollgate keys list --client CLIENT`.
     /// Repeating the import is safe.
     ApiKeysImported = "api_keys_imported" "API keys imported",
+    /// A client's record was created. If unknown: Run `tollgate clients show RESOURCE`.
+    ClientCreated = "client_created" "client created",
+    /// A client was changed, suspended or resumed. If unknown: Run `tollgate clients show RESOURCE`.
+    ClientChanged = "client_changed" "client updated",
+    /// A client's record was deleted. If unknown: Run `tollgate clients show RESOURCE`.
+    ClientDeleted = "client_deleted" "client deleted",
+    /// Credits were added or removed. If unknown: Repeat the command with the same `--id`.
+    CreditsChanged = "credits_changed" "credits updated",
+    /// Durable counters were deleted, with their balances and history. If unknown: Repeating the
+    /// command is safe.
+    CountersPurged = "counters_purged" "counters purged",
     /// JWTs were revoked. If unknown: Run `tollgate revocations list`. Repeating the command is
     /// safe.
     TokensRevoked = "tokens_revoked" "JWTs revoked",

@@ -1,9 +1,11 @@
-//! Encodes and decodes the records of API keys and revocations.
+//! Encodes and decodes the records of API keys and clients.
 
 use std::time::Duration;
 
 use prost::Message as _;
-use tollgate_auth::{ApiKey, KeyQuota, KeySecret, KeyStatus, PepperId, QuotaOverride, SecretHash};
+use tollgate_auth::{
+    ApiKey, Client, KeyQuota, KeySecret, KeyStatus, PepperId, QuotaOverride, SecretHash,
+};
 use tollgate_core::time::{NANOS_PER_SECOND, Wall, saturating_nanos};
 use tollgate_proto::large;
 use tollgate_proto::records as message;
@@ -30,25 +32,6 @@ fn texts(texts: Vec<String>) -> Vec<Box<str>> {
 pub(super) fn encode_key(key: &ApiKey) -> Vec<u8> {
     let optional = |text: &Option<Box<str>>| text.as_deref().unwrap_or_default().to_owned();
     let texts = |texts: &[Box<str>]| texts.iter().map(|text| text.to_string()).collect();
-    let number = |own: &QuotaOverride| {
-        let limit = own.limit.to_string();
-        let KeyQuota::Rate { hits, per, burst } = own.quota else {
-            return message::QuotaOverride { limit, unlimited: true, ..Default::default() };
-        };
-        let window_nanos = saturating_nanos(per);
-        let ((hits, hits_64), (burst, burst_64)) =
-            (large::split(hits), burst.map(large::split).unzip());
-        let burst_64 = burst_64.unwrap_or(0);
-        message::QuotaOverride {
-            limit,
-            hits,
-            window_nanos,
-            burst,
-            unlimited: false,
-            hits_64,
-            burst_64,
-        }
-    };
     let secret = |secret: &KeySecret| message::Secret {
         pepper: secret.hash.pepper.0,
         digest: secret.hash.digest().to_vec(),
@@ -68,7 +51,7 @@ pub(super) fn encode_key(key: &ApiKey) -> Vec<u8> {
         tier: optional(&key.tier),
         roles: texts(&key.roles),
         scopes: texts(&key.scopes),
-        overrides: key.overrides.iter().map(number).collect(),
+        overrides: key.overrides.iter().map(encode_quota).collect(),
         status: status.into(),
         secrets: key.secrets.iter().map(secret).collect(),
         created: seconds(key.created),
@@ -80,16 +63,6 @@ pub(super) fn encode_key(key: &ApiKey) -> Vec<u8> {
 /// Decodes a key record. A corrupt one gives `None` and authenticates nobody.
 pub(super) fn decode_key(id: &str, value: &[u8]) -> Option<ApiKey> {
     let key = message::ApiKey::decode(value).ok()?;
-    let number = |own: message::QuotaOverride| {
-        let message::QuotaOverride { limit, hits, window_nanos, burst, unlimited, .. } = own;
-        let (hits, burst) =
-            (large::join(hits, own.hits_64), burst.map(|it| large::join(it, own.burst_64)));
-        let rate = KeyQuota::Rate { hits, per: Duration::from_nanos(window_nanos), burst };
-        QuotaOverride {
-            limit: limit.into(),
-            quota: if unlimited { KeyQuota::Unlimited } else { rate },
-        }
-    };
     let secret = |secret: message::Secret| {
         Some(KeySecret {
             hash: SecretHash::new(PepperId(secret.pepper), &secret.digest)?,
@@ -112,10 +85,61 @@ pub(super) fn decode_key(id: &str, value: &[u8]) -> Option<ApiKey> {
         tier: text(key.tier),
         roles: texts(key.roles),
         scopes: texts(key.scopes),
-        overrides: key.overrides.into_iter().map(number).collect(),
+        overrides: key.overrides.into_iter().map(decode_quota).collect(),
         status,
         secrets: key.secrets.into_iter().map(secret).collect::<Option<_>>()?,
         created: from_seconds(key.created),
         expires: key.expires.map(from_seconds),
     })
+}
+
+/// The value of a client's record.
+pub(super) fn encode_client(client: &Client) -> Vec<u8> {
+    message::Client {
+        tier: client.tier.as_deref().unwrap_or_default().to_owned(),
+        quotas: client.quotas.iter().map(encode_quota).collect(),
+        billing_day: client.billing_day.map_or(0, Into::into),
+        labels: client.labels.clone().into_iter().collect(),
+        providers: client.providers.iter().map(ToString::to_string).collect(),
+        suspended: client.is_suspended,
+        created: seconds(client.created),
+        changed: seconds(client.changed),
+    }
+    .encode_to_vec()
+}
+
+/// Decodes a client's record. A corrupt one accepts no provider.
+pub(super) fn decode_client(name: &str, value: &[u8]) -> Client {
+    let client = message::Client::decode(value).unwrap_or_default();
+    Client {
+        name: name.into(),
+        tier: text(client.tier),
+        quotas: client.quotas.into_iter().map(decode_quota).collect(),
+        billing_day: u8::try_from(client.billing_day).ok().filter(|day| *day > 0),
+        labels: client.labels.into_iter().collect(),
+        providers: texts(client.providers),
+        is_suspended: client.suspended,
+        created: from_seconds(client.created),
+        changed: from_seconds(client.changed),
+    }
+}
+
+fn encode_quota(own: &QuotaOverride) -> message::QuotaOverride {
+    let limit = own.limit.to_string();
+    let KeyQuota::Rate { hits, per, burst } = own.quota else {
+        return message::QuotaOverride { limit, unlimited: true, ..Default::default() };
+    };
+    let window_nanos = saturating_nanos(per);
+    let ((hits, hits_64), (burst, burst_64)) =
+        (large::split(hits), burst.map(large::split).unzip());
+    let burst_64 = burst_64.unwrap_or(0);
+    message::QuotaOverride { limit, hits, window_nanos, burst, unlimited: false, hits_64, burst_64 }
+}
+
+fn decode_quota(own: message::QuotaOverride) -> QuotaOverride {
+    let message::QuotaOverride { limit, hits, window_nanos, burst, unlimited, .. } = own;
+    let (hits, burst) =
+        (large::join(hits, own.hits_64), burst.map(|it| large::join(it, own.burst_64)));
+    let rate = KeyQuota::Rate { hits, per: Duration::from_nanos(window_nanos), burst };
+    QuotaOverride { limit: limit.into(), quota: if unlimited { KeyQuota::Unlimited } else { rate } }
 }

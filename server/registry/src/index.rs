@@ -6,7 +6,7 @@
 use std::borrow::Borrow;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use arc_swap::ArcSwap;
 use dashmap::{DashMap, Entry};
@@ -26,6 +26,8 @@ pub(super) struct Index {
     table: Arc<ArcSwap<Table>>,
     /// Blocks are found by address and name instead.
     pub(super) blocks: Arc<BlockTable>,
+    /// Every decision asks, and this is cheaper to read than the table.
+    pub(super) has_clients: Arc<AtomicBool>,
 }
 
 /// The records and their count by kind. Replaced whole when a leader's snapshot is installed.
@@ -72,6 +74,11 @@ impl Index {
     pub(super) fn clear(&self) {
         self.table.store(Arc::default());
         self.blocks.replace(std::iter::empty());
+        self.note_clients();
+    }
+
+    fn note_clients(&self) {
+        self.has_clients.store(self.count(RecordKind::Client) > 0, Ordering::Relaxed);
     }
 }
 
@@ -137,6 +144,7 @@ impl ApplyWatcher for Index {
                 None => table.remove(key),
             }
         }
+        self.note_clients();
     }
 
     fn on_records_restored(&self, records: &Records) {
@@ -144,6 +152,7 @@ impl ApplyWatcher for Index {
         let others = records.iter().filter(|record| block_id(record.key()).is_none());
         others.for_each(|record| table.put(record.clone()));
         self.table.store(Arc::new(table));
+        self.note_clients();
         let blocks = records.with_prefix(RecordKind::Block.prefix());
         self.blocks.replace(blocks.filter_map(|record| Block::decode(record.value())));
     }

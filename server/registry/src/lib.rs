@@ -1,5 +1,5 @@
-//! Cluster-wide state besides counters: API keys, JWT revocations, blocks, admin tokens and rollouts.
-//! All of it is stored in the records of group 0, on a single node too.
+//! Cluster-wide state besides counters: API keys, clients, JWT revocations, blocks, admin tokens and
+//! rollouts. All of it is stored in the records of group 0, on a single node too.
 //!
 //! ```text
 //! admin ─▶ keys, revocations ─▶ Cluster::write ─▶ the log of group 0 ─▶ index ◀─ every request
@@ -14,10 +14,12 @@ mod admin_tokens;
 pub mod audit;
 mod block_writes;
 mod blocks;
+mod clients;
 mod codec;
+mod decoded_cache;
+mod ended_rollouts;
 pub mod events;
 mod index;
-mod key_cache;
 mod key_spec;
 mod keys;
 mod record_cache;
@@ -35,15 +37,18 @@ mod store;
 mod tests;
 
 use std::hash::{BuildHasher as _, RandomState};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio::sync::watch;
+pub use tollgate_auth::Client;
 use tollgate_auth::{ApiKeyStore, CachedKey, KeyQuota, QuotaOverride, SecretHash};
 use tollgate_core::time::{Clock, ManualClock, Monotonic, saturating_nanos};
 use tollgate_raft::machine::ApplyWatcher;
-use tollgate_raft::meta::{LEVEL_OF_ADMISSIONS, LEVEL_OF_BLOCKS, Record, RecordWrite, Records};
+use tollgate_raft::meta::{
+    LEVEL_OF_ADMISSIONS, LEVEL_OF_BLOCKS, LEVEL_OF_CUSTOMERS, Record, RecordWrite, Records,
+};
 use tollgate_raft::node::WriteError;
 use tollgate_telemetry::metrics;
 
@@ -51,8 +56,10 @@ pub(crate) use self::admin_tokens::AdminTokenWrite;
 pub use self::block_writes::{BLOCKS_MAX, BlockError};
 use self::blocks::OutdatedAgents;
 pub use self::blocks::{Block, BlockId, BlockTable, BlockTarget};
+pub use self::clients::{CLIENT_BYTES_MAX, TrailEntry};
+use self::decoded_cache::DecodedCache;
+pub use self::ended_rollouts::EndedRollout;
 use self::index::Index;
-use self::key_cache::KeyCache;
 pub use self::key_spec::{KeySpec, KeyUpdate};
 pub use self::keys::{ExternalKey, ImportSummary, IssuedKey, KeyError};
 pub use self::record_cache::RecordCache;
@@ -84,7 +91,11 @@ pub struct Registry {
     index: Index,
     /// In an agent, requests read this instead of the index.
     record_cache: Option<RecordCache>,
-    key_cache: KeyCache,
+    /// Only its owner can get a key into the cache.
+    key_cache: DecodedCache<CachedKey>,
+    client_cache: DecodedCache<Client>,
+    /// Whether a webhook wants the ends of rollouts.
+    reports_ended_rollouts: AtomicBool,
     outdated_agents: OutdatedAgents,
     /// The record store, once this node is a member.
     store: OnceLock<Box<dyn RecordStore>>,
@@ -107,7 +118,11 @@ impl Registry {
         Self {
             index: Index::default(),
             record_cache: None,
-            key_cache: KeyCache::default(),
+            key_cache: DecodedCache::new(|id, value| {
+                codec::decode_key(id, value).map(CachedKey::new)
+            }),
+            client_cache: DecodedCache::new(|name, value| Some(codec::decode_client(name, value))),
+            reports_ended_rollouts: AtomicBool::new(false),
             outdated_agents: OutdatedAgents::default(),
             store: OnceLock::new(),
             clock,
@@ -140,12 +155,14 @@ impl Registry {
         &self.index.blocks
     }
 
-    /// Notes a call from an agent that cannot enforce blocks.
-    pub fn note_outdated_agent(&self, address: String) {
-        self.outdated_agents.note(address, self.now());
+    /// Notes a call from an agent of this feature level, if it cannot enforce all records.
+    pub fn note_agent(&self, level: u32, address: impl FnOnce() -> String) {
+        if level < LEVEL_OF_BLOCKS || level < LEVEL_OF_CUSTOMERS && self.has_clients() {
+            self.outdated_agents.note(address(), self.now());
+        }
     }
 
-    /// The addresses of this node's agents that cannot enforce blocks.
+    /// The addresses of this node's agents that cannot enforce all records.
     pub fn outdated_agents(&self) -> Vec<String> {
         self.outdated_agents.list(self.now())
     }
@@ -248,6 +265,11 @@ impl Registry {
         self.store.get().is_none_or(|store| store.level() >= LEVEL_OF_ADMISSIONS)
     }
 
+    /// Whether all members know calendar windows, credits and clients.
+    pub fn has_level_11(&self) -> bool {
+        self.store.get().is_none_or(|store| store.level() >= LEVEL_OF_CUSTOMERS)
+    }
+
     /// Whether the records survive a restart.
     pub const fn is_durable(&self) -> bool {
         self.is_durable
@@ -296,6 +318,9 @@ impl Registry {
             Some(_) if !self.has_level_9() && writes.iter().any(is_of_level_9) => {
                 Err(WriteError::LevelTooLow)
             }
+            Some(_) if !self.has_level_11() && writes.iter().any(is_of_level_11) => {
+                Err(WriteError::LevelTooLow)
+            }
             Some(store) => store.write(writes).await,
             None => Err(WriteError::NoResponse),
         }
@@ -313,6 +338,10 @@ fn is_of_level_9(write: &RecordWrite) -> bool {
         }
         _ => false,
     }
+}
+
+fn is_of_level_11(write: &RecordWrite) -> bool {
+    RecordKind::from_key(&write.key) == Some(RecordKind::Client)
 }
 
 impl ApiKeyStore for Registry {

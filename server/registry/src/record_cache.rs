@@ -1,4 +1,4 @@
-//! An agent's cache of the records that its callers use: API keys and revocations.
+//! An agent's cache of the records that its callers use: API keys, clients and revocations.
 //!
 //! Lookups cannot wait, so one that misses is noted for its task, whose result is then void: the
 //! task fetches what it missed and starts again. A background task keeps the entries current.
@@ -26,9 +26,10 @@ tokio::task_local! {
 /// Records by key.
 pub struct RecordCache {
     entries: Cache<Bytes, Entry>,
-    /// Both are true until a node has answered, so that no lookup is skipped.
+    /// These are true until a node has answered, so that no lookup is skipped.
     has_imported_keys: AtomicBool,
     has_revocations: AtomicBool,
+    has_clients: AtomicBool,
     /// Takes the place of the configured staleness bound.
     pub(super) staleness_max: Option<Duration>,
 }
@@ -44,8 +45,14 @@ struct Entry {
 impl RecordCache {
     /// An empty cache that counts for so long without a node.
     pub fn new(staleness_max: Option<Duration>) -> Self {
-        let (has_imported_keys, has_revocations) = (true.into(), true.into());
-        Self { entries: Cache::new(RECORDS_MAX), has_imported_keys, has_revocations, staleness_max }
+        let [has_imported_keys, has_revocations, has_clients] = [true; 3].map(AtomicBool::new);
+        Self {
+            entries: Cache::new(RECORDS_MAX),
+            has_imported_keys,
+            has_revocations,
+            has_clients,
+            staleness_max,
+        }
     }
 
     /// Runs `lookups`. Its result counts only if the returned request is empty.
@@ -70,6 +77,7 @@ impl RecordCache {
     pub fn store(&self, request: &ReadRecordsRequest, response: &ReadRecordsResponse) {
         self.has_imported_keys.store(response.has_imported_keys, Ordering::Relaxed);
         self.has_revocations.store(response.has_revocations, Ordering::Relaxed);
+        self.has_clients.store(response.has_clients, Ordering::Relaxed);
         for (known, found) in request.records.iter().zip(&response.records) {
             let record = match found.revision {
                 0 => None,
@@ -101,6 +109,7 @@ impl RecordCache {
         match kind {
             RecordKind::Imported => self.has_imported_keys.load(Ordering::Relaxed),
             RecordKind::Revocation => self.has_revocations.load(Ordering::Relaxed),
+            RecordKind::Client => self.has_clients.load(Ordering::Relaxed),
             _ => true,
         }
     }
@@ -108,9 +117,9 @@ impl RecordCache {
 
 impl Registry {
     /// A node's response to an agent; `None` while this node may lack records. Records other than
-    /// API keys and revocations read as absent.
+    /// API keys, clients and revocations read as absent.
     pub fn read_records(&self, request: &ReadRecordsRequest) -> Option<ReadRecordsResponse> {
-        use RecordKind::{ApiKey, Imported, Revocation};
+        use RecordKind::{ApiKey, Client, Imported, Revocation};
         // The age first, so that the records are at least that new. A node that is configured by
         // the environment has no store, and never any records.
         let age = match self.has_store() {
@@ -119,8 +128,10 @@ impl Registry {
         };
         let records = self.records();
         let read = |known: &KnownRecord| {
-            let is_shared =
-                matches!(RecordKind::from_key(&known.key), Some(ApiKey | Imported | Revocation));
+            let is_shared = matches!(
+                RecordKind::from_key(&known.key),
+                Some(ApiKey | Client | Imported | Revocation)
+            );
             let Some(record) = records.get(&known.key).filter(|_| is_shared) else {
                 return agent::Record::default();
             };
@@ -134,6 +145,7 @@ impl Registry {
             age: tollgate_core::time::saturating_nanos(age),
             has_imported_keys: has(Imported),
             has_revocations: has(Revocation),
+            has_clients: has(Client),
             blocks_digest: self.blocks().digest(),
         })
     }

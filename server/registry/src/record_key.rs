@@ -21,10 +21,16 @@ pub(super) enum RecordKind {
     RolloutReport,
     /// Blocks, by their IDs.
     Block,
+    /// Clients, by their names.
+    Client,
+    /// The audit trails of clients, likewise.
+    Trail,
+    /// Ended rollouts that wait for their webhooks.
+    EndedRollout,
 }
 
 impl RecordKind {
-    pub(super) const ALL: [Self; 7] = [
+    pub(super) const ALL: [Self; 10] = [
         Self::ApiKey,
         Self::Imported,
         Self::Revocation,
@@ -32,6 +38,9 @@ impl RecordKind {
         Self::Rollout,
         Self::RolloutReport,
         Self::Block,
+        Self::Client,
+        Self::Trail,
+        Self::EndedRollout,
     ];
 
     pub(super) const fn prefix(self) -> &'static [u8] {
@@ -43,6 +52,9 @@ impl RecordKind {
             Self::Rollout => b"v",
             Self::RolloutReport => b"s",
             Self::Block => b"b",
+            Self::Client => b"c",
+            Self::Trail => b"t",
+            Self::EndedRollout => b"w",
         }
     }
 
@@ -65,6 +77,21 @@ pub(super) fn admin_token(id: &str) -> Bytes {
 /// The record key of a block.
 pub(super) fn block(id: &[u8; 16]) -> Bytes {
     [RecordKind::Block.prefix(), id].concat().into()
+}
+
+/// The record key of a client.
+pub(super) fn client(name: &str) -> Bytes {
+    [RecordKind::Client.prefix(), name.as_bytes()].concat().into()
+}
+
+/// The record key of a client's audit trail.
+pub(super) fn trail(name: &str) -> Bytes {
+    [RecordKind::Trail.prefix(), name.as_bytes()].concat().into()
+}
+
+/// The record key of a rollout's end.
+pub(super) fn ended_rollout(name: &str, epoch: u64) -> Bytes {
+    [RecordKind::EndedRollout.prefix(), name.as_bytes(), &[0], &epoch.to_be_bytes()].concat().into()
 }
 
 /// The record key of a rollout.

@@ -10,10 +10,11 @@ use tokio::sync::watch;
 use tollgate_core::time::{Wall, saturating_nanos};
 use tollgate_core::traffic::{IntervalStats, Phase, Plan, Rollout, Weight};
 use tollgate_proto::records as message;
-use tollgate_raft::meta::{Precondition, RecordWrite, VALUE_BYTES_MAX, WRITES_MAX};
+use tollgate_raft::meta::{RecordWrite, VALUE_BYTES_MAX, WRITES_MAX};
 use tollgate_raft::node::WriteError;
 
 use super::Registry;
+use super::clients::expecting;
 use super::codec::{from_seconds, seconds};
 use super::record_key::{self, RecordKind};
 use super::rollout_owners::Owners;
@@ -165,10 +166,7 @@ impl RolloutRecord {
         RecordWrite {
             key: record_key::rollout(&self.name),
             value: Some(value.encode_to_vec().into()),
-            precondition: match self.revision {
-                0 => Precondition::Absent,
-                revision => Precondition::Revision(revision),
-            },
+            precondition: expecting(self.revision),
         }
     }
 
@@ -240,7 +238,9 @@ impl Registry {
     pub async fn write_rollout(&self, next: &RolloutRecord) -> Result<bool, WriteError> {
         let (records, reports) = (self.records(), record_key::reports(&next.name));
         let gone = records.with_prefix(&reports).map(|report| deletion(report.key()));
-        let writes = std::iter::once(next.write()).chain(gone).take(WRITES_MAX);
+        let write = next.write();
+        let end = self.record_end(next, &write);
+        let writes = std::iter::once(write).chain(end).chain(gone).take(WRITES_MAX);
         self.try_write(writes.collect()).await
     }
 

@@ -9,6 +9,7 @@ mod content_hash;
 pub mod events;
 mod fingerprint;
 mod load;
+mod orphans;
 mod reloader;
 mod restart_required;
 mod schedule;
@@ -93,10 +94,13 @@ impl Reload {
         publisher: &Arc<Publisher>,
         access: &Arc<AccessControl>,
         sources: Arc<SharedAuthState>,
-        clock: Arc<dyn Clock>,
+        decider: &Arc<Decider>,
     ) -> std::io::Result<Self> {
+        let clock = Arc::clone(decider.clock());
         let status = origin.report_load(publisher, &*clock);
-        status.set_warnings(process.log_warnings(config, &origin.warnings));
+        let orphaned = orphans::warnings(decider, &config.authorization);
+        orphaned.iter().for_each(|warning| log!(events::COUNTERS_ORPHANED, "{warning}"));
+        status.set_warnings([process.log_warnings(config, &origin.warnings), orphaned].concat());
         let mut client = None;
         if let Some(settings) = origin.xds.clone() {
             let options = ratelimit::Options { merge_domains: config.merge_domains };
@@ -118,6 +122,7 @@ impl Reload {
             publisher: Arc::clone(publisher),
             access: Arc::clone(access),
             sources,
+            decider: Arc::clone(decider),
             clock: Arc::clone(&clock),
             status: status.clone(),
         });

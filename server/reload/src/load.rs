@@ -54,8 +54,10 @@ impl Role {
         let own = config.cluster.as_ref().and_then(|cluster| cluster.local_member(member).ok());
         let edge = own.and_then(|(_, own)| own.listeners.edge).or(config.listeners.edge);
         match self {
-            Self::Node if edge.is_some() => &[Component::Authorizer, Component::Edge],
-            Self::Node => &[Component::Authorizer],
+            Self::Node if edge.is_some() => {
+                &[Component::Authorizer, Component::Node, Component::Edge]
+            }
+            Self::Node => &[Component::Authorizer, Component::Node],
             Self::Edge { .. } => &[Component::Edge],
             Self::Agent => &[Component::Authorizer, Component::Agent],
         }

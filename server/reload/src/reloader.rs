@@ -7,12 +7,13 @@ use tollgate_config::{Component, Config, Domains, Issue, Report};
 use tollgate_core::time::Clock;
 use tollgate_registry::access::AccessControl;
 use tollgate_service::authorize::{SharedAuthState, authorization};
+use tollgate_service::decide::Decider;
 use tollgate_service::snapshot::{FileConfig, Publisher, Update};
 
 use super::content_hash::ContentHash;
 use super::load::{self, EdgeConfigError, LoadError, LoadedConfig, Origin, Source};
 use super::status::ConfigStatus;
-use super::{restart_required, warnings};
+use super::{orphans, restart_required, warnings};
 use crate::events::{self, log};
 
 /// Consecutive re-reads of invalid content that changes while being read, before it is refused: it
@@ -88,6 +89,8 @@ pub(super) struct ReloadContext {
     pub(super) access: Arc<AccessControl>,
     /// Keys that are fetched.
     pub(super) sources: Arc<SharedAuthState>,
+    /// Has the counters that a change may orphan.
+    pub(super) decider: Arc<Decider>,
     /// For status timestamps.
     pub(super) clock: Arc<dyn Clock>,
     /// The reported status.
@@ -133,7 +136,7 @@ impl Reloader {
             return ReloadOutcome::Stable;
         }
         match load::read(&self.node.source, &self.node.config) {
-            Ok(loaded) => match self.node.process.admit(&loaded.config, &self.node.source) {
+            Ok(loaded) => match self.admit(&loaded.config) {
                 Ok(()) => self.accept(loaded),
                 Err(report) => {
                     // Watch a missing file, so that its arrival is noticed.
@@ -144,6 +147,12 @@ impl Reloader {
             },
             Err(refused) => self.reject(refused),
         }
+    }
+
+    fn admit(&self, config: &Config) -> Result<(), Report> {
+        let ReloadContext { process, source, decider, .. } = &self.node;
+        process.admit(config, source)?;
+        orphans::refuse(decider, &config.authorization, &source.to_string())
     }
 
     fn accept(&mut self, loaded: LoadedConfig) -> ReloadOutcome {

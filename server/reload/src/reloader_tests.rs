@@ -52,6 +52,7 @@ impl Fixture {
             publisher,
             access: Arc::clone(&access),
             sources: SharedAuthState::none(),
+            decider: Arc::clone(&decider),
             clock: Arc::clone(&clock) as _,
             status: status.clone(),
         });
@@ -239,6 +240,7 @@ fn recovers_from_failed_first_load() {
         publisher,
         access: Arc::clone(&fixture.access),
         sources: SharedAuthState::none(),
+        decider: Arc::clone(&fixture.decider),
         clock: Arc::clone(&fixture.clock) as _,
         status: fixture.status.clone(),
     });

@@ -49,6 +49,7 @@ pub(super) fn keys(started: &Config, new: &Config) -> Vec<&'static str> {
         "cluster.max_feature_level": feature_level_max,
         "counter_store.max_counters": ledger.keys_max,
         "counter_store.max_size": ledger.bytes_max,
+        "counter_store.max_durable_counters": ledger.durable_max,
         "counter_store.max_reservations": ledger.reservations_max,
         "counter_store.anonymous_reservations_percent": ledger.anonymous.percent,
         "counter_store.max_anonymous_hold": ledger.anonymous.hold_max,

@@ -14,11 +14,15 @@ declare_errors! {
         BAD_REPLY = 500 "internal",
         /// The deadline passed before the call was sent to the cluster.
         NOT_SENT = 503 "deadline_exceeded",
-        /// The request needs feature level 10. Upgrade all members, and remove
+        /// The node cannot write a durable counter to its data directory, and has counted nothing or
+        /// all. Repair the disk; no restart is needed.
+        DISK_FAULT = 503 "disk_fault",
+        /// The request needs a higher feature level. Upgrade all members, and remove
         /// `cluster.max_feature_level`.
         FEATURE_LEVEL = 503 "feature_level",
         /// The counter store is full and cannot evict a counter. Raise `counter_store.max_counters`
-        /// or `counter_store.max_size`.
+        /// or `counter_store.max_size`; for calendar, credit and metered limits,
+        /// `counter_store.max_durable_counters`.
         LEDGER_FULL = 503 "ledger_full",
         /// The agent cannot connect to any node. Check `agent.nodes` and `agent.token`.
         NO_NODE = 503 "no_leader",
@@ -109,7 +113,7 @@ declare_errors! {
 
 /// Whether a call that failed with this code may have changed a counter.
 pub fn may_be_executed(code: ErrorCode) -> bool {
-    [TIMED_OUT, BAD_REPLY, INTERNAL].contains(&code)
+    [TIMED_OUT, DISK_FAULT, BAD_REPLY, INTERNAL].contains(&code)
 }
 
 /// The code's HTTP status.

@@ -18,10 +18,32 @@ tollgate_runtime::declare_events! {
         /// estimate. Action: Let `cost` cover every model, and test for values that can be absent,
         /// as in `'/cost' in response.body`.
         pub(crate) COST_FAILED = WARN "cost_failed" [limit, number],
+        /// A file of durable counters had damaged records, as after a power failure or a full disk.
+        /// The intact ones were read. Action: Compare the usage with your last export.
+        pub(crate) COUNTERS_DAMAGED = WARN "counters_damaged" [file, bytes],
+        /// Counters that were saved at the last stop start empty. Durable counters are unaffected.
+        /// Action: See `error`.
+        pub(crate) COUNTERS_NOT_RESTORED = WARN "counters_not_restored" [file, error],
+        /// Durable counters were hit while the clock was ahead, and reset late. Action: See
+        /// `docs/quotas.md#a-wrong-clock`.
+        pub(crate) COUNTERS_AHEAD_OF_CLOCK = WARN "counters_ahead_of_clock" [count],
+        /// The records of some clients name a provider or a tier that the configuration lacks;
+        /// `client` is the first. Action: Restore the name, or run `tollgate clients set`.
+        pub(crate) CLIENTS_STRANDED = WARN "clients_stranded" [client],
+        /// A stopping node could not save its counters. Action: Repair the disk.
+        pub(crate) COUNTERS_NOT_SAVED = ERROR "counters_not_saved" [folder, error],
+        /// The durable counters have reached their bound, so requests that need a new one fail.
+        /// Action: Raise `counter_store.max_durable_counters`, or run `tollgate counters purge`.
+        pub(crate) DURABLE_COUNTERS_FULL = ERROR "durable_counters_full" [max],
         /// A request's slots and estimates were gone before it ended, or its end could not be
         /// reported. Its real cost was not charged. Action: Check the connection to the nodes;
         /// behind Envoy, raise the route's `hold_for`.
         pub(crate) HOLD_LOST = WARN "hold_lost" [number],
+        /// A single node cannot write its durable counters, so their limits return 503. It retries
+        /// every second. Action: Repair the disk.
+        pub(crate) JOURNAL_FAILED = ERROR "journal_failed" [folder, error],
+        /// The durable counters can be written again. Action: None.
+        pub(crate) JOURNAL_RECOVERED = WARN "journal_recovered" [],
         /// The counter store is available again. Action: None.
         pub(crate) LEDGER_IN_REACH = WARN "ledger_in_reach" [],
         /// The counter store became unavailable. Limits follow their `on_unavailable`. Action:
@@ -30,6 +52,12 @@ tollgate_runtime::declare_events! {
         /// Envoy's call at the end of a request has an unknown key, so the request was charged its
         /// estimate. Action: Compare Envoy's configuration with the recipe of this version.
         pub(crate) SETTLEMENT_INVALID = WARN "settlement_invalid" [error, number],
+        /// Events were given up before every webhook had them. Action: Repair the receiver, and read
+        /// the missed totals with `tollgate usage --period`.
+        pub(crate) WEBHOOK_EVENTS_DROPPED = ERROR "webhook_events_dropped" [reason, number],
+        /// A webhook refused an event or did not answer. Delivery is retried for three days. Logged
+        /// at most once a minute per webhook. Action: Check the receiver.
+        pub(crate) WEBHOOK_FAILED = WARN "webhook_failed" [webhook, id, error],
     }
     Authorization {
         /// A request was allowed or denied. See its section below.

@@ -19,5 +19,6 @@ pub mod ledger;
 mod origin;
 pub mod respond;
 pub mod snapshot;
+pub mod webhooks;
 
 pub use call_info::CallInfo;

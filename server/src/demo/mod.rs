@@ -1,7 +1,8 @@
 //! The demo that runs when a node starts without a configuration: an echo upstream, a JWT issuer,
-//! API keys, a shop in two versions, the second of which can be broken, and some clients. Nothing
+//! API keys, customers, a shop in two versions, the second of which can be broken, and some clients. Nothing
 //! outlives the process.
 
+pub(crate) mod customers;
 mod issuer;
 mod shop;
 mod traffic;

@@ -1,4 +1,4 @@
-//! Reports a cold start: on every start of a single node, and at a cluster's bootstrap.
+//! Reports a cold start: when a single node starts without its counters, and at a cluster's bootstrap.
 
 use tollgate_cluster::ReplicatedLedger;
 use tollgate_core::limit::{Bound, ColdStartMode, Limit};

@@ -10,7 +10,7 @@ use tollgate_core::store::ShardBounds;
 use tollgate_core::time::Clock;
 use tollgate_reload::Role;
 use tollgate_service::decide::Decider;
-use tollgate_service::ledger::NodeClient;
+use tollgate_service::ledger::{NodeClient, StoredCounters};
 use tollgate_service::snapshot::ActiveConfig;
 
 /// Keys that an agent counts by itself for `on_unavailable: local`; a sidecar has little memory.
@@ -19,6 +19,8 @@ const AGENT_KEYS_MAX: usize = 65_536;
 /// Where the counters are.
 pub(super) enum Counters {
     Own,
+    /// In this process and its data directory.
+    Stored(StoredCounters),
     Cluster(Arc<ReplicatedLedger>),
     /// At the nodes of an agent.
     Nodes(NodeClient),
@@ -29,11 +31,15 @@ impl Counters {
         config: &Config,
         role: Role,
         joined: Option<&ClusterHandle>,
+        stored: Option<StoredCounters>,
         runtime: &tokio::runtime::Runtime,
         clock: &Arc<dyn Clock>,
     ) -> anyhow::Result<Self> {
         if role != Role::Agent {
-            return Ok(joined.map_or(Self::Own, |joined| Self::Cluster(joined.ledger())));
+            return Ok(match (joined, stored) {
+                (Some(joined), _) => Self::Cluster(joined.ledger()),
+                (None, stored) => stored.map_or(Self::Own, Self::Stored),
+            });
         }
         let seed = getrandom::u64().context("cannot get random bytes from the operating system")?;
         let (runtime, clock) = (runtime.handle().clone(), Arc::clone(clock));
@@ -50,13 +56,11 @@ pub(super) fn build(
     clock: Arc<dyn Clock>,
 ) -> anyhow::Result<Decider> {
     let active = ActiveConfig::unloaded(config.responses.clone(), &secret);
-    let Ledger { keys_max, bytes_max, reservations_max, anonymous } = config.ledger;
+    let Ledger { keys_max, bytes_max, durable_max, reservations_max, anonymous } = config.ledger;
     let bounds = ShardBounds { keys_max, bytes_max };
     let (decider, kind) = match counters {
-        Counters::Own => (
-            Decider::new(active, secret, bounds, clock).with_reservations_max(reservations_max),
-            "node",
-        ),
+        Counters::Own => (Decider::new(active, secret, bounds, clock), "node"),
+        Counters::Stored(stored) => (Decider::stored(active, &stored), "node"),
         Counters::Cluster(ledger) => {
             (Decider::replicated(active, secret, ledger, bounds, clock), "node")
         }
@@ -67,6 +71,8 @@ pub(super) fn build(
     };
     let id = getrandom::u64().context("cannot get random bytes from the operating system")?;
     Ok(decider
+        .with_reservations_max(reservations_max)
+        .with_durable_max(durable_max)
         .with_origin_bounds(reservations_max, anonymous)
         .with_leases(id, &format!("{kind} {name}")))
 }

@@ -34,6 +34,7 @@ use tollgate_registry::{RecordCache, Registry, SingleNode};
 use tollgate_reload::{LoadedConfig, Process, Reload, Role};
 use tollgate_runtime::clock::SystemClock;
 use tollgate_service::authorize::SharedAuthState;
+use tollgate_service::ledger::StoredCounters;
 use tollgate_telemetry::activity::EventQueue;
 use tollgate_telemetry::metrics;
 
@@ -73,7 +74,8 @@ pub(crate) fn run(
     let LoadedConfig { config: file, domains, origin, health, member, recover_from, role } = loaded;
     let member = member.as_deref();
     let config = local_config(&file, member, role);
-    let warnings = startup_warnings::log(&config, &origin, role, &greeting);
+    let warnings =
+        startup_warnings::log(&config, &origin, role, &greeting, recover_from.as_deref());
     let process = Process { components: role.components(&file, member), warnings };
     let (metrics, clock) = (metrics::install(), Arc::new(SystemClock::start()));
     let budget = MemoryBudget::new(config.bounds.in_flight_bytes_max);
@@ -91,14 +93,17 @@ pub(crate) fn run(
     let joined =
         join_cluster(&config, member, recover_from, early.clone(), budget, &any_clock, &registry)?;
     let single_node = joined.is_none() && origin.may_authorize() && role == Role::Node;
-    let single_node = single_node
-        .then(|| start_single_node(&config, early, budget, &any_clock, &registry))
-        .transpose()?;
-    let secret = joined.as_ref().map_or_else(fresh_secret, |joined| Ok(joined.key_secret()))?;
+    let start = || start_single_node(&config, early, budget, &any_clock, &registry);
+    let (single_node, stored) = single_node.then(start).transpose()?.unzip();
+    let stored = stored.flatten();
+    // Dropped at a failed start too, which then saves the counters again.
+    let files = stored.as_ref().map(StoredCounters::maintain).transpose()?;
+    let is_restored = stored.as_ref().is_some_and(|stored| stored.is_restored);
+    let secret = key_secret(joined.as_ref(), stored.as_ref())?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let sources = auth_sources(&registry, &runtime, role);
     let name = node_name(&config, member);
-    let counters = Counters::new(&config, role, joined.as_ref(), &runtime, &any_clock)?;
+    let counters = Counters::new(&config, role, joined.as_ref(), stored, &runtime, &any_clock)?;
     let decider = Arc::new(decider::build(&config, &name, secret, counters, any_clock)?);
     let publisher = origin.start_publisher(&decider, &config, domains, &sources);
     let otlp = telemetry::start_recording(&config, role, &name, &decider, &metrics, events)?;
@@ -106,8 +111,8 @@ pub(crate) fn run(
     let sockets = bind_sockets(&config, role, admin, admin_socket, inherited.as_mut(), &runtime)?;
     let page = telemetry::bind(&config)?;
     let reload = {
-        let _entered = runtime.enter();
-        Reload::prepare(origin, &file, process, &publisher, &access, Arc::clone(&sources), clock)?
+        let (_entered, sources) = (runtime.enter(), Arc::clone(&sources));
+        Reload::prepare(origin, &file, process, &publisher, &access, sources, &decider)?
     };
     let start = Startup {
         name,
@@ -124,11 +129,13 @@ pub(crate) fn run(
         rollouts: RolloutRole::new(&file, member, role),
         inherited,
         early_exit,
+        is_restored,
     };
     let result = runtime.block_on(serve(&config, start, sockets, decider, metrics, reload));
     // A read of a file that hangs must not keep the process.
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     // All calls have been answered.
+    drop(files);
     joined.into_iter().for_each(ClusterHandle::shutdown);
     otlp.into_iter().for_each(tollgate_otlp::Exporter::shutdown);
     single_node.into_iter().for_each(SingleNode::shutdown);
@@ -222,8 +229,16 @@ fn node_name(config: &Config, member: Option<&str>) -> String {
     own.map_or_else(|| tollgate_edge_host::host_name().to_string(), |(name, _)| name.to_owned())
 }
 
-/// A random key secret for a single node.
-fn fresh_secret() -> anyhow::Result<KeySecret> {
+/// The secret of the cluster or of the stored counters, or else a random one.
+fn key_secret(
+    joined: Option<&ClusterHandle>,
+    stored: Option<&StoredCounters>,
+) -> anyhow::Result<KeySecret> {
+    if let Some(secret) =
+        joined.map(ClusterHandle::key_secret).or(stored.map(StoredCounters::secret))
+    {
+        return Ok(secret);
+    }
     let mut secret = [0; 16];
     getrandom::fill(&mut secret).context("cannot get random bytes from the operating system")?;
     Ok(KeySecret::new(secret))

@@ -24,6 +24,7 @@ use tollgate_service::authorize::SharedAuthState;
 use tollgate_service::decide::Decider;
 use tollgate_service::edge_control::AttachedEdges;
 use tollgate_service::grpc::Health;
+use tollgate_service::webhooks;
 
 use super::acceptors::Acceptors;
 use super::early_exit::EarlyExit;
@@ -36,7 +37,7 @@ use super::sockets::{Addresses, Sockets};
 use super::telemetry::{Telemetry, TelemetryDeps};
 use super::tick::Ticker;
 use super::{Greeting, banner};
-use crate::demo::{Demo, DemoKeys};
+use crate::demo::{Demo, DemoKeys, customers};
 use crate::events::{self, log};
 
 /// Everything prepared at startup.
@@ -63,6 +64,8 @@ pub(super) struct Startup {
     pub(super) inherited: Option<InheritedSockets>,
     /// Handles signals until serving starts.
     pub(super) early_exit: EarlyExit,
+    /// Whether a single node has the counters of its last run.
+    pub(super) is_restored: bool,
 }
 
 pub(super) async fn serve(
@@ -117,7 +120,9 @@ pub(super) async fn serve(
         .context("cannot take over from the running edge")?;
     let accepting = acceptors.accept(decide, http, edge, shutdown.callers.watch());
     let (cluster, registry) = (start.cluster.as_deref(), &*start.registry);
-    let ticker = Ticker::new(&decider, cluster, registry, &acceptors, &health, &state, start.role);
+    let ticker = Ticker::new(&decider, cluster, registry, &acceptors, &health, &state);
+    // A standalone edge has no counters that could be missing.
+    let may_start_cold = start.role == Role::Node && !start.is_restored;
     let result = async {
         let notice = config.node.drain_notice;
         let drain = shutdown.run(&mut signals, &health, cluster, notice, &acceptors, hot_restart);
@@ -127,13 +132,14 @@ pub(super) async fn serve(
     tokio::select! {
         result = result => result?,
         result = accept_operators(&acceptors, admin, shutdown.handed_over.watch()) => result?,
-        () = ticker.run() => {}
+        () = ticker.run(may_start_cold) => {}
         () = reload.run() => {}
         served = serve_demo(demo, &addresses, &api) => served?,
         () = rollouts => {}
         () = maintain_upstreams(&decider, start.role != Role::Node) => {}
         () = decider.leases().keep_renewed() => {}
         () = records.run() => {}
+        () = webhooks::deliver(&decider, registry), if start.role == Role::Node => {}
         result = tls::renew(renewals) => result?,
         result = telemetry.run() => result?,
     }
@@ -257,6 +263,7 @@ async fn print_banner(
     let active = decider.active();
     let keys =
         Demo::create_keys(registry, &active.authorization.issuing, decider.clock().wall()).await?;
+    customers::create(registry, decider).await?;
     // Whoever started the demo owns its admin socket, and is to try every button.
     let owner = rustix::process::getuid().as_raw();
     let link = api.dashboard_url(owner, tollgate_admin_api::role::Role::Operator)?;

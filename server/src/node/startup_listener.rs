@@ -19,6 +19,7 @@ use tollgate_admin_api::socket::AdminSocket;
 use tollgate_admin_api::view::{ConfigView, LedgerView, ListenerView, Status};
 use tollgate_cluster::{ClusterHandle, JoinProgress};
 use tollgate_config::Config;
+use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{Clock, Monotonic};
 use tollgate_listen::allow_from::AllowFrom;
 use tollgate_listen::budget::MemoryBudget;
@@ -29,6 +30,7 @@ use tollgate_runtime::cores::{BoxServe, Cores, Options};
 use tollgate_runtime::drain::Drain;
 use tollgate_runtime::stream::Listener;
 use tollgate_service::http::{Body, FullResponse, Handler, Http1Bounds, HttpServer};
+use tollgate_service::ledger::StoredCounters;
 use tollgate_service::respond;
 use tollgate_telemetry::time_format;
 
@@ -152,19 +154,31 @@ pub(super) fn join_cluster(
     joined
 }
 
-/// Reads a single node's stored records. That may be slow, so probes are served meanwhile.
+/// Reads a single node's stored records and counters. That may be slow, so probes are served
+/// meanwhile.
 pub(super) fn start_single_node(
     config: &Config,
     early: StartupAdmin<'_>,
     budget: MemoryBudget,
     clock: &Arc<dyn Clock>,
     registry: &Arc<Registry>,
-) -> anyhow::Result<SingleNode> {
+) -> anyhow::Result<(SingleNode, Option<StoredCounters>)> {
     let dir = config.node.data.clone();
     let has_data = dir.as_ref().is_some_and(|dir| dir.exists());
     let listener = || StartupListener::open(early, config, budget, clock, &JoinProgress::default());
     let listener = has_data.then(listener).transpose()?;
-    let node = SingleNode::start(dir, config.feature_level_max, registry, clock);
+    let node = SingleNode::start(dir.clone(), config.feature_level_max, registry, clock).and_then(
+        |node| {
+            let bounds = ShardBounds {
+                keys_max: config.ledger.keys_max,
+                bytes_max: config.ledger.bytes_max,
+            };
+            Ok((
+                node,
+                dir.map(|dir| StoredCounters::open(&dir, bounds, Arc::clone(clock))).transpose()?,
+            ))
+        },
+    );
     let node = node.context("node.data_dir");
     listener.into_iter().for_each(StartupListener::close);
     node

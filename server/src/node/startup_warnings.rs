@@ -1,8 +1,11 @@
 //! Warnings that hold for a process's whole life: exposed listeners, and ignored variables.
 
+use std::path::Path;
+
 use tollgate_cli::environment::value;
 use tollgate_config::{Cluster, Config, Remedy, environment};
 use tollgate_reload::{Origin, Role};
+use tollgate_service::ledger::StoredCounters;
 
 use super::Greeting;
 use crate::events::{self, log};
@@ -14,6 +17,7 @@ pub(super) fn log(
     origin: &Origin,
     role: Role,
     greeting: &Greeting,
+    recover_from: Option<&Path>,
 ) -> Vec<String> {
     let mut warnings = Vec::new();
     if let Some(warning) = config.listeners.warning() {
@@ -33,6 +37,7 @@ pub(super) fn log(
     if role == Role::Node && matches!(greeting, Greeting::Quiet) {
         let is_by_file = origin.may_authorize();
         warnings.extend(if is_by_file { log_overridden(config) } else { log_ignored() });
+        warnings.extend(log_lost_counters(config, is_by_file, recover_from));
         let remedy = if is_by_file { Remedy::File } else { Remedy::Environment };
         warnings.extend(log_node_listeners(config, remedy));
     }
@@ -53,6 +58,28 @@ fn log_node_listeners(config: &Config, remedy: Remedy) -> Vec<String> {
         warnings.push(tollgate_config::SERVES_NOBODY.to_owned());
     }
     warnings
+}
+
+/// Warns of long-term counters that this node does not keep, or does not read.
+fn log_lost_counters(
+    config: &Config,
+    is_by_file: bool,
+    recover_from: Option<&Path>,
+) -> Option<String> {
+    let left = recover_from.map(|dir| dir.join(StoredCounters::DIR)).filter(|dir| dir.exists());
+    let warning = match left {
+        Some(dir) => format!(
+            "a cluster does not read a single node's counters, balances and history in {}; to export \
+             them, start the single node again",
+            dir.display()
+        ),
+        None if config.responses.calendar_month && !is_by_file => {
+            environment::VOLATILE_MONTHS.to_owned()
+        }
+        None => return None,
+    };
+    log!(events::COUNTERS_NOT_KEPT, "{warning}");
+    Some(warning)
 }
 
 /// Warns of variables that do nothing here.

@@ -5,7 +5,6 @@ use std::time::Duration;
 use tollgate_cluster::ReplicatedLedger;
 use tollgate_listen::state::HealthState;
 use tollgate_registry::Registry;
-use tollgate_reload::Role;
 use tollgate_service::decide::Decider;
 use tollgate_service::grpc::Health;
 use tollgate_telemetry::metrics::EndpointGauges;
@@ -24,7 +23,6 @@ pub(super) struct Ticker<'a> {
     acceptors: &'a Acceptors,
     health: &'a Health,
     state: &'a HealthState,
-    role: Role,
 }
 
 impl<'a> Ticker<'a> {
@@ -35,14 +33,13 @@ impl<'a> Ticker<'a> {
         acceptors: &'a Acceptors,
         health: &'a Health,
         state: &'a HealthState,
-        role: Role,
     ) -> Self {
-        Self { decider, cluster, registry, acceptors, health, state, role }
+        Self { decider, cluster, registry, acceptors, health, state }
     }
 
     /// Never ends.
-    pub(super) async fn run(self) {
-        let Self { decider, cluster, registry, acceptors, health, state, role } = self;
+    pub(super) async fn run(self, may_start_cold: bool) {
+        let Self { decider, cluster, registry, acceptors, health, state } = self;
         let mut interval = tokio::time::interval(TICK);
         interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
         let mut cold_start = cold_start::ColdStartReporter::default();
@@ -50,8 +47,7 @@ impl<'a> Ticker<'a> {
         loop {
             interval.tick().await;
             decider.tick();
-            // A standalone edge has no counters that could be missing.
-            if role == Role::Node {
+            if may_start_cold {
                 cold_start.report(decider, cluster);
             }
             acceptors.measure();

@@ -11,6 +11,12 @@ pub struct Totals {
     pub keys: usize,
     /// Bytes that the keys account for.
     pub bytes: usize,
+    /// Durable counters, which are not among the keys.
+    pub durable: usize,
+    /// The memory that they take.
+    pub durable_bytes: usize,
+    /// Those of them with events that wait for webhooks.
+    pub notifying: usize,
     /// Counts of removed buckets, by cause.
     pub stats: Stats,
     /// Open reservations.
@@ -24,6 +30,9 @@ impl AddAssign<replica::Totals> for Totals {
     fn add_assign(&mut self, group: replica::Totals) {
         self.keys += group.keys;
         self.bytes += group.bytes;
+        self.durable += group.durable;
+        self.durable_bytes += group.durable_bytes;
+        self.notifying += group.notifying;
         self.stats += group.stats;
         self.reservations += group.reservations;
         self.reservations_expired += group.reservations_expired;

@@ -5,6 +5,7 @@ mod authorization;
 pub mod catalog;
 mod config;
 mod connections;
+mod customers;
 mod edge;
 pub(crate) mod exposition;
 mod holds;
@@ -29,6 +30,7 @@ pub use self::config::{
     set_xds_domain_refused,
 };
 pub use self::connections::{refused_peers, set_connections, set_connections_max};
+pub use self::customers::{count_dropped_events, count_webhook_attempts, set_durable_max};
 pub(crate) use self::edge::{LEG_SECONDS, ROUTE_MISMATCHES};
 pub use self::edge::{
     count_lost_lines, count_queued, count_retries, count_undecided, edge_leg_requests,
@@ -50,12 +52,13 @@ use crate::declare_metrics;
 use crate::ledger::Totals;
 
 /// This crate's metrics by topic.
-pub const TOPICS: [(&str, &[catalog::Metric]); 12] = [
+pub const TOPICS: [(&str, &[catalog::Metric]); 13] = [
     ("Decisions and counters", METRICS),
     ("Authorization", authorization::METRICS),
     ("Edge", edge::METRICS),
     ("Circuit breakers and rollouts", traffic::METRICS),
     ("Concurrency and budgets", holds::METRICS),
+    ("Durable counters and webhooks", customers::METRICS),
     ("Leases", leases::METRICS),
     ("Connections", connections::METRICS),
     ("TLS", tls::METRICS),
@@ -210,6 +213,7 @@ pub fn count_over_budget() {
 
 /// Brings the gauges up to date; called before rendering.
 pub(crate) fn set_ledger(totals: &Totals) {
+    customers::set_durable(totals);
     gauge!(KEYS).set(totals.keys as f64);
     gauge!(BYTES).set(totals.bytes as f64);
     counter!(EXPIRED).absolute(totals.stats.expired);

@@ -18,12 +18,13 @@ const START_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Per printed command: how often to run it, the final status (0 if not shown), and text expected
 /// in the response.
-const EXPECTED: [(usize, u16, &str); 13] = [
+const EXPECTED: [(usize, u16, &str); 14] = [
     (1, 401, "error"),
     (6, 429, "retry-after"),
     (6, 200, "GET /orders?user_id=7"),
     (1, 0, "/v1/check"),
     (1, 200, "\"x-user-id\": \"bob\""),
+    (1, 200, "\"resources\""),
     (1, 308, "location: http://127.0.0.1"),
     (1, 200, "v2"),
     (6, 429, "retry-after"),

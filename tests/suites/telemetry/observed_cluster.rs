@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use tempfile::TempDir;
+use tempfile::{NamedTempFile, TempDir};
 use tollgate_tests::certificates::TestCa;
 use tollgate_tests::cluster::{Cluster, ClusterOptions, SECRET};
 use tollgate_tests::held_port::HeldPort;
@@ -21,6 +21,7 @@ pub(crate) struct ObservedCluster {
     _next: Upstream,
     /// A server of `flaky` that takes no connection.
     _gone: HeldPort,
+    _secret: NamedTempFile,
 }
 
 impl ObservedCluster {
@@ -29,9 +30,12 @@ impl ObservedCluster {
         let (shop, next, gone) =
             (Upstream::start().await?, Upstream::start().await?, HeldPort::any()?);
         shop.set_body("[]");
+        let secret = NamedTempFile::new()?;
+        fs::write(&secret, "whsec_".to_owned() + &"A".repeat(32))?;
         let sections = format!(
             "limits: {{plan: {{by: [client], rate: 1000/m}}}}
 providers: {{keys: {{api_key: {{}}}}}}
+webhooks: {{idle: {{url: 'http://{shop}', secret: '${{file:{}}}', events: usage.window_closed, insecure_http: true, private_networks: true}}}}
 upstreams:
   shop: {{endpoints: ['{shop}']}}
   next: {{endpoints: ['{}']}}
@@ -42,6 +46,7 @@ routes:
   - {{id: account, match: {{path: /account}}, auth: keys, limits: [plan], upstream: {{service: shop}}}}
   - {{id: home, match: {{path: /home}}, auth: none, compose: {{requests: [{{name: news, service: shop, path: /news}}]}}}}
 rollouts: {{orders-2: {{routes: [orders], from: shop, to: next, steps: [50, 75, 100], interval: 1h}}}}",
+            secret.path().display(),
             next.address(),
             gone.address()?,
             shop = shop.address(),
@@ -58,7 +63,7 @@ rollouts: {{orders-2: {{routes: [orders], from: shop, to: next, steps: [50, 75, 
             ..Default::default()
         };
         let cluster = Cluster::start_with_options(options).await?;
-        Ok(Self { cluster, shop, sections, _next: next, _gone: gone })
+        Ok(Self { cluster, shop, sections, _next: next, _gone: gone, _secret: secret })
     }
 
     /// Starts a standalone edge that attaches to the node at this index.

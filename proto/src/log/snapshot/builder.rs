@@ -97,6 +97,13 @@ impl Builder {
                 self.counted.holds += 1;
                 shard.add_hold(hold)?;
             }
+            Kind::Durable(counter) => {
+                self.counted.durable += 1;
+                self.shard
+                    .as_mut()
+                    .ok_or(SnapshotError::OutOfOrder("durable"))?
+                    .add_durable(counter)?;
+            }
             Kind::Reservation(found) => {
                 self.enter(Section::Reservations, "reservation")?;
                 self.counted.reservations += 1;
@@ -188,6 +195,7 @@ impl Builder {
             ("shards", found.shards, declared.shards),
             ("slots", found.slots, declared.slots),
             ("holds", found.holds, declared.holds),
+            ("durable counters", found.durable, declared.durable),
             ("reservations", found.reservations, declared.reservations),
             ("idempotency cache partitions", found.idempotency_parts, declared.idempotency_parts),
             ("idempotency keys", found.idempotency_entries, declared.idempotency_entries),

@@ -14,7 +14,7 @@ use crate::log::reply::write_result;
 use wire::record::Record as Kind;
 
 /// The number of the field of `Chunk` in snapshot.proto.
-const RECORDS: u32 = 1;
+pub(super) const RECORDS: u32 = 1;
 
 /// The chunks of a view, made one after another.
 #[derive(Debug)]
@@ -153,6 +153,7 @@ impl Chunks {
         let counted = &mut self.counted;
         match record {
             Kind::Slot(_) => counted.slots += 1,
+            Kind::Durable(_) => counted.durable += 1,
             Kind::Hold(_) => counted.holds += 1,
             Kind::Reservation(_) => counted.reservations += 1,
             Kind::IdempotencyPart(_) => counted.idempotency_parts += 1,

@@ -6,12 +6,14 @@
 
 mod builder;
 mod chunks;
+mod saved;
 mod shard;
 
 use tollgate_core::replica::RestoreError;
 
 pub use builder::Builder;
 pub use chunks::{Chunks, chunks};
+pub use saved::SavedPart;
 
 use super::error::MalformedError;
 

@@ -1,4 +1,4 @@
-//! Codec for a shard: a header record, its occupied slots in order, then its holds.
+//! Codec for a shard: a header record, its occupied slots in order, its holds and its durable counters.
 
 use tollgate_core::key::{DomainTag, Key};
 use tollgate_core::store::{
@@ -8,6 +8,7 @@ use tollgate_core::store::{
 use tollgate_core::time::{LogTime, Now};
 
 use super::SnapshotError;
+use crate::log::account::{read_counter, write_counter};
 use crate::log::error::MalformedError;
 use crate::log::generated as wire;
 use crate::log::lease::{read_leases, write_leases};
@@ -55,6 +56,12 @@ pub(super) fn records(snapshot: ShardSnapshot, mut push: impl FnMut(Kind)) {
             hits: hold.hits,
         }));
     }
+    for (key, counter) in snapshot.accounts {
+        push(Kind::Durable(wire::DurableCounter {
+            key: Some(key.into()),
+            ..write_counter(&counter)
+        }));
+    }
 }
 
 /// A shard whose slots and holds are being read.
@@ -97,6 +104,7 @@ impl ShardBuilder {
             cells: vec![None; cells],
             free,
             holds: Vec::new(),
+            accounts: Vec::new(),
             leases: record.leases.map(read_leases).transpose()?.unwrap_or_default(),
         };
         Ok(Self { snapshot, is_free, next: 0 })
@@ -130,6 +138,15 @@ impl ShardBuilder {
             id: required("hold.id", record.id)?.into(),
             hits: record.hits,
         });
+        Ok(())
+    }
+
+    pub(super) fn add_durable(
+        &mut self,
+        record: wire::DurableCounter,
+    ) -> Result<(), SnapshotError> {
+        let key = required("durable.key", record.key)?.into();
+        self.snapshot.accounts.push((key, read_counter(record)?));
         Ok(())
     }
 

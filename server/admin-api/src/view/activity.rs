@@ -18,7 +18,7 @@ pub struct Activity {
     /// Standalone edges that are attached to a node, or were in the last minute.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub edges: Vec<EdgeRow>,
-    /// Each API that had traffic in the last two minutes. These counts are exact.
+    /// Each API that had traffic in the last hour. These counts are exact.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub traffic: Vec<TrafficRow>,
     /// Each limit that had hits in the last minute, sorted by hits over the limit, highest first. A
@@ -125,6 +125,10 @@ pub struct TrafficRow {
     pub allowed: Vec<u64>,
     /// Denied requests per second, newest last.
     pub denied: Vec<u64>,
+    /// Allowed requests in each completed 30 seconds of the last hour, newest last.
+    pub allowed_per_30s: Vec<u64>,
+    /// Denied requests, likewise.
+    pub denied_per_30s: Vec<u64>,
     /// Requests without a decision in the last minute.
     pub errors: u64,
     /// Responses sent after the caller's deadline in the last minute.
@@ -361,6 +365,10 @@ pub struct RouteRow {
     pub methods: Vec<String>,
     /// The edge's action for matching requests. Null if the route has none.
     pub action: Option<String>,
+    /// The required credentials: `none`, `deny`, or providers, as in `keys or users`.
+    pub auth: String,
+    /// The names of the route's limits.
+    pub limits: Vec<String>,
 }
 
 /// The response of `POST /v1/dashboard/links`.

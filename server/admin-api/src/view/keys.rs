@@ -208,6 +208,10 @@ pub struct UsageRow {
     pub number: u64,
     /// The window's length.
     pub window_seconds: f64,
+    /// `day`, `week`, `month` or `year` for a calendar window. `never` for credits, whose `number` is
+    /// the balance after the latest top-up. Absent for a window of fixed length.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub window: Option<String>,
     /// Hits counted now.
     pub hits: u64,
     /// Hits left now.

@@ -5,11 +5,13 @@
 mod activity;
 mod authorization;
 mod blocks;
+mod clients;
 mod cluster;
 mod counters;
 mod keys;
 mod large;
 mod reservations;
+mod status;
 mod tokens;
 mod traffic;
 
@@ -26,6 +28,10 @@ pub use self::authorization::{
 pub use self::blocks::{
     BlockCreated, BlockRow, Blocks, BlocksDeleted, BlocksImported, RefusedBlock,
 };
+pub use self::clients::{
+    ClientChanged, ClientRow, Clients, CreditsChanged, TrailRow, UsageDeleted, UsageHistory,
+    UsageTotal,
+};
 pub use self::cluster::{
     ClusterChanged, ClusterHealth, ClusterView, GatewayView, GroupView, MemberView,
 };
@@ -36,6 +42,9 @@ pub use self::keys::{
 };
 pub use self::reservations::{
     HoldRow, HoldState, ReservationRow, Reservations, ReservationsReleased,
+};
+pub use self::status::{
+    ConfigView, LedgerView, ListenerView, RouteMismatchView, ServerView, Status, TlsView,
 };
 pub use self::tokens::{Revoked, TokenCreated, TokenRow, Tokens, Whoami};
 pub use self::traffic::{
@@ -62,6 +71,16 @@ pub struct LimitRow {
     pub limit: Option<u64>,
     /// The window's length. Null for a concurrency limit.
     pub window_seconds: Option<f64>,
+    /// `day`, `week`, `month` or `year` for a calendar window, whose `window_seconds` is nominal;
+    /// `never` for credits. Absent for a window of fixed length.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub window: Option<String>,
+    /// The time zone of a calendar window.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
+    /// Whether its counters keep their usage history.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub metered: bool,
     /// The window as a unit of Envoy's protocol in lower case, such as `minute`. Null if no unit
     /// matches.
     pub unit: Option<String>,
@@ -218,163 +237,6 @@ pub struct ExplainedCounter {
     /// Its holds and its debt.
     #[serde(flatten)]
     pub state: HoldState,
-}
-
-/// The response of `GET /v1/status`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Status {
-    /// The running version.
-    pub version: String,
-    /// The process ID.
-    pub pid: u32,
-    /// Time since the process started.
-    pub uptime_seconds: f64,
-    /// Whether the node accepts traffic.
-    pub ready: bool,
-    /// Whether the node is draining before it shuts down.
-    pub draining: bool,
-    /// Messages that describe why the cluster cannot decide or members are unreachable, with
-    /// remedies.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub troubles: Vec<String>,
-    /// The node's listeners.
-    pub listeners: Vec<ListenerView>,
-    /// The state of the configuration.
-    pub config: ConfigView,
-    /// Routes for which a standalone edge used a version unknown to this node in the last 10
-    /// minutes.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub route_mismatches: Vec<RouteMismatchView>,
-    /// Upstreams of this node's edge that have ejected endpoints or a tripped route breaker.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub failing_services: Vec<ServiceView>,
-    /// Standalone edges that receive rollout state from this node.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub edges: Vec<EdgeView>,
-    /// The nodes that this process calls, if it is an agent. An agent stores no counters.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub agent_nodes: Vec<String>,
-    /// The state and distance of each member, if this process is a member of a cluster.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub members: Vec<MemberView>,
-    /// The health and distance of each node, if this process is an agent or a standalone edge.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub nodes: Vec<NodeView>,
-    /// The state of the counter store.
-    pub ledger: LedgerView,
-}
-
-/// A route that a standalone edge has in a different version.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct RouteMismatchView {
-    /// The edge's host name.
-    pub edge: String,
-    /// The route's ID.
-    pub route: String,
-    /// The number of affected requests.
-    pub requests: u64,
-    /// The time of the last affected request.
-    pub last_at: String,
-}
-
-/// A listener.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct ListenerView {
-    /// `decide` (gRPC), `http`, `edge`, `admin` or `admin_socket`. Further edge addresses are
-    /// `edge_2` and so on.
-    pub name: String,
-    /// The listener's address, or the socket's path.
-    pub address: String,
-    /// Open connections, as of the last second.
-    pub connections: usize,
-    /// The maximum number of open connections. Further connections are closed on arrival.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub connections_max: Option<usize>,
-    /// The listener's certificate. Absent for a plaintext listener.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub tls: Option<TlsView>,
-}
-
-/// The certificate of a listener.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct TlsView {
-    /// The expiry time of the certificate in use.
-    pub not_after: String,
-    /// Whether that certificate has expired.
-    pub is_expired: bool,
-    /// The reason the current certificate files were rejected. Absent if they are in use.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub refused: Option<String>,
-}
-
-/// The state of the configuration.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct ConfigView {
-    /// The source of the configuration.
-    pub source: String,
-    /// The hash of the active configuration, as 16 hexadecimal digits.
-    pub hash: String,
-    /// The time the active configuration was loaded. Null if no valid one has been loaded yet.
-    pub loaded_at: Option<String>,
-    /// The number of successful loads, including the first.
-    pub loads_ok: u64,
-    /// The number of rejected loads.
-    pub loads_failed: u64,
-    /// The time the latest configuration was rejected. Null if it is active.
-    pub failed_at: Option<String>,
-    /// The reason the latest configuration was rejected.
-    pub failure: Option<String>,
-    /// Active settings that are unsafe or have no effect, one sentence each.
-    #[serde(default)]
-    pub warnings: Vec<String>,
-    /// The number of domains.
-    pub domains: usize,
-    /// The number of limits.
-    pub limits: usize,
-    /// The connection to the xDS server that supplies the limits. Absent without xDS.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub server: Option<ServerView>,
-}
-
-/// The connection to the xDS server that supplies the limits.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct ServerView {
-    /// Whether the node is connected.
-    pub connected: bool,
-    /// The time `connected` last changed. Absent until the first attempt has finished.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub since: Option<String>,
-    /// The reason the latest attempt or connection failed. Absent while connected.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub failure: Option<String>,
-}
-
-/// The state of the counter store.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct LedgerView {
-    /// The number of counters.
-    pub keys: usize,
-    /// The maximum number of counters.
-    pub keys_max: usize,
-    /// The memory accounted to the counters.
-    pub bytes: usize,
-    /// The maximum memory for counters.
-    pub bytes_max: usize,
-    /// Counters freed after they expired.
-    pub expired: u64,
-    /// Active counters that were evicted.
-    pub evicted: u64,
-    /// Counters that were evicted while their limit was exhausted.
-    pub evicted_over_limit: u64,
-    /// Operations rejected because the store was full and no counter could be evicted.
-    pub refused: u64,
 }
 
 /// The body of every error.

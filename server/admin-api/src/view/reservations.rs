@@ -72,6 +72,9 @@ pub struct HoldState {
     /// Whether it is a concurrency limit, which counts no hits and never resets.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub concurrent: bool,
+    /// Whether it has credits, which never reset.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub credits: bool,
     /// Hits that reservations and running requests hold, or the slots in flight.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub held: u64,

@@ -8,7 +8,9 @@ use tollgate_core::descriptor::Charge;
 use tollgate_core::key::Key;
 use tollgate_core::limit::Quota;
 use tollgate_core::plan::Label;
+use tollgate_core::time::Wall;
 use tollgate_service::decide::Decider;
+use tollgate_service::ledger::CounterName;
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::activity::{Collected, Watched};
 use tollgate_telemetry::time_format;
@@ -33,8 +35,9 @@ pub(super) fn near(
         {
             return true;
         }
-        let Some(quota) = current_quota(&active, key, watched) else { return false };
-        let (number, over) = (quota.burst(), watched.over.total());
+        let Some(quota) = current_quota(&active, key, watched, now.epoch) else { return false };
+        let shown = limits::with_credits(quota, || ledger.bucket(key));
+        let (number, over) = (shown.burst(), watched.over.total());
         let found =
             ledger.bucket(key).map(|mut bucket| bucket.charge(&quota, Charge::Hits(0), now));
         let held = ledger.held(key, now);
@@ -44,7 +47,7 @@ pub(super) fn near(
         let was_reset = has_buckets && found.is_none() && held == 0 && watched.outlasts(monotonic);
         let denied_recently = watched.is_denied_recently(monotonic) && !was_reset;
         // A limit of zero has nothing left for anybody, so it shows those who try.
-        let is_near = match quota.limit {
+        let is_near = match shown.limit {
             _ if quota.is_unlimited() => false,
             0 => over > 0,
             _ => denied_recently || spent >= number as f32 * active.responses.near_limit_ratio,
@@ -54,16 +57,21 @@ pub(super) fn near(
             let hits = found.map_or(0, |found| found.before);
             let debt = active
                 .with_operation(key, &watched.label, |operation| {
-                    limits::debt(&active, operation.limit, &quota, hits)
+                    limits::debt(&active, operation.limit, &shown, hits)
                 })
                 .unwrap_or(0);
             rows.push(NearCounter {
-                state: HoldState { concurrent: quota.is_concurrent(), held, debt },
+                state: HoldState {
+                    concurrent: quota.is_concurrent(),
+                    credits: quota.window.is_endless(),
+                    held,
+                    debt,
+                },
                 key: format_key(key),
                 label: Label::printable(&watched.label),
                 limit: watched.limit.to_string(),
                 number,
-                remaining: if quota.limit == 0 { 0 } else { remaining },
+                remaining: if shown.limit == 0 { 0 } else { remaining },
                 reset_after_seconds: found
                     .map_or(0.0, |found| time_format::seconds(found.recovery())),
                 over,
@@ -80,7 +88,15 @@ pub(super) fn near(
 }
 
 /// The quota that applies now; `None` if the counter's rule is gone.
-fn current_quota(active: &ActiveConfig, key: Key, watched: &Watched) -> Option<Quota> {
+fn current_quota(active: &ActiveConfig, key: Key, watched: &Watched, now: Wall) -> Option<Quota> {
+    // A client's record may have changed since, and so may a calendar's window.
+    let client = CounterName::parse(&watched.label)
+        .and_then(|name| active.authorization.client(name.client()?));
+    if watched.quota.is_long_term()
+        && client.is_some_and(|it| it.tier.is_some() || !it.quotas.is_empty())
+    {
+        return active.with_operation_at(key, &watched.label, now, |operation| operation.quota);
+    }
     // A label that was cut cannot be matched again.
     if watched.is_overridden || Label::parse(&watched.label).is_none() {
         return Some(watched.quota);

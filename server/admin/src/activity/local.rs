@@ -95,10 +95,22 @@ fn node_row(node: &LocalNode, query: &ActivityQuery) -> NodeRow {
 
 fn traffic(collected: &Collected) -> Vec<TrafficRow> {
     let row = |api: activity::Api| {
-        let ApiHistory { allowed, denied, errors, late, latency } = collected.history.of(api)?;
+        let ApiHistory { allowed, denied, allowed_per_30s, denied_per_30s, errors, late, latency } =
+            collected.history.of(api)?;
         let (api, latency_buckets) = (api.name().to_owned(), latency);
         let (p50_ms, p99_ms) = (None, None);
-        Some(TrafficRow { api, allowed, denied, errors, late, latency_buckets, p50_ms, p99_ms })
+        Some(TrafficRow {
+            api,
+            allowed,
+            denied,
+            allowed_per_30s,
+            denied_per_30s,
+            errors,
+            late,
+            latency_buckets,
+            p50_ms,
+            p99_ms,
+        })
     };
     activity::Api::ALL.into_iter().filter_map(row).collect()
 }
@@ -174,11 +186,14 @@ fn seen_on(mut status: EdgeStatus, name: &str) -> EdgeStatus {
 pub(super) fn add_routes(all: &mut Activity, node: &LocalNode) {
     let active = node.decider.active();
     let routes = active.authorization.table.routes.iter().take(ROUTES_MAX + 1);
+    let authorizer = &active.authorization.authorizer;
     let rows = routes.map(|(matches, route)| RouteRow {
         id: route.id.to_string(),
         path: matches.path.to_string(),
         methods: matches.methods.iter().map(ToString::to_string).collect(),
         action: route.action.describe(),
+        auth: authorizer.describe_access(&route.id),
+        limits: authorizer.limits(&route.id).iter().map(|limit| limit.name.to_string()).collect(),
     });
     all.routes = rows.collect();
     merge::truncate(&mut all.routes, ROUTES_MAX, "routes", &mut all.cut);

@@ -121,6 +121,8 @@ const fn add_to(sum: &mut u64, count: u64) {
 fn add_traffic(sum: &mut TrafficRow, other: &mut TrafficRow) {
     add_series(&mut sum.allowed, &mut other.allowed);
     add_series(&mut sum.denied, &mut other.denied);
+    add_series(&mut sum.allowed_per_30s, &mut other.allowed_per_30s);
+    add_series(&mut sum.denied_per_30s, &mut other.denied_per_30s);
     add_series(&mut sum.latency_buckets, &mut other.latency_buckets);
     add_to(&mut sum.errors, other.errors);
     add_to(&mut sum.late, other.late);

@@ -1,8 +1,9 @@
 //! Dispatches the JSON API: parses a call's parameters, runs its handler and encodes the result.
 
-use http::header::CACHE_CONTROL;
+use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderValue, StatusCode};
 use serde::Serialize;
+use tollgate_admin_api::usage_csv;
 use tollgate_admin_api::view::{Counters, ReservationsReleased, Reset};
 use tollgate_core::escape;
 use tollgate_registry::access::Caller;
@@ -10,12 +11,15 @@ use tollgate_service::http::FullResponse;
 use tollgate_service::respond;
 
 use super::Api;
+use crate::clients::HistoryQuery;
 use crate::counters::{Search, SortBy, usage};
 use crate::endpoints::{AdminOp, EndpointMatch};
 use crate::error::{ApiError, ApiResult};
 use crate::explain::{rate_limit, request};
 use crate::keys::KeyFilter;
-use crate::request::{Query, ROWS_MAX, TOP_ROWS_DEFAULT, Write, parse_body, parse_counter_key};
+use crate::request::{
+    Query, ROWS_MAX, TOP_ROWS_DEFAULT, Write, parse_body, parse_counter_key, parse_name,
+};
 use crate::{cluster, codes, dashboard_links, limits, reservations, tokens};
 
 // The shapes of bodies, with which their parse errors begin.
@@ -30,6 +34,12 @@ const BLOCK: &str = "the field `reason`, one of `ip`, `user` and `client`, and o
 const BLOCKS: &str = "the fields `targets` and `reason`, and optionally `expires_seconds`";
 const UNBLOCK: &str =
     "one of the fields `ip`, `user`, `client` and `reason`, and optionally `issuer`";
+const CLIENT: &str =
+    "the client fields `name`, `tier`, `limits`, `billing_day`, `labels` and `providers`";
+const CLIENT_CHANGE: &str =
+    "any of the client fields `tier`, `limits`, `billing_day`, `labels`, `providers` and `status`";
+const CREDITS: &str = "the fields `limit`, `amount` and `id`, and `client` or `values`";
+const PURGE: &str = "the field `limit`, `client` or both";
 const ROTATION: &str = "the optional field `overlap_seconds`";
 const REVOCATION: &str = "the field `issuer`, either `token` or `user`, and optionally \
     `issued_before` and `expires_seconds`";
@@ -59,7 +69,7 @@ struct Call<'a> {
 const fn takes_parameters(op: AdminOp) -> bool {
     use AdminOp as Op;
     !matches!(op, Op::ShowCounter | Op::ShowKey | Op::Explain | Op::ExplainRequest)
-        && !matches!(op, Op::Status | Op::Whoami | Op::ListTokens)
+        && !matches!(op, Op::Status | Op::Whoami | Op::ListTokens | Op::ShowClient)
 }
 
 impl Call<'_> {
@@ -95,10 +105,7 @@ impl Call<'_> {
                 let with_hashes = Query::parse(query, &["hashes"])?.flag("hashes")?;
                 json(&api.cluster()?.view(with_hashes))
             }
-            Op::ChangeCluster => {
-                let write = write()?;
-                json(&cluster::change(api.cluster()?, write, body).await?)
-            }
+            Op::ChangeCluster => self.change_cluster().await?,
             Op::Whoami => json(&tokens::whoami(caller)),
             Op::ListTokens => json(&tokens::list(access)),
             Op::CreateToken => json_no_store(&tokens::create(access, write()?, body).await?),
@@ -109,12 +116,9 @@ impl Call<'_> {
             }
             Op::ListKeys => json(&keys.list(&KeyFilter::parse(query)?)),
             Op::ShowKey => json(&keys.show(id)?),
-            Op::CreateKey => json_no_store(&keys.create(write()?, parse_body(body, KEY)?).await?),
+            Op::CreateKey | Op::RotateKey => self.issue_key().await?,
             Op::ImportKeys => json(&keys.import(write()?, body).await?),
             Op::ChangeKey => json(&keys.update(write()?, id, parse_body(body, KEY_CHANGE)?).await?),
-            Op::RotateKey => {
-                json_no_store(&keys.rotate(write()?, id, parse_body(body, ROTATION)?).await?)
-            }
             Op::DeleteKey => json(&keys.delete(write()?, id).await?),
             Op::ListRevocations => json(&revocations.list(query)?),
             Op::Revoke => json(&revocations.create(write()?, parse_body(body, REVOCATION)?).await?),
@@ -126,8 +130,54 @@ impl Call<'_> {
             Op::DeleteBlocks => {
                 json(&blocks.delete_matching(write()?, parse_body(body, UNBLOCK)?).await?)
             }
+            Op::ListClients
+            | Op::ShowClient
+            | Op::CreateClient
+            | Op::ChangeClient
+            | Op::DeleteClient
+            | Op::ChangeCredits
+            | Op::UsageHistory
+            | Op::DeleteUsage => self.dispatch_clients().await?,
             Op::ListRollouts => json(&api.rollouts().list(query)?),
             Op::ChangeRollout => json(&api.rollouts().change(write()?, id, body).await?),
+        })
+    }
+
+    async fn change_cluster(&self) -> ApiResult<FullResponse> {
+        let write = self.write()?;
+        Ok(json(&cluster::change(self.api.cluster()?, write, self.body).await?))
+    }
+
+    /// Responds with a secret, which must not be cached.
+    async fn issue_key(&self) -> ApiResult<FullResponse> {
+        let (keys, write) = (self.api.keys(), self.write()?);
+        Ok(match self.op {
+            AdminOp::RotateKey => {
+                json_no_store(&keys.rotate(write, self.id, parse_body(self.body, ROTATION)?).await?)
+            }
+            _ => json_no_store(&keys.create(write, parse_body(self.body, KEY)?).await?),
+        })
+    }
+
+    async fn dispatch_clients(&self) -> ApiResult<FullResponse> {
+        use AdminOp as Op;
+        let Self { api, op, id, query, body, .. } = *self;
+        let (clients, name, write) = (api.clients(), &parse_name(id)?, || self.write());
+        Ok(match op {
+            Op::ListClients => json(&clients.list(query)?),
+            Op::ShowClient => json(&clients.show(name)?),
+            Op::CreateClient => json(&clients.create(write()?, parse_body(body, CLIENT)?).await?),
+            Op::ChangeClient => {
+                json(&clients.update(write()?, name, parse_body(body, CLIENT_CHANGE)?).await?)
+            }
+            Op::DeleteClient => json(&clients.delete(write()?, name).await?),
+            Op::ChangeCredits => json(&clients.top_up(write()?, parse_body(body, CREDITS)?).await?),
+            Op::DeleteUsage => json(&clients.purge(write()?, parse_body(body, PURGE)?).await?),
+            _ => {
+                let query = HistoryQuery::parse(query)?;
+                let history = clients.history(&query).await?;
+                if query.is_csv { csv(usage_csv::write(&history.totals)) } else { json(&history) }
+            }
         })
     }
 
@@ -170,6 +220,14 @@ impl Call<'_> {
 fn json_no_store(created: &impl Serialize) -> FullResponse {
     let mut response = json(created);
     response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    response
+}
+
+fn csv(body: String) -> FullResponse {
+    let mut response = respond::text(StatusCode::OK, body);
+    response
+        .headers_mut()
+        .insert(CONTENT_TYPE, HeaderValue::from_static("text/csv; charset=utf-8"));
     response
 }
 

@@ -22,6 +22,7 @@ use tollgate_service::edge_control::AttachedEdges;
 
 use crate::activity::{self, Feed};
 use crate::blocks::BlockHandler;
+use crate::clients::ClientHandler;
 use crate::cluster::ClusterAdmin;
 use crate::counters::{CounterHandler, Search};
 use crate::endpoints::AdminOp;
@@ -114,6 +115,10 @@ impl Api {
 
     pub(crate) fn keys(&self) -> KeyHandler<'_> {
         KeyHandler { decider: &self.node.decider, registry: &self.node.registry }
+    }
+
+    pub(crate) fn clients(&self) -> ClientHandler<'_> {
+        ClientHandler { decider: &self.node.decider, registry: &self.node.registry }
     }
 
     pub(crate) fn revocations(&self) -> RevocationHandler<'_> {

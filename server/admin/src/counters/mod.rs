@@ -4,7 +4,7 @@
 //! it does there is cheap: compare, and copy what may be shown. It keeps a bounded number of copies
 //! (the first keys of a page, the greatest of a top list), and looks up limits only for those.
 
-mod quotas;
+pub(crate) mod quotas;
 mod row;
 mod scan;
 mod search;

@@ -1,4 +1,4 @@
-//! Finds a counter's effective quota: the limit's own, a tier's, or an API key's.
+//! Finds a counter's effective quota: the limit's own, a tier's, a client's or an API key's.
 //!
 //! A counter stores no quota, so it survives quota changes. Its label names the owner, whose API
 //! keys give the possible quotas. Without a key the tier may have come from a JWT, and a route may
@@ -6,8 +6,11 @@
 
 use std::cell::RefCell;
 use std::collections::HashMap;
+use std::sync::Arc;
 
-use tollgate_auth::{ApiKey, Identity, IdentityField, KeyStatus, LimitAttribute, RouteLimit};
+use tollgate_auth::{
+    ApiKey, Client, Identity, IdentityField, KeyStatus, LimitAttribute, RouteLimit,
+};
 use tollgate_core::descriptor::Override;
 use tollgate_core::limit::{NAMED_DOMAIN, Quota};
 use tollgate_core::plan::Label;
@@ -41,6 +44,15 @@ impl<'a> Owner<'a> {
         }
     }
 
+    /// The record of its client, or else of its key's client.
+    pub(crate) fn record(
+        &self,
+        active: &ActiveConfig,
+        key: Option<&ApiKey>,
+    ) -> Option<Arc<Client>> {
+        active.authorization.client(self.client.or(key.map(|key| &*key.client))?)
+    }
+
     pub(crate) fn owns(&self, key: &ApiKey) -> bool {
         self.client.is_none_or(|client| *key.client == *client)
             && self.user.is_none_or(|user| key.user.as_deref() == Some(user))
@@ -67,7 +79,10 @@ pub(crate) fn candidates<'l>(
         let is_shared = !limit.is_keyed_by(&LimitAttribute::Route);
         let variants = of_routes.iter().copied().filter(|one| is_shared && one.name == limit.name);
         let limits = std::iter::once(limit).chain(variants);
-        limits.flat_map(|limit| quotas_for(limit, tier.or(owner.tier), &keys)).collect()
+        let record = owner.record(active, keys.first());
+        limits
+            .flat_map(|limit| quotas_for(limit, tier.or(owner.tier), &keys, record.as_ref()))
+            .collect()
     };
     resolved.into_iter().zip(keys).map(quotas).collect()
 }
@@ -77,7 +92,7 @@ pub(crate) fn candidates<'l>(
 pub(crate) fn effective(slot: &Slot<'_>, own: &Quota, quotas: &[Quota]) -> Quota {
     let fits = quotas.iter().find(|quota| slot.matches_last_charge(quota));
     let quota = fits.or(quotas.first()).unwrap_or(own);
-    Quota { counts_refused: own.counts_refused, ..*quota }
+    Quota { counts_refused: own.counts_refused, ..own.with_numbers_of(*quota) }
 }
 
 /// The quota of an exhausted window that may be in debt. Every smaller candidate is exhausted too,
@@ -170,25 +185,37 @@ fn resolve_label<'a>(
     Some((limit, owner))
 }
 
-/// The identity that selects the quota for this tier or key.
-pub(crate) fn identity(tier: Option<&str>, key: Option<&ApiKey>) -> Identity {
+/// The identity that selects the quota for this tier, key or client.
+pub(crate) fn identity(
+    tier: Option<&str>,
+    key: Option<&ApiKey>,
+    record: Option<&Arc<Client>>,
+) -> Identity {
     Identity {
-        tier: tier.map(Box::from).or_else(|| key?.tier.clone()),
+        tier: tier.map(Box::from).or_else(|| record?.tier.clone()).or_else(|| key?.tier.clone()),
+        record: record.cloned(),
         overrides: key.map(|key| key.overrides.clone()).unwrap_or_default(),
         ..Identity::default()
     }
 }
 
 /// The quotas for this tier or these keys; all possible ones if neither is known.
-fn quotas_for(limit: &RouteLimit, tier: Option<&str>, keys: &[ApiKey]) -> Vec<Quota> {
-    let quota = |key: Option<&ApiKey>| match limit.override_for(&identity(tier, key)) {
+fn quotas_for(
+    limit: &RouteLimit,
+    tier: Option<&str>,
+    keys: &[ApiKey],
+    record: Option<&Arc<Client>>,
+) -> Vec<Quota> {
+    let quota = |key: Option<&ApiKey>| match limit.override_for(&identity(tier, key, record)) {
         Some(Override::Tier(quota)) => Some(quota),
         _ => limit.quota,
     };
     if !keys.is_empty() {
         return keys.iter().map(Some).filter_map(quota).collect();
     }
-    let tiers = limit.tiers.iter().filter(|_| tier.is_none()).map(|tier| tier.quota);
+    let is_known = tier.is_some()
+        || record.is_some_and(|it| it.tier.is_some() || limit.client_quota(it).is_some());
+    let tiers = limit.tiers.iter().filter(|_| !is_known).map(|tier| tier.quota);
     quota(None).into_iter().chain(tiers).collect()
 }
 

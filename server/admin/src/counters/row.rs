@@ -35,22 +35,28 @@ pub(crate) fn build(
 ) -> CounterRow {
     let parsed = Label::parse(slot.text);
     let mut debt = 0;
-    let matched = active.with_operation(slot.key, slot.text, |operation| {
+    let matched = active.with_operation_at(slot.key, slot.text, now.epoch, |operation| {
         let quota = quotas::largest_exhausted(slot, quotas)
             .filter(|_| operation.limit.is_some_and(|it| limits::records_debt(active, it)))
-            .unwrap_or_else(|| quotas::effective(slot, &operation.quota, quotas));
+            .map_or_else(
+                || quotas::effective(slot, &operation.quota, quotas),
+                |it| operation.quota.with_numbers_of(it),
+            );
+        let found = peek(slot.bucket, &quota, now);
+        let quota = limits::with_credits(quota, || Some(slot.bucket.clone()));
         let row: Option<LimitRow> = operation.limit.map(|limit| {
             let domain = parsed.as_ref().map_or("", |(domain, _)| domain);
             limits::row_with_quota(domain, limit, &quota)
         });
-        let found = peek(slot.bucket, &quota, now);
         debt = limits::debt(active, operation.limit, &quota, found.before);
         (row, found)
     });
     let (limit, outcome) = matched.map_or((None, None), |(limit, outcome)| (limit, Some(outcome)));
     let domain = parsed.as_ref().map(|(domain, _)| (*domain).to_owned());
     let has_prefix = |domain: &&Domain| Label::is_in_domain(slot.text, domain.name());
-    let resetting = outcome.filter(|_| !limit.as_ref().is_some_and(LimitRow::is_concurrent));
+    let has_credits = slot.bucket.account().is_some_and(|account| account.is_endless);
+    let resetting =
+        outcome.filter(|_| !has_credits && !limit.as_ref().is_some_and(LimitRow::is_concurrent));
     let by_prefix = || active.limits.domains().find(has_prefix);
     CounterRow {
         key: format_key(slot.key),

@@ -17,7 +17,7 @@ use tollgate_telemetry::time_format::seconds;
 use super::quotas::{self, Owner};
 use super::{CounterHandler, Search, label_contains};
 use crate::error::{ApiError, ApiResult};
-use crate::limits::{Reading, has_response_cost};
+use crate::limits::{Reading, has_response_cost, with_credits};
 use crate::request::{Query, ROWS_MAX, parse_counter_key};
 use crate::warnings;
 
@@ -53,7 +53,9 @@ pub(crate) async fn page(
     };
     let keys =
         quotas::newest_keys(counters.registry, counters.decider.clock().wall(), &[owner]).concat();
-    let (active, identity) = (counters.decider.active(), quotas::identity(tier, keys.first()));
+    let active = counters.decider.active();
+    let identity =
+        quotas::identity(tier, keys.first(), owner.record(&active, keys.first()).as_ref());
     // A limit by client counts a user under the clients of its keys, or else under this name.
     let fallback = user.map(|user| format!("user:{user}"));
     let mut clients: Vec<_> = keys.iter().map(|key| &*key.client).collect();
@@ -95,6 +97,9 @@ pub(crate) async fn page(
         let response_cost = rows.first().is_some_and(|row| has_response_cost(&active, &row.limit));
         rows.iter_mut().for_each(|row| row.response_cost = response_cost);
     }
+    if client.and_then(|it| active.authorization.client(it)).is_some_and(|it| it.is_suspended) {
+        usage.warnings.push("the client is suspended, so its requests are denied".to_owned());
+    }
     usage.warnings.extend(tier.and_then(|tier| warnings::tier(&active, tier)));
     let (client, user) = (client.map(str::to_owned), user.map(str::to_owned));
     Ok(Usage { client, user, tier: identity.tier.map(String::from), ..usage })
@@ -129,10 +134,15 @@ async fn single_usage(
         let (limit_override, charge) = (limit.override_for(identity), Some(Charge::Hits(0)));
         let descriptors = [Descriptor { entries: &entries, limit_override, charge }];
         let request = Request { domain: NAMED_DOMAIN, descriptors: &descriptors, hits_addend: 0 };
-        let previewed = counters.decider.preview(&active, &request, CallOptions::default()).await?;
+        let previewed = counters
+            .decider
+            .preview(&active, &request, CallOptions { is_route: true, ..CallOptions::default() })
+            .await?;
         // An unlimited limit has no operation.
         for (operation, found) in previewed.plan.operations.iter().zip(&previewed.current) {
-            let (quota, is_shadow) = (operation.quota, operation.limit.is_some_and(|it| it.shadow));
+            let quota =
+                with_credits(operation.quota, || counters.decider.ledger().bucket(operation.key));
+            let is_shadow = operation.limit.is_some_and(|it| it.shadow);
             // A live counter may reveal another quota: that of a JWT's tier, or of an older key.
             let live = tier.is_none().then(|| counters.show(operation.key));
             let live = live.flatten().and_then(|row| selection.row(&row));
@@ -147,6 +157,7 @@ async fn single_usage(
                 of: selection.describe(&entries),
                 number: quota.limit,
                 window_seconds: seconds(Duration::from_nanos(window_nanos)),
+                window: quota.window.name().map(str::to_owned),
                 hits,
                 remaining: found.remaining,
                 reset_after_seconds,
@@ -244,6 +255,7 @@ impl<'a> Selection<'a> {
             of: self.describe(&entries),
             number: limit.limit?,
             window_seconds: limit.window_seconds.unwrap_or(0.0),
+            window: limit.window.clone(),
             hits: row.hits?,
             remaining: row.remaining?,
             reset_after_seconds: row.reset_after_seconds.unwrap_or(0.0),

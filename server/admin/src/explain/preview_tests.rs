@@ -12,8 +12,8 @@ use tollgate_core::decision::Code;
 use tollgate_core::descriptor::{Charge, Descriptor, Entry, Override, Request};
 use tollgate_core::key::{Key, KeySecret};
 use tollgate_core::limit::{
-    Algorithm, Bound, ColdStartMode, Excess, Limit, NAMED_DOMAIN, NAMED_KEY, NamedLimitRef, Node,
-    Options, Quota, Rules, Unit, Window,
+    Algorithm, Bound, ColdStartMode, Limit, NAMED_DOMAIN, NAMED_KEY, NamedLimitRef, Node, Options,
+    Quota, Rules, Unit, Window,
 };
 use tollgate_core::reservation::ReservationId;
 use tollgate_core::store::ShardBounds;
@@ -274,15 +274,13 @@ fn quota(rng: &mut Rng) -> Quota {
     };
     let seconds = rng.pick([1, 2, 10, 60]);
     let window = Window::from_duration(Duration::from_secs(seconds)).unwrap();
+    let limit = rng.below(6);
     Quota {
-        limit: rng.below(6),
-        window,
         algorithm,
         counts_refused: rng.below(2) == 0,
         penalty_max: (rng.below(4) == 0).then_some(Duration::from_secs(30)),
         cold_start: rng.pick([ColdStartMode::Fresh, ColdStartMode::Spent]),
-        tracks_last_request: true,
-        excess: Excess::Deny,
+        ..Quota::per_window(limit, window)
     }
 }
 

@@ -159,12 +159,13 @@ fn counter(
 ) -> ExplainedCounter {
     let domain = domain.map_or("", |domain| domain.name());
     let held = decider.ledger().held(operation.key, decider.now());
+    let quota = limits::with_credits(operation.quota, || decider.ledger().bucket(operation.key));
     let Reading { hits, reset_after_seconds, state } =
-        Reading::new(&decider.active(), operation.limit, &operation.quota, found, held);
+        Reading::new(&decider.active(), operation.limit, &quota, found, held);
     ExplainedCounter {
         key: format_key(operation.key),
-        limit: operation.limit.map(|limit| limits::row_with_quota(domain, limit, &operation.quota)),
-        number: operation.quota.limit,
+        limit: operation.limit.map(|limit| limits::row_with_quota(domain, limit, &quota)),
+        number: quota.limit,
         hits,
         remaining: found.remaining,
         reset_after_seconds,

@@ -23,7 +23,7 @@ use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format;
 
 use crate::error::{ApiError, ApiResult};
-use crate::limits::Reading;
+use crate::limits::{Reading, with_credits};
 use crate::{blocks, caller, upstreams, warnings};
 
 /// Explains the request in `body`, a [`ExplainInput`] in JSON.
@@ -177,6 +177,7 @@ fn met_counter(
     let PreviewedCounter { limit: name, key, quota, found, remaining, is_over, is_shadow } =
         counter;
     let (active, held) = (decider.active(), decider.ledger().held(key, decider.now()));
+    let quota = with_credits(quota, || decider.ledger().bucket(key));
     let named = active.limits.limits().filter(|(domain, _)| **domain.name() == *NAMED_DOMAIN);
     let limit = named.map(|(_, limit)| limit).find(|it| it.name.as_deref() == Some(&*name));
     let Reading { hits, reset_after_seconds, state } =

@@ -14,7 +14,7 @@ use tollgate_config::KeyQuotaText;
 use tollgate_core::time::Wall;
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
-use tollgate_registry::{IssuedKey, KeyError, Registry};
+use tollgate_registry::{IssuedKey, KeyError, Registry, TrailEntry};
 use tollgate_service::decide::Decider;
 use tollgate_telemetry::time_format::rfc3339;
 
@@ -98,7 +98,10 @@ impl KeyHandler<'_> {
         let mut warnings = self.request_warnings(&request.tier, request.expires_seconds);
         let spec = KeyValidator { personal: &authorization.personal, now }.spec(request)?;
         warnings.extend(spec.numbers.iter().filter_map(|own| warnings::burst(&active, own)));
-        let row = |key: &ApiKey| KeyRow { warnings, ..row(key, now) };
+        let row = |key: &ApiKey| {
+            warnings.extend(warnings::replaced_tier(&active, key));
+            KeyRow { warnings, ..row(key, now) }
+        };
         if dry_run {
             // The real key will get another ID.
             return Ok(self.issued(row(&spec.into_key("", now)), None));
@@ -108,6 +111,7 @@ impl KeyHandler<'_> {
         let unknown = || audit_key(audit::write_unknown, actor, action, &key, [&NOTHING, &after]);
         audit::track(self.registry.add_key(&key), KeyError::may_be_written, unknown).await?;
         audit_key(audit::write, actor, action, &key, [&NOTHING, &after]);
+        self.note_in_trail(actor, action, &key).await;
         Ok(self.issued(row(&key), Some(text)))
     }
 
@@ -138,6 +142,7 @@ impl KeyHandler<'_> {
         let IssuedKey { key, text } =
             audit::track(rotated, KeyError::may_be_written, unknown).await?;
         audit_key(audit::write, actor, action, &key, [&NOTHING, &after]);
+        self.note_in_trail(actor, action, &key).await;
         Ok(self.issued(self.row(&key, now), Some(text)))
     }
 
@@ -169,6 +174,7 @@ impl KeyHandler<'_> {
             let changed = audit::track(changed, KeyError::may_be_written, unknown).await?;
             (before, after) = changed;
             log(audit::write, &before, &after);
+            self.note_in_trail(actor, Action::ApiKeyChanged, &after).await;
         }
         let mut after = self.row(&after, now);
         warnings.retain(|warning| !after.warnings.contains(warning));
@@ -190,8 +196,17 @@ impl KeyHandler<'_> {
                 (self.registry.delete_key(id), || log(audit::write_unknown, &key));
             key = audit::track(deleted, KeyError::may_be_written, unknown).await?;
             log(audit::write, &key);
+            self.note_in_trail(actor, Action::ApiKeyForgotten, &key).await;
         }
         Ok(KeyChanged { before: self.row(&key, self.decider.clock().wall()), after: None, dry_run })
+    }
+
+    async fn note_in_trail(&self, actor: &Actor, action: Action, key: &ApiKey) {
+        let (detail, now) =
+            (format!("key {}: {}", key.id, describe(key)), self.decider.clock().wall());
+        self.registry
+            .note_in_trail(&key.client, &TrailEntry::new(actor, action, &detail, now))
+            .await;
     }
 
     fn issued(&self, issued: KeyRow, key: Option<String>) -> KeyIssued {
@@ -206,7 +221,10 @@ impl KeyHandler<'_> {
         let tier = key.tier.iter().filter(|_| !authorization.tiers.is_empty());
         let ignored = key.overrides.iter().filter_map(|own| warnings::own_rate(&active, own));
         let warnings = tier.filter_map(|tier| warnings::tier(&active, tier)).chain(ignored);
-        KeyRow { warnings: warnings.collect(), ..row(key, now) }
+        KeyRow {
+            warnings: warnings.chain(warnings::replaced_tier(&active, key)).collect(),
+            ..row(key, now)
+        }
     }
 
     /// Warnings about the tier and the lifetime that a request sets; empty and 0 set none.
@@ -245,7 +263,7 @@ fn describe(key: &ApiKey) -> String {
 }
 
 /// A name in an audit event: in quotes if it could be taken for more than one.
-fn quote(name: &str) -> String {
+pub(crate) fn quote(name: &str) -> String {
     let is_separator = |letter: char| letter.is_whitespace() || matches!(letter, '=' | '"');
     if name.contains(is_separator) { format!("{name:?}") } else { name.to_owned() }
 }

@@ -33,8 +33,8 @@ pub(crate) struct CreateKeyRequest {
     /// The key's scopes.
     pub(crate) scopes: Vec<String>,
     /// Quotas that override named limits which count by `client`, `user` or `key`, such as
-    /// `{"plan": "500/m"}`. A quota can also be `500/m,burst=50`, `unlimited`, or a number of
-    /// slots such as `16` for a concurrency limit.
+    /// `{"plan": "500/m"}`. A quota can also be `500/m,burst=50`, `unlimited`, or a number alone
+    /// for a concurrency limit, a calendar window or credits.
     pub(crate) limits: BTreeMap<String, KeyQuotaText>,
     /// Time until the key expires. Default: 0, which means never.
     pub(crate) expires_seconds: u64,
@@ -147,7 +147,7 @@ impl KeyValidator<'_> {
             tier: optional("tier", tier)?,
             roles: texts("roles", roles)?,
             scopes: texts("scopes", scopes)?,
-            numbers: self.numbers(limits)?,
+            numbers: numbers(self.personal, limits)?,
             expires: self.expires(expires_seconds),
         })
     }
@@ -160,7 +160,7 @@ impl KeyValidator<'_> {
             tier: tier.map(|tier| optional("tier", tier)).transpose()?,
             roles: roles.map(|roles| texts("roles", roles)).transpose()?,
             scopes: scopes.map(|scopes| texts("scopes", scopes)).transpose()?,
-            numbers: limits.map(|limits| self.numbers(limits)).transpose()?,
+            numbers: limits.map(|limits| numbers(self.personal, limits)).transpose()?,
             expires: expires_seconds.map(|seconds| self.expires(seconds)),
             status: status.map(KeyStatus::from),
         })
@@ -169,70 +169,88 @@ impl KeyValidator<'_> {
     fn expires(&self, seconds: u64) -> Option<Wall> {
         (seconds > 0).then(|| self.now.plus(Duration::from_secs(seconds)))
     }
-
-    fn numbers(&self, limits: BTreeMap<String, KeyQuotaText>) -> ApiResult<Vec<QuotaOverride>> {
-        check_count("limits", limits.len())?;
-        let number = |(limit, KeyQuotaText(quota)): (String, KeyQuotaText)| {
-            let Some(charged) = self.personal.iter().find(|one| *one.name == *limit) else {
-                let names: Vec<_> = self.personal.iter().map(|one| &*one.name).collect();
-                let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-                return Err(ApiError::bad_request(format!(
-                    "cannot override limit `{limit}`: expected a limit with `client`, `user` or `key` \
-                     in its `by` (available: {names})"
-                )));
-            };
-            let number = QuotaOverride { limit: limit.into(), quota };
-            let KeyQuota::Rate { hits, per, burst } = quota else { return Ok(number) };
-            if !per.is_zero() && charged.quota.is_some_and(|own| own.is_concurrent()) {
-                let message = format!(
-                    "`{}` is a concurrency limit; write only a number, such as `{hits}`",
-                    number.limit
-                );
-                return Err(ApiError::bad_request(message));
-            }
-            if burst.is_some() && charged.quota.is_some_and(|own| own.algorithm.burst().is_none()) {
-                let message = format!(
-                    "`burst` requires a token bucket, but limit `{}` is a window",
-                    number.limit
-                );
-                return Err(ApiError::bad_request(message));
-            }
-            if !charged.accepts(&number) {
-                let window =
-                    charged.quota.map_or(per, |quota| Duration::from_nanos(quota.window.nanos()));
-                let example = Rate { hits, per: window };
-                if per.is_zero() {
-                    return Err(ApiError::bad_request(format!(
-                        "`{}` is not a concurrency limit; write a rate, such as `{example}`",
-                        number.limit
-                    )));
-                }
-                return Err(ApiError::bad_request(format!(
-                    "cannot override the window of limit `{}`; write the rate with the limit's \
-                     window, such as `{example}`",
-                    number.limit
-                )));
-            }
-            Ok(number)
-        };
-        limits.into_iter().map(number).collect()
-    }
 }
 
-fn text(field: &str, text: String) -> ApiResult<Box<str>> {
+/// Validates own quotas for the `personal` limits.
+pub(crate) fn numbers(
+    personal: &[RouteLimit],
+    limits: BTreeMap<String, KeyQuotaText>,
+) -> ApiResult<Vec<QuotaOverride>> {
+    check_count("limits", limits.len())?;
+    let number = |(limit, KeyQuotaText(quota)): (String, KeyQuotaText)| {
+        let Some(charged) = personal.iter().find(|one| *one.name == *limit) else {
+            let names: Vec<_> = personal.iter().map(|one| &*one.name).collect();
+            let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+            return Err(ApiError::bad_request(format!(
+                "cannot override limit `{limit}`: expected a limit with `client`, `user` or `key` \
+                     in its `by` (available: {names})"
+            )));
+        };
+        let number = QuotaOverride { limit: limit.into(), quota };
+        let KeyQuota::Rate { hits, per, burst } = quota else { return Ok(number) };
+        if !per.is_zero() && charged.quota.is_some_and(|own| own.is_concurrent()) {
+            let message = format!(
+                "`{}` is a concurrency limit; write only a number, such as `{hits}`",
+                number.limit
+            );
+            return Err(ApiError::bad_request(message));
+        }
+        if let Some(window) =
+            charged.quota.and_then(|own| own.window.name()).filter(|_| !per.is_zero())
+        {
+            let message = format!(
+                "`{}` has `window: {window}`; write only a number, such as `{hits}`",
+                number.limit
+            );
+            // Keys of earlier versions name such a window by its length.
+            return if charged.accepts(&number) && window != "never" {
+                Ok(number)
+            } else {
+                Err(ApiError::bad_request(message))
+            };
+        }
+        if burst.is_some() && charged.quota.is_some_and(|own| own.algorithm.burst().is_none()) {
+            let message = format!(
+                "`burst` requires a token bucket, but limit `{}` is a window",
+                number.limit
+            );
+            return Err(ApiError::bad_request(message));
+        }
+        if !charged.accepts(&number) {
+            let window =
+                charged.quota.map_or(per, |quota| Duration::from_nanos(quota.window.nanos()));
+            let example = Rate { hits, per: window };
+            if per.is_zero() {
+                return Err(ApiError::bad_request(format!(
+                    "`{}` counts a rate; write a number and a period, such as `{example}`",
+                    number.limit
+                )));
+            }
+            return Err(ApiError::bad_request(format!(
+                "cannot override the window of limit `{}`; write the rate with the limit's \
+                     window, such as `{example}`",
+                number.limit
+            )));
+        }
+        Ok(number)
+    };
+    limits.into_iter().map(number).collect()
+}
+
+pub(crate) fn text(field: &str, text: String) -> ApiResult<Box<str>> {
     validate_field(field, &text).map_err(ApiError::bad_request)?;
     Ok(text.into())
 }
 
-fn optional(field: &str, value: String) -> ApiResult<Option<Box<str>>> {
+pub(crate) fn optional(field: &str, value: String) -> ApiResult<Option<Box<str>>> {
     text(field, value).map(|text| (!text.is_empty()).then_some(text))
 }
 
-fn texts(field: &str, values: Vec<String>) -> ApiResult<Vec<Box<str>>> {
+pub(crate) fn texts(field: &str, values: Vec<String>) -> ApiResult<Vec<Box<str>>> {
     check_count(field, values.len())?;
     values.into_iter().map(|value| text(field, value)).collect()
 }
 
-fn check_count(field: &str, count: usize) -> ApiResult<()> {
+pub(crate) fn check_count(field: &str, count: usize) -> ApiResult<()> {
     validate_count(field, count).map_err(ApiError::bad_request)
 }

@@ -10,7 +10,7 @@ use tollgate_reload::{ServerState, StatusSnapshot};
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format;
 
-pub(crate) use self::reading::{Reading, debt, has_response_cost, records_debt};
+pub(crate) use self::reading::{Reading, debt, has_response_cost, records_debt, with_credits};
 use crate::error::ApiResult;
 use crate::request::Query;
 use crate::warnings;
@@ -39,7 +39,8 @@ fn list(set: &LimitSet, domain: Option<&str>, path: Option<&str>) -> Limits {
 /// A limit's row with a counter's effective quota.
 pub(crate) fn row_with_quota(domain: &str, limit: &Limit, quota: &Quota) -> LimitRow {
     let (number, burst) = (Some(quota.limit), Some(quota.burst()));
-    LimitRow { limit: number, burst, unlimited: quota.is_unlimited(), ..row(domain, limit) }
+    let window = quota.window.name().map(str::to_owned);
+    LimitRow { limit: number, burst, window, unlimited: quota.is_unlimited(), ..row(domain, limit) }
 }
 
 /// One limit in full.
@@ -57,6 +58,9 @@ fn row(domain: &str, limit: &Limit) -> LimitRow {
         algorithm: quota.map(|quota| quota.algorithm.name().to_owned()),
         limit: quota.map(|quota| quota.limit),
         window_seconds: windowed.map(seconds),
+        window: windowed.and_then(|quota| quota.window.name()).map(str::to_owned),
+        time_zone: limit.calendar.as_ref().map(|calendar| calendar.zone().to_owned()),
+        metered: quota.is_some_and(|quota| quota.is_metered),
         unit: windowed.and_then(|quota| Some(quota.window.whole_unit()?.name().to_lowercase())),
         burst: quota.map(|quota| quota.burst()),
         penalty_max_seconds: quota.and_then(|quota| quota.penalty_max).map(time_format::seconds),

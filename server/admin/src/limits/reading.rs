@@ -3,8 +3,8 @@
 //! A peek reports slots as hits, and hits beyond a quota whether or not they are debt.
 
 use tollgate_admin_api::view::HoldState;
-use tollgate_core::bucket::Outcome;
-use tollgate_core::limit::{Limit, NAMED_DOMAIN, Quota};
+use tollgate_core::bucket::{Bucket, Outcome};
+use tollgate_core::limit::{Bound, Limit, NAMED_DOMAIN, Quota};
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format;
 
@@ -25,16 +25,25 @@ impl Reading {
         held: u64,
     ) -> Self {
         if quota.is_concurrent() {
-            let state = HoldState { concurrent: true, held: found.before, debt: 0 };
+            let state = HoldState { concurrent: true, held: found.before, ..HoldState::default() };
             return Self { hits: 0, reset_after_seconds: 0.0, state };
         }
         let debt = debt(active, limit, quota, found.before);
         Self {
             hits: found.before,
             reset_after_seconds: time_format::seconds(found.recovery()),
-            state: HoldState { concurrent: false, held, debt },
+            state: HoldState { concurrent: false, credits: quota.window.is_endless(), held, debt },
         }
     }
+}
+
+/// The quota as operators see it: for credits, the balance after the counter's latest top-up.
+pub(crate) fn with_credits(quota: Quota, bucket: impl FnOnce() -> Option<Bucket>) -> Quota {
+    let bucket = quota.window.is_endless().then(bucket).flatten();
+    let Some(account) = bucket.as_ref().and_then(Bucket::account) else { return quota };
+    let limit =
+        quota.limit.saturating_add_signed(account.granted).saturating_sub(account.hits_at_top_up);
+    Quota { limit, ..quota }
 }
 
 /// The part of `hits` that is debt.
@@ -49,8 +58,11 @@ pub(crate) fn records_debt(active: &ActiveConfig, limit: &Limit) -> bool {
     let is_named = limit.path.split('.').next() == Some(NAMED_DOMAIN);
     let name =
         limit.named.as_ref().map(|it| &*it.name).or(limit.name.as_deref().filter(|_| is_named));
+    let is_billed = matches!(limit.bound, Bound::Limited(quota) if quota.is_billed());
     limit.wait.is_zero()
-        && (limit.overdraft || name.is_some_and(|name| has_response_cost(active, name)))
+        && (limit.overdraft
+            || is_billed
+            || name.is_some_and(|name| has_response_cost(active, name)))
 }
 
 /// Whether a route settles the named limit from the response.

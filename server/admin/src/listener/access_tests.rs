@@ -63,6 +63,14 @@ const TABLE: &[(AdminOp, [u16; 9])] = &[
     (AdminOp::DeleteBlock, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
     (AdminOp::DeleteBlocks, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
     (AdminOp::Usage, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::ListClients, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::CreateClient, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::ShowClient, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::ChangeClient, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::DeleteClient, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::ChangeCredits, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::UsageHistory, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::DeleteUsage, [401, 401, 401, 401, 403, 403, 200, 403, 200]),
     (AdminOp::ListRollouts, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
     (AdminOp::ChangeRollout, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
     (AdminOp::Activity, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
@@ -77,7 +85,7 @@ fn run(test: impl Future<Output = ()>) {
 #[test]
 fn every_endpoint_matches_access_table() {
     run(async {
-        let fixture = Fixture::new();
+        let fixture = Fixture::with_credits();
         assert_eq!(TABLE.len(), ENDPOINTS.len(), "a verb without a row, or a row without a verb");
         for endpoint in ENDPOINTS {
             let row = TABLE.iter().find(|(operation, _)| *operation == endpoint.op);
@@ -95,7 +103,7 @@ fn every_endpoint_matches_access_table() {
 #[test]
 fn refused_call_changes_nothing() {
     run(async {
-        let fixture = Fixture::new();
+        let fixture = Fixture::with_credits();
         for endpoint in ENDPOINTS.iter().filter(|endpoint| is_write(endpoint)) {
             for (column, actor) in CALLERS.iter().enumerate() {
                 let (path, body) = fixture.target(endpoint);
@@ -119,13 +127,13 @@ fn state(fixture: &Fixture) -> (usize, usize, Vec<String>, usize, u64, usize) {
     let changes = fixture.cluster.changes.lock().len();
     let totals = fixture.decider.totals();
     let (revision, links) = (fixture.registry.revision(), fixture.access.link_count());
-    (totals.keys, totals.reservations, tokens, changes, revision, links)
+    (totals.keys + totals.durable, totals.reservations, tokens, changes, revision, links)
 }
 
 #[test]
 fn unauthenticated_responses_are_identical() {
     run(async {
-        let fixture = Fixture::new();
+        let fixture = Fixture::with_credits();
         let mut bodies = std::collections::BTreeSet::new();
         for path in ["/v1", "/v1/", "/v1/limits", "/v1/tokens/0123456789", "/v1/no/such/path"] {
             for method in ["GET", "POST", "DELETE", "PATCH", "OPTIONS"] {
@@ -149,7 +157,7 @@ fn unauthenticated_responses_are_identical() {
 #[test]
 fn http2_and_grpc_share_credentials() {
     run(async {
-        let fixture = Fixture::new();
+        let fixture = Fixture::with_credits();
         for (column, status, grpc) in [
             (0, 401, "16"),
             (1, 401, "16"),
@@ -174,7 +182,7 @@ fn http2_and_grpc_share_credentials() {
 #[test]
 fn a_connection_ends_with_its_role() {
     run(async {
-        let fixture = Fixture::new();
+        let fixture = Fixture::with_credits();
         let san = |name: &str| San::parse(name).unwrap();
         let names = |all: &[&str]| PeerIdentity::Names(all.iter().map(|name| san(name)).collect());
         let grant = |all: &[&str]| {
@@ -202,7 +210,7 @@ fn a_connection_ends_with_its_role() {
 #[test]
 fn dry_run_changes_nothing() {
     run(async {
-        let fixture = Fixture::new();
+        let fixture = Fixture::with_credits();
         for endpoint in ENDPOINTS.iter().filter(|endpoint| is_write(endpoint)) {
             let (path, body) = fixture.target(endpoint);
             let before = state(&fixture);
@@ -227,7 +235,7 @@ fn dry_run_changes_nothing() {
 
 #[test]
 fn only_writes_emit_one_audit_event() {
-    let fixture = Fixture::new();
+    let fixture = Fixture::with_credits();
     let actor = Actor::Token { id: "0123456789".into(), name: "ops".into() };
     let by_token = Caller { actor, ..Caller::owner(0) };
     for endpoint in ENDPOINTS {
@@ -265,7 +273,7 @@ fn only_writes_emit_one_audit_event() {
 #[test]
 fn created_token_works_until_revoked() {
     run(async {
-        let fixture = Fixture::new();
+        let fixture = Fixture::with_credits();
         let body = r#"{"name": "ci", "role": "operator", "expires_seconds": 5}"#;
         let created = fixture.call(8, "POST", "/v1/tokens", body).await;
         assert_eq!(created.head.headers[http::header::CACHE_CONTROL], "no-store");
@@ -291,7 +299,7 @@ fn created_token_works_until_revoked() {
 #[test]
 fn cluster_changes_and_backups_are_validated() {
     run(async {
-        let fixture = Fixture::new();
+        let fixture = Fixture::with_credits();
         let backup = r#"{"snapshot": "/tmp/copy"}"#;
         for (column, body, status) in [
             (6, backup, 403),
@@ -311,7 +319,7 @@ fn cluster_changes_and_backups_are_validated() {
 #[test]
 fn invalid_token_request_is_refused() {
     run(async {
-        let fixture = Fixture::new();
+        let fixture = Fixture::with_credits();
         for body in [
             "",
             "[]",

@@ -6,7 +6,7 @@ use tollgate_admin_api::view;
 
 use super::operation::{Operation, STALE_TOKENS, Security, json_response};
 use super::schemas::Schemas;
-use super::{activity, blocks, explain, revocations};
+use super::{activity, blocks, clients, explain, revocations};
 use crate::cluster::ClusterRequest;
 use crate::endpoints::{AdminOp, ENDPOINTS, Endpoint};
 use crate::keys::request::{
@@ -85,6 +85,9 @@ impl OperationBuilder<'_> {
             | AdminOp::DeleteBlock
             | AdminOp::DeleteBlocks => blocks::operation(self),
             AdminOp::Usage => usage(self),
+            _ if clients::PATHS.iter().any(|it| self.verb.path.starts_with(it)) => {
+                clients::operation(self)
+            }
             AdminOp::ListRollouts | AdminOp::ChangeRollout => rollouts(self),
             AdminOp::Activity | AdminOp::CreateDashboardLink => activity::operation(self),
             _ => keys(self),

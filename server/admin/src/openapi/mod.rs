@@ -7,6 +7,7 @@
 mod activity;
 mod admin;
 mod blocks;
+mod clients;
 mod decisions;
 mod descriptions;
 mod explain;

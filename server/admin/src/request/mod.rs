@@ -34,6 +34,13 @@ pub(crate) fn non_empty<T: AsRef<str>>(text: T) -> Option<T> {
     (!text.as_ref().is_empty()).then_some(text)
 }
 
+/// Decodes a name in a path, where `+` is no space.
+pub(crate) fn parse_name(text: &str) -> ApiResult<String> {
+    query::decode(&text.replace('+', "%2B")).ok_or_else(|| {
+        ApiError::bad_request(format!("invalid name `{text}`: expected percent-encoded UTF-8"))
+    })
+}
+
 pub(crate) fn parse_counter_key(text: &str) -> ApiResult<Key> {
     parse_key(text).ok_or_else(|| {
         ApiError::bad_request(format!(

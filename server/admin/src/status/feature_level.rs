@@ -1,9 +1,9 @@
-//! Names the limits that a cluster below feature level 10 cannot apply as configured.
+//! Names the limits that a cluster of a lower feature level cannot apply as configured.
 
 use tollgate_core::limit::{Bound, Quota, SMALL_MAX};
 use tollgate_service::snapshot::ActiveConfig;
 
-/// One message for each effect, with the first limit that suffers it.
+/// Below feature level 10: one message for each effect, with the first limit that suffers it.
 pub(super) fn below_10(active: &ActiveConfig) -> Vec<String> {
     let (mut held, mut overdraft, mut large) = (None, None, None);
     for (_, limit) in active.limits.limits() {
@@ -34,4 +34,22 @@ pub(super) fn below_10(active: &ActiveConfig) -> Vec<String> {
             Some(format!("limit `{}` {effect} feature level 10; {help}", name?))
         })
         .collect()
+}
+
+/// Likewise below feature level 11.
+pub(super) fn below_11(active: &ActiveConfig) -> Option<String> {
+    let mut named = active.authorization.named.iter();
+    let effect = match named.find(|limit| limit.quota.is_some_and(|quota| quota.is_long_term())) {
+        Some(limit) => format!(
+            "limit `{}` returns 503, because calendar, credit and metered limits need",
+            limit.name
+        ),
+        None if active.responses.calendar_month => {
+            "a month has 30 days, because calendar months need".to_owned()
+        }
+        None => return None,
+    };
+    Some(format!(
+        "{effect} feature level 11; upgrade all members, and remove `cluster.max_feature_level`"
+    ))
 }

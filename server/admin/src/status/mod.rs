@@ -5,6 +5,7 @@ mod listeners;
 mod nodes;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tollgate_admin_api::view::{
     ConfigView, EdgeView, LedgerView, RouteMismatchView, ServerView, Status,
@@ -21,6 +22,9 @@ use tollgate_telemetry::time_format;
 pub use self::listeners::{ListenerInfo, ListenerRegistry};
 use crate::cluster::ClusterAdmin;
 use crate::upstreams;
+
+/// How far the counters' clock may be from the machine's without a warning.
+const CALENDAR_SHIFT_MAX: Duration = Duration::from_secs(60);
 
 /// Outdated agents that a status names.
 const AGENTS_SHOWN_MAX: usize = 20;
@@ -91,13 +95,17 @@ impl LocalNode {
                 evicted: totals.stats.evicted_live,
                 evicted_over_limit: totals.stats.evicted_over_limit,
                 refused: totals.stats.refused,
+                durable: totals.durable,
+                durable_max: self.ledger.durable_max,
+                durable_bytes: totals.durable_bytes,
             },
         }
     }
 
     /// Problems between this node or agent and its cluster, or with a single node's disk.
     pub(crate) fn problems(&self) -> Vec<String> {
-        let outdated = self.outdated_agents();
+        let outdated = self.outdated_agents().into_iter().chain(self.full_durable_counters());
+        let outdated = outdated.chain(self.shifted_calendar());
         if let Some(cluster) = &self.cluster {
             let unsupported = (!self.registry.has_level_10())
                 .then(|| feature_level::below_10(&self.decider.snapshot()));
@@ -107,12 +115,44 @@ impl LocalNode {
                 .into_iter()
                 .chain(outdated)
                 .chain(self.idle_queue())
+                .chain(
+                    (!self.registry.has_level_11())
+                        .then(|| feature_level::below_11(&self.decider.snapshot()))
+                        .flatten(),
+                )
                 .chain(unsupported.into_iter().flatten())
                 .collect();
         }
         let describe = |error| format!("this node cannot write to its data directory: {error}");
-        let disk = self.registry.disk_fault().map(describe);
+        let disk =
+            self.registry.disk_fault().or_else(|| self.decider.ledger().disk_fault()).map(describe);
         disk.into_iter().chain(nodes::problems(&self.decider)).chain(outdated).collect()
+    }
+
+    /// The counters' clock ignores steps of the machine's, which would move a bill's boundaries.
+    fn shifted_calendar(&self) -> Option<String> {
+        let active = self.decider.snapshot();
+        let mut quotas = active.authorization.named.iter().filter_map(|limit| limit.quota);
+        if self.decider.nodes().is_some() || !quotas.any(|quota| quota.is_long_term()) {
+            return None;
+        }
+        let (own, wall) = (self.decider.now().epoch, self.decider.clock().wall());
+        (own.since(wall).max(wall.since(own)) > CALENDAR_SHIFT_MAX).then(|| {
+            format!(
+                "calendar windows follow a clock that reads {}, but this machine's reads {}; see \
+                 docs/quotas.md#a-wrong-clock",
+                time_format::rfc3339(own),
+                time_format::rfc3339(wall)
+            )
+        })
+    }
+
+    fn full_durable_counters(&self) -> Option<String> {
+        self.decider.is_durable_full().then(|| {
+            "requests that need a new durable counter fail; raise \
+             `counter_store.max_durable_counters`, or run `tollgate counters purge`"
+                .to_owned()
+        })
     }
 
     /// Names a limit whose `wait` the cluster cannot apply yet.
@@ -134,8 +174,8 @@ impl LocalNode {
         let more = if agents.len() > shown.len() { ", …" } else { "" };
         (!agents.is_empty()).then(|| {
             format!(
-                "agents of an older version cannot enforce blocks, or an API key's burst or \
-                 unlimited quota; upgrade those at {}{more}",
+                "agents of an older version cannot enforce the records of clients, and may lack blocks; \
+                 upgrade those at {}{more}",
                 shown.join(", ")
             )
         })

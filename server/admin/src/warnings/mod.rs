@@ -3,8 +3,9 @@
 //!
 //! They are not errors, because the configuration that defines a name may be loaded later.
 
-use tollgate_auth::{Issuer, KeyQuota, QuotaOverride};
+use tollgate_auth::{ApiKey, Client, Issuer, KeyQuota, LimitAttribute, QuotaOverride};
 use tollgate_config::{LEEWAY_MAX, did_you_mean, excerpt, truncate};
+use tollgate_core::limit::Unit;
 use tollgate_core::plan::INLINE_LABEL;
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 use tollgate_service::snapshot::ActiveConfig;
@@ -27,6 +28,59 @@ pub(crate) fn tier(active: &ActiveConfig, tier: &str) -> Option<String> {
     let help = help_unless_known("tier", tier, tiers)?;
     let tier = excerpt(tier);
     Some(format!("unknown tier `{tier}`, so the default quotas apply; {help}"))
+}
+
+/// Warns of a key's tier that its client's record replaces.
+pub(crate) fn replaced_tier(active: &ActiveConfig, key: &ApiKey) -> Option<String> {
+    let (own, client) = (key.tier.as_ref()?, active.authorization.client(&key.client)?);
+    let tier = client.tier.as_ref().filter(|tier| *tier != own)?;
+    Some(format!(
+        "the API key's tier `{}` has no effect, because its client has tier `{}`",
+        excerpt(own),
+        excerpt(tier)
+    ))
+}
+
+/// Warns of each part of a client's record that has no effect, or locks the client out.
+pub(crate) fn client(active: &ActiveConfig, client: &Client) -> Vec<String> {
+    let authorization = &active.authorization;
+    let own_tier = client.tier.iter().filter(|_| !authorization.tiers.is_empty());
+    let mut warnings: Vec<_> = own_tier.filter_map(|name| tier(active, name)).collect();
+    for QuotaOverride { limit, .. } in &client.quotas {
+        if authorization.named_limit(limit).and_then(|it| it.client_quota(client)).is_none() {
+            let limit = excerpt(limit);
+            warnings.push(format!(
+                "the quota for `{limit}` has no effect because no limit by `client` has that name and window"
+            ));
+        }
+    }
+    let by_client = authorization.named.iter().filter(|it| it.is_keyed_by(&LimitAttribute::Client));
+    let mut windows = by_client.filter_map(|limit| Some(limit.quota?.window));
+    if client.billing_day.is_some()
+        && !windows.any(|it| it.name().is_some() && it.unit() == Unit::Month)
+    {
+        warnings.push(
+            "the billing day has no effect because no limit by `client` has `window: month`"
+                .to_owned(),
+        );
+    }
+    let providers = || authorization.authorizer.providers().iter().map(|provider| &*provider.name);
+    for name in &client.providers {
+        let help = help_unless_known("provider", name, providers());
+        warnings.extend(help.map(|help| format!("unknown provider `{}`; {help}", excerpt(name))));
+    }
+    if client.providers.is_empty() && providers().next().is_some() {
+        warnings
+            .push("the client lists no provider, so routes deny all its credentials".to_owned());
+    }
+    warnings
+}
+
+/// Warns of a name that no limit has.
+pub(crate) fn limit_name(active: &ActiveConfig, name: &str) -> Option<String> {
+    let help =
+        help_unless_known("limit", name, active.authorization.named.iter().map(|it| &*it.name))?;
+    Some(format!("unknown limit `{}`; {help}", excerpt(name)))
 }
 
 /// Warns of a key's own rate that no limit accepts.

@@ -69,6 +69,23 @@ impl AdminClient {
         Ok(request.fetch(|target| node.send(Method::GET, target, ""))?.0)
     }
 
+    /// Gives `read` each page of a list. It returns the cursor of the next one.
+    pub(crate) fn read_pages(
+        &self,
+        request: &ListRequest<'_>,
+        mut read: impl FnMut(JsonOutput) -> Result<Option<String>, CliError>,
+    ) -> Result<(), CliError> {
+        let (mut node, mut after) = (self.session()?, None);
+        for _ in 0..PAGES_MAX {
+            after =
+                read(node.send(Method::GET, &request.target(after.as_deref(), PAGE_ROWS), "")?)?;
+            if after.is_none() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
     /// Says that a result is incomplete, in the formats that have no field for it.
     pub(crate) fn print_more(&self, notice: &str) -> Result<(), CliError> {
         self.output.print_more(&format!("note: {}", sanitize(notice)))

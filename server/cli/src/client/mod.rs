@@ -29,7 +29,8 @@ use super::exit::Cause;
 use super::output::{JsonOutput, Output, Style, print_err, print_out, sanitize};
 
 /// The command to suggest for an unknown name, by request path.
-const LISTS: [(&str, &str); 9] = [
+const LISTS: [(&str, &str); 10] = [
+    ("/v1/clients", next::CLIENTS),
     ("/v1/counters", next::COUNTERS),
     ("/v1/reservations", next::RESERVATIONS),
     ("/v1/limits", next::LIMITS),
@@ -105,8 +106,16 @@ impl AdminClient {
         self.print_unwrapped(item, names, line)
     }
 
+    /// Whether `-o csv` was given, and the client for a command that writes it.
+    pub(super) fn without_csv(&self) -> (bool, Self) {
+        let (is_csv, output) = self.output.without_csv();
+        (is_csv, Self { output, ..self.clone() })
+    }
+
     /// Opens a session for several requests.
     pub(super) fn session(&self) -> Result<Session, CliError> {
+        // Before the call, whose result could not be printed.
+        self.output.refuse_csv()?;
         let connection = self.flags.resolve(|name| std::env::var_os(name))?;
         if let Some(warning) = connection.token.as_ref().and_then(|token| token.warning.as_ref()) {
             print_err(warning);
@@ -192,6 +201,7 @@ fn check_status(status: StatusCode, body: Bytes, target: &str) -> Result<JsonOut
         StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => next::TOKEN,
         // A list of keys does not resolve these, but a flag or a setting does.
         StatusCode::CONFLICT if list == Some(next::KEYS) => next::OWN_HELP,
+        StatusCode::CONFLICT if target.starts_with("/v1/credits") => next::OWN_HELP,
         StatusCode::NOT_FOUND | StatusCode::CONFLICT => list.unwrap_or(next::STATUS),
         _ => next::STATUS,
     };

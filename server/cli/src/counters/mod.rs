@@ -5,7 +5,8 @@ mod selector;
 
 use clap::{Args, Subcommand, ValueEnum};
 use tollgate_admin_api::query::{encode, parse_key};
-use tollgate_admin_api::view::{CounterRow, Counters, Reset};
+use tollgate_admin_api::view::{CounterRow, Counters, Reset, UsageDeleted};
+use tollgate_core::text::counted;
 
 use self::render::{list, reset_text, show};
 use self::selector::CounterSelector;
@@ -13,6 +14,7 @@ use super::client::{AdminClient, ListRequest, Watch};
 use super::confirm::{ConfirmArgs, RunMode};
 use super::error::{CliError, CliResult};
 use super::exit::Exit;
+use super::output::sanitize;
 
 const AFTER_HELP: &str = "\
 The default subcommand is `top`. Select a counter by its key, or by the label in
@@ -23,7 +25,7 @@ A counter appears without a limit if its limit was removed or has a new window.
 The same applies if the caller sent an override, or if the label was truncated
 to 256 bytes.
 
-The quota shown for a counter comes from the client's API key, else from its
+The quota shown for a counter comes from the client's API key, record or
 tier, else from the limit. If several keys, tiers or routes could apply, the
 quota that matches the counter's last charge is shown.
 
@@ -65,6 +67,14 @@ Examples:
   tollgate counters reset plan client=acme     prompt, then reset
   tollgate counters reset KEY --yes            reset without a prompt
   tollgate counters reset KEY --release --yes  also release reserved hits";
+
+const PURGE_HELP: &str = "\
+Unlike `reset`, this cannot be undone, and it requires the role `admin`. Export
+the totals first with `tollgate usage --period all -o csv`.
+
+Examples:
+  tollgate counters purge --client acme --dry-run  count a client's counters
+  tollgate counters purge --limit old-plan --yes   free a retired limit's";
 
 const TOP_HELP: &str = "\
 Examples:
@@ -121,6 +131,19 @@ enum CountersCommand {
         #[command(flatten)]
         consent: ConfirmArgs,
     },
+    /// Delete durable counters, with their credits and usage history
+    #[command(after_help = PURGE_HELP)]
+    #[command(group = clap::ArgGroup::new("selector").args(["limit", "client"]).multiple(true).required(true))]
+    Purge {
+        /// Only counters of the limit with this name
+        #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        limit: Option<String>,
+        /// Only counters of this client
+        #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        client: Option<String>,
+        #[command(flatten)]
+        consent: ConfirmArgs,
+    },
     /// List the counters with the most hits or nearest to their limit
     #[command(after_help = TOP_HELP)]
     Top {
@@ -163,6 +186,9 @@ impl CountersArgs {
             CountersCommand::Reset { counter, release, consent } => {
                 self.reset(counter, *release, *consent)?;
             }
+            CountersCommand::Purge { limit, client, consent } => {
+                self.purge([limit, client].map(|it| it.as_deref().unwrap_or_default()), *consent)?;
+            }
             CountersCommand::Top { by, n, watch } => {
                 let by = match by {
                     SortBy::Hits => "hits",
@@ -175,6 +201,24 @@ impl CountersArgs {
             }
         }
         Ok(Exit::Success)
+    }
+
+    fn purge(&self, [limit, client]: [&str; 2], consent: ConfirmArgs) -> Result<(), CliError> {
+        let given =
+            [("limit", limit), ("client", client)].into_iter().filter(|(_, it)| !it.is_empty());
+        let flags = Vec::from_iter(given.map(|(flag, it)| format!("--{flag} {:?}", sanitize(it))))
+            .join(" ");
+        let change = format!("delete the credits and usage history of {flags}");
+        let word = if client.is_empty() { limit } else { client };
+        let dry_run =
+            consent.confirm(&change, word, &format!("tollgate counters purge {flags}"))?
+                == RunMode::DryRun;
+        let body = serde_json::json!({"limit": limit, "client": client}).to_string();
+        let response = self.reach.post(&format!("/v1/usage/delete?dry_run={dry_run}"), &body)?;
+        let verb = if dry_run { "Would delete" } else { "Deleted" };
+        let text =
+            |it: &UsageDeleted, _: &_| format!("{verb} {}", counted(it.deleted, "durable counter"));
+        self.reach.print(&response, |_| Vec::new(), text)
     }
 
     fn reset(

@@ -4,8 +4,8 @@ use tollgate_admin_api::view::{CounterRow, Counters, LeaseRow, LimitRow, Reset};
 use tollgate_core::text::counted;
 
 use crate::output::{
-    Cell, Style, Table, Tone, cell, countdown, counter_label, human_time, limit_name, limit_quota,
-    limit_title, sanitize,
+    Cell, Style, Table, Tone, cell, countdown, counter_label, limit_name, limit_quota, limit_title,
+    sanitize, window,
 };
 use crate::reservations;
 
@@ -50,7 +50,10 @@ pub(super) fn list(page: &Counters, style: &Style) -> String {
                 .filter(|it| it.unlimited)
                 .map_or_else(|| cell(limit.and_then(|it| it.limit)), |_| "unlimited".to_owned())
                 .into(),
-            cell(limit.and_then(|limit| limit.window_seconds).map(human_time)).into(),
+            cell(
+                limit.and_then(|limit| Some(window(limit.window.as_ref(), limit.window_seconds?))),
+            )
+            .into(),
             windowed(row.hits),
             windowed(Some(row.held)),
             cell(is_concurrent(row).then_some(row.held)).into(),

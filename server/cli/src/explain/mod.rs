@@ -190,21 +190,16 @@ fn lines(descriptor: &ExplainedDescriptor, line: &mut dyn FnMut(&str, String)) {
         if counter.limit.as_ref().is_some_and(|limit| limit.overdraft) {
             line("note", "overdraft: hits that do not fit are recorded as debt".to_owned());
         }
-        line(
-            "before",
-            format!(
-                "{} used{}, {} remaining, resets in {}",
-                counter.hits,
-                held_and_debt(counter.state),
-                counter.remaining,
-                countdown(counter.reset_after_seconds)
-            ),
-        );
+        let reset = match counter.state.credits {
+            true => String::new(),
+            false => format!(", resets in {}", countdown(counter.reset_after_seconds)),
+        };
+        let (hits, held, left) = (counter.hits, held_and_debt(counter.state), counter.remaining);
+        line("before", format!("{hits} used{held}, {left} remaining{reset}"));
     }
     if let (Some(remaining), Some(reset)) = (descriptor.remaining, descriptor.reset_after_seconds) {
-        let has_slots = descriptor.counters.iter().any(|counter| counter.state.concurrent);
-        let reset =
-            if has_slots { String::new() } else { format!(", resets in {}", countdown(reset)) };
+        let stays = descriptor.counters.iter().any(|it| it.state.concurrent || it.state.credits);
+        let reset = if stays { String::new() } else { format!(", resets in {}", countdown(reset)) };
         line("after", format!("{}, {remaining} remaining{reset}", descriptor.code));
         if descriptor.quota_mode {
             let note = "quota mode: the request is denied only if all of its quotas are exhausted";

@@ -32,7 +32,15 @@ impl JsonOutput {
     /// # Errors
     /// If it does not have the expected shape.
     pub(crate) fn read<T: DeserializeOwned>(&self) -> Result<T, CliError> {
-        serde_json::from_slice(&self.0).map_err(|error| parse_error(&error))
+        self.read_with(|json| serde_json::from_slice(json))
+    }
+
+    /// Likewise with this parser.
+    pub(crate) fn read_with<T>(
+        &self,
+        parse: fn(&[u8]) -> serde_json::Result<T>,
+    ) -> Result<T, CliError> {
+        parse(&self.0).map_err(|error| parse_error(&error))
     }
 
     /// Appends the items of the list `name` to `items` as JSON, with commas, and returns how many

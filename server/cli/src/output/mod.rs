@@ -22,7 +22,7 @@ pub use self::diagnostics::Diagnostics;
 pub(super) use self::json::JsonOutput;
 pub(super) use self::names::{counter_label, limit_name, limit_title};
 pub(super) use self::quantity::{
-    countdown, held_and_debt, human_count, human_size, limit_quota, quota,
+    countdown, held_and_debt, human_count, human_size, limit_quota, quota, window,
 };
 pub use self::table::sanitize;
 pub(super) use self::table::{Cell, Table, cell, human_time};
@@ -30,7 +30,8 @@ pub(super) use self::table::{Cell, Table, cell, human_time};
 pub(super) use self::wrap::{COLUMNS, columns, wrap};
 pub(super) use self::write::print_clap;
 pub use self::write::{print_err, print_out};
-use super::error::CliError;
+use super::error::{CliError, next};
+use super::exit::Cause;
 
 /// How to print. Every command that prints a result has these flags.
 #[derive(Clone, Copy, Debug, Args)]
@@ -39,7 +40,7 @@ pub(super) struct Output {
     ///
     /// `table` is shortened to fit a terminal, and `wide` prints all columns in full. `json` and
     /// `yaml` print the admin API's response, whose fields are never renamed. `name` prints one key
-    /// or name per line, for `xargs`.
+    /// or name per line, for `xargs`. `usage --period` also takes `csv`.
     #[arg(short, long, global = true, value_name = "FORMAT", default_value = "table")]
     #[arg(hide_possible_values = true, value_parser = clap::builder::EnumValueParser::<Format>::new())]
     output: Format,
@@ -60,6 +61,7 @@ pub(super) enum Format {
     Json,
     Yaml,
     Name,
+    Csv,
 }
 
 /// Settings for human-readable output.
@@ -79,13 +81,28 @@ impl Output {
         matches!(self.output, Format::Table | Format::Wide)
     }
 
+    /// Whether the format is CSV, and the output without it.
+    pub(super) fn without_csv(self) -> (bool, Self) {
+        let is_csv = self.output == Format::Csv;
+        (is_csv, if is_csv { Self { output: Format::Table, ..self } } else { self })
+    }
+
+    /// Refuses the format that only one command has.
+    pub(super) fn refuse_csv(self) -> Result<(), CliError> {
+        if self.output != Format::Csv {
+            return Ok(());
+        }
+        let message = "`-o csv` is only available for `tollgate usage --period`";
+        Err(CliError::new(Cause::Usage, message, next::OWN_HELP))
+    }
+
     /// Says that a list is incomplete, unless the result's own fields do.
     pub(super) fn print_more(self, notice: &str) -> Result<(), CliError> {
         match self.output {
             Format::Table | Format::Wide => return print_out(&format!("{notice}\n")),
             // Standard output has only names, for `xargs`.
             Format::Name => print_err(notice),
-            Format::Json | Format::Yaml => {}
+            Format::Json | Format::Yaml | Format::Csv => {}
         }
         Ok(())
     }
@@ -95,7 +112,7 @@ impl Output {
         match self.output {
             Format::Json => "", // each is a line
             Format::Yaml => "---\n",
-            Format::Table | Format::Wide | Format::Name => "\n",
+            Format::Table | Format::Wide | Format::Name | Format::Csv => "\n",
         }
     }
 
@@ -122,7 +139,8 @@ impl Output {
             Format::Json => result.json(),
             Format::Yaml => result.yaml()?,
             Format::Name => lines(&names(&result.read()?)),
-            Format::Table | Format::Wide => {
+            Format::Table | Format::Wide | Format::Csv => {
+                self.refuse_csv()?;
                 let style = self.style();
                 let text = table(&result.read()?, &style);
                 match style.width {

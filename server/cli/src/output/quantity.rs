@@ -42,11 +42,18 @@ pub(crate) fn quota(hits: u64, window_seconds: Option<f64>) -> String {
     format!("{} per {window}", human_count(hits))
 }
 
-/// "5 per minute", or "8 in flight".
+/// A window's name, or else its length.
+pub(crate) fn window(name: Option<&String>, seconds: f64) -> String {
+    name.cloned().unwrap_or_else(|| human_time(seconds))
+}
+
+/// "5 per minute", "8 in flight" or "20 credits".
 pub(crate) fn limit_quota(hits: u64, limit: &LimitRow) -> String {
-    match limit.is_concurrent() {
-        true => format!("{} in flight", human_count(hits)),
-        false => quota(hits, limit.window_seconds),
+    match limit.window.as_deref() {
+        _ if limit.is_concurrent() => format!("{} in flight", human_count(hits)),
+        Some("never") => format!("{} credits", human_count(hits)),
+        Some(name) => format!("{} per calendar {name}", human_count(hits)),
+        None => quota(hits, limit.window_seconds),
     }
 }
 

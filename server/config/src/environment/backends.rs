@@ -1,4 +1,4 @@
-//! The storage and statistics backend variables of envoyproxy/ratelimit.
+//! The variables for the storage, statistics and tracing backends of envoyproxy/ratelimit.
 
 use super::variables::Effect::{self, Honoured, Ignored};
 use super::variables::{Variable, variable};
@@ -19,11 +19,6 @@ pub(super) const BACKENDS: &[Variable] = &[
         "STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT",
         "false",
         Ignored("whether denied hits count depends on the algorithm; see docs/limits.md"),
-    ),
-    variable(
-        "USE_CALENDAR_MONTH_RATE_LIMIT",
-        "false",
-        Ignored("a month is always 30 days, counted from 1 January 1970"),
     ),
     variable(
         "WEEK_RATE_LIMIT_RESET_DAY",
@@ -176,4 +171,43 @@ pub(super) const STATISTICS: &[Variable] = &[
              PROMETHEUS_MAPPER_YAML takes precedence",
         ),
     ),
+];
+
+/// The tracing variables, which also apply with a configuration file.
+pub(super) const TRACING: &[Variable] = &[
+    variable("TRACING_ENABLED", "false", Honoured("true enables span export; false disables it")),
+    variable(
+        "TRACING_SERVICE_NAME",
+        "RateLimit",
+        Honoured("resource attribute `service.name`; Tollgate's default: tollgate"),
+    ),
+    variable("TRACING_SERVICE_NAMESPACE", "", Honoured("resource attribute `service.namespace`")),
+    variable(
+        "TRACING_SERVICE_INSTANCE_ID",
+        "",
+        Honoured("resource attribute `service.instance.id`"),
+    ),
+    variable(
+        "TRACING_EXPORTER_PROTOCOL",
+        "http",
+        Honoured("protocol for exporting spans: http or grpc"),
+    ),
+    variable(
+        "TRACING_SAMPLING_RATE",
+        "1",
+        Honoured("fraction of calls without a parent span that are traced"),
+    ),
+    variable(
+        "OTEL_EXPORTER_OTLP_ENDPOINT",
+        "",
+        Honoured("collector URL; setting it enables the export"),
+    ),
+    variable("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "", Honoured("collector URL for spans only")),
+    variable(
+        "OTEL_EXPORTER_OTLP_CERTIFICATE",
+        "",
+        Honoured("file with CAs that verify the collector"),
+    ),
+    variable("OTEL_EXPORTER_OTLP_HEADERS", "", Honoured("headers sent with each export")),
+    variable("OTEL_EXPORTER_OTLP_TIMEOUT", "", Honoured("timeout for one export, in milliseconds")),
 ];

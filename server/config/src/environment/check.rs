@@ -35,6 +35,10 @@ pub fn check(
         let variable = VARIABLE_BY_KEY.iter().find(|(key, _)| Some(*key) == problem.key);
         Issue::with_file(variable.map_or("environment", |(_, name)| name), problem.message)
     }));
+    if config.responses.calendar_month {
+        let issue = Issue::with_file("USE_CALENDAR_MONTH_RATE_LIMIT", super::VOLATILE_MONTHS);
+        warnings.push(issue);
+    }
     let ignored = super::ignored(&env);
     for variable in variables().filter(|it| env(it.name).is_some_and(|value| !value.is_empty())) {
         let reason = match variable.effect {
@@ -147,7 +151,6 @@ mod tests {
     #[test]
     fn variables_without_effect_are_named() {
         for name in [
-            "USE_CALENDAR_MONTH_RATE_LIMIT",
             "WEEK_RATE_LIMIT_RESET_DAY",
             "LIMIT_REQUEST_HEADERS_ENABLED",
             "LIMIT_PER_UNIT_HEADERS_ENABLED",

@@ -47,6 +47,7 @@ fn response_options(vars: &mut EnvReader<'_>, config: &mut Config) {
     config.merge_domains = flag("MERGE_DOMAIN_CONFIG");
     let options = &mut config.responses;
     options.modes.shadow = flag("SHADOW_MODE");
+    options.calendar_month = flag("USE_CALENDAR_MONTH_RATE_LIMIT");
     options.modes.quota = flag("QUOTA_MODE");
     options.dynamic_metadata = flag("RESPONSE_DYNAMIC_METADATA");
     if flag("LIMIT_RESPONSE_HEADERS_ENABLED") {

@@ -3,7 +3,7 @@
 //! `docs/reference/environment.md` shows the same to users; a test keeps the two in sync.
 
 use self::Effect::{Honoured, Ignored};
-use super::backends::{BACKENDS, STATISTICS};
+use super::backends::{BACKENDS, STATISTICS, TRACING};
 
 /// A variable that the reference service reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -245,6 +245,11 @@ const RESPONSES: &[Variable] = &[
         Honoured("allows every request; limits are still counted and reported"),
     ),
     variable(
+        "USE_CALENDAR_MONTH_RATE_LIMIT",
+        "false",
+        Honoured("`unit: month` follows the UTC calendar"),
+    ),
+    variable(
         "QUOTA_MODE",
         "false",
         Honoured("denies a request only if all of its limits are exceeded"),
@@ -358,43 +363,4 @@ pub(super) const XDS: &[Variable] = &[
         "",
         Honoured("maximum size of an xDS response; Tollgate's default: 64 MiB instead of 4 MiB"),
     ),
-];
-
-/// The tracing variables, which also apply with a configuration file.
-pub(super) const TRACING: &[Variable] = &[
-    variable("TRACING_ENABLED", "false", Honoured("true enables span export; false disables it")),
-    variable(
-        "TRACING_SERVICE_NAME",
-        "RateLimit",
-        Honoured("resource attribute `service.name`; Tollgate's default: tollgate"),
-    ),
-    variable("TRACING_SERVICE_NAMESPACE", "", Honoured("resource attribute `service.namespace`")),
-    variable(
-        "TRACING_SERVICE_INSTANCE_ID",
-        "",
-        Honoured("resource attribute `service.instance.id`"),
-    ),
-    variable(
-        "TRACING_EXPORTER_PROTOCOL",
-        "http",
-        Honoured("protocol for exporting spans: http or grpc"),
-    ),
-    variable(
-        "TRACING_SAMPLING_RATE",
-        "1",
-        Honoured("fraction of calls without a parent span that are traced"),
-    ),
-    variable(
-        "OTEL_EXPORTER_OTLP_ENDPOINT",
-        "",
-        Honoured("collector URL; setting it enables the export"),
-    ),
-    variable("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "", Honoured("collector URL for spans only")),
-    variable(
-        "OTEL_EXPORTER_OTLP_CERTIFICATE",
-        "",
-        Honoured("file with CAs that verify the collector"),
-    ),
-    variable("OTEL_EXPORTER_OTLP_HEADERS", "", Honoured("headers sent with each export")),
-    variable("OTEL_EXPORTER_OTLP_TIMEOUT", "", Honoured("timeout for one export, in milliseconds")),
 ];

@@ -30,7 +30,7 @@ pub(crate) enum Syntax {
 }
 
 /// The syntax of the values at and below a key path; `*` is any key or index.
-const SYNTAX_BY_PATH: [(&str, Syntax); 42] = [
+const SYNTAX_BY_PATH: [(&str, Syntax); 45] = [
     ("agent.nodes", Syntax::Expanded),
     ("agent.token", Syntax::Expanded),
     ("authorization.api_keys.peppers", Syntax::Expanded),
@@ -43,6 +43,9 @@ const SYNTAX_BY_PATH: [(&str, Syntax); 42] = [
     ("providers.*.jwt.keys.url", Syntax::Expanded),
     ("upstreams.*.endpoints", Syntax::Expanded),
     ("upstreams.*.health_check.headers", Syntax::Expanded),
+    ("webhooks.*.previous_secret", Syntax::Expanded),
+    ("webhooks.*.secret", Syntax::Expanded),
+    ("webhooks.*.url", Syntax::Expanded),
     ("routes.*.compose.requests.*.request_headers.add", Syntax::Header),
     ("routes.*.compose.requests.*.request_headers.set", Syntax::Header),
     ("routes.*.request_headers.add", Syntax::Header),

@@ -1,4 +1,5 @@
-//! An API key's own quota as text: `500/m`, `500/m,burst=50`, `8` in flight, or `unlimited`.
+//! An API key's own quota as text: `500/m`, `500/m,burst=50`, `unlimited`, or a number alone
+//! for a concurrency limit, a calendar window or credits.
 
 use std::fmt;
 use std::str::FromStr;
@@ -22,12 +23,8 @@ impl FromStr for KeyQuotaText {
         if text == "unlimited" {
             return Ok(Self(KeyQuota::Unlimited));
         }
-        if let Ok(slots) = text.parse::<u32>() {
-            return Ok(Self(KeyQuota::Rate {
-                hits: slots.into(),
-                per: Duration::ZERO,
-                burst: None,
-            }));
+        if let Ok(hits @ ..=HITS_MAX) = text.parse() {
+            return Ok(Self(KeyQuota::rate(hits, Duration::ZERO)));
         }
         let (rate, burst) = text.split_once(',').map_or((text, None), |(a, b)| (a, Some(b)));
         let Rate { hits, per } = rate.parse()?;

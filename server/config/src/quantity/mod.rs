@@ -3,6 +3,7 @@
 //! Each form has one parser and one formatter here. The fields check their own ranges.
 
 mod key_quota;
+mod window;
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,6 +12,7 @@ use std::time::Duration;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 pub use self::key_quota::KeyQuotaText;
+pub(crate) use self::window::WindowText;
 use crate::report::excerpt;
 
 /// Units of a duration, longest first: the order in which they may follow each other.
@@ -140,8 +142,9 @@ impl FromStr for Rate {
                 CALENDAR_UNITS.iter().find(|(name, _)| name.eq_ignore_ascii_case(period));
             match split_number(text).zip(calendar) {
                 Some(((hits, _), (name, fixed))) => format!(
-                    "calendar windows such as `/{name}` are not supported yet; write \
-                     `{hits}/{fixed}` for a window of fixed length, which ignores the calendar"
+                    "a rate cannot have the calendar window `{name}`; write `limit: {hits}` and \
+                     `window: {name}` in the limit and only the number elsewhere, or `{hits}/{fixed}` \
+                     for a window of fixed length"
                 ),
                 None => format!(
                     "invalid rate `{}`; write a whole number per period, such as `10/s`, \

@@ -31,6 +31,24 @@ impl JsonSchema for HumanDuration {
     }
 }
 
+impl JsonSchema for WindowText {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        "Window".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({
+            "type": "string",
+            "pattern": format!("^(day|week|month|year|never|([0-9]+({}))+)$", time_units(&DURATION_UNITS)),
+            "examples": ["15s", "1h", "month", "never"],
+        })
+    }
+}
+
 impl JsonSchema for Timeout {
     fn inline_schema() -> bool {
         true

@@ -63,6 +63,7 @@ impl FileParser<'_> {
             on_unavailable: limit.on_unavailable,
             mode: limit.mode,
             overdraft: limit.overdraft,
+            calendar: limit.calendar.clone(),
             named: Some(named),
             ..Limit::new(limit.bound, Arc::from(""))
         })

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use tollgate_auth::OnMissing;
 use tollgate_core::limit::{ColdStartMode, Mode, OnUnavailable};
 
-use crate::quantity::{HumanDuration, Rate};
+use crate::quantity::{HumanDuration, Rate, WindowText};
 
 /// A named limit. It has `rate`, or `limit` and `window`, or `concurrent`.
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -29,8 +29,8 @@ pub(crate) struct RawLimit {
     /// Hits per period, such as `600/min`, `10r/s` or `100/15s`. Replaces `limit` and `window`. A
     /// rate of 0 denies every hit. Default: none. Range: 0 to 9007199254740992 hits per 1ms to 365d.
     ///
-    /// The period is `s`, `min`, `h`, `d`, `w` or a duration. `day`, `week`, `month` and `year` are
-    /// errors, because Tollgate has no calendar windows. A token bucket refills at most 1000000000
+    /// The period is `s`, `min`, `h`, `d`, `w` or a duration. For the calendar, use `limit` and
+    /// `window`. A token bucket refills at most 1000000000
     /// hits per second.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Rate"))]
@@ -40,12 +40,27 @@ pub(crate) struct RawLimit {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "u64", range(min = 0, max = tollgate_core::descriptor::HITS_MAX)))]
     pub(crate) limit: Option<u64>,
-    /// Length of the window. Needs `limit`. Default: none. Range: 1ms to 365d.
+    /// Length of the window; or `day`, `week`, `month` or `year` of the calendar; or `never` for
+    /// credits. Needs `limit`. Default: none. Range: 1ms to 365d.
     ///
-    /// See `docs/limits.md#change-a-limit`.
+    /// Calendar windows and credits need a data directory, and in a cluster feature level 11. See
+    /// `docs/quotas.md` and `docs/limits.md#change-a-limit`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schemars(with = "HumanDuration"))]
-    pub(crate) window: Option<HumanDuration>,
+    #[cfg_attr(test, schemars(with = "WindowText"))]
+    pub(crate) window: Option<WindowText>,
+    /// IANA time zone in which calendar windows start at midnight, such as `Europe/Berlin`. Default:
+    /// `UTC`.
+    #[serde(default)]
+    pub(crate) time_zone: String,
+    /// First day of `window: week`. Default: `monday`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "RawWeekday"))]
+    pub(crate) week_start: Option<RawWeekday>,
+    /// Keeps each counter's total for its last 13 windows, and by day for 62 days. Default: false.
+    ///
+    /// It needs a fixed window, `mode: exact` and a data directory. See `docs/quotas.md#usage-history`.
+    #[serde(default)]
+    pub(crate) metered: bool,
     /// Requests allowed in flight at once, across the cluster. 0 denies every request. Default:
     /// none. Range: 0 to 4294967295.
     ///
@@ -131,10 +146,10 @@ pub(crate) struct RawLimit {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "HumanDuration"))]
     pub(crate) wait: Option<HumanDuration>,
-    /// HTTP status with which routes deny a request that is over the limit: 429 or 503. Default:
-    /// 429.
+    /// HTTP status with which routes deny a request that is over the limit: 402, 429 or 503.
+    /// Default: 429.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schemars(with = "u32", extend("enum" = [429, 503])))]
+    #[cfg_attr(test, schemars(with = "u32", extend("enum" = [402, 429, 503])))]
     pub(crate) status: Option<u16>,
     /// The `message` in the JSON error of such a denial, and for gRPC clients. Default: none.
     /// Range: at most 1KiB.
@@ -151,6 +166,20 @@ pub(crate) struct RawLimit {
     /// true.
     #[serde(default = "super::yes")]
     pub(crate) headers: bool,
+}
+
+/// A day of the week.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum RawWeekday {
+    Monday,
+    Tuesday,
+    Wednesday,
+    Thursday,
+    Friday,
+    Saturday,
+    Sunday,
 }
 
 /// Handling of a request that lacks a value to count by.

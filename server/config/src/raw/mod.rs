@@ -23,6 +23,7 @@ mod telemetry;
 mod tier;
 mod traffic;
 mod upstream;
+mod webhook;
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -83,6 +84,7 @@ pub(super) use self::upstream::{
     ENDPOINTS_MAX, IDLE_MAX, RETRIES, RawBalance, RawHealthCheck, RawHealthCheckKind, RawProtocol,
     RawUpstream, RawUpstreamTls, TIMEOUT_MAX, UPSTREAMS_MAX,
 };
+pub(super) use self::webhook::RawWebhook;
 use super::quantity::{ByteSize, HumanDuration};
 
 /// An inclusive range of allowed values.
@@ -109,6 +111,7 @@ pub(super) const DOMAIN_BYTES: Range = range(1, 64 << 10);
 pub(super) const MESSAGE_BYTES: Range = range(1 << 10, 64 << 20);
 pub(super) const IN_FLIGHT_BYTES: Range = range(1 << 20, 1 << 40);
 pub(super) const LEDGER_KEYS: Range = range(1_000, 1_000_000_000);
+pub(super) const DURABLE_KEYS: Range = range(1, 100_000_000);
 pub(super) const CLIENT_SANS_MAX: usize = 1_000;
 pub(super) const CERTIFICATES_MAX: usize = 1_000;
 pub(super) const ROLES_MAX: usize = 1_000;
@@ -173,6 +176,11 @@ pub(super) struct RawConfig {
     ///
     /// A name has 1 to 64 characters from `a`-`z`, `0`-`9`, `_` and `-`.
     pub(super) limits: BTreeMap<String, RawLimit>,
+    /// Credit and metered limits that a reload may remove or redefine, although their counters have
+    /// balances or history. Default: none.
+    ///
+    /// The counters stay stored. See `docs/quotas.md#change-or-remove-a-limit`.
+    pub(super) retired_limits: Vec<String>,
     /// Authentication providers, by name. Each has exactly one of `jwt`, `api_key` and
     /// `certificate`. Default: none. Range: at most 64 entries.
     ///
@@ -201,8 +209,8 @@ pub(super) struct RawConfig {
     /// Routes for the edge and for external proxies (`ext_authz`, forward auth). A request that
     /// matches no route is denied. Default: none. Range: at most 10000 entries.
     ///
-    /// A route has at most one action: `upstream`, `compose`, `redirect` or `direct_response`.
-    /// Without an action, the edge returns 404, or 403 with `auth: deny`. Actions, edits,
+    /// A route has at most one action: `upstream`, `compose`, `redirect`, `direct_response` or
+    /// `show_quotas`. Without an action, the edge returns 404, or 403 with `auth: deny`. Actions, edits,
     /// `error_format`, `cors` and `deprecated` apply only at the edge.
     pub(super) routes: Vec<RawRoute>,
     /// Services to which the edge forwards requests, by name. Default: none. Range: at most 1000
@@ -216,12 +224,25 @@ pub(super) struct RawConfig {
     /// Names follow the rules for upstreams and cannot start with `-`. Every node and standalone
     /// edge needs the rollout in its file. Otherwise it sends all requests to the old version.
     pub(super) rollouts: BTreeMap<String, RawRollout>,
+    /// Receivers of events, by name. Default: none. Range: at most 16 entries.
+    ///
+    /// Names follow the rules for upstreams. See `docs/webhooks.md`.
+    pub(super) webhooks: BTreeMap<String, RawWebhook>,
     /// Settings that apply to all routes.
     pub(super) authorization: RawAuthorization,
     /// Logging and metrics export.
     ///
     /// Changes in this section need a restart.
     pub(super) telemetry: RawTelemetry,
+}
+
+impl RawConfig {
+    /// Whether an agent or a standalone edge reads the file, so that no node may.
+    pub(super) fn is_for_other_processes(&self) -> bool {
+        let calls_nodes =
+            !self.agent.nodes.is_empty() || !self.listeners.edge.decision_service.is_empty();
+        calls_nodes && self.cluster.members.is_empty()
+    }
 }
 
 /// Process settings.
@@ -237,8 +258,8 @@ pub(super) struct RawNode {
     ///
     /// See `docs/operations.md#shutdown`.
     pub(super) shutdown_delay: HumanDuration,
-    /// Directory in which a single node stores API keys and revocations, relative to this file.
-    /// Default: none.
+    /// Directory in which a single node stores API keys, clients and counters, relative to this
+    /// file. Default: none.
     ///
     /// Without it, they are lost when the node stops. Cluster members must use `cluster.data_dir`
     /// instead.
@@ -316,6 +337,13 @@ pub(super) struct RawLedger {
     /// Maximum memory for counters and their labels. Default: 512MiB. Range: 1MiB to 1TiB.
     #[cfg_attr(test, schemars(range(min = LEDGER_BYTES.min, max = LEDGER_BYTES.max)))]
     pub(super) max_size: ByteSize,
+    /// Maximum number of calendar, credit and metered counters, which are never evicted. Further ones
+    /// are rejected. Default: 1000000. Range: 1 to 100000000.
+    ///
+    /// They count against neither `max_counters` nor `max_size`. Unlike those, a cluster takes a new
+    /// value when its members restart.
+    #[cfg_attr(test, schemars(range(min = DURABLE_KEYS.min, max = DURABLE_KEYS.max)))]
+    pub(super) max_durable_counters: u64,
     /// Maximum number of open reservations, at an average of four limits each. Further ones are
     /// rejected. 0 disables reservations. Default: 100000. Range: 0 to 10000000.
     #[cfg_attr(test, schemars(range(min = RESERVATIONS.min, max = RESERVATIONS.max)))]
@@ -339,6 +367,7 @@ impl Default for RawLedger {
         Self {
             max_counters: 1_000_000,
             max_size: ByteSize(512 << 20),
+            max_durable_counters: 1_000_000,
             max_reservations: 100_000,
             anonymous_reservations_percent: 80,
             max_anonymous_hold: HumanDuration(HOLD_MAX),

@@ -16,6 +16,9 @@ pub(crate) struct RawRatelimit {
     /// Denies a request only if all of its limits are exceeded. A descriptor without a limit counts
     /// as allowed. Does not apply to routes. Default: false.
     pub(crate) quota_mode: bool,
+    /// Makes `unit: month` in rate-limit files and overrides a month of the UTC calendar, instead of
+    /// 30 days. Default: false.
+    pub(crate) calendar_month: bool,
     /// Merges rate-limit files of the same domain, in file order. Otherwise a domain may appear in
     /// only one file. Default: false.
     pub(crate) merge_domains: bool,
@@ -47,6 +50,7 @@ impl Default for RawRatelimit {
         Self {
             shadow_mode: false,
             quota_mode: false,
+            calendar_month: false,
             merge_domains: false,
             xds: false,
             response_headers: RawHeaderStyle::Off,

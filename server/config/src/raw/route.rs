@@ -88,6 +88,12 @@ pub(crate) struct RawRoute {
     /// Returns a fixed response. `auth`, `allow` and `limits` still apply. Default: none.
     #[serde(default)]
     pub(crate) direct_response: Option<RawReply>,
+    /// Returns the caller's own quotas and usage as JSON, and spends none of them. Default: false.
+    ///
+    /// The route inherits no limit by `client`, `user` or `key`. See
+    /// `docs/customers.md#let-customers-see-their-usage`.
+    #[serde(default)]
+    pub(crate) show_quotas: bool,
     /// Edits to request headers, applied in the order `remove`, `rename`, `set`, `add`.
     ///
     /// Identity headers are set afterwards, so these edits cannot change them. `set` and `add` can
@@ -172,6 +178,7 @@ impl RawRoute {
             || self.compose.is_some()
             || self.redirect.is_some()
             || self.direct_response.is_some()
+            || self.show_quotas
     }
 
     /// The policy that the route inherits from `defaults`; empty if there is none.

@@ -108,10 +108,12 @@ fn example_lists_every_property_with_default() {
     let mut all = BTreeSet::new();
     properties(&schema_value(), "", &mut all);
     for path in &all {
-        // Members need a secret, and the others have no value that means their default: only
-        // configuration.md has them.
+        // Members and webhooks need a secret, and the others have no value that means their
+        // default: only configuration.md has them.
         if [
             ".cluster.members.*.",
+            ".webhooks.*.",
+            ".limits.*.week_start",
             ".cluster.election",
             ".agent.tls",
             ".route_defaults.cors.",

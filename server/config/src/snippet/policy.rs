@@ -14,9 +14,10 @@ use crate::{SCHEMA, ratelimit};
 /// so that `decision_token` and future keys are covered.
 const SECRET_WORDS: [&str; 5] = ["secret", "token", "pepper", "password", "credential"];
 
-/// Further keys below which any value may be a secret. A descriptor's `value` may be an API key.
-const SECRET_KEYS: [&str; 8] =
-    ["inline", "key", "body", "default", "revoked", "value", "metadata", "tags"];
+/// Further keys below which any value may be a secret. A descriptor's `value` may be an API key,
+/// and a webhook's URL a capability.
+const SECRET_KEYS: [&str; 9] =
+    ["webhooks", "inline", "key", "body", "default", "revoked", "value", "metadata", "tags"];
 
 /// Mappings from names, which are shown, to values that may be secrets.
 const HEADER_MAPS: [&str; 5] = ["set", "add", "headers", "cookies", "query"];

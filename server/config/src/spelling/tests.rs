@@ -117,7 +117,7 @@ fn advice_depends_on_the_section() {
             "cluster",
         ),
         (jwt("refresh_interval: 5m"), "jwt.keys.refresh_interval", "upstreams"),
-        ("limits: {a: {limit: 1, window: month}}".into(), "`30d`", "quotes"),
+        ("limits: {a: {limit: 1, window: monthly}}".into(), "`month`", "quotes"),
     ] {
         let help = only_error(&text).help.unwrap_or_default();
         assert!(help.contains(ours) && !help.contains(wrong), "{text}: {help}");

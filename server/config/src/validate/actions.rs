@@ -87,11 +87,12 @@ fn action(
     inputs: &mut Inputs,
 ) -> Action {
     let (upstream, compose) = (raw.upstream.is_some(), raw.compose.is_some());
-    let is_set = [upstream, compose, raw.redirect.is_some(), raw.direct_response.is_some()];
+    let is_set =
+        [upstream, compose, raw.redirect.is_some(), raw.direct_response.is_some(), raw.show_quotas];
     if is_set.iter().filter(|is_set| **is_set).count() > 1 {
         field.reject(
             format!("route `{}` has more than one action", excerpt(&raw.id)),
-            "keep only one of `upstream`, `compose`, `redirect` and `direct_response`",
+            "keep only one of `upstream`, `compose`, `redirect`, `direct_response` and `show_quotas`",
         );
     }
     if let Some(upstream) = &raw.upstream {
@@ -106,6 +107,12 @@ fn action(
         Action::Redirect(redirect_action(&field.key("redirect"), redirect, context.matches))
     } else if let Some(answer) = &raw.direct_response {
         Action::Reply(direct_response(&field.key("direct_response"), answer))
+    } else if raw.show_quotas {
+        if raw.auth == "none" {
+            let help = "set `auth` to the provider of the callers' keys or tokens";
+            field.key("show_quotas").reject("`show_quotas` requires authentication", help);
+        }
+        Action::Quotas
     } else if raw.auth == "deny" {
         // The edge decides only on routes with an action. Without one, it would return 404
         // and log no denial.

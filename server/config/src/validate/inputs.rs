@@ -16,6 +16,7 @@ use super::secret::parse_reference;
 use crate::document;
 use crate::placeholder::reference_len;
 use crate::raw::{RawConfig, RawJwt};
+use crate::report::Issue;
 use crate::report::excerpt;
 use crate::unresolved::{Component, UnresolvedReference};
 
@@ -51,7 +52,7 @@ pub(super) struct Inputs {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Target {
     Setting,
-    /// A header, whose value is a secret.
+    /// A header or a key, whose value is a secret.
     Header,
     /// A header in which a brace would begin a variable.
     HeaderTemplate,
@@ -198,6 +199,24 @@ impl Inputs {
         self.expand_for(field, text, Target::Setting, needed_by)
     }
 
+    /// Likewise for a secret.
+    pub(super) fn expand_secret(
+        &mut self,
+        field: &Field<'_>,
+        text: &str,
+        needed_by: Component,
+    ) -> Option<String> {
+        self.expand_for(field, text, Target::Header, needed_by)
+    }
+
+    /// Records a problem that stops only the processes with this component.
+    pub(super) fn require(&mut self, needed_by: Component, issue: Issue) {
+        if self.unresolved.iter().filter(|one| one.needed_by == needed_by).count() < UNRESOLVED_MAX
+        {
+            self.unresolved.push(UnresolvedReference { needed_by, issue });
+        }
+    }
+
     /// The value of a header edit; `None` if it is invalid or a reference has no value.
     pub(super) fn header_template(
         &mut self,
@@ -244,14 +263,13 @@ impl Inputs {
             Ok(expanded) => return Some(expanded),
             Err(reason) => reason,
         };
-        let unresolved = &mut self.unresolved;
-        if unresolved.iter().filter(|one| one.needed_by == needed_by).count() < UNRESOLVED_MAX {
+        if self.unresolved.iter().filter(|one| one.needed_by == needed_by).count() < UNRESOLVED_MAX
+        {
             let help = format!(
                 "provide the variable or file: {} cannot start without this value",
                 needed_by.processes()
             );
-            let issue = field.issue(reason).with_help(help);
-            unresolved.push(UnresolvedReference { needed_by, issue });
+            self.require(needed_by, field.issue(reason).with_help(help));
         }
         None
     }

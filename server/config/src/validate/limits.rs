@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use tollgate_core::limit::{Mode, Quota, Rules};
 
-use super::{Field, LIST_LEN_MAX};
+use super::{Field, Inputs, LIST_LEN_MAX, long_term};
 use crate::named_limits::{self, LimitOptions};
-use crate::quantity::HumanDuration;
+use crate::quantity::{HumanDuration, WindowText};
 use crate::quota::{LEASED_OVERDRAFT, QuotaField, QuotaSpec};
 use crate::raw::{ENTRIES, RawAlgorithm, RawConfig, RawLimit, RawMode, RawOnUnavailable};
 use crate::report::excerpt;
@@ -18,7 +18,12 @@ const LIMIT_NAME_BYTES_MAX: usize = 64;
 /// The longest `wait`. Clients and load balancers commonly give up after a minute.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
-pub(super) fn validate(root: &Field<'_>, raw: &RawConfig, entries_max: usize) -> Rules {
+pub(super) fn validate(
+    root: &Field<'_>,
+    raw: &RawConfig,
+    entries_max: usize,
+    inputs: &mut Inputs,
+) -> Rules {
     let section = root.key("limits");
     let mut rules = Rules::default();
     if !section.check_len(raw.limits.len(), LIST_LEN_MAX) {
@@ -32,7 +37,9 @@ pub(super) fn validate(root: &Field<'_>, raw: &RawConfig, entries_max: usize) ->
         let Some(quota) = quota else {
             continue;
         };
+        let (quota, calendar) = long_term::validate(&field, name, raw, quota, inputs);
         let options = LimitOptions {
+            calendar,
             shadow: limit.shadow,
             on_unavailable: limit.on_unavailable.map(Into::into).unwrap_or_default(),
             mode: limit.mode.map(Into::into).unwrap_or_default(),
@@ -127,7 +134,10 @@ fn quota(limit: &Field<'_>, raw: &RawLimit) -> Option<Quota> {
     let algorithm = raw.algorithm.or_else(|| (!is_reported("algorithm")).then_some(default));
     let (number, window) = match (raw.rate, raw.limit, raw.window) {
         (Some(rate), None, None) => (rate.hits, rate.per),
-        (None, Some(number), Some(HumanDuration(window))) => (number, window),
+        (None, Some(number), Some(WindowText::Length(HumanDuration(window)))) => (number, window),
+        (None, Some(number), Some(WindowText::Named(it))) => {
+            (number, Duration::from_nanos(it.nanos()))
+        }
         (rate, ..) => {
             if !["rate", "limit", "window", "concurrent"].into_iter().any(is_reported) {
                 report_quota_keys(limit, rate.is_some(), raw);
@@ -145,7 +155,7 @@ fn quota(limit: &Field<'_>, raw: &RawLimit) -> Option<Quota> {
     };
     let (number_key, window_key) =
         if raw.rate.is_some() { ("rate", "rate") } else { ("limit", "window") };
-    numbers.quota(|part, message| {
+    let quota = numbers.quota(|part, message| {
         let penalty = limit.key("penalty");
         let field = match part {
             QuotaField::Limit => limit.key(number_key),
@@ -154,7 +164,11 @@ fn quota(limit: &Field<'_>, raw: &RawLimit) -> Option<Quota> {
             QuotaField::Penalty => penalty.key("max"),
         };
         field.error(message);
-    })
+    })?;
+    match raw.window {
+        Some(WindowText::Named(window)) => Some(Quota { window, ..quota }),
+        _ => Some(quota),
+    }
 }
 
 /// The quota of a concurrency limit, unless it has settings that only a rate can have.
@@ -169,6 +183,7 @@ fn concurrency(limit: &Field<'_>, raw: &RawLimit, slots: u32) -> Option<Quota> {
         ("initial_state", raw.initial_state.is_some()),
         ("wait", raw.wait.is_some()),
         ("overdraft", raw.overdraft),
+        ("metered", raw.metered),
         ("mode", raw.mode.is_some_and(|mode| mode != RawMode::Exact)),
     ];
     for (key, _) in of_rates.iter().filter(|(_, is_set)| *is_set) {

@@ -20,6 +20,7 @@ mod ineffective;
 mod inputs;
 mod limits;
 mod listeners;
+mod long_term;
 mod route_hash;
 mod route_table;
 mod route_warnings;
@@ -28,6 +29,7 @@ mod telemetry;
 mod traffic;
 mod transform;
 mod upstreams;
+mod webhooks;
 
 use std::collections::BTreeSet;
 use std::mem;
@@ -154,7 +156,8 @@ fn add_placeholder_hint(issue: Issue, placeholders: &[Issue]) -> Issue {
 fn sections(root: &Field<'_>, raw: &RawConfig, inputs: &mut Inputs) -> Config {
     let bounds = bounds(root, &raw.bounds);
     let listeners = listeners::validate(root, &raw.listeners, &inputs.base_dir);
-    let limits = limits::validate(root, raw, bounds.entries_max);
+    let limits = limits::validate(root, raw, bounds.entries_max, inputs);
+    long_term::warn_of_volatile_months(root, raw);
     let authorization = Arc::new(authorization::validate(root, raw, &limits, &listeners, inputs));
     Config {
         node: node(root, raw, &inputs.base_dir),
@@ -229,6 +232,9 @@ fn ledger(root: &Field<'_>, raw: &raw::RawLedger) -> Ledger {
         anonymous: OriginBounds { percent: u8::try_from(percent).unwrap_or(100), hold_max },
         keys_max: section.key("max_counters").integer(raw.max_counters, raw::LEDGER_KEYS),
         bytes_max: section.key("max_size").size(raw.max_size, raw::LEDGER_BYTES),
+        durable_max: section
+            .key("max_durable_counters")
+            .integer(raw.max_durable_counters, raw::DURABLE_KEYS),
         reservations_max: section
             .key("max_reservations")
             .integer(raw.max_reservations, raw::RESERVATIONS),
@@ -271,6 +277,7 @@ fn response_options(root: &Field<'_>, raw: &raw::RawRatelimit) -> ResponseOption
     }
     ResponseOptions {
         modes: Modes { shadow: raw.shadow_mode, quota: raw.quota_mode },
+        calendar_month: raw.calendar_month,
         headers: raw.response_headers.into(),
         header_names: header_names(&section.key("header_names"), &raw.header_names),
         dynamic_metadata: raw.dynamic_metadata,

@@ -87,10 +87,11 @@ fn canonical_json(route: &RawRoute, inherited_allow: &str) -> serde_json::Result
         "inherited_allow": inherited_allow,
         "limits": limits.collect::<serde_json::Result<Vec<_>>>()?,
         "upstream": upstream.transpose()?,
+        "show_quotas": route.show_quotas,
     });
     let empty = json!({
         "match": {}, "scopes": [], "allow": "", "limits": [], "upstream": null,
-        "allow_from": [], "inherited_allow": "",
+        "allow_from": [], "inherited_allow": "", "show_quotas": false,
     });
     let mut text = String::new();
     write(&without_defaults(configured, &empty), &mut text);

@@ -118,6 +118,7 @@ ratelimit: {shadow_mode: true, quota_mode: true, merge_domains: true, unit_multi
     assert_eq!(config.telemetry, expected);
     let expected = ResponseOptions {
         modes: Modes { shadow: true, quota: true },
+        calendar_month: false,
         headers: HeaderStyle::Draft11,
         header_names: HeaderNames { limit: "X-Most".into(), ..HeaderNames::default() },
         dynamic_metadata: true,

@@ -7,7 +7,6 @@ use http::HeaderValue;
 use http::header::AUTHORIZATION;
 use tollgate_admin_api::role::{ListenerPermissions, Permission};
 use tollgate_core::descriptor::{Descriptor, Entry, INLINE_DOMAIN, Request as CoreRequest};
-use tollgate_core::plan::Plan;
 use tollgate_listen::call_peer;
 use tollgate_proto::agent::agents_server::Agents;
 use tollgate_proto::agent::{
@@ -26,6 +25,7 @@ use tonic::{Request, Response, Status};
 use crate::decide::{CallOptions, CallSource, Credential, DecideError, HoldRequest};
 use crate::decision_api::{DecisionApiError, Shared};
 use crate::ledger::leases::LeaseRequest;
+use crate::snapshot::RecordUse;
 
 /// Serves agents.
 #[derive(Clone)]
@@ -171,7 +171,10 @@ impl Agents for AgentService {
         let active = self.shared.decider.snapshot();
         let requests = leases.iter().zip(&read).map(|(lease, descriptors)| {
             let request = CoreRequest { domain: &lease.domain, descriptors, hits_addend: 1 };
-            let plan = Plan::new(&active.limits, &request);
+            // A quota from the agent is that of an identity, which may have an API key's own.
+            let has_quota = descriptors.iter().any(|it| it.limit_override.is_some());
+            let usage = if has_quota { RecordUse::Dates } else { RecordUse::All };
+            let plan = self.shared.decider.plan(&active, &request, usage);
             let index =
                 (plan.operations.len() == lease.count as usize).then_some(lease.index as usize);
             LeaseRequest { request, plan, index, renewal: lease.renewal.unwrap_or_default().into() }
@@ -193,12 +196,10 @@ impl Agents for AgentService {
         if request.get_ref().records.len() > RECORDS_MAX {
             return Err(malformed());
         }
-        if request.get_ref().feature_level < agent::FEATURE_LEVEL {
-            self.registry.note_outdated_agent(match call_peer::current() {
-                Some(Peer::Address(address)) => address.ip().to_canonical().to_string(),
-                _ => "Unix socket".to_owned(),
-            });
-        }
+        self.registry.note_agent(request.get_ref().feature_level, || match call_peer::current() {
+            Some(Peer::Address(address)) => address.ip().to_canonical().to_string(),
+            _ => "Unix socket".to_owned(),
+        });
         self.registry.read_records(request.get_ref()).map(Response::new).ok_or_else(cut_off)
     }
 

@@ -8,6 +8,7 @@ use tollgate_auth::jwt::{self, RevocationKey, RevocationList, Revocations};
 use tollgate_auth::{
     ApiKeyStore as _, ApiKeys, Authorizer, LimitAttribute, Provider, ProviderKind,
 };
+use tollgate_config::WebhookEvent;
 use tollgate_config::authorization::{KeySource, ProviderSettings};
 use tollgate_edge::Route;
 use tollgate_registry::Registry;
@@ -43,10 +44,14 @@ pub fn authorization(
         );
         Authorizer::default()
     });
+    let authorizer = authorizer.with_clients(Arc::clone(&sources.registry) as _);
+    let mut events = config.webhooks.iter().flat_map(|webhook| &webhook.events);
+    sources.registry.report_ended_rollouts(events.any(|it| *it == WebhookEvent::RolloutEnded));
     let (before, failed) = (config.before.clone(), config.failed.clone());
     let table = Arc::clone(&config.table);
     sources.resume(&table);
     sources.warn_removed_tiers(&config.tiers);
+    sources.warn_of_stranded_clients(config);
     let issuer = |provider: &tollgate_config::authorization::Provider| match &provider.kind {
         ProviderSettings::Token { settings, .. } => Some(settings.issuer.clone()),
         _ => None,
@@ -58,6 +63,7 @@ pub fn authorization(
         table,
         trusted_proxies: config.trusted_proxies.clone(),
         blocks: Arc::clone(sources.registry.blocks()),
+        clients: Some(Arc::clone(&sources.registry)),
         before,
         failed,
         personal: config.named.iter().filter(|limit| limit.is_per_identity()).cloned().collect(),
@@ -71,6 +77,8 @@ pub fn authorization(
         on_route_mismatch: config.on_route_mismatch,
         log: config.log,
         rollouts: Arc::clone(&config.rollouts),
+        webhooks: Arc::clone(&config.webhooks),
+        retired_limits: Arc::clone(&config.retired_limits),
     }
 }
 

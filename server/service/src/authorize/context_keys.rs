@@ -27,3 +27,6 @@ pub const LIMITS_METADATA: &str = "limits";
 
 /// The key in `dynamic_metadata` for the [`Ticket`](crate::holds::Ticket) of a request's holds.
 pub const HOLD_METADATA: &str = "hold";
+
+/// The key in `dynamic_metadata` for the response of a route with `show_quotas`.
+pub const QUOTAS_METADATA: &str = "quotas";

@@ -17,7 +17,7 @@ use tollgate_proto::authorization::{
 
 use super::AuthzResult;
 use super::context_keys::{
-    DELAY_METADATA, HOLD_METADATA, IDENTITY_KEY, LIMITS_METADATA, LOGS_LIMITS_KEY,
+    DELAY_METADATA, HOLD_METADATA, IDENTITY_KEY, LIMITS_METADATA, LOGS_LIMITS_KEY, QUOTAS_METADATA,
 };
 
 /// The content type by which Envoy detects gRPC, whose clients read trailers and no body.
@@ -63,6 +63,7 @@ pub(crate) fn response<R>(
     if request.context_value(LOGS_LIMITS_KEY).is_some() {
         metadata.extend(result.applied_limits(request).map(|text| (LIMITS_METADATA, text.into())));
     }
+    metadata.extend(result.quotas.as_deref().map(|json| (QUOTAS_METADATA, json.into())));
     let limit_headers = result.headers.iter().map(|(name, value)| (*name, Cow::from(&**value)));
     let allowed = match &result.verdict.outcome {
         Ok(allowed) => allowed,

@@ -20,6 +20,7 @@ use tollgate_runtime::boxed::pin_in_place;
 
 use super::context_keys::MAY_WAIT_KEY;
 use super::matched_limits::{AppliedLimit, MatchedLimits};
+use super::own_quotas;
 use super::preview::PreviewLog;
 use crate::decide::{CallOptions, DecideError, Decider, Tightest};
 use crate::holds::Ticket;
@@ -42,6 +43,8 @@ pub(super) struct LimitResult<'a> {
     pub(super) delay: Duration,
     /// The holds of an allowed request.
     pub(super) ticket: Option<Box<Ticket>>,
+    /// The response of a route that shows the caller's quotas.
+    pub(super) quotas: Option<Box<str>>,
     /// The counter that mattered most.
     pub(super) tightest: Option<Tightest>,
     /// The limits that the client must obey.
@@ -199,7 +202,7 @@ impl<'a> RequestLimits<'a> {
         result: &mut LimitResult<'a>,
     ) {
         let allowed = match &verdict.outcome {
-            Ok(allowed) if allowed.limits().is_empty() => return,
+            Ok(allowed) if allowed.limits().is_empty() && !allowed.shows_quotas() => return,
             Ok(allowed) => allowed,
             Err(denied) => {
                 *result = LimitResult::default();
@@ -222,6 +225,14 @@ impl<'a> RequestLimits<'a> {
         }
         if matches!(result.denied, Some(LimitDenial::Unavailable(_))) && allowed.fails_open() {
             *result = LimitResult { is_degraded: true, ..LimitResult::default() };
+        }
+        if allowed.shows_quotas() && result.denied.is_none() && self.preview.is_none() {
+            let input = LimitInput { request: self.request, identity, route, now: self.now };
+            match Box::pin(own_quotas::read(self.decider, self.active, &input, self.deadline)).await
+            {
+                Ok(json) => result.quotas = Some(json),
+                Err(error) => result.denied = Some(LimitDenial::Unavailable(error)),
+            }
         }
     }
 

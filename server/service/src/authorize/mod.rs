@@ -15,6 +15,7 @@ mod forward_auth;
 mod limits;
 mod matched_limits;
 mod observe;
+mod own_quotas;
 mod passthrough;
 #[cfg(test)]
 mod path_tests;
@@ -41,7 +42,7 @@ pub use self::applied::LimitReport;
 pub use self::build::authorization;
 pub use self::context_keys::{
     DELAY_METADATA, EDGE_KEY, HOLD_METADATA, IDENTITY_KEY, LIMITS_METADATA, LOGS_LIMITS_KEY,
-    MAY_WAIT_KEY, ROUTE_HASH_KEY,
+    MAY_WAIT_KEY, QUOTAS_METADATA, ROUTE_HASH_KEY,
 };
 use self::decision_log::DecisionLogger;
 pub use self::envoy::{FIRST_KEY, identity_values};
@@ -75,6 +76,8 @@ pub struct AuthzResult<'a> {
     pub delay: Duration,
     /// The holds of an allowed request, which its proxy must end.
     pub ticket: Option<Box<Ticket>>,
+    /// The caller's quotas as JSON, if the route shows them.
+    pub quotas: Option<Box<str>>,
     pub(crate) id: DecisionId,
     /// The limit that is exceeded, even if only in shadow mode, by its name in statistics.
     over: Option<&'a Arc<str>>,
@@ -93,6 +96,7 @@ impl<'a> AuthzResult<'a> {
             tightest: None,
             over: None,
             ticket: None,
+            quotas: None,
             delay,
             id: DecisionId(1),
             authorization,
@@ -232,7 +236,7 @@ impl AuthzService {
         let limits = RequestLimits { decider, active, previous, request, deadline, now, preview };
         let mut verdict;
         let authorization = &*active.authorization;
-        let (mut headers, tightest, denied, queued, ticket) = {
+        let (mut headers, tightest, denied, queued, ticket, quotas) = {
             let mut limited = LimitResult::default();
             limits.before_auth(&mut limited).await;
             let mut stale = None;
@@ -259,7 +263,14 @@ impl AuthzService {
             if let Some(retry) = stale {
                 retry.write(|name, value| headers.push((name, value)));
             }
-            (headers, limited.tightest, limited.denied, limited.delay, limited.ticket)
+            (
+                headers,
+                limited.tightest,
+                limited.denied,
+                limited.delay,
+                limited.ticket,
+                limited.quotas,
+            )
         };
         if let Some(denied) = denied {
             verdict.outcome = Err(denied.to_denial());
@@ -276,6 +287,7 @@ impl AuthzService {
             over,
             delay: queued,
             ticket,
+            quotas,
             id,
             authorization,
             now,

@@ -15,7 +15,7 @@ use tollgate_auth::{ApiKey, Unavailable};
 use tollgate_config::authorization::RemoteJwks;
 use tollgate_core::time::{Clock as _, Monotonic};
 use tollgate_edge::RouteTable;
-use tollgate_registry::Registry;
+use tollgate_registry::{Client, Registry};
 use tollgate_runtime::clock::SystemClock;
 
 use crate::events::{self, log};
@@ -162,6 +162,29 @@ impl SharedAuthState {
             },
             &self.runtime,
         );
+    }
+
+    /// Warns of a client whose record names a tier or only providers that are not configured.
+    pub(super) fn warn_of_stranded_clients(&self, config: &tollgate_config::Authorization) {
+        if !self.registry.has_clients() {
+            return;
+        }
+        let (registry, tiers) = (Arc::clone(&self.registry), Arc::clone(&config.tiers));
+        let providers = Vec::from_iter(config.providers.iter().map(|it| it.name.to_string()));
+        let warn = move || {
+            let warn = |problem: &str, is_stranded: &dyn Fn(&Client) -> bool| {
+                if let Some(client) = registry.list_clients(None, 1, is_stranded).0.first() {
+                    log!(events::CLIENTS_STRANDED, client = %client.name, "{problem}");
+                }
+            };
+            warn("some clients list no configured provider, so routes deny them", &|client| {
+                !providers.is_empty() && !providers.iter().any(|name| client.accepts(name))
+            });
+            warn("some clients have a tier that is not configured", &|client| {
+                !tiers.is_empty() && client.tier.iter().any(|it| tiers.binary_search(it).is_err())
+            });
+        };
+        self.tasks.spawn_blocking_on(warn, &self.runtime);
     }
 
     /// A source's keys; starts fetching unless they are already held. If only other settings

@@ -52,7 +52,7 @@ impl Decider {
         hold: HoldRequest,
         options: CallOptions,
     ) -> Result<(CheckResult<'a>, Option<ReservationId>), DecideError> {
-        let plan = options.plan(active, request);
+        let plan = options.plan(self, active, request);
         let (charged, id) = match self.nodes() {
             _ if !active.can_decide(request.domain) => return Err(DecideError::NotLoaded),
             Some(nodes) => {
@@ -131,9 +131,7 @@ impl Decider {
         let id = hold.id.map_or_else(|| self.ledger.reservation_id(&[]), Ok)?;
         let (holds, charges) = self.operands(plan, active, hold);
         let admitted = match self.ledger.local() {
-            Some(local) => {
-                local.admit(id, &holds, &charges, &|| self.ledger.local_now()).map_err(Into::into)
-            }
+            Some(local) => local.admit(id, &holds, &charges, &|| self.ledger.local_now()),
             None => execute(Command::Admit { id, holds, charges }).await,
         };
         let error = match admitted {

@@ -7,8 +7,8 @@ use tollgate_core::descriptor::Request;
 use tollgate_core::plan::Plan;
 use tollgate_core::time::Monotonic;
 
-use super::{CallSource, Credential};
-use crate::snapshot::ActiveConfig;
+use super::{CallSource, Credential, Decider};
+use crate::snapshot::{ActiveConfig, RecordUse};
 
 /// Per-call options.
 #[derive(Clone, Debug, Default)]
@@ -32,8 +32,14 @@ pub struct CallOptions {
 impl CallOptions {
     /// Plans a request for this caller.
     #[inline]
-    pub(super) fn plan<'a>(&self, active: &'a ActiveConfig, request: &Request<'a>) -> Plan<'a> {
-        let mut plan = Plan::new(&active.limits, request);
+    pub(super) fn plan<'a>(
+        &self,
+        decider: &Decider,
+        active: &'a ActiveConfig,
+        request: &Request<'a>,
+    ) -> Plan<'a> {
+        let usage = if self.is_route { RecordUse::Dates } else { RecordUse::All };
+        let mut plan = decider.plan(active, request, usage);
         plan.ignores_quota_mode = self.is_route;
         if self.may_overdraw {
             plan.allow_overdraft();

@@ -75,7 +75,7 @@ impl Decider {
         options: CallOptions,
     ) -> Result<CheckResult<'a>, DecideError> {
         let observation = options.source.as_ref().map(|source| self.reporter.begin(source));
-        let mut plan = options.plan(active, request);
+        let mut plan = options.plan(self, active, request);
         let charged = match &self.ledger.backend {
             _ if !active.can_decide(request.domain) => Err(DecideError::NotLoaded),
             _ if needs_reservation(&plan) => Err(DecideError::NeedsReservation),
@@ -140,7 +140,9 @@ impl Decider {
         let (modes, now) = (active.responses.modes, self.ledger.local_now());
         let passes =
             |outcomes: &[Outcome]| Decision::new(plan, outcomes, modes).overall == Code::Ok;
-        let mut outcomes = local.charge_all(&plan.operations, plan.is_atomic(), now, passes)?;
+        let is_durable = || plan.operations.iter().any(|operation| operation.quota.is_durable());
+        let charge = || local.charge_all(&plan.operations, plan.is_atomic(), now, passes);
+        let mut outcomes = local.stored(is_durable, charge)??;
         add_slices_to_remaining(plan, &mut outcomes, |key| self.ledger.held(key, now));
         Ok(ChargeResult::new(plan, active, outcomes, now))
     }

@@ -4,11 +4,14 @@
 //! execute a command, and passes the result to the reporter. Only `check.rs` knows the ledger's
 //! backends.
 
+mod accounts;
 mod admit;
 pub(crate) mod audit_counter;
 mod call_options;
 mod check;
+mod durable_room;
 mod origins;
+mod orphans;
 mod permissions;
 mod preview;
 mod refund;
@@ -26,7 +29,7 @@ use tollgate_core::key::KeySecret;
 use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{Clock, Now};
 use tollgate_telemetry::activity::Activity;
-use tollgate_telemetry::metrics::PrometheusHandle;
+use tollgate_telemetry::metrics::{self, PrometheusHandle};
 use tollgate_telemetry::statistics::{Statistics, Totals};
 use tollgate_telemetry::trace::Tracer;
 
@@ -34,6 +37,7 @@ pub use self::admit::HoldRequest;
 pub use self::call_options::CallOptions;
 use self::check::ChargeResult;
 pub use self::check::CheckResult;
+use self::durable_room::DurableRoom;
 use self::origins::OriginLimiter;
 pub use self::permissions::Credential;
 pub(crate) use self::permissions::needs_permission;
@@ -47,7 +51,7 @@ pub use self::settle::{SettleError, Settlement};
 pub use crate::ledger::DecideError;
 use crate::ledger::{
     Backend, LeaseBroker, Ledger, LedgerError, LedgerReply, NodeClient, RESERVATIONS_MAX,
-    ReplicatedStore,
+    ReplicatedStore, StoredCounters,
 };
 pub use crate::origin::Origin;
 use crate::snapshot::{ActiveConfig, ConfigStore};
@@ -58,6 +62,7 @@ pub struct Decider {
     ledger: Arc<Ledger>,
     leases: LeaseBroker,
     origins: OriginLimiter,
+    room: DurableRoom,
     pub(crate) reporter: Reporter,
 }
 
@@ -71,6 +76,11 @@ impl Decider {
         clock: Arc<dyn Clock>,
     ) -> Self {
         Self::with_ledger(active, Ledger::new(None, bounds, secret, clock))
+    }
+
+    /// A decider on the counters of a data directory; `active` must have been made with their secret.
+    pub fn stored(active: ActiveConfig, counters: &StoredCounters) -> Self {
+        Self::with_ledger(active, Arc::clone(&counters.ledger))
     }
 
     /// A decider on a replicated ledger. The given bounds apply to the local counters used while
@@ -98,12 +108,13 @@ impl Decider {
         Self::with_ledger(active, Ledger::new(Some(Backend::Agent(nodes)), fallback, secret, clock))
     }
 
-    fn with_ledger(active: ActiveConfig, ledger: Ledger) -> Self {
-        let ledger = Arc::new(ledger);
+    fn with_ledger(active: ActiveConfig, ledger: impl Into<Arc<Ledger>>) -> Self {
+        let ledger: Arc<Ledger> = ledger.into();
         Self {
             config: Arc::new(ConfigStore::new(active, ledger.secret, Arc::clone(&ledger.clock))),
             leases: LeaseBroker::new(Arc::clone(&ledger)),
             origins: OriginLimiter::new(RESERVATIONS_MAX, OriginBounds::default()),
+            room: DurableRoom::new(usize::MAX),
             reporter: Reporter::new(Arc::clone(&ledger)),
             ledger,
         }
@@ -125,6 +136,14 @@ impl Decider {
             local.set_reservations_max(max);
         }
         self
+    }
+
+    /// Sets the maximum durable counters.
+    pub fn with_durable_max(self, max: usize) -> Self {
+        metrics::set_durable_max(max);
+        let room = DurableRoom::new(max);
+        room.refill(self.totals().durable, self.ledger.voters());
+        Self { room, ..self }
     }
 
     /// Sets the per-address bounds for anonymous callers, out of `reservations_max` in total. Call
@@ -226,6 +245,9 @@ impl Decider {
     pub fn tick(&self) {
         let now = self.ledger.tick();
         self.config.sweep();
+        if self.active().has_long_term {
+            self.room.refill(self.totals().durable, self.ledger.voters());
+        }
         self.leases.measure(&self.active().limits);
         self.reporter.measure_holds(&self.active().limits);
         self.reporter.tick(now);

@@ -32,7 +32,7 @@ impl Decider {
         request: &Request<'a>,
         options: CallOptions,
     ) -> Result<PreviewResult<'a>, DecideError> {
-        let plan = options.plan(active, request);
+        let plan = options.plan(self, active, request);
         let atomicity = Atomicity::for_plan(&plan, active.responses.modes);
         let command = Command::Preview { charges: plan.charges(self.secret()), atomicity };
         // Boxed, so that the future of an authorization stays small.

@@ -6,13 +6,13 @@ use tollgate_core::bucket::Bucket;
 use tollgate_core::command::{Atomicity, Command, Reply};
 use tollgate_core::descriptor::{Charge, Request};
 use tollgate_core::key::Key;
-use tollgate_core::plan::{Operation, Plan};
+use tollgate_core::plan::Operation;
 use tollgate_core::time::Now;
 
 use super::check::{needs_reservation, outcomes_of};
 use super::{CallOptions, ChargeResult, CheckResult, DecideError, Decider};
 use crate::ledger::LedgerReply;
-use crate::snapshot::ActiveConfig;
+use crate::snapshot::{ActiveConfig, RecordUse};
 
 /// The result of a refund.
 #[derive(Clone, Debug)]
@@ -50,7 +50,7 @@ impl Decider {
         if !active.can_decide(request.domain) {
             return Err(DecideError::NotLoaded);
         }
-        let mut plan = Plan::new(&active.limits, request);
+        let mut plan = self.plan(active, request, RecordUse::Quotas);
         for operation in &mut plan.operations {
             if let Charge::Hits(hits) = operation.charge {
                 operation.charge = Charge::Refund(hits);
@@ -84,7 +84,7 @@ impl Decider {
         if !active.can_decide(request.domain) {
             return Err(DecideError::NotLoaded);
         }
-        let plan = Plan::new(&active.limits, request);
+        let plan = self.plan(active, request, RecordUse::Quotas);
         let mut seen = BTreeSet::new();
         let operations = plan.operations.iter().filter(|operation| seen.insert(operation.key));
         let operations: Vec<_> = operations.collect();

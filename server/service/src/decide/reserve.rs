@@ -10,7 +10,7 @@ use tollgate_core::reservation::{HOLD_MAX, HOLD_MIN, ReservationId};
 
 use super::{CallOptions, ChargeResult, CheckResult, DecideError, Decider, Origin};
 use crate::ledger::{LedgerError, LedgerReply};
-use crate::snapshot::ActiveConfig;
+use crate::snapshot::{ActiveConfig, RecordUse};
 
 /// The answer to a reservation.
 #[derive(Clone, Debug)]
@@ -67,9 +67,13 @@ impl Decider {
         options: CallOptions,
     ) -> Result<ReserveResult<'a>, ReserveError> {
         let observation = options.source.as_ref().map(|source| self.reporter.begin(source));
-        let mut plan = Plan::new(&active.limits, request);
+        let mut plan = self.plan(active, request, RecordUse::All);
         for operation in &mut plan.operations {
             operation.quota.counts_refused = false;
+            // A bill must have the whole cost.
+            if operation.quota.is_metered {
+                operation.quota = operation.quota.with_overdraft();
+            }
         }
         plan.allow_overdraft();
         let ttl = hold_for.clamp(HOLD_MIN, HOLD_MAX);

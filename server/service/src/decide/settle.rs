@@ -15,6 +15,7 @@ use tollgate_core::store::{Part, SettleOutcome};
 
 use super::{CallOptions, DecideError, Decider};
 use crate::ledger::{LedgerError, LedgerReply};
+use crate::snapshot::ActiveConfig;
 
 /// Why a reservation could not be committed, cancelled or extended. Nothing was spent then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -129,22 +130,7 @@ impl Decider {
         match self.execute(Command::Describe { id }, describe).await {
             Ok(LedgerReply { reply: Reply::Described(parts), .. }) => {
                 let active = self.active();
-                let current = |part: &Part| {
-                    // The caller's tier is not stored, but its quota is.
-                    let name = part.name.as_deref().unwrap_or_default();
-                    let mut tiers =
-                        active.authorization.named_limit(name).into_iter().flat_map(|it| &it.tiers);
-                    if tiers
-                        .any(|it| it.quota.without_overdraft() == part.quota.without_overdraft())
-                    {
-                        return None;
-                    }
-                    active.with_operation(part.key, &part.text, |one| {
-                        let overdraws = one.limit.is_some_and(|limit| limit.overdraft);
-                        (one.key, if overdraws { one.quota.with_overdraft() } else { one.quota })
-                    })
-                };
-                Ok(parts.iter().filter_map(current).collect())
+                Ok(parts.iter().filter_map(|part| self.current_quota(&active, part)).collect())
             }
             Ok(_) => Err(DecideError::Internal.into()),
             // It may be settled already by the same key, and the answer to that remembered.
@@ -157,6 +143,20 @@ impl Decider {
             Err(LedgerError::TimedOut) => Err(DecideError::NoLeader.into()),
             Err(error) => Err(self.settle_error(id, error)),
         }
+    }
+
+    fn current_quota(&self, active: &ActiveConfig, part: &Part) -> Option<(Key, Quota)> {
+        // The caller's tier is not stored, but its quota is.
+        let name = part.name.as_deref().unwrap_or_default();
+        let mut tiers = active.authorization.named_limit(name).into_iter().flat_map(|it| &it.tiers);
+        let stored = part.quota.without_overdraft();
+        if tiers.any(|it| stored.with_numbers_of(it.quota).without_overdraft() == stored) {
+            return stored.is_durable().then_some((part.key, part.quota));
+        }
+        active.with_operation_at(part.key, &part.text, self.ledger.local_now().epoch, |one| {
+            let overdraws = one.quota.is_metered || one.limit.is_some_and(|limit| limit.overdraft);
+            (one.key, if overdraws { one.quota.with_overdraft() } else { one.quota })
+        })
     }
 
     /// Converts an error, and frees the origin's share of a reservation that is gone.

@@ -197,4 +197,12 @@ impl ReplicatedStore for FakeLedger {
     fn visit_copies(&self, visit: &mut dyn FnMut(&Replica)) {
         visit(&self.replica.lock());
     }
+
+    fn catch_up(&self) -> BoxFuture<'_, Result<(), LedgerError>> {
+        std::future::ready(Ok(())).boxed()
+    }
+
+    fn is_coordinator(&self) -> bool {
+        true
+    }
 }

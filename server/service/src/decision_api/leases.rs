@@ -18,6 +18,7 @@ use tonic::{Request, Response, Status};
 
 use super::{CallContext, DecisionApi, DecisionApiError};
 use crate::ledger::leases::LeaseRequest;
+use crate::snapshot::RecordUse;
 
 /// Stands for a subject that is invalid or unknown, and matches nothing.
 const NO_REQUEST: CoreRequest<'static> =
@@ -68,7 +69,7 @@ impl LeaseService {
         let requests = leases.iter().zip(parsed.iter().zip(&descriptors));
         let requests = requests.map(|(lease, (parsed, descriptors))| {
             let request = parsed.as_ref().map_or(NO_REQUEST, |one| one.request(descriptors));
-            let plan = Plan::new(&active.limits, &request);
+            let plan = self.api.shared.decider.plan(&active, &request, RecordUse::All);
             let index = is_leasable(&request, &plan, active.responses.modes).then_some(0);
             LeaseRequest { request, plan, index, renewal: lease.renewal.unwrap_or_default().into() }
         });

@@ -346,9 +346,10 @@ pub(crate) fn transport_error(status: &Status) -> DecideError {
 
 /// The error in a node's response.
 fn node_error(DecideResponse { error: reason, permission, .. }: &DecideResponse) -> DecideError {
-    use DecideError::{FeatureLevel, NeedsReservation, ReservationsFull};
+    use DecideError::{DiskFault, FeatureLevel, NeedsReservation, ReservationsFull};
     use DecideError::{LedgerFull, NoLeader, NotLoaded, NotSent, Overloaded, Removed, TimedOut};
     let known = [
+        DiskFault,
         FeatureLevel,
         NeedsReservation,
         ReservationsFull,

@@ -14,9 +14,13 @@ use crate::codes;
 pub enum DecideError {
     /// The ledger is full and cannot evict a counter.
     #[error(
-        "the counter store is full; raise `counter_store.max_counters` or `counter_store.max_size`"
+        "the counter store is full; raise `counter_store.max_counters`, `counter_store.max_size` or \
+         `counter_store.max_durable_counters`"
     )]
     LedgerFull,
+    /// A single node cannot write its journal. The call may have been executed.
+    #[error("the node cannot write to its data directory; repair the disk")]
+    DiskFault,
     /// The node has not loaded a valid configuration yet.
     // The message is that of envoyproxy/ratelimit.
     #[error("no rate limit configuration loaded")]
@@ -49,7 +53,7 @@ pub enum DecideError {
     /// The cluster has an older member, or a pinned feature level. Nothing was executed.
     #[error(
         "concurrency limits, costs from responses and extending a reservation need feature level \
-         10; upgrade all members, and remove `cluster.max_feature_level`"
+         10, and calendar, credit and metered limits level 11; upgrade all members, and remove `cluster.max_feature_level`"
     )]
     FeatureLevel,
     /// The limit on open reservations is reached. Nothing was executed.
@@ -104,6 +108,7 @@ impl DecideError {
     pub fn error_code(self) -> ErrorCode {
         match self {
             Self::LedgerFull => codes::LEDGER_FULL,
+            Self::DiskFault => codes::DISK_FAULT,
             Self::NotLoaded => codes::NOT_LOADED,
             Self::Overloaded => codes::OVERLOADED,
             Self::NoLeader => codes::NO_LEADER,
@@ -139,6 +144,7 @@ impl From<LedgerError> for DecideError {
             LedgerError::NotSent => Self::NotSent,
             LedgerError::Removed => Self::Removed,
             LedgerError::TimedOut => Self::TimedOut,
+            LedgerError::DiskFault => Self::DiskFault,
             LedgerError::Unsupported => Self::FeatureLevel,
             LedgerError::Rejected(rejection) => rejection.into(),
         }

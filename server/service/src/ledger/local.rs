@@ -9,16 +9,19 @@ use crossbeam_utils::CachePadded;
 use parking_lot::{Mutex, MutexGuard};
 use smallvec::SmallVec;
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::{ChargeOp, Command, CommandError, HoldOp, HoldUpdate, UpdateResult};
+use tollgate_core::command::{ChargeOp, Command, HoldOp, HoldUpdate, UpdateResult};
 use tollgate_core::key::{Key, KeySecret, ReservationId};
 use tollgate_core::ledger::{self, LedgerState};
 use tollgate_core::plan::Operation;
 use tollgate_core::reservation::Reservations;
-use tollgate_core::store::{self, Shard, ShardBounds, Shards, StoreFullError};
+use tollgate_core::store::{
+    self, ACCOUNTS_PER_SWEEP, DurableCounter, Shard, ShardBounds, Shards, StoreFullError,
+};
 use tollgate_core::time::Now;
 use tollgate_telemetry::statistics::Totals;
 
-use super::{LedgerReply, OpenReservation};
+use super::stored::Journal;
+use super::{LedgerError, LedgerReply, OpenReservation};
 
 /// Default limit on open reservations.
 pub const RESERVATIONS_MAX: usize = 100_000;
@@ -46,10 +49,12 @@ const SWEEP_TICKS: u16 = 30;
 /// Counters in the memory of one node.
 #[derive(Debug)]
 pub struct LocalLedger {
-    shards: Box<[CachePadded<Mutex<Shard>>]>,
+    pub(super) shards: Box<[CachePadded<Mutex<Shard>>]>,
     /// Lock it before any shard, never after.
-    reservations: Mutex<Reservations>,
-    next_id: AtomicU64,
+    pub(super) reservations: Mutex<Reservations>,
+    pub(super) next_id: AtomicU64,
+    /// Gets each change of a durable counter before its shard is unlocked.
+    pub(super) journal: Option<Journal>,
 }
 
 impl LocalLedger {
@@ -68,7 +73,12 @@ impl LocalLedger {
         };
         let shard = |_| CachePadded::new(Mutex::new(Shard::starting_at(now, each)));
         let reservations = Mutex::new(Reservations::new(RESERVATIONS_MAX));
-        Self { shards: (0..count).map(shard).collect(), reservations, next_id: AtomicU64::new(1) }
+        Self {
+            shards: (0..count).map(shard).collect(),
+            reservations,
+            next_id: AtomicU64::new(1),
+            journal: None,
+        }
     }
 
     /// Charges one bucket.
@@ -76,8 +86,35 @@ impl LocalLedger {
     /// # Errors
     /// [`StoreFullError`] if its shard is full and nothing can be evicted.
     pub fn charge(&self, operation: &Operation<'_>, now: Now) -> Result<Outcome, StoreFullError> {
-        let shard = self.shard(operation.key).ok_or(StoreFullError)?;
-        shard.lock().charge(operation, &[operation.key], now)
+        let mut shard = self.shard(operation.key).ok_or(StoreFullError)?.lock();
+        let outcome = shard.charge(operation, &[operation.key], now);
+        self.write_changes(&mut shard);
+        outcome
+    }
+
+    /// Runs a call that changes durable counters if `is_durable` says so. While the journal cannot
+    /// be written, it is refused, so that no acknowledged hit is in memory alone.
+    #[inline]
+    pub(crate) fn stored<T>(
+        &self,
+        is_durable: impl Fn() -> bool,
+        call: impl FnOnce() -> T,
+    ) -> Result<T, LedgerError> {
+        let is_refused = || self.journal.as_ref().is_some_and(Journal::has_fault) && is_durable();
+        if is_refused() {
+            return Err(LedgerError::DiskFault);
+        }
+        let result = call();
+        if is_refused() { Err(LedgerError::DiskFault) } else { Ok(result) }
+    }
+
+    #[inline]
+    fn write_changes(&self, shard: &mut Shard) {
+        if shard.accounts().has_changes()
+            && let Some(journal) = &self.journal
+        {
+            journal.append_changes(shard.accounts_mut());
+        }
     }
 
     /// Charges a check's operations without building a command. If `is_atomic`, it charges all or,
@@ -106,9 +143,12 @@ impl LocalLedger {
         &self,
         command: &Command,
         clock: &dyn Fn() -> Now,
-    ) -> Result<LedgerReply, CommandError> {
+    ) -> Result<LedgerReply, LedgerError> {
         let mut transaction = self.begin(clock);
-        let reply = ledger::execute(&mut transaction, command)?;
+        let reply = self.stored(
+            || changes_accounts(command),
+            || ledger::execute(&mut transaction, command),
+        )??;
         Ok(LedgerReply { reply, at: transaction.now, is_replay: false })
     }
 
@@ -120,9 +160,12 @@ impl LocalLedger {
         holds: &[HoldOp],
         charges: &[ChargeOp],
         clock: &dyn Fn() -> Now,
-    ) -> Result<LedgerReply, CommandError> {
+    ) -> Result<LedgerReply, LedgerError> {
         let mut transaction = self.begin_with_reservations(clock);
-        let reply = ledger::admit(&mut transaction, id, holds, charges)?;
+        let is_durable =
+            || holds.iter().map(|it| &it.op).chain(charges).any(|op| op.quota.is_durable());
+        let reply =
+            self.stored(is_durable, || ledger::admit(&mut transaction, id, holds, charges))??;
         Ok(LedgerReply { reply, at: transaction.now, is_replay: false })
     }
 
@@ -134,6 +177,12 @@ impl LocalLedger {
 
     pub(super) fn reservation_id(&self, secret: &KeySecret) -> ReservationId {
         secret.reservation_id(self.next_id.fetch_add(1, Ordering::Relaxed))
+    }
+
+    pub(crate) fn put_account(&self, key: Key, counter: DurableCounter) {
+        if let Some(shard) = self.lock_all([key].into_iter()).shard(key) {
+            shard.accounts_mut().set(key, Some(counter));
+        }
     }
 
     pub(crate) fn set_reservations_max(&self, max: usize) {
@@ -181,7 +230,7 @@ impl LocalLedger {
         key.high() as usize % self.shards.len()
     }
 
-    fn shard(&self, key: Key) -> Option<&Mutex<Shard>> {
+    pub(super) fn shard(&self, key: Key) -> Option<&Mutex<Shard>> {
         self.shards.get(self.index(key)).map(|shard| &**shard)
     }
 
@@ -195,13 +244,16 @@ impl LocalLedger {
     }
 
     /// Ends expired leases and reservations, and frees expired buckets in a part of every shard, so
-    /// that an idle ledger empties too.
+    /// that an idle ledger empties too. Closes the ended windows of some durable counters.
     pub fn sweep(&self, now: Now) {
+        let each = (ACCOUNTS_PER_SWEEP * 4).div_ceil(self.shards.len());
         for shard in &self.shards {
             let mut shard = shard.lock();
             let steps = shard.cell_count().div_ceil(SWEEP_TICKS);
             shard.sweep(steps, now);
             shard.expire_leases(now);
+            shard.accounts_mut().sweep(each, now.epoch);
+            self.write_changes(&mut shard);
         }
         let sweep = || ledger::sweep_reservations(&mut self.begin(&|| now), RESERVATIONS_PER_LOCK);
         while sweep() == RESERVATIONS_PER_LOCK {}
@@ -214,10 +266,32 @@ impl LocalLedger {
             let shard = shard.lock();
             totals.keys += shard.keys();
             totals.bytes += shard.bytes();
+            totals.durable += shard.accounts().len();
+            totals.durable_bytes += shard.accounts().bytes();
+            totals.notifying += shard.accounts().notifying_count();
             totals.stats += shard.stats();
         }
         let open = self.reservations.lock();
         Totals { reservations: open.count(), reservations_expired: open.expired(), ..totals }
+    }
+}
+
+/// A ledger that is not shared yet needs no locks.
+impl Shards for LocalLedger {
+    fn shard(&mut self, key: Key) -> Option<&mut Shard> {
+        self.shards.get_mut(self.index(key)).map(|shard| shard.get_mut())
+    }
+}
+
+/// Whether a command may change a durable counter. Only the ledger knows that of a settlement.
+fn changes_accounts(command: &Command) -> bool {
+    match command {
+        Command::Charge { charges, .. } => charges.iter().any(|op| op.quota.is_durable()),
+        Command::Hold { holds, .. } => holds.iter().any(|hold| hold.op.quota.is_durable()),
+        Command::Settle { quotas, .. } => quotas.iter().any(|(_, quota)| quota.is_durable()),
+        Command::Renew { leases } => leases.iter().any(|lease| lease.op.quota.is_durable()),
+        Command::TopUp { .. } | Command::UpdateAccounts { .. } => true,
+        _ => false,
     }
 }
 
@@ -257,6 +331,15 @@ impl LedgerState for Transaction<'_> {
 struct LockedShards<'a> {
     ledger: &'a LocalLedger,
     shards: SmallVec<[(usize, MutexGuard<'a, Shard>); KEYS_USUAL]>,
+}
+
+impl Drop for LockedShards<'_> {
+    #[inline]
+    fn drop(&mut self) {
+        if self.ledger.journal.is_some() {
+            self.shards.iter_mut().for_each(|(_, shard)| self.ledger.write_changes(shard));
+        }
+    }
 }
 
 impl Shards for LockedShards<'_> {

@@ -3,6 +3,7 @@
 //! [`Ledger::execute`] takes a command to [`tollgate_core::ledger`], directly or through the log.
 //! An agent relays its callers' requests instead, because only a node may plan and permit them.
 
+mod accounts;
 mod agent;
 mod error;
 mod fallback;
@@ -10,6 +11,7 @@ pub(crate) mod leases;
 mod local;
 mod queries;
 mod replicated;
+mod stored;
 
 use std::sync::Arc;
 
@@ -19,6 +21,7 @@ use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{Clock, LogClock, Monotonic, Now};
 use tollgate_telemetry::metrics;
 
+pub use self::accounts::{AccountCursor, CounterName};
 pub use self::agent::NodeClient;
 pub(crate) use self::agent::{NodeConnection, transport_error};
 pub use self::error::DecideError;
@@ -28,6 +31,7 @@ pub use self::leases::{LeaseBroker, is_silent};
 pub use self::local::{LocalLedger, RESERVATIONS_MAX};
 pub use self::queries::OpenReservation;
 pub use self::replicated::{LedgerError, LedgerReply, ReplicatedStore};
+pub use self::stored::{CounterFiles, StoredCounters};
 
 /// A process's access to its counters and their time.
 pub struct Ledger {
@@ -79,7 +83,7 @@ impl Ledger {
             return Ok(LedgerReply { reply, at: self.now(), is_replay: false });
         }
         let store = match &self.backend {
-            Backend::Local(local) => return Ok(local.execute(&call.command, &|| self.local_now())?),
+            Backend::Local(local) => return local.execute(&call.command, &|| self.local_now()),
             Backend::Replicated(store) => store,
             Backend::Agent(_) => return Err(LedgerError::NoLeader),
         };
@@ -139,7 +143,7 @@ impl Ledger {
     }
 
     /// The number of nodes that share a limit when each decides alone.
-    fn voters(&self) -> u32 {
+    pub(crate) fn voters(&self) -> u32 {
         match &self.backend {
             Backend::Local(_) => 1,
             Backend::Replicated(store) => store.voters(),
@@ -168,6 +172,7 @@ fn reply_if_empty(command: &Command) -> Option<Reply> {
             Some(Reply::Previewed { peeked: Vec::new(), outcomes: Vec::new() })
         }
         Command::Reset { keys } if keys.is_empty() => Some(Reply::Reset(Vec::new())),
+        Command::UpdateAccounts { updates } if updates.is_empty() => Some(Reply::Done),
         Command::Renew { leases } if leases.is_empty() => Some(Reply::Granted(Vec::new())),
         _ => None,
     }

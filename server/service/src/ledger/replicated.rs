@@ -38,6 +38,12 @@ pub trait ReplicatedStore: Send + Sync {
 
     /// Visits a copy of each replica on this node, in a fixed order, without blocking new entries.
     fn visit_copies(&self, visit: &mut dyn FnMut(&Replica));
+
+    /// Waits until this node's replicas have every call that was answered before.
+    fn catch_up(&self) -> BoxFuture<'_, Result<(), LedgerError>>;
+
+    /// Whether this node does the work that one member does for all.
+    fn is_coordinator(&self) -> bool;
 }
 
 impl dyn ReplicatedStore {
@@ -84,6 +90,9 @@ pub enum LedgerError {
     /// An older member could not read the command. Nothing was executed.
     #[error("the cluster's feature level is too low for this request")]
     Unsupported,
+    /// A single node cannot write its journal. It may have been executed.
+    #[error("the node cannot write to its data directory")]
+    DiskFault,
     /// The ledger refused the command.
     #[error(transparent)]
     Rejected(#[from] CommandError),

@@ -6,11 +6,12 @@ use std::sync::{Arc, OnceLock};
 use tollgate_config::{Domains, ResponseOptions};
 use tollgate_core::descriptor::{Descriptor, INLINE_DOMAIN, Request};
 use tollgate_core::key::{Key, KeySecret};
-use tollgate_core::limit::{Domain, HeaderStyle, LimitSet, NAMED_DOMAIN};
+use tollgate_core::limit::{Bound, Domain, HeaderStyle, Limit, LimitSet, NAMED_DOMAIN};
 use tollgate_core::plan::{Label, Operation, Plan};
+use tollgate_core::time::Wall;
 use tollgate_telemetry::statistics::LimitStats;
 
-use super::Authorization;
+use super::{Authorization, RecordUse};
 
 /// The active configuration. A reload replaces it atomically, so no decision sees parts of two.
 #[derive(Debug)]
@@ -25,6 +26,8 @@ pub struct ActiveConfig {
     pub overridden_domains: BTreeSet<Arc<str>>,
     /// Routes and authorization rules.
     pub authorization: Arc<Authorization>,
+    /// Whether any limit has a calendar or durable counters.
+    pub(crate) has_long_term: bool,
     /// Domains that get no decisions.
     unavailable: UnavailableDomains,
     /// Stats of each limit that is named by its path, indexed by `Limit::id`; created on the first
@@ -47,7 +50,12 @@ impl ActiveConfig {
     pub fn new(domains: Domains, responses: ResponseOptions, secret: &KeySecret) -> Self {
         let limits = LimitSet::new(domains, secret);
         let stats = (0..limits.limit_count()).map(|_| OnceLock::new()).collect();
+        let is_long_term =
+            |limit: &Limit| matches!(limit.bound, Bound::Limited(it) if it.is_long_term());
+        let has_long_term =
+            responses.calendar_month || limits.limits().any(|(_, it)| is_long_term(it));
         Self {
+            has_long_term,
             limits,
             responses,
             is_loaded: true,
@@ -108,6 +116,24 @@ impl ActiveConfig {
         self.with_plan(key, text, |_, operation| then(operation))
     }
 
+    /// Like [`Self::with_operation`], with the calendar windows of `now`.
+    pub fn with_operation_at<R>(
+        &self,
+        key: Key,
+        text: &str,
+        now: Wall,
+        then: impl FnOnce(&Operation<'_>) -> R,
+    ) -> Option<R> {
+        self.with_plan(key, text, |plan, operation| {
+            if !self.has_long_term {
+                return Some(then(operation));
+            }
+            let mut plan = plan.clone();
+            self.apply_calendars(&mut plan, now, false);
+            plan.operations.iter().find(|operation| operation.key == key).map(then)
+        })?
+    }
+
     /// Like [`Self::with_operation`], but also passes the operation's plan.
     pub(crate) fn with_plan<R>(
         &self,
@@ -118,7 +144,8 @@ impl ActiveConfig {
         let (domain, entries) = Label::parse(text)?;
         let descriptors = [Descriptor { entries: &entries, limit_override: None, charge: None }];
         let request = Request { domain, descriptors: &descriptors, hits_addend: 0 };
-        let plan = Plan::new(&self.limits, &request);
+        let mut plan = Plan::new(&self.limits, &request);
+        self.apply_records(&mut plan, RecordUse::Quotas);
         let matched = plan.operations.iter().find(|operation| operation.key == key);
         matched.map(|operation| then(&plan, operation))
     }

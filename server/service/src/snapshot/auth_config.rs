@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ipnet::IpNet;
-use tollgate_auth::{Authorizer, Issuer, RouteLimit, ValueSource};
+use tollgate_auth::{Authorizer, Client, ClientStore as _, Issuer, RouteLimit, ValueSource};
 use tollgate_config::authorization::{DecisionLog, InvalidKeyLimit, OnRouteMismatch};
-use tollgate_config::{IssueSettings, Rollout};
+use tollgate_config::{IssueSettings, Rollout, Webhook};
 use tollgate_edge::RouteTable;
-use tollgate_registry::BlockTable;
+use tollgate_registry::{BlockTable, Registry};
 
 use crate::key_throttle::KeyThrottle;
 
@@ -31,6 +31,8 @@ pub struct Authorization {
     pub trusted_proxies: Vec<IpNet>,
     /// The blocks, which no configuration has.
     pub blocks: Arc<BlockTable>,
+    /// The records of clients, likewise.
+    pub clients: Option<Arc<Registry>>,
     /// Limits charged for every request before authentication.
     pub before: Box<[RouteLimit]>,
     /// Limits on failed authentications.
@@ -58,6 +60,10 @@ pub struct Authorization {
     pub log: DecisionLog,
     /// New versions of services that may take over.
     pub rollouts: Arc<[Rollout]>,
+    /// The receivers of events.
+    pub webhooks: Arc<[Webhook]>,
+    /// Limits whose balances and history may be orphaned.
+    pub retired_limits: Arc<[String]>,
 }
 
 impl Authorization {
@@ -73,6 +79,17 @@ impl Authorization {
 
     pub(crate) fn route_count(&self) -> usize {
         self.hashes.len()
+    }
+
+    /// Whether any client may have a record.
+    #[inline]
+    pub fn has_clients(&self) -> bool {
+        self.clients.as_ref().is_some_and(|clients| clients.has_clients())
+    }
+
+    /// The record of a client.
+    pub fn client(&self, name: &str) -> Option<Arc<Client>> {
+        self.clients.as_ref()?.client(name)
     }
 
     /// The named limit, with the top-level tiers.

@@ -2,6 +2,7 @@
 
 mod active_config;
 mod auth_config;
+mod client_terms;
 mod config_history;
 mod publisher;
 mod store;
@@ -9,5 +10,6 @@ mod store;
 pub use self::active_config::{ActiveConfig, UnavailableDomains};
 pub use self::auth_config::Authorization;
 pub(crate) use self::auth_config::ValueSources;
+pub use self::client_terms::RecordUse;
 pub use self::publisher::{FileConfig, Publisher, Update, XdsLimits};
 pub use self::store::ConfigStore;

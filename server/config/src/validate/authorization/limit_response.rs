@@ -4,9 +4,13 @@ use std::sync::Arc;
 
 use http::HeaderValue;
 use tollgate_auth::{CustomResponse, DenialKind};
+use tollgate_core::limit::Window;
 
 use super::Field;
+use crate::quantity::WindowText;
 use crate::raw::RawLimit;
+
+const PAYMENT_REQUIRED: u16 = 402;
 
 const MESSAGE_BYTES_MAX: usize = 1 << 10;
 
@@ -17,10 +21,10 @@ const BODY_BYTES_MAX: usize = 2 << 10;
 pub(super) fn validate(field: &Field<'_>, raw: &RawLimit) -> Option<Arc<CustomResponse>> {
     let (limited, unavailable) = (DenialKind::Limited, DenialKind::Unavailable.status());
     let status = raw.status.unwrap_or(limited.status());
-    if status != limited.status() && status != unavailable {
+    if ![PAYMENT_REQUIRED, limited.status(), unavailable].contains(&status) {
         field.key("status").reject(
-            format!("`status` must be 429 or 503, found {status}"),
-            "use 429 for a client's own quota, and 503 for a limit that protects the upstream",
+            format!("`status` must be 402, 429 or 503, found {status}"),
+            "use 429 or 402 for a client's own quota, and 503 for a limit that protects the upstream",
         );
     }
     for (key, text, max) in
@@ -41,6 +45,7 @@ pub(super) fn validate(field: &Field<'_>, raw: &RawLimit) -> Option<Arc<CustomRe
     }
     let message = match &*raw.message {
         "" if raw.concurrent.is_some() => "too many concurrent requests",
+        "" if raw.window == Some(WindowText::Named(Window::ENDLESS)) => "not enough credits",
         "" if status == limited.status() && raw.body.is_empty() => return None,
         "" => limited.message(),
         own => own.trim_end(),

@@ -43,6 +43,14 @@ fn tier_quota(
             field.reject("the quota of a concurrency limit must be a number", help);
             return None;
         }
+        RawTierQuota::Rate(_) | RawTierQuota::Bucket(_) if let Some(name) = own.window.name() => {
+            let help = "write the number of hits, such as `100000`, or `unlimited`";
+            field.reject(
+                format!("the quota of a limit with `window: {name}` must be a number"),
+                help,
+            );
+            return None;
+        }
         RawTierQuota::Rate(rate) => (rate, None),
         RawTierQuota::Hits(hits) => (of_window(hits), None),
         RawTierQuota::Bucket(RawTierBucket { rate, burst }) => {

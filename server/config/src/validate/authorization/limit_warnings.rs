@@ -142,7 +142,7 @@ pub(super) fn warn_of_early_use(field: &Field<'_>, limit: &RouteLimit) {
 
 fn warn_of_cost(field: &Field<'_>, limit: &RouteLimit, route: &RawRoute) {
     let quotas = || limit.quota.iter().chain(limit.tiers.iter().map(|tier| &tier.quota));
-    let burst = quotas().map(|quota| quota.ceiling()).max();
+    let burst = quotas().filter(|it| !it.window.is_endless()).map(|quota| quota.ceiling()).max();
     let settled = limit.response_cost().map(|cost| Cost::Expression(cost.expression.clone()));
     match (settled.as_ref().unwrap_or(&limit.cost), burst) {
         (Cost::Expression(cost), _) if cost.inputs().has_parameters => field.warn(
@@ -161,7 +161,10 @@ fn warn_of_cost(field: &Field<'_>, limit: &RouteLimit, route: &RawRoute) {
 
 /// Warns of holds that deny requests long before their limit is reached.
 fn warn_of_holds(field: &Field<'_>, raw: &RawConfig, limit: &RouteLimit) {
-    let Some(quota) = limit.quota.filter(|_| limit.hold.is_some()) else { return };
+    let Some(quota) = limit.quota.filter(|it| limit.hold.is_some() && !it.window.is_endless())
+    else {
+        return;
+    };
     let (name, size, room) = (&limit.name, quota.ceiling(), raw.counter_store.max_reservations);
     match (limit.response_cost(), &limit.cost) {
         (None, Cost::One) if (1..size).contains(&room) => field.warn(

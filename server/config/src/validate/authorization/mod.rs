@@ -105,6 +105,8 @@ pub(super) fn validate(
             RawDecisionLog::Denied => DecisionLog::Denied,
             RawDecisionLog::All => DecisionLog::All,
         },
+        webhooks: super::webhooks::validate(root, raw, inputs),
+        retired_limits: raw.retired_limits.as_slice().into(),
         files: std::mem::take(&mut inputs.key_files),
     }
 }

@@ -63,7 +63,13 @@ pub(super) fn validate(
         let access = route_access(&field.key("auth"), &route.auth, by_name, providers);
         let header_policy = header_policy(&field, raw, route, &reserved);
         let patterns = matches.iter().map(|it| it.path.clone()).collect();
-        let limits = limits.of_route(&field, route, access.as_ref(), patterns);
+        let mut limits = limits.of_route(&field, route, access.as_ref(), patterns).into_vec();
+        if route.show_quotas && route.inherit {
+            // A caller who has spent a quota must still be able to see that.
+            let is_default =
+                |name: &str| raw.route_defaults.limits.iter().any(|it| it.name == name);
+            limits.retain(|limit| !(limit.is_per_identity() && is_default(&limit.name)));
+        }
         let allow = [
             expressions.policy(&defaults.key("allow"), route.inherited_allow(&raw.route_defaults)),
             expressions.policy(&field.key("allow"), &route.allow),
@@ -80,7 +86,8 @@ pub(super) fn validate(
             allow: allow.into_iter().flatten().collect(),
             shadow,
             header_policy,
-            limits,
+            limits: limits.into(),
+            shows_quotas: route.show_quotas,
             fails_open: route.on_unavailable == RawRouteUnavailable::Allow,
             first,
         });

@@ -1,0 +1,37 @@
+//! Tells operators about the providers and what routes require of them.
+
+use super::{Authorizer, Provider, RouteAccess};
+use crate::Requirement;
+
+impl Authorizer {
+    /// All providers.
+    pub fn providers(&self) -> &[Provider] {
+        &self.providers
+    }
+
+    /// The credentials that a route requires: `none`, `deny`, or providers, as in `keys or users`.
+    pub fn describe_access(&self, route: &str) -> String {
+        match self.by_id.get(route).map(|rule| &rule.access) {
+            Some(RouteAccess::Public) => "none".to_owned(),
+            Some(RouteAccess::Required { requirement, .. }) => self.describe(requirement, false),
+            Some(RouteAccess::Deny) | None => "deny".to_owned(),
+        }
+    }
+
+    fn describe(&self, requirement: &Requirement, is_nested: bool) -> String {
+        let join = |all: &[_], word| {
+            Vec::from_iter(all.iter().map(|it| self.describe(it, true))).join(word)
+        };
+        let text = match requirement {
+            Requirement::Provider(at) => {
+                return self.providers.get(*at).map(|it| it.name.to_string()).unwrap_or_default();
+            }
+            Requirement::Any(all) => join(all, " or "),
+            Requirement::All(all) => join(all, " and "),
+            Requirement::Optional(inner, _) => {
+                format!("{} or anonymous", self.describe(inner, true))
+            }
+        };
+        if is_nested { format!("({text})") } else { text }
+    }
+}

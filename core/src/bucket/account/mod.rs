@@ -1,0 +1,383 @@
+//! A durable counter: a fixed window or a balance of credits, with its usage history.
+//!
+//! It has two counts. `hits` is compared with the limit, and a reset clears it. The window's total
+//! is what a bill reads, and only a refund lowers it. Denied hits are in neither.
+
+mod history;
+mod notice;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+pub use self::history::{DAYS_MAX, History, WINDOWS_MAX, WindowTotal};
+pub use self::notice::{NOTICES_MAX, Notice, OTHER_THRESHOLDS_MAX};
+use super::Outcome;
+use crate::charge::{Charge, HITS_MAX};
+use crate::limit::{Alignment, Day, Quota};
+use crate::time::{LogTime, Now, Wall};
+
+/// Top-ups whose IDs a counter remembers.
+pub const TOP_UPS_MAX: usize = 256;
+
+/// How long a counter's history is kept at least.
+const KEPT_MIN: Duration = Duration::from_secs(DAYS_MAX as u64 * 86_400);
+
+/// A running ledger removes a counter sooner than this after its time.
+const SWEEP_DELAY_MAX: Duration = Duration::from_secs(86_400);
+
+/// The state of a durable counter.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Account {
+    /// The latest window, with its metered hits until it is closed.
+    pub window: WindowTotal,
+    /// Hits that count against the limit.
+    pub hits: u64,
+    /// The limit of the latest charge; `None` if that was unlimited.
+    pub limit: Option<u64>,
+    /// Whether the hits are credits, which outlast the window.
+    pub is_endless: bool,
+    /// Whether it records notices.
+    pub notifies: bool,
+    /// The highest threshold that was noted, in percent.
+    pub threshold: u8,
+    /// The same for other limits of this window, as those of a client's keys in different tiers.
+    pub other_thresholds: Vec<(u64, u8)>,
+    /// The sum of the top-ups.
+    pub granted: i64,
+    /// `hits` at the latest top-up, from which the use of the balance is measured.
+    pub hits_at_top_up: u64,
+    /// When hits were last cleared. Those of an earlier charge may be gone, and cannot be rolled back.
+    pub cleared_at: LogTime,
+    /// The latest date with a metered charge.
+    pub day: Day,
+    /// The metered hits of that date.
+    pub day_hits: u64,
+    /// The packed [`History`] of earlier windows and dates.
+    pub past: Option<Arc<[u8]>>,
+    /// The hashed ID and the hits of the latest top-ups, oldest first.
+    pub top_ups: Option<Arc<[(u64, i64)]>>,
+    /// Undelivered notices, oldest first.
+    pub notices: Vec<Notice>,
+    /// Notices that gave way to newer ones since the last acknowledgement.
+    pub notices_dropped: u32,
+    /// The earliest time at which it may be removed.
+    pub kept_until: Wall,
+}
+
+/// A top-up's ID was used for another number of hits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct TopUpConflict;
+
+impl Account {
+    /// Continues an evictable counter that has `hits` until `ends`.
+    pub(super) fn continuing(quota: &Quota, ends: Wall, hits: u64, now: Now) -> Self {
+        let mut account = Self::default();
+        account.advance(quota, now);
+        if ends > now.epoch {
+            account.hits = hits;
+            account.window.ends = if account.is_endless { account.window.ends } else { ends };
+        }
+        account
+    }
+
+    /// Forgets all but the window, in which an evictable counter had `hits`.
+    pub(crate) fn restart_with(&mut self, hits: Option<u64>) {
+        let (window, hits) = (WindowTotal { hits: 0, ..self.window }, hits.unwrap_or(self.hits));
+        *self = Self { window, hits, is_endless: self.is_endless, ..Self::default() };
+    }
+
+    /// Applies `charge`.
+    pub(super) fn charge(&mut self, quota: &Quota, charge: Charge, now: Now) -> Outcome {
+        self.advance(quota, now);
+        let spends = matches!(charge, Charge::Hits(1..));
+        // A peek or a refund may not know the caller's quota.
+        if spends {
+            self.use_limit(quota);
+        }
+        let (before, capacity) = (self.used(), self.capacity(quota.limit));
+        let over = match charge {
+            Charge::Hits(hits) => {
+                !quota.is_unlimited() && self.hits.saturating_add(hits) > capacity
+            }
+            Charge::Refund(_) => false,
+        };
+        match charge {
+            Charge::Hits(hits) if spends && !over => self.spend(quota, hits, now),
+            // A lowered limit may have put the counter past a threshold.
+            Charge::Hits(_) if spends => self.note_thresholds(now.epoch),
+            Charge::Hits(_) => {}
+            Charge::Refund(hits) => self.refund(quota, hits, now),
+        }
+        let reset_after =
+            if self.is_endless { Duration::ZERO } else { self.window.ends.since(now.epoch) };
+        // Callers derive the limit of credits from `after` and `remaining`, so debt is left out.
+        let after = match self.is_endless {
+            true => self.hits.min(capacity).saturating_sub(self.hits_at_top_up),
+            false => self.hits,
+        };
+        Outcome {
+            over,
+            before,
+            after,
+            remaining: capacity.saturating_sub(self.hits).min(HITS_MAX),
+            reset_after,
+            retry_after: over.then_some(reset_after),
+        }
+    }
+
+    /// Counts hits in the running window, whether or not they fit.
+    pub(super) fn spend(&mut self, quota: &Quota, hits: u64, now: Now) {
+        self.use_limit(quota);
+        if self.counts(quota) {
+            self.hits = self.hits.saturating_add(hits);
+        }
+        if quota.is_metered || self.window.hits > 0 {
+            let today = Day::at(now.epoch, quota.period.utc_offset);
+            if today > self.day {
+                let latest = (self.day, std::mem::take(&mut self.day_hits));
+                self.day = today;
+                self.edit_past(|past| past.days.push(latest));
+            }
+            self.window.hits = self.window.hits.saturating_add(hits);
+            self.day_hits = self.day_hits.saturating_add(hits);
+        }
+        self.note_thresholds(now.epoch);
+    }
+
+    /// Undoes a charge of `hits` at `charged_at`, also if its window has closed since.
+    pub(super) fn roll_back(&mut self, quota: &Quota, hits: u64, charged_at: Now) {
+        let is_running = charged_at.epoch >= self.window.starts;
+        if (is_running || self.is_endless) && self.cleared_at < charged_at.log && self.counts(quota)
+        {
+            self.hits = self.hits.saturating_sub(hits);
+            self.hits_at_top_up = self.hits_at_top_up.min(self.hits);
+        }
+        let level = self.level();
+        let is_undone = |it: &Notice| it.at >= charged_at.epoch && it.threshold > Some(level);
+        if self.notices.iter().any(is_undone) {
+            self.notices.retain(|notice| !is_undone(notice));
+            self.threshold = level;
+        }
+        if is_running && self.window.hits > 0 {
+            return self.unmeter(hits);
+        }
+        if !quota.is_metered {
+            return;
+        }
+        let lower = |window: &mut WindowTotal| {
+            if (window.starts..window.ends).contains(&charged_at.epoch) {
+                window.hits = window.hits.saturating_sub(hits);
+            }
+        };
+        let closed = self.notices.iter_mut().filter(|notice| notice.threshold.is_none());
+        closed.for_each(|notice| lower(&mut notice.window));
+        self.edit_past(|past| past.windows.iter_mut().for_each(lower));
+        self.unmeter_days(hits, Day::at(charged_at.epoch, quota.period.utc_offset));
+    }
+
+    /// Adds `hits` to the balance, and returns whether this is the first top-up with `id`.
+    pub(crate) fn top_up(
+        &mut self,
+        quota: &Quota,
+        id: u64,
+        hits: i64,
+        now: Now,
+    ) -> Result<bool, TopUpConflict> {
+        let known = self.top_ups.as_deref().unwrap_or_default();
+        if let Some((_, earlier)) = known.iter().find(|(known, _)| *known == id) {
+            return if *earlier == hits { Ok(false) } else { Err(TopUpConflict) };
+        }
+        let kept = known.iter().skip((known.len() + 1).saturating_sub(TOP_UPS_MAX));
+        self.top_ups = Some(kept.copied().chain([(id, hits)]).collect());
+        self.advance(quota, now);
+        self.limit = Some(quota.limit);
+        self.granted = self.granted.saturating_add(hits);
+        // A debt stays visible as used hits.
+        self.hits_at_top_up = self.hits.min(self.capacity(quota.limit));
+        (self.threshold, self.other_thresholds) = (0, Vec::new());
+        Ok(true)
+    }
+
+    /// Gives the limit's own hits back. Credits from top-ups stay as they are, and so do the totals.
+    pub(super) fn reset(&mut self, now: Now) {
+        if self.is_endless {
+            let bought = self.hits.saturating_sub(self.limit.unwrap_or(0));
+            self.granted = self.granted.saturating_sub_unsigned(bought);
+        }
+        (self.hits, self.hits_at_top_up, self.threshold) = (0, 0, 0);
+        (self.cleared_at, self.other_thresholds) = (now.log, Vec::new());
+    }
+
+    /// Moves the total of a window that has ended into the history.
+    fn close(&mut self, now: Wall) {
+        let window = self.window;
+        if now >= window.ends && window.hits > 0 {
+            self.edit_past(|past| past.add_window(window));
+            self.note(None, window.hits, now);
+            self.window.hits = 0;
+        }
+    }
+
+    /// The credits that are left under this limit; negative after an overrun.
+    pub fn balance(&self, limit: u64) -> i64 {
+        let balance = i128::from(limit) + i128::from(self.granted) - i128::from(self.hits);
+        balance.clamp(i64::MIN.into(), i64::MAX.into()) as i64
+    }
+
+    /// Hits that count against [`Self::quota`], and credits that were removed beyond it.
+    pub fn used(&self) -> u64 {
+        let removed = self.granted.min(0).unsigned_abs();
+        let owed = self.limit.map_or(0, |limit| removed.saturating_sub(limit));
+        self.hits.saturating_sub(self.hits_at_top_up).saturating_add(owed)
+    }
+
+    /// The limit of the latest charge; for credits, the balance after the latest top-up.
+    pub fn quota(&self) -> Option<u64> {
+        Some(self.capacity(self.limit?).saturating_sub(self.hits_at_top_up))
+    }
+
+    /// All totals, with those of the latest window and date.
+    pub fn history(&self) -> History {
+        let mut history = self.past.as_deref().and_then(History::unpack).unwrap_or_default();
+        history.add_window(self.window);
+        history.days.extend(Some((self.day, self.day_hits)).filter(|(_, hits)| *hits > 0));
+        history
+    }
+
+    /// Whether it has a balance or totals that would be missed.
+    pub const fn has_records(&self) -> bool {
+        self.is_endless || self.window.hits > 0 || self.past.is_some()
+    }
+
+    /// Whether it allows the same as a new counter.
+    pub(super) fn is_unused(&self, now: Now) -> bool {
+        self.hits == 0 && self.granted == 0 || !self.is_endless && now.epoch >= self.window.ends
+    }
+
+    /// Whether storing it would keep nothing.
+    pub(crate) fn is_blank(&self) -> bool {
+        (self.hits, self.granted, self.window.hits, self.day_hits) == (0, 0, 0, 0)
+            && self.past.is_none()
+            && self.top_ups.is_none()
+            && self.notices.is_empty()
+    }
+
+    /// When its window must be closed, or else when it may be removed.
+    pub(crate) fn due_at(&self) -> Option<Wall> {
+        let WindowTotal { starts, ends, hits, .. } = self.window;
+        if hits > 0 {
+            return Some(ends);
+        }
+        let kept = match &self.past {
+            _ if self.is_endless || !self.notices.is_empty() => return None,
+            // The next window may have to carry hits of this one.
+            None => ends.since(starts),
+            Some(_) => {
+                let windows = self.history().windows;
+                let longest = windows.iter().map(|it| it.ends.since(it.starts)).max();
+                KEPT_MIN.max(longest.unwrap_or_default().saturating_mul(WINDOWS_MAX as u32))
+            }
+        };
+        Some(ends.plus(kept).max(self.kept_until))
+    }
+
+    /// Does what is due, and returns whether the counter stays.
+    pub(crate) fn sweep(&mut self, now: Wall) -> bool {
+        if self.window.hits > 0 {
+            self.close(now);
+            return true;
+        }
+        // The clock has jumped and may be wrong, so history gets time for the repair.
+        let is_late = self.due_at().is_some_and(|due| now.since(due) > SWEEP_DELAY_MAX);
+        self.kept_until = now.plus(KEPT_MIN);
+        is_late && self.past.is_some()
+    }
+
+    /// Bytes that it holds.
+    pub(super) fn bytes(&self) -> usize {
+        let shared = |len: usize| len + 2 * size_of::<usize>();
+        size_of::<Self>()
+            + self.past.as_deref().map_or(0, |past| shared(past.len()))
+            + self.top_ups.as_deref().map_or(0, |all| shared(size_of_val(all)))
+            + size_of_val(&*self.notices)
+            + size_of_val(&*self.other_thresholds)
+    }
+
+    /// Starts the window of `now` if the latest has ended. After a change of the calendar, the two
+    /// overlap. The new one then starts late, and carries the hits of the overlap, so that the change
+    /// grants no fresh quota.
+    fn advance(&mut self, quota: &Quota, now: Now) {
+        (self.is_endless, self.notifies) = (quota.window.is_endless(), quota.notifies);
+        if now.epoch < self.window.ends {
+            return;
+        }
+        self.close(now.epoch);
+        let (next, offset) = (quota.window_at(now.epoch), quota.period.utc_offset);
+        if !self.is_endless {
+            let hits = u128::from(self.hits.min(self.limit.unwrap_or(quota.limit)));
+            let overlap = self.window.ends.since(next.start).as_nanos();
+            self.hits =
+                (hits * overlap).div_ceil(next.end.since(next.start).as_nanos().max(1)) as u64;
+            self.threshold = self.threshold.min(self.level());
+            self.other_thresholds = Vec::new();
+        }
+        let starts = next.start.max(self.window.ends);
+        let is_midnight = starts == next.start && quota.window.alignment() != Alignment::Epoch;
+        let first_day =
+            if is_midnight { Day::starting_at(starts, offset) } else { Day::at(starts, offset) };
+        self.window = WindowTotal { starts, ends: next.end, first_day, hits: 0 };
+    }
+
+    fn refund(&mut self, quota: &Quota, hits: u64, now: Now) {
+        if self.counts(quota) {
+            if hits > self.hits {
+                self.cleared_at = now.log;
+            }
+            self.hits = self.hits.saturating_sub(hits);
+            self.hits_at_top_up = self.hits_at_top_up.min(self.hits);
+        }
+        self.unmeter(hits);
+    }
+
+    /// Lowers the totals of the running window. A closed one may have been billed.
+    fn unmeter(&mut self, hits: u64) {
+        let hits = hits.min(self.window.hits);
+        self.window.hits -= hits;
+        self.unmeter_days(hits, self.day);
+    }
+
+    /// Takes hits from the totals of `from`, and then of the dates before it.
+    fn unmeter_days(&mut self, mut hits: u64, from: Day) {
+        let mut lower = |total: &mut u64| {
+            let taken = hits.min(*total);
+            (*total, hits) = (*total - taken, hits - taken);
+            hits
+        };
+        if from >= self.day && lower(&mut self.day_hits) == 0 {
+            return;
+        }
+        self.edit_past(|past| {
+            for (_, total) in past.days.iter_mut().rev().filter(|(day, _)| *day <= from) {
+                lower(total);
+            }
+        });
+    }
+
+    fn edit_past(&mut self, edit: impl FnOnce(&mut History)) {
+        let mut past = self.past.as_deref().and_then(History::unpack).unwrap_or_default();
+        edit(&mut past);
+        self.past = past.pack(self.day);
+    }
+
+    /// An unlimited tier leaves the credits for later.
+    const fn counts(&self, quota: &Quota) -> bool {
+        !(self.is_endless && quota.is_unlimited())
+    }
+
+    const fn capacity(&self, limit: u64) -> u64 {
+        limit.saturating_add_signed(self.granted)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,159 @@
+//! The readable form of a bucket's key, which is stored beside it.
+
+use arrayvec::ArrayString;
+
+use crate::descriptor::Entry;
+use crate::limit::{NAMED_DOMAIN, NamedLimitRef};
+
+/// Maximum length of a stored label, in bytes.
+pub const LABEL_BYTES_MAX: usize = 256;
+
+/// Replaces the domain in the labels of inline limits.
+pub const INLINE_LABEL: &str = "(inline)";
+
+/// The readable form of a key; rendered only when a bucket is created.
+#[derive(Clone, Copy, Debug)]
+pub struct Label<'a> {
+    /// The domain.
+    pub domain: &'a str,
+    /// The entries as the caller sent them.
+    pub entries: &'a [Entry<'a>],
+    /// The named limit that owns the bucket. If set, its descriptor is rendered instead.
+    pub named: Option<&'a NamedLimitRef>,
+}
+
+/// Precedes each entry in a label.
+const ENTRY: char = '\u{1e}';
+/// Separates an entry's key and value.
+const VALUE: char = '\u{1f}';
+/// Terminates an incomplete label.
+const TRUNCATED: char = '\u{18}';
+
+impl<'a> Label<'a> {
+    /// Renders at most [`LABEL_BYTES_MAX`] bytes for [`Label::parse`]. A label that is longer or
+    /// contains separators is truncated or marked, and can then only be displayed.
+    pub fn to_text(&self) -> Box<str> {
+        let mut text = String::with_capacity(64);
+        let entries = match self.named {
+            None => {
+                text.push_str(self.domain);
+                push_entries(&mut text, self.entries.iter().copied())
+            }
+            Some(named) => {
+                text.push_str(NAMED_DOMAIN);
+                push_entries(&mut text, named.entries(self.entries))
+            }
+        };
+        let separators = text.bytes().filter(|byte| matches!(byte, 0x18 | 0x1e | 0x1f)).count();
+        let is_complete = text.len() < LABEL_BYTES_MAX && separators == 2 * entries;
+        if !is_complete {
+            text.truncate(text.floor_char_boundary(LABEL_BYTES_MAX - TRUNCATED.len_utf8()));
+            text.push(TRUNCATED);
+        }
+        text.into_boxed_str()
+    }
+
+    /// The same text as [`Self::to_text`], without an allocation.
+    pub fn to_inline(&self) -> ArrayString<LABEL_BYTES_MAX> {
+        match self.named {
+            None => inline_label(self.domain, self.entries.iter().copied()),
+            Some(named) => inline_label(NAMED_DOMAIN, named.entries(self.entries)),
+        }
+    }
+
+    /// Parses a complete label into domain and entries.
+    pub fn parse(text: &'a str) -> Option<(&'a str, Vec<Entry<'a>>)> {
+        if text.ends_with(TRUNCATED) {
+            return None;
+        }
+        let mut parts = text.split(ENTRY);
+        let domain = parts.next()?;
+        let entry = |part: &'a str| {
+            let (key, value) = part.split_once(VALUE)?;
+            Some(Entry { key, value })
+        };
+        Some((domain, parts.map(entry).collect::<Option<Vec<_>>>()?))
+    }
+
+    /// The domain and the first entry, also of an incomplete label.
+    pub fn first_entry(text: &'a str) -> Option<(&'a str, Entry<'a>)> {
+        let mut parts = text.split([ENTRY, TRUNCATED]);
+        let (domain, (key, value)) = (parts.next()?, parts.next()?.split_once(VALUE)?);
+        Some((domain, Entry { key, value }))
+    }
+
+    /// The label's domain, or a prefix of it if truncated.
+    pub fn domain_of(text: &str) -> &str {
+        text.split([ENTRY, TRUNCATED]).next().unwrap_or_default()
+    }
+
+    /// Whether a label belongs to `domain`. A truncated domain matches by prefix.
+    pub fn is_in_domain(text: &str, domain: &str) -> bool {
+        let prefix_len = domain.floor_char_boundary(LABEL_BYTES_MAX - TRUNCATED.len_utf8());
+        let rest = text.strip_prefix(&domain[..prefix_len]);
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with([ENTRY, TRUNCATED]))
+    }
+
+    /// A label's text for people: `domain key=value key=value`, with `…` where something is cut.
+    pub fn printable(text: &str) -> String {
+        let render = |c: char| match c {
+            ENTRY => ' ',
+            VALUE => '=',
+            TRUNCATED => '…',
+            c if is_unprintable(c) => char::REPLACEMENT_CHARACTER,
+            c => c,
+        };
+        text.chars().map(render).collect()
+    }
+}
+
+/// Whether a terminal may interpret the character: controls, line separators and bidirectional
+/// formatting.
+pub fn is_unprintable(c: char) -> bool {
+    let is_bidi = matches!(c,
+        '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    c.is_control() || matches!(c, '\u{2028}' | '\u{2029}') || is_bidi
+}
+
+/// Adds entries until the text is full; returns how many it added.
+fn push_entries<'e>(text: &mut String, entries: impl Iterator<Item = Entry<'e>>) -> usize {
+    let mut count = 0;
+    for entry in entries {
+        if text.len() >= LABEL_BYTES_MAX {
+            break;
+        }
+        text.push(ENTRY);
+        text.push_str(entry.key);
+        text.push(VALUE);
+        text.push_str(entry.value);
+        count += 1;
+    }
+    count
+}
+
+fn inline_label<'e>(
+    domain: &'e str,
+    entries: impl Iterator<Item = Entry<'e>>,
+) -> ArrayString<LABEL_BYTES_MAX> {
+    let mut text = ArrayString::new();
+    let mut is_complete = true;
+    let parts = entries.flat_map(|entry| [(Some(ENTRY), entry.key), (Some(VALUE), entry.value)]);
+    for (separator, part) in [(None, domain)].into_iter().chain(parts) {
+        // The last byte is kept for the mark.
+        let room = (LABEL_BYTES_MAX - 1 - text.len()).checked_sub(usize::from(separator.is_some()));
+        let Some(room) = room else {
+            is_complete = false;
+            break;
+        };
+        separator.into_iter().for_each(|separator| text.push(separator));
+        text.push_str(&part[..part.floor_char_boundary(room)]);
+        is_complete &= part.len() <= room && !part.contains([ENTRY, VALUE, TRUNCATED]);
+        if part.len() > room {
+            break;
+        }
+    }
+    if !is_complete {
+        text.push(TRUNCATED);
+    }
+    text
+}

@@ -1,0 +1,142 @@
+//! A shard's operations on its durable counters.
+//!
+//! A key is either in a slot or among the accounts. It moves to the accounts with its hits when its
+//! limit becomes durable or it gets a top-up, and from then on every charge finds it there.
+
+use super::accounts::{Accounts, DurableCounter};
+use super::charge_request::{ChargeRequest, apply};
+use super::holds::HeldHits;
+use super::shard::{Shard, StoreFullError};
+use crate::bucket::{Bucket, Outcome};
+use crate::key::Key;
+use crate::limit::Storage;
+use crate::operands::{AccountAction, AccountUpdate, ChargeOp};
+use crate::time::Now;
+
+/// The result of a top-up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Balance {
+    /// The credits that are left.
+    pub hits: i64,
+    /// Whether an earlier top-up had the same ID, so that this one changed nothing.
+    pub is_repeated: bool,
+}
+
+/// Why a top-up was refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TopUpError {
+    /// The accounts are at their bound.
+    Full,
+    /// The ID was used for another number of hits.
+    Conflict,
+}
+
+impl Shard {
+    /// The durable counters.
+    #[inline]
+    pub const fn accounts(&self) -> &Accounts {
+        &self.accounts
+    }
+
+    /// The durable counters, for the ledger that sweeps, restores and journals them.
+    #[inline]
+    pub const fn accounts_mut(&mut self) -> &mut Accounts {
+        &mut self.accounts
+    }
+
+    #[inline(never)]
+    pub(super) fn charge_account(
+        &mut self,
+        request: &ChargeRequest<'_>,
+        held: Option<&HeldHits>,
+        now: Now,
+    ) -> Result<Outcome, StoreFullError> {
+        let mut counter = self.copy_account(request, now);
+        let outcome = apply(request, held, &mut counter.bucket, now);
+        self.store_account(request, counter)?;
+        Ok(outcome)
+    }
+
+    /// Adds `hits` to the credits of `op`, once for each `id`.
+    pub(crate) fn top_up(
+        &mut self,
+        op: &ChargeOp,
+        id: u64,
+        hits: i64,
+        now: Now,
+    ) -> Result<Balance, TopUpError> {
+        let (now, request) = (self.advance_clock(now), &op.into());
+        let mut counter = self.copy_account(request, now);
+        let Bucket::Account(account) = &mut counter.bucket else { return Err(TopUpError::Full) };
+        let is_new = account.top_up(&op.quota, id, hits, now).map_err(|_| TopUpError::Conflict)?;
+        let hits = account.balance(op.quota.limit);
+        self.store_account(request, counter).map_err(|_| TopUpError::Full)?;
+        Ok(Balance { hits, is_repeated: !is_new })
+    }
+
+    /// Acknowledges a notice, or deletes a counter.
+    pub(crate) fn update_account(&mut self, update: &AccountUpdate) {
+        match update.action {
+            AccountAction::Delete => self.accounts.set(update.key, None),
+            AccountAction::Acknowledge(at) => {
+                self.accounts.update(update.key, |bucket| {
+                    if let Bucket::Account(account) = bucket {
+                        account.acknowledge(at);
+                    }
+                });
+            }
+        }
+    }
+
+    /// Whether the request's counter would be a new one, for which there is no room.
+    pub(super) fn lacks_account(&mut self, request: &ChargeRequest<'_>) -> bool {
+        let is_refused = request.quota.storage == Storage::DurableIfPresent
+            && self.accounts.get(request.key).is_none();
+        self.stats.refused += u64::from(is_refused);
+        is_refused
+    }
+
+    /// Puts back the state of a savepoint, which may be that of a slot.
+    pub(super) fn restore_account(&mut self, key: Key, saved: Option<Bucket>) {
+        let Some(saved) = saved else {
+            if self.accounts.get(key).is_some() {
+                self.accounts.set(key, None);
+            }
+            return;
+        };
+        let now = self.latest();
+        self.accounts.update(key, |bucket| match (&mut *bucket, saved) {
+            (_, saved @ Bucket::Account(_)) => *bucket = saved,
+            (Bucket::Account(moved), slot) => moved.restart_with(slot.hits_without_quota(now)),
+            _ => {}
+        });
+    }
+
+    fn copy_account(&self, request: &ChargeRequest<'_>, now: Now) -> DurableCounter {
+        self.accounts.get(request.key).cloned().unwrap_or_else(|| {
+            let account = self.slot(request.key).map(|it| it.bucket.to_account(request.quota, now));
+            let bucket = Bucket::Account(Box::new(account.unwrap_or_default()));
+            DurableCounter { bucket, text: request.text.to_text().into(), domain: request.domain }
+        })
+    }
+
+    fn store_account(
+        &mut self,
+        request: &ChargeRequest<'_>,
+        counter: DurableCounter,
+    ) -> Result<(), StoreFullError> {
+        let is_blank = counter.account().is_some_and(|account| account.is_blank());
+        if !is_blank && self.lacks_account(request) {
+            return Err(StoreFullError);
+        }
+        if let Some(at) = self.find(request.key) {
+            self.remove(at);
+        }
+        self.accounts.set(request.key, Some(counter));
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+#[path = "durable_tests.rs"]
+mod tests;

@@ -1,0 +1,216 @@
+//! Codec for durable counters, in snapshots and in a single node's journal, and for their commands.
+
+use std::sync::Arc;
+
+use prost::Message as _;
+use tollgate_core::bucket::{
+    Account, Bucket, BucketSnapshot, InvalidBucketError, Notice, PlainSnapshot, WindowTotal,
+};
+use tollgate_core::command::{AccountAction, AccountUpdate};
+use tollgate_core::key::{DomainTag, Key};
+use tollgate_core::limit::Day;
+use tollgate_core::store::DurableCounter;
+use tollgate_core::time::{LogTime, Wall};
+
+use super::error::MalformedError;
+use super::generated as wire;
+use super::primitives::{read_text, required};
+use wire::account_update::Action;
+
+/// A journal's record of one counter.
+#[derive(Clone, Debug)]
+pub struct JournalRecord {
+    /// The counter's key.
+    pub key: Key,
+    counter: Option<DurableCounter>,
+    is_partial: bool,
+}
+
+impl JournalRecord {
+    /// Appends the record that turns `before` into `after`.
+    pub fn encode(
+        key: Key,
+        before: Option<&DurableCounter>,
+        after: Option<&DurableCounter>,
+        buffer: &mut Vec<u8>,
+    ) {
+        let accounts =
+            before.and_then(DurableCounter::account).zip(after.and_then(DurableCounter::account));
+        let message = match accounts {
+            Some((old, new)) if old.past == new.past && old.top_ups == new.top_ups => {
+                let account = Some(Box::new(write_recent(new)));
+                wire::DurableCounter { account, is_partial: true, ..Default::default() }
+            }
+            _ => after.map(write_counter).unwrap_or_default(),
+        };
+        // A vector has no bound to exceed.
+        let _ = wire::DurableCounter { key: Some(key.into()), ..message }.encode(buffer);
+    }
+
+    /// Decodes a record.
+    ///
+    /// # Errors
+    /// [`MalformedError`].
+    pub fn decode(bytes: &[u8]) -> Result<Self, MalformedError> {
+        let message = wire::DurableCounter::decode(bytes)?;
+        let (key, is_partial) = (required("durable.key", message.key)?.into(), message.is_partial);
+        let counter = message.account.is_some().then(|| read_counter(message)).transpose()?;
+        Ok(Self { key, counter, is_partial })
+    }
+
+    /// The counter after this record. A partial record without a counter before it is one that a
+    /// compaction repeats in full.
+    pub fn apply(self, before: Option<&DurableCounter>) -> Option<DurableCounter> {
+        let mut counter = self.counter?;
+        if self.is_partial {
+            let (before, Bucket::Account(new)) = (before?, &mut counter.bucket) else {
+                return None;
+            };
+            let old = before.account()?;
+            (new.past, new.top_ups) = (old.past.clone(), old.top_ups.clone());
+            (counter.text, counter.domain) = (Arc::clone(&before.text), before.domain);
+        }
+        Some(counter)
+    }
+}
+
+/// Encodes a counter without its key.
+pub(super) fn write_counter(counter: &DurableCounter) -> wire::DurableCounter {
+    wire::DurableCounter {
+        account: counter.account().map(|account| Box::new(account.into())),
+        text: counter.text.to_string(),
+        domain: counter.domain.0,
+        ..Default::default()
+    }
+}
+
+pub(super) fn read_counter(
+    message: wire::DurableCounter,
+) -> Result<DurableCounter, MalformedError> {
+    let account = Account::try_from(*required("durable.account", message.account)?)?;
+    let plain = PlainSnapshot::Account(Box::new(account));
+    let bucket = Bucket::from_snapshot(BucketSnapshot { plain, penalty: None })?;
+    let (text, domain) = (read_text(message.text)?.into(), DomainTag(message.domain));
+    Ok(DurableCounter { bucket, text, domain })
+}
+
+/// Encodes what a charge changes on most days.
+fn write_recent(account: &Account) -> wire::Account {
+    let notice = |notice: &Notice| wire::Notice {
+        at: notice.at.as_nanos(),
+        threshold: notice.threshold.map(Into::into),
+        window: Some(notice.window.into()),
+        quota: notice.quota,
+    };
+    wire::Account {
+        window: Some(account.window.into()),
+        hits: account.hits,
+        limit: account.limit,
+        is_endless: account.is_endless,
+        notifies: account.notifies,
+        threshold: account.threshold.into(),
+        granted: account.granted,
+        hits_at_top_up: account.hits_at_top_up,
+        cleared_at: account.cleared_at.as_nanos(),
+        day: account.day.0.into(),
+        day_hits: account.day_hits,
+        notices: account.notices.iter().map(notice).collect(),
+        notices_dropped: account.notices_dropped,
+        kept_until: account.kept_until.as_nanos(),
+        other_limits: account.other_thresholds.iter().map(|(limit, _)| *limit).collect(),
+        other_thresholds: account.other_thresholds.iter().map(|(_, it)| u32::from(*it)).collect(),
+        ..Default::default()
+    }
+}
+
+impl From<&Account> for wire::Account {
+    fn from(account: &Account) -> Self {
+        let top_ups = account.top_ups.as_deref().unwrap_or_default();
+        let (top_up_ids, top_up_hits) = top_ups.iter().copied().unzip();
+        let past = account.past.as_deref().unwrap_or_default().to_vec();
+        Self { past, top_up_ids, top_up_hits, ..write_recent(account) }
+    }
+}
+
+impl TryFrom<wire::Account> for Account {
+    type Error = MalformedError;
+
+    fn try_from(message: wire::Account) -> Result<Self, MalformedError> {
+        if message.top_up_ids.len() != message.top_up_hits.len() {
+            return Err(InvalidBucketError::Account.into());
+        }
+        let top_ups = message.top_up_ids.into_iter().zip(message.top_up_hits);
+        let notice = |notice: wire::Notice| {
+            Ok::<_, MalformedError>(Notice {
+                at: Wall::from_nanos(notice.at),
+                threshold: notice.threshold.map(|it| narrow("notice.threshold", it)).transpose()?,
+                window: required("notice.window", notice.window)?.try_into()?,
+                quota: notice.quota,
+            })
+        };
+        Ok(Self {
+            window: required("account.window", message.window)?.try_into()?,
+            hits: message.hits,
+            limit: message.limit,
+            is_endless: message.is_endless,
+            notifies: message.notifies,
+            threshold: narrow("account.threshold", message.threshold)?,
+            granted: message.granted,
+            hits_at_top_up: message.hits_at_top_up,
+            cleared_at: LogTime::from_nanos(message.cleared_at),
+            day: Day(narrow("account.day", message.day)?),
+            day_hits: message.day_hits,
+            past: (!message.past.is_empty()).then(|| message.past.into()),
+            top_ups: (top_ups.len() > 0).then(|| top_ups.collect()),
+            notices: message.notices.into_iter().map(notice).collect::<Result<_, _>>()?,
+            notices_dropped: message.notices_dropped,
+            kept_until: Wall::from_nanos(message.kept_until),
+            other_thresholds: (message.other_limits.into_iter().zip(message.other_thresholds))
+                .map(|(limit, it)| Ok((limit, narrow("account.other_thresholds", it)?)))
+                .collect::<Result<_, MalformedError>>()?,
+        })
+    }
+}
+
+impl From<WindowTotal> for wire::WindowTotal {
+    fn from(window: WindowTotal) -> Self {
+        let (starts, ends) = (window.starts.as_nanos(), window.ends.as_nanos());
+        Self { starts, ends, first_day: window.first_day.0.into(), hits: window.hits }
+    }
+}
+
+impl TryFrom<wire::WindowTotal> for WindowTotal {
+    type Error = MalformedError;
+
+    fn try_from(window: wire::WindowTotal) -> Result<Self, MalformedError> {
+        let (starts, ends) = (Wall::from_nanos(window.starts), Wall::from_nanos(window.ends));
+        let first_day = Day(narrow("window.first_day", window.first_day)?);
+        Ok(Self { starts, ends, first_day, hits: window.hits })
+    }
+}
+
+impl From<&AccountUpdate> for wire::AccountUpdate {
+    fn from(update: &AccountUpdate) -> Self {
+        let action = match update.action {
+            AccountAction::Acknowledge(at) => Action::Acknowledge(at.as_nanos()),
+            AccountAction::Delete => Action::Delete(wire::Done {}),
+        };
+        Self { key: Some(update.key.into()), action: Some(action) }
+    }
+}
+
+impl TryFrom<wire::AccountUpdate> for AccountUpdate {
+    type Error = MalformedError;
+
+    fn try_from(update: wire::AccountUpdate) -> Result<Self, MalformedError> {
+        let action = match required("account_update.action", update.action)? {
+            Action::Acknowledge(at) => AccountAction::Acknowledge(Wall::from_nanos(at)),
+            Action::Delete(_) => AccountAction::Delete,
+        };
+        Ok(Self { key: required("account_update.key", update.key)?.into(), action })
+    }
+}
+
+fn narrow<T: TryFrom<u32>>(what: &'static str, found: u32) -> Result<T, MalformedError> {
+    T::try_from(found).map_err(|_| MalformedError::OutOfRange { what, found: found.into() })
+}

@@ -1,0 +1,163 @@
+//! Clients, their credits and their usage history, as operators see them.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+/// A client's record.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "Client"))]
+pub struct ClientRow {
+    /// The `client` of its API keys and JWTs.
+    pub name: String,
+    /// The tier of all its keys and JWTs. Null if each has its own.
+    pub tier: Option<String>,
+    /// Its own quotas for limits by `client`, such as `{"monthly": "250000", "rate": "50/s"}`.
+    pub limits: BTreeMap<String, String>,
+    /// The day on which its months start. Null means the first.
+    pub billing_day: Option<u8>,
+    /// Notes for operators, which the usage export and webhooks repeat.
+    pub labels: BTreeMap<String, String>,
+    /// The providers whose credentials may name the client.
+    pub providers: Vec<String>,
+    /// `active` or `suspended`.
+    pub status: String,
+    /// The creation time.
+    pub created_at: String,
+    /// The time of the last change.
+    pub changed_at: String,
+    /// Its latest audit events, newest first. Only in `GET /v1/clients/NAME`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub trail: Vec<TrailRow>,
+    /// Warnings about the record, such as a tier that is not configured.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+/// A change to a client, its API keys or its credits.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "ClientEvent"))]
+pub struct TrailRow {
+    /// The time of the change.
+    pub at: String,
+    /// The caller.
+    pub who: String,
+    /// The audit event's action, such as `client_changed`.
+    pub action: String,
+    /// What changed.
+    pub detail: String,
+}
+
+/// The response of `GET /v1/clients`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Clients {
+    /// The clients that have a record, sorted by name.
+    pub clients: Vec<ClientRow>,
+    /// The value of `after` for the next page. Absent on the last page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<String>,
+    /// The configured tiers.
+    pub tiers: Vec<String>,
+    /// Whether records are kept in memory only, and lost on shutdown.
+    pub end_with_node: bool,
+}
+
+/// The response of a change to a client.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct ClientChanged {
+    /// The client before the change. Null if it was created.
+    pub before: Option<ClientRow>,
+    /// The client after the change. Null if it was deleted.
+    pub after: Option<ClientRow>,
+    /// Whether this was a dry run, which changes nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
+}
+
+/// The response of `POST /v1/credits`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct CreditsChanged {
+    /// The counter's key, as 32 hexadecimal digits.
+    pub key: String,
+    /// The limit's name.
+    pub limit: String,
+    /// The values that select the counter, such as `client=acme`.
+    pub of: String,
+    /// The requested change.
+    pub amount: i64,
+    /// The credits that are left now; negative for a debt.
+    pub balance: i64,
+    /// Whether an earlier call had the same `id`, so that this one changed nothing.
+    pub repeated: bool,
+    /// Warnings, such as a client that has neither a record nor an API key.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+    /// Whether this was a dry run, which changes nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
+}
+
+/// The response of `GET /v1/usage/history`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct UsageHistory {
+    /// The totals. A counter's are adjacent and oldest first; counters have no meaningful order.
+    pub totals: Vec<UsageTotal>,
+    /// The value of `after` for the next page. Absent on the last page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<String>,
+    /// Warnings, such as a period that is older than the history.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+impl UsageHistory {
+    /// Parses a response. An export has millions of rows, and the command line's own code is not
+    /// optimized.
+    ///
+    /// # Errors
+    /// The response has another form.
+    pub fn from_json(json: &[u8]) -> serde_json::Result<Self> {
+        serde_json::from_slice(json)
+    }
+}
+
+/// The hits of one metered counter in one window, or on one day.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct UsageTotal {
+    /// The client. Null if the limit does not count by `client`.
+    pub client: Option<String>,
+    /// The limit's name.
+    pub limit: String,
+    /// The counter's other values, such as `route=orders`. May be empty.
+    pub of: String,
+    /// The day, or the window's first day, in the limit's time zone: `2026-11-01`.
+    pub date: String,
+    /// The window's start. Null for a day.
+    pub start: Option<String>,
+    /// The window's end, which is not part of it. Null for a day.
+    pub end: Option<String>,
+    /// Allowed hits, less refunds.
+    pub used: u64,
+    /// Whether the window has ended, so that the total is final.
+    pub closed: bool,
+    /// The tier in the client's record now.
+    pub tier: Option<String>,
+    /// The labels in the client's record now.
+    pub labels: BTreeMap<String, String>,
+}
+
+/// The response of `POST /v1/usage/delete`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct UsageDeleted {
+    /// The number of deleted counters.
+    pub deleted: usize,
+    /// Whether this was a dry run, which changes nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
+}

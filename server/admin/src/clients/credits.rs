@@ -1,0 +1,254 @@
+//! Adds and removes credits, and deletes durable counters.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use tollgate_admin_api::view::{CreditsChanged, UsageDeleted};
+use tollgate_auth::{LimitAttribute, RouteLimit};
+use tollgate_config::excerpt;
+use tollgate_core::command::{AccountAction, AccountUpdate};
+use tollgate_core::descriptor::{Descriptor, HITS_MAX, Request};
+use tollgate_core::limit::{NAMED_DOMAIN, Quota};
+use tollgate_core::plan::Operation;
+use tollgate_core::store::{Balance, DurableCounter};
+use tollgate_core::text::counted;
+use tollgate_registry::TrailEntry;
+use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING, UNKNOWN};
+use tollgate_service::decide::DecideError;
+use tollgate_service::ledger::{AccountCursor, CounterName};
+use tollgate_service::snapshot::{ActiveConfig, RecordUse};
+
+use super::ClientHandler;
+use super::request::{CreditsRequest, PurgeRequest};
+use crate::counters::{format_key, quotas};
+use crate::error::{ApiError, ApiResult};
+use crate::keys::quote;
+use crate::keys::request::text;
+use crate::request::Write;
+use crate::warnings;
+
+/// Counters that one command deletes.
+const DELETED_PER_COMMAND: usize = 256;
+
+impl ClientHandler<'_> {
+    pub(crate) async fn top_up(
+        &self,
+        write: Write<'_>,
+        request: CreditsRequest,
+    ) -> ApiResult<CreditsChanged> {
+        let CreditsRequest { limit, client, mut values, amount, id } = request;
+        let (active, id) = (self.decider.snapshot(), text("id", id)?);
+        if id.is_empty() {
+            let message = "`id` is required: name this change, so that a retry does not repeat it";
+            return Err(ApiError::bad_request(message));
+        }
+        if !(1..=HITS_MAX).contains(&amount.unsigned_abs()) {
+            let message = format!(
+                "`amount` must be from 1 to {HITS_MAX}, or as much below 0, found {amount}"
+            );
+            return Err(ApiError::bad_request(message));
+        }
+        values.extend((!client.is_empty()).then(|| ("client".to_owned(), client)));
+        let named = credit_limit(&active, &limit)?;
+        let counted = counted_values(&active, named, &values)?;
+        let entries: Vec<_> = named.entries(&counted).collect();
+        let descriptors = [Descriptor { entries: &entries, limit_override: None, charge: None }];
+        let request = Request { domain: NAMED_DOMAIN, descriptors: &descriptors, hits_addend: 1 };
+        let plan = self.decider.plan(&active, &request, RecordUse::Quotas);
+        let Some(mut operation) =
+            plan.operations.first().copied().filter(|it| it.quota.is_durable())
+        else {
+            return Err(ApiError::bad_request(format!(
+                "cannot keep credits in this counter of `{limit}`, because it can be evicted; count \
+                 by `client`, `user`, `key` or a claim"
+            )));
+        };
+        operation.quota = self.owner_quota(&active, &operation);
+        // An unlimited tier has no balance, so show the one that the client has without it.
+        if let Some(default) = named.quota.filter(|_| operation.quota.is_unlimited()) {
+            operation.quota = operation.quota.with_numbers_of(default);
+        }
+        let of =
+            Vec::from_iter(entries.iter().skip(1).map(|it| format!("{}={}", it.key, it.value)))
+                .join(" ");
+        let (label, client) = (format!("{limit} {of}"), values.get("client").map(String::as_str));
+        let balance = match write.dry_run {
+            true => self.preview_top_up(&operation, amount),
+            false => self.apply_top_up(write, &operation, &label, &id, amount).await?,
+        };
+        if let Some(client) = client.filter(|_| !write.dry_run && !balance.is_repeated) {
+            let detail = format!("{limit} {amount:+} id={} balance={}", quote(&id), balance.hits);
+            let entry = TrailEntry::new(
+                write.actor,
+                Action::CreditsChanged,
+                &detail,
+                self.decider.clock().wall(),
+            );
+            self.registry.note_in_trail(client, &entry).await;
+        }
+        Ok(CreditsChanged {
+            key: format_key(operation.key),
+            limit,
+            of,
+            amount,
+            balance: balance.hits,
+            repeated: balance.is_repeated,
+            warnings: Vec::from_iter(client.and_then(|client| self.warn_of_stranger(client))),
+            dry_run: write.dry_run,
+        })
+    }
+
+    /// The credits that the counter's owner starts with, which a key's tier may set.
+    fn owner_quota(&self, active: &ActiveConfig, operation: &Operation<'_>) -> Quota {
+        let (label, now) = (operation.label.to_text(), self.decider.clock().wall());
+        let candidates =
+            quotas::candidates(active, self.registry, now, None, [&*label].into_iter()).concat();
+        let last = self.decider.ledger().bucket(operation.key).and_then(|it| it.account()?.limit);
+        let likeliest = candidates.iter().find(|it| Some(it.limit) == last).or(candidates.first());
+        likeliest.map_or(operation.quota, |quota| operation.quota.with_numbers_of(*quota))
+    }
+
+    fn preview_top_up(&self, operation: &Operation<'_>, amount: i64) -> Balance {
+        let bucket = self.decider.ledger().bucket(operation.key);
+        let account = bucket.and_then(|it| it.account().cloned()).unwrap_or_default();
+        let hits = account.balance(operation.quota.limit).saturating_add(amount);
+        Balance { hits, is_repeated: false }
+    }
+
+    async fn apply_top_up(
+        &self,
+        write: Write<'_>,
+        operation: &Operation<'_>,
+        label: &str,
+        id: &str,
+        amount: i64,
+    ) -> ApiResult<Balance> {
+        let log = |log: fn(&AuditEvent<'_>), before: &str, after: &str| {
+            let (action, target) = (Action::CreditsChanged, &format_key(operation.key));
+            let after = &format!("{after} amount={amount:+} id={}", quote(id));
+            log(&AuditEvent { who: write.actor, action, target, label, before: &before, after });
+        };
+        let (top_up, unknown) = (self.decider.top_up(operation, id, amount), || {
+            log(audit::write_unknown, UNKNOWN, UNKNOWN);
+        });
+        match audit::track(top_up, |error| error.may_be_executed(), unknown).await {
+            Ok(balance) if balance.is_repeated => Ok(balance),
+            Ok(balance) => {
+                log(
+                    audit::write,
+                    &balance.hits.saturating_sub(amount).to_string(),
+                    &balance.hits.to_string(),
+                );
+                Ok(balance)
+            }
+            Err(DecideError::Conflict) => Err(ApiError::conflict(format!(
+                "the ID `{}` was already used for another amount in this counter; choose a new ID",
+                excerpt(id)
+            ))),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// A misspelt name would take the credits without an error.
+    fn warn_of_stranger(&self, client: &str) -> Option<String> {
+        let has_key =
+            || !self.registry.list_keys(None, 1, |key| *key.client == *client).0.is_empty();
+        let is_known = self.registry.get_client(client).is_some() || has_key();
+        (!is_known).then(|| {
+            format!(
+                "client `{}` has neither a record nor an API key; check its name",
+                excerpt(client)
+            )
+        })
+    }
+
+    pub(crate) async fn purge(
+        &self,
+        Write { actor, dry_run }: Write<'_>,
+        PurgeRequest { limit, client }: PurgeRequest,
+    ) -> ApiResult<UsageDeleted> {
+        if limit.is_empty() && client.is_empty() {
+            return Err(ApiError::bad_request(
+                "`limit` or `client` is required: select the counters to delete",
+            ));
+        }
+        let is_wanted = |counter: &DurableCounter| {
+            CounterName::parse(&counter.text).is_some_and(|name| {
+                (limit.is_empty() || name.limit == limit)
+                    && (client.is_empty() || name.client() == Some(&client))
+            })
+        };
+        let (ledger, mut updates, mut page) = (self.decider.ledger(), Vec::new(), Vec::new());
+        ledger.catch_up().await.map_err(DecideError::from)?;
+        let mut cursor = Some(AccountCursor::default());
+        while let Some(from) = cursor {
+            cursor = ledger.read_accounts(from, is_wanted, &mut page);
+            updates.extend(
+                page.drain(..).map(|(key, _)| AccountUpdate { key, action: AccountAction::Delete }),
+            );
+            tokio::task::yield_now().await;
+        }
+        let deleted = updates.len();
+        if !dry_run {
+            let target = &format!("limit={} client={}", quote(&limit), quote(&client));
+            let log = |log: fn(&AuditEvent<'_>)| {
+                let (action, before) = (Action::CountersPurged, &counted(deleted, "counter"));
+                log(&AuditEvent {
+                    who: actor,
+                    action,
+                    target,
+                    label: target,
+                    before,
+                    after: &NOTHING,
+                });
+            };
+            let deleting = async {
+                for updates in updates.chunks(DELETED_PER_COMMAND) {
+                    self.decider.update_accounts(updates.to_vec()).await?;
+                }
+                Ok::<_, DecideError>(())
+            };
+            audit::track(deleting, |_| true, || log(audit::write_unknown)).await?;
+            log(audit::write);
+            let entry =
+                TrailEntry::new(actor, Action::CountersPurged, target, self.decider.clock().wall());
+            self.registry.note_in_trail(&client, &entry).await;
+        }
+        Ok(UsageDeleted { deleted, dry_run })
+    }
+}
+
+fn credit_limit<'a>(active: &'a ActiveConfig, name: &str) -> ApiResult<&'a RouteLimit> {
+    let has_credits = |limit: &&RouteLimit| limit.quota.is_some_and(|it| it.window.is_endless());
+    active.authorization.named_limit(name).filter(has_credits).ok_or_else(|| {
+        let no_credits =
+            || format!("limit `{}` has no credits; they require `window: never`", excerpt(name));
+        ApiError::bad_request(warnings::limit_name(active, name).unwrap_or_else(no_credits))
+    })
+}
+
+/// The values in the order of the limit's keys, spelled as routes count them.
+fn counted_values<'a>(
+    active: &ActiveConfig,
+    limit: &RouteLimit,
+    values: &'a BTreeMap<String, String>,
+) -> ApiResult<Vec<Cow<'a, str>>> {
+    let sources = active.authorization.value_sources.get(&limit.name);
+    let value = |(key, _): &(std::sync::Arc<str>, LimitAttribute)| {
+        let value = values.get(&**key)?;
+        Some(
+            sources
+                .and_then(|it| it.get(key))
+                .map_or(Cow::Borrowed(&**value), |it| it.counted(value)),
+        )
+    };
+    values.values().try_for_each(|value| text("values", value.clone()).map(drop))?;
+    let counted: Option<Vec<_>> = limit.by.iter().map(value).collect();
+    counted.filter(|counted| counted.len() == values.len()).ok_or_else(|| {
+        let keys = Vec::from_iter(limit.by.iter().map(|(key, _)| &**key)).join(", ");
+        ApiError::bad_request(format!(
+            "limit `{}` counts by `[{keys}]`; give a value for exactly these keys",
+            limit.name
+        ))
+    })
+}

@@ -1,0 +1,259 @@
+//! Admin endpoints for the records of clients, their credits and their usage history.
+
+mod credits;
+mod history;
+pub(crate) mod request;
+
+use tollgate_admin_api::view::{ClientChanged, ClientRow, Clients, TrailRow};
+use tollgate_auth::{Client, ProviderKind, QuotaOverride};
+use tollgate_config::{KeyQuotaText, excerpt};
+use tollgate_raft::node::WriteError;
+use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
+use tollgate_registry::{KeyError, Registry, TrailEntry};
+use tollgate_service::decide::Decider;
+use tollgate_service::snapshot::Authorization;
+use tollgate_telemetry::time_format::rfc3339;
+
+pub(crate) use self::history::HistoryQuery;
+use self::request::{CreateClientRequest, UpdateClientRequest};
+use crate::error::{ApiError, ApiResult};
+use crate::keys::quote;
+use crate::request::{Query, Write};
+use crate::{caller, codes, warnings};
+
+/// Attempts for a change that conflicts with another.
+const ATTEMPTS: usize = 16;
+
+/// Lists and changes clients. The decider has the configuration and the counters.
+#[derive(Clone, Copy)]
+pub(crate) struct ClientHandler<'a> {
+    pub(crate) decider: &'a Decider,
+    pub(crate) registry: &'a Registry,
+}
+
+impl ClientHandler<'_> {
+    pub(crate) fn list(&self, query: &str) -> ApiResult<Clients> {
+        let query = Query::parse(query, &["contains", "tier", "status", "after", "limit"])?;
+        let (part, tier, wanted) = (
+            query.text("contains").map(str::to_lowercase),
+            query.text("tier"),
+            query.text("status"),
+        );
+        if let Some(other) = wanted.filter(|it| !matches!(*it, "active" | "suspended")) {
+            return Err(ApiError::bad_request(format!(
+                "`status` must be `active` or `suspended`, found `{other}`"
+            )));
+        }
+        let is_match = |client: &Client| {
+            let labels = client.labels.iter().map(|(name, value)| format!("{name}={value}"));
+            let mut texts = std::iter::once(client.name.to_string()).chain(labels);
+            tier.is_none_or(|tier| client.tier.as_deref() == Some(tier))
+                && wanted.is_none_or(|wanted| wanted == status(client))
+                && part
+                    .as_ref()
+                    .is_none_or(|part| texts.any(|text| text.to_lowercase().contains(part)))
+        };
+        let (clients, has_more) =
+            self.registry.list_clients(query.text("after"), query.page_size()?, is_match);
+        Ok(Clients {
+            next: clients.last().filter(|_| has_more).map(|client| client.name.to_string()),
+            clients: clients.iter().map(|client| self.row(client)).collect(),
+            tiers: caller::texts(&self.decider.active().authorization.tiers),
+            end_with_node: !self.registry.is_durable(),
+        })
+    }
+
+    pub(crate) fn show(&self, name: &str) -> ApiResult<ClientRow> {
+        let (client, _) = self.registry.get_client(name).ok_or_else(|| unknown(name))?;
+        let row = |TrailEntry { at, who, action, detail }| TrailRow {
+            at: rfc3339(at),
+            who,
+            action,
+            detail,
+        };
+        Ok(ClientRow {
+            trail: self.registry.trail(name).into_iter().rev().map(row).collect(),
+            ..self.row(&client)
+        })
+    }
+
+    pub(crate) async fn create(
+        &self,
+        write: Write<'_>,
+        request: CreateClientRequest,
+    ) -> ApiResult<ClientChanged> {
+        let ((name, mut change), active) = (request.split()?, self.decider.snapshot());
+        let mut notes = Vec::new();
+        if change.providers.is_none() {
+            change.providers = Some(default_providers(&active.authorization, &mut notes)?);
+        }
+        if !self.registry.is_durable() {
+            notes.push(
+                "clients are lost on restart; set `node.data_dir` or `cluster.data_dir`".to_owned(),
+            );
+        }
+        let new = Client {
+            name: name.clone(),
+            created: self.decider.clock().wall(),
+            ..Client::default()
+        };
+        let create = |before: Option<&Client>| match before {
+            None => change.apply_to(new.clone(), &active.authorization).map(Some),
+            Some(_) => Err(ApiError::conflict(format!(
+                "client `{}` already exists; change it with `tollgate clients set`",
+                excerpt(&name)
+            ))),
+        };
+        let mut changed = self.edit(write, &name, Action::ClientCreated, create).await?;
+        changed.after.iter_mut().for_each(|row| row.warnings.append(&mut notes));
+        Ok(changed)
+    }
+
+    pub(crate) async fn update(
+        &self,
+        write: Write<'_>,
+        name: &str,
+        change: UpdateClientRequest,
+    ) -> ApiResult<ClientChanged> {
+        let active = self.decider.snapshot();
+        let update = |before: Option<&Client>| {
+            change
+                .apply_to(before.ok_or_else(|| unknown(name))?.clone(), &active.authorization)
+                .map(Some)
+        };
+        self.edit(write, name, Action::ClientChanged, update).await
+    }
+
+    pub(crate) async fn delete(&self, write: Write<'_>, name: &str) -> ApiResult<ClientChanged> {
+        let delete = |before: Option<&Client>| before.map(|_| None).ok_or_else(|| unknown(name));
+        self.edit(write, name, Action::ClientDeleted, delete).await
+    }
+
+    /// Replaces a record by compare-and-swap. `None` stands for no record.
+    async fn edit(
+        &self,
+        Write { actor, dry_run }: Write<'_>,
+        name: &str,
+        action: Action,
+        edit: impl Fn(Option<&Client>) -> ApiResult<Option<Client>>,
+    ) -> ApiResult<ClientChanged> {
+        for _ in 0..ATTEMPTS {
+            let (before, revision) = self.registry.get_client(name).unzip();
+            let (revision, now) = (revision.unwrap_or(0), self.decider.clock().wall());
+            let after = edit(before.as_ref())?.map(|client| Client { changed: now, ..client });
+            let [old, new] =
+                [&before, &after].map(|it| it.as_ref().map(describe).unwrap_or_default());
+            let log = |write: fn(&AuditEvent<'_>)| {
+                let [before, after] = [&old, &new]
+                    .map(|it| if it.is_empty() { NOTHING.to_owned() } else { it.join(" ") });
+                write(&AuditEvent {
+                    who: actor,
+                    action,
+                    target: name,
+                    label: name,
+                    before: &before,
+                    after: &after,
+                });
+            };
+            let entry = TrailEntry::new(actor, action, &difference(&old, &new), now);
+            let store = async {
+                match &after {
+                    Some(client) => self.registry.put_client(client, revision, &entry).await,
+                    None => self.registry.delete_client(name, revision).await,
+                }
+            };
+            if !dry_run && old != new {
+                if !audit::track(store, WriteError::is_in_doubt, || log(audit::write_unknown))
+                    .await?
+                {
+                    continue;
+                }
+                log(audit::write);
+            }
+            let [before, after] =
+                [&before, &after].map(|it| it.as_ref().map(|client| self.row(client)));
+            return Ok(ClientChanged { before, after, dry_run });
+        }
+        Err(KeyError::Busy.into())
+    }
+
+    fn row(&self, client: &Client) -> ClientRow {
+        ClientRow {
+            name: client.name.to_string(),
+            tier: client.tier.clone().map(String::from),
+            limits: caller::rates(&client.quotas),
+            billing_day: client.billing_day,
+            labels: client.labels.clone(),
+            providers: caller::texts(&client.providers),
+            status: status(client).to_owned(),
+            created_at: rfc3339(client.created),
+            changed_at: rfc3339(client.changed),
+            trail: Vec::new(),
+            warnings: warnings::client(&self.decider.active(), client),
+        }
+    }
+}
+
+fn unknown(name: &str) -> ApiError {
+    let message =
+        format!("client `{}` has no record; add one with `tollgate clients create`", excerpt(name));
+    ApiError::new(codes::NO_CLIENT, message)
+}
+
+const fn status(client: &Client) -> &'static str {
+    if client.is_suspended { "suspended" } else { "active" }
+}
+
+/// Only an operator chooses the client of an API key, whereas an issuer can name any.
+fn default_providers(
+    authorization: &Authorization,
+    notes: &mut Vec<String>,
+) -> ApiResult<Vec<String>> {
+    let all = authorization.authorizer.providers();
+    let names = |are_keys: bool| {
+        let matching =
+            all.iter().filter(|it| matches!(it.kind, ProviderKind::ApiKey { .. }) == are_keys);
+        Vec::from_iter(matching.map(|provider| provider.name.to_string()))
+    };
+    let (keys, others) = (names(true), names(false));
+    let listed = format!("`{}`", others.join("`, `"));
+    match (keys.len(), others.len()) {
+        (_, 0) => Ok(keys),
+        (0, 1) => Ok(others),
+        (0, _) => Err(ApiError::bad_request(format!(
+            "`providers` is required: choose which of {listed} may name this client, as with `--provider`"
+        ))),
+        _ => {
+            notes.push(format!("only API keys may name this client; to allow {listed} too, list all with `--provider`"));
+            Ok(keys)
+        }
+    }
+}
+
+/// A client in an audit event: `status=active tier=pro monthly=250000`.
+fn describe(client: &Client) -> Vec<String> {
+    let mut parts = vec![format!("status={}", status(client))];
+    parts.extend(client.tier.iter().map(|tier| format!("tier={}", quote(tier))));
+    parts.extend(client.billing_day.map(|day| format!("billing_day={day}")));
+    parts.push(format!("providers={}", quote(&client.providers.join(","))));
+    let quota =
+        |QuotaOverride { limit, quota }: &_| format!("limit.{limit}={}", KeyQuotaText(*quota));
+    parts.extend(client.quotas.iter().map(quota));
+    parts
+        .extend(client.labels.iter().map(|(name, value)| format!("label.{name}={}", quote(value))));
+    parts
+}
+
+/// The parts that differ: `tier=free → tier=pro`.
+fn difference(old: &[String], new: &[String]) -> String {
+    let only = |own: &[String], other: &[String]| {
+        let parts: Vec<_> =
+            own.iter().filter(|part| !other.contains(part)).map(String::as_str).collect();
+        if parts.is_empty() { NOTHING.to_owned() } else { parts.join(" ") }
+    };
+    if old.is_empty() {
+        new.join(" ")
+    } else {
+        format!("{} → {}", only(old, new), only(new, old))
+    }
+}

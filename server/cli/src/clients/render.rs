@@ -1,0 +1,84 @@
+//! Human-readable output for clients.
+
+use std::collections::BTreeMap;
+
+use tollgate_admin_api::view::{ClientChanged, ClientRow, Clients, TrailRow};
+
+use crate::output::{Cell, Style, Table, Tone, cell, sanitize};
+
+pub(super) fn list(page: &Clients, style: &Style) -> String {
+    let mut table = Table::new(&[
+        "=NAME",
+        "TIER",
+        "LIMITS",
+        ">BILLING DAY",
+        "STATUS",
+        "LABELS",
+        "+PROVIDERS",
+        "+CREATED",
+    ]);
+    for client in &page.clients {
+        table.row([
+            Cell::from(client.name.clone()),
+            cell(client.tier.as_ref()).into(),
+            pairs(&client.limits).into(),
+            cell(client.billing_day).into(),
+            Cell::toned(&client.status, (client.status != "active").then_some(Tone::Bad)),
+            pairs(&client.labels).into(),
+            providers(client).into(),
+            client.created_at.clone().into(),
+        ]);
+    }
+    table.text(style, "No matching clients")
+}
+
+pub(super) fn detail(client: &ClientRow, style: &Style) -> String {
+    let mut text =
+        format!("{}\n{}", style.tone(Tone::Heading, sanitize(&client.name)), fields(client));
+    text.push_str(&format!("  {:<13}{}\n", "created", sanitize(&client.created_at)));
+    let mut trail = Table::new(&["TIME", "WHO", "ACTION", "CHANGE"]);
+    for TrailRow { at, who, action, detail } in &client.trail {
+        trail.row([at, who, action, detail].map(String::clone));
+    }
+    format!("{text}\n{}", trail.text(style, "No audit events"))
+}
+
+pub(super) fn change(
+    ClientChanged { before, after, dry_run }: &ClientChanged,
+    _: &Style,
+) -> String {
+    let (verbs, client) = match (before, after) {
+        (None, Some(new)) => (["Created", "Would create"], new),
+        (Some(old), Some(new)) if old.status == new.status => (["Updated", "Would update"], new),
+        (_, Some(new)) if new.status == "active" => (["Resumed", "Would resume"], new),
+        (_, Some(new)) => (["Suspended", "Would suspend"], new),
+        (Some(old), None) => (["Deleted the record of", "Would delete the record of"], old),
+        (None, None) => return String::new(),
+    };
+    let rest = after
+        .as_ref()
+        .map_or_else(|| "Its API keys, credits and history stay.\n".to_owned(), fields);
+    format!("{} client {}\n{rest}", verbs[usize::from(*dry_run)], sanitize(&client.name))
+}
+
+fn fields(client: &ClientRow) -> String {
+    let fields = [
+        ("status", client.status.clone()),
+        ("tier", cell(client.tier.as_ref())),
+        ("limits", pairs(&client.limits)),
+        ("billing day", cell(client.billing_day)),
+        ("labels", pairs(&client.labels)),
+        ("providers", providers(client)),
+    ];
+    fields.map(|(name, value)| format!("  {name:<13}{}\n", sanitize(&value))).concat()
+}
+
+fn pairs(pairs: &BTreeMap<String, String>) -> String {
+    let text =
+        Vec::from_iter(pairs.iter().map(|(name, value)| format!("{name}={value}"))).join(" ");
+    cell(Some(text).filter(|text| !text.is_empty()))
+}
+
+fn providers(client: &ClientRow) -> String {
+    cell(Some(client.providers.join(",")).filter(|text| !text.is_empty()))
+}

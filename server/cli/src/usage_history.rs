@@ -1,0 +1,92 @@
+//! `tollgate usage --period`: the totals of metered limits.
+
+use std::collections::BTreeSet;
+
+use clap::Args;
+use tollgate_admin_api::query::encode;
+use tollgate_admin_api::usage_csv;
+use tollgate_admin_api::view::{UsageHistory, UsageTotal};
+
+use super::client::{AdminClient, ListRequest, Watch};
+use super::error::CliResult;
+use super::exit::Exit;
+use super::output::{Style, Table, cell, print_out, print_warnings};
+
+/// The lowest priority.
+const NICENESS: i32 = 19;
+
+/// The flags of `tollgate usage` that select the history.
+#[derive(Debug, Args)]
+pub(super) struct HistoryArgs {
+    /// Print the totals of this year, month or day, such as `2026-11`, or of `all`
+    #[arg(long, conflicts_with_all = ["user", "tier", "after", "watch"])]
+    period: Option<String>,
+    /// With `--period`, one row for each `window` or each `day` [default: window]
+    #[arg(long, value_name = "UNIT", requires = "period", value_parser = ["window", "day"])]
+    #[arg(hide_possible_values = true)]
+    by: Option<String>,
+    /// With `--period`, only the limit with this name
+    #[arg(long, value_name = "NAME", requires = "period")]
+    limit: Option<String>,
+}
+
+impl HistoryArgs {
+    /// Prints the history, if it was asked for.
+    pub(super) fn run(&self, node: &AdminClient, client: Option<&str>) -> Option<CliResult> {
+        let [period, by, name, client] =
+            [Some(self.period.as_deref()?), self.by.as_deref(), self.limit.as_deref(), client]
+                .map(|it| encode(it.unwrap_or_default()));
+        // An unset shell variable must not export everything.
+        let period = if period.is_empty() { "%20" } else { &period };
+        Some(print(
+            node,
+            format!("/v1/usage/history?period={period}&by={by}&name={name}&client={client}"),
+        ))
+    }
+}
+
+fn print(node: &AdminClient, target: String) -> CliResult {
+    // An export often runs beside its node, whose requests must not wait for a core.
+    let _ = rustix::process::nice(NICENESS);
+    let ((is_csv, node), request) =
+        (node.without_csv(), ListRequest::paged(target, "totals", None, None));
+    if is_csv {
+        let (mut totals, mut warnings) = (Vec::new(), BTreeSet::new());
+        node.read_pages(&request, |page| {
+            let mut page = page.read_with(UsageHistory::from_json)?;
+            totals.append(&mut page.totals);
+            warnings.extend(page.warnings);
+            Ok(page.next)
+        })?;
+        print_warnings(&warnings);
+        print_out(&usage_csv::write(&totals))?;
+    } else {
+        let names =
+            |all: &UsageHistory| all.totals.iter().filter_map(|it| it.client.clone()).collect();
+        node.list(Watch::default(), &request, names, table)?;
+    }
+    Ok(Exit::Success)
+}
+
+fn table(history: &UsageHistory, style: &Style) -> String {
+    let mut totals: Vec<_> = history.totals.iter().collect();
+    totals.sort_unstable();
+    let scope = if totals.iter().all(|total| total.of.is_empty()) { "+SCOPE" } else { "SCOPE" };
+    let mut table =
+        Table::new(&["CLIENT", "LIMIT", scope, "DATE", "+START", "+END", ">USED", "STATE", "TIER"]);
+    for UsageTotal { client, limit, of, date, start, end, used, closed, tier, .. } in totals {
+        let state = if *closed { "closed" } else { "open" };
+        table.row([
+            cell(client.as_ref()),
+            limit.clone(),
+            cell(Some(of).filter(|of| !of.is_empty())),
+            date.clone(),
+            cell(start.as_ref()),
+            cell(end.as_ref()),
+            used.to_string(),
+            state.to_owned(),
+            cell(tier.as_ref()),
+        ]);
+    }
+    table.text(style, "No metered usage in this period")
+}

@@ -1,0 +1,126 @@
+//! Fits commands to a cluster whose feature level is below this version's.
+
+use tollgate_core::command::{ChargeOp, Command};
+use tollgate_core::key::KeySecret;
+use tollgate_core::limit::{ColdStartMode, Excess, NAMED_DOMAIN, Quota};
+use tollgate_core::plan::{INLINE_LABEL, Label};
+use tollgate_raft::meta::{
+    LEVEL_MIN, LEVEL_OF_ADMISSIONS, LEVEL_OF_BLOCKS, LEVEL_OF_COLD_STARTS, LEVEL_OF_CUSTOMERS,
+    LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_ROUND_TRIPS,
+};
+
+/// The level below which a command has no equivalent. The months of rate-limit files have one: they
+/// count in 30 days, as in the earlier versions.
+pub(super) fn required(command: &Command) -> u32 {
+    let of_op = |op: &ChargeOp| match op.quota {
+        quota if quota.is_long_term() && Label::domain_of(&op.text) == NAMED_DOMAIN => {
+            LEVEL_OF_CUSTOMERS
+        }
+        quota if quota.is_concurrent() => LEVEL_OF_ADMISSIONS,
+        _ => LEVEL_MIN,
+    };
+    let level = match command {
+        Command::TopUp { .. } | Command::UpdateAccounts { .. } => Some(LEVEL_OF_CUSTOMERS),
+        Command::UpdateHolds { .. } | Command::Extend { .. } => Some(LEVEL_OF_ADMISSIONS),
+        Command::Admit { holds, charges, .. } => holds
+            .iter()
+            .map(|hold| &hold.op)
+            .chain(charges)
+            .map(of_op)
+            .max()
+            .max(Some(LEVEL_OF_ADMISSIONS)),
+        Command::Hold { holds, .. } => holds.iter().map(|hold| of_op(&hold.op)).max(),
+        Command::Renew { leases } => leases.iter().map(|lease| of_op(&lease.op)).max(),
+        Command::Charge { charges, .. } | Command::Preview { charges, .. } => {
+            charges.iter().map(of_op).max()
+        }
+        _ => None,
+    };
+    level.unwrap_or(LEVEL_MIN)
+}
+
+/// Downgrades a command to an older feature level. An older member does not know every quota field
+/// and would diverge; it also shares a full ledger among domains, not limits.
+pub(super) fn downgrade(level: u32, secret: &KeySecret, command: &mut Command) {
+    let narrow = |quota: &mut Quota| {
+        if level < LEVEL_OF_CUSTOMERS && quota.is_long_term() {
+            let excess = if quota.excess == Excess::Record { Excess::Deny } else { quota.excess };
+            *quota = Quota { excess, ..quota.to_short_term() };
+        }
+        if level < LEVEL_OF_ADMISSIONS {
+            *quota = quota.to_small();
+        }
+    };
+    let change = |quota: &mut Quota| {
+        narrow(quota);
+        if level < LEVEL_OF_BLOCKS {
+            *quota = quota.without_excess();
+        }
+        quota.tracks_last_request &= level >= LEVEL_OF_NOTED_REQUESTS;
+        if level < LEVEL_OF_COLD_STARTS {
+            quota.cold_start = ColdStartMode::Fresh;
+        }
+    };
+    let charge = |charging: &mut ChargeOp| {
+        change(&mut charging.quota);
+        let domain = Label::domain_of(&charging.text);
+        if domain != INLINE_LABEL && level < LEVEL_OF_NOTED_REQUESTS {
+            charging.domain = secret.domain_tag(domain);
+        }
+    };
+    match command {
+        Command::Charge { charges, .. }
+        | Command::Preview { charges, .. }
+        | Command::RollBack { charges, .. }
+        | Command::Penalize { charges } => {
+            charges.iter_mut().for_each(charge);
+        }
+        Command::Hold { holds: holdings, .. } => {
+            holdings.iter_mut().for_each(|holding| charge(&mut holding.op));
+        }
+        Command::Renew { leases } => {
+            for lease in leases {
+                narrow(&mut lease.op.quota);
+                lease.renewal.round_trip.take_if(|_| level < LEVEL_OF_ROUND_TRIPS);
+            }
+        }
+        Command::Admit { holds, charges, .. } => {
+            holds.iter_mut().map(|hold| &mut hold.op).chain(charges).for_each(charge);
+        }
+        Command::Settle { quotas, .. } => quotas.iter_mut().for_each(|(_, quota)| change(quota)),
+        _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tollgate_core::command::{Atomicity, HashSlot};
+    use tollgate_core::descriptor::{Charge, Entry};
+    use tollgate_core::key::DomainTag;
+    use tollgate_core::limit::Unit;
+
+    use super::*;
+
+    #[test]
+    fn older_levels_share_by_domain() {
+        let secret = KeySecret::new([7; 16]);
+        let charging = |domain, entries: &[Entry<'_>]| ChargeOp {
+            key: secret.hasher(domain).finish(Quota::per_unit(1, Unit::Day).shape(0)),
+            slot: HashSlot(0),
+            quota: Quota::per_unit(1, Unit::Day),
+            charge: Charge::Hits(1),
+            domain: DomainTag(5),
+            text: Label { domain, entries, named: None }.to_text(),
+            shadow: false,
+            quota_mode: false,
+        };
+        let entries = [Entry { key: "host", value: "a" }];
+        let charges = vec![charging("d", &entries), charging(INLINE_LABEL, &entries)];
+        let mut command = Command::Charge { charges, atomicity: Atomicity::Independent };
+        downgrade(LEVEL_MIN, &secret, &mut command);
+        let Command::Charge { charges, .. } = &command else { panic!("{command:?}") };
+        let tags: Vec<_> = charges.iter().map(|charging| charging.domain).collect();
+        assert_eq!(tags, [secret.domain_tag("d"), DomainTag(5)]);
+        assert!(charges.iter().all(|charging| !charging.quota.tracks_last_request));
+    }
+}

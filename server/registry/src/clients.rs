@@ -1,0 +1,190 @@
+//! The records of clients, each with a trail of its latest audit events.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use prost::Message as _;
+use tollgate_auth::{Client, ClientStore};
+use tollgate_core::time::Wall;
+use tollgate_proto::records as message;
+use tollgate_raft::meta::{Precondition, Record, RecordWrite, VALUE_BYTES_MAX};
+use tollgate_raft::node::WriteError;
+
+use crate::Registry;
+use crate::access::Actor;
+use crate::audit::Action;
+use crate::codec::{self, from_seconds, seconds};
+use crate::keys::ATTEMPTS;
+use crate::record_key::{self, RecordKind};
+use crate::store::deletion;
+
+/// The longest name of a client that has a record.
+pub const CLIENT_BYTES_MAX: usize = 128;
+
+/// The longest text in a trail's entry.
+const DETAIL_BYTES_MAX: usize = 300;
+
+/// One event in a client's audit trail.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TrailEntry {
+    /// When it happened.
+    pub at: Wall,
+    /// The caller.
+    pub who: String,
+    /// The name of its [`Action`].
+    pub action: String,
+    /// What changed.
+    pub detail: String,
+}
+
+impl TrailEntry {
+    /// An entry with texts of bounded length.
+    pub fn new(who: &Actor, action: Action, detail: &str, at: Wall) -> Self {
+        let cut = |text: &str| text[..text.floor_char_boundary(DETAIL_BYTES_MAX)].to_owned();
+        Self {
+            at,
+            who: cut(&who.to_string()),
+            action: action.name().to_owned(),
+            detail: cut(detail),
+        }
+    }
+}
+
+impl Registry {
+    /// Whether any client may have a record.
+    #[inline]
+    pub fn has_clients(&self) -> bool {
+        match &self.record_cache {
+            None => self.index.has_clients.load(Ordering::Relaxed),
+            Some(cache) => cache.may_have(RecordKind::Client),
+        }
+    }
+
+    /// A client with the revision of its record.
+    pub fn get_client(&self, name: &str) -> Option<(Client, u64)> {
+        let record = self.index.find(&record_key::client(name))?;
+        Some((codec::decode_client(name, record.value()), record.revision()))
+    }
+
+    /// The number of clients that have a record.
+    pub fn client_count(&self) -> usize {
+        self.index.count(RecordKind::Client)
+    }
+
+    /// Up to `count` matching clients after `after` in the order of their names, and whether there
+    /// are more.
+    pub fn list_clients(
+        &self,
+        after: Option<&str>,
+        count: usize,
+        filter: impl Fn(&Client) -> bool,
+    ) -> (Vec<Client>, bool) {
+        let (records, first) = (self.records(), record_key::client(after.unwrap_or_default()));
+        let names = records.starting_at(&first).map_while(|record| {
+            let name = record.key().strip_prefix(RecordKind::Client.prefix())?;
+            Some((std::str::from_utf8(name).ok()?, record))
+        });
+        let rest = names.filter(|(name, _)| Some(*name) != after);
+        let all = rest.map(|(name, record)| codec::decode_client(name, record.value()));
+        let mut clients: Vec<_> = all.filter(filter).take(count.saturating_add(1)).collect();
+        let has_more = clients.len() > count;
+        clients.truncate(count);
+        (clients, has_more)
+    }
+
+    /// Stores a client and extends its trail, if the record still has this revision, which is zero
+    /// for a new one. Returns whether it had.
+    ///
+    /// # Errors
+    /// [`WriteError`].
+    pub async fn put_client(
+        &self,
+        client: &Client,
+        revision: u64,
+        entry: &TrailEntry,
+    ) -> Result<bool, WriteError> {
+        if revision == 0 {
+            self.check_capacity(2)?;
+        }
+        let (key, value) = (record_key::client(&client.name), codec::encode_client(client).into());
+        let record = RecordWrite { key, value: Some(value), precondition: expecting(revision) };
+        self.try_write(vec![record, self.extend_trail(&client.name, entry)]).await
+    }
+
+    /// Likewise deletes a client with its trail.
+    ///
+    /// # Errors
+    /// [`WriteError`].
+    pub async fn delete_client(&self, name: &str, revision: u64) -> Result<bool, WriteError> {
+        let record = RecordWrite {
+            precondition: expecting(revision),
+            ..deletion(&record_key::client(name))
+        };
+        self.try_write(vec![record, deletion(&record_key::trail(name))]).await
+    }
+
+    /// Adds an event to the trail of a client that has a record. The log has the event in any case,
+    /// so a failure is ignored.
+    pub async fn note_in_trail(&self, name: &str, entry: &TrailEntry) {
+        for _ in 0..ATTEMPTS {
+            let has_trail = self.index.find(&record_key::trail(name)).is_some();
+            if !has_trail || self.try_write(vec![self.extend_trail(name, entry)]).await != Ok(false)
+            {
+                return;
+            }
+        }
+    }
+
+    /// A client's latest audit events, oldest first.
+    pub fn trail(&self, name: &str) -> Vec<TrailEntry> {
+        let read = |message::TrailEntry { at, who, action, detail }| TrailEntry {
+            at: from_seconds(at),
+            who,
+            action,
+            detail,
+        };
+        decode_trail(self.index.find(&record_key::trail(name)).as_ref())
+            .entries
+            .into_iter()
+            .map(read)
+            .collect()
+    }
+
+    fn extend_trail(&self, name: &str, entry: &TrailEntry) -> RecordWrite {
+        let key = record_key::trail(name);
+        let stored = self.index.find(&key);
+        let (mut trail, TrailEntry { at, who, action, detail }) =
+            (decode_trail(stored.as_ref()), entry.clone());
+        trail.entries.push(message::TrailEntry { at: seconds(at), who, action, detail });
+        while trail.encoded_len() > VALUE_BYTES_MAX {
+            trail.entries.remove(0);
+        }
+        let precondition = expecting(stored.map_or(0, |record| record.revision()));
+        RecordWrite { key, value: Some(trail.encode_to_vec().into()), precondition }
+    }
+}
+
+impl ClientStore for Registry {
+    fn client(&self, name: &str) -> Option<Arc<Client>> {
+        if !self.has_clients() {
+            return None;
+        }
+        // Every request asks, so the key is built without an allocation.
+        let mut key = [RecordKind::Client.prefix()[0]; 1 + CLIENT_BYTES_MAX];
+        key.get_mut(1..=name.len())?.copy_from_slice(name.as_bytes());
+        let record = self.find_record(key.get(..=name.len())?)?;
+        self.client_cache.cached(name, &record).or_else(|| {
+            self.client_cache.remember(name, || Some(record.clone()));
+            self.client_cache.read(name, &record)
+        })
+    }
+}
+
+fn decode_trail(record: Option<&Record>) -> message::Trail {
+    record.and_then(|record| message::Trail::decode(record.value()).ok()).unwrap_or_default()
+}
+
+/// The precondition for a record that was read at this revision, or was absent at zero.
+pub(super) const fn expecting(revision: u64) -> Precondition {
+    if revision == 0 { Precondition::Absent } else { Precondition::Revision(revision) }
+}

@@ -1,0 +1,71 @@
+//! Bounds the durable counters where requests are planned.
+//!
+//! A replica cannot: it would have to lock every shard, and all members would need the same setting.
+//! So each node hands out its share of the room that was free at its last tick.
+
+use std::sync::atomic::{AtomicBool, AtomicIsize, Ordering::Relaxed};
+
+use tollgate_core::descriptor::Charge;
+use tollgate_core::limit::Storage;
+use tollgate_core::plan::Operation;
+
+use crate::events::{self, log};
+use crate::ledger::Ledger;
+
+/// The room for new durable counters.
+#[derive(Debug)]
+pub(super) struct DurableRoom {
+    max: usize,
+    /// Charges that may create a counter, without a look at whether they would.
+    unchecked: AtomicIsize,
+    /// Further counters that may be created.
+    checked: AtomicIsize,
+    is_half_empty: AtomicBool,
+    is_full: AtomicBool,
+}
+
+impl DurableRoom {
+    pub(super) fn new(max: usize) -> Self {
+        let (unchecked, checked, is_half_empty, is_full) = Default::default();
+        let room = Self { max, unchecked, checked, is_half_empty, is_full };
+        room.refill(0, 1);
+        room
+    }
+
+    /// Shares the room beside `count` counters among this many nodes.
+    pub(super) fn refill(&self, count: usize, nodes: u32) {
+        let free = self.max.saturating_sub(count);
+        let share = isize::try_from(free.div_ceil(nodes.max(1) as usize)).unwrap_or(isize::MAX);
+        self.unchecked.store(share / 2, Relaxed);
+        self.checked.store(share - share / 2, Relaxed);
+        self.is_half_empty.store(free > self.max / 2, Relaxed);
+        let is_full = free == 0 && count > 0;
+        if !self.is_full.swap(is_full, Relaxed) && is_full {
+            log!(
+                events::DURABLE_COUNTERS_FULL,
+                max = self.max,
+                "requests that need a new durable counter fail; raise `counter_store.max_durable_counters`"
+            );
+        }
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.is_full.load(Relaxed)
+    }
+
+    /// Whether counters that need not be durable may be.
+    pub(super) fn has_spare(&self) -> bool {
+        self.is_half_empty.load(Relaxed) && self.unchecked.load(Relaxed) > 0
+    }
+
+    /// Keeps an operation from creating a counter for which there is no room.
+    pub(super) fn admit(&self, operation: &mut Operation<'_>, ledger: &Ledger) {
+        let take = |room: &AtomicIsize| room.load(Relaxed) > 0 && room.fetch_sub(1, Relaxed) > 0;
+        let may_create =
+            operation.quota.is_durable() && matches!(operation.charge, Charge::Hits(1..));
+        let exists = || ledger.bucket(operation.key).is_some_and(|it| it.account().is_some());
+        if may_create && !take(&self.unchecked) && (exists() || !take(&self.checked)) {
+            operation.quota.storage = Storage::DurableIfPresent;
+        }
+    }
+}

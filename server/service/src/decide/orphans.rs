@@ -1,0 +1,48 @@
+//! Finds the balances and usage history that no limit of a configuration would reach.
+
+use std::collections::BTreeMap;
+
+use tollgate_auth::RouteLimit;
+use tollgate_core::descriptor::Entry;
+use tollgate_core::limit::{NAMED_DOMAIN, NAMED_KEY};
+use tollgate_core::plan::Label;
+use tollgate_core::store::DurableCounter;
+
+use super::Decider;
+use crate::ledger::{AccountCursor, CounterName};
+
+impl Decider {
+    /// The number of such counters under the limits `named`, for each limit that `is_examined`
+    /// accepts. This reads every durable counter: call it on a thread that may block.
+    pub fn orphans(
+        &self,
+        named: &[RouteLimit],
+        is_examined: impl Fn(&str) -> bool,
+    ) -> BTreeMap<String, usize> {
+        let has_records = |it: &DurableCounter| it.account().is_some_and(|it| it.has_records());
+        let (mut orphans, mut page) = (BTreeMap::new(), Vec::new());
+        let mut cursor = Some(AccountCursor::default());
+        while let Some(from) = cursor {
+            cursor = self.ledger.read_accounts(from, has_records, &mut page);
+            for (key, counter) in page.drain(..) {
+                let name = CounterName::parse(&counter.text).filter(|it| is_examined(it.limit));
+                let Some(CounterName { limit, values }) = name else { continue };
+                let reaches = |own: &RouteLimit| {
+                    let mut hasher = self.secret().hasher(NAMED_DOMAIN);
+                    hasher.entry(Entry { key: NAMED_KEY, value: limit });
+                    values.iter().for_each(|entry| hasher.entry(*entry));
+                    let has_keys =
+                        own.by.iter().map(|by| &*by.0).eq(values.iter().map(|it| it.key));
+                    // A truncated label cannot tell.
+                    Label::parse(&counter.text).is_none()
+                        || has_keys
+                            && own.quota.is_some_and(|quota| key == hasher.finish(quota.shape(0)))
+                };
+                if !named.iter().any(|own| *own.name == *limit && reaches(own)) {
+                    *orphans.entry(limit.to_owned()).or_default() += 1;
+                }
+            }
+        }
+        orphans
+    }
+}

@@ -1,0 +1,119 @@
+//! Saves a single node's evictable counters, holds, leases and reservations when it stops.
+//!
+//! The file is deleted once it is read: after a later crash it would be outdated, and limits with
+//! `initial_state: exhausted` would not know that hits were lost.
+
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Write as _};
+use std::path::Path;
+use std::time::Duration;
+
+use tollgate_core::reservation::Reservations;
+use tollgate_core::store::{self, ShardBounds};
+use tollgate_core::time::{LogTime, Now, Wall};
+use tollgate_proto::log::SavedPart;
+use tollgate_runtime::private_fs;
+
+use super::{frames, in_file};
+use crate::events::{self, log};
+use crate::ledger::{LocalLedger, RESERVATIONS_MAX};
+
+const NAME: &str = "saved";
+const PARTIAL_NAME: &str = "saved.new";
+
+/// More than a shard of sliding windows at their largest.
+const PART_BYTES_MAX: usize = 1 << 30;
+
+/// Reservations in one record.
+const RESERVATIONS_PER_PART: usize = 1_024;
+
+/// If the clock went back further, it was probably wrong before, and time must not continue there.
+pub(super) const CLOCK_BACK_MAX: Duration = Duration::from_secs(3_600);
+
+/// Writes the file: the time of the stop and of the ledger's start, the shards, and the reservations.
+pub(super) fn write(dir: &Path, ledger: &LocalLedger, now: Now) -> io::Result<()> {
+    let mut file = BufWriter::new(private_fs::create(&dir.join(PARTIAL_NAME))?);
+    file.write_all(&frames::MAGIC)?;
+    let mut push = |write: &mut dyn FnMut(&mut Vec<u8>)| {
+        let mut buffer = Vec::new();
+        frames::push(&mut buffer, write);
+        file.write_all(&buffer)
+    };
+    let started = ledger.shards.first().map_or(now, |shard| shard.lock().started_at());
+    let times =
+        [now, started].map(|at| [at.log.as_nanos(), at.epoch.as_nanos()].map(u64::to_le_bytes));
+    push(&mut |buffer| buffer.extend(times.as_flattened().as_flattened()))?;
+    for shard in &ledger.shards {
+        push(&mut |buffer| {
+            let snapshot = store::ShardSnapshot { accounts: Vec::new(), ..shard.lock().snapshot() };
+            SavedPart::encode_shard(snapshot, buffer);
+        })?;
+    }
+    let reservations = ledger.reservations.lock();
+    for part in Vec::from_iter(reservations.iter_after(None)).chunks(RESERVATIONS_PER_PART) {
+        push(&mut |buffer| part.iter().for_each(|it| SavedPart::encode_reservation(it, buffer)))?;
+    }
+    file.into_inner()?.sync_all()?;
+    fs::rename(dir.join(PARTIAL_NAME), dir.join(NAME))?;
+    File::open(dir)?.sync_all()
+}
+
+/// The saved ledger, and the time that it has reached at `wall`. `None` if there is no usable file.
+pub(super) fn take(
+    dir: &Path,
+    bounds: ShardBounds,
+    wall: Wall,
+) -> io::Result<Option<(LocalLedger, Now)>> {
+    let path = dir.join(NAME);
+    if !path.exists() {
+        return Ok(None);
+    }
+    let restored = read(&path, bounds, wall).inspect_err(|error| {
+        log!(
+            events::COUNTERS_NOT_RESTORED,
+            file = %path.display(),
+            %error,
+            "cannot restore the counters of the last run; only durable counters keep their hits"
+        );
+    });
+    fs::remove_file(&path).and_then(|()| File::open(dir)?.sync_all()).map_err(in_file(&path))?;
+    Ok(restored.ok())
+}
+
+fn read(path: &Path, bounds: ShardBounds, wall: Wall) -> io::Result<(LocalLedger, Now)> {
+    let damaged = || io::Error::other("the file is damaged");
+    let (mut restored, mut reservations, mut refused) = (None, Vec::new(), 0);
+    let skipped = frames::read(path, PART_BYTES_MAX, |bytes| {
+        let Some((ledger, now)) = &mut restored else {
+            let [stopped, started] = read_times(bytes).ok_or_else(damaged)?;
+            if stopped.epoch.since(wall) > CLOCK_BACK_MAX {
+                return Err(io::Error::other("the clock went back by more than an hour"));
+            }
+            let passed = wall.since(stopped.epoch);
+            let now = Now { log: stopped.log.plus(passed), epoch: stopped.epoch.plus(passed) };
+            restored = Some((LocalLedger::new(bounds, started), now));
+            return Ok(());
+        };
+        let part = SavedPart::decode(bytes).map_err(io::Error::other)?;
+        reservations.extend(part.reservations);
+        refused += part.shard.map_or(0, |shard| store::adopt(ledger, &shard, *now));
+        Ok(())
+    })?;
+    let (ledger, now) = restored.filter(|_| skipped == 0).ok_or_else(damaged)?;
+    if refused > 0 {
+        let error = format!("{refused} counters do not fit; raise `counter_store.max_counters`");
+        log!(events::COUNTERS_NOT_RESTORED, file = %path.display(), error, "cannot restore all counters of the last run");
+    }
+    *ledger.reservations.lock() =
+        Reservations::restore(reservations, RESERVATIONS_MAX, 0).ok_or_else(damaged)?;
+    Ok((ledger, now))
+}
+
+fn read_times(bytes: &[u8]) -> Option<[Now; 2]> {
+    let (numbers @ [_, _, _, _], []) = bytes.as_chunks::<8>() else { return None };
+    let number = |at: usize| u64::from_le_bytes(numbers[at]);
+    Some([0, 2].map(|at| Now {
+        log: LogTime::from_nanos(number(at)),
+        epoch: Wall::from_nanos(number(at + 1)),
+    }))
+}

@@ -1,0 +1,125 @@
+//! Applies what the configuration cannot know to a plan: clients' records, and the calendar.
+
+use std::sync::{Arc, LazyLock};
+
+use tollgate_auth::Client;
+use tollgate_config::ZonedCalendar;
+use tollgate_core::descriptor::Charge;
+use tollgate_core::key::Key;
+use tollgate_core::limit::{Algorithm, Bound, Excess, Limit, Quota, Storage, Unit, Window};
+use tollgate_core::plan::{INLINE_LABEL, Operation, Plan};
+use tollgate_core::time::Wall;
+
+use super::ActiveConfig;
+
+/// Replaces the limits of a suspended client, so that responses and statistics name the cause.
+static SUSPENDED: LazyLock<Limit> = LazyLock::new(|| {
+    let name = Arc::<str>::from("client_suspended");
+    let limit = Limit::new(Bound::Limited(nothing()), Arc::clone(&name));
+    Limit { name: Some(name), id: u32::MAX, ..limit }
+});
+
+fn nothing() -> Quota {
+    Quota { counts_refused: false, ..Quota::per_unit(0, Unit::Second) }
+}
+
+/// How much of a client's record applies to a request that names the client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecordUse {
+    /// The billing day. A route has applied the rest with the caller's identity.
+    Dates,
+    /// Also the tier and the quotas.
+    Quotas,
+    /// Also a suspension.
+    All,
+}
+
+impl ActiveConfig {
+    /// Whether any plan needs [`Self::apply_records`] or [`Self::apply_calendars`].
+    #[inline]
+    pub(crate) fn has_terms(&self) -> bool {
+        self.has_long_term || self.authorization.has_clients()
+    }
+
+    /// Gives each operation the quota of its client's record.
+    pub(crate) fn apply_records(&self, plan: &mut Plan<'_>, usage: RecordUse) {
+        if usage == RecordUse::Dates || !self.authorization.has_clients() {
+            return;
+        }
+        for operation in &mut plan.operations {
+            let Some(client) = self.client_of(operation) else { continue };
+            if client.is_suspended
+                && usage == RecordUse::All
+                && !matches!(operation.charge, Charge::Refund(_))
+            {
+                // The client's own counter may have credits, or hold a lease.
+                operation.key = Key::from_halves(operation.key.high(), !operation.key.low());
+                (operation.quota, operation.limit) = (nothing(), Some(&*SUSPENDED));
+                continue;
+            }
+            let name = operation.limit.and_then(|limit| limit.name.as_deref());
+            let Some(limit) = name.and_then(|name| self.authorization.named_limit(name)) else {
+                continue;
+            };
+            let of_tier = || limit.tier_quota(client.tier.as_deref()?).or(limit.quota);
+            if let Some(quota) = limit.client_quota(&client).or_else(of_tier) {
+                let counts_refused = operation.quota.counts_refused;
+                operation.quota =
+                    Quota { counts_refused, ..operation.quota.with_numbers_of(quota) };
+            }
+        }
+    }
+
+    /// Gives each long-term operation its windows at `now`. Rules of rate-limit files get durable
+    /// counters only if there is `spare` room.
+    pub(crate) fn apply_calendars(&self, plan: &mut Plan<'_>, now: Wall, has_spare_room: bool) {
+        for operation in &mut plan.operations {
+            if self.responses.calendar_month && is_month_of_rule(operation) {
+                to_calendar_month(operation, now, has_spare_room);
+            }
+            let Some(limit) = operation.limit.filter(|_| operation.quota.is_long_term()) else {
+                continue;
+            };
+            if let Some(calendar) = &limit.calendar {
+                let billing_day = self.client_of(operation).and_then(|client| client.billing_day);
+                operation.quota.period = calendar.period_for_command(now, billing_day.unwrap_or(1));
+            }
+            let is_address =
+                |key| operation.named_value(key).is_some_and(|it| it.starts_with("ip:"));
+            if is_address("client") || is_address("user") {
+                operation.quota.storage = Storage::Evictable;
+            }
+            let quota = &mut operation.quota;
+            if quota.is_metered
+                && quota.excess == Excess::Deny
+                && (limit.shadow || self.responses.modes.shadow)
+            {
+                quota.excess = Excess::Record;
+            }
+            plan.is_billed |= quota.is_billed();
+        }
+    }
+
+    fn client_of(&self, operation: &Operation<'_>) -> Option<Arc<Client>> {
+        self.authorization.client(operation.named_value("client")?)
+    }
+}
+
+/// Whether a rule of envoyproxy/ratelimit, or an override of one, counts in months.
+fn is_month_of_rule(operation: &Operation<'_>) -> bool {
+    operation.quota.window == Window::from_unit(Unit::Month)
+        && operation.quota.algorithm == Algorithm::FixedWindow
+        && !operation.is_named()
+        && operation.label.domain != INLINE_LABEL
+}
+
+fn to_calendar_month(operation: &mut Operation<'_>, now: Wall, has_spare_room: bool) {
+    let Operation { quota, limit, label, .. } = operation;
+    quota.window = Window::calendar(Unit::Month);
+    quota.period = ZonedCalendar::utc_months().period_for_command(now, 1);
+    // Nothing says where a descriptor's value comes from, so strangers may have chosen it.
+    let is_address = label.entries.iter().any(|entry| entry.key.ends_with("remote_address"));
+    if has_spare_room && !is_address && limit.is_some() && quota.penalty_max.is_none() {
+        quota.storage = Storage::Durable;
+    }
+}
