@@ -13,6 +13,7 @@ mod neighbours;
 mod peers;
 mod rls;
 mod start;
+mod usage;
 
 use std::net::SocketAddr;
 
@@ -75,6 +76,7 @@ enum Driver {
     Peers(peers::Arguments),
     Neighbours(neighbours::Arguments),
     Start(start::Arguments),
+    Usage(usage::Arguments),
 }
 
 fn main() -> anyhow::Result<()> {
@@ -108,5 +110,6 @@ async fn measure(driver: &Driver, report: &mut Report) -> anyhow::Result<()> {
         Driver::Peers(arguments) => peers::measure(arguments, report).await,
         Driver::Neighbours(arguments) => neighbours::measure(arguments, report).await,
         Driver::Start(arguments) => start::measure(arguments, report).await,
+        Driver::Usage(arguments) => usage::measure(arguments, report).await,
     }
 }

@@ -7,7 +7,7 @@
 //! an error if calls failed, or if the greedy caller made others wait too long.
 
 mod affinity;
-mod honest;
+pub(crate) mod honest;
 mod reading;
 
 use std::net::SocketAddr;

@@ -14,7 +14,7 @@ use crate::workspace::Workspace;
 use crate::{build_time, setup, test_tools};
 
 /// The subcommands of the program `bench`.
-const DRIVERS: [&str; 11] = [
+const DRIVERS: [&str; 12] = [
     "rls",
     "authz",
     "ledger",
@@ -26,6 +26,7 @@ const DRIVERS: [&str; 11] = [
     "peers",
     "neighbours",
     "start",
+    "usage",
 ];
 
 /// The drivers that can compare two binaries of Tollgate.
