@@ -1,10 +1,15 @@
 // Calls the admin API with the session. Paths are relative, for proxies that add a prefix.
 
+/** @import { Activity } from "./types.js" */
+
 const SESSION_KEY = "tollgate.session";
 
 /** A node sends an event at least every two seconds. */
 const SILENCE_MAX_MS = 6000;
 const RECONNECT_MS = 1000;
+
+/** Time for a browser to start saving a download. */
+const DOWNLOAD_MS = 60_000;
 
 /** A refusal of the API, with its message. */
 export class ApiError extends Error {
@@ -18,6 +23,7 @@ export class ApiError extends Error {
 /** Stores a value of this origin, for this page alone where the browser has no storage. */
 export const stored = {
   fallback: new Map(),
+  /** @param {string} name @returns {string | null | undefined} */
   get(name) {
     try {
       return localStorage.getItem(name);
@@ -25,6 +31,7 @@ export const stored = {
       return this.fallback.get(name);
     }
   },
+  /** @param {string} name @param {string | null} value */
   set(name, value) {
     try {
       if (value) localStorage.setItem(name, value);
@@ -35,6 +42,7 @@ export const stored = {
   },
 };
 
+/** @param {string} path @param {RequestInit} options */
 async function send(path, { headers, ...options }) {
   const session = stored.get(SESSION_KEY);
   const all = { ...headers, ...(session && { "x-tollgate-session": session }) };
@@ -50,6 +58,14 @@ export async function call(method, path, body) {
   return parse(await response.text());
 }
 
+/** Saves a response as a file. A plain link cannot send the session's header. @param {string} path @param {string} name */
+export async function download(path, name) {
+  const response = await send(`../v1/${path}`, { method: "GET" });
+  const href = URL.createObjectURL(await response.blob());
+  Object.assign(document.createElement("a"), { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), DOWNLOAD_MS);
+}
+
 /** Reads JSON in which `NAME_64` has the full number of a saturated field. @param {string} text */
 function parse(text) {
   return JSON.parse(text, function (name, value) {
@@ -59,7 +75,8 @@ function parse(text) {
 
 /** A query string of the values that are not empty. @param {Record<string, unknown>} values */
 export function query(values) {
-  return new URLSearchParams(Object.entries(values).filter(([, value]) => value)).toString();
+  const given = Object.entries(values).filter(([, value]) => value);
+  return new URLSearchParams(given.map(([name, value]) => [name, String(value)])).toString();
 }
 
 /** @typedef {{who: string | null, role: string | null}} Session */
@@ -91,13 +108,13 @@ export async function signOut() {
  * do that too, but it cannot send the session's header.
  * @param {Record<string, unknown>} parameters Its `after` moves on with the stream.
  * @param {AbortSignal} signal
- * @param {(activity: object) => void} onActivity
- * @param {(error: Error) => void} onError
+ * @param {(activity: Activity) => void} onActivity
+ * @param {(error: unknown) => void} onError
  */
 export async function follow(parameters, signal, onActivity, onError) {
   while (!signal.aborted) {
     const silence = new AbortController();
-    let timer;
+    let timer = 0;
     const expectEvent = () => {
       clearTimeout(timer);
       timer = setTimeout(() => silence.abort(), SILENCE_MAX_MS);
@@ -114,7 +131,7 @@ export async function follow(parameters, signal, onActivity, onError) {
         if (signal.aborted) return;
         expectEvent();
         count += 1;
-        if (/decisions|events/.test(parameters.show)) parameters.after = activity.cursor;
+        if (/decisions|events/.test(String(parameters.show))) parameters.after = activity.cursor;
         onActivity(activity);
       }
       // A stream ends by itself twice a minute; one that a draining node ends at once is no reason to hurry.
@@ -128,13 +145,14 @@ export async function follow(parameters, signal, onActivity, onError) {
   }
 }
 
-/** The data of each server-sent event. */
+/** The data of each server-sent event. @param {Response} response */
 async function* events(response) {
+  if (!response.body) return;
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let pending = "";
   for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
     const lines = (pending + chunk.value).split("\n");
-    pending = lines.pop();
+    pending = lines.pop() ?? "";
     for (const line of lines) {
       if (line.startsWith("data: ")) yield parse(line.slice("data: ".length));
     }

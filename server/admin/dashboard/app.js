@@ -1,14 +1,15 @@
 // The shell: signs in, shows the page that the URL names, and feeds it from one stream.
 //
-// A page is a function of a `Context` that returns a `Page`.
+// A page is a function of a `Context` that returns a `Page`; see types.d.ts.
 
 import { ApiError, currentSession, follow, query, signIn, signOut, stored } from "./api.js";
 import { notify } from "./dialog.js";
-import { el, patch } from "./dom.js";
+import { byId, el, patch } from "./dom.js";
 import { capitalize } from "./format.js";
 import { health, stale } from "./health.js";
 import { callerLabel } from "./labels.js";
 import blocks from "./pages/blocks.js";
+import clients from "./pages/clients.js";
 import cluster from "./pages/cluster.js";
 import configuration from "./pages/configuration.js";
 import counters from "./pages/counters.js";
@@ -21,23 +22,10 @@ import rollouts from "./pages/rollouts.js";
 import signInForm from "./pages/sign-in.js";
 import upstreams from "./pages/upstreams.js";
 
-/**
- * @typedef {object} Context
- * @property {Record<string, string>} search The parameters of the page's URL.
- * @property {(search: Record<string, string>) => void} go Shows the same page with other parameters.
- * @property {(role: string) => boolean} may Whether the session has this role.
- * @property {() => void} redraw
- * @property {(work: Promise<unknown>) => Promise<void>} load Redraws after `work`, or shows why it failed.
- *
- * @typedef {object} Page
- * @property {Record<string, unknown>} stream The parameters of /v1/activity.
- * @property {Node} [controls] Forms, which updates leave alone.
- * @property {(activity: object) => void} [receive] Sees each answer once.
- * @property {(activity: object) => import("./dom.js").Child} draw Gets the newest answer.
- */
-
 const PAGES = {
   overview,
+  clients,
+  keys,
   limits,
   counters,
   live,
@@ -45,13 +33,10 @@ const PAGES = {
   cluster,
   upstreams,
   rollouts,
-  keys,
   blocks,
   configuration,
 };
 const ROLES = ["viewer", "operator", "admin"];
-
-const byId = (id) => document.getElementById(id);
 
 let session = { who: null, role: null };
 let isPaused = false;
@@ -73,11 +58,11 @@ async function route() {
   show(problem);
 }
 
-function show(problem) {
+function show(problem, keepsNotice = false) {
   shown?.stream?.abort();
   const previous = shown?.name;
   shown = null;
-  notify(problem, "bad");
+  if (!keepsNotice) notify(problem, "bad");
   byId("pause").hidden = !session.role;
   // A client certificate has no session to end.
   byId("sign-out").hidden = !session.role || session.who.startsWith("certificate:");
@@ -97,7 +82,7 @@ function show(problem) {
   current.page = PAGES[name](context(current, search));
   shown = current;
   const focusedField = document.activeElement.closest("form") && document.activeElement.id;
-  setPage(capitalize(name), current.page.controls, current.view);
+  setPage(current.page.title ?? capitalize(name), current.page.controls, current.view);
   // On the first visit the focus stays at the top, as on any page.
   if (previous) (byId(focusedField) ?? byId("title")).focus();
   setPaused(false);
@@ -106,6 +91,7 @@ function show(problem) {
 function showSignIn() {
   patch(byId("pages"));
   patch(byId("health"));
+  patch(byId("paused"));
   const onSignIn = (signedIn) => {
     session = signedIn;
     show();
@@ -120,14 +106,14 @@ function setPage(title, ...content) {
   byId("page").replaceChildren(...content.filter(Boolean));
 }
 
-/** @returns {Context} */
+/** @returns {import("./types.js").Context} */
 function context(current, search) {
   const redrawIfShown = () => shown === current && redraw();
   return {
     search: Object.fromEntries(new URLSearchParams(search)),
-    go(values) {
+    go(values, keepsNotice) {
       history.pushState(null, "", `#/${current.name}?${query(values)}`);
-      show();
+      show(undefined, keepsNotice);
     },
     may: (role) => ROLES.indexOf(session.role) >= ROLES.indexOf(role),
     redraw: redrawIfShown,
@@ -140,19 +126,24 @@ function redraw() {
   if (shown?.activity) patch(shown.view, shown.page.draw(shown.activity));
 }
 
-/** Opens or closes the page's stream. A page that nobody looks at costs the nodes nothing. */
+/**
+ * Opens or closes the page's stream. A hidden page costs the nodes nothing. A paused page keeps its
+ * figures, and follows only the health of nodes and edges.
+ */
 function connect() {
   shown?.stream?.abort();
-  if (!shown || isPaused || document.hidden) return;
+  if (!shown || document.hidden) return;
   const current = shown;
   current.stream = new AbortController();
   const onActivity = (activity) => {
+    patch(byId("health"), health(activity));
+    if (isPaused) return;
     current.activity = activity;
     current.page.receive?.(activity);
-    patch(byId("health"), health(activity));
     redraw();
   };
-  follow(current.page.stream, current.stream.signal, onActivity, onStreamError);
+  const parameters = isPaused ? { show: "nodes" } : current.page.stream;
+  follow(parameters, current.stream.signal, onActivity, onStreamError);
 }
 
 function onStreamError(error) {
@@ -168,7 +159,8 @@ function onStreamError(error) {
 function setPaused(value) {
   isPaused = value;
   byId("pause").textContent = isPaused ? "Resume" : "Pause";
-  if (isPaused) patch(byId("health"), stale("Updates are paused.", "warn"));
+  const note = "Updates are paused. Only the health of nodes and edges stays up to date.";
+  patch(byId("paused"), isPaused && stale(note, "warn"));
   connect();
 }
 

@@ -2,6 +2,7 @@
 
 const INTEGER = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const FRACTION = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
+/** @type {[string, number][]} */
 const UNITS = [
   ["d", 86400],
   ["h", 3600],
@@ -48,8 +49,8 @@ export function clock(timestamp) {
 
 /** @param {string} timestamp */
 export function relative(timestamp) {
-  const seconds = Math.round((Date.now() - new Date(timestamp)) / 1000);
-  const [name, length] = UNITS.find(([, length]) => Math.abs(seconds) >= length) ?? UNITS.at(-1);
+  const seconds = Math.round((Date.now() - Date.parse(timestamp)) / 1000);
+  const [name, length] = UNITS.find(([, length]) => Math.abs(seconds) >= length) ?? ["s", 1];
   const text = `${Math.floor(Math.abs(seconds) / length)} ${name}`;
   return seconds < 0 ? `in ${text}` : `${text} ago`;
 }
@@ -59,7 +60,7 @@ export function plural(count, noun) {
   return `${number(count)} ${noun}${count === 1 ? "" : "s"}`;
 }
 
-/** ` (100 held, 20 in debt)`, without the parts that are zero. */
+/** ` (100 held, 20 in debt)`, without the parts that are zero. @param {{held?: number, debt?: number}} counter */
 export function heldAndDebt({ held, debt }) {
   const parts = [held && `${number(held)} held`, debt && `${number(debt)} in debt`].filter(Boolean);
   return parts.length > 0 ? ` (${parts.join(", ")})` : "";
@@ -68,6 +69,24 @@ export function heldAndDebt({ held, debt }) {
 /** @param {string} text */
 export function capitalize(text) {
   return text.charAt(0).toUpperCase() + text.slice(1);
+}
+
+/** The lines of a text area that are not blank. @param {string} text */
+export function lines(text) {
+  return text
+    .split("\n")
+    .map((line) => line.trim())
+    .filter(Boolean);
+}
+
+/** Each as `name=value`. @param {Record<string, string>} pairs */
+export function pairLines(pairs) {
+  return Object.entries(pairs).map((pair) => pair.join("="));
+}
+
+/** @param {number} count */
+export function bytes(count) {
+  return count < 2 ** 20 ? `${number(count / 2 ** 10)} KiB` : `${number(count / 2 ** 20)} MiB`;
 }
 
 /** `half_open` as `half open`. @param {string} code */

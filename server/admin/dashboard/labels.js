@@ -11,6 +11,7 @@ export const API_NAMES = {
   edge: "Edge proxy",
 };
 
+/** @type {Record<string, string>} */
 const STATES = {
   allow: "Allowed",
   deny: "Denied",
@@ -24,7 +25,7 @@ const STATES = {
   warn: "Warning",
 };
 
-/** The reasons of decisions, as in docs/reference/errors.md. Some codes have two causes. */
+/** The reasons of decisions, as in docs/reference/errors.md. Some codes have two causes. @type {Record<string, string>} */
 export const REASONS = {
   algorithm: "JWT algorithm not allowed",
   ambiguous_value: "conflicting values for a limit's key",

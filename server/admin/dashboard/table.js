@@ -3,33 +3,39 @@
 import { el } from "./dom.js";
 import { NONE, number } from "./format.js";
 
+/** @import { Child } from "./types.js" */
+
 /**
  * @template Row
  * @typedef {object} Column
  * @property {string} title
- * @property {(row: Row) => import("./dom.js").Child} cell
+ * @property {(row: Row) => Child} cell
  * @property {(row: Row) => number | string} [sort] Makes the column sortable.
  * @property {"number" | "text" | "actions"} [kind] `text` may be long, and holds a client's words.
  */
 
+/** @typedef {{column: string, direction: string}} Order */
+
 /** Rows of a table. More would slow every update; filters find the others. */
 const ROWS_MAX = 200;
 
-/** The order that the user chose for each table, by its title. */
+/** The order that the user chose for each table, by its title. @type {Map<string, Order>} */
 const orders = new Map();
 
 /**
  * @template Row
  * @param {object} options
  * @param {string} options.title
- * @param {import("./dom.js").Child} [options.note]
- * @param {(Column<Row> | false)[]} options.columns
+ * @param {Child} [options.note]
+ * @param {Child} [options.tools] Buttons beside the title.
+ * @param {(Column<NoInfer<Row>> | false)[]} options.columns
  * @param {Row[]} options.rows
  * @param {(row: Row) => string | number} options.key
- * @param {import("./dom.js").Child} options.empty What stands there without rows.
+ * @param {Child} options.empty What stands there without rows.
  */
-export function table({ title, note, columns, rows, key, empty }) {
-  const shown = columns.filter(Boolean);
+export function table({ title, note, tools, columns, rows, key, empty }) {
+  const shown = columns.filter((column) => column !== false);
+  /** @type {(row: Row) => (column: Column<Row>) => Child} */
   const cell = (row) => (column) => {
     const content = column.cell(row);
     return el(
@@ -47,7 +53,7 @@ export function table({ title, note, columns, rows, key, empty }) {
   return el(
     "section",
     { class: "card", "data-key": title },
-    el("h2", {}, title),
+    cardHeading(title, tools),
     note && el("p", { class: "note" }, note),
     rows.length === 0
       ? el("p", { class: "empty" }, empty)
@@ -71,12 +77,23 @@ export function table({ title, note, columns, rows, key, empty }) {
   );
 }
 
+/** The title of a card, and its buttons. @param {string} title @param {Child} [tools] */
+export function cardHeading(title, tools) {
+  return el(
+    "div",
+    { class: "heading" },
+    el("h2", {}, title),
+    el("div", { class: "buttons" }, tools),
+  );
+}
+
+/** @template Row @param {string} title @param {Column<Row>} column */
 function heading(title, column) {
   const order = orders.get(title);
   const direction = order?.column === column.title ? order.direction : undefined;
   const onclick = () => {
     const first = column.kind === "number" ? "descending" : "ascending";
-    const reverse = { ascending: "descending", descending: "ascending" }[direction];
+    const reverse = { ascending: "descending", descending: "ascending" }[direction ?? ""];
     orders.set(title, { column: column.title, direction: reverse ?? first });
     document.dispatchEvent(new Event("redraw"));
   };
@@ -86,10 +103,11 @@ function heading(title, column) {
   return el("th", { scope: "col", class: column.kind, "aria-sort": direction }, content);
 }
 
+/** @template Row @param {Row[]} rows @param {Column<Row>[]} columns @param {Order} [order] */
 function sorted(rows, columns, order) {
   const by = columns.find((column) => column.title === order?.column)?.sort;
   if (!by) return rows;
-  const sign = order.direction === "ascending" ? 1 : -1;
+  const sign = order?.direction === "ascending" ? 1 : -1;
   return rows.toSorted(
     (one, other) => sign * (by(one) < by(other) ? -1 : Number(by(one) > by(other))),
   );

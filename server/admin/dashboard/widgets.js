@@ -6,6 +6,9 @@ import { NONE, clock, limitName, number, relative } from "./format.js";
 import { eventText, stateLabel } from "./labels.js";
 import { table } from "./table.js";
 
+/** @import { Activity, Child, Context, LogEvent, Values } from "./types.js" */
+
+/** @type {Record<string, string[]>} */
 const TONES = {
   good: ["allow", "closed", "ready", "active", "promoted", "connected", "leader"],
   warn: [
@@ -45,7 +48,7 @@ export function badge(state, text = stateLabel(state)) {
   return el("span", { class: `badge ${tone ?? ""}`, "data-state": state }, text);
 }
 
-/** A link to a page of the dashboard. */
+/** A link to a page of the dashboard. @param {string} page @param {Record<string, unknown>} parameters @param {...Child} content */
 export function link(page, parameters, ...content) {
   const search = query(parameters);
   return el("a", { href: `#/${page}${search && "?"}${search}` }, content);
@@ -73,7 +76,25 @@ export function time(timestamp) {
   );
 }
 
-/** A button whose name for screen readers also says what it acts on. */
+/** A day, for times whose hour matters little. @param {string} timestamp */
+export function date(timestamp) {
+  const day = new Date(timestamp).toLocaleDateString("sv");
+  return el(
+    "time",
+    { datetime: timestamp, title: clock(timestamp) },
+    day,
+    " ",
+    el("small", {}, relative(timestamp)),
+  );
+}
+
+/**
+ * A button whose name for screen readers also says what it acts on.
+ * @param {string} text
+ * @param {string} target
+ * @param {() => void} onclick
+ * @param {string} [tone]
+ */
 export function button(text, target, onclick, tone) {
   const name = el("span", { class: "unseen" }, ` ${target}`);
   return el(
@@ -84,7 +105,7 @@ export function button(text, target, onclick, tone) {
   );
 }
 
-/** A figure and its name. */
+/** A figure and its name. @param {string} name @param {Child} value @param {Child} [detail] */
 export function tile(name, value, detail) {
   return el(
     "div",
@@ -94,7 +115,7 @@ export function tile(name, value, detail) {
   );
 }
 
-/** Names and values; a pair without a value is left out. @param {[string, unknown][]} pairs */
+/** Names and values; a pair without a value is left out. @param {[string, Child][]} pairs */
 export function facts(pairs) {
   const shown = pairs.filter(([, value]) => value != null && value !== "" && value !== false);
   return el(
@@ -119,43 +140,12 @@ export function meter(
   return el("span", { class: "meter" }, el("svg", { "aria-hidden": "true" }, bar), text);
 }
 
-/** Allowed and denied requests in each second, up to two minutes of them. */
-export function chart(allowed, denied) {
-  const totals = allowed.map((count, second) => count + denied[second]);
-  const peak = Math.max(1, ...totals);
-  const area = (series, tone) => {
-    const points = series
-      .map((count, second) => `${second},${(100 - (96 * count) / peak).toFixed(1)}`)
-      .join(" ");
-    return [
-      el("polygon", { class: tone, points: `0,100 ${points} ${series.length - 1},100` }),
-      el("polyline", { class: tone, points }),
-    ];
-  };
-  const label =
-    `Requests per second over the last ${totals.length} s: ` +
-    `peak ${number(peak)} total, peak ${number(Math.max(0, ...denied))} denied`;
-  const viewBox = `0 0 ${Math.max(1, totals.length - 1)} 100`;
-  return el(
-    "figure",
-    { class: "chart" },
-    el(
-      "svg",
-      { viewBox, preserveAspectRatio: "none", role: "img", "aria-label": label },
-      area(totals, "all"),
-      denied.some(Boolean) && area(denied, "denied"),
-    ),
-    el(
-      "figcaption",
-      {},
-      el("span", {}, `Last ${totals.length} s · peak ${number(peak)}/s`),
-      el("span", { class: "all" }, "Total"),
-      el("span", { class: "denied" }, "Denied"),
-    ),
-  );
-}
-
-/** A control and its label. A `select` has `options`, a `textarea` has `rows`. */
+/**
+ * A control and its label. A `select` has `options`, a `textarea` has `rows`.
+ * @param {string} label
+ * @param {string} name
+ * @param {{options?: string[][], value?: string | null, [attribute: string]: unknown}} [settings]
+ */
 export function field(label, name, { options, value = "", ...attributes } = {}) {
   const choices = options?.map(([choice, text]) => el("option", { value: choice }, text));
   const tag = options ? "select" : attributes.rows ? "textarea" : "input";
@@ -165,22 +155,30 @@ export function field(label, name, { options, value = "", ...attributes } = {}) 
     { id, name: id, autocomplete: "off", spellcheck: "false", ...attributes },
     choices,
   );
-  control.value = value ?? "";
+  Object.assign(control, { value: value ?? "" });
   return el("div", { class: `field ${tag}` }, el("label", { for: id }, label), control);
 }
 
-/** The values of a form's fields, by their names. @param {HTMLFormElement} form */
-export function formValues(form) {
+/** The values of a submitted form's fields, by their names. @param {SubmitEvent} event @returns {Values} */
+export function formValues(event) {
+  const data = new FormData(/** @type {HTMLFormElement} */ (event.currentTarget));
   return Object.fromEntries(
-    [...new FormData(form)].map(([name, value]) => [name.slice(FIELD_PREFIX.length), value]),
+    [...data].map(([name, value]) => [name.slice(FIELD_PREFIX.length), String(value)]),
   );
 }
 
-/** A form that hands its values to `onSubmit`. */
+/**
+ * A form that hands its values to `onSubmit`.
+ * @param {string} name
+ * @param {string} submitText
+ * @param {(values: Values) => void} onSubmit
+ * @param {...Child} fields
+ */
 export function form(name, submitText, onSubmit, ...fields) {
+  /** @param {SubmitEvent} event */
   const onsubmit = (event) => {
     event.preventDefault();
-    onSubmit(formValues(event.currentTarget));
+    onSubmit(formValues(event));
   };
   return el(
     "form",
@@ -190,19 +188,30 @@ export function form(name, submitText, onSubmit, ...fields) {
   );
 }
 
-/** Says that a list has more rows, if `activity.cut` names it. */
+/** Says that a list has more rows, if `activity.cut` names it. @param {Activity} activity @param {string} list @param {string} text */
 export function cutNote(activity, list, text) {
   return (
     activity.cut?.includes(list) && el("p", { class: "note", "data-key": `cut ${list}` }, text)
   );
 }
 
-/** Whether a counter's client is limited, or would be without shadow mode. */
+/** Whether a counter's client is limited, or would be without shadow mode. @param {import("./types.js").NearCounter} row */
 export function isOver(row) {
   return row.remaining === 0 || row.denied_recently;
 }
 
-/** Says how to get a role that the session lacks. */
+/** Says that the node keeps these only in memory. @param {string} things */
+export function notStored(things) {
+  return [
+    `${things} are lost on restart. Set `,
+    code("node.data_dir"),
+    ", or ",
+    code("cluster.data_dir"),
+    " in a cluster.",
+  ];
+}
+
+/** Says how to get a role that the session lacks. @param {Context} context @param {string} role @param {string} actions */
 export function roleHint(context, role, actions) {
   const command = code(`tollgate dashboard --role ${role}`);
   return (
@@ -217,9 +226,17 @@ export function roleHint(context, role, actions) {
   );
 }
 
-/** Collects the events of a stream, and draws them. */
+/**
+ * Collects the events of a stream, and draws them.
+ * @param {string} title
+ * @param {string} empty
+ * @param {(event: LogEvent) => boolean} isWanted
+ */
 export function eventLog(title, empty, isWanted = () => true) {
-  let [rows, count, isCut] = [[], 0, false];
+  /** @type {(LogEvent & {id: number})[]} */
+  let rows = [];
+  let [count, isCut] = [0, false];
+  /** @type {import("./table.js").Column<LogEvent>[]} */
   const columns = [
     { title: "Time", cell: (row) => time(row.at) },
     { title: "Node", cell: (row) => row.node },
@@ -227,6 +244,7 @@ export function eventLog(title, empty, isWanted = () => true) {
     { title: "Details", kind: "text", cell: (row) => code(eventText(row.text || NONE)) },
   ];
   return {
+    /** @param {Activity} activity */
     add(activity) {
       const fresh = (activity.events ?? [])
         .filter(isWanted)

@@ -7,7 +7,7 @@ import { el } from "../dom.js";
 import { table } from "../table.js";
 import { button, code, field, form, link, roleHint, time } from "../widgets.js";
 
-/** @param {import("../app.js").Context} context @returns {import("../app.js").Page} */
+/** @param {import("../types.js").Context} context @returns {import("../types.js").Page} */
 export default function blocks(context) {
   const { ip, contains, after } = context.search;
   let found = null;

@@ -3,11 +3,11 @@
 import { call } from "../api.js";
 import { confirm } from "../dialog.js";
 import { el } from "../dom.js";
-import { NONE, duration, number } from "../format.js";
+import { NONE, bytes, duration, number } from "../format.js";
 import { table } from "../table.js";
 import { badge, button, code, eventLog, meter, roleHint } from "../widgets.js";
 
-/** @param {import("../app.js").Context} context @returns {import("../app.js").Page} */
+/** @param {import("../types.js").Context} context @returns {import("../types.js").Page} */
 export default function cluster(context) {
   const events = eventLog("Events", "No events yet.");
   return {
@@ -45,6 +45,13 @@ function nodeTable(nodes, isCluster) {
   });
   const fill = ({ keys, keys_max }) =>
     meter(keys, keys_max, undefined, keys < 0.85 * keys_max ? "all" : "warn");
+  const durable = ({ durable, durable_max, durable_bytes }) =>
+    durable_max
+      ? [
+          fill({ keys: durable, keys_max: durable_max }),
+          el("small", { class: "line" }, bytes(durable_bytes)),
+        ]
+      : NONE;
   return table({
     title: "Nodes",
     columns: [
@@ -53,6 +60,7 @@ function nodeTable(nodes, isCluster) {
       ofStatus("Version", (status) => status.version),
       ofStatus("Configuration", (status) => code(status.config.hash.slice(0, 8))),
       ofStatus("Counters", (status) => fill(status.ledger)),
+      ofStatus("Durable counters", (status) => durable(status.ledger)),
       ofStatus("Uptime", (status) => duration(Math.floor(status.uptime_seconds)), "number"),
       isCluster &&
         ofStatus("Feature level", (_, node) => number(node.cluster?.feature_level), "number"),

@@ -4,13 +4,18 @@
 import { el } from "../dom.js";
 import { NONE, number } from "../format.js";
 import { table } from "../table.js";
-import { badge, code, cutNote, eventLog, time } from "../widgets.js";
+import { badge, code, cutNote, eventLog, link, time } from "../widgets.js";
 
 /** The events that are about the configuration, the environment or certificates. */
 const EVENTS =
   /config|reload|environment|xds|tls|variable|listener_open|file_not_read|limit_key|route_mismatch/;
 
-/** @returns {import("../app.js").Page} */
+const AUTH = new Map([
+  ["none", "None (public)"],
+  ["deny", "Denies all requests"],
+]);
+
+/** @returns {import("../types.js").Page} */
 export default function configuration() {
   const events = eventLog("Configuration events", "No configuration events.", (row) =>
     EVENTS.test(row.event),
@@ -83,6 +88,23 @@ function routeTable(rows) {
     { title: "Route", cell: (row) => row.id, sort: (row) => row.id },
     { title: "Methods", cell: (row) => row.methods.join(", ") || "Any" },
     { title: "Path", kind: "text", cell: (row) => code(row.path), sort: (row) => row.path },
+    {
+      title: "Authentication",
+      kind: "text",
+      cell: (row) => AUTH.get(row.auth) ?? (row.auth || NONE),
+      sort: (row) => row.auth,
+    },
+    {
+      title: "Limits",
+      kind: "text",
+      cell: ({ limits = [] }) =>
+        limits.length > 0
+          ? limits.map((name, index) => [
+              index > 0 && ", ",
+              link("limits", { filter: `tollgate.limit_${name}` }, name),
+            ])
+          : NONE,
+    },
     { title: "Action", kind: "text", cell: (row) => row.action ?? "authorization only" },
   ];
   return table({

@@ -2,9 +2,12 @@
 
 import { call, query } from "../api.js";
 import { block, callerOf } from "../block-dialog.js";
+import { clientLine } from "../client-link.js";
 import { confirm } from "../dialog.js";
 import { el } from "../dom.js";
-import { NONE, counterName, duration, heldAndDebt, number, shortLabel } from "../format.js";
+import { NONE, counterName, number, shortLabel } from "../format.js";
+import { isConcurrent, isCredits, resetsIn, usedMeter } from "../quota.js";
+import { configuredLimits } from "../resource.js";
 import { table } from "../table.js";
 import {
   badge,
@@ -16,23 +19,27 @@ import {
   isOver,
   limitLink,
   link,
-  meter,
   roleHint,
 } from "../widgets.js";
 
 const ROWS = 100;
 
-/** @param {import("../app.js").Context} context @returns {import("../app.js").Page} */
+/** @param {import("../types.js").Context} context @returns {import("../types.js").Page} */
 export default function counters(context) {
   // A label that was cut ends in a mark that no label contains.
   const contains = (context.search.contains ?? "").replace(/…$/, "");
+  const limits = configuredLimits(context);
   let found = null;
   // A search reads the whole ledger, so it runs when it is asked for, and not with every update.
   const search = () =>
     contains &&
     context.load(
       call("GET", `counters?${query({ contains, limit: ROWS, after: context.search.after })}`).then(
-        (answer) => (found = answer),
+        (answer) =>
+          (found = {
+            ...answer,
+            counters: answer.counters.map((row) => ({ ...row, refill: row.limit ?? {} })),
+          }),
       ),
     );
   search();
@@ -40,7 +47,7 @@ export default function counters(context) {
     title: "Action",
     kind: "actions",
     cell: (row) => [
-      isConcurrent(row)
+      isConcurrent(row.refill)
         ? button("Release", shortLabel(row.label), () => release(row, search))
         : button("Reset", shortLabel(row.label), () => reset(row, search)),
       callerOf(row) && button("Block", callerOf(row).name, () => block(callerOf(row)), "danger"),
@@ -54,8 +61,13 @@ export default function counters(context) {
       context.go,
       field("Counter contains", "contains", { value: contains, type: "search", maxlength: 200 }),
     ),
+    receive: limits.refresh,
     draw(activity) {
-      const near = activity.counters ?? [];
+      const byPath = new Map(limits.value?.map((limit) => [limit.path, limit]));
+      const near = (activity.counters ?? []).map((row) => ({
+        ...row,
+        refill: { window: byPath.get(row.limit)?.window, concurrent: row.concurrent },
+      }));
       const nobody = contains ? "No matching client" : "No client";
       const shadowed = near.filter((row) => isOver(row) && row.shadow);
       return [
@@ -94,25 +106,17 @@ export default function counters(context) {
   };
 }
 
-const isConcurrent = (row) => row.concurrent || row.limit?.algorithm === "concurrent";
-
-function usedMeter(row, quota, tone) {
-  const taken = isConcurrent(row) ? (row.held ?? 0) : quota - row.remaining;
-  const detail = isConcurrent(row) ? " in flight" : heldAndDebt(row);
-  return meter(taken, quota, `${number(taken)} of ${number(quota)}${detail}`, tone);
-}
-
 const label = {
   title: "Counter",
   kind: "text",
-  cell: (row) => code(counterName(row.label)),
+  cell: (row) => [code(counterName(row.label)), clientLine(row)],
   sort: (row) => row.label,
 };
 const resets = {
   title: "Resets in",
   kind: "number",
-  cell: (row) => (isConcurrent(row) ? NONE : duration(row.reset_after_seconds)),
-  sort: (row) => row.reset_after_seconds,
+  cell: (row) => resetsIn(row.reset_after_seconds, row.refill),
+  sort: (row) => (isCredits(row.refill) ? Infinity : row.reset_after_seconds),
 };
 
 function nearTable(title, rows, actions, empty, note) {
@@ -124,7 +128,7 @@ function nearTable(title, rows, actions, empty, note) {
       cell: (row) => [limitLink(row.limit), row.shadow && [" ", badge("shadow", "Shadow")]],
       sort: (row) => row.limit,
     },
-    { title: "Used", cell: (row) => usedMeter(row, row.number) },
+    { title: "Used", cell: (row) => usedMeter(row, row.number, row.refill) },
     {
       title: "Denied (last minute)",
       kind: "number",
@@ -140,8 +144,8 @@ function nearTable(title, rows, actions, empty, note) {
 function foundTable({ counters: rows, next }, actions) {
   const used = (row) =>
     row.limit.unlimited
-      ? `${number(isConcurrent(row) ? row.held : row.hits)} of unlimited`
-      : usedMeter(row, row.limit.burst, row.remaining === 0 ? "bad" : "all");
+      ? `${number(isConcurrent(row.refill) ? row.held : row.hits)} of unlimited`
+      : usedMeter(row, row.limit.burst, row.refill);
   return table({
     title: "Search results",
     note: `Search again to refresh.${next ? ` Showing ${ROWS} per page.` : ""}`,
@@ -163,12 +167,15 @@ function foundTable({ counters: rows, next }, actions) {
   });
 }
 
-function reset({ key, label }, then) {
+function reset({ key, label, refill }, then) {
+  const effect = isCredits(refill)
+    ? "The starting balance is restored, and unspent top-ups stay."
+    : "Usage returns to zero on every node.";
   confirm({
     title: "Reset this counter?",
     body: [
       el("p", {}, code(shortLabel(label))),
-      el("p", {}, "Usage returns to zero on every node. The reset is recorded in the audit log."),
+      el("p", {}, `${effect} The reset is recorded in the audit log.`),
     ],
     verb: "Reset",
     run: () => call("DELETE", `counters/${key}`).then(() => `Reset ${shortLabel(label)}.`),

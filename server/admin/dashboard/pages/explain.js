@@ -2,9 +2,12 @@
 
 import { call } from "../api.js";
 import { blocked } from "../block-dialog.js";
+import { copyable } from "../copy.js";
 import { el, patch } from "../dom.js";
 import { NONE, duration, heldAndDebt, number, plural, shellWord } from "../format.js";
 import { reasonLabel, stateLabel } from "../labels.js";
+import { allowance, isCredits, resetsIn } from "../quota.js";
+import { namedLimit } from "../resource.js";
 import { table } from "../table.js";
 import { badge, code, facts, field, form, limitLink } from "../widgets.js";
 
@@ -19,7 +22,7 @@ const CALLER_FIELDS = [
   { name: "limits", label: "Rate overrides (limit=rate per line)", flag: "--as-limit", rows: 2 },
 ];
 
-/** @param {import("../app.js").Context} context @returns {import("../app.js").Page} */
+/** @param {import("../types.js").Context} context @returns {import("../types.js").Page} */
 export default function explain({ search }) {
   const summary = el("div", { role: "status" });
   const details = el("div", { class: "stack" });
@@ -135,7 +138,11 @@ async function explainRequest(values) {
     route: route || null,
     caller,
   });
-  const { identity, service, providers = [], counters = [], limit_uses: uses = [] } = result;
+  const { identity, service, providers = [], limit_uses: uses = [] } = result;
+  const { limits } = await call("GET", "limits");
+  const counters = (result.counters ?? []).map((row) =>
+    withWindow(row, namedLimit(limits, row.limit)),
+  );
   const useOf = (row) => uses.findLast((use) => use.limit === row.limit) ?? { values: [] };
   const limitsWith = (has) => counters.flatMap((row) => (has(row) ? row.limit : [])).join("; ");
   const way = facts([
@@ -193,7 +200,12 @@ async function explainRequest(values) {
     {
       title: "Counted by",
       kind: "text",
-      cell: (row) => code(useOf(row).values.map(({ key, value }) => `${key}=${value}`).join(" ")),
+      cell: (row) =>
+        code(
+          useOf(row)
+            .values.map(({ key, value }) => `${key}=${value}`)
+            .join(" "),
+        ),
     },
     { title: "Cost", kind: "number", cell: (row) => number(useOf(row).cost) },
     {
@@ -239,19 +251,26 @@ async function explainRequest(values) {
   };
 }
 
+/** A key or a tier can change the length of a window, but not a calendar window or credits. */
+const withWindow = (counter, limit) => ({ ...counter, window: limit?.window });
+
 const COUNTER_COLUMNS = [
-  { title: "Quota", kind: "number", cell: (row) => (row.unlimited ? "Unlimited" : number(row.number)) },
+  { title: "Quota", kind: "number", cell: (row) => allowance(row.number, row) },
   {
     title: "Used",
     kind: "number",
     cell: (row) =>
       row.concurrent ? `${number(row.held ?? 0)} in flight` : number(row.hits) + heldAndDebt(row),
   },
-  { title: "Remaining", kind: "number", cell: (row) => (row.unlimited ? NONE : number(row.remaining)) },
+  {
+    title: "Remaining",
+    kind: "number",
+    cell: (row) => (row.unlimited ? NONE : number(row.remaining)),
+  },
   {
     title: "Resets in",
     kind: "number",
-    cell: (row) => (row.concurrent ? NONE : duration(row.reset_after_seconds)),
+    cell: (row) => resetsIn(row.reset_after_seconds, row),
   },
 ];
 
@@ -267,6 +286,7 @@ async function explainDescriptor({ domain, entries: text }) {
   const entries = pairs(text, "=").map(([key, value]) => ({ key, value }));
   const result = await call("POST", "explain", { domain, descriptors: [{ entries }] });
   const [descriptor] = result.descriptors;
+  const counters = descriptor.counters.map((row) => withWindow(row, row.limit));
   const isAllowed = result.overall === "OK";
   const reason = !result.domain_known
     ? `unknown domain “${domain}”`
@@ -288,10 +308,7 @@ async function explainDescriptor({ domain, entries: text }) {
     isAllowed,
     sentence: isAllowed
       ? `The request would be allowed: ${reason}.`
-      : descriptor.counters.some((row) => row.concurrent)
-        ? "The request would be denied: no slot is free."
-        : "The request would be denied: rate limit exceeded. " +
-          `Resets in ${duration(descriptor.reset_after_seconds)}.`,
+      : `The request would be denied: ${denial(counters, descriptor.reset_after_seconds)}.`,
     command: [
       "--domain",
       domain,
@@ -308,7 +325,7 @@ async function explainDescriptor({ domain, entries: text }) {
       table({
         title: "Limits",
         columns: limitColumns,
-        rows: descriptor.counters,
+        rows: counters,
         key: (row) => row.key,
         empty: "The request would not count against any limit.",
       }),
@@ -316,17 +333,18 @@ async function explainDescriptor({ domain, entries: text }) {
   };
 }
 
+function denial(counters, resetSeconds) {
+  if (counters.some((row) => row.concurrent)) return "no slot is free";
+  if (counters.some((row) => isCredits(row) && row.remaining === 0)) return "no credits are left";
+  return `rate limit exceeded. Resets in ${duration(resetSeconds)}`;
+}
+
 function commandCard(words) {
   const command = `tollgate explain ${words.map(shellWord).join(" ")}`;
-  // Pages without TLS have no clipboard, except on this machine.
-  const copy =
-    navigator.clipboard &&
-    el("button", { type: "button", onclick: () => navigator.clipboard.writeText(command) }, "Copy");
   return el(
     "section",
-    { class: "card", "data-key": "command" },
+    { class: "card", "data-key": command },
     el("h2", {}, "Equivalent command"),
-    el("pre", {}, command),
-    copy,
+    copyable(command),
   );
 }

@@ -2,7 +2,8 @@
 
 import { call } from "../api.js";
 import { el } from "../dom.js";
-import { NONE, counterName, duration, limitName, number, percent, words } from "../format.js";
+import { NONE, counterName, limitName, number, percent, words } from "../format.js";
+import { allowance, isCredits } from "../quota.js";
 import { table } from "../table.js";
 import { badge, code, facts, field, form, limitLink, link } from "../widgets.js";
 
@@ -11,7 +12,7 @@ const FILTER_CHARS = 64;
 
 const TOP_KEYS = 10;
 
-/** @param {import("../app.js").Context} context @returns {import("../app.js").Page} */
+/** @param {import("../types.js").Context} context @returns {import("../types.js").Page} */
 export default function limits(context) {
   const { limit: chosen, filter = "" } = context.search;
   let [configured, hashes] = [null, null];
@@ -68,11 +69,9 @@ function join(configured, used) {
     .sort((one, other) => other.used.over - one.used.over || other.used.hits - one.used.hits);
 }
 
-function allowance(row) {
-  if (row.unlimited) return "unlimited";
-  if (row.algorithm === "concurrent") return `${number(row.limit)} in flight`;
-  const period = duration(row.window_seconds).replace(/^1 /, "");
-  return row.limit == null ? NONE : `${number(row.limit)} per ${period}`;
+function algorithm(row) {
+  if (row.window) return isCredits(row) ? "balance" : "calendar window";
+  return row.algorithm && words(row.algorithm);
 }
 
 function list(rows) {
@@ -94,8 +93,14 @@ function list(rows) {
         cell: (row) => [limitLink(row.id), row.shadow && [" ", badge("shadow", "Shadow")]],
         sort: (row) => limitName(row.id),
       },
-      { title: "Quota", cell: allowance },
-      { title: "Algorithm", cell: (row) => words(row.algorithm ?? NONE) },
+      {
+        title: "Quota",
+        cell: (row) => {
+          const detail = [row.time_zone, row.metered && "metered"].filter(Boolean).join(" · ");
+          return [allowance(row.limit, row), detail && el("small", { class: "line" }, detail)];
+        },
+      },
+      { title: "Algorithm", cell: (row) => algorithm(row) ?? NONE },
       { title: "If store unavailable", cell: (row) => row.on_unavailable ?? NONE },
       figure("Hits", (used) => used.hits),
       figure("Denied", (used) => used.over),
@@ -146,9 +151,11 @@ function summary(row) {
       ["Path", code(row.id)],
       ["Domain", row.domain],
       ["Name", row.name],
-      ["Quota", allowance(row)],
+      [isCredits(row) ? "Starting balance" : "Quota", allowance(row.limit, row)],
+      ["Time zone", row.time_zone],
+      ["Usage history", row.metered && "Kept (metered)"],
       ["Burst", row.burst !== row.limit && number(row.burst)],
-      ["Algorithm", row.algorithm && words(row.algorithm)],
+      ["Algorithm", algorithm(row)],
       ["Overdraft", row.overdraft && "Costs that callers report afterwards can become debt"],
       ["Named limit", row.named],
       ["If store unavailable", row.on_unavailable],

@@ -1,5 +1,6 @@
 // Live: decisions as they happen. The nodes apply the filter.
 
+import { clientLine } from "../client-link.js";
 import { el } from "../dom.js";
 import { NONE, clock, duration, number, shortLabel } from "../format.js";
 import { API_NAMES, reasonLabel } from "../labels.js";
@@ -20,7 +21,7 @@ const VERDICTS = [
 ];
 const APIS = [["", "All"], ...Object.entries(API_NAMES)];
 
-/** @param {import("../app.js").Context} context @returns {import("../app.js").Page} */
+/** @param {import("../types.js").Context} context @returns {import("../types.js").Page} */
 export default function live(context) {
   const { verdict, api, limit, contains } = context.search;
   let [rows, count, notShown] = [[], 0, 0];
@@ -81,7 +82,11 @@ function columns(hasNodes) {
           ),
       ],
     },
-    { title: "Request", kind: "text", cell: (row) => [code(shortLabel(row.subject)), origin(row)] },
+    {
+      title: "Request",
+      kind: "text",
+      cell: (row) => [code(shortLabel(row.subject)), origin(row), clientLine(row)],
+    },
     {
       title: "Limit",
       kind: "text",
@@ -98,10 +103,10 @@ function columns(hasNodes) {
   ];
 }
 
-function origin({ route, identity, address, trace_id }) {
+function origin({ route, identity, caller, address, trace_id }) {
   const parts = [
     route && `route ${route}`,
-    identity,
+    identity !== caller?.client && identity,
     address,
     trace_id && `trace ${trace_id}`,
   ].filter(Boolean);

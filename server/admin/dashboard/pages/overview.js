@@ -1,10 +1,11 @@
 // Overview: how much traffic there is, how much of it is denied, and whose.
 
+import { trafficChart } from "../chart.js";
 import { el } from "../dom.js";
 import { counterName, milliseconds, number, percent, plural } from "../format.js";
 import { API_NAMES } from "../labels.js";
 import { table } from "../table.js";
-import { chart, code, facts, isOver, limitLink, link, tile } from "../widgets.js";
+import { code, facts, isOver, limitLink, link, tile } from "../widgets.js";
 
 const ROWS = 20;
 const TOP = 5;
@@ -16,18 +17,19 @@ const sum = (values) => values.reduce((total, value) => total + value, 0);
 const rate = (seconds) =>
   sum(seconds.slice(-RATE_SECONDS)) / Math.max(1, Math.min(seconds.length, RATE_SECONDS));
 
-/** @returns {import("../app.js").Page} */
-export default function overview() {
+/** @param {import("../types.js").Context} context @returns {import("../types.js").Page} */
+export default function overview({ search }) {
+  const isRecent = search.range === "2m";
   return {
     stream: { show: "traffic,top,counters", rows: ROWS, keys: TOP },
     draw: ({ traffic = [], limits = [], counters = [], cut = [] }) => [
       totals(traffic, counters, cut.includes("counters")),
+      traffic.length > 0 && ranges(isRecent),
       el(
         "div",
         { class: "columns", "data-key": "apis" },
-        traffic.map(api),
-        traffic.length === 0 &&
-          el("p", { class: "card empty" }, "No requests in the last two minutes."),
+        traffic.map((row) => api(row, isRecent)),
+        traffic.length === 0 && el("p", { class: "card empty" }, "No requests in the last hour."),
       ),
       el("div", { class: "columns", "data-key": "top" }, topLimits(limits), topClients(limits)),
     ],
@@ -61,13 +63,24 @@ function totals(traffic, counters, isCut) {
   );
 }
 
-function api(row) {
+function ranges(isRecent) {
+  const range = (href, isCurrent, text) =>
+    el("a", { href, "aria-current": isCurrent && "true" }, text);
+  return el(
+    "div",
+    { class: "tabs", role: "group", "aria-label": "Range of the charts", "data-key": "ranges" },
+    range("#/overview", !isRecent, "Last hour"),
+    range("#/overview?range=2m", isRecent, "Last 2 minutes"),
+  );
+}
+
+function api(row, isRecent) {
   const latency = (bound) => bound != null && `≤ ${milliseconds(bound)}`;
   return el(
     "section",
     { class: "card", "data-key": row.api },
     el("h2", {}, API_NAMES[row.api] ?? row.api),
-    chart(row.allowed, row.denied),
+    trafficChart(row, isRecent),
     facts([
       ["Allowed", `${number(rate(row.allowed))}/s`],
       ["Denied", `${number(rate(row.denied))}/s`],

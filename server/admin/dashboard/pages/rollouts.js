@@ -41,7 +41,7 @@ const CHANGES = [
   },
 ];
 
-/** @param {import("../app.js").Context} context @returns {import("../app.js").Page} */
+/** @param {import("../types.js").Context} context @returns {import("../types.js").Page} */
 export default function rollouts(context) {
   return {
     stream: { show: "rollouts" },

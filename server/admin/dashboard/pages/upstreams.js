@@ -4,7 +4,7 @@ import { NONE, number } from "../format.js";
 import { table } from "../table.js";
 import { badge, code, cutNote, time } from "../widgets.js";
 
-/** @returns {import("../app.js").Page} */
+/** @returns {import("../types.js").Page} */
 export default function upstreams() {
   return {
     stream: { show: "upstreams" },

@@ -35,14 +35,26 @@ const FILES: &[(&str, &str)] = &[
     ("api.js", include_str!("../../dashboard/api.js")),
     ("app.js", include_str!("../../dashboard/app.js")),
     ("block-dialog.js", include_str!("../../dashboard/block-dialog.js")),
+    ("chart.css", include_str!("../../dashboard/chart.css")),
+    ("chart.js", include_str!("../../dashboard/chart.js")),
+    ("client-link.js", include_str!("../../dashboard/client-link.js")),
+    ("clients/details.js", include_str!("../../dashboard/clients/details.js")),
+    ("clients/dialogs.js", include_str!("../../dashboard/clients/dialogs.js")),
+    ("clients/history.js", include_str!("../../dashboard/clients/history.js")),
+    ("clients/search.js", include_str!("../../dashboard/clients/search.js")),
+    ("clients/tables.js", include_str!("../../dashboard/clients/tables.js")),
     ("controls.css", include_str!("../../dashboard/controls.css")),
+    ("copy.js", include_str!("../../dashboard/copy.js")),
     ("dialog.js", include_str!("../../dashboard/dialog.js")),
     ("dom.js", include_str!("../../dashboard/dom.js")),
     ("format.js", include_str!("../../dashboard/format.js")),
     ("health.js", include_str!("../../dashboard/health.js")),
     ("icon.svg", include_str!("../../dashboard/icon.svg")),
+    ("key-dialogs.js", include_str!("../../dashboard/key-dialogs.js")),
+    ("key-table.js", include_str!("../../dashboard/key-table.js")),
     ("labels.js", include_str!("../../dashboard/labels.js")),
     ("pages/blocks.js", include_str!("../../dashboard/pages/blocks.js")),
+    ("pages/clients.js", include_str!("../../dashboard/pages/clients.js")),
     ("pages/cluster.js", include_str!("../../dashboard/pages/cluster.js")),
     ("pages/configuration.js", include_str!("../../dashboard/pages/configuration.js")),
     ("pages/counters.js", include_str!("../../dashboard/pages/counters.js")),
@@ -54,6 +66,8 @@ const FILES: &[(&str, &str)] = &[
     ("pages/rollouts.js", include_str!("../../dashboard/pages/rollouts.js")),
     ("pages/sign-in.js", include_str!("../../dashboard/pages/sign-in.js")),
     ("pages/upstreams.js", include_str!("../../dashboard/pages/upstreams.js")),
+    ("quota.js", include_str!("../../dashboard/quota.js")),
+    ("resource.js", include_str!("../../dashboard/resource.js")),
     ("style.css", include_str!("../../dashboard/style.css")),
     ("table.css", include_str!("../../dashboard/table.css")),
     ("table.js", include_str!("../../dashboard/table.js")),
@@ -170,17 +184,21 @@ mod tests {
     use super::*;
 
     /// The most bytes that a first visit may load.
-    const BYTES_MAX: usize = 150_000;
+    const BYTES_MAX: usize = 200_000;
+
+    /// Only the linters read these files.
+    const NOT_SERVED: [&str; 3] = ["eslint.config.cjs", "tsconfig.json", "types.d.ts"];
 
     #[test]
     fn every_file_is_served_within_budget() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("dashboard");
-        for folder in ["", "pages"] {
+        for folder in ["", "clients", "pages"] {
             for entry in root.join(folder).read_dir().unwrap() {
                 let path = entry.unwrap().path();
                 let name = path.strip_prefix(&root).unwrap().to_str().unwrap();
                 let name = name.trim_end_matches("index.html");
-                assert!(path.is_dir() || FILES.iter().any(|file| file.0 == name), "{name}");
+                let is_served = FILES.iter().any(|file| file.0 == name);
+                assert!(path.is_dir() || is_served || NOT_SERVED.contains(&name), "{name}");
             }
         }
         assert!(FILES.iter().map(|(_, text)| text.len()).sum::<usize>() <= BYTES_MAX);

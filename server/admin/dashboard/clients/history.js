@@ -1,0 +1,104 @@
+// A client's usage history: a chart for each metered counter, and the export.
+
+import { call, download, query } from "../api.js";
+import { dayChart } from "../chart.js";
+import { notify } from "../dialog.js";
+import { el } from "../dom.js";
+import { number } from "../format.js";
+import { namedLimit } from "../resource.js";
+import { cardHeading } from "../table.js";
+import { button, code, facts } from "../widgets.js";
+
+/** @import { Limit, UsageTotal } from "../types.js" */
+/** @typedef {{totals: UsageTotal[], next?: string}} Totals */
+/** @typedef {{days: Totals, windows: Totals}} History */
+
+/** A counter keeps 62 days. */
+const DAYS = 60;
+const DAY_MS = 86_400_000;
+
+/** The export has the other counters and windows. */
+const CHARTS_MAX = 6;
+const WINDOWS_MAX = 6;
+
+/** @param {string} client @returns {Promise<History>} */
+export async function fetchHistory(client) {
+  const [days, windows] = await Promise.all(
+    ["day", "window"].map((by) =>
+      call("GET", `usage/history?${query({ client, by, limit: 1000 })}`),
+    ),
+  );
+  return { days, windows };
+}
+
+/** @param {string} client @param {History} history @param {Limit[]} limits */
+export function historyCard(client, { days, windows }, limits) {
+  /** @param {UsageTotal} total */
+  const counter = (total) => `${total.limit} ${total.of}`.trim();
+  const [daysOf, windowsOf] = [days, windows].map(({ totals }) => Map.groupBy(totals, counter));
+  // The last counter of a full page may be followed by others, whose days are unknown.
+  const known = [...windowsOf].filter(([name]) => !days.next || daysOf.has(name));
+  const shown = known.sort(([one], [other]) => one.localeCompare(other)).slice(0, CHARTS_MAX);
+  const tools = shown.length > 0 && [
+    button("Download usage", "as CSV", () => save(client, "window")),
+    button("Download by day", "as CSV", () => save(client, "day")),
+  ];
+  const charts = shown.map(([name, totals]) => {
+    const limit = namedLimit(limits, totals[0].limit);
+    return el(
+      "div",
+      { class: "series", "data-key": name },
+      el("h3", {}, el("bdi", {}, name)),
+      dayChart(everyDay(daysOf.get(name) ?? [], limit?.time_zone)),
+      facts(totals.slice(-WINDOWS_MAX).map(windowTotal)),
+    );
+  });
+  const empty = limits.some((limit) => limit.metered)
+    ? "This client has no metered usage yet."
+    : ["No limit keeps a usage history. Set ", code("metered: true"), " on one."];
+  return el(
+    "section",
+    { class: "card", "data-key": "usage" },
+    cardHeading("Usage", tools),
+    shown.length > 0 ? el("div", { class: "columns" }, charts) : el("p", { class: "empty" }, empty),
+    (windows.next || shown.length < windowsOf.size) &&
+      el("p", { class: "note" }, "Some counters are omitted. The download has all of them."),
+  );
+}
+
+/** @param {UsageTotal} total @returns {[string, string]} */
+function windowTotal({ date, used, closed }) {
+  return [`From ${date}`, `${number(used)}${closed ? "" : " so far"}`];
+}
+
+/**
+ * The last days up to today, including those without hits, which the API omits.
+ * @param {UsageTotal[]} totals Oldest first.
+ * @param {string} [timeZone]
+ */
+function everyDay(totals, timeZone) {
+  const used = new Map(totals.map((total) => [total.date, total.used]));
+  const last = Math.max(Date.parse(today(timeZone)), Date.parse(totals.at(-1)?.date ?? "1970"));
+  return Array.from({ length: DAYS }, (_, index) => {
+    const date = new Date(last - (DAYS - 1 - index) * DAY_MS).toISOString().slice(0, 10);
+    return { date, used: used.get(date) ?? 0 };
+  });
+}
+
+/** As `2026-11-01`. @param {string} [timeZone] */
+function today(timeZone = "UTC") {
+  try {
+    return new Date().toLocaleDateString("sv", { timeZone });
+  } catch {
+    // The node knows a zone that the browser does not.
+    return new Date().toISOString().slice(0, 10);
+  }
+}
+
+/** @param {string} client @param {"window" | "day"} by */
+function save(client, by) {
+  const name = `usage-${client.replace(/[^\p{L}\p{N}_-]+/gu, "_")}${by === "day" ? "-by-day" : ""}.csv`;
+  download(`usage/history?${query({ client, by, format: "csv" })}`, name).catch((error) =>
+    notify(`Cannot download the usage: ${error.message}`, "bad"),
+  );
+}
