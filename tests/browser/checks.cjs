@@ -19,7 +19,9 @@ async function open(browser, origin) {
   // Chromium reports violations of the Content Security Policy on the console, too.
   page.on(
     "console",
-    (message) => ["error", "warning"].includes(message.type()) && faults.push(message.text()),
+    (message) =>
+      ["error", "warning"].includes(message.type()) &&
+      faults.push(`${message.text()} at ${message.location().url}`),
   );
   page.on("pageerror", (error) => faults.push(error.stack));
   page.on(

@@ -3,11 +3,8 @@
 
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
-const { chromium } = require("playwright-core");
 const { assertAccessible, assertTabReachesAll, audit, open, tabTo } = require("./checks.cjs");
-
-const scenario = JSON.parse(process.env.TOLLGATE_SCENARIO);
-const origin = new URL(scenario.link).origin;
+const { banner, button, go, origin, scenario, shown, state, visit } = require("./visit.cjs");
 
 /** A client's name that would run if it became HTML. */
 const HOSTILE = `<img src=x onerror="window.injected=1"><script>window.injected=1</script>`;
@@ -16,6 +13,7 @@ const LONG = "long".repeat(50);
 /** Each page, and a value or label that shows that it has its data. */
 const PAGES = {
   Overview: "api.user",
+  Clients: "mallory",
   Limits: "api.user",
   Counters: "onerror",
   Live: "onerror",
@@ -26,19 +24,6 @@ const PAGES = {
   Keys: /^ops$/,
   Configuration: "admin_socket",
 };
-
-const button = (scope, name) => scope.getByRole("button", { name });
-const shown = (page, text) =>
-  page.locator("main").getByText(text).filter({ visible: true }).first().waitFor();
-
-const banner = (page, tone, hasText) =>
-  page.locator(`:is(#notice, #page) .banner.${tone}`, { hasText }).waitFor();
-const state = (name) => `[data-state="${name}"]`;
-
-async function go(page, name) {
-  await page.getByRole("navigation").getByRole("link", { name }).click();
-  await page.getByRole("heading", { level: 1, name }).waitFor();
-}
 
 async function throughEnvoy(user) {
   return (await fetch(`http://${scenario.envoy}/`, { headers: { "x-user": user } })).status;
@@ -267,14 +252,21 @@ async function themeIsKept(page) {
   await button(page, "Light theme").click();
 }
 
-async function killedNodeIsNamed(page) {
+async function pausedPageNamesKilledNode(page) {
   await go(page, "Cluster");
   await shown(page, "Raft groups");
+  await button(page, /^Pause$/).click();
+  await shown(page, "Updates are paused");
+  const figures = await page.locator("#page").textContent();
   const { name, pid } = scenario.victim;
   const time = await timeUntil(page, "#health", ["2 of 3 nodes", `Node ${name} `], () =>
     process.kill(pid, "SIGKILL"),
   );
   console.log(`a killed node is named after ${time} ms`);
+  assert.equal(await page.locator("#page").textContent(), figures, "the paused page has changed");
+  await audit(page, "paused", scenario.screenshots);
+  await button(page, /^Resume$/).click();
+  await page.locator(state("unreachable")).first().waitFor();
   await audit(page, "degraded", scenario.screenshots);
   await go(page, "Overview");
   await shown(page, "Top clients");
@@ -298,41 +290,22 @@ async function countersShowHoldsAndDebt(page) {
   await page.unrouteAll();
 }
 
-async function main() {
-  const args = [
-    "--disable-gpu",
-    "--disable-quic",
-    "--no-first-run",
-    "--disable-background-networking",
-    "--disable-component-update",
-    "--disable-sync",
-  ];
-  const browser = await chromium.launch({ executablePath: scenario.chromium, args });
-  const { page, faults } = await open(browser, origin);
-  try {
-    await viewerSeesDenials(page);
-    await linkOpensOnce(browser);
-    await signInByKeyboard(page);
-    await resetFreesClientEverywhere(page);
-    await go(page, "Rollouts");
-    await steerRollout(page, "Pause", "paused");
-    await workByKeyboard(page);
-    await explainKeepsIdentity(page);
-    await blockLimitedClient(page);
-    await auditEveryPage(page);
-    await go(page, "Rollouts");
-    await steerRollout(page, "Abort", "rolled_back");
-    await edgeLinkOpensUpstreams(page);
-    await everyDenialReasonHasLabel(page);
-    await countersShowHoldsAndDebt(page);
-    await themeIsKept(page);
-    await killedNodeIsNamed(page);
-    assert.deepEqual(faults, []);
-  } catch (error) {
-    console.error(error, faults, await page.locator("body").innerText());
-    process.exitCode = 1;
-  }
-  await browser.close();
-}
-
-main();
+visit(async (page, browser) => {
+  await viewerSeesDenials(page);
+  await linkOpensOnce(browser);
+  await signInByKeyboard(page);
+  await resetFreesClientEverywhere(page);
+  await go(page, "Rollouts");
+  await steerRollout(page, "Pause", "paused");
+  await workByKeyboard(page);
+  await explainKeepsIdentity(page);
+  await blockLimitedClient(page);
+  await auditEveryPage(page);
+  await go(page, "Rollouts");
+  await steerRollout(page, "Abort", "rolled_back");
+  await edgeLinkOpensUpstreams(page);
+  await everyDenialReasonHasLabel(page);
+  await countersShowHoldsAndDebt(page);
+  await themeIsKept(page);
+  await pausedPageNamesKilledNode(page);
+});

@@ -1,11 +1,11 @@
 //! The dashboard in headless Chromium, with three nodes behind Envoy. `tests/browser/` has the steps.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use serde_json::json;
+use serde_json::{Value, json};
 use tollgate_tests::envoy::{self, Envoy};
 use tollgate_tests::envoy_bootstrap::Bootstrap;
 use tollgate_tests::envoy_route::{Route, request_header};
@@ -16,12 +16,41 @@ use crate::telemetry::observed_cluster::ObservedCluster;
 
 const TIMEOUT: Duration = Duration::from_secs(400);
 
+/// Chromium, and the packages that drive it.
+pub(super) struct Browser {
+    chromium: PathBuf,
+    modules: PathBuf,
+}
+
+impl Browser {
+    /// Reports the test as skipped if one of them is missing.
+    pub(super) fn or_skip(test: &str) -> Option<Self> {
+        let [chromium, modules] = ["TOLLGATE_CHROMIUM", "TOLLGATE_NODE_MODULES"]
+            .map(|variable| tool::or_skip(test, variable));
+        Some(Self { chromium: chromium?, modules: modules? })
+    }
+
+    /// Runs a script of `tests/browser/`. `scenario` is an object that describes the nodes.
+    pub(super) async fn run(&self, script: &str, scenario: &Value) -> anyhow::Result<()> {
+        let mut scenario = scenario.clone();
+        scenario["chromium"] = json!(self.chromium);
+        scenario["screenshots"] = json!(std::env::var("TOLLGATE_SCREENSHOTS").ok());
+        let mut node = Command::new("node");
+        node.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("browser").join(script));
+        node.env("NODE_PATH", &self.modules).env("TOLLGATE_SCENARIO", scenario.to_string());
+        let mut browser = Process::start("browser", &mut node)?;
+        let exit = browser.wait_exit(TIMEOUT).await?;
+        // The times that it measured; `--nocapture` shows them.
+        println!("{}", browser.stdout().all().join("\n"));
+        ensure!(exit.success(), "{}", browser.stderr().all().join("\n"));
+        Ok(())
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn operator_runs_cluster_from_browser() -> anyhow::Result<()> {
     let name = "admin::dashboard::operator_runs_cluster_from_browser";
-    let tools = ["TOLLGATE_CHROMIUM", "TOLLGATE_NODE_MODULES"]
-        .map(|variable| tool::or_skip(name, variable));
-    let ([Some(chromium), Some(modules)], Some(envoy)) = (tools, envoy::binary_or_skip(name)?)
+    let (Some(browser), Some(envoy)) = (Browser::or_skip(name), envoy::binary_or_skip(name)?)
     else {
         return Ok(());
     };
@@ -36,23 +65,14 @@ async fn operator_runs_cluster_from_browser() -> anyhow::Result<()> {
     let envoy = Envoy::start(&envoy, &bootstrap).await?;
     a.run_json(&["canary", "start", "orders-2"])?;
     let scenario = json!({
-        "chromium": chromium,
         "link": a.run_json(&["dashboard"])?["url"],
         "token": b.run_json(&["admin", "token", "create", "--name", "ops", "--role", "admin"])?["token"],
         "envoy": envoy.address(),
         "edge": edge.address,
         "nodes": ([a, b, c].map(|node| node.addresses().http)),
         "victim": {"name": c.name(), "pid": c.process().pid()},
-        "screenshots": std::env::var("TOLLGATE_SCREENSHOTS").ok(),
     });
-    let mut node = Command::new("node");
-    node.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("browser/run.cjs"));
-    node.env("NODE_PATH", modules).env("TOLLGATE_SCENARIO", scenario.to_string());
-    let mut browser = Process::start("browser", &mut node)?;
-    let exit = browser.wait_exit(TIMEOUT).await?;
-    // The times that it measured; `--nocapture` shows them.
-    println!("{}", browser.stdout().all().join("\n"));
-    ensure!(exit.success(), "{}", browser.stderr().all().join("\n"));
+    browser.run("run.cjs", &scenario).await?;
 
     let rollout = &b.run_json(&["canary", "status"])?["rollouts"][0];
     ensure!(rollout["phase"] == "rolled_back", "{rollout}");

@@ -8,6 +8,7 @@ mod certificates;
 mod cluster_tokens;
 mod command_line;
 mod dashboard;
+mod dashboard_customers;
 mod floods;
 mod grpc;
 mod operators;
