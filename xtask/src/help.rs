@@ -8,8 +8,10 @@ Every day
   ci                 everything that must hold before a change lands; never writes to the
                      source tree. After fmt, house (arrows + tidy), deny, advisories and build, it
                      runs the suites, released and the unit tests. Beside them, at the lowest
-                     priority, run unit-build, clippy, sim, doctests, doc and binary (clippy with a
-                     release's features). Ends with a table of minutes and the list of skips.
+                     priority, run unit-build, clippy, lint, sim, doctests, doc and binary (clippy
+                     with a release's features). Ends with a table of minutes and the list of skips.
+  lint               checks the JavaScript of the dashboard and its tests with ESLint, and the
+                     dashboard's types with tsc. Needs node and npm.
   fix                applies the automatic fixes: cargo fmt, clippy --fix,
                      generated files. Writes to the source tree.
   codegen            writes proto/src/generated from proto/tollgate (needs no protoc), docs/reference

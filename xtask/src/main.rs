@@ -16,6 +16,7 @@ mod generated;
 mod grafana;
 mod help;
 mod install;
+mod lint;
 mod llm;
 mod notices;
 mod process;
@@ -74,6 +75,7 @@ fn dispatch(verb: &str, rest: &[String]) -> Result<ExitCode> {
         // `--no-build` is from when tidy built the server; scripts may still pass it.
         "tidy" if rest.iter().all(|flag| flag == "--no-build") => tidy::run(&workspace)?,
         "tidy" => return Ok(usage("`tidy` takes no argument")),
+        "lint" => lint::run(&workspace)?,
         "arrows" => arrows::run(&workspace)?,
         "notices" => print!("{}", notices::text(&workspace)?),
         "dist" => return dist::run(&workspace, rest),

@@ -16,6 +16,10 @@ use crate::{process, setup};
 /// These packages drive the browser, check accessibility in it, and serve as an upstream.
 const NODE_PACKAGES: [&str; 3] = ["playwright-core@1.66.1", "axe-core@4.14.1", "express@5.3.0"];
 
+/// These packages check the dashboard's JavaScript. ESLint 10 has dependencies that need Node 22.
+const LINT_PACKAGES: [&str; 4] =
+    ["eslint@9.39.5", "@eslint/js@9.39.5", "globals@17.15.1", "typescript@5.9.3"];
+
 const BROWSERS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
 
 /// Reads some responses differently from today's Envoy.
@@ -78,12 +82,17 @@ pub(crate) fn variables(workspace: &Workspace) -> Result<Vec<Variable>> {
         find("TOLLGATE_OLDER_CADDY", || setup::wheel(workspace, OLDER_CADDY, "bin/caddy")),
         find("TOLLGATE_CHROMIUM", || browser().context("chromium is not on PATH")),
         find("TOLLGATE_GO", || on_path("go")),
-        find("TOLLGATE_NODE_MODULES", || node_modules(&tools)),
+        find("TOLLGATE_NODE_MODULES", || node_modules(&tools.join("browser"), &NODE_PACKAGES)),
         find("TOLLGATE_PROMETHEUS", || debian("prometheus")),
         find("TOLLGATE_PROMTOOL", || debian("promtool")),
     ];
     let proxies = PROXIES.map(|Proxy { name, .. }| proxy(workspace, name));
     Ok(found.into_iter().chain(proxies).flatten().collect())
+}
+
+/// The folder that has [`LINT_PACKAGES`]. It is not the tests', which may be in use meanwhile.
+pub(crate) fn lint_modules(workspace: &Workspace) -> Result<PathBuf> {
+    node_modules(&workspace.target.join("tools").join("lint"), &LINT_PACKAGES)
 }
 
 /// The variable of one of [`PROXIES`].
@@ -128,13 +137,12 @@ fn on_path(name: &str) -> Result<PathBuf> {
     found.with_context(|| format!("{name} is not on PATH"))
 }
 
-fn node_modules(tools: &Path) -> Result<PathBuf> {
-    let dir = tools.join("browser");
-    setup::install_once(&dir.join("installed.txt"), &NODE_PACKAGES, || {
-        fs::create_dir_all(&dir)?;
+fn node_modules(dir: &Path, packages: &[&str]) -> Result<PathBuf> {
+    setup::install_once(&dir.join("installed.txt"), packages, || {
+        fs::create_dir_all(dir)?;
         let quiet = ["--no-save", "--no-audit", "--no-fund", "--ignore-scripts", "--silent"];
         let mut npm = Command::new("npm");
-        process::run(npm.args(["install", "--prefix"]).arg(&dir).args(quiet).args(NODE_PACKAGES))
+        process::run(npm.args(["install", "--prefix"]).arg(dir).args(quiet).args(packages))
     })?;
     Ok(dir.join("node_modules"))
 }

@@ -1,0 +1,50 @@
+//! `cargo xtask lint`: checks the JavaScript of the dashboard and of its browser tests.
+//!
+//! The dashboard has no build step, so nothing else reads its code before a browser does. Each
+//! folder holds its own configuration. Formatting is not checked.
+
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Result, bail};
+
+use crate::workspace::Workspace;
+use crate::{process, test_tools};
+
+const DASHBOARD: &str = "server/admin/dashboard";
+const BROWSER_TESTS: &str = "tests/browser";
+
+const ESLINT: &str = "eslint/bin/eslint.js";
+const TSC: &str = "typescript/bin/tsc";
+
+/// Runs the checks; fails if they cannot run.
+pub(crate) fn run(workspace: &Workspace) -> Result<()> {
+    match run_ci(workspace)? {
+        Some(reason) => bail!("{reason}"),
+        None => Ok(()),
+    }
+}
+
+/// Runs the checks, or returns why this machine cannot. One that fails does not stop the others.
+pub(crate) fn run_ci(workspace: &Workspace) -> Result<Option<String>> {
+    if process::output(Command::new("node").arg("--version")).is_err() {
+        return Ok(Some("node is not on PATH; it runs ESLint and tsc".into()));
+    }
+    let modules = match test_tools::lint_modules(workspace) {
+        Ok(modules) => modules,
+        Err(error) => return Ok(Some(format!("ESLint and tsc cannot be installed: {error:#}"))),
+    };
+    let (dashboard, tests) = (workspace.root.join(DASHBOARD), workspace.root.join(BROWSER_TESTS));
+    let results = [
+        process::run(node(&modules, ESLINT, &dashboard).args(["--max-warnings", "0", "."])),
+        process::run(node(&modules, ESLINT, &tests).args(["--max-warnings", "0", "."])),
+        process::run(node(&modules, TSC, &dashboard).args(["--project", "."])),
+    ];
+    results.into_iter().collect::<Result<()>>().map(|()| None)
+}
+
+fn node(modules: &Path, program: &str, folder: &Path) -> Command {
+    let mut node = Command::new("node");
+    node.arg(modules.join(program)).env("NODE_PATH", modules).current_dir(folder);
+    node
+}
