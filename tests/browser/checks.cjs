@@ -7,6 +7,8 @@ const axe = require("axe-core");
 const DESKTOP = { width: 1280, height: 900 };
 /** A window of 1280 × 1024 at 400 % zoom, as WCAG 1.4.10 defines it. */
 const ZOOMED = { width: 320, height: 256 };
+/** The narrowest window in which a table's rows are not yet cards. */
+const TABLET = { width: 960, height: 900 };
 const PHONE = { width: 390, height: 844 };
 
 const CONTROLS = "a[href], button, input, select, textarea";
@@ -77,7 +79,7 @@ async function assertTabReachesAll(page, what) {
   );
 }
 
-/** Checks what is shown in both themes and at three sizes, and saves pictures if there is a folder. */
+/** Checks what is shown in both themes and at four sizes, and saves pictures if there is a folder. */
 async function audit(page, name, folder) {
   const save = (variant) =>
     folder &&
@@ -92,7 +94,7 @@ async function audit(page, name, folder) {
     await save(colorScheme);
   }
   await assertNoSidewaysScroll(page, name);
-  for (const [variant, size] of Object.entries({ phone: PHONE, zoomed: ZOOMED })) {
+  for (const [variant, size] of Object.entries({ tablet: TABLET, phone: PHONE, zoomed: ZOOMED })) {
     await page.setViewportSize(size);
     await assertNoSidewaysScroll(page, `${name}, ${variant}`);
     await save(variant);

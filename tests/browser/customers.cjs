@@ -74,6 +74,7 @@ async function findLimitedCustomer(page) {
   await card(page, "Account").locator(state("limited")).waitFor();
   await row(page, "Recent denials", "yearly").waitFor();
   await page.getByRole("img", { name: /Hits per day.* peak \d/ }).waitFor();
+  await button(page, /^Rotate key/).waitFor();
   await checkPage(page, "client");
 }
 
@@ -203,7 +204,7 @@ async function otherPagesLinkToClient(page) {
   for (const name of ["Counters", "Keys", "Live"]) {
     await go(page, name);
     await expectStatuses(scenario.hostile.key, [429]);
-    await page.getByRole("link", { name: HOSTILE, exact: true }).first().click();
+    await page.locator('a[href^="#/clients?"]', { hasText: HOSTILE }).first().click();
     await page.getByRole("heading", { level: 1, name: `Client ${HOSTILE}` }).waitFor();
     await row(page, "Audit trail", "suspended").waitFor();
     assert.equal(await page.locator("main img").count(), 0);
@@ -269,7 +270,7 @@ async function viewerIsOfferedNoChange(browser) {
     await shown(page, "acme");
     assert.deepEqual(await buttons(), ["Search"]);
   }
-  await page.getByRole("link", { name: "acme", exact: true }).click();
+  await page.getByRole("link", { name: "acme", exact: true }).first().click();
   for (const name of ["Account", "Quotas", "Usage", "API keys"]) await card(page, name).waitFor();
   assert.deepEqual(await buttons(), ["Download usage as CSV", "Download by day as CSV"]);
   assert.deepEqual(faults, []);

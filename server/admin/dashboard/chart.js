@@ -9,7 +9,7 @@ import { duration, number } from "./format.js";
 const STEP_SECONDS = 30;
 
 /** The widths of the time axis, in seconds. It widens as a new node collects history. */
-const SPANS = [120, 480, 1200, 3600];
+const SPANS = [120, 480, 1200, 2400, 3600];
 
 const COMPACT = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
 const DAY = new Intl.DateTimeFormat("en", { month: "short", day: "numeric", timeZone: "UTC" });
@@ -102,7 +102,8 @@ export function dayChart(days) {
 /** The least round number at or above `peak` whose half is round, too. @param {number} peak */
 function axisTop(peak) {
   const power = 10 ** Math.floor(Math.log10(peak));
-  return power * ([1, 2, 4, 6, 8].find((factor) => factor * power >= peak) ?? 10);
+  const factors = power === 1 ? [1, 2, 4, 6, 8] : [1, 2, 3, 4, 5, 6, 8];
+  return power * (factors.find((factor) => factor * power >= peak) ?? 10);
 }
 
 /** @param {number} value @param {number} top */

@@ -42,6 +42,8 @@ export function confirm({ title, body, verb, run, then }) {
       dialog.close();
       if (typeof done === "string") notify(done);
       else notify(done.text, done.tone);
+      // A warning must be seen, also after a change at the end of a long page.
+      byId("notice").querySelector(".warn")?.scrollIntoView({ block: "nearest" });
       then?.();
     } catch (failure) {
       const { message } = /** @type {Error} */ (failure);

@@ -129,8 +129,12 @@ function settings(key) {
       options: key ? [["", `Unchanged (${kept})`], ...LIFETIMES] : LIFETIMES,
       value: key ? "" : "0",
     }),
-    field("Roles (one per line)", "roles", { value: key?.roles.join("\n"), rows: 2 }),
-    field("Scopes (one per line)", "scopes", { value: key?.scopes.join("\n"), rows: 2 }),
+    el(
+      "div",
+      { class: "fields" },
+      field("Roles (one per line)", "roles", { value: key?.roles.join("\n"), rows: 2 }),
+      field("Scopes (one per line)", "scopes", { value: key?.scopes.join("\n"), rows: 2 }),
+    ),
   ];
 }
 

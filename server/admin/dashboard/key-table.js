@@ -40,13 +40,13 @@ export function keyTable({ keys, end_with_node }, { onChange, isOfOneClient, too
         },
         sort: (key) => key.tier ?? "",
       },
-      { title: "Roles", kind: "text", cell: (key) => key.roles.join(", ") || NONE },
-      { title: "Scopes", kind: "text", cell: (key) => key.scopes.join(", ") || NONE },
+      { title: "Roles and scopes", kind: "text", cell: access },
       { title: "Status", cell: status, sort: state },
       { title: "Created", cell: (key) => date(key.created_at), sort: (key) => key.created_at },
       {
         title: "Expires",
-        cell: (key) => (key.expires_at ? date(key.expires_at) : "Never"),
+        cell: (key) =>
+          key.expires_at ? [date(key.expires_at), line(relative(key.expires_at))] : "Never",
         sort: (key) => key.expires_at ?? "never",
       },
       onChange && {
@@ -64,6 +64,15 @@ export function keyTable({ keys, end_with_node }, { onChange, isOfOneClient, too
 /** @param {string | null | undefined} text */
 function line(text) {
   return text && el("small", { class: "line wrap" }, el("bdi", {}, text));
+}
+
+/** @param {Key} key */
+function access({ roles, scopes }) {
+  const lists = Object.entries({ Roles: roles, Scopes: scopes }).filter(
+    ([, list]) => list.length > 0,
+  );
+  if (lists.length === 0) return NONE;
+  return lists.map(([name, list]) => el("div", {}, el("small", {}, `${name}: `), list.join(", ")));
 }
 
 /** @param {Key} key */

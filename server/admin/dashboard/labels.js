@@ -46,6 +46,8 @@ export const REASONS = {
   certificate_xfcc: "malformed X-Forwarded-Client-Cert header",
   client: "JWT client not allowed",
   client_ip: "client address not allowed",
+  client_provider: "client's record does not accept this provider",
+  client_suspended: "client suspended",
   control_character: "control character or space in the path",
   credential_in_query: "credential must be in a header, not the query",
   deadline_exceeded: "deadline exceeded",

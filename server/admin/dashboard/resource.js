@@ -1,6 +1,7 @@
 // Data that a page fetches beside its stream, and keeps up to date.
 
 import { call } from "./api.js";
+import { notify } from "./dialog.js";
 
 /** @import { Context, Limit } from "./types.js" */
 
@@ -24,6 +25,7 @@ const LIMITS_AGE_MAX_MS = 30_000;
  */
 export function resource(context, ageMaxMs, fetchValue) {
   let [started, applied, pending, dueAt] = [0, 0, 0, 0];
+  let hasFailed = false;
   const load = async () => {
     const turn = ++started;
     pending += 1;
@@ -32,6 +34,12 @@ export function resource(context, ageMaxMs, fetchValue) {
       // A slow answer from before a change must not replace one from after it.
       if (turn > applied) [self.value, applied] = [value, turn];
       dueAt = performance.now() + ageMaxMs;
+      // The notice of the failure is out of date.
+      if (hasFailed) notify();
+      hasFailed = false;
+    } catch (error) {
+      hasFailed = true;
+      throw error;
     } finally {
       pending -= 1;
     }

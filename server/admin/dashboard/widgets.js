@@ -78,14 +78,8 @@ export function time(timestamp) {
 
 /** A day, for times whose hour matters little. @param {string} timestamp */
 export function date(timestamp) {
-  const day = new Date(timestamp).toLocaleDateString("sv");
-  return el(
-    "time",
-    { datetime: timestamp, title: clock(timestamp) },
-    day,
-    " ",
-    el("small", {}, relative(timestamp)),
-  );
+  const title = `${clock(timestamp)}, ${relative(timestamp)}`;
+  return el("time", { datetime: timestamp, title }, new Date(timestamp).toLocaleDateString("sv"));
 }
 
 /**

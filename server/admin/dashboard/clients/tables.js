@@ -31,7 +31,7 @@ export function quotaTable({ limits: rows, is_cut }, limits, onTopUp) {
       path ? limitLink(path) : row.limit,
       row.shadow && [" ", badge("shadow", "Shadow")],
       isSpent(row) && [" ", badge("limited", "Used up")],
-      row.of && el("small", { class: "line" }, el("bdi", {}, row.of)),
+      row.of && el("small", { class: "line wrap" }, el("bdi", {}, row.of)),
     ];
   };
   /** @param {Quota} row */
@@ -45,7 +45,7 @@ export function quotaTable({ limits: rows, is_cut }, limits, onTopUp) {
     title: "Quotas",
     note: is_cut && "Some counters are omitted. Search for them on the Counters page.",
     columns: [
-      { title: "Limit", kind: "text", cell: name },
+      { title: "Limit", cell: name },
       { title: "Quota", cell: (row) => allowance(row.number, row) },
       { title: "Used", cell: used },
       {

@@ -37,7 +37,7 @@ const COUNTER_ROWS = 200;
 const AGE_MAX_MS = 60_000;
 
 /** Changes elsewhere show this soon. */
-const RECORDS_AGE_MAX_MS = 5000;
+const RECORDS_AGE_MAX_MS = 10_000;
 
 /** @param {Context} context @returns {Page} */
 export default function clients(context) {

@@ -7,6 +7,9 @@ import { NONE, bytes, duration, number } from "../format.js";
 import { table } from "../table.js";
 import { badge, button, code, eventLog, meter, roleHint } from "../widgets.js";
 
+/** The share of a counter store from which it warns. */
+const FILL_WARNING = 0.85;
+
 /** @param {import("../types.js").Context} context @returns {import("../types.js").Page} */
 export default function cluster(context) {
   const events = eventLog("Events", "No events yet.");
@@ -44,14 +47,15 @@ function nodeTable(nodes, isCluster) {
     cell: (node) => (node.status ? cell(node.status, node) : NONE),
   });
   const fill = ({ keys, keys_max }) =>
-    meter(keys, keys_max, undefined, keys < 0.85 * keys_max ? "all" : "warn");
-  const durable = ({ durable, durable_max, durable_bytes }) =>
-    durable_max
-      ? [
-          fill({ keys: durable, keys_max: durable_max }),
-          el("small", { class: "line" }, bytes(durable_bytes)),
-        ]
-      : NONE;
+    meter(keys, keys_max, undefined, keys < FILL_WARNING * keys_max ? "all" : "warn");
+  const durable = ({ durable, durable_max, durable_bytes }) => {
+    if (!durable_max) return NONE;
+    const text = `${number(durable)} of ${number(durable_max)}`;
+    return [
+      durable < FILL_WARNING * durable_max ? text : [text, " ", badge("warn")],
+      durable > 0 && el("small", { class: "line" }, bytes(durable_bytes)),
+    ];
+  };
   return table({
     title: "Nodes",
     columns: [
@@ -60,7 +64,7 @@ function nodeTable(nodes, isCluster) {
       ofStatus("Version", (status) => status.version),
       ofStatus("Configuration", (status) => code(status.config.hash.slice(0, 8))),
       ofStatus("Counters", (status) => fill(status.ledger)),
-      ofStatus("Durable counters", (status) => durable(status.ledger)),
+      ofStatus("Durable counters", (status) => durable(status.ledger), "text"),
       ofStatus("Uptime", (status) => duration(Math.floor(status.uptime_seconds)), "number"),
       isCluster &&
         ofStatus("Feature level", (_, node) => number(node.cluster?.feature_level), "number"),

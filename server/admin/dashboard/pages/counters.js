@@ -2,7 +2,7 @@
 
 import { call, query } from "../api.js";
 import { block, callerOf } from "../block-dialog.js";
-import { clientLine } from "../client-link.js";
+import { clientOf } from "../client-link.js";
 import { confirm } from "../dialog.js";
 import { el } from "../dom.js";
 import { NONE, counterName, number, shortLabel } from "../format.js";
@@ -109,7 +109,10 @@ export default function counters(context) {
 const label = {
   title: "Counter",
   kind: "text",
-  cell: (row) => [code(counterName(row.label)), clientLine(row)],
+  cell(row) {
+    const [name, text] = [clientOf(row), code(counterName(row.label))];
+    return name ? link("clients", { name }, text) : text;
+  },
   sort: (row) => row.label,
 };
 const resets = {
