@@ -11,7 +11,7 @@ Every day
                      priority, run unit-build, clippy, lint, sim, doctests, doc and binary (clippy
                      with a release's features). Ends with a table of minutes and the list of skips.
   lint               checks the JavaScript of the dashboard and its tests with ESLint, and the
-                     dashboard's types with tsc. Needs node and npm.
+                     dashboard's types with tsc; all Python with Ruff. Needs node and npm.
   fix                applies the automatic fixes: cargo fmt, clippy --fix,
                      generated files. Writes to the source tree.
   codegen            writes proto/src/generated from proto/tollgate (needs no protoc), docs/reference

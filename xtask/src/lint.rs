@@ -1,4 +1,4 @@
-//! `cargo xtask lint`: checks the JavaScript of the dashboard and of its browser tests.
+//! `cargo xtask lint`: checks the JavaScript of the dashboard and its tests, and all Python.
 //!
 //! The dashboard has no build step, so nothing else reads its code before a browser does. Each
 //! folder holds its own configuration. Formatting is not checked.
@@ -9,13 +9,14 @@ use std::process::Command;
 use anyhow::{Result, bail};
 
 use crate::workspace::Workspace;
-use crate::{process, test_tools};
+use crate::{process, setup, test_tools};
 
 const DASHBOARD: &str = "server/admin/dashboard";
 const BROWSER_TESTS: &str = "tests/browser";
 
 const ESLINT: &str = "eslint/bin/eslint.js";
 const TSC: &str = "typescript/bin/tsc";
+const RUFF: &str = "ruff==0.17.8";
 
 /// Runs the checks; fails if they cannot run.
 pub(crate) fn run(workspace: &Workspace) -> Result<()> {
@@ -25,8 +26,14 @@ pub(crate) fn run(workspace: &Workspace) -> Result<()> {
     }
 }
 
-/// Runs the checks, or returns why this machine cannot. One that fails does not stop the others.
+/// Runs the checks, or returns why this machine cannot.
 pub(crate) fn run_ci(workspace: &Workspace) -> Result<Option<String>> {
+    let ruff = match setup::wheel(workspace, RUFF, "bin/ruff") {
+        Ok(ruff) => ruff,
+        Err(error) => return Ok(Some(format!("Ruff cannot be installed: {error:#}"))),
+    };
+    let python = ["check", "--no-cache", "--target-version", "py39", "--exclude", "target", "."];
+    process::run(Command::new(ruff).args(python).current_dir(&workspace.root))?;
     if process::output(Command::new("node").arg("--version")).is_err() {
         return Ok(Some("node is not on PATH; it runs ESLint and tsc".into()));
     }
