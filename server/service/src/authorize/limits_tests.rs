@@ -113,6 +113,16 @@ fn limit_of_zero_promises_no_wait() {
     }
 }
 
+#[test]
+fn shadow_limits_send_no_headers() {
+    let file = "limits: {a: {rate: 1/h, shadow: true}, b: {rate: 1/h, shadow: true}}\n\
+                authorization: {limits: [a]}";
+    let node = Node::new(file, "b");
+    for response in [node.get("/open"), node.get("/open")] {
+        assert!(response.status == 200 && response.headers.is_empty(), "{response:?}");
+    }
+}
+
 fn any_limit() -> impl Strategy<Value = String> {
     let algorithm = prop::sample::select(&[
         "algorithm: fixed_window",
@@ -138,6 +148,8 @@ proptest! {
         [a, b, c] in [any_limit(), any_limit(), any_limit()],
         steps in prop::collection::vec((0..400_u64, any::<bool>()), 40),
     ) {
+        // Limits in shadow mode send no headers, so there would be nothing to obey.
+        prop_assume!(![&a, &b, &c].iter().all(|limit| limit.contains("shadow")));
         let file = format!("limits: {{a: {a}, b: {b}, c: {c}}}\nauthorization: {{limits: [a]}}");
         let node = Node::new(&file, "b, c");
         let mut is_promised = true;
