@@ -111,6 +111,7 @@ Environment
   TOLLGATE_HAPROXY   a HAProxy binary for the benches; `bench peers --help` lists the other peers'
   TOLLGATE_VECTORS   a folder of recorded test vectors; tests that need it skip without it
   TOLLGATE_RELEASED  a folder of earlier versions, for released; else ../shared/released
+  PROPTEST_RNG_SEED  the seed of the property tests; else 1
   Set for the tests: TOLLGATE_BIN (the built tollgate), TOLLGATE_ENVOY, TOLLGATE_PYTHON (one that
   has grpcio-tools and schemathesis), TOLLGATE_VECTORS (absolute), TOLLGATE_SKIP_LOG (a file to
   which a test that skips appends `name: reason`).

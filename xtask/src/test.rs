@@ -19,6 +19,9 @@ use crate::stages::{self, Plan};
 use crate::workspace::Workspace;
 use crate::{failures, skips, test_tools};
 
+/// The variable from which property tests take their seed.
+const SEED: &str = "PROPTEST_RNG_SEED";
+
 /// The tests of one run, and the results of its build stages.
 pub(crate) struct Tests<'a> {
     workspace: &'a Workspace,
@@ -135,6 +138,8 @@ impl<'a> Tests<'a> {
 
     fn with_tools(&self, mut command: Command) -> Command {
         command.env("TOLLGATE_SKIP_LOG", skips::log(self.workspace));
+        // With random cases, a commit could fail for a fault that has nothing to do with it.
+        command.env(SEED, std::env::var_os(SEED).unwrap_or_else(|| "1".into()));
         command.envs(self.variables.get().into_iter().flatten().cloned());
         command
     }

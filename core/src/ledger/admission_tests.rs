@@ -136,8 +136,6 @@ impl Model {
 }
 
 proptest! {
-    #![proptest_config(seeded())]
-
     #[test]
     fn admissions_agree_with_model(
         algorithm in 0..3_usize,

@@ -124,8 +124,6 @@ fn number() -> impl Strategy<Value = u64> {
 }
 
 proptest! {
-    #![proptest_config(seeded())]
-
     #[test]
     fn retry_after_debt_is_honest(
         algorithm in 0..3_usize,

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use proptest::test_runner::{Config, RngSeed};
-
 use crate::bucket::Outcome;
 use crate::command::{
     Atomicity, ChargeOp, Combiner, Command, GroupBounds, HoldAction, HoldOp, HoldUpdate, Reply,
@@ -20,10 +18,6 @@ pub(super) const SECOND: Duration = Duration::from_secs(1);
 
 /// The number of shards, and so of a key in the shard of the key 0.
 pub(super) const SAME_SHARD: u64 = 64;
-
-pub(super) fn seeded() -> Config {
-    Config { rng_seed: RngSeed::Fixed(56), ..Config::default() }
-}
 
 /// A fixed window, a sliding window and a token bucket.
 pub(super) fn quotas(limit: u64, unit: Unit) -> [Quota; 3] {
