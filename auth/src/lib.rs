@@ -52,9 +52,9 @@ pub use self::identity::{
 };
 pub use self::issuer::Issuer;
 pub use self::limit::{
-    BODY_KEY, Cost, CostBasis, Estimate, HoldSettings, LimitAttribute, LimitInput, Location,
-    OnMissing, REPORTS_END_KEY, REQUEST_SIZE_KEY, ResponseCost, RouteLimit, Tier, Uncounted,
-    UsageSource, ValueSource, body_context_value,
+    BODY_KEY, Cost, CostBasis, Estimate, FALLBACK_PREFIXES, HoldSettings, LimitAttribute,
+    LimitInput, Location, OnMissing, REPORTS_END_KEY, REQUEST_SIZE_KEY, ResponseCost, RouteLimit,
+    Tier, Uncounted, UsageSource, ValueSource, body_context_value,
 };
 pub use self::policy::{
     Expression, Inputs, Policy, PolicyContext, PolicyError, PolicyResult, ResultType,

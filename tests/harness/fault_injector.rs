@@ -76,7 +76,7 @@ impl FaultInjector {
         Ok(())
     }
 
-    /// The variables that do so.
+    /// The environment variables that attach the injector to a node.
     ///
     /// # Errors
     /// When the node's file cannot be written.

@@ -14,7 +14,7 @@ pub struct Client {
     pub name: Box<str>,
     /// Replaces the tier of its keys and tokens.
     pub tier: Option<Box<str>>,
-    /// Its own quotas for limits by `client`.
+    /// The client's own quotas for limits by `client`.
     pub quotas: Vec<QuotaOverride>,
     /// The day on which its months start, from 1 to 31.
     pub billing_day: Option<u8>,

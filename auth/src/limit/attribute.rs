@@ -18,6 +18,9 @@ const IPV6_PREFIX: u32 = 64;
 /// counter.
 const UNUSABLE: &str = "unusable:";
 
+/// The prefixes of the values under which limits count callers without a client.
+pub const FALLBACK_PREFIXES: [&str; 4] = ["ip:", "user:", "jwt:", UNUSABLE];
+
 /// A request attribute that keys a limit.
 #[derive(Clone, Debug, PartialEq)]
 pub enum LimitAttribute {

@@ -18,7 +18,7 @@ use tollgate_core::descriptor::{Entry, HITS_MAX};
 use tollgate_core::error_code::ErrorCode;
 use tollgate_core::limit::{NAMED_KEY, Quota};
 
-pub use self::attribute::LimitAttribute;
+pub use self::attribute::{FALLBACK_PREFIXES, LimitAttribute};
 pub use self::hold::{HoldSettings, REPORTS_END_KEY, REQUEST_SIZE_KEY};
 pub use self::input::LimitInput;
 pub use self::quotas::Tier;
@@ -40,6 +40,8 @@ pub struct RouteLimit {
     pub quota: Option<Quota>,
     /// Whether the limit only counts, and never denies.
     pub is_shadow: bool,
+    /// Whether responses omit the limit.
+    pub is_hidden: bool,
     /// Clients in these networks are not counted.
     pub exempt: Arc<[IpNet]>,
     /// The limit's own condition.

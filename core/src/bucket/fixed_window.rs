@@ -33,7 +33,7 @@ impl FixedWindow {
         Self { ends: Wall::from_nanos(ends), hits: 0 }
     }
 
-    /// The same for any kind of window.
+    /// An empty window for `now`, which may follow the calendar or never end.
     #[inline]
     pub(super) fn for_quota(quota: &Quota, now: Now) -> Self {
         match quota.window.alignment() {

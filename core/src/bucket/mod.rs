@@ -50,8 +50,8 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    /// The same with fewer hits left, because the others are held. Credits count those in `after`,
-    /// so that it adds up to their limit with `remaining`.
+    /// This outcome with fewer hits left, because the others are held. Credits count those in
+    /// `after`, so that it adds up to their limit with `remaining`.
     #[inline]
     pub(crate) const fn with_remaining(self, quota: &Quota, remaining: u64) -> Self {
         let held = self.remaining.saturating_sub(remaining);

@@ -204,6 +204,12 @@ impl Quota {
         Self { penalty_max: None, counts_refused: false, storage, ..self }
     }
 
+    /// Whether the hits stay counted even if the request is denied.
+    #[inline]
+    pub const fn records_debt(&self) -> bool {
+        matches!(self.excess, Excess::Overdraw)
+    }
+
     /// Whether a charge that was `over` or not has recorded hits that a denial must roll back.
     #[inline]
     pub const fn is_rolled_back(&self, over: bool) -> bool {

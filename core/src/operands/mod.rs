@@ -81,7 +81,7 @@ pub struct AccountUpdate {
     pub action: AccountAction,
 }
 
-/// What an [`AccountUpdate`] does.
+/// A change to a durable counter: the acknowledgement of a notice, or its deletion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AccountAction {
     /// Removes the notice of this time, whose delivery has ended.

@@ -67,9 +67,9 @@ pub struct Totals {
     pub bytes: usize,
     /// Durable counters, which are not among the keys.
     pub durable: usize,
-    /// The memory that they take.
+    /// The memory of the durable counters.
     pub durable_bytes: usize,
-    /// Those of them that have notices.
+    /// Durable counters that have notices.
     pub notifying: usize,
     /// Expiry and eviction counts.
     pub stats: Stats,

@@ -50,13 +50,13 @@ impl Accounts {
         self.by_key.len()
     }
 
-    /// Whether there are none.
+    /// Whether the table has no counters.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.by_key.is_empty()
     }
 
-    /// The memory that they take.
+    /// The memory of the counters.
     pub const fn bytes(&self) -> usize {
         self.bytes
     }
@@ -73,7 +73,7 @@ impl Accounts {
         self.by_key.range((start, Bound::Unbounded)).map(|(key, counter)| (*key, counter))
     }
 
-    /// Likewise the counters that have notices.
+    /// The counters after a key that have notices.
     pub fn notifying_after(
         &self,
         after: Option<Key>,

@@ -88,8 +88,8 @@ impl Shard {
         }
     }
 
-    /// Whether the request's counter would be a new one, for which there is no room.
-    pub(super) fn lacks_account(&mut self, request: &ChargeRequest<'_>) -> bool {
+    /// Counts a refusal and returns true if the request needs a new counter, and there is no room.
+    pub(super) fn refuse_new_account(&mut self, request: &ChargeRequest<'_>) -> bool {
         let is_refused = request.quota.storage == Storage::DurableIfPresent
             && self.accounts.get(request.key).is_none();
         self.stats.refused += u64::from(is_refused);
@@ -126,7 +126,7 @@ impl Shard {
         counter: DurableCounter,
     ) -> Result<(), StoreFullError> {
         let is_blank = counter.account().is_some_and(|account| account.is_blank());
-        if !is_blank && self.lacks_account(request) {
+        if !is_blank && self.refuse_new_account(request) {
             return Err(StoreFullError);
         }
         if let Some(at) = self.find(request.key) {

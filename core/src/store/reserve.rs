@@ -51,7 +51,7 @@ impl Shard {
         if trial.over {
             return self.charge(request, pinned, now);
         }
-        if self.lacks_account(&request) {
+        if self.refuse_new_account(&request) {
             return Err(StoreFullError);
         }
         self.holds.add(request.key, hold, hits);

@@ -184,8 +184,8 @@ fn encode_limit(current: &CurrentLimit<'_>, is_shadow: bool, wire: &mut Encoder<
     let ((limit, limit_64), (burst, burst_64)) = (split(quota.limit), split(quota.burst()));
     wire.string(1, current.name.map_or("", |name| name));
     wire.varint(2, limit);
-    if quota.length().is_some() {
-        wire.duration(3, Duration::from_nanos(quota.window.nanos()));
+    if let Some(length) = quota.length() {
+        wire.duration(3, length);
     }
     wire.varint(4, algorithm(quota.algorithm) as u32);
     wire.varint(5, burst);

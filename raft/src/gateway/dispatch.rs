@@ -221,7 +221,7 @@ impl Gateway {
         now: Monotonic,
     ) -> Vec<(usize, (Outcome, Now))> {
         // A debt must reach the ledger, even if its request is denied.
-        if self.denials.is_empty() || charges.iter().any(|it| !it.quota.is_rolled_back(false)) {
+        if self.denials.is_empty() || charges.iter().any(|it| it.quota.records_debt()) {
             return Vec::new();
         }
         let lookup = |(position, charging)| Some((position, self.denials.lookup(charging, now)?));

@@ -18,7 +18,7 @@ use tollgate_core::key::Key;
 
 use super::dispatch::{CallTiming, GroupReply};
 use super::split::{
-    BILLED, GroupPart, combining_for, group_of, in_order, rolled_back_outcome, spent, split, step,
+    GroupPart, Phase, combining_for, group_of, in_order, rolled_back_outcome, spent, split,
 };
 use super::traits::GroupId;
 use super::{CallError, CallResponse, Gateway, TIMEOUT_MAX};
@@ -44,11 +44,12 @@ impl Gateway {
             atomicity: rule_of(rule, charges, part),
         };
         let mut parts = self.parts_of(charges);
-        let mut later: Vec<_> = parts.extract_if(.., |it| step(rule, charges, it) > 0).collect();
-        later.sort_by_key(|part| step(rule, charges, part));
+        let phase = |part: &GroupPart| Phase::of(rule, charges, part);
+        let mut later: Vec<_> = parts.extract_if(.., |part| phase(part) > Phase::First).collect();
+        later.sort_by_key(phase);
         let mut results = self.call_parts(call, parts, command, timing).await;
         while !later.is_empty() && results.iter().all(|result| is_charged(rule, charges, result)) {
-            let count = if step(rule, charges, &later[0]) == BILLED { 1 } else { later.len() };
+            let count = if phase(&later[0]) == Phase::Billed { 1 } else { later.len() };
             let next = later.drain(..count).collect();
             results.extend(Box::pin(self.call_parts(call, next, command, timing)).await);
         }

@@ -50,20 +50,27 @@ pub(super) fn split(slots: impl Iterator<Item = HashSlot>, groups: usize) -> Vec
     parts
 }
 
-/// The [`step`] of parts with billed hits.
-pub(super) const BILLED: u8 = 1;
+/// When a part of an atomic request is charged. Each phase runs only if the earlier ones passed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Phase {
+    First,
+    /// Metered hits and credits, whose rollback the caller would have to wait for.
+    Billed,
+    /// Queued hits, which cannot be rolled back.
+    Queued,
+}
 
-/// When a part of an atomic request is charged: at once, or only after the parts of lower steps have
-/// passed. A queued hit is last, because it cannot be rolled back.
-pub(super) fn step(rule: &Atomicity, charges: &[ChargeOp], part: &GroupPart) -> u8 {
-    let step = |op: &ChargeOp| match op.quota {
-        _ if !matches!(rule, Atomicity::AllOrNone(_)) => 0,
-        quota if !quota.excess.wait().is_zero() => BILLED + 1,
-        // Debt is recorded whatever the other parts say.
-        quota if quota.is_billed() && quota.is_rolled_back(false) => BILLED,
-        _ => 0,
-    };
-    part.positions.iter().filter_map(|at| charges.get(*at)).map(step).max().unwrap_or(0)
+impl Phase {
+    pub(super) fn of(rule: &Atomicity, charges: &[ChargeOp], part: &GroupPart) -> Self {
+        let phase = |op: &ChargeOp| match op.quota {
+            _ if !matches!(rule, Atomicity::AllOrNone(_)) => Self::First,
+            quota if !quota.excess.wait().is_zero() => Self::Queued,
+            quota if quota.is_billed() && !quota.records_debt() => Self::Billed,
+            _ => Self::First,
+        };
+        let own = part.positions.iter().filter_map(|at| charges.get(*at));
+        own.map(phase).max().unwrap_or(Self::First)
+    }
 }
 
 /// Restores request order from positioned values; `None` if one is missing.
@@ -117,7 +124,7 @@ pub(super) fn combining_for<C: AsRef<ChargeOp>>(
 
 /// A charge's outcome after it is rolled back.
 pub(super) fn rolled_back_outcome(charging: &ChargeOp, outcome: &Outcome) -> Outcome {
-    if outcome.over || !charging.quota.is_rolled_back(false) {
+    if outcome.over || charging.quota.records_debt() {
         return *outcome;
     }
     let hits = match charging.charge {

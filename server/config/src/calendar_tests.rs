@@ -2,6 +2,8 @@
 
 use std::process::Command;
 
+use tollgate_testing::test_vectors::skip;
+
 use super::*;
 
 /// Prints one case a line: zone, unit, billing day, first weekday, instant, and the window.
@@ -14,7 +16,7 @@ fn windows_agree_with_zoneinfo() {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let cases = String::from_utf8(output.stdout).unwrap();
     if cases.is_empty() {
-        return eprintln!("skipped windows_agree_with_zoneinfo: the system has no zone data");
+        return skip("calendar::tests::windows_agree_with_zoneinfo", "the system has no zone data");
     }
     assert_eq!(cases.lines().count(), 10_000);
     for line in cases.lines() {

@@ -11,7 +11,7 @@ use tollgate_auth::jwks::FetchPolicy;
 /// A valid webhook.
 #[derive(Clone)]
 pub struct Webhook {
-    /// Its name in the file.
+    /// The webhook's name in the file.
     pub name: Arc<str>,
     /// Where events are posted. It may hold a secret.
     pub url: Uri,

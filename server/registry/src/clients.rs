@@ -111,7 +111,7 @@ impl Registry {
         self.try_write(vec![record, self.extend_trail(&client.name, entry)]).await
     }
 
-    /// Likewise deletes a client with its trail.
+    /// Deletes a client and its trail, if the record still has this revision. Returns whether it had.
     ///
     /// # Errors
     /// [`WriteError`].

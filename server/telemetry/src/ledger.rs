@@ -13,9 +13,9 @@ pub struct Totals {
     pub bytes: usize,
     /// Durable counters, which are not among the keys.
     pub durable: usize,
-    /// The memory that they take.
+    /// The memory of the durable counters.
     pub durable_bytes: usize,
-    /// Those of them with events that wait for webhooks.
+    /// Durable counters with events that wait for webhooks.
     pub notifying: usize,
     /// Counts of removed buckets, by cause.
     pub stats: Stats,

@@ -16,7 +16,7 @@ pub fn dir(name: &str, test: &str) -> Option<PathBuf> {
 }
 
 /// Says that a test did not run, where people and the runner's log can see it.
-fn skip(test: &str, reason: &str) {
+pub fn skip(test: &str, reason: &str) {
     // Straight to the stream: the test runner hides what the print macros write in a passing test.
     let _ = writeln!(io::stderr(), "SKIPPED: {test}: {reason}");
     let Some(log) = std::env::var_os("TOLLGATE_SKIP_LOG") else { return };

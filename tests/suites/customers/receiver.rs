@@ -64,7 +64,7 @@ impl Receiver {
         Ok(Self { address, secret, state, _server: server })
     }
 
-    /// Its entry in `webhooks`.
+    /// The receiver's entry in `webhooks`.
     pub(super) fn settings(&self) -> String {
         let (address, secret) = (self.address, self.secret.path().display());
         format!(

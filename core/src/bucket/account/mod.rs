@@ -40,7 +40,7 @@ pub struct Account {
     pub notifies: bool,
     /// The highest threshold that was noted, in percent.
     pub threshold: u8,
-    /// The same for other limits of this window, as those of a client's keys in different tiers.
+    /// The noted threshold of each other limit in this window: a client's keys may differ in tier.
     pub other_thresholds: Vec<(u64, u8)>,
     /// The sum of the top-ups.
     pub granted: i64,
@@ -152,11 +152,11 @@ impl Account {
             self.hits = self.hits.saturating_sub(hits);
             self.hits_at_top_up = self.hits_at_top_up.min(self.hits);
         }
-        let level = self.level();
-        let is_undone = |it: &Notice| it.at >= charged_at.epoch && it.threshold > Some(level);
+        let reached = self.reached_threshold();
+        let is_undone = |it: &Notice| it.at >= charged_at.epoch && it.threshold > Some(reached);
         if self.notices.iter().any(is_undone) {
             self.notices.retain(|notice| !is_undone(notice));
-            self.threshold = level;
+            self.threshold = reached;
         }
         if is_running && self.window.hits > 0 {
             return self.unmeter(hits);
@@ -233,12 +233,17 @@ impl Account {
 
     /// The limit of the latest charge; for credits, the balance after the latest top-up.
     pub fn quota(&self) -> Option<u64> {
-        Some(self.capacity(self.limit?).saturating_sub(self.hits_at_top_up))
+        Some(self.quota_for(self.limit?))
+    }
+
+    /// The [quota](Self::quota) that the counter would have under `limit`.
+    pub const fn quota_for(&self, limit: u64) -> u64 {
+        self.capacity(limit).saturating_sub(self.hits_at_top_up)
     }
 
     /// All totals, with those of the latest window and date.
     pub fn history(&self) -> History {
-        let mut history = self.past.as_deref().and_then(History::unpack).unwrap_or_default();
+        let mut history = self.unpack_past();
         history.add_window(self.window);
         history.days.extend(Some((self.day, self.day_hits)).filter(|(_, hits)| *hits > 0));
         history
@@ -318,7 +323,7 @@ impl Account {
             let overlap = self.window.ends.since(next.start).as_nanos();
             self.hits =
                 (hits * overlap).div_ceil(next.end.since(next.start).as_nanos().max(1)) as u64;
-            self.threshold = self.threshold.min(self.level());
+            self.threshold = self.threshold.min(self.reached_threshold());
             self.other_thresholds = Vec::new();
         }
         let starts = next.start.max(self.window.ends);
@@ -363,8 +368,12 @@ impl Account {
         });
     }
 
+    fn unpack_past(&self) -> History {
+        self.past.as_deref().and_then(History::unpack).unwrap_or_default()
+    }
+
     fn edit_past(&mut self, edit: impl FnOnce(&mut History)) {
-        let mut past = self.past.as_deref().and_then(History::unpack).unwrap_or_default();
+        let mut past = self.unpack_past();
         edit(&mut past);
         self.past = past.pack(self.day);
     }

@@ -45,7 +45,7 @@ impl Account {
             return;
         }
         let left = std::mem::replace(&mut self.limit, limit).zip(Some(self.threshold));
-        self.threshold = self.threshold.min(self.level());
+        self.threshold = self.threshold.min(self.reached_threshold());
         let others = &mut self.other_thresholds;
         if let Some(at) = others.iter().position(|(other, _)| Some(*other) == limit) {
             self.threshold = self.threshold.max(others.remove(at).1);
@@ -55,7 +55,7 @@ impl Account {
     }
 
     /// The highest threshold that the hits have reached.
-    pub(super) fn level(&self) -> u8 {
+    pub(super) fn reached_threshold(&self) -> u8 {
         let Some(quota) = self.quota().filter(|quota| *quota > 0) else { return 0 };
         let percent = u128::from(self.used()) * 100 / u128::from(quota);
         THRESHOLDS.into_iter().rfind(|threshold| percent >= (*threshold).into()).unwrap_or(0)
@@ -63,11 +63,11 @@ impl Account {
 
     /// Records each threshold that the hits have reached since the last call.
     pub(super) fn note_thresholds(&mut self, now: Wall) {
-        let (before, level) = (self.threshold, self.level());
-        for threshold in THRESHOLDS.into_iter().filter(|it| before < *it && *it <= level) {
+        let (before, reached) = (self.threshold, self.reached_threshold());
+        for threshold in THRESHOLDS.into_iter().filter(|it| before < *it && *it <= reached) {
             self.note(Some(threshold), self.used(), now);
         }
-        self.threshold = before.max(level);
+        self.threshold = before.max(reached);
     }
 
     pub(super) fn note(&mut self, threshold: Option<u8>, hits: u64, now: Wall) {

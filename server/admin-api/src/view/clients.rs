@@ -12,7 +12,7 @@ pub struct ClientRow {
     pub name: String,
     /// The tier of all its keys and JWTs. Null if each has its own.
     pub tier: Option<String>,
-    /// Its own quotas for limits by `client`, such as `{"monthly": "250000", "rate": "50/s"}`.
+    /// The client's own quotas for limits by `client`, such as `{"monthly": "250000", "rate": "50/s"}`.
     pub limits: BTreeMap<String, String>,
     /// The day on which its months start. Null means the first.
     pub billing_day: Option<u8>,
@@ -26,7 +26,7 @@ pub struct ClientRow {
     pub created_at: String,
     /// The time of the last change.
     pub changed_at: String,
-    /// Its latest audit events, newest first. Only in `GET /v1/clients/NAME`.
+    /// The latest audit events, newest first. Only in `GET /v1/clients/NAME`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub trail: Vec<TrailRow>,
     /// Warnings about the record, such as a tier that is not configured.

@@ -20,7 +20,7 @@ use tollgate_service::snapshot::{ActiveConfig, RecordUse};
 
 use super::ClientHandler;
 use super::request::{CreditsRequest, PurgeRequest};
-use crate::counters::{format_key, quotas};
+use crate::counters::{format_entries, format_key, quotas};
 use crate::error::{ApiError, ApiResult};
 use crate::keys::quote;
 use crate::keys::request::text;
@@ -50,8 +50,8 @@ impl ClientHandler<'_> {
         }
         values.extend((!client.is_empty()).then(|| ("client".to_owned(), client)));
         let named = credit_limit(&active, &limit)?;
-        let counted = counted_values(&active, named, &values)?;
-        let entries: Vec<_> = named.entries(&counted).collect();
+        let spelled = counted_values(&active, named, &values)?;
+        let entries: Vec<_> = named.entries(&spelled).collect();
         let descriptors = [Descriptor { entries: &entries, limit_override: None, charge: None }];
         let request = Request { domain: NAMED_DOMAIN, descriptors: &descriptors, hits_addend: 1 };
         let plan = self.decider.plan(&active, &request, RecordUse::Quotas);
@@ -68,9 +68,7 @@ impl ClientHandler<'_> {
         if let Some(default) = named.quota.filter(|_| operation.quota.is_unlimited()) {
             operation.quota = operation.quota.with_numbers_of(default);
         }
-        let of =
-            Vec::from_iter(entries.iter().skip(1).map(|it| format!("{}={}", it.key, it.value)))
-                .join(" ");
+        let of = format_entries(entries.iter().skip(1));
         let (label, client) = (format!("{limit} {of}"), values.get("client").map(String::as_str));
         let balance = match write.dry_run {
             true => self.preview_top_up(&operation, amount),

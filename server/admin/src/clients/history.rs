@@ -3,6 +3,9 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use time::Date;
+use time::macros::{date, format_description};
+use time::util::days_in_year;
 use tollgate_admin_api::view::{UsageHistory, UsageTotal};
 use tollgate_config::excerpt;
 use tollgate_core::bucket::{Account, DAYS_MAX, WINDOWS_MAX, WindowTotal};
@@ -16,9 +19,13 @@ use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format::rfc3339;
 
 use super::ClientHandler;
+use crate::counters::format_entries;
 use crate::error::{ApiError, ApiResult};
 use crate::request::Query;
 use crate::warnings;
+
+/// In seconds.
+const HOUR: u64 = 3_600;
 
 /// Rows of a CSV response, which has no pages.
 const CSV_ROWS_MAX: usize = 50_000;
@@ -54,16 +61,15 @@ impl HistoryQuery {
                 "`limit` is the size of a page, and CSV has none; select a limit with `name`";
             return Err(ApiError::bad_request(message));
         }
-        let after = query.text("after").map(str::parse).transpose();
-        let after = after.map_err(|_| {
-            ApiError::bad_request("invalid `after`: pass the `next` value of the previous page")
-        })?;
+        let invalid =
+            || ApiError::bad_request("invalid `after`: pass the `next` value of the previous page");
+        let after = query.text("after").map(|it| AccountCursor::parse(it).ok_or_else(invalid));
         Ok(Self {
             period: query.text("period").filter(|it| *it != "all").map(parse_period).transpose()?,
             is_by_day,
             client: query.text("client").map(str::to_owned),
             name: query.text("name").map(str::to_owned),
-            after: after.unwrap_or_default(),
+            after: after.transpose()?.unwrap_or_default(),
             rows: if is_csv { CSV_ROWS_MAX } else { query.page_size()? },
             is_csv,
         })
@@ -88,7 +94,8 @@ impl HistoryQuery {
     /// Whether a counter with these closed windows may have forgotten one of the period.
     fn precedes(&self, closed: &[WindowTotal]) -> bool {
         let (Some(period), Some(oldest)) = (&self.period, closed.first()) else { return false };
-        let days = (oldest.ends.since(oldest.starts).as_secs() + 7_200) / 86_400;
+        // Daylight saving time shortens a window by up to two hours, and no month has under 28 days.
+        let days = (oldest.ends.since(oldest.starts).as_secs() + 2 * HOUR) / (24 * HOUR);
         let previous = Day(oldest.first_day.0.saturating_sub(days.min(28) as u16));
         closed.len() >= WINDOWS_MAX && previous >= period.start
     }
@@ -145,11 +152,9 @@ impl Export<'_> {
         };
         let record = name.client().and_then(|client| self.active.authorization.client(client));
         let others = name.values.iter().filter(|entry| entry.key != "client");
-        let of = match Label::parse(&counter.text) {
-            Some(_) => {
-                Vec::from_iter(others.map(|it| format!("{}={}", it.key, it.value))).join(" ")
-            }
-            None => Label::printable(&counter.text),
+        let of = match name.is_truncated {
+            true => Label::printable(&counter.text),
+            false => format_entries(others),
         };
         let total = |day: Day, used, closed| UsageTotal {
             client: name.client().map(str::to_owned),
@@ -221,11 +226,12 @@ impl Export<'_> {
     }
 }
 
-/// A refund can lower any day of the running window.
+/// Whether a day's total is final. A refund can lower any day of the running window. Windows that are
+/// shorter than a day do not say when it ends, so the latest stays open until it has in every zone.
 fn is_closed(account: &Account, day: Day, now: Wall) -> bool {
     let window = &account.window;
     let is_latest = day >= account.day && now < Day(day.0.saturating_add(2)).utc_start();
-    let is_short = window.ends.since(window.starts).as_secs() < 82_800;
+    let is_short = window.ends.since(window.starts).as_secs() < 23 * HOUR;
     !(is_short && is_latest) && (day < window.first_day || window.ends <= now)
 }
 
@@ -235,24 +241,26 @@ fn date(day: Day) -> String {
     text
 }
 
-/// The days of `2026`, `2026-11` or `2026-11-05`.
 fn parse_period(text: &str) -> ApiResult<Range<Day>> {
-    // Dates sort as their texts do.
-    let first = |is_reached: &dyn Fn(&str) -> bool| {
-        let later = |day: u16, bit: u16| {
-            if is_reached(&date(Day(day | 1 << bit))) { day } else { day | 1 << bit }
-        };
-        Day((0..16).rev().fold(0, later).saturating_add(1))
+    days_of(text).ok_or_else(|| {
+        ApiError::bad_request(format!(
+            "invalid period `{}`: expected a year, month or day, such as `2026-11`, or `all`",
+            excerpt(text)
+        ))
+    })
+}
+
+/// The days of `2026`, `2026-11` or `2026-11-05`.
+fn days_of(period: &str) -> Option<Range<Day>> {
+    let (rest, length): (_, fn(Date) -> u16) = match period.len() {
+        4 => ("-01-01", |first| days_in_year(first.year())),
+        7 => ("-01", |first| first.month().length(first.year()).into()),
+        _ => ("", |_| 1),
     };
-    let days = first(&|date| date >= text)..first(&|date| date > text && !date.starts_with(text));
-    Some(days).filter(|days| matches!(text.len(), 4 | 7 | 10) && !days.is_empty()).ok_or_else(
-        || {
-            ApiError::bad_request(format!(
-                "invalid period `{}`: expected a year, month or day, such as `2026-11`, or `all`",
-                excerpt(text)
-            ))
-        },
-    )
+    let format = format_description!("[year]-[month]-[day]");
+    let first = Date::parse(&format!("{period}{rest}"), format).ok()?;
+    let start = u16::try_from((first - date!(1970 - 01 - 01)).whole_days()).ok()?;
+    Some(Day(start)..Day(start.saturating_add(length(first))))
 }
 
 #[cfg(test)]

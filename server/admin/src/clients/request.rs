@@ -3,16 +3,13 @@
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
-use tollgate_auth::{Client, LimitAttribute};
+use tollgate_auth::{Client, FALLBACK_PREFIXES, LimitAttribute};
 use tollgate_config::{KeyQuotaText, excerpt};
 use tollgate_registry::CLIENT_BYTES_MAX;
 use tollgate_service::snapshot::Authorization;
 
 use crate::error::{ApiError, ApiResult};
 use crate::keys::request::{check_count, numbers, optional, text, texts};
-
-/// Limits count callers without a client under names with these prefixes.
-const RESERVED_PREFIXES: [&str; 4] = ["ip:", "user:", "jwt:", "unusable:"];
 
 /// The longest name of a label.
 const LABEL_NAME_BYTES_MAX: usize = 63;
@@ -26,7 +23,7 @@ pub(crate) struct CreateClientRequest {
     pub(crate) name: String,
     /// Replaces the tier of its keys and JWTs.
     pub(crate) tier: String,
-    /// Its own quotas for limits by `client`, written like those of an API key.
+    /// The client's own quotas for limits by `client`, written like those of an API key.
     pub(crate) limits: BTreeMap<String, KeyQuotaText>,
     /// The day on which its months start, from 1 to 31. Default: 0, which means the first.
     pub(crate) billing_day: u64,
@@ -63,9 +60,9 @@ pub(crate) struct UpdateClientRequest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum ClientStatus {
-    /// Its requests are decided as usual.
+    /// The client's requests are decided as usual.
     Active,
-    /// All its requests are denied.
+    /// All of the client's requests are denied.
     Suspended,
 }
 
@@ -109,7 +106,7 @@ impl CreateClientRequest {
                 Some(format!("must be at most {CLIENT_BYTES_MAX} bytes, found {}", name.len()))
             }
             _ if name.trim() != name => Some("cannot start or end with a space".to_owned()),
-            _ => RESERVED_PREFIXES.iter().find(|it| name.starts_with(**it)).map(|prefix| {
+            _ => FALLBACK_PREFIXES.iter().find(|it| name.starts_with(**it)).map(|prefix| {
                 format!("cannot start with `{prefix}`, which stands for callers without a client")
             }),
         };

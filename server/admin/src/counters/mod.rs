@@ -14,7 +14,9 @@ pub(crate) mod usage;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
+pub(crate) use tollgate_admin_api::query::format_key;
 use tollgate_admin_api::view::{CounterRow, Counters};
+use tollgate_core::descriptor::Entry;
 use tollgate_core::key::Key;
 use tollgate_core::plan::Label;
 use tollgate_core::store::{FULL, Slot};
@@ -23,7 +25,6 @@ use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
 use tollgate_service::decide::{CallOptions, DecideError, Decider};
 use tollgate_telemetry::activity::Collected;
 
-pub(crate) use self::row::format_key;
 use self::scan::Holders;
 pub(crate) use self::search::{Search, SortBy};
 use self::slot_copy::SlotCopy;
@@ -243,6 +244,11 @@ static DISPLAY_BYTES: LazyLock<[u8; 256]> = LazyLock::new(|| {
         }
     })
 });
+
+/// Entries as `key=value key=value`.
+pub(crate) fn format_entries<'a>(entries: impl Iterator<Item = &'a Entry<'a>>) -> String {
+    Vec::from_iter(entries.map(|Entry { key, value }| format!("{key}={value}"))).join(" ")
+}
 
 #[cfg(test)]
 mod tests;

@@ -5,10 +5,10 @@
 
 use std::cmp::Reverse;
 
+use tollgate_admin_api::query::format_key;
 use tollgate_admin_api::view::{CounterRow, EntryView, LeaseRow, LimitRow};
 use tollgate_core::bucket::{Bucket, Outcome};
 use tollgate_core::descriptor::Charge;
-use tollgate_core::key::Key;
 use tollgate_core::lease::Lease;
 use tollgate_core::limit::{Domain, Quota};
 use tollgate_core::plan::Label;
@@ -106,11 +106,6 @@ pub(crate) fn hits(active: &ActiveConfig, slot: &Slot<'_>, now: Now) -> Option<u
     })
 }
 
-/// The key as 32 hexadecimal digits.
-pub(crate) fn format_key(key: Key) -> String {
-    format!("{:016x}{:016x}", key.high(), key.low())
-}
-
 fn peek(bucket: &Bucket, quota: &Quota, now: Now) -> Outcome {
     bucket.clone().charge(quota, Charge::Hits(0), now)
 }
@@ -121,19 +116,7 @@ fn percent(fill: u8) -> u8 {
 
 #[cfg(test)]
 mod tests {
-    use tollgate_admin_api::query::parse_key;
-
     use super::*;
-
-    #[test]
-    fn key_round_trips_through_hex() {
-        let key = Key::from_halves(0x1f, u64::MAX);
-        assert_eq!(format_key(key), "000000000000001fffffffffffffffff");
-        assert_eq!(parse_key(&format_key(key)), Some(key));
-        for text in ["", "1f", "+00000000000001fffffffffffffffff", &"g".repeat(32)] {
-            assert_eq!(parse_key(text), None, "{text}");
-        }
-    }
 
     #[test]
     fn only_a_spent_limit_is_full() {

@@ -15,7 +15,7 @@ use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format::seconds;
 
 use super::quotas::{self, Owner};
-use super::{CounterHandler, Search, label_contains};
+use super::{CounterHandler, Search, format_entries, label_contains};
 use crate::error::{ApiError, ApiResult};
 use crate::limits::{Reading, has_response_cost, with_credits};
 use crate::request::{Query, ROWS_MAX, parse_counter_key};
@@ -242,7 +242,7 @@ impl<'a> Selection<'a> {
     fn describe(&self, entries: &[Entry<'_>]) -> String {
         let shown =
             entries.iter().skip(1).filter(|one| self.shows_entry || Some(**one) != self.entry);
-        shown.map(|Entry { key, value }| format!("{key}={value}")).collect::<Vec<_>>().join(" ")
+        format_entries(shown)
     }
 
     /// `None` if the counter is not selected, or its window is no longer the limit's.

@@ -41,9 +41,7 @@ impl Reading {
 pub(crate) fn with_credits(quota: Quota, bucket: impl FnOnce() -> Option<Bucket>) -> Quota {
     let bucket = quota.window.is_endless().then(bucket).flatten();
     let Some(account) = bucket.as_ref().and_then(Bucket::account) else { return quota };
-    let limit =
-        quota.limit.saturating_add_signed(account.granted).saturating_sub(account.hits_at_top_up);
-    Quota { limit, ..quota }
+    Quota { limit: account.quota_for(quota.limit), ..quota }
 }
 
 /// The part of `hits` that is debt.

@@ -10,7 +10,7 @@ use crate::clients::request::{
 };
 use crate::endpoints::AdminOp;
 
-/// Their paths start with one of these.
+/// The prefixes of these operations' paths.
 pub(super) const PATHS: [&str; 3] = ["/v1/clients", "/v1/credits", "/v1/usage/"];
 
 pub(super) fn operation(builder: OperationBuilder<'_>) -> Operation {

@@ -36,7 +36,7 @@ pub(super) fn below_10(active: &ActiveConfig) -> Vec<String> {
         .collect()
 }
 
-/// Likewise below feature level 11.
+/// Below feature level 11: the effect on calendar, credit and metered limits.
 pub(super) fn below_11(active: &ActiveConfig) -> Option<String> {
     let mut named = active.authorization.named.iter();
     let effect = match named.find(|limit| limit.quota.is_some_and(|quota| quota.is_long_term())) {

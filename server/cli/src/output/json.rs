@@ -35,7 +35,7 @@ impl JsonOutput {
         self.read_with(|json| serde_json::from_slice(json))
     }
 
-    /// Likewise with this parser.
+    /// Like [`Self::read`], with this parser.
     pub(crate) fn read_with<T>(
         &self,
         parse: fn(&[u8]) -> serde_json::Result<T>,

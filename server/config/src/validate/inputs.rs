@@ -199,7 +199,7 @@ impl Inputs {
         self.expand_for(field, text, Target::Setting, needed_by)
     }
 
-    /// Likewise for a secret.
+    /// Expands the references in a secret.
     pub(super) fn expand_secret(
         &mut self,
         field: &Field<'_>,
@@ -209,10 +209,13 @@ impl Inputs {
         self.expand_for(field, text, Target::Header, needed_by)
     }
 
+    fn has_room_for(&self, needed_by: Component) -> bool {
+        self.unresolved.iter().filter(|one| one.needed_by == needed_by).count() < UNRESOLVED_MAX
+    }
+
     /// Records a problem that stops only the processes with this component.
     pub(super) fn require(&mut self, needed_by: Component, issue: Issue) {
-        if self.unresolved.iter().filter(|one| one.needed_by == needed_by).count() < UNRESOLVED_MAX
-        {
+        if self.has_room_for(needed_by) {
             self.unresolved.push(UnresolvedReference { needed_by, issue });
         }
     }
@@ -263,8 +266,7 @@ impl Inputs {
             Ok(expanded) => return Some(expanded),
             Err(reason) => reason,
         };
-        if self.unresolved.iter().filter(|one| one.needed_by == needed_by).count() < UNRESOLVED_MAX
-        {
+        if self.has_room_for(needed_by) {
             let help = format!(
                 "provide the variable or file: {} cannot start without this value",
                 needed_by.processes()

@@ -173,8 +173,8 @@ impl Agents for AgentService {
             let request = CoreRequest { domain: &lease.domain, descriptors, hits_addend: 1 };
             // A quota from the agent is that of an identity, which may have an API key's own.
             let has_quota = descriptors.iter().any(|it| it.limit_override.is_some());
-            let usage = if has_quota { RecordUse::Dates } else { RecordUse::All };
-            let plan = self.shared.decider.plan(&active, &request, usage);
+            let record_use = if has_quota { RecordUse::BillingDay } else { RecordUse::All };
+            let plan = self.shared.decider.plan(&active, &request, record_use);
             let index =
                 (plan.operations.len() == lease.count as usize).then_some(lease.index as usize);
             LeaseRequest { request, plan, index, renewal: lease.renewal.unwrap_or_default().into() }

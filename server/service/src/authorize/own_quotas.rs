@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use tollgate_auth::{LimitInput, RouteLimit};
+use tollgate_auth::LimitInput;
 use tollgate_core::bucket::{Outcome, WindowTotal};
 use tollgate_core::decision::Status;
 use tollgate_core::descriptor::{Charge, Descriptor, Request};
@@ -52,11 +52,7 @@ pub(super) async fn read(
     input: &LimitInput<'_>,
     deadline: Option<Monotonic>,
 ) -> Result<Box<str>, DecideError> {
-    let is_hidden = |limit: &RouteLimit| {
-        let mut all = active.limits.limits();
-        all.any(|(_, it)| it.is_hidden && it.name.as_ref() == Some(&limit.name))
-    };
-    let shown = active.authorization.personal.iter().filter(|it| !it.is_shadow && !is_hidden(it));
+    let shown = active.authorization.personal.iter().filter(|it| !it.is_shadow && !it.is_hidden);
     let limits: Vec<_> =
         shown.filter_map(|it| Some((it, it.caller_values(input)?))).take(LIMITS_MAX).collect();
     let entries: Vec<Vec<_>> =

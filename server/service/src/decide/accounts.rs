@@ -18,18 +18,18 @@ impl Decider {
         &self,
         active: &'a ActiveConfig,
         request: &Request<'a>,
-        usage: RecordUse,
+        record_use: RecordUse,
     ) -> Plan<'a> {
         let mut plan = Plan::new(&active.limits, request);
         if active.has_terms() {
-            self.apply_terms(active, &mut plan, usage);
+            self.apply_terms(active, &mut plan, record_use);
         }
         plan
     }
 
     #[inline(never)]
-    fn apply_terms(&self, active: &ActiveConfig, plan: &mut Plan<'_>, usage: RecordUse) {
-        active.apply_records(plan, usage);
+    fn apply_terms(&self, active: &ActiveConfig, plan: &mut Plan<'_>, record_use: RecordUse) {
+        active.apply_records(plan, record_use);
         if active.has_long_term {
             active.apply_calendars(plan, self.ledger.local_now().epoch, self.room.has_spare());
             plan.operations

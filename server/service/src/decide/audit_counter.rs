@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 
+use tollgate_admin_api::query::format_key;
 use tollgate_core::bucket::Outcome;
 use tollgate_core::key::Key;
 use tollgate_core::plan::{Label, Operation};
@@ -44,7 +45,7 @@ fn log(
     label: &str,
     [before, after]: [&dyn Display; 2],
 ) {
-    let target = &format!("{:016x}{:016x}", key.high(), key.low());
+    let target = &format_key(key);
     write(&AuditEvent {
         who: &caller.actor,
         action,

@@ -38,8 +38,8 @@ impl CallOptions {
         active: &'a ActiveConfig,
         request: &Request<'a>,
     ) -> Plan<'a> {
-        let usage = if self.is_route { RecordUse::Dates } else { RecordUse::All };
-        let mut plan = decider.plan(active, request, usage);
+        let record_use = if self.is_route { RecordUse::BillingDay } else { RecordUse::All };
+        let mut plan = decider.plan(active, request, record_use);
         plan.ignores_quota_mode = self.is_route;
         if self.may_overdraw {
             plan.allow_overdraft();

@@ -142,7 +142,7 @@ impl Decider {
             |outcomes: &[Outcome]| Decision::new(plan, outcomes, modes).overall == Code::Ok;
         let is_durable = || plan.operations.iter().any(|operation| operation.quota.is_durable());
         let charge = || local.charge_all(&plan.operations, plan.is_atomic(), now, passes);
-        let mut outcomes = local.stored(is_durable, charge)??;
+        let mut outcomes = local.journaled(is_durable, charge)??;
         add_slices_to_remaining(plan, &mut outcomes, |key| self.ledger.held(key, now));
         Ok(ChargeResult::new(plan, active, outcomes, now))
     }

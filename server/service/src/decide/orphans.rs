@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use tollgate_auth::RouteLimit;
 use tollgate_core::descriptor::Entry;
 use tollgate_core::limit::{NAMED_DOMAIN, NAMED_KEY};
-use tollgate_core::plan::Label;
 use tollgate_core::store::DurableCounter;
 
 use super::Decider;
@@ -26,7 +25,7 @@ impl Decider {
             cursor = self.ledger.read_accounts(from, has_records, &mut page);
             for (key, counter) in page.drain(..) {
                 let name = CounterName::parse(&counter.text).filter(|it| is_examined(it.limit));
-                let Some(CounterName { limit, values }) = name else { continue };
+                let Some(CounterName { limit, values, is_truncated }) = name else { continue };
                 let reaches = |own: &RouteLimit| {
                     let mut hasher = self.secret().hasher(NAMED_DOMAIN);
                     hasher.entry(Entry { key: NAMED_KEY, value: limit });
@@ -34,7 +33,7 @@ impl Decider {
                     let has_keys =
                         own.by.iter().map(|by| &*by.0).eq(values.iter().map(|it| it.key));
                     // A truncated label cannot tell.
-                    Label::parse(&counter.text).is_none()
+                    is_truncated
                         || has_keys
                             && own.quota.is_some_and(|quota| key == hasher.finish(quota.shape(0)))
                 };

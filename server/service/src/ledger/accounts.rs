@@ -1,8 +1,8 @@
 //! Reads a ledger's durable counters in pages, so that no lock is held for long.
 
 use std::fmt;
-use std::str::FromStr;
 
+use tollgate_admin_api::query::{format_key, parse_key};
 use tollgate_core::descriptor::Entry;
 use tollgate_core::key::Key;
 use tollgate_core::limit::{NAMED_DOMAIN, NAMED_KEY};
@@ -27,17 +27,23 @@ pub struct AccountCursor {
 pub struct CounterName<'a> {
     /// The limit's name.
     pub limit: &'a str,
-    /// The values that it counts by; none if they were too long for the label.
+    /// The values that it counts by; none if the label is truncated.
     pub values: Vec<Entry<'a>>,
+    /// Whether the values were too long for the label.
+    pub is_truncated: bool,
 }
 
 impl<'a> CounterName<'a> {
     /// Reads a label; `None` for a counter of another kind of limit.
     pub fn parse(text: &'a str) -> Option<Self> {
         let (domain, first) = Label::first_entry(text)?;
-        let values = Label::parse(text).map_or_else(Vec::new, |(_, mut all)| all.split_off(1));
-        (domain == NAMED_DOMAIN && first.key == NAMED_KEY)
-            .then_some(Self { limit: first.value, values })
+        let values = Label::parse(text).map(|(_, mut all)| all.split_off(1));
+        let (is_truncated, values) = (values.is_none(), values.unwrap_or_default());
+        (domain == NAMED_DOMAIN && first.key == NAMED_KEY).then_some(Self {
+            limit: first.value,
+            values,
+            is_truncated,
+        })
     }
 
     /// The value of `client`.
@@ -60,7 +66,7 @@ impl Ledger {
         })
     }
 
-    /// Likewise the counters that have notices.
+    /// Like [`Self::read_accounts`], for the counters that have notices.
     pub(crate) fn read_notifying(
         &self,
         from: AccountCursor,
@@ -140,6 +146,18 @@ fn copy<'a>(
 }
 
 impl AccountCursor {
+    /// Parses a cursor that was displayed.
+    pub fn parse(text: &str) -> Option<Self> {
+        let mut parts = text.splitn(3, '-');
+        let mut number = || Some(parts.next()?.parse::<u32>().ok()? as usize);
+        let (group, shard) = (number()?, number()?);
+        let after = match parts.next().unwrap_or_default() {
+            "" => None,
+            key => Some(parse_key(key)?),
+        };
+        Some(Self { group, shard, after })
+    }
+
     /// The position after a counter of the page that began here.
     #[must_use]
     pub const fn after(self, key: Key) -> Self {
@@ -149,21 +167,12 @@ impl AccountCursor {
 
 impl fmt::Display for AccountCursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{}-", self.group, self.shard)?;
-        self.after.map_or(Ok(()), |key| write!(f, "{:016x}{:016x}", key.high(), key.low()))
-    }
-}
-
-impl FromStr for AccountCursor {
-    type Err = std::num::ParseIntError;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let mut parts = text.splitn(3, '-');
-        let mut number = || parts.next().unwrap_or_default().parse::<u32>().map(|it| it as usize);
-        let (group, shard) = (number()?, number()?);
-        let key =
-            parts.next().filter(|key| !key.is_empty()).map(|key| u128::from_str_radix(key, 16));
-        let after = key.transpose()?.map(|key| Key::from_halves((key >> 64) as u64, key as u64));
-        Ok(Self { group, shard, after })
+        write!(
+            f,
+            "{}-{}-{}",
+            self.group,
+            self.shard,
+            self.after.map(format_key).unwrap_or_default()
+        )
     }
 }

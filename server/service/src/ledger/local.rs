@@ -95,7 +95,7 @@ impl LocalLedger {
     /// Runs a call that changes durable counters if `is_durable` says so. While the journal cannot
     /// be written, it is refused, so that no acknowledged hit is in memory alone.
     #[inline]
-    pub(crate) fn stored<T>(
+    pub(crate) fn journaled<T>(
         &self,
         is_durable: impl Fn() -> bool,
         call: impl FnOnce() -> T,
@@ -145,7 +145,7 @@ impl LocalLedger {
         clock: &dyn Fn() -> Now,
     ) -> Result<LedgerReply, LedgerError> {
         let mut transaction = self.begin(clock);
-        let reply = self.stored(
+        let reply = self.journaled(
             || changes_accounts(command),
             || ledger::execute(&mut transaction, command),
         )??;
@@ -165,7 +165,7 @@ impl LocalLedger {
         let is_durable =
             || holds.iter().map(|it| &it.op).chain(charges).any(|op| op.quota.is_durable());
         let reply =
-            self.stored(is_durable, || ledger::admit(&mut transaction, id, holds, charges))??;
+            self.journaled(is_durable, || ledger::admit(&mut transaction, id, holds, charges))??;
         Ok(LedgerReply { reply, at: transaction.now, is_replay: false })
     }
 

@@ -27,7 +27,7 @@ fn nothing() -> Quota {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecordUse {
     /// The billing day. A route has applied the rest with the caller's identity.
-    Dates,
+    BillingDay,
     /// Also the tier and the quotas.
     Quotas,
     /// Also a suspension.
@@ -42,14 +42,14 @@ impl ActiveConfig {
     }
 
     /// Gives each operation the quota of its client's record.
-    pub(crate) fn apply_records(&self, plan: &mut Plan<'_>, usage: RecordUse) {
-        if usage == RecordUse::Dates || !self.authorization.has_clients() {
+    pub(crate) fn apply_records(&self, plan: &mut Plan<'_>, record_use: RecordUse) {
+        if record_use == RecordUse::BillingDay || !self.authorization.has_clients() {
             return;
         }
         for operation in &mut plan.operations {
             let Some(client) = self.client_of(operation) else { continue };
             if client.is_suspended
-                && usage == RecordUse::All
+                && record_use == RecordUse::All
                 && !matches!(operation.charge, Charge::Refund(_))
             {
                 // The client's own counter may have credits, or hold a lease.
@@ -71,7 +71,7 @@ impl ActiveConfig {
     }
 
     /// Gives each long-term operation its windows at `now`. Rules of rate-limit files get durable
-    /// counters only if there is `spare` room.
+    /// counters only if there is spare room.
     pub(crate) fn apply_calendars(&self, plan: &mut Plan<'_>, now: Wall, has_spare_room: bool) {
         for operation in &mut plan.operations {
             if self.responses.calendar_month && is_month_of_rule(operation) {
@@ -81,7 +81,9 @@ impl ActiveConfig {
                 continue;
             };
             if let Some(calendar) = &limit.calendar {
-                let billing_day = self.client_of(operation).and_then(|client| client.billing_day);
+                let is_month = operation.quota.window.unit() == Unit::Month;
+                let billing_day =
+                    is_month.then(|| self.client_of(operation)?.billing_day).flatten();
                 operation.quota.period = calendar.period_for_command(now, billing_day.unwrap_or(1));
             }
             let is_address =

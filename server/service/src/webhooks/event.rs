@@ -38,7 +38,7 @@ pub(super) struct Event {
 }
 
 impl Source {
-    /// Its events, oldest first.
+    /// The waiting events, oldest first.
     pub(super) fn events(&self) -> Vec<Event> {
         match self {
             Self::Counter(key, counter) => {
@@ -120,7 +120,7 @@ fn counter_data(counter: &DurableCounter, notice: &Notice, authorization: &Autho
     if let Some(percent) = notice.threshold {
         data["threshold"] = percent.into();
     }
-    if Label::parse(&counter.text).is_none() {
+    if name.is_none_or(|name| name.is_truncated) {
         data["counter"] = Label::printable(&counter.text).into();
     }
     data

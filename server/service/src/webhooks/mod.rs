@@ -35,6 +35,9 @@ const AGE_MAX: Duration = Duration::from_secs(3 * 86_400);
 /// How long events wait on a node without webhooks, whose file may be about to get them.
 const UNWANTED_AGE_MAX: Duration = Duration::from_secs(600);
 
+/// How long an acknowledged event stays marked as delivered: a sender may still have a copy of it.
+const REMEMBERED_FOR: Duration = Duration::from_secs(600);
+
 /// Counters that are read without a pause, and whose events are acknowledged in one command.
 const COUNTERS_PER_STEP: usize = 256;
 
@@ -136,8 +139,7 @@ impl Outbox<'_> {
         }
         for (_, progress) in webhooks {
             let mut events = progress.events.borrow_mut();
-            // A sender may still have a copy of an acknowledged event.
-            events.retain(|_, delivery| started.since(delivery.seen_at) < UNWANTED_AGE_MAX);
+            events.retain(|_, delivery| started.since(delivery.seen_at) < REMEMBERED_FOR);
             events.shrink_to(COUNTERS_PER_STEP);
         }
     }
@@ -163,7 +165,7 @@ impl Outbox<'_> {
 
 fn was_tried(event: &Event, webhooks: &[(&Webhook, &Progress)]) -> bool {
     let mut wanting = webhooks.iter().filter(|(it, _)| it.events.contains(&event.kind));
-    wanting.all(|(_, progress)| progress.has_given_up(&event.id))
+    wanting.all(|(_, progress)| progress.was_tried(&event.id))
 }
 
 fn report_dropped(reason: &'static str, number: u64) {

@@ -57,7 +57,7 @@ pub(super) struct Delivery {
 
 impl Progress {
     /// Whether an event is delivered, or the receiver had a fair chance to take it from this node.
-    pub(super) fn has_given_up(&self, id: &EventId) -> bool {
+    pub(super) fn was_tried(&self, id: &EventId) -> bool {
         let is_tried = |it: &Delivery| it.retry_at.is_none() || it.attempts >= ATTEMPTS_MIN;
         self.failures_in_a_row.get() >= LANES * ATTEMPTS_MIN as usize
             || self.events.borrow().get(id).is_some_and(is_tried)

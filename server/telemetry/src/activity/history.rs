@@ -48,7 +48,7 @@ pub struct ApiHistory {
     pub denied: Vec<u64>,
     /// Allowed requests in each completed step of the last hour.
     pub allowed_per_30s: Vec<u64>,
-    /// Denied ones.
+    /// Denied requests in the same steps.
     pub denied_per_30s: Vec<u64>,
     /// Requests without a decision in the last minute.
     pub errors: u64,

@@ -153,6 +153,7 @@ impl<'a> NamedLimits<'a> {
             name,
             quota: Some(quota),
             is_shadow: limit.shadow || self.raw.ratelimit.shadow_mode,
+            is_hidden: limit.is_hidden,
             exempt,
             when,
             on_missing: raw.on_missing.map(Into::into).unwrap_or_default(),
