@@ -17,7 +17,7 @@ use std::time::Duration;
 
 pub use account::{
     Account, DAYS_MAX, History, NOTICES_MAX, Notice, OTHER_THRESHOLDS_MAX, TOP_UPS_MAX,
-    WINDOWS_MAX, WindowTotal,
+    TopUpConflict, WINDOWS_MAX, WindowTotal,
 };
 use compact::PackedDuration;
 pub use compact::{Compact, Kind};

@@ -136,7 +136,9 @@ impl TryFrom<wire::Account> for Account {
     type Error = MalformedError;
 
     fn try_from(message: wire::Account) -> Result<Self, MalformedError> {
-        if message.top_up_ids.len() != message.top_up_hits.len() {
+        if message.top_up_ids.len() != message.top_up_hits.len()
+            || message.other_limits.len() != message.other_thresholds.len()
+        {
             return Err(InvalidBucketError::Account.into());
         }
         let top_ups = message.top_up_ids.into_iter().zip(message.top_up_hits);

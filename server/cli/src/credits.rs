@@ -9,8 +9,8 @@ use tollgate_core::text::counted;
 
 use super::client::AdminClient;
 use super::clients::parse_pair;
-use super::error::CliResult;
-use super::exit::Exit;
+use super::error::{CliError, CliResult, next};
+use super::exit::{Cause, Exit};
 use super::output::{Style, print_warnings, sanitize};
 
 const AFTER_HELP: &str = "\
@@ -80,7 +80,11 @@ impl CreditsArgs {
             CreditsCommand::Add(change) => (change, 1),
             CreditsCommand::Remove(change) => (change, -1),
         };
-        let values: BTreeMap<_, _> = values.iter().cloned().collect();
+        let (given, mut values) = (values, BTreeMap::new());
+        if let Some((key, _)) = given.iter().find(|(key, it)| values.insert(key, it).is_some()) {
+            let message = format!("`--value {}` is given twice; remove one", sanitize(key));
+            return Err(CliError::new(Cause::Usage, message, next::OWN_HELP));
+        }
         let body = json!({"limit": limit, "client": client, "values": values, "amount": sign * amount, "id": id});
         let response =
             self.reach.post(&format!("/v1/credits?dry_run={dry_run}"), &body.to_string())?;

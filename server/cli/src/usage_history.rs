@@ -8,8 +8,8 @@ use tollgate_admin_api::usage_csv;
 use tollgate_admin_api::view::{UsageHistory, UsageTotal};
 
 use super::client::{AdminClient, ListRequest, Watch};
-use super::error::CliResult;
-use super::exit::Exit;
+use super::error::{CliError, CliResult, next};
+use super::exit::{Cause, Exit};
 use super::output::{Style, Table, cell, print_out, print_warnings};
 
 /// The lowest priority.
@@ -33,15 +33,18 @@ pub(super) struct HistoryArgs {
 impl HistoryArgs {
     /// Prints the history, if it was asked for.
     pub(super) fn run(&self, node: &AdminClient, client: Option<&str>) -> Option<CliResult> {
-        let [period, by, name, client] =
-            [Some(self.period.as_deref()?), self.by.as_deref(), self.limit.as_deref(), client]
-                .map(|it| encode(it.unwrap_or_default()));
+        let (period, name) = (Some(self.period.as_deref()?), self.limit.as_deref());
         // An unset shell variable must not export everything.
-        let period = if period.is_empty() { "%20" } else { &period };
-        Some(print(
-            node,
-            format!("/v1/usage/history?period={period}&by={by}&name={name}&client={client}"),
-        ))
+        let filters = [("period", period), ("limit", name), ("client", client)];
+        if let Some((flag, _)) = filters.into_iter().find(|(_, value)| *value == Some("")) {
+            let message = format!("`--{flag}` is empty; give it a value");
+            return Some(Err(CliError::new(Cause::Usage, message, next::OWN_HELP)));
+        }
+        let [period, by, name, client] =
+            [period, self.by.as_deref(), name, client].map(|it| encode(it.unwrap_or_default()));
+        let target =
+            format!("/v1/usage/history?period={period}&by={by}&name={name}&client={client}");
+        Some(print(node, target))
     }
 }
 

@@ -93,6 +93,37 @@ async fn restart_keeps_counters_reservations_and_top_ups() -> anyhow::Result<()>
 }
 
 #[tokio::test]
+async fn dry_run_knows_earlier_top_ups() -> anyhow::Result<()> {
+    let node = builder().start().await?;
+    let add = |rest: &str| node.run_json(&words(&format!("credits add tokens {rest} --client a")));
+    add("10 --id p1")?;
+    for (id, repeated, balance) in [("p2", false, 20), ("p1", true, 10)] {
+        let found = add(&format!("10 --id {id} --dry-run"))?;
+        ensure!(found["repeated"] == repeated && found["balance"] == balance, "{found}");
+    }
+    ensure!(add("11 --id p1 --dry-run").is_err());
+    Ok(())
+}
+
+#[tokio::test]
+async fn empty_or_repeated_selector_is_refused() -> anyhow::Result<()> {
+    let node = builder().start().await?;
+    // The node refuses the first, and the command line the others.
+    for (code, line) in [
+        (1, "credits add tokens 1 --id p --client a --value client=b"),
+        (2, "credits add tokens 1 --id p --value client=a --value client=b"),
+        (2, "usage --period="),
+        (2, "usage --period all --client="),
+        (2, "usage --period all --limit="),
+    ] {
+        let output = node.command_line()?.args(words(line)).output()?;
+        ensure!(output.status.code() == Some(code), "{line}: {output:?}");
+    }
+    ensure!(node.run_json(&["status"])?["ledger"]["durable"] == 0);
+    Ok(())
+}
+
+#[tokio::test]
 async fn bound_refuses_new_counters_and_strangers_take_none() -> anyhow::Result<()> {
     let node =
         builder().sections("counter_store: {max_durable_counters: 2}").edge("").start().await?;

@@ -66,7 +66,7 @@ pub struct Account {
 
 /// A top-up's ID was used for another number of hits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct TopUpConflict;
+pub struct TopUpConflict;
 
 impl Account {
     /// Continues an evictable counter that has `hits` until `ends`.
@@ -176,7 +176,10 @@ impl Account {
     }
 
     /// Adds `hits` to the balance, and returns whether this is the first top-up with `id`.
-    pub(crate) fn top_up(
+    ///
+    /// # Errors
+    /// [`TopUpConflict`].
+    pub fn top_up(
         &mut self,
         quota: &Quota,
         id: u64,

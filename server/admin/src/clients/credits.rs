@@ -48,7 +48,10 @@ impl ClientHandler<'_> {
             );
             return Err(ApiError::bad_request(message));
         }
-        values.extend((!client.is_empty()).then(|| ("client".to_owned(), client)));
+        if !client.is_empty() && values.insert("client".to_owned(), client).is_some() {
+            let message = "the client is given twice; remove `client`, or its entry in `values`";
+            return Err(ApiError::bad_request(message));
+        }
         let named = credit_limit(&active, &limit)?;
         let spelled = counted_values(&active, named, &values)?;
         let entries: Vec<_> = named.entries(&spelled).collect();
@@ -71,9 +74,10 @@ impl ClientHandler<'_> {
         let of = format_entries(entries.iter().skip(1));
         let (label, client) = (format!("{limit} {of}"), values.get("client").map(String::as_str));
         let balance = match write.dry_run {
-            true => self.preview_top_up(&operation, amount),
-            false => self.apply_top_up(write, &operation, &label, &id, amount).await?,
+            true => self.decider.preview_top_up(&operation, &id, amount).await,
+            false => self.apply_top_up(write, &operation, &label, &id, amount).await,
         };
+        let balance = balance.map_err(|error| top_up_error(error, &id))?;
         if let Some(client) = client.filter(|_| !write.dry_run && !balance.is_repeated) {
             let detail = format!("{limit} {amount:+} id={} balance={}", quote(&id), balance.hits);
             let entry = TrailEntry::new(
@@ -106,13 +110,6 @@ impl ClientHandler<'_> {
         likeliest.map_or(operation.quota, |quota| operation.quota.with_numbers_of(*quota))
     }
 
-    fn preview_top_up(&self, operation: &Operation<'_>, amount: i64) -> Balance {
-        let bucket = self.decider.ledger().bucket(operation.key);
-        let account = bucket.and_then(|it| it.account().cloned()).unwrap_or_default();
-        let hits = account.balance(operation.quota.limit).saturating_add(amount);
-        Balance { hits, is_repeated: false }
-    }
-
     async fn apply_top_up(
         &self,
         write: Write<'_>,
@@ -120,7 +117,7 @@ impl ClientHandler<'_> {
         label: &str,
         id: &str,
         amount: i64,
-    ) -> ApiResult<Balance> {
+    ) -> Result<Balance, DecideError> {
         let log = |log: fn(&AuditEvent<'_>), before: &str, after: &str| {
             let (action, target) = (Action::CreditsChanged, &format_key(operation.key));
             let after = &format!("{after} amount={amount:+} id={}", quote(id));
@@ -129,22 +126,12 @@ impl ClientHandler<'_> {
         let (top_up, unknown) = (self.decider.top_up(operation, id, amount), || {
             log(audit::write_unknown, UNKNOWN, UNKNOWN);
         });
-        match audit::track(top_up, |error| error.may_be_executed(), unknown).await {
-            Ok(balance) if balance.is_repeated => Ok(balance),
-            Ok(balance) => {
-                log(
-                    audit::write,
-                    &balance.hits.saturating_sub(amount).to_string(),
-                    &balance.hits.to_string(),
-                );
-                Ok(balance)
-            }
-            Err(DecideError::Conflict) => Err(ApiError::conflict(format!(
-                "the ID `{}` was already used for another amount in this counter; choose a new ID",
-                excerpt(id)
-            ))),
-            Err(error) => Err(error.into()),
+        let balance = audit::track(top_up, |error| error.may_be_executed(), unknown).await?;
+        if !balance.is_repeated {
+            let before = balance.hits.saturating_sub(amount);
+            log(audit::write, &before.to_string(), &balance.hits.to_string());
         }
+        Ok(balance)
     }
 
     /// A misspelt name would take the credits without an error.
@@ -213,6 +200,16 @@ impl ClientHandler<'_> {
             self.registry.note_in_trail(&client, &entry).await;
         }
         Ok(UsageDeleted { deleted, dry_run })
+    }
+}
+
+fn top_up_error(error: DecideError, id: &str) -> ApiError {
+    match error {
+        DecideError::Conflict => ApiError::conflict(format!(
+            "the ID `{}` was already used for another amount in this counter; choose a new ID",
+            excerpt(id)
+        )),
+        other => other.into(),
     }
 }
 

@@ -8,7 +8,8 @@ use serde::de::DeserializeOwned;
 use tollgate_admin_api::query::encode;
 
 use super::{AdminClient, Session, Watch};
-use crate::error::CliError;
+use crate::error::{CliError, next};
+use crate::exit::Cause;
 use crate::output::{JsonOutput, Style, print_out, print_warnings, sanitize};
 
 /// The most rows that a node returns for `limit`.
@@ -80,10 +81,11 @@ impl AdminClient {
             after =
                 read(node.send(Method::GET, &request.target(after.as_deref(), PAGE_ROWS), "")?)?;
             if after.is_none() {
-                break;
+                return Ok(());
             }
         }
-        Ok(())
+        let message = format!("the list has more than {PAGES_MAX} pages; select fewer rows");
+        Err(CliError::new(Cause::Other, message, next::OWN_HELP))
     }
 
     /// Says that a result is incomplete, in the formats that have no field for it.
