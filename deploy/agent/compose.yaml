@@ -25,11 +25,27 @@ services:
       tollgate: {condition: service_healthy}
 
   envoy:
-    image: envoyproxy/envoy:v1.40.0
+    image: docker.io/envoyproxy/envoy:v1.40.0
     command: [envoy, --config-path, /etc/envoy/envoy.yaml]
     volumes: ["./envoy.yaml:/etc/envoy/envoy.yaml:ro"]
     ports: ["127.0.0.1:10000:10000"]
+    depends_on:
+      api: {condition: service_started}
+    # Makes `up --wait` wait until Envoy reaches the API; the agent has the image's health check. A
+    # request without x-user counts against no limit. Envoy's image has bash, but no curl or wget.
+    healthcheck:
+      test:
+        - CMD
+        - bash
+        - -c
+        - |
+          exec 3<>/dev/tcp/127.0.0.1/10000 &&
+            printf 'GET / HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n' >&3 &&
+            [[ $$(cat <&3) == 'HTTP/1.1 200 '* ]]
+      interval: 2s
+      timeout: 5s
+      start_period: 60s
 
   api:
-    image: caddy:2.11.2-alpine
+    image: docker.io/library/caddy:2.11.2-alpine
     command: [caddy, respond, --listen, ":8080", "the API"]

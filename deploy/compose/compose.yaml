@@ -28,7 +28,7 @@ services:
     environment: {TOLLGATE_NODE: c}
 
   envoy:
-    image: envoyproxy/envoy:v1.40.0
+    image: docker.io/envoyproxy/envoy:v1.40.0
     command: [envoy, --config-path, /etc/envoy/envoy.yaml]
     volumes: ["./envoy.yaml:/etc/envoy/envoy.yaml:ro"]
     ports: ["127.0.0.1:10000:10000"]
@@ -37,9 +37,28 @@ services:
       tollgate-a: {condition: service_healthy}
       tollgate-b: {condition: service_healthy}
       tollgate-c: {condition: service_healthy}
+      api: {condition: service_started}
+    # Makes `up --wait` wait until Envoy reaches the API and has a healthy node. A request without
+    # x-user counts against no limit. Envoy's image has bash, but neither curl nor wget.
+    healthcheck:
+      test:
+        - CMD
+        - bash
+        - -c
+        - |
+          get() {
+            exec 3<>"/dev/tcp/127.0.0.1/$$1" &&
+              printf 'GET %s HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n' "$$2" >&3 &&
+              cat <&3
+          }
+          [[ $$(get 10000 /) == 'HTTP/1.1 200 '* ]] &&
+            [[ $$(get 9901 '/stats?filter=tollgate.membership_healthy') == *'healthy: '[1-9]* ]]
+      interval: 2s
+      timeout: 5s
+      start_period: 60s
 
   api:
-    image: caddy:2.11.2-alpine
+    image: docker.io/library/caddy:2.11.2-alpine
     command: [caddy, respond, --listen, ":8080", "the API"]
 
 secrets:

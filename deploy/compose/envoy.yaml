@@ -19,21 +19,26 @@ static_resources:
                       domain: tollgate
                       # If Tollgate does not respond, Envoy fails the request with 500.
                       failure_mode_deny: true
-                      # Long enough for a failover to another node.
-                      timeout: 1s
+                      # Long enough for tries at a silent node, and then an election.
+                      timeout: 3s
                       enable_x_ratelimit_headers: DRAFT_VERSION_03
                       rate_limit_service:
                         transport_api_version: V3
                         grpc_service:
                           envoy_grpc: {cluster_name: tollgate}
-                          # Retries only calls that reached no node, so that no request is counted
-                          # twice.
+                          # A node that dies during a call may have counted it already, so the retry
+                          # can count a request twice. It never lets a request exceed the limit.
                           retry_policy:
-                            num_retries: 2
-                            retry_on: connect-failure,refused-stream,reset-before-request
+                            num_retries: 3
+                            retry_on: connect-failure,refused-stream,reset,unavailable
                             # The default back-off waits for up to 1s. Envoy also uses max_interval
-                            # as the per-try timeout, so it equals the timeout of the whole call.
+                            # as the per-try timeout, which must be longer than an election.
                             retry_back_off: {base_interval: 0.005s, max_interval: 1s}
+                            retry_host_predicate:
+                              - name: envoy.retry_host_predicates.previous_hosts
+                                typed_config:
+                                  "@type": type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate
+                            host_selection_retry_max_attempts: 3
                   - name: envoy.filters.http.router
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
@@ -54,7 +59,10 @@ static_resources:
   clusters:
     - name: tollgate
       type: STRICT_DNS
-      connect_timeout: 1s
+      # The address of a dead container or pod does not refuse connections: it is silent.
+      connect_timeout: 0.25s
+      # All calls in flight to a node fail together. By default, Envoy retries only three at a time.
+      circuit_breakers: {thresholds: [{max_retries: 1024}]}
       typed_extension_protocol_options:
         envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
           "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions

@@ -180,6 +180,20 @@ fn services_match_binary_and_shutdown_time() -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Without a health check, `up --wait` returns before Envoy listens.
+#[test]
+fn envoy_services_have_health_checks() -> anyhow::Result<()> {
+    let name = "deploy::compose::envoy_services_have_health_checks";
+    let Some(python) = python::or_skip(name, "yaml") else { return Ok(()) };
+    for path in ["compose/compose.yaml", "agent/compose.yaml"] {
+        let file = python::yaml(&python, &deploy_dir().join(path))?.remove(0);
+        let test: Vec<_> = list(&file["services"]["envoy"]["healthcheck"]["test"]).collect();
+        // Envoy's image has neither curl nor wget.
+        ensure!(test.starts_with(&["CMD", "bash"]), "{path}: {test:?}");
+    }
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn compose_limit_survives_node_loss() -> anyhow::Result<()> {
     let name = "deploy::compose::compose_limit_survives_node_loss";
