@@ -1,21 +1,28 @@
-# The Tollgate image: the binary and its shared libraries, without a shell. Build it with BuildKit,
-# from the root of the repository:
+# The Tollgate image: the binary and its shared libraries, without a shell. Build it from the root of
+# the repository, with Docker 20.10 or later:
 #
 #   docker build -t tollgate:0.1.0 -f deploy/docker/Dockerfile .
-#   docker run --rm --read-only --tmpfs /run/tollgate:uid=65532,mode=0700 -p 8000:8000 -p 8080:8080 tollgate:0.1.0
+#   docker run --rm --read-only --tmpfs /run/tollgate:uid=65532,mode=0700 -p 8000:8000 -p 8080:8080 -p 127.0.0.1:6070:6070 tollgate:0.1.0
 #
-# The container's arguments are passed to `tollgate`. Without arguments, it runs the demo. After
-# `cargo xtask dist`, add `--build-context build=target/dist` to skip the build stage.
+# The container's arguments are passed to `tollgate`. Without arguments, it runs the demo.
+#
+# With Podman, build with `--format docker` to keep the health check, and run without `--tmpfs`.
+#
+# After `cargo xtask dist`, `docker build -t tollgate:0.1.0 target/dist/image` skips the build stage.
+# So does `--build-context build=target/dist` with this file, where the engine has that option.
+#
+# Use no syntax that needs BuildKit, such as `RUN --mount`: Docker 20.10's default builder rejects it.
 
 # The toolchain matches rust-version in Cargo.toml. For a release, also pin this image by its
 # digest, with the command in CONTRIBUTING.md.
-ARG BUILDER=rust:1.95.0-bookworm
+ARG BUILDER=docker.io/library/rust:1.95.0-bookworm
 FROM ${BUILDER} AS build
 WORKDIR /src
 COPY . .
-RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
-    cargo --locked xtask dist --only image --out /dist && mv /dist/image /image
+# Without `target`, the cached layer is gigabytes smaller.
+RUN cargo --locked xtask dist --only image --out /dist && mv /dist/image /image && rm -rf target
 
+# `cargo xtask dist` derives target/dist/image/Dockerfile from this stage.
 FROM scratch
 COPY --from=build /image/rootfs/ /
 # Tollgate writes only to these directories: one for the admin socket, one for `cluster.data_dir`.
@@ -24,8 +31,9 @@ COPY --from=build --chown=65532:65532 /image/empty /var/lib/tollgate
 USER 65532:65532
 # By default the demo listens on loopback, which is unreachable from outside the container.
 ENV PATH=/usr/bin TOLLGATE_ADMIN_SOCKET=/run/tollgate/admin.sock \
-    TOLLGATE_DECIDE_ADDRESS=[::] TOLLGATE_HTTP_ADDRESS=[::] TOLLGATE_EDGE_ADDRESS=[::]
+    TOLLGATE_DECIDE_ADDRESS=[::] TOLLGATE_HTTP_ADDRESS=[::] TOLLGATE_EDGE_ADDRESS=[::] \
+    TOLLGATE_ADMIN_ADDRESS=[::]
 EXPOSE 8000 8081 8080 6070 7600
-HEALTHCHECK --interval=10s --timeout=5s --start-period=60s --start-interval=1s \
+HEALTHCHECK --interval=5s --timeout=5s --retries=6 --start-period=60s \
     CMD ["/usr/bin/tollgate", "status", "--exit-code", "--output", "name"]
 ENTRYPOINT ["/usr/bin/tollgate"]

@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 
 use crate::root::{NOBODY, Root, can_chroot};
 use crate::smoke::{DEMO_CHECK, LOOPBACK, Server};
-use crate::{XTASK, missing_prerequisite, read, repository, run, skip};
+use crate::{XTASK, missing_prerequisite, read, run, skip};
 
 const LICENCES: [&str; 2] = ["doc/tollgate/LICENSE", "doc/tollgate/THIRD-PARTY-NOTICES"];
 const COMPLETIONS: [&str; 2] =
@@ -64,15 +64,16 @@ fn check_tarball(archive: &str) -> Result<()> {
     Server::start(command.envs(LOOPBACK))?.check_limit(DEMO_CHECK)
 }
 
-/// Follows the instructions of the Dockerfile's last stage.
+/// Follows the instructions of the Dockerfile that `dist` derives from the last stage.
 fn check_image(image: &Path) -> Result<()> {
     let root = Root::new()?;
-    let dockerfile = read(&repository().join("deploy/docker/Dockerfile"))?.replace("\\\n", " ");
+    let dockerfile = read(&image.join("Dockerfile"))?.replace("\\\n", " ");
     let (_, stage) = dockerfile.rsplit_once("\nFROM ").context("no FROM")?;
-    for copy in stage.lines().filter_map(|line| line.strip_prefix("COPY --from=build ")) {
+    for copy in stage.lines().filter_map(|line| line.strip_prefix("COPY ")) {
+        ensure!(!copy.contains("--from"), "needs another stage: {copy}");
         let words: Vec<_> = copy.split(' ').collect();
         let [flags @ .., source, destination] = &words[..] else { bail!("invalid COPY: {copy}") };
-        let source = image.join(source.strip_prefix("/image/").context("COPY outside /image")?);
+        let source = image.join(source);
         run(Command::new("install").arg("-d").arg(root.path(destination)))?;
         run(Command::new("cp").arg("-aT").arg(source).arg(root.path(destination)))?;
         if let Some(owner) = flags.iter().find_map(|flag| flag.strip_prefix("--chown=")) {
