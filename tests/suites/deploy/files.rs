@@ -27,7 +27,6 @@ const INSTALLED: &str = "/usr/bin/tollgate";
 pub(crate) const SHUTDOWN_SECONDS: u64 = 25;
 
 /// The end of the key path that the warning about an open listener recommends.
-/// The end of the key path that the warning about an open listener recommends.
 pub(crate) const OPEN_LISTENER: &str = ".allow_from";
 
 /// The text of a file of `deploy/`.
@@ -153,13 +152,15 @@ fn dockerfile_is_consistent_and_non_root() -> anyhow::Result<()> {
         let argument = base.strip_prefix("${").and_then(|name| name.strip_suffix('}'));
         let default =
             |name: &str| image.all("ARG").find_map(|one| one.strip_prefix(name)?.strip_prefix('='));
-        expect_pinned(argument.map_or(Some(base), default).context("no default")?)?;
+        let base = argument.map_or(Some(base), default).context("no default")?;
+        expect_pinned(base)?;
+        ensure!(base.starts_with("docker.io/"), "Podman has no default registry for {base}");
     }
     ensure!(image.last("USER")?.starts_with(|c: char| ('1'..='9').contains(&c)), "runs as root");
     for (variable, _) in image.environment() {
         expect_known(variable)?;
     }
-    for listener in ["DECIDE", "HTTP", "EDGE"] {
+    for listener in ["DECIDE", "HTTP", "EDGE", "ADMIN"] {
         let published = format!("TOLLGATE_{listener}_ADDRESS");
         ensure!(
             image.environment().any(|set| set == (published.as_str(), "[::]")),
@@ -181,6 +182,23 @@ fn dockerfile_is_consistent_and_non_root() -> anyhow::Result<()> {
             ensure!(is_there, "COPY {copied}: no {source}");
         }
     }
+    Ok(())
+}
+
+/// The instructions' options that Docker 20.10 knows without BuildKit.
+const PORTABLE_OPTIONS: [&str; 6] =
+    ["--from", "--chown", "--interval", "--timeout", "--retries", "--start-period"];
+
+#[test]
+fn dockerfile_needs_no_buildkit() -> anyhow::Result<()> {
+    for (instruction, rest) in &Image::read()?.instructions {
+        for option in rest.split_whitespace().take_while(|word| word.starts_with("--")) {
+            let name = option.split_once('=').map_or(option, |(name, _)| name);
+            ensure!(PORTABLE_OPTIONS.contains(&name), "{instruction} {option}");
+        }
+        ensure!(!rest.contains("<<"), "a here-document: {instruction} {rest}");
+    }
+    ensure!(!text("docker/Dockerfile")?.contains("# syntax"), "names a BuildKit frontend");
     Ok(())
 }
 
@@ -212,6 +230,41 @@ fn units_match_binary_and_shutdown_time() -> anyhow::Result<()> {
         ensure!(end > SHUTDOWN_SECONDS, "killed after {end} s");
         ensure!(value("StartLimitIntervalSec")? == "0", "given up for good after some failures");
         ensure!(value("ProcSubset").is_err(), "the boot id is hidden: see `boot_id` of raft");
+    }
+    Ok(())
+}
+
+/// The values of a key in a unit, in their order.
+fn unit_values<'a>(unit: &'a str, key: &str) -> Vec<&'a str> {
+    unit.lines().filter_map(|line| line.strip_prefix(key)?.strip_prefix('=')).collect()
+}
+
+#[test]
+fn units_report_failed_starts_and_reloads() -> anyhow::Result<()> {
+    for (name, _) in UNITS {
+        let unit = text(&format!("systemd/{name}"))?;
+        // Debian 12's systemd has no `notify-reload`.
+        ensure!(unit_values(&unit, "Type") == ["notify"], "{name}");
+        ensure!(unit_values(&unit, "WatchdogSec") == ["30s"], "{name}");
+        ensure!(unit_values(&unit, "Restart") == ["on-failure"], "{name}");
+        let start = unit_values(&unit, "ExecStart").concat();
+        let config = start.split(' ').find(|word| word.starts_with("/etc/"));
+        let check = format!("{INSTALLED} check {}", config.context("no configuration")?);
+        let reload = unit_values(&unit, "ExecReload");
+        ensure!(reload == ["/bin/kill -HUP $MAINPID", check.as_str()], "{name}: {reload:?}");
+    }
+    Ok(())
+}
+
+#[test]
+fn units_may_bind_low_ports() -> anyhow::Result<()> {
+    for (name, _) in UNITS {
+        let unit = text(&format!("systemd/{name}"))?;
+        for key in ["CapabilityBoundingSet", "AmbientCapabilities"] {
+            ensure!(unit_values(&unit, key) == ["CAP_NET_BIND_SERVICE"], "{name}: {key}");
+        }
+        let private_users = unit_values(&unit, "PrivateUsers");
+        ensure!(private_users.is_empty(), "{name}: a user namespace voids the capability");
     }
     Ok(())
 }
