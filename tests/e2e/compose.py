@@ -84,6 +84,11 @@ class Call:
     ended: float
 
 
+def summarize(calls: list[Call]) -> str:
+    slowest = max(call.ended - call.started for call in calls)
+    return f"{dict(Counter(call.status for call in calls))}, slowest {slowest:.2f} s"
+
+
 class Load:
     """Steady requests through Envoy, with more for each user than the limit allows."""
 
@@ -116,8 +121,7 @@ class Load:
 
     def verify(self) -> None:
         statuses = Counter(call.status for call in self.calls)
-        slowest = max(call.ended - call.started for call in self.calls)
-        print(f"  statuses {dict(statuses)}, slowest {slowest:.2f} s", flush=True)
+        print(f"  in total: {summarize(self.calls)}", flush=True)
         expect(set(statuses) == {200, 429}, f"expected only 200 and 429, got {dict(statuses)}")
         allowed = defaultdict(list)
         for call in self.calls:
@@ -206,10 +210,12 @@ class Suite:
                         leaders = project.leaders()
                         node = max(remaining, key=leaders.__getitem__)
                         remaining.remove(node)
-                        print(f"  {node}, leader of {leaders[node]} groups", flush=True)
+                        first = len(load.calls)
                         project.compose("kill", node)
                         load.wait_for(600)
                         project.compose("up", "--detach", "--wait")
+                        summary = summarize(load.calls[first:])
+                        print(f"  {node}, leader of {leaders[node]} groups: {summary}", flush=True)
             load.verify()
 
     def demo(self) -> None:
