@@ -24,6 +24,9 @@ tollgate_runtime::declare_events! {
         /// its name. Action: Fix the `reason`, usually in the section `cluster`, and start the node
         /// again.
         pub(crate) CLUSTER_REFUSED = ERROR "cluster_refused" [reason],
+        /// A member stopped although the cluster needed fewer members first. Action: If the cluster
+        /// has lost its quorum, start the stopped members again.
+        pub(crate) CLUSTER_NOT_SHRUNK = WARN "cluster_not_shrunk" [],
         /// The node was removed or replaced. It counts nothing and accepts no API keys or admin
         /// tokens. Action: To restore it, run `tollgate cluster add NAME` on a member, then restart
         /// it.
@@ -84,13 +87,15 @@ tollgate_runtime::declare_events! {
         pub(crate) LOG_NOT_WRITTEN = ERROR "log_not_written" [group, error],
         /// The member passes its readiness checks again.
         pub(crate) MEMBER_READY = INFO "member_ready" [],
+        /// The leader removed a member that had joined by `cluster.auto_join` and no longer responds.
+        pub(crate) MEMBER_REMOVED = INFO "member_removed" [name, silent_seconds],
         /// The leader admitted a restarted node in place of its previous process, or an invited
         /// node.
         pub(crate) MEMBER_REPLACED = INFO "member_replaced" [name, id, instead_of],
         /// The member cannot keep up with a leader that other members have, and fails its readiness
         /// checks. Action: Check `reason`, and repair the disk or the network.
         pub(crate) MEMBER_UNREADY = WARN "member_unready" [reason],
-        /// The leader committed an operator's change of the membership.
+        /// The leader committed a change of the membership.
         pub(crate) MEMBERS_CHANGED = INFO "members_changed" [change],
         /// A step of a group's membership change failed. The leader retries.
         pub(crate) MEMBERS_NOT_CHANGED = DEBUG "members_not_changed" [group, error],

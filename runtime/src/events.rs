@@ -9,6 +9,9 @@ crate::declare_events! {
         pub DRAIN_CUT_OFF = WARN "drain_cut_off" [connections, signal],
         /// A listener is bound to `address`.
         pub LISTENING = INFO "listening" [listener, address],
+        /// A report to systemd failed, so systemd may consider the process hung. Action: Check
+        /// `error`. Outside systemd, unset `NOTIFY_SOCKET`.
+        pub(crate) SYSTEMD_NOT_NOTIFIED = WARN "systemd_not_notified" [error],
     }
     Listeners {
         /// Accepting a connection failed. The listener retries. Action: If `error` reports too many

@@ -1,6 +1,6 @@
 //! Process infrastructure without decision logic: the real clock, TCP and Unix listeners, name
 //! resolution, outbound connections, backoff, the open-file limit, one current-thread runtime per
-//! core, cross-core wake-ups, time slicing, and drain.
+//! core, cross-core wake-ups, time slicing, drain, and reports to systemd.
 
 pub mod backoff;
 pub mod boxed;
@@ -21,6 +21,7 @@ mod owner;
 pub mod poll_timer;
 pub mod private_fs;
 pub mod stream;
+pub mod systemd;
 pub mod time_slice;
 pub mod unix;
 pub mod wake_batch;

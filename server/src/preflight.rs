@@ -65,7 +65,7 @@ fn addresses(config: &Config) -> Vec<(&'static str, SocketAddr)> {
         None => (config.listeners.clone(), None),
         Some(cluster) => {
             let Ok((_, member)) = cluster.local_member(None) else { return Vec::new() };
-            (member.listeners(&config.listeners), Some(cluster.peer_address(member)))
+            (member.listeners(&config.listeners), Some(cluster.peer_address(&member)))
         }
     };
     let prometheus = config.telemetry.ratelimit_prometheus.as_ref().map(|page| page.address);

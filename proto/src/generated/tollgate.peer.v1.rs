@@ -702,6 +702,9 @@ pub struct PingResponse {
     /// Whether this node, or a peer that it reaches, is in contact with the leader of every group.
     #[prost(bool, tag = "11")]
     pub knows_leaders: bool,
+    /// Whether this node has begun its shutdown.
+    #[prost(bool, tag = "12")]
+    pub is_draining: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GroupLeader {

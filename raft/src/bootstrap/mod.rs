@@ -15,8 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use self::position::{InheritedPosition, rank};
 pub(crate) use self::rpc::{
-    BootstrapOutcome, JoinOutcome, hello_all, hello_one, request_bootstrap, request_change,
-    request_join,
+    BootstrapOutcome, JoinOutcome, hello_all, hello_one, relay_join, request_bootstrap,
+    request_change, request_join,
 };
 pub(crate) use self::time_recovery::{ObservedTime, recover_time};
 use tollgate_core::time::Wall;
@@ -95,11 +95,7 @@ pub(crate) fn next_action(
     local: &LocalNode,
     responses: &BTreeMap<String, PeerInfo>,
 ) -> BootstrapAction {
-    if let Some(reason) = local
-        .peers
-        .iter()
-        .find_map(|(name, address)| identity_mismatch(local, name, address, responses))
-    {
+    if let Some(reason) = first_mismatch(local, responses) {
         return BootstrapAction::Refused(reason);
     }
     let clusters = responses.iter().filter_map(|(name, peer)| Some((name, peer, peer.cluster?)));
@@ -146,6 +142,22 @@ pub(crate) fn next_action(
     )
 }
 
+/// Chooses the next action of a node that is not listed: it waits for the others' cluster.
+pub(crate) fn next_unlisted_action(
+    local: &LocalNode,
+    responses: &BTreeMap<String, PeerInfo>,
+) -> BootstrapAction {
+    if let Some(reason) = first_mismatch(local, responses) {
+        return BootstrapAction::Refused(reason);
+    }
+    match responses.iter().find_map(|(name, peer)| Some((name.clone(), peer.cluster?))) {
+        Some((reported_by, cluster)) => BootstrapAction::Join { cluster, reported_by },
+        None => BootstrapAction::Wait {
+            missing: local.peers.keys().filter(|name| **name != local.name).cloned().collect(),
+        },
+    }
+}
+
 /// Chooses the bootstrapper, or explains why the inherited states are unusable.
 fn choose_bootstrapper(responses: &BTreeMap<String, PeerInfo>) -> Result<String, String> {
     let mut positions = responses.iter().filter_map(|(name, peer)| Some((name, peer.inherited?)));
@@ -187,6 +199,13 @@ pub(crate) fn survivors_of(
         && survivors().count() <= members / 2
         && survivors().all(|(_, peer)| peer.is_leaderless);
     if is_lost { survivors().map(|(name, _)| name.clone()).collect() } else { Vec::new() }
+}
+
+fn first_mismatch(local: &LocalNode, responses: &BTreeMap<String, PeerInfo>) -> Option<String> {
+    local
+        .peers
+        .iter()
+        .find_map(|(name, address)| identity_mismatch(local, name, address, responses))
 }
 
 /// Why the process at a peer's address is not the one that the list means.

@@ -277,3 +277,14 @@ pub(crate) async fn request_join(
     let best = responses.iter().find(is_admitted).or(responses.first());
     best.cloned().unwrap_or(JoinOutcome::NoLeader)
 }
+
+/// Passes a request to join on to `leader`.
+pub(crate) async fn relay_join(
+    peers: &PeerPool,
+    leader: &Member,
+    request: message::JoinRequest,
+) -> Option<message::JoinResponse> {
+    let mut client = peers.member(leader).control();
+    let result = tokio::time::timeout(rpc_timeout(peers), client.join(request)).await;
+    Some(result.ok()?.ok()?.into_inner())
+}

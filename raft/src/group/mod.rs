@@ -306,6 +306,11 @@ impl Group {
         metrics.committed_membership_config.voter_ids().any(|voter| voter == id)
     }
 
+    /// The number of committed voters; during joint consensus, of both configurations.
+    pub(crate) fn voter_count(&self) -> usize {
+        self.raft.metrics().borrow_watched().committed_membership_config.voter_ids().count()
+    }
+
     /// Makes these the members of a group that has none. A group that has some stays as it is.
     pub(crate) async fn initialize(
         &self,

@@ -10,6 +10,7 @@ use tonic::Status;
 
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
+use super::{Phase, auto_join};
 use crate::bootstrap;
 use crate::events::{self, log};
 use crate::group::ProposeError;
@@ -75,6 +76,10 @@ pub(super) async fn admit(
     if ClusterId::from_bytes(&request.cluster) != Some(running.cluster) {
         return Err(misrouted("the receiving node belongs to a different cluster"));
     }
+    if let Some(leader) = unlisted_leader(node, &running) {
+        let response = bootstrap::relay_join(&node.peers, &leader, request).await;
+        return response.ok_or_else(|| Status::unavailable("no response from the cluster leader"));
+    }
     let member = request
         .member
         .ok_or_else(|| Status::invalid_argument("the join request has no field `member`"))?;
@@ -93,6 +98,13 @@ pub(super) async fn admit(
     Ok(response)
 }
 
+/// Group 0's leader, if a joining node cannot know it. Only listed nodes relay, so none loops.
+fn unlisted_leader(node: &NodeInner, running: &RunningGroups) -> Option<Member> {
+    let (leader, _) = running.groups.first()?.leader()?;
+    let (leader, options) = (running.membership.spec().member(leader)?.clone(), &node.options);
+    (options.is_unlisted(&leader.name) && !options.is_unlisted(&options.name)).then_some(leader)
+}
+
 async fn assign_slot(
     node: &NodeInner,
     running: &RunningGroups,
@@ -101,6 +113,8 @@ async fn assign_slot(
     let not_leader = || misrouted("the receiving node is not the cluster leader");
     let meta = running.groups.first().ok_or_else(not_leader)?;
     let term = meta.is_leader().ok_or_else(not_leader)?;
+    // Relays repeat a request, and each decision must see the previous one's result.
+    let _guard = node.membership_lock.lock().await;
     let name = &joiner.member.name;
     let spec = running.membership.spec();
     let previous = match spec.by_name(name) {
@@ -114,6 +128,18 @@ async fn assign_slot(
                 )));
             }
             previous.id
+        }
+        None if node.options.auto_join.is_some() => {
+            // An invitation before the bootstrap entry would be ignored.
+            if *node.phase.borrow() != Phase::Member {
+                return Err(not_leader());
+            }
+            if let Err(refused) = auto_join::check_room(&node.options, &spec, name) {
+                return Ok(Err(refused));
+            }
+            let invited = meta.propose(term, MetaState::invite_entry(name)).await;
+            invited.map_err(|error| Status::unavailable(error.to_string()))?;
+            NO_INCARNATION
         }
         None if spec.invited().contains(name) => NO_INCARNATION,
         None => {

@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 use super::Phase;
+use super::auto_join::remove_absent_loop;
 use super::freshness::freshness_loop;
 use super::groups::RunningGroups;
 use super::init_groups::{finish_bootstrap, finish_join, init_counter_groups};
@@ -19,7 +20,7 @@ use super::removal::{retire, wait_removed};
 use super::resume::rejoin;
 use crate::bootstrap::{
     self, BootstrapAction, BootstrapOutcome, JoinOutcome, LocalNode, PeerInfo, next_action,
-    survivors_of,
+    next_unlisted_action, survivors_of,
 };
 use crate::events::{self, log};
 use crate::meta::{ClusterId, ClusterSpec, Incarnation, LEVEL_MIN, MetaState};
@@ -108,7 +109,8 @@ async fn run_member(node: &NodeInner) {
             level_loop(node),
             freshness_loop(node),
             track_log_positions(node),
-            readiness_loop(node)
+            readiness_loop(node),
+            remove_absent_loop(node)
         );
     };
     tokio::select! {
@@ -187,7 +189,10 @@ async fn discover(node: &Arc<NodeInner>) -> (Arc<RunningGroups>, StartRole) {
         if let Some(running) = node.running() {
             return (running, StartRole::InitialMember);
         }
-        let action = next_action(&local, &responses);
+        let action = match node.options.is_unlisted(&local.name) {
+            true => next_unlisted_action(&local, &responses),
+            false => next_action(&local, &responses),
+        };
         let wait = match &action {
             BootstrapAction::Refused(_) => REFUSED_INTERVAL,
             _ => HELLO_INTERVAL,

@@ -1,6 +1,6 @@
 //! Nodes in one thread with a simulated network and time.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
@@ -22,6 +22,8 @@ use crate::network::{Accepted, BoxIo, ClusterSecret, Dial, Incoming, Target};
 use crate::snapshot::BlockingExecutor;
 
 pub(super) const NAMES: [&str; 3] = ["a", "b", "c"];
+/// Hosts that run a node only after [`Nodes::bounce`].
+pub(super) const SPARE_NAMES: [&str; 3] = ["d", "e", "f"];
 /// Every host's peer port.
 pub(crate) const PORT: u16 = 7_600;
 
@@ -88,6 +90,7 @@ pub(super) fn options(name: &str) -> NodeOptions {
     NodeOptions {
         name: name.into(),
         peers: NAMES.map(|name| (name.to_owned(), format!("{name}:{PORT}"))).into(),
+        auto_join: None,
         secret: ClusterSecret::new(vec![1; 16]).unwrap(),
         groups: 2,
         bounds: GroupBounds { keys_max: 1_000, bytes_max: 1 << 20, reservations_max: 10 },
@@ -162,6 +165,14 @@ impl Nodes {
     }
 }
 
+/// Runs a future on a node's own runtime and clock.
+pub(super) async fn run_on<T: Send + 'static>(
+    node: &Cluster,
+    work: impl Future<Output = T> + Send + 'static,
+) -> T {
+    node.inner.tasks.spawn_on(work, &node.inner.runtime).await.unwrap()
+}
+
 /// Waits in virtual time.
 pub(super) async fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     let started = turmoil::sim_elapsed().unwrap();
@@ -203,14 +214,16 @@ fn run(
         .rng_seed(seed)
         .build();
     let starts = Rc::new(RefCell::new(0_u64));
-    for name in NAMES {
+    for name in NAMES.into_iter().chain(SPARE_NAMES) {
         let (nodes, options_for, starts) = (nodes.clone(), options_for.clone(), Rc::clone(&starts));
+        let is_idle = Cell::new(SPARE_NAMES.contains(&name));
         sim.host(name, move || {
-            let options = options_for(name);
+            let options = (!is_idle.take()).then(|| options_for(name));
             let nodes = nodes.clone();
-            *starts.borrow_mut() += 1;
+            *starts.borrow_mut() += u64::from(options.is_some());
             let seed = seed.wrapping_mul(1_000).wrapping_add(*starts.borrow());
             async move {
+                let Some(options) = options else { return Ok(()) };
                 let parts = NodeParts {
                     clock: Arc::new(SimClock),
                     dial: Arc::new(SimDial),

@@ -1,7 +1,7 @@
 //! A node's shared state, before and after it becomes a member.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use openraft::Config;
@@ -54,7 +54,7 @@ pub(super) struct NodeInner {
     pub(super) inspect_handler: OnceLock<Arc<dyn InspectHandler>>,
     pub(super) on_admitted: OnceLock<OnAdmitted>,
     pub(super) state: Mutex<NodeState>,
-    /// Held while the node takes up or abandons a membership.
+    /// Held while the node takes up or abandons a membership, or admits another node.
     pub(super) membership_lock: tokio::sync::Mutex<()>,
     /// The runtime of all this node's tasks.
     pub(super) runtime: tokio::runtime::Handle,
@@ -113,6 +113,10 @@ impl NodeInner {
                 (name, peer)
             })
             .collect()
+    }
+
+    pub(super) fn is_draining(&self) -> bool {
+        self.draining.load(Ordering::Relaxed)
     }
 
     pub(super) fn running(&self) -> Option<Arc<RunningGroups>> {

@@ -7,6 +7,9 @@
 mod addresses;
 mod admin;
 mod admission;
+mod auto_join;
+#[cfg(test)]
+mod auto_join_tests;
 mod backup;
 mod bootstrap;
 #[cfg(test)]
@@ -59,6 +62,7 @@ use tokio_util::task::TaskTracker;
 
 pub use self::admin::{ChangeError, ClusterChange};
 pub use self::admission::Admission;
+pub use self::auto_join::AutoJoin;
 use self::conflicts::IdentityConflicts;
 use self::data_dir::DataDir;
 pub use self::data_dir::DataOptions;
@@ -347,6 +351,17 @@ impl Cluster {
         let result = async move { backup::write_backup(&inner, dir).await };
         let result = self.inner.tasks.spawn_on(result, &self.inner.runtime).await;
         result.unwrap_or_else(|error| Err(error.to_string()))
+    }
+
+    /// Keeps this node's stop from costing the cluster its majority, if removing absent members
+    /// can do that. Call it after the last decision; it takes at most 15 s.
+    pub async fn leave(&self) {
+        auto_join::leave(&self.inner).await;
+    }
+
+    /// Whether this node joined by itself and was removed, so that only a restart is missing.
+    pub fn needs_restart(&self) -> bool {
+        self.is_removed() && self.inner.options.is_unlisted(&self.inner.options.name)
     }
 
     /// Transfers leadership of this node's groups, so that its shutdown causes no election. Takes

@@ -9,6 +9,7 @@ use openraft::Config;
 use tollgate_core::command::GroupBounds;
 use tollgate_core::time::Clock;
 
+use super::auto_join::AutoJoin;
 use super::data_dir::DataOptions;
 use crate::group::GroupId;
 use crate::machine::{ApplyWatcher, configure};
@@ -32,6 +33,8 @@ pub struct NodeOptions {
     pub name: String,
     /// Every node's peer address (`host:port`) by name, including this node's.
     pub peers: BTreeMap<String, String>,
+    /// Lets nodes join without an invitation, and removes unlisted ones that are gone.
+    pub auto_join: Option<AutoJoin>,
     /// Authenticates the nodes to each other.
     pub secret: ClusterSecret,
     /// Groups of counters of a cluster that this node bootstraps: 1 to [`GROUPS_MAX`]. A cluster

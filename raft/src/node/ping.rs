@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
@@ -191,14 +190,15 @@ pub(super) fn report(node: &NodeInner) -> PingResponse {
         let (leader, term) = group.leader().filter(|_| group.has_leader())?;
         Some(GroupLeader { group: group.id(), leader, term })
     };
-    let is_ready = *node.phase.borrow() == Phase::Member
-        && running.unready.lock().is_none()
-        && !node.draining.load(Ordering::Relaxed);
+    let is_draining = node.is_draining();
+    let is_ready =
+        *node.phase.borrow() == Phase::Member && running.unready.lock().is_none() && !is_draining;
     PingResponse {
         cluster: running.cluster.to_bytes().to_vec().into(),
         leaders: running.groups.iter().filter_map(leader).collect(),
         disk_fault: running.disk_fault().unwrap_or_default(),
         is_ready,
+        is_draining,
         knows_leaders: running
             .groups
             .iter()

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::Phase;
+use super::auto_join::is_left_behind;
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
 use super::resume::is_replaced;
@@ -27,10 +28,14 @@ impl NodeInner {
     /// Explains the removal and the remedy.
     pub(super) fn removal_message(&self) -> String {
         let name = &self.options.name;
+        let invite = match self.options.auto_join {
+            Some(_) => String::new(),
+            None => format!("run `tollgate cluster add {name}` on a member, then "),
+        };
         format!(
-            "this node (`{name}`) was removed from the cluster or replaced by another \
-                 process, so it cannot count requests or accept API keys and admin tokens; to \
-                 rejoin, run `tollgate cluster add {name}` on a member, then restart this node"
+            "this node (`{name}`) was removed from the cluster or replaced by another process, so \
+             it cannot count requests or accept API keys and admin tokens; to rejoin, \
+             {invite}restart this node"
         )
     }
 
@@ -38,9 +43,11 @@ impl NodeInner {
     pub(super) fn check_membership<'a>(
         &self,
         running: &RunningGroups,
-        responses: impl IntoIterator<Item = &'a PeerInfo>,
+        responses: impl IntoIterator<Item = &'a PeerInfo> + Clone,
     ) {
-        if is_replaced(running, responses) {
+        if is_replaced(running, responses.clone())
+            || is_left_behind(&self.options, running, responses)
+        {
             self.removed.store(true, Ordering::Relaxed);
         }
     }
@@ -62,7 +69,10 @@ pub(super) async fn wait_removed(node: &NodeInner) {
 /// until their memberships have changed.
 pub(super) async fn retire(node: &NodeInner) {
     let reason = node.removal_message();
-    log!(events::CLUSTER_REMOVED_THIS_NODE, "{reason}");
+    // A stopping member may have asked for its removal.
+    if !node.is_draining() {
+        log!(events::CLUSTER_REMOVED_THIS_NODE, "{reason}");
+    }
     node.phase.send_replace(Phase::Removed(reason));
     let Some(running) = node.running() else { return };
     for group in &running.groups {

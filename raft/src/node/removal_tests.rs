@@ -7,8 +7,8 @@ use openraft::network::{RPCOption, RaftNetworkV2 as _};
 use openraft::raft::VoteRequest;
 
 use super::cluster_tests::{others, write};
-use super::fixture::{NAMES, Nodes, PORT, advance, options, simulate, wait_until};
-use super::{ChangeError, Cluster, ClusterChange, Phase, WriteError, admin};
+use super::fixture::{NAMES, Nodes, PORT, advance, options, run_on, simulate, wait_until};
+use super::{ChangeError, ClusterChange, Phase, WriteError, admin};
 use crate::group::ProposeError;
 use crate::meta::{META_GROUP, MetaState, Precondition, RecordWrite};
 use crate::network::Refusal;
@@ -26,14 +26,6 @@ async fn remove(nodes: &Nodes, by: &str, name: &str) {
 
 fn writes() -> Vec<RecordWrite> {
     vec![RecordWrite { key: "k".into(), value: Some("v".into()), precondition: Precondition::Any }]
-}
-
-/// Runs a future on a node's own runtime and clock.
-async fn run_on<T: Send + 'static>(
-    node: &Cluster,
-    work: impl Future<Output = T> + Send + 'static,
-) -> T {
-    node.inner.tasks.spawn_on(work, &node.inner.runtime).await.unwrap()
 }
 
 /// Forwards writes from `from` to group 0's leader, bypassing its own membership check.

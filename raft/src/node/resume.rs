@@ -1,6 +1,6 @@
 //! Resumes a node under the identity stored in its data directory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use openraft::EntryPayload;
 use tollgate_core::time::Now;
 
 use super::Phase;
+use super::auto_join::is_left_behind;
 use super::backup::close_storage;
 use super::bootstrap::{HELLO_INTERVAL, set_phase};
 use super::data_dir::{DataDir, PreviousRun};
@@ -21,6 +22,7 @@ use crate::group::GroupId;
 use crate::meta::{ClusterSpec, META_GROUP};
 #[cfg(test)]
 use crate::sim::bugs::{self, InjectedBug};
+use crate::types::NodeId;
 
 /// Interval for checking that every group has a leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -177,11 +179,12 @@ pub(super) async fn rejoin(node: &Arc<NodeInner>, running: &RunningGroups) -> Re
     set_phase(node, Phase::Resuming { missing: others.collect() });
     let mut majority_since = None;
     loop {
-        let local = node.local();
+        let local = node.local_with_members();
         let responses = bootstrap::hello_all(&node.peers, &local).await;
         let is_same_cluster = |peer: &&PeerInfo| peer.cluster == Some(running.cluster);
         let members: Vec<_> = responses.values().filter(is_same_cluster).collect();
         if is_replaced(running, members.iter().copied())
+            || is_left_behind(&node.options, running, responses.values())
             || is_stale_copy(running, &members)
             || is_failed_bootstrap(running, &local, &responses).await
         {
@@ -197,12 +200,14 @@ pub(super) async fn rejoin(node: &Arc<NodeInner>, running: &RunningGroups) -> Re
         }
         // A late responder may reveal that this directory is a stale copy.
         let are_all = responses.len() == local.peers.len();
-        let is_majority = members.len() > running.membership.spec().members().len() / 2;
+        let newest = newest_members(running, &members);
+        let members: Vec<_> = members.into_iter().filter(|one| newest.contains(&one.id)).collect();
+        let is_majority = members.len() > newest.len() / 2;
         let now = node.clock.monotonic();
         let has_waited = is_majority
             && now.since(*majority_since.get_or_insert(now))
                 >= node.peers.timing().timeout(RETRY_TIMEOUT);
-        if (are_all || has_waited) && restore_time(running, &members) {
+        if (are_all || has_waited) && restore_time(running, &members, newest.len()) {
             break;
         }
         let missing = local.peers.into_keys();
@@ -226,6 +231,15 @@ pub(super) async fn rejoin(node: &Arc<NodeInner>, running: &RunningGroups) -> Re
         node.phase.send_replace(Phase::Member);
     }
     Ok(is_member)
+}
+
+/// The members of the newest spec, which may have changed while this node was down.
+fn newest_members(running: &RunningGroups, peers: &[&PeerInfo]) -> BTreeSet<NodeId> {
+    let spec = running.membership.spec();
+    match peers.iter().max_by_key(|peer| peer.revision) {
+        Some(peer) if peer.revision > spec.revision() => peer.members.clone(),
+        _ => spec.members().iter().map(|member| member.id).collect(),
+    }
 }
 
 async fn wait_for_leaders(node: &NodeInner, running: &RunningGroups) -> bool {
@@ -307,8 +321,7 @@ async fn is_failed_bootstrap(
 }
 
 /// Sets every group's time from the members' reports. False without a majority.
-fn restore_time(running: &RunningGroups, members: &[&PeerInfo]) -> bool {
-    let count = running.membership.spec().members().len();
+fn restore_time(running: &RunningGroups, members: &[&PeerInfo], count: usize) -> bool {
     let mut jumped = Duration::ZERO;
     for group in running.groups.iter().filter(|group| group.id() != META_GROUP) {
         let reports: Vec<_> = members

@@ -247,6 +247,7 @@ impl Harness {
         NodeOptions {
             name: host_name(host).into(),
             peers: (0..self.hosts.len()).map(address).collect(),
+            auto_join: None,
             secret: ClusterSecret::new(vec![1; 16]).unwrap(),
             groups: GROUPS,
             bounds: BOUNDS,

@@ -33,7 +33,8 @@ lists it and the other members. A file lists three or five members, so to grow
 to five, list both new members, then add and start each.
 
 A member that restarts or moves to another machine rejoins under its name
-without this command. A removed member needs this command and a restart.
+without this command. A removed member needs this command and a restart. With
+`cluster.auto_join`, no node needs it.
 
 Examples:
   tollgate cluster add d

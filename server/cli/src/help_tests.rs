@@ -144,6 +144,7 @@ fn printing_commands_have_output_flags() {
         "tollgate openapi",
         "tollgate import",
         "tollgate import jwt-authn",
+        "tollgate create-secret",
         "tollgate completion",
         "tollgate man",
     ];

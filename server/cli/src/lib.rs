@@ -13,6 +13,7 @@ mod cluster_status;
 mod completion;
 mod confirm;
 mod counters;
+mod create_secret;
 mod credits;
 mod dashboard;
 mod duration;
@@ -88,7 +89,7 @@ enum Command {
         /// envoyproxy/ratelimit]
         #[arg(short, long, value_name = "FILE")]
         config: Option<PathBuf>,
-        /// This node's name in `cluster.members` [env: `TOLLGATE_NODE`]
+        /// This node's member name, as in `cluster.members` [env: `TOLLGATE_NODE`]
         #[arg(long, value_name = "NAME", requires = "config")]
         node: Option<String>,
         /// Bootstrap a new cluster from a snapshot or from this node's data directory
@@ -167,6 +168,8 @@ enum Command {
     Cluster(cluster::ClusterArgs),
     /// Manage admin tokens and show your role
     Admin(admin::AdminArgs),
+    /// Create a Kubernetes Secret with random values, unless it exists
+    CreateSecret(create_secret::CreateSecretArgs),
     /// Print a shell completion script
     Completion(completion::CompletionArgs),
     /// Print a man page, or write all man pages to a directory
@@ -258,6 +261,7 @@ pub fn run(
         Some(Command::Status(status)) => status.run(),
         Some(Command::Cluster(cluster)) => cluster.run(),
         Some(Command::Admin(admin)) => admin.run(),
+        Some(Command::CreateSecret(secret)) => secret.run(),
         Some(Command::Completion(completion)) => completion.run(),
         Some(Command::Man(man)) => man.run(),
         Some(Command::Version(version)) => version.run(),

@@ -108,6 +108,11 @@ impl ReplicatedLedger {
         self.cluster.is_removed()
     }
 
+    /// Whether the cluster has removed this node, and admits it again after a restart.
+    pub fn needs_restart(&self) -> bool {
+        self.cluster.needs_restart()
+    }
+
     /// Whether this member should get calls, or no other would do better.
     pub fn is_ready(&self) -> bool {
         self.cluster.unready_reason().is_none()

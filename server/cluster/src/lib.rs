@@ -25,7 +25,7 @@ use tollgate_core::command::GroupBounds;
 use tollgate_core::key::KeySecret;
 use tollgate_core::time::Clock;
 use tollgate_raft::network::ClusterSecret;
-use tollgate_raft::node::{DataOptions, NodeOptions};
+use tollgate_raft::node::{AutoJoin, DataOptions, NodeOptions};
 use tollgate_registry::Registry;
 
 pub use self::diagnostics::JoinProgress;
@@ -70,7 +70,7 @@ impl ClusterHandle {
     ) -> anyhow::Result<Option<Self>> {
         let Some(cluster) = &config.cluster else { return Ok(None) };
         let (name, own) = cluster.local_member(member)?;
-        let listen = cluster.peer_address(own);
+        let listen = cluster.peer_address(&own);
         let listener = std::net::TcpListener::bind(listen);
         let listener =
             listener.with_context(|| format!("cluster.listen: cannot listen on {listen}"))?;
@@ -78,7 +78,7 @@ impl ClusterHandle {
         let address = listener.local_addr()?;
         log!(events::LISTENING, listener = LISTENER, %address, "listening for connections");
         telemetry::describe();
-        let options = NodeOptions { recover_from, ..options(cluster, name, config)? };
+        let options = NodeOptions { recover_from, ..options(cluster, name, &own, config)? };
         let peers = PeerTransport::new(listener, cluster, clock)?;
         let (thread, ledger) = ClusterThread::start(
             options,
@@ -106,7 +106,12 @@ impl ClusterHandle {
     }
 }
 
-fn options(cluster: &Cluster, name: &str, config: &Config) -> anyhow::Result<NodeOptions> {
+fn options(
+    cluster: &Cluster,
+    name: &str,
+    own: &cluster::Member,
+    config: &Config,
+) -> anyhow::Result<NodeOptions> {
     let secret =
         ClusterSecret::new(cluster.secret.as_bytes().to_vec()).context("cluster.secret")?;
     let address =
@@ -116,7 +121,11 @@ fn options(cluster: &Cluster, name: &str, config: &Config) -> anyhow::Result<Nod
     let each = |whole: usize| whole.div_ceil(groups);
     Ok(NodeOptions {
         name: name.to_owned(),
-        peers: cluster.members.iter().map(address).collect(),
+        peers: cluster.members.iter().chain([(&name.to_owned(), own)]).map(address).collect(),
+        auto_join: cluster.auto_join.as_ref().map(|auto_join| AutoJoin {
+            is_listed: cluster.members.contains_key(name),
+            remove_after: auto_join.remove_after,
+        }),
         secret,
         groups: cluster.groups,
         bounds: GroupBounds {

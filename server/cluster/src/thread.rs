@@ -18,6 +18,7 @@ use tollgate_raft::snapshot::BlockingExecutor;
 use tollgate_registry::Registry;
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent};
+use tollgate_runtime::systemd;
 
 use super::diagnostics::{JoinProgress, WaitLog, problems};
 use super::{JoinError, PeerTransport, ReplicatedLedger};
@@ -89,6 +90,8 @@ async fn run(
         Err(error) => return drop(sender.send(Err(error))),
     };
     cluster.on_admitted(audit_admitted);
+    // The other members may start much later, so `systemctl start` must not wait for them.
+    systemd::ready("waiting for the other cluster members");
     let joined = tokio::select! {
         joined = wait_until_member(&cluster, &progress) => joined,
         () = shutdown.cancelled() => Err(JoinError::Stopped),
@@ -105,6 +108,7 @@ async fn run(
             // Keep serving peers until leadership has been transferred.
             let transferred = async {
                 shutdown.cancelled().await;
+                cluster.leave().await;
                 cluster.transfer_leadership().await;
             };
             tokio::select! {

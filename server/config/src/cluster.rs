@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 
 use tollgate_listen::tls::Tls;
+use tollgate_raft::meta::is_valid_name;
 use tollgate_raft::node::{DataOptions, Timers};
 
 use super::Listeners;
@@ -18,6 +20,8 @@ pub struct Cluster {
     pub node: Option<String>,
     /// Three or five, by name.
     pub members: BTreeMap<String, Member>,
+    /// How other nodes join; `None` if only an operator changes the members.
+    pub auto_join: Option<AutoJoin>,
     /// The secret that members present to each other.
     pub secret: PeerSecret,
     /// Mutual TLS between members; plaintext without it.
@@ -34,6 +38,22 @@ pub struct Cluster {
     pub timers: Timers,
     /// The members that lead while they can, sorted; all members if empty.
     pub preferred_leaders: Vec<String>,
+}
+
+/// The settings for members that the file does not list.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AutoJoin {
+    /// Their peer address, with `{name}` for the member's name.
+    pub address: String,
+    /// How long one may be unreachable before it is removed.
+    pub remove_after: Duration,
+}
+
+impl AutoJoin {
+    /// The peer address of the member `name`.
+    pub(crate) fn address_of(&self, name: &str) -> String {
+        self.address.replace("{name}", name)
+    }
 }
 
 /// A member of the cluster.
@@ -90,6 +110,12 @@ pub enum MemberError {
     /// There is no cluster to be a member of.
     #[error("cannot run as member `{0}`: the configuration has no `cluster.members`")]
     NoCluster(String),
+    /// The name is unlisted, and yields no address.
+    #[error(
+        "invalid member name `{0}`: expected lower-case letters, digits, `.` and `-` that make \
+         `cluster.auto_join.address` a valid address"
+    )]
+    Invalid(String),
     /// There is no member of that name.
     #[error("unknown cluster member `{name}`; known members: {members}")]
     Unknown {
@@ -109,13 +135,18 @@ impl Cluster {
     pub fn local_member<'a>(
         &'a self,
         given: Option<&'a str>,
-    ) -> Result<(&'a str, &'a Member), MemberError> {
+    ) -> Result<(&'a str, Member), MemberError> {
         let names = || self.members.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
         let name = given.or(self.node.as_deref()).ok_or_else(|| MemberError::Unnamed(names()))?;
-        let found = self.members.get_key_value(name);
-        let (name, member) = found
-            .ok_or_else(|| MemberError::Unknown { name: name.to_owned(), members: names() })?;
-        Ok((name, member))
+        if let Some(member) = self.members.get(name) {
+            return Ok((name, member.clone()));
+        }
+        let unknown = || MemberError::Unknown { name: name.to_owned(), members: names() };
+        let address = self.auto_join.as_ref().ok_or_else(unknown)?.address_of(name);
+        if !is_member_name(name) || !is_host_port(&address) {
+            return Err(MemberError::Invalid(name.escape_debug().to_string()));
+        }
+        Ok((name, Member { address, listeners: MemberListeners::default() }))
     }
 
     /// Where `member` listens for its peers.
@@ -171,4 +202,18 @@ impl Member {
         let port = self.address.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
         port.unwrap_or_default()
     }
+}
+
+/// Whether it is a host and a port that is not zero.
+pub(crate) fn is_host_port(text: &str) -> bool {
+    let Some((host, port)) = text.rsplit_once(':') else { return false };
+    let is_ip = text.parse::<SocketAddr>().is_ok();
+    let is_name = !host.is_empty()
+        && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-'));
+    port.parse::<u16>().is_ok_and(|port| port > 0) && (is_ip || is_name)
+}
+
+/// Whether a member may have this name.
+pub(crate) fn is_member_name(name: &str) -> bool {
+    is_valid_name(name) && !name.bytes().any(|byte| byte.is_ascii_uppercase())
 }

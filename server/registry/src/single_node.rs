@@ -126,6 +126,7 @@ async fn start(
         name: NAME.to_owned(),
         // It is dialed by nobody else, so the address means nothing.
         peers: BTreeMap::from([(NAME.to_owned(), "alone:1".to_owned())]),
+        auto_join: None,
         secret: ClusterSecret::new(secret.to_vec())
             .context("the generated secret for the API key store is invalid")?,
         groups: 1,

@@ -24,6 +24,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tollgate_config::{Config, Domains, ratelimit};
 use tollgate_core::time::Clock;
 use tollgate_registry::access::AccessControl;
+use tollgate_runtime::systemd;
 use tollgate_service::authorize::SharedAuthState;
 use tollgate_service::decide::Decider;
 use tollgate_service::snapshot::Publisher;
@@ -167,7 +168,10 @@ impl ReloadLoop {
                 // During a burst, check for the newest change only when the timer fires: events
                 // from a busy directory must not occupy the accept thread.
                 () = changes.notified(), if !schedule.is_debouncing() => {}
-                Some(()) = hangup.recv() => schedule.request_reload(),
+                Some(()) = hangup.recv() => {
+                    systemd::reloading();
+                    schedule.request_reload();
+                }
                 () = tokio::time::sleep(schedule.wait(clock.monotonic())) => {}
             }
             schedule.record_change(changes.newest());
@@ -180,6 +184,10 @@ impl ReloadLoop {
             worker = returned;
             if reloaded == ReloadOutcome::Unstable {
                 schedule.record_change(clock.monotonic());
+            } else if worker.reloader.is_refused() {
+                systemd::ready("serving requests with the previous configuration; see the log");
+            } else {
+                systemd::ready(systemd::SERVING);
             }
         }
     }

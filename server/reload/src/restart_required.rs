@@ -90,6 +90,7 @@ fn cluster_values(started: &Config, new: &Config) -> impl Iterator<Item = (&'sta
         differing!(
             started, new,
             "cluster.members": members,
+            "cluster.auto_join": auto_join,
             "cluster.secret": secret,
             "cluster.tls": tls,
             "cluster.listen": listen,

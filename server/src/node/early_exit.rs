@@ -2,10 +2,13 @@
 //! state.
 //!
 //! Nothing is in flight then, so a signal ends the process at once. The system would do that by
-//! itself, but not for the first process of a container.
+//! itself, but not for the first process of a container. SIGHUP, which asks for a reload, is
+//! ignored.
 
+use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 use tollgate_runtime::drain::Signals;
+use tollgate_runtime::systemd;
 
 use crate::events::{self, log};
 
@@ -24,6 +27,8 @@ impl EarlyExit {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let mut signals = {
             let _entered = runtime.enter();
+            // The handler stays installed, and the node rereads its files once it serves.
+            drop(signal(SignalKind::hangup())?);
             Signals::listen()?
         };
         let (until, over) = oneshot::channel::<()>();
@@ -32,6 +37,8 @@ impl EarlyExit {
                 tokio::select! {
                     signal = signals.next() => Some(signal),
                     _ = over => None,
+                    // A member may wait for its peers for hours.
+                    () = systemd::feed_watchdog() => None,
                 }
             });
             if let Some(signal) = signal {

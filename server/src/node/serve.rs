@@ -19,6 +19,7 @@ use tollgate_registry::Registry;
 use tollgate_registry::access::AccessControl;
 use tollgate_reload::{Reload, Role};
 use tollgate_runtime::drain::{DrainSignal, Signals};
+use tollgate_runtime::systemd;
 use tollgate_service::agent::RecordFollower;
 use tollgate_service::authorize::SharedAuthState;
 use tollgate_service::decide::Decider;
@@ -132,7 +133,9 @@ pub(super) async fn serve(
     tokio::select! {
         result = result => result?,
         result = accept_operators(&acceptors, admin, shutdown.handed_over.watch()) => result?,
-        () = ticker.run(may_start_cold) => {}
+        result = ticker.run(may_start_cold) => result?,
+        // In the ticker's task, so that a hung ledger stops it too.
+        () = systemd::feed_watchdog() => {}
         () = reload.run() => {}
         served = serve_demo(demo, &addresses, &api) => served?,
         () = rollouts => {}
@@ -249,6 +252,7 @@ fn announce(state: &HealthState, addresses: &Addresses) {
         });
     }
     log!(events::READY, version = env!("CARGO_PKG_VERSION"), "ready to serve requests");
+    systemd::ready(systemd::SERVING);
 }
 
 /// Prints the demo banner, if requested.

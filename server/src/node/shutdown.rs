@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use tollgate_cluster::ReplicatedLedger;
 use tollgate_runtime::drain::{Drain, ShutdownSignal, Signals};
+use tollgate_runtime::systemd;
 use tollgate_service::grpc::Health;
 
 use super::acceptors::Acceptors;
@@ -80,6 +81,7 @@ impl Shutdown {
         let notice = if is_hurried { Duration::ZERO } else { notice };
         let (signal, notice_ms) = (received.name(), notice.as_millis());
         log!(events::DRAINING, signal, notice_ms, "shutting down; health checks now fail");
+        systemd::stopping();
         self.announced.start();
         cluster.into_iter().for_each(ReplicatedLedger::start_draining);
         health.stop().await;

@@ -118,6 +118,16 @@ pub(super) fn bind_admin(
     inherited.map_or_else(|| bind("admin", address), Ok)
 }
 
+/// Fails if an address for callers is taken. The sockets close again: callers of a member that
+/// waits for its peers must be refused, not queued.
+pub(super) fn check_addresses(config: &Config) -> anyhow::Result<()> {
+    let listeners = &config.listeners;
+    let decide = listeners.decide.filter(|_| listeners.decide_socket.is_none());
+    decide.map(|address| bind("grpc", address)).transpose()?;
+    listeners.http.map(|address| bind("http", address)).transpose()?;
+    bind_edge(config, None).map(drop)
+}
+
 /// Binds the admin socket of a node.
 pub(super) fn bind_admin_socket() -> Option<AdminSocket> {
     let path = socket::default_path();

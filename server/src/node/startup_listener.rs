@@ -29,11 +29,13 @@ use tollgate_runtime::connections::EvictionPolicy;
 use tollgate_runtime::cores::{BoxServe, Cores, Options};
 use tollgate_runtime::drain::Drain;
 use tollgate_runtime::stream::Listener;
+use tollgate_runtime::systemd;
 use tollgate_service::http::{Body, FullResponse, Handler, Http1Bounds, HttpServer};
 use tollgate_service::ledger::StoredCounters;
 use tollgate_service::respond;
 use tollgate_telemetry::time_format;
 
+use super::sockets;
 use crate::events::{self, log};
 
 /// Enough for probes and an operator.
@@ -146,6 +148,10 @@ pub(super) fn join_cluster(
 ) -> anyhow::Result<Option<ClusterHandle>> {
     if config.cluster.is_none() {
         return Ok(None);
+    }
+    if systemd::is_supervised() {
+        // systemd considers a member started before it has joined, and would miss a later error.
+        sockets::check_addresses(config)?;
     }
     let progress = JoinProgress::default();
     let listener = StartupListener::open(early, config, budget, clock, &progress)?;

@@ -37,8 +37,8 @@ impl<'a> Ticker<'a> {
         Self { decider, cluster, registry, acceptors, health, state }
     }
 
-    /// Never ends.
-    pub(super) async fn run(self, may_start_cold: bool) {
+    /// Ends only if the process must exit, so that its supervisor starts it again.
+    pub(super) async fn run(self, may_start_cold: bool) -> anyhow::Result<()> {
         let Self { decider, cluster, registry, acceptors, health, state } = self;
         let mut interval = tokio::time::interval(TICK);
         interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
@@ -56,6 +56,9 @@ impl<'a> Ticker<'a> {
             gauges.set(&decider.active().authorization.table, decider.clock().monotonic());
             if state.is_draining() || state.is_removed() {
                 continue;
+            }
+            if cluster.is_some_and(ReplicatedLedger::needs_restart) {
+                anyhow::bail!("the cluster has removed this member; start it again to rejoin");
             }
             if cluster.is_some_and(ReplicatedLedger::is_removed) {
                 state.set_removed();

@@ -1,5 +1,6 @@
 //! Clusters of real processes: counting, membership and faults.
 
+mod auto_join;
 mod bootstrap;
 pub(crate) mod callers;
 mod consistency;

@@ -140,6 +140,7 @@ async fn drain_notice_fails_only_health_checks() -> anyhow::Result<()> {
     ensure!(ready.status == 503 && ready.text() == "draining\n", "{ready:?}");
     let health = tollgate.http_get("/healthcheck").await?;
     ensure!(health.status == 500, "{health:?}");
+    ensure!(health.header("connection") == Some("close"), "callers would stay: {health:?}");
     tollgate.rls().await?.should_rate_limit(request("drain", &[("any", "new")])).await?;
     // No GOAWAY yet: the old connection takes calls, too.
     ensure!(existing.call(SHOULD_RATE_LIMIT, &message).await?.code == Code::Ok);

@@ -67,6 +67,16 @@ pub(super) struct ConnectionConfig {
     pub(super) tls: Option<Arc<ClientConfig>>,
 }
 
+impl ConnectionConfig {
+    /// A connection to `url` that trusts only `ca`.
+    pub(super) fn https(url: &str, token_file: &Path, ca: PathBuf) -> Result<Self, CliError> {
+        let endpoint = Endpoint::parse(url).map_err(|message| usage(&message, next::OWN_HELP))?;
+        let token = token::read(token_file).map_err(|message| usage(&message, next::OWN_HELP))?;
+        let tls = tls(Some(ca), None, &endpoint)?;
+        Ok(Self { endpoint, token: Some(token), tls: Some(tls) })
+    }
+}
+
 impl ConnectionArgs {
     /// Resolves the flags, and the variables from `look_up`.
     pub(super) fn resolve(

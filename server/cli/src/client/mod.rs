@@ -9,6 +9,7 @@ mod wait;
 mod watch;
 
 use std::io;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -142,16 +143,32 @@ impl Session {
         Ok(Self { connection, runtime, interrupt })
     }
 
-    /// Sends one request.
+    /// Opens a session with another server than a node, which takes a bearer token.
+    pub(super) fn https(url: &str, token_file: &Path, ca: PathBuf) -> Result<Self, CliError> {
+        Self::new(ConnectionConfig::https(url, token_file, ca)?)
+    }
+
+    /// Sends one request to a node.
     pub(super) fn send(
         &mut self,
         method: Method,
         target: &str,
         body: &str,
     ) -> Result<JsonOutput, CliError> {
+        let (status, body) = self.exchange(method, target, body)?;
+        check_status(status, body, target)
+    }
+
+    /// Sends one request, and returns the response whatever its status.
+    pub(super) fn exchange(
+        &mut self,
+        method: Method,
+        target: &str,
+        body: &str,
+    ) -> Result<(StatusCode, Bytes), CliError> {
         let request = AdminRequest { method, target: target.to_owned(), body: body.to_owned() };
         let Self { connection, runtime, interrupt } = self;
-        let response = runtime.block_on(async {
+        runtime.block_on(async {
             tokio::select! {
                 biased;
                 _ = interrupt.recv() => Err(cancelled()),
@@ -159,9 +176,7 @@ impl Session {
                     response.map_err(|error| transport_error(&connection.endpoint, error))
                 }
             }
-        });
-        let (status, body) = response?;
-        check_status(status, body, target)
+        })
     }
 
     /// Waits.

@@ -19,18 +19,25 @@ pub(crate) const HEARTBEAT: RangeInclusive<Duration> =
     Duration::from_millis(10)..=Duration::from_secs(5);
 pub(crate) const ELECTION: RangeInclusive<Duration> =
     Duration::from_millis(50)..=Duration::from_secs(60);
+pub(crate) const REMOVE_AFTER: RangeInclusive<Duration> =
+    Duration::from_secs(1)..=Duration::from_secs(86_400);
 
 /// Nodes that share counters, API keys and revocations.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawCluster {
-    /// This node's name in `members`. `--node` and `TOLLGATE_NODE` override it. Default: none.
+    /// This node's member name. `--node` and `TOLLGATE_NODE` override it. Default: none.
     pub(crate) node: String,
     /// Cluster members, by name. Default: none. Range: 3 or 5 entries.
     ///
     /// A name has 1 to 64 characters from `a`-`z`, `0`-`9`, `_`, `-` and `.`.
     pub(crate) members: BTreeMap<String, RawMember>,
+    /// Lets nodes join and leave without `tollgate cluster add` and `remove`, also those that
+    /// `members` does not list. Set it on all members.
+    ///
+    /// See `docs/cluster.md#join-automatically`.
+    pub(crate) auto_join: RawAutoJoin,
     /// Shared secret that authenticates members, as `${file:PATH}` or `${env:NAME}`. Needed with
     /// `members`. Default: none. Range: 16 to 1024 bytes.
     ///
@@ -90,6 +97,7 @@ impl Default for RawCluster {
         Self {
             node: String::new(),
             members: BTreeMap::new(),
+            auto_join: RawAutoJoin::default(),
             secret: String::new(),
             tls: RawClusterTls::default(),
             listen: String::new(),
@@ -101,6 +109,25 @@ impl Default for RawCluster {
             election_timeout: None,
             preferred_leaders: Vec::new(),
         }
+    }
+}
+
+/// Members that join and leave by themselves.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct RawAutoJoin {
+    /// Address of a node that `members` does not list, as `HOST:PORT` with `{name}` for its name.
+    /// Setting it turns automatic joining on. Default: none.
+    pub(crate) address: String,
+    /// How long an unlisted member may be unreachable before the cluster removes it. Default: 1m.
+    /// Range: 1s to 1d.
+    pub(crate) remove_after: HumanDuration,
+}
+
+impl Default for RawAutoJoin {
+    fn default() -> Self {
+        Self { address: String::new(), remove_after: HumanDuration(Duration::from_secs(60)) }
     }
 }
 

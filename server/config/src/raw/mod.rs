@@ -42,8 +42,8 @@ pub(super) use self::authorization::{
     RawRevocation, RawRevokedKey, RawRouteMismatch, STALENESS_MAX, WRONG_KEYS_WINDOW,
 };
 pub(super) use self::cluster::{
-    ELECTION, FEATURE_LEVEL, GROUPS, HEARTBEAT, RawCluster, RawClusterTls, RawDurability,
-    RawMember, SECRET_BYTES,
+    ELECTION, FEATURE_LEVEL, GROUPS, HEARTBEAT, REMOVE_AFTER, RawAutoJoin, RawCluster,
+    RawClusterTls, RawDurability, RawMember, SECRET_BYTES,
 };
 pub(super) use self::compose::{
     COMPOSE_TIMEOUT, RawBodyEdits, RawCompose, RawErrorFormat, RawLeg, RawNonJson, RawQueryEdits,

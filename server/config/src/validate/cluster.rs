@@ -11,7 +11,9 @@ use tollgate_raft::node::{DataOptions, HEARTBEATS_MIN, Timers};
 
 use super::listeners::key_of;
 use super::{Field, secret};
-use crate::cluster::{Cluster, Member, MemberListeners, PeerSecret};
+use crate::cluster::{
+    AutoJoin, Cluster, Member, MemberListeners, PeerSecret, is_host_port, is_member_name,
+};
 use crate::quantity::HumanDuration;
 use crate::raw;
 use crate::report::excerpt;
@@ -31,6 +33,7 @@ pub(super) fn validate(
     let timers = timers(&section, raw);
     let preferred_leaders = preferred_leaders(&section, raw);
     let members = members(&section.key("members"), &raw.members);
+    let auto_join = auto_join(&section.key("auto_join"), &raw.auto_join);
     let listen = ip_address(&section.key("listen"), &raw.listen);
     let tls = cluster_tls(&section.key("tls"), &raw.tls, base_dir);
     if raw.members.is_empty() {
@@ -40,7 +43,10 @@ pub(super) fn validate(
     let is_member =
         raw.members.contains_key(&raw.node) || section.key("members").key(&raw.node).is_reported();
     if !raw.node.is_empty() && !is_member {
-        report_unknown_member(&section.key("node"), &raw.node, raw);
+        match auto_join {
+            Some(_) => member_name(&section.key("node"), &raw.node),
+            None => report_unknown_member(&section.key("node"), &raw.node, raw),
+        }
     }
     let secret = peer_secret(&section.key("secret"), &raw.secret, base_dir)?;
     let node = (!raw.node.is_empty()).then(|| raw.node.clone());
@@ -49,6 +55,7 @@ pub(super) fn validate(
     Some(Cluster {
         node,
         members,
+        auto_join,
         secret,
         tls,
         listen,
@@ -58,6 +65,23 @@ pub(super) fn validate(
         timers,
         preferred_leaders,
     })
+}
+
+fn auto_join(section: &Field<'_>, raw: &raw::RawAutoJoin) -> Option<AutoJoin> {
+    let remove_after = section.key("remove_after").duration_in(raw.remove_after, raw::REMOVE_AFTER);
+    if raw.address.is_empty() {
+        if raw.remove_after.0 != raw::RawAutoJoin::default().remove_after.0 {
+            section.key("remove_after").requires("cluster.auto_join.address");
+        }
+        return None;
+    }
+    let auto_join = AutoJoin { address: raw.address.clone(), remove_after };
+    let example = auto_join.address_of("a");
+    if example == raw.address || !is_host_port(&example) {
+        let form = "a host with `{name}` and a port, such as `{name}.internal:7600`";
+        section.key("address").expected(form, &raw.address);
+    }
+    Some(auto_join)
 }
 
 fn timers(section: &Field<'_>, raw: &raw::RawCluster) -> Timers {
@@ -121,6 +145,7 @@ fn refuse_without_members(section: &Field<'_>, raw: &raw::RawCluster) {
     }
     for (key, text) in [
         ("node", &raw.node),
+        ("auto_join", &raw.auto_join.address),
         ("secret", &raw.secret),
         ("tls", &raw.tls.cert),
         ("listen", &raw.listen),
@@ -198,9 +223,7 @@ fn members(
 }
 
 fn member_name(field: &Field<'_>, name: &str) {
-    let allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'_' | b'-');
-    let fits = (1..=NAME_BYTES_MAX).contains(&name.len());
-    if !fits || !name.bytes().all(allowed) {
+    if !is_member_name(name) {
         field.reject(
             format!("invalid member name `{}`", excerpt(name)),
             format!("use 1 to {NAME_BYTES_MAX} lower-case letters, digits, `.`, `_` and `-`"),
@@ -239,15 +262,6 @@ fn peer_secret(field: &Field<'_>, text: &str, base_dir: &Path) -> Option<PeerSec
             None
         }
     }
-}
-
-/// Whether it is a host and a port that is not zero.
-fn is_host_port(text: &str) -> bool {
-    let Some((host, port)) = text.rsplit_once(':') else { return false };
-    let is_ip = text.parse::<SocketAddr>().is_ok();
-    let is_name = !host.is_empty()
-        && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-'));
-    port.parse::<u16>().is_ok_and(|port| port > 0) && (is_ip || is_name)
 }
 
 /// The highest feature level that the node accepts; `None` for all it supports.

@@ -216,3 +216,26 @@ fn edge_skips_members_without_decide_listener() {
     };
     assert_eq!((has_nodes("'[::]:8081'"), has_nodes("off")), (true, false));
 }
+
+#[test]
+fn auto_join_gives_unlisted_nodes_an_address() {
+    let cluster = format!("{MEMBERS}, secret: '${{file:secret}}'");
+    let text = format!("cluster: {{{cluster}, node: e, auto_join: {{address: '{{name}}.a:76'}}}}");
+    let parsed = read(&text).unwrap().cluster.unwrap();
+    assert_eq!(parsed.local_member(None).unwrap().1.address, "e.a:76");
+    assert_eq!(parsed.local_member(Some("a")).unwrap().1.address, "10.0.0.1:7600");
+    for name in ["Node", "a_b", "a:1"] {
+        assert_eq!(parsed.local_member(Some(name)), Err(MemberError::Invalid(name.to_owned())));
+    }
+    for (settings, expected) in [
+        ("address: 'one.host:7600'", "cluster.auto_join.address: one.host"),
+        ("address: '{name}'", "cluster.auto_join.address: {name}"),
+        ("address: '{name}.{zone}:1'", "cluster.auto_join.address: {zone}"),
+        ("address: '{name}:1', remove_after: 0s", "cluster.auto_join.remove_after: 0s"),
+        ("remove_after: 5m", "cluster.auto_join.remove_after: `cluster.auto_join.address`"),
+    ] {
+        assert_issues(&errors(&format!("{cluster}, auto_join: {{{settings}}}")), &[expected]);
+    }
+    let alone = errors("auto_join: {address: '{name}:1'}");
+    assert_issues(&alone, &["cluster.auto_join: `cluster.members`"]);
+}

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
-use http::header::WWW_AUTHENTICATE;
+use http::header::{CONNECTION, WWW_AUTHENTICATE};
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode};
 use ipnet::IpNet;
@@ -48,7 +48,7 @@ pub struct DecideHttp {
 
 impl Handler for DecideHttp {
     async fn handle(&self, head: Parts, body: Body) -> FullResponse {
-        match (head.uri.path(), &head.method) {
+        let mut response = match (head.uri.path(), &head.method) {
             // Any method, as the reference service takes it.
             ("/json", _) => with_peer(&head, self.decide(&head, body)).await,
             ("/healthcheck", &Method::GET | &Method::HEAD) => self.healthcheck(),
@@ -62,7 +62,13 @@ impl Handler for DecideHttp {
                 self.authorize(form, &head).await
             }
             _ => respond::not_found("/json, /healthcheck, /openapi.yaml, /v1/* and /auth/*"),
+        };
+        // Callers move to another node now. Closing an idle connection later races with its next
+        // request, which a caller cannot safely repeat.
+        if self.state.is_draining() {
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
+        response
     }
 }
 

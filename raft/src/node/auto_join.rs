@@ -1,0 +1,239 @@
+//! Members that `cluster.members` does not list: they join by themselves, and are removed when
+//! they are gone.
+//!
+//! A process cannot tell a restart from a scale-down. So an absent member stays while the cluster
+//! survives one more failure without it, and is removed at once otherwise. Unlisted members are
+//! always a minority, so every majority includes a node that a bootstrap waits for.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use openraft::Instant as _;
+use tokio::time::{sleep, timeout};
+
+use super::admin::{ClusterChange, submit_change};
+use super::groups::RunningGroups;
+use super::inner::NodeInner;
+use super::options::NodeOptions;
+use super::ping::{PING_INTERVAL, member_reports};
+use crate::bootstrap::PeerInfo;
+use crate::events::{self, log};
+use crate::meta::{ClusterSpec, Incarnation};
+use crate::types::{Instant, NodeId};
+
+/// How long a member must be silent before its removal is urgent. A shorter silence is a busy
+/// machine more often than a lost one.
+const SILENCE_MIN: Duration = Duration::from_secs(3);
+
+/// Longest wait of a stopping member: the others' shutdown delay and drain, with their defaults.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Interval between a stopping member's checks.
+const LEAVE_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The settings of a cluster whose members join by themselves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AutoJoin {
+    /// Whether `cluster.members` lists this node. If not, it never bootstraps a cluster.
+    pub is_listed: bool,
+    /// How long an unlisted member may be silent before it is removed.
+    pub remove_after: Duration,
+}
+
+impl NodeOptions {
+    /// Whether the node `name` is a member only by joining automatically.
+    pub(super) fn is_unlisted(&self, name: &str) -> bool {
+        self.auto_join.is_some_and(|auto_join| match name == self.name {
+            true => !auto_join.is_listed,
+            false => !self.peers.contains_key(name),
+        })
+    }
+}
+
+/// Refuses a new unlisted member if those would no longer be a minority.
+pub(super) fn check_room(
+    options: &NodeOptions,
+    spec: &ClusterSpec,
+    name: &str,
+) -> Result<(), String> {
+    let is_unlisted = |one: &&Incarnation| options.is_unlisted(&one.member.name);
+    let unlisted = spec.members().iter().filter(is_unlisted).count();
+    let listed = spec.members().len() - unlisted;
+    if options.is_unlisted(name) && unlisted + 1 >= listed {
+        return Err(format!(
+            "no room for member `{name}`: a cluster with {listed} of `cluster.members` admits at \
+             most {} others; run at most {} nodes",
+            listed.saturating_sub(1),
+            (2 * listed).saturating_sub(1)
+        ));
+    }
+    Ok(())
+}
+
+/// Whether this node is unlisted, and most listed nodes have bootstrapped a cluster without it.
+pub(super) fn is_left_behind<'a>(
+    options: &NodeOptions,
+    running: &RunningGroups,
+    responses: impl IntoIterator<Item = &'a PeerInfo>,
+) -> bool {
+    let has_moved = |peer: &&PeerInfo| {
+        !options.is_unlisted(&peer.name) && peer.cluster.is_some_and(|of| of != running.cluster)
+    };
+    options.is_unlisted(&options.name)
+        && responses.into_iter().filter(has_moved).count() > (options.peers.len() - 1) / 2
+}
+
+/// The members that will still run shortly, as one node sees them.
+#[derive(Clone, Copy, Debug)]
+struct Census {
+    members: usize,
+    /// Members that respond and are not shutting down.
+    up: usize,
+    /// Unlisted members that are not up.
+    removable: usize,
+}
+
+impl Census {
+    fn take(node: &NodeInner, running: &RunningGroups) -> Self {
+        let spec = running.membership.spec();
+        let is_up = |one: &&Incarnation| {
+            let peer = node.peers.member(&one.member);
+            match peer.report() {
+                _ if one.id == running.id => !node.is_draining(),
+                Some(report) => report.id == one.id && !report.is_draining,
+                None => !peer.is_silent(),
+            }
+        };
+        let (up, absent): (Vec<_>, Vec<_>) = spec.members().iter().partition(is_up);
+        let removable = absent.iter().filter(|one| node.options.is_unlisted(&one.member.name));
+        Self { members: spec.members().len(), up: up.len(), removable: removable.count() }
+    }
+
+    /// The further failures that a cluster of this size survives; `None` without a majority.
+    const fn failures_tolerated(self, members: usize) -> Option<usize> {
+        self.up.checked_sub(members / 2 + 1)
+    }
+
+    /// Whether the next failure would stop the cluster, and fewer members would help.
+    fn should_shrink(self) -> bool {
+        let now = self.failures_tolerated(self.members);
+        now < Some(1) && self.failures_tolerated(self.members - self.removable) > now
+    }
+
+    /// Whether only fewer members keep a majority.
+    fn must_shrink(self) -> bool {
+        self.should_shrink() && self.failures_tolerated(self.members).is_none()
+    }
+}
+
+/// Removes silent unlisted members, while this node leads group 0.
+pub(super) async fn remove_absent_loop(node: &NodeInner) {
+    let Some(AutoJoin { remove_after, .. }) = node.options.auto_join else { return };
+    // Followers count too, so that a new leader does not start over.
+    let mut silent_since = BTreeMap::<NodeId, Instant>::new();
+    while let Some(running) = node.running() {
+        let silent = silent_unlisted(node, &running);
+        silent_since.retain(|id, _| silent.contains_key(id));
+        let limit = match Census::take(node, &running).should_shrink() {
+            true => node.peers.timing().timeout(SILENCE_MIN).min(remove_after),
+            false => remove_after,
+        };
+        let is_leader = running.groups.first().is_some_and(|meta| meta.is_leader().is_some());
+        for (id, name) in silent {
+            let silence = silent_since.entry(id).or_insert_with(Instant::now).elapsed();
+            if is_leader
+                && silence >= limit
+                && submit_change(node, ClusterChange::Remove(name.clone())).await.is_ok()
+            {
+                log!(
+                    events::MEMBER_REMOVED,
+                    name,
+                    silent_seconds = silence.as_secs(),
+                    "removed an absent member; it rejoins when it starts again"
+                );
+            }
+        }
+        drop(running);
+        sleep(PING_INTERVAL).await;
+    }
+}
+
+/// The names of the unlisted members that respond neither to this node nor to its peers.
+fn silent_unlisted(node: &NodeInner, running: &RunningGroups) -> BTreeMap<NodeId, String> {
+    let (spec, reports) = (running.membership.spec(), member_reports(node, running));
+    let is_silent = |one: &&Incarnation| {
+        one.id != running.id
+            && node.options.is_unlisted(&one.member.name)
+            && node.peers.member(&one.member).is_silent()
+            && reports.iter().all(|report| report.silent.contains(&one.member.name))
+    };
+    spec.members().iter().filter(is_silent).map(|one| (one.id, one.member.name.clone())).collect()
+}
+
+/// Prepares this node's stop, once it has answered its last call. An unlisted member leaves if the
+/// cluster is safer without it. A listed one waits for that, if the majority depends on it.
+pub(super) async fn leave(node: &NodeInner) {
+    let Some(running) = node.running().filter(|_| node.options.auto_join.is_some()) else { return };
+    let left = async {
+        match node.options.is_unlisted(&node.options.name) {
+            true => remove_self(node, &running).await,
+            false => wait_for_shrink(node, &running).await,
+        }
+    };
+    if timeout(node.peers.timing().timeout(LEAVE_TIMEOUT), left).await.is_err() {
+        log!(
+            events::CLUSTER_NOT_SHRUNK,
+            "timed out waiting for the removal of stopping members; the cluster may lack a quorum \
+             until they start again"
+        );
+    }
+}
+
+async fn remove_self(node: &NodeInner, running: &RunningGroups) {
+    let (name, mut has_left) = (&node.options.name, node.is_removed());
+    while !has_left {
+        if !Census::take(node, running).should_shrink() {
+            return;
+        }
+        let result = submit_change(node, ClusterChange::Remove(name.clone())).await;
+        sleep(LEAVE_INTERVAL).await;
+        has_left = result.is_ok() || node.is_removed();
+    }
+    // A group may need this vote for its own change, whose end the leader does not send here.
+    while running.groups.iter().any(|group| group.has_voter(running.id) && group.has_leader()) {
+        sleep(LEAVE_INTERVAL).await;
+    }
+}
+
+async fn wait_for_shrink(node: &NodeInner, running: &RunningGroups) {
+    loop {
+        let census = Census::take(node, running);
+        let is_changing = census.failures_tolerated(census.members).is_some()
+            && running.groups.iter().any(|group| group.voter_count() > census.members);
+        if node.is_removed() || !census.must_shrink() && !is_changing {
+            return;
+        }
+        sleep(LEAVE_INTERVAL).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Census;
+
+    #[test]
+    fn cluster_shrinks_only_where_that_helps() {
+        for (case, members, up, removable, expected) in [
+            ("one of five restarts", 5, 4, 1, (false, false)),
+            ("five become three", 5, 3, 2, (true, false)),
+            ("four become three", 4, 3, 1, (true, false)),
+            ("five become three while one restarts", 5, 2, 2, (true, true)),
+            ("a listed and an unlisted member are down", 5, 3, 1, (false, false)),
+            ("two listed members are down", 5, 3, 0, (false, false)),
+            ("all stop", 5, 0, 2, (false, false)),
+        ] {
+            let census = Census { members, up, removable };
+            assert_eq!((census.should_shrink(), census.must_shrink()), expected, "{case}");
+        }
+    }
+}
