@@ -7,8 +7,8 @@ data:
     # Kubernetes stops a sidecar after the main container, so no shutdown delay is needed.
     node: {shutdown_delay: 0s}
     agent:
-      # The headless Service, whose name resolves to all ready nodes.
-      nodes: ["tollgate.tollgate.svc:8081"]
+      # The members' own Services, whose addresses outlive the pods.
+      nodes: ["tollgate-0.tollgate.svc:8081", "tollgate-1.tollgate.svc:8081", "tollgate-2.tollgate.svc:8081"]
       token: "${file:/run/secrets/tollgate/token}"
       # The kubelet and Prometheus connect from outside the pod.
       admin: {address: "[::]:6070"}
@@ -30,7 +30,12 @@ spec:
       labels: {app.kubernetes.io/name: api, tollgate-role: caller}
     spec:
       enableServiceLinks: false
-      securityContext: {fsGroup: 65532}
+      # Passes the Pod Security level `restricted`.
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        fsGroup: 65532
+        seccompProfile: {type: RuntimeDefault}
       initContainers:
         - name: tollgate-agent
           image: tollgate:0.1.0
@@ -43,15 +48,15 @@ spec:
           startupProbe:
             httpGet: {path: /readyz, port: agent-admin}
             periodSeconds: 1
+            failureThreshold: 60
           livenessProbe:
             httpGet: {path: /livez, port: agent-admin}
             periodSeconds: 10
+            timeoutSeconds: 5
           resources:
             requests: {cpu: 50m, memory: 32Mi}
             limits: {memory: 256Mi}
           securityContext:
-            runAsNonRoot: true
-            runAsUser: 65532
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
@@ -64,6 +69,10 @@ spec:
         - name: api
           image: caddy:2.11.2-alpine
           command: [caddy, respond, --listen, ":8080", "the API"]
+          securityContext:
+            allowPrivilegeEscalation: false
+            # Caddy's binary has this file capability, and does not start without it.
+            capabilities: {drop: [ALL], add: [NET_BIND_SERVICE]}
       volumes:
         - {name: run, emptyDir: {medium: Memory, sizeLimit: 1Mi}}
         - {name: config, configMap: {name: tollgate-agent}}

@@ -75,6 +75,8 @@ static_resources:
           unhealthy_threshold: 2
           healthy_threshold: 1
           grpc_health_check: {}
+          # Envoy would keep a connection to a silent address, and miss the node's return.
+          reuse_connection: false
       # Disables panic mode: even if only one node is healthy, Envoy calls only that node.
       common_lb_config: {healthy_panic_threshold: {value: 0}}
       load_assignment:

@@ -1,50 +1,64 @@
+# Generated from the Helm chart by `cargo xtask codegen`. Edit your own copy.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: tollgate
-  labels: {app.kubernetes.io/name: tollgate}
+  labels:
+    app.kubernetes.io/name: tollgate
 spec:
   serviceName: tollgate-peers
-  # Must equal the number of `cluster.members` in config.yaml. Do not use an autoscaler.
+  # From 3 to 5. Members join and leave by themselves. Do not use an autoscaler.
   replicas: 3
-  # A new cluster forms only when all members are running, so the pods must start in parallel.
+  # A new cluster forms only when three members are running, so the pods must start in parallel.
   podManagementPolicy: Parallel
-  # Pauses a rolling update after each pod, so that every Raft group has a leader again.
   minReadySeconds: 10
   selector:
-    matchLabels: {app.kubernetes.io/name: tollgate}
+    matchLabels:
+      app.kubernetes.io/name: tollgate
   template:
     metadata:
-      labels: {app.kubernetes.io/name: tollgate}
+      labels:
+        app.kubernetes.io/name: tollgate
     spec:
-      # A graceful shutdown takes less than 25s: health checks fail for 5s, requests in flight get
-      # 10s to complete, and then other members take over leadership.
+      # Health checks fail for 5s, requests in flight get 10s, and a scale-down gets 15s.
       terminationGracePeriodSeconds: 45
       automountServiceAccountToken: false
       # Service links would add TOLLGATE_* variables that look like Tollgate's own settings.
       enableServiceLinks: false
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
       topologySpreadConstraints:
-        # If a machine with two members failed, the cluster would lose its quorum. Without
-        # `minDomains`, two members would share a machine as soon as only two machines are left.
         - maxSkew: 1
-          minDomains: 3
           topologyKey: kubernetes.io/hostname
+          # If a machine with two members failed, the cluster would lose its quorum. Without
+          # `minDomains`, two members would share a machine as soon as only two machines are left.
+          minDomains: 3
           whenUnsatisfiable: DoNotSchedule
-          labelSelector: {matchLabels: {app.kubernetes.io/name: tollgate}}
+          # Otherwise an empty control-plane machine would keep a fourth pod from starting.
+          nodeTaintsPolicy: Honor
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: tollgate
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: ScheduleAnyway
-          labelSelector: {matchLabels: {app.kubernetes.io/name: tollgate}}
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: tollgate
       containers:
         - name: tollgate
-          image: tollgate:0.1.0
+          image: "tollgate:0.1.0"
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
           args: [serve, --config, /etc/tollgate/tollgate.yaml]
           env:
             - name: TOLLGATE_NODE
@@ -55,7 +69,7 @@ spec:
             - {name: http, containerPort: 8080}
             - {name: admin, containerPort: 6070}
             - {name: peer, containerPort: 7600}
-          # No probe checks for a quorum. Without a quorum, a node still responds according to
+          # No probe checks for a quorum. Without a quorum, Tollgate still responds according to
           # `on_unavailable`, and restarting it would not help.
           startupProbe:
             httpGet: {path: /livez, port: admin}
@@ -72,14 +86,11 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 3
           resources:
-            # There is no CPU limit, because a throttled node misses heartbeats. To size the memory,
-            # see docs/operations.md.
-            requests: {cpu: "1", memory: 2Gi}
-            limits: {memory: 2Gi}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: "1"
+              memory: 2Gi
           volumeMounts:
             - {name: data, mountPath: /var/lib/tollgate}
             - {name: run, mountPath: /run/tollgate}
@@ -88,9 +99,11 @@ spec:
       volumes:
         - {name: run, emptyDir: {medium: Memory, sizeLimit: 1Mi}}
         - {name: config, configMap: {name: tollgate}}
-        - {name: secret, secret: {secretName: tollgate-cluster, defaultMode: 0440}}
+        - {name: secret, secret: {"defaultMode":288,"secretName":"tollgate-cluster"}}
   volumeClaimTemplates:
-    - metadata: {name: data}
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata: {name: data}
       spec:
         accessModes: [ReadWriteOnce]
         resources: {requests: {storage: 10Gi}}

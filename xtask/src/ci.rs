@@ -13,7 +13,7 @@ use crate::process::{self, cargo};
 use crate::stages::{self, Plan};
 use crate::test::Tests;
 use crate::workspace::Workspace;
-use crate::{arrows, dist, lint, released, sim, tidy};
+use crate::{arrows, chart, dist, lint, released, sim, tidy};
 
 /// How `cargo clippy` passes `-D warnings` to its driver. If that changes, `doc` is only slower.
 const CLIPPY_ARGS: &str = "-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__";
@@ -45,6 +45,7 @@ pub(crate) fn run(workspace: &Workspace) -> Result<()> {
             ("unit-build", &|| tests.build_units()),
             ("clippy", &clippy),
             ("lint", &|| lint::run_ci(workspace)),
+            ("chart", &|| chart::run_ci(workspace)),
             ("sim", &|| sim::run_ci(workspace).map(|()| None)),
             ("doctests", &|| tests.cargo_test(&["--doc".into()]).map(|()| None)),
             ("doc", &doc),

@@ -4,6 +4,7 @@
 //! modes and timestamps, so the same binary always yields the same bytes. Nothing is signed or
 //! uploaded.
 
+mod chart;
 mod deb;
 mod image;
 mod options;
@@ -56,6 +57,7 @@ pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
             Format::Tar => tarball::build(&payload, scratch, options.compression)?,
             Format::Deb => deb::build(&payload, scratch, options.compression)?,
             Format::Image => image::build(&payload, scratch)?,
+            Format::Chart => chart::build(&payload, scratch, options.compression)?,
         });
     }
     let archives: Vec<_> = outputs.iter().filter(|name| scratch.join(name).is_file()).collect();

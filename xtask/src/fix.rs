@@ -4,7 +4,7 @@ use anyhow::Result;
 
 use crate::process::{self, cargo};
 use crate::workspace::Workspace;
-use crate::{generated, grafana};
+use crate::{chart, generated, grafana};
 
 /// Formats last: what clippy and the generators write is not always formatted.
 pub(crate) fn run(workspace: &Workspace) -> Result<()> {
@@ -13,5 +13,6 @@ pub(crate) fn run(workspace: &Workspace) -> Result<()> {
     let clippy = ["clippy", "--workspace", "--all-targets", "--fix"];
     process::run(cargo().args(clippy).args(["--allow-dirty", "--allow-staged"]))?;
     generated::documents()?;
+    chart::write(workspace)?;
     process::run(cargo().args(["fmt", "--all"]))
 }

@@ -4,9 +4,9 @@
 
 use anyhow::Result;
 
-use crate::grafana;
 use crate::process::{self, cargo};
 use crate::workspace::Workspace;
+use crate::{chart, grafana};
 
 /// Makes the tests write instead of compare.
 const WRITE: &str = "TOLLGATE_WRITE_GENERATED";
@@ -15,7 +15,8 @@ const WRITE: &str = "TOLLGATE_WRITE_GENERATED";
 pub(crate) fn all(workspace: &Workspace) -> Result<()> {
     grafana::write(&workspace.root)?;
     code()?;
-    documents()
+    documents()?;
+    chart::write(workspace)
 }
 
 /// Writes the Rust code of our `.proto` files.

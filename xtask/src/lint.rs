@@ -1,4 +1,5 @@
-//! `cargo xtask lint`: checks the JavaScript of the dashboard and its tests, and all Python.
+//! `cargo xtask lint`: checks the JavaScript of the dashboard and its tests, all Python and
+//! the Helm chart.
 //!
 //! The dashboard has no build step, so nothing else reads its code before a browser does. Each
 //! folder holds its own configuration. Formatting is not checked.
@@ -9,18 +10,20 @@ use std::process::Command;
 use anyhow::{Result, bail};
 
 use crate::workspace::Workspace;
-use crate::{process, setup, test_tools};
+use crate::{chart, process, setup, test_tools};
 
 const DASHBOARD: &str = "server/admin/dashboard";
 const BROWSER_TESTS: &str = "tests/browser";
+const TYPED_PYTHON: &str = "tests/e2e";
 
 const ESLINT: &str = "eslint/bin/eslint.js";
 const TSC: &str = "typescript/bin/tsc";
+const MYPY: &str = "mypy==2.5.0";
 const RUFF: &str = "ruff==0.17.8";
 
 /// Runs the checks; fails if they cannot run.
 pub(crate) fn run(workspace: &Workspace) -> Result<()> {
-    match run_ci(workspace)? {
+    match run_ci(workspace)?.or(chart::run_ci(workspace)?) {
         Some(reason) => bail!("{reason}"),
         None => Ok(()),
     }
@@ -34,6 +37,12 @@ pub(crate) fn run_ci(workspace: &Workspace) -> Result<Option<String>> {
     };
     let python = ["check", "--no-cache", "--target-version", "py39", "--exclude", "target", "."];
     process::run(Command::new(ruff).args(python).current_dir(&workspace.root))?;
+    let mut mypy = match setup::module(workspace, MYPY, "mypy") {
+        Ok(mypy) => mypy,
+        Err(error) => return Ok(Some(format!("mypy cannot be installed: {error:#}"))),
+    };
+    mypy.args(["--strict", "--no-error-summary", "--cache-dir"]).arg(workspace.target.join("mypy"));
+    process::run(mypy.arg(workspace.root.join(TYPED_PYTHON)))?;
     if process::output(Command::new("node").arg("--version")).is_err() {
         return Ok(Some("node is not on PATH; it runs ESLint and tsc".into()));
     }

@@ -6,9 +6,11 @@
 mod arrows;
 mod bench;
 mod build_time;
+mod chart;
 mod ci;
 mod collector;
 mod dist;
+mod e2e;
 mod failures;
 mod fix;
 mod fuzz;
@@ -62,7 +64,16 @@ fn dispatch(verb: &str, rest: &[String]) -> Result<ExitCode> {
     }
     let takes_args = matches!(
         verb,
-        "test" | "bench" | "fuzz" | "sim" | "soak" | "tidy" | "dist" | "install-test" | "llm"
+        "test"
+            | "bench"
+            | "fuzz"
+            | "sim"
+            | "soak"
+            | "tidy"
+            | "dist"
+            | "install-test"
+            | "llm"
+            | "e2e"
     );
     if let (false, Some(extra)) = (takes_args, rest.first()) {
         return Ok(usage(&format!("`{verb}` takes no argument, found `{extra}`")));
@@ -79,6 +90,7 @@ fn dispatch(verb: &str, rest: &[String]) -> Result<ExitCode> {
         "arrows" => arrows::run(&workspace)?,
         "notices" => print!("{}", notices::text(&workspace)?),
         "dist" => return dist::run(&workspace, rest),
+        "e2e" => return e2e::run(&workspace, rest),
         "install-test" => return install::run(&workspace, rest),
         "test" => test::run(&workspace, rest)?,
         "released" => released::run(&workspace)?,

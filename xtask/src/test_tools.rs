@@ -1,12 +1,13 @@
 //! Finds the programs that the tests run, and names each in a variable.
 //!
-//! A program comes from its variable, else from `PATH`, else from PyPI, npm or Debian into the
-//! target folder. A test whose program is missing is skipped by name.
+//! A program comes from its variable, else from `PATH`, else from PyPI, npm, Debian or conda-forge
+//! into the target folder. A test whose program is missing is skipped by name.
 
 use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Mutex;
 
 use anyhow::{Context as _, Result, ensure};
 
@@ -19,6 +20,8 @@ const NODE_PACKAGES: [&str; 3] = ["playwright-core@1.66.1", "axe-core@4.14.1", "
 /// These packages check the dashboard's JavaScript. ESLint 10 has dependencies that need Node 22.
 const LINT_PACKAGES: [&str; 4] =
     ["eslint@9.39.5", "@eslint/js@9.39.5", "globals@17.15.1", "typescript@5.9.3"];
+
+const HELM: &str = "kubernetes-helm=4.2";
 
 const BROWSERS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
 
@@ -81,6 +84,7 @@ pub(crate) fn variables(workspace: &Workspace) -> Result<Vec<Variable>> {
         find("TOLLGATE_OLDER_ENVOY", || setup::wheel(workspace, OLDER_ENVOY, "envoy/_bin/envoy")),
         find("TOLLGATE_OLDER_CADDY", || setup::wheel(workspace, OLDER_CADDY, "bin/caddy")),
         find("TOLLGATE_CHROMIUM", || browser().context("chromium is not on PATH")),
+        find("TOLLGATE_HELM", || helm(workspace)),
         find("TOLLGATE_GO", || on_path("go")),
         find("TOLLGATE_NODE_MODULES", || node_modules(&tools.join("browser"), &NODE_PACKAGES)),
         find("TOLLGATE_PROMETHEUS", || debian("prometheus")),
@@ -93,6 +97,24 @@ pub(crate) fn variables(workspace: &Workspace) -> Result<Vec<Variable>> {
 /// The folder that has [`LINT_PACKAGES`]. It is not the tests', which may be in use meanwhile.
 pub(crate) fn lint_modules(workspace: &Workspace) -> Result<PathBuf> {
     node_modules(&workspace.target.join("tools").join("lint"), &LINT_PACKAGES)
+}
+
+/// Helm, from its variable, `PATH` or conda-forge.
+pub(crate) fn helm(workspace: &Workspace) -> Result<PathBuf> {
+    // Two stages of CI need it at the same time.
+    static INSTALLING: Mutex<()> = Mutex::new(());
+    if let Some(helm) = setup::given("TOLLGATE_HELM")?.or_else(|| on_path("helm").ok()) {
+        return Ok(helm);
+    }
+    let (_guard, dir) = (INSTALLING.lock(), workspace.target.join("tools").join("helm"));
+    setup::install_once(&dir.join("installed.txt"), &[HELM], || {
+        let _ = fs::remove_dir_all(&dir);
+        let mut create = Command::new("micromamba");
+        create.args(["create", "-q", "-y", "--override-channels", "-c", "conda-forge", HELM, "-p"]);
+        process::run(create.arg(&dir))
+    })
+    .context("helm is not on PATH, and micromamba cannot install it")?;
+    Ok(dir.join("bin/helm"))
 }
 
 /// The variable of one of [`PROXIES`].

@@ -68,6 +68,14 @@ fn sidecar_manifest_runs_an_agent() -> anyhow::Result<()> {
     expect_runnable(sidecar, "args")?;
     ensure!(config.contains(&format!(":{}\"", sidecar["ports"][0]["containerPort"])));
     let services = fs::read_to_string(deploy_dir().join("kubernetes/services.yaml"))?;
-    ensure!(config.contains("tollgate.tollgate.svc:8081") && services.contains("port: 8081"));
+    ensure!(
+        config.contains("tollgate-2.tollgate.svc:8081") && services.contains("name: tollgate-2")
+    );
+    let pod = &deployment["spec"]["template"]["spec"];
+    ensure!(pod["securityContext"]["seccompProfile"]["type"] == "RuntimeDefault", "{pod}");
+    for container in [sidecar, &pod["containers"][0]] {
+        ensure!(container["securityContext"]["allowPrivilegeEscalation"] == false, "{container}");
+    }
+    ensure!(sidecar["startupProbe"]["failureThreshold"].as_u64() >= Some(30), "{sidecar}");
     Ok(())
 }

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tollgate_tests::python;
 
 use crate::deploy::files::{
@@ -18,6 +18,9 @@ use crate::deploy::files::{
 
 /// Applied by hand: a template, and a policy for other namespaces.
 const NOT_APPLIED: [&str; 2] = ["backends.yaml", "secret.yaml"];
+
+/// The label by which a Service selects one pod.
+pub(super) const POD_NAME: &str = "statefulset.kubernetes.io/pod-name";
 
 const KUSTOMIZATION: &str = "kustomization.yaml";
 
@@ -103,11 +106,18 @@ fn manifests_or_skip(name: &str) -> anyhow::Result<Option<Manifests>> {
 fn kubernetes_takes_every_manifest() -> anyhow::Result<()> {
     let name = "deploy::kubernetes::kubernetes_takes_every_manifest";
     let Some(python) = python::or_skip(name, "kubernetes_validate") else { return Ok(()) };
+    expect_schemas_hold(
+        &python,
+        &[files()?, vec![deploy_dir().join("agent/kubernetes.yaml")]].concat(),
+    )
+}
+
+/// Validates manifests against the oldest and the newest supported Kubernetes.
+pub(super) fn expect_schemas_hold(python: &Path, files: &[PathBuf]) -> anyhow::Result<()> {
     for version in ["1.29", "1.37"] {
-        let mut validate = Command::new(&python);
+        let mut validate = Command::new(python);
         validate.args(["-m", "kubernetes_validate", "--strict", "-k", version]);
-        let output =
-            validate.args(files()?).arg(deploy_dir().join("agent/kubernetes.yaml")).output()?;
+        let output = validate.args(files).output()?;
         let printed = String::from_utf8_lossy(&output.stdout);
         // A kind that it does not know is a warning to it.
         let is_known = printed.lines().all(|line| line.starts_with("INFO"));
@@ -144,20 +154,21 @@ fn configured_members_match_the_pods() -> anyhow::Result<()> {
     let Some(manifests) = manifests_or_skip(name)? else { return Ok(()) };
     expect_valid_config(&manifests.text, "/run/secrets/tollgate/")?;
     let set = manifests.set()?;
-    let peers = text(&set["serviceName"], "serviceName")?;
-    let service = &manifests.one("Service", peers)?["spec"];
-    ensure!(service["clusterIP"] == "None", "{peers} gives pods no names");
-    ensure!(service["publishNotReadyAddresses"] == true, "pods would wait for each other");
     ensure!(set["podManagementPolicy"] == "Parallel", "the first pod would wait for the second");
-    let port = manifests.ports()?["peer"];
-    let members = manifests.config["cluster"]["members"].as_object().context("no members")?;
-    ensure!(set["replicas"] == members.len(), "{} members", members.len());
-    for at in 0..members.len() {
-        let pod = format!("tollgate-{at}");
-        let address = format!("{pod}.{peers}:{port}");
-        let is_member = members.get(&pod).is_some_and(|member| member["address"] == address);
-        ensure!(is_member, "{pod} is at {address}: {members:?}");
+    let (port, cluster) = (manifests.ports()?["peer"], &manifests.config["cluster"]);
+    ensure!(cluster["auto_join"]["address"] == format!("{{name}}:{port}"), "{cluster}");
+    for ordinal in 0..5 {
+        let pod = format!("tollgate-{ordinal}");
+        let service = &manifests.one("Service", &pod)?["spec"];
+        ensure!(service["selector"][POD_NAME] == pod, "{service}");
+        ensure!(service["publishNotReadyAddresses"] == true, "pods would wait for each other");
+        let is_listed = cluster["members"][&pod]["address"] == format!("{pod}:{port}");
+        ensure!(is_listed == (ordinal < 3), "{cluster}");
     }
+    // Released, and immutable in a cluster that has applied them.
+    ensure!(manifests.one("Service", "tollgate")?["spec"]["clusterIP"] == "None");
+    ensure!(set["serviceName"] == "tollgate-peers", "{set}");
+    ensure!(set["selector"] == json!({"matchLabels": {"app.kubernetes.io/name": "tollgate"}}));
     Ok(())
 }
 
@@ -170,6 +181,7 @@ fn no_machine_gets_two_members() -> anyhow::Result<()> {
     let by_machine = spread.iter().find(|one| one["topologyKey"] == "kubernetes.io/hostname");
     let by_machine = by_machine.context("members may share a machine")?;
     ensure!(by_machine["whenUnsatisfiable"] == "DoNotSchedule", "{by_machine}");
+    ensure!(by_machine["nodeTaintsPolicy"] == "Honor", "tainted machines would count as empty");
     // With fewer machines than this, none may have more than `maxSkew`.
     ensure!(
         by_machine["maxSkew"] == 1 && by_machine["minDomains"] == set["replicas"],
@@ -179,7 +191,7 @@ fn no_machine_gets_two_members() -> anyhow::Result<()> {
 }
 
 /// Whether a selector matches these labels. An empty one, which would match all, is refused.
-fn selects(selector: &Value, labels: &Value) -> bool {
+pub(super) fn selects(selector: &Value, labels: &Value) -> bool {
     let expected = selector.get("matchLabels").unwrap_or(selector).as_object();
     expected.is_some_and(|expected| {
         !expected.is_empty() && expected.iter().all(|(name, value)| labels[name] == *value)
@@ -193,7 +205,8 @@ fn every_selector_matches_the_pods() -> anyhow::Result<()> {
     let set = manifests.set()?;
     let policy = &manifests.one("NetworkPolicy", "tollgate")?["spec"];
     let mut selectors = vec![&set["selector"], &policy["podSelector"]];
-    selectors.extend(manifests.by_kind("Service").map(|service| &service["spec"]["selector"]));
+    let services = manifests.by_kind("Service").map(|service| &service["spec"]["selector"]);
+    selectors.extend(services.filter(|selector| selector.get(POD_NAME).is_none()));
     selectors.extend(manifests.by_kind("PodDisruptionBudget").map(|one| &one["spec"]["selector"]));
     let spread = all(&set["template"]["spec"]["topologySpreadConstraints"])?;
     selectors.extend(spread.iter().map(|constraint| &constraint["labelSelector"]));
@@ -202,7 +215,7 @@ fn every_selector_matches_the_pods() -> anyhow::Result<()> {
         ensure!(all(&rule["from"])?.len() == 1, "peers alone speak to peers: {rule}");
         selectors.push(&rule["from"][0]["podSelector"]);
     }
-    ensure!(selectors.len() == 8, "{selectors:?}");
+    ensure!(selectors.len() == 10, "{selectors:?}");
     for selector in selectors {
         let labels = &set["template"]["metadata"]["labels"];
         ensure!(selects(selector, labels), "{selector} does not take {labels}");

@@ -18,6 +18,7 @@ pub(super) enum Format {
     Tar,
     Deb,
     Image,
+    Chart,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -52,11 +53,12 @@ impl Options {
 }
 
 impl Format {
-    const ALL: [Self; 3] = [Self::Tar, Self::Deb, Self::Image];
+    const ALL: [Self; 4] = [Self::Tar, Self::Deb, Self::Image, Self::Chart];
 
     fn parse(name: &str) -> Result<Self> {
         let format = Self::ALL.into_iter().find(|format| format.name() == name);
-        format.with_context(|| format!("unknown format `{name}`: expected tar, deb or image"))
+        format
+            .with_context(|| format!("unknown format `{name}`: expected tar, deb, image or chart"))
     }
 
     pub(super) fn name(self) -> &'static str {
@@ -64,6 +66,7 @@ impl Format {
             Self::Tar => "tar",
             Self::Deb => "deb",
             Self::Image => "image",
+            Self::Chart => "chart",
         }
     }
 
@@ -71,7 +74,7 @@ impl Format {
     pub(super) fn tools(self) -> &'static [(&'static str, &'static str)] {
         const STRIP: (&str, &str) = ("strip", "binutils");
         match self {
-            Self::Tar => &[STRIP, ("tar", "tar"), ("gzip", "gzip")],
+            Self::Tar | Self::Chart => &[STRIP, ("tar", "tar"), ("gzip", "gzip")],
             Self::Deb => &[STRIP, ("dpkg-deb", "dpkg"), ("dpkg-shlibdeps", "dpkg-dev")],
             Self::Image => &[STRIP, ("ldd", "libc-bin")],
         }

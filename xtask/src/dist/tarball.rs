@@ -23,12 +23,23 @@ pub(super) fn build(payload: &Payload, scratch: &Path, compression: Compression)
     prefix.normalize(payload.timestamp)?;
 
     let archive = format!("{name}.tar.gz");
+    pack(&Staging::new(scratch), &name, &scratch.join(&archive), compression)?;
+    Ok(archive)
+}
+
+/// Writes the directory `name` of `parent` as a compressed archive.
+pub(super) fn pack(
+    parent: &Staging,
+    name: &str,
+    archive: &Path,
+    compression: Compression,
+) -> Result<()> {
     let gzip = match compression {
         Compression::Fast => "gzip -n -1",
         Compression::Best => "gzip -n -9",
     };
-    let mut tar = Staging::new(scratch).command("tar");
+    let mut tar = parent.command("tar");
     tar.args(["--format=gnu", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"]);
-    process::output(tar.args(["--use-compress-program", gzip, "-cf", &archive, &name]))?;
-    Ok(archive)
+    process::output(tar.args(["--use-compress-program", gzip, "-cf"]).arg(archive).arg(name))
+        .map(drop)
 }

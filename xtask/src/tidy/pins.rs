@@ -36,7 +36,7 @@ pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
         let Some(image) = image(line) else { continue };
         let tag = image.split('@').next().unwrap_or_default().rsplit_once(':');
         let version = tag.map_or("", |(_, tag)| tag.split('-').next().unwrap_or_default());
-        let is_rust = image.starts_with("rust:");
+        let is_rust = image.trim_start_matches("docker.io/library/").starts_with("rust:");
         has_builder |= is_rust;
         let message = match (is_rust, is_exact(version)) {
             (_, false) => format!("{image} is a moving tag: use an exact version"),
@@ -86,7 +86,7 @@ mod tests {
 
     #[test]
     fn builder_must_match_rust_version() {
-        let pinned = "ARG BUILDER=rust:1.95.0-bookworm\nFROM ${BUILDER} AS build\nFROM scratch\n";
+        let pinned = "ARG BUILDER=docker.io/library/rust:1.95.0-bookworm\nFROM ${BUILDER} AS build\nFROM scratch\n";
         assert!(lines("1.95.0", pinned).is_empty());
         assert!(lines("1.95.0", "FROM rust:1.95.0-bookworm@sha256:0 AS build\n").is_empty());
         let dockerfile = |line| ("deploy/docker/Dockerfile".to_owned(), line);

@@ -35,15 +35,26 @@ fn installed_packages_enforce_limits() -> Result<()> {
     let mut dist = Command::new(XTASK);
     let paths =
         run(dist.args(["dist", "--fast", "--binary"]).arg(binary).arg("--out").arg(out.path()))?;
-    let [tarball, deb, image, _checksums] = paths.lines().collect::<Vec<_>>()[..] else {
+    let [tarball, deb, image, chart, _checksums] = paths.lines().collect::<Vec<_>>()[..] else {
         bail!("unexpected output: {paths}");
     };
     check_tarball(tarball).context("tarball")?;
     check_image(Path::new(image)).context("image")?;
+    check_chart(chart).context("chart")?;
     if !can_chroot() {
         return skip(name, "not root: ran the tarball and image without chroot, and not the .deb");
     }
     check_deb(deb).context("deb")
+}
+
+fn check_chart(archive: &str) -> Result<()> {
+    let Some(helm) = std::env::var_os("TOLLGATE_HELM") else {
+        return skip("installed_packages_enforce_limits", "no TOLLGATE_HELM: left out the chart");
+    };
+    let values = ["--kube-version=1.29", "--set=metrics.dashboards.enabled=true"];
+    let rendered = run(Command::new(helm).args(["template", "a", archive]).args(values))?;
+    ensure!(rendered.contains("StatefulSet") && rendered.contains("edge.json"), "{rendered}");
+    Ok(())
 }
 
 fn check_tarball(archive: &str) -> Result<()> {

@@ -63,7 +63,7 @@ fn repeated_builds_are_identical() -> Result<()> {
     ensure!(first.contains(" tollgate-1.2.3-rc.1-") && first.contains(" tollgate_1.2.3~rc.1_"));
     ensure!(first == checksums("077")?);
     run(Command::new("sha256sum").args(["--check", "SHA256SUMS"]).current_dir(&out))?;
-    ensure!(fs::read_dir(out)?.count() == 4, "temporary files were left behind");
+    ensure!(fs::read_dir(out)?.count() == 5, "temporary files were left behind");
     Ok(())
 }
 

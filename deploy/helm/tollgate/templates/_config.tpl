@@ -1,0 +1,192 @@
+{{/* Fails on values that would have no effect, or would break the chart's wiring. */}}
+{{- define "tollgate.validate" -}}
+{{- $replicas := int .Values.replicas -}}
+{{- if and (eq .Values.mode "cluster") (not (has $replicas (list 3 4 5))) -}}
+{{- fail (printf "`replicas` must be 3, 4 or 5, found %d; for one node, install with `mode: single`" $replicas) -}}
+{{- end -}}
+{{- if eq .Values.mode "single" -}}
+{{- if not (has $replicas (list 1 3)) -}}
+{{- fail (printf "`replicas: %d` needs `mode: cluster`" $replicas) -}}
+{{- end -}}
+{{- if or .Values.tls.peerSecretName .Values.recoverFrom .Values.config.cluster -}}
+{{- fail "`tls.peerSecretName`, `recoverFrom` and `config.cluster` need `mode: cluster`" -}}
+{{- end -}}
+{{- end -}}
+{{- if and (not .Values.edge.enabled) (dig "listeners" "edge" nil .Values.config) -}}
+{{- fail "`config.listeners.edge` needs `edge.enabled: true`" -}}
+{{- end -}}
+{{- if not (regexMatch "^[a-z][-a-z0-9]*$" (include "tollgate.fullname" .)) -}}
+{{- fail (printf "the release's name `%s` cannot name a Service; begin it with a letter and use no dots, or set `fullnameOverride`" .Release.Name) -}}
+{{- end -}}
+{{- if hasKey .Values.files "tollgate.yaml" -}}
+{{- fail "`files` cannot have tollgate.yaml; put its content into `config`" -}}
+{{- end -}}
+{{- $owned := list "node.data_dir" "cluster.node" "cluster.members" "cluster.auto_join.address" "cluster.secret" "cluster.listen" "cluster.data_dir" "listeners.grpc.address" "listeners.grpc.socket" "listeners.http.address" "listeners.admin.address" "listeners.edge.address" "listeners.edge.decision_service" "upstreams.tollgate-nodes" "agent.nodes" "agent.admin.address" -}}
+{{- range $path := $owned -}}
+{{- $value := $.Values.config -}}
+{{- range splitList "." $path -}}
+{{- $value = ternary $value dict (kindIs "map" $value) | pluck . | first -}}
+{{- end -}}
+{{- if not (kindIs "invalid" $value) -}}
+{{- fail (printf "the chart sets `config.%s`; remove it from your values" $path) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Whether the chart adds the limit `example`. */}}
+{{- define "tollgate.hasExample" -}}
+{{- with .Values.config }}{{ if not (or .limits .ratelimit_files (dig "ratelimit" "xds" false .)) }}true{{ end }}{{ else }}true{{ end -}}
+{{- end -}}
+
+{{/* `config` with the defaults of every process. */}}
+{{- define "tollgate.baseConfig" -}}
+{{- include "tollgate.validate" . -}}
+{{- $defaults := dict "telemetry" (dict "log_format" "json") -}}
+{{- if include "tollgate.hasExample" . -}}
+{{- $_ := set $defaults "limits" (fromYaml "example: {by: [user], limit: 2, window: 1m, algorithm: sliding_window}") -}}
+{{- end -}}
+{{- mergeOverwrite $defaults (deepCopy .Values.config) | toYaml -}}
+{{- end -}}
+
+{{/* The gRPC addresses of the nodes' own Services, as a YAML list. */}}
+{{- define "tollgate.nodeAddresses" -}}
+{{- range until (int (include "tollgate.replicas" .)) }}
+- {{ include "tollgate.fullname" $ }}-{{ . }}.{{ $.Release.Namespace }}.svc:8081
+{{- end }}
+{{- end -}}
+
+{{/* The first three pods bootstrap the cluster; further pods join it. */}}
+{{- define "tollgate.members" -}}
+{{- range until 3 }}
+{{ include "tollgate.fullname" $ }}-{{ . }}: {address: "{{ include "tollgate.fullname" $ }}-{{ . }}:7600"}
+{{- end }}
+{{- end -}}
+
+{{- define "tollgate.nodeDefaults" -}}
+listeners:
+  admin:
+    address: "[::]:6070"
+    {{- if eq .Values.mode "single" }}
+    tokens_file: /var/lib/tollgate/tokens.json
+    {{- end }}
+  {{- range list "grpc" "http" }}
+  {{ . }}:
+    allow_from: [127.0.0.1, "::1", 10.0.0.0/8, 100.64.0.0/10, 172.16.0.0/12, 192.168.0.0/16, "fc00::/7"]
+    {{- if $.Values.tls.secretName }}
+    tls: {cert: /run/secrets/tls/tls.crt, key: /run/secrets/tls/tls.key}
+    {{- end }}
+  {{- end }}
+{{- if .Values.secret.pepper }}
+authorization: {api_keys: {peppers: ["${file:/run/secrets/tollgate/pepper}"]}}
+{{- end }}
+{{- if eq .Values.mode "single" }}
+node: {data_dir: /var/lib/tollgate/single}
+{{- else }}
+cluster:
+  members:
+    {{- include "tollgate.members" . | nindent 4 }}
+  auto_join: {address: "{name}:7600"}
+  secret: "${file:/run/secrets/tollgate/cluster.secret}"
+  durability: os
+  data_dir: /var/lib/tollgate
+  {{- if .Values.tls.peerSecretName }}
+  tls: {cert: /run/secrets/peer-tls/tls.crt, key: /run/secrets/peer-tls/tls.key, ca: /run/secrets/peer-tls/ca.crt}
+  {{- end }}
+{{- end }}
+{{- end -}}
+
+{{- define "tollgate.nodeConfig" -}}
+{{- $config := mergeOverwrite (include "tollgate.nodeDefaults" . | fromYaml) (include "tollgate.baseConfig" . | fromYaml) -}}
+{{- $_ := unset $config.listeners "edge" -}}
+{{- omit $config "agent" | toYaml -}}
+{{- end -}}
+
+{{/* What edges and agents take from `config`. They store no keys and send no webhooks. */}}
+{{- define "tollgate.callerConfig" -}}
+{{- $config := omit (include "tollgate.baseConfig" . | fromYaml) "cluster" "listeners" "counter_store" "webhooks" "agent" -}}
+{{- $_ := unset (dig "authorization" "api_keys" dict $config) "peppers" -}}
+{{- toYaml $config -}}
+{{- end -}}
+
+{{- define "tollgate.edgeDefaults" -}}
+listeners:
+  admin: {address: "[::]:6070"}
+  edge:
+    decision_service: tollgate-nodes
+    {{- if .Values.edge.tokenSecretName }}
+    decision_token: "${file:/run/secrets/edge-token/token}"
+    {{- end }}
+    {{- if .Values.edge.tlsSecretName }}
+    address: "[::]:8443"
+    tls: {cert: /run/secrets/edge-tls/tls.crt, key: /run/secrets/edge-tls/tls.key}
+    additional_addresses:
+      - address: "[::]:8000"
+        redirect_to_https: true
+        https_port: 443
+        proxy_protocol: {{ dig "listeners" "edge" "proxy_protocol" false .Values.config }}
+    {{- else }}
+    address: "[::]:8000"
+    {{- end }}
+upstreams:
+  tollgate-nodes:
+    protocol: http2
+    timeout: 2s
+    endpoints:
+      {{- include "tollgate.nodeAddresses" . | nindent 6 }}
+    {{- if .Values.tls.secretName }}
+    tls: {ca: /run/secrets/ca/ca.crt, server_name: {{ include "tollgate.fullname" . }}-api.{{ .Release.Namespace }}.svc}
+    {{- end }}
+{{- if and (eq .Values.mode "cluster") (not .Values.edge.tokenSecretName) }}
+cluster:
+  members:
+    {{- include "tollgate.members" . | nindent 4 }}
+  secret: "${file:/run/secrets/cluster/cluster.secret}"
+  # An edge stores nothing, but its limits are validated against the cluster's settings.
+  durability: os
+  data_dir: /var/lib/tollgate
+{{- end }}
+{{- end -}}
+
+{{- define "tollgate.edgeConfig" -}}
+{{- $own := dict "listeners" (pick (.Values.config.listeners | default dict | deepCopy) "edge") -}}
+{{- mergeOverwrite (include "tollgate.edgeDefaults" . | fromYaml) (include "tollgate.callerConfig" . | fromYaml) $own | toYaml -}}
+{{- end -}}
+
+{{- define "tollgate.agentDefaults" -}}
+agent:
+  nodes:
+    {{- include "tollgate.nodeAddresses" . | nindent 4 }}
+  token: "${file:/run/secrets/tollgate/token}"
+  admin: {address: "[::]:6070"}
+  {{- if .Values.tls.secretName }}
+  tls: {ca: /run/secrets/tollgate/ca.crt, server_name: {{ include "tollgate.fullname" . }}-api.{{ .Release.Namespace }}.svc}
+  {{- end }}
+{{- end -}}
+
+{{/* Kubernetes stops a sidecar after the main container, so it needs no shutdown delay. */}}
+{{- define "tollgate.agentConfig" -}}
+{{- $own := merge (dict "node" (dict "shutdown_delay" "0s")) (pick (deepCopy .Values.config) "agent") -}}
+{{- mergeOverwrite (include "tollgate.agentDefaults" . | fromYaml) (include "tollgate.callerConfig" . | fromYaml) $own | toYaml -}}
+{{- end -}}
+
+{{/* A ConfigMap's data. Takes the root and the name of a configuration's template. */}}
+{{- define "tollgate.configData" -}}
+{{- $root := index . 0 -}}
+tollgate.yaml: |
+  {{- include (index . 1) $root | nindent 2 }}
+{{- with $root.Values.files }}
+{{ toYaml . }}
+{{- end }}
+{{- end -}}
+
+{{/* A pod's annotations. Takes the root, the process's configuration and the user's annotations. */}}
+{{- define "tollgate.podAnnotations" -}}
+{{- $annotations := deepCopy (index . 2) -}}
+{{- if (index . 0).Values.restartOnChange -}}
+{{- $config := index . 1 -}}
+{{- $settings := pick $config "node" "listeners" "bounds" "cluster" "counter_store" "telemetry" -}}
+{{- $_ := set $settings "xds" (dig "ratelimit" "xds" false $config) -}}
+{{- $_ := set $annotations "checksum/settings" (toJson $settings | sha256sum) -}}
+{{- end -}}
+{{- with $annotations }}{{ dict "annotations" . | toYaml }}{{ end -}}
+{{- end -}}

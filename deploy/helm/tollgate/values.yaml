@@ -1,0 +1,166 @@
+# `cluster`, or `single` for one node. Changing the mode starts with empty counters and no API keys.
+mode: cluster
+# Members of the cluster: 3, 4 or 5.
+replicas: 3
+
+image:
+  # The image's name in your registry.
+  repository: tollgate
+  # Default: the chart's appVersion.
+  tag: ""
+  # `sha256:…`, which overrides the tag.
+  digest: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# The content of tollgate.yaml: limits, providers, routes and so on. The chart adds the addresses,
+# members, directories and secrets. Without limits or rate-limit files, it adds the limit `example`.
+config: {}
+# Further files beside tollgate.yaml, by name, such as rate-limit files or a JWKS.
+files: {}
+# Restarts the pods when a setting changes that a reload cannot apply.
+restartOnChange: true
+# Runs `tollgate check` in a Job first, so that an invalid configuration changes nothing. Turn it
+# off if the release itself creates Secrets that the pods mount.
+checkJob: true
+
+secret:
+  # A Secret with the keys `cluster.secret` and `pepper`. Default: a Job generates one.
+  existingSecret: ""
+  # Hashes API keys with the Secret's `pepper`.
+  pepper: true
+
+tls:
+  # A Secret with `tls.crt`, `tls.key` and `ca.crt` for the gRPC and HTTP listeners. The certificate
+  # must name the Service RELEASE-api.NAMESPACE.svc.
+  secretName: ""
+  # Likewise for mutual TLS between members. The certificate must name RELEASE-0 to RELEASE-4.
+  peerSecretName: ""
+
+persistence:
+  # Without volumes, deleting a majority of the pods loses all counters and API keys.
+  enabled: true
+  # Default: the cluster's default StorageClass. Kubernetes allows no later change of these two.
+  storageClass: ""
+  size: 10Gi
+# A snapshot's directory in the first pod. Runs only that pod, which restores the snapshot at every
+# start. See docs/kubernetes.md.
+recoverFrom: ""
+
+# The Service for callers, RELEASE-api.
+service:
+  annotations: {}
+
+# There is no CPU limit, because a throttled member misses heartbeats. To size the memory, see
+# docs/operations.md.
+resources:
+  requests: {cpu: 500m, memory: 2Gi}
+  limits: {memory: 2Gi}
+# `required` needs three machines. With `preferred`, one machine's failure may stop the cluster.
+spread: required
+# The pause after each pod of a rolling update, in which callers find the new pod.
+minReadySeconds: 10
+# Must exceed `config.node.shutdown_delay` by 30 s.
+terminationGracePeriodSeconds: 45
+podDisruptionBudget:
+  enabled: true
+
+# These apply to the nodes.
+podAnnotations: {}
+podLabels: {}
+affinity: {}
+# These apply to all pods.
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+# Omits `runAsUser`, `runAsGroup` and `fsGroup`, for platforms that assign them, such as OpenShift.
+omitUserIds: false
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+# These apply to nodes, edges and the check Jobs, for `${env:NAME}` and `${file:PATH}` in `config`.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+
+networkPolicy:
+  enabled: true
+  # The pods that may request decisions, besides the chart's edges.
+  callers:
+    - namespaceSelector: {}
+      podSelector:
+        matchExpressions: [{key: tollgate-role, operator: In, values: [gateway, caller]}]
+  # The pods that may reach the admin listener, which serves the metrics.
+  monitoring:
+    - namespaceSelector: {}
+      podSelector:
+        matchLabels: {tollgate-role: monitoring}
+
+# Standalone edges, which proxy `config.routes` to `config.upstreams`.
+edge:
+  enabled: false
+  # Without `autoscaling`.
+  replicas: 2
+  autoscaling:
+    # Needs the metrics server.
+    enabled: false
+    minReplicas: 2
+    maxReplicas: 10
+    targetCPUUtilizationPercentage: 60
+  # A Secret with `tls.crt` and `tls.key`. The Service then serves HTTPS, and redirects HTTP.
+  tlsSecretName: ""
+  # A Secret whose `token` has the permission `edge`. It keeps the cluster's secret off the edges.
+  # With a single node, edges need it to follow rollouts and to appear in the dashboard.
+  tokenSecretName: ""
+  service:
+    type: ClusterIP
+    annotations: {}
+    # `Local` keeps the clients' addresses, which limits by `ip` need.
+    externalTrafficPolicy: Local
+  resources:
+    requests: {cpu: 250m, memory: 256Mi}
+    limits: {memory: 512Mi}
+  podAnnotations: {}
+  podLabels: {}
+  affinity: {}
+
+# The agent, a sidecar for your own pods.
+agent:
+  # Each of these namespaces gets the ConfigMap RELEASE-agent, with the agent's configuration and
+  # the patch that adds the sidecar to a workload.
+  namespaces: []
+  resources:
+    requests: {cpu: 50m, memory: 32Mi}
+    limits: {memory: 256Mi}
+
+# The first two need the Prometheus Operator. `labels` must match its selectors.
+metrics:
+  serviceMonitor:
+    enabled: false
+    labels: {}
+    interval: 30s
+  alerts:
+    enabled: false
+    labels: {}
+  # A ConfigMap for Grafana's sidecar.
+  dashboards:
+    enabled: false
+    labels: {grafana_dashboard: "1"}
+    annotations: {}
+
+# The pod of `helm test`.
+test:
+  enabled: true
+  image: docker.io/library/busybox:1.37.0
+
+# Labels for all objects.
+commonLabels: {}
+# The prefix of all names. Default: the release's name, with `-tollgate` unless it contains that.
+fullnameOverride: ""
+# Leaves the release's name out of the nodes' selectors, as the kustomize files do. Kubernetes
+# allows no later change.
+omitInstanceLabel: false

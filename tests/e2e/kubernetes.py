@@ -1,0 +1,251 @@
+"""Tests the Helm chart and the kustomize files on the cluster that KUBECONFIG names.
+
+The cluster needs three schedulable machines, a default StorageClass and both images. The tests
+create and delete the namespaces `tollgate` and `tollgate-e2e-*`, and cordon one machine briefly.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import signal
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
+from functools import cache
+from pathlib import Path
+
+from disruptions import HERE, PYTHON_IMAGE, Disruptions
+from release import WAIT_SECONDS, Release, image_values, namespace, restricted_pod
+from support import (
+    ROOT,
+    attempt,
+    console_blocks,
+    exit_with,
+    expect,
+    parser,
+    run,
+    run_steps,
+    wait_until,
+)
+
+DEFAULT_IMAGE = "tollgate:0.1.0"
+
+# Prints the status of one request. The arguments are a URL, a CA's file, an API key and a body.
+REQUEST = """
+import ssl, sys, urllib.error, urllib.request as request
+url, ca, key, body = sys.argv[1:]
+context = ssl.create_default_context(cafile=ca) if ca else None
+try:
+    call = request.Request(url, body.encode() or None, {"x-api-key": key})
+    print(request.urlopen(call, context=context, timeout=5).status)
+except urllib.error.HTTPError as error:
+    print(error.code)
+"""
+
+
+def run_script(commands: list[str]) -> str:
+    """Runs commands in one shell, and ends what they left in the background."""
+    with tempfile.TemporaryFile("w+") as output:
+        shell = subprocess.Popen(
+            ["bash", "-ec", "\n".join(commands)],
+            cwd=ROOT,
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=output,
+            start_new_session=True,
+        )
+        with suppress(subprocess.TimeoutExpired):
+            shell.wait(WAIT_SECONDS)
+        with suppress(ProcessLookupError):
+            os.killpg(shell.pid, signal.SIGKILL)
+        output.seek(0)
+        printed = output.read()
+    expect(shell.wait() == 0, f"{commands} failed:\n{printed}")
+    return printed
+
+
+def commands_in(notes: str) -> list[str]:
+    return re.findall(r"^  (\S.*)", notes.partition("NOTES:")[2], re.M)
+
+
+def start_client(release: Release, ca_secret: str | None = None) -> None:
+    """Starts the Deployment `client`, for `request`."""
+    container = {
+        "name": "client",
+        "image": PYTHON_IMAGE,
+        "command": ["python3", "-m", "http.server"],
+    }
+    spec = restricted_pod([container])
+    if ca_secret:
+        spec["containers"][0]["volumeMounts"] = [{"name": "ca", "mountPath": "/ca"}]
+        spec["volumes"] = [{"name": "ca", "secret": {"secretName": ca_secret}}]
+    labels = {"app": "client", "tollgate-role": "caller"}
+    template = {"metadata": {"labels": labels}, "spec": spec}
+    deployment = {"selector": {"matchLabels": labels}, "template": template}
+    release.apply("Deployment", "client", api="apps/v1", spec=deployment)
+    release.wait_rollout("deployment/client")
+
+
+def request(release: Release, url: str, key: str = "", body: str = "") -> int:
+    ca = "/ca/ca.crt" if url.startswith("https") else ""
+    python = ["python3", "-c", REQUEST, url, ca, key, body]
+    return int(release.kubectl("exec", "deployment/client", "-c", "client", "--", *python))
+
+
+def check(release: Release, origin: str) -> int:
+    subject = {"limit": {"name": "small", "values": {"user": "ann"}}}
+    return request(release, f"{origin}/v1/check", body=json.dumps({"subject": subject, "hits": 2}))
+
+
+def follow_notes(image: str) -> None:
+    with namespace("tollgate-e2e-notes") as release:
+        started = time.monotonic()
+        notes = release.helm("install", *([] if image == DEFAULT_IMAGE else image_values(image)))
+        printed = run_script(commands_in(notes))
+        statuses = re.findall(r" (\d{3})$", printed, re.M)
+        expect(statuses == ["200", "200", "429"] and "#link=" in printed, printed)
+        print(f"e2e: the first 429 came {time.monotonic() - started:.0f} s after `helm install`")
+        release.helm("test")
+
+
+def create_certificate(release: Release) -> None:
+    """Creates the Secret `tls`, whose certificate serves members, callers and the edge."""
+    hosts = [f"tollgate-{ordinal}" for ordinal in range(5)]
+    hosts += ["tollgate-edge", f"tollgate-api.{release.namespace}.svc"]
+    new = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"]
+    new += ["-nodes", "-days", "1"]
+    authority = ["-subj", "/CN=ca", "-keyout", "ca.key", "-out", "ca.crt"]
+    authority += ["-addext", "keyUsage=keyCertSign"]
+    leaf = ["-subj", "/CN=tollgate", "-keyout", "tls.key", "-out", "tls.crt"]
+    leaf += ["-CA", "ca.crt", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:FALSE"]
+    leaf += ["-addext", "subjectAltName=" + ",".join(f"DNS:{host}" for host in hosts)]
+    with tempfile.TemporaryDirectory() as folder:
+        run(new + authority, cwd=Path(folder))
+        run(new + leaf, cwd=Path(folder))
+        files = [f"--from-file={folder}/{name}" for name in ["ca.crt", "tls.crt", "tls.key"]]
+        release.kubectl("create", "secret", "generic", "tls", *files)
+
+
+def use_tls(image: str) -> None:
+    with namespace("tollgate-e2e-tls") as release:
+        create_certificate(release)
+        literals = [f"--from-literal={key}={'0123' * 8}" for key in ["cluster.secret", "pepper"]]
+        release.kubectl("create", "secret", "generic", "own", *literals)
+        values = "secret.existingSecret=own,tls.secretName=tls,tls.peerSecretName=tls"
+        values += ",edge.tlsSecretName=tls,edge.autoscaling.enabled=true,replicas=4"
+        release.helm("install", f"-f{HERE}/load-values.yaml", "--set", values, *image_values(image))
+        release.wait_members(4)
+        release.wait_rollout("deployment/tollgate-edge")
+        start_client(release, "tls")
+        origin = f"https://tollgate-api.{release.namespace}.svc:8080"
+        statuses = [check(release, origin) for _ in range(3)]
+        keys = ["", release.create_key()]
+        statuses += [request(release, "https://tollgate-edge/", key) for key in keys]
+        expect(statuses == [200, 200, 429, 401, 200], f"the statuses are {statuses}")
+        wait_until(
+            "an edge's control stream",
+            WAIT_SECONDS,
+            lambda: any(
+                "tollgate-edge-" in release.tollgate("status", ordinal=n) for n in range(4)
+            ),
+        )
+        release.helm("test")
+
+
+def use_single_node_and_agent(image: str) -> None:
+    with namespace("tollgate-e2e-single") as release:
+        values = f"mode=single,agent.namespaces={{{release.namespace}}}"
+        values += ",config.agent.http.address=127.0.0.1:8082"
+        file = f"-f{HERE}/load-values.yaml"
+        notes = release.helm("install", file, "--set", values, *image_values(image))
+        start_client(release)
+        run_script([command.replace(" NAME ", " client ") for command in commands_in(notes)])
+        release.wait_rollout("deployment/client")
+        release.wait_rollout("deployment/tollgate-edge")
+        key, agent = release.create_key(), "http://127.0.0.1:8082"
+        statuses = [wait_until("the agent", WAIT_SECONDS, lambda: check(release, agent))]
+        statuses.append(check(release, "http://tollgate-api:8080"))
+        expect(statuses == [200, 200], f"the statuses are {statuses}")
+        release.kubectl("delete", "pod", "tollgate-0")
+        wait_until("the stored counter", WAIT_SECONDS, lambda: check(release, agent) == 429)
+        edge = "http://tollgate-edge/"
+        wait_until("the stored key", WAIT_SECONDS, lambda: request(release, edge, key) == 200)
+        release.wait_rollout()
+        release.helm("test")
+
+
+def restore_snapshot(image: str) -> None:
+    *_, backup, restore = console_blocks(ROOT / "docs/kubernetes.md")
+    with namespace("tollgate") as release:
+        release.helm("install", f"-f{HERE}/load-values.yaml", *image_values(image))
+        release.wait_members(3)
+        start_client(release)
+        key, origin = release.create_key(), "http://tollgate-api:8080"
+        statuses = [check(release, origin)]
+        run_script(backup)
+        statuses += [check(release, origin) for _ in range(2)]
+        run_script(restore)
+        release.wait_members(3)
+        statuses += [check(release, origin) for _ in range(2)]
+        expect(statuses == [200, 200, 429, 200, 429], f"the statuses are {statuses}")
+        edge = "http://tollgate-edge/"
+        wait_until("the restored key", WAIT_SECONDS, lambda: request(release, edge, key) == 200)
+
+
+def use_kustomize(image: str) -> None:
+    if image != DEFAULT_IMAGE:
+        print(f"e2e: skipped: the kustomize files name the image {DEFAULT_IMAGE}")
+        return
+    with namespace("tollgate") as release, namespace("tollgate-e2e-agent") as service:
+        run_script(console_blocks(ROOT / "deploy/kubernetes/README.md")[0])
+        release.kubectl("scale", "statefulset/tollgate", "--replicas=5")
+        release.wait_members(5)
+        commands = console_blocks(ROOT / "deploy/agent/README.md")[1]
+        in_namespace = f'kubectl() {{ command kubectl -n {service.namespace} "$@"; }}'
+        run_script([in_namespace, *commands])
+        service.wait_rollout("deployment/api")
+
+
+def main() -> None:
+    options = parser("kubernetes", __doc__)
+    options.add_argument("--image", default=DEFAULT_IMAGE, help="Tollgate's image, with a tag")
+    options.add_argument("--next-image", help="the image to upgrade to; default: IMAGE-next")
+    options.add_argument("--restarts", type=int, default=10, help="the number of rolling restarts")
+    args = options.parse_args()
+    expect(os.environ.get("KUBECONFIG"), "set KUBECONFIG to the file of a disposable cluster")
+    print(f"e2e: testing on {attempt(['kubectl', 'config', 'current-context']).stdout.strip()}")
+    with ExitStack() as stack:
+
+        @cache
+        def loaded() -> Disruptions:
+            disruptions = Disruptions(
+                stack.enter_context(namespace("tollgate-e2e-load")), args.image
+            )
+            stack.callback(disruptions.print_table)
+            return disruptions
+
+        steps: dict[str, Callable[[], None]] = {
+            "notes": lambda: follow_notes(args.image),
+            "tls": lambda: use_tls(args.image),
+            "single": lambda: use_single_node_and_agent(args.image),
+            "restore": lambda: restore_snapshot(args.image),
+            "kustomize": lambda: use_kustomize(args.image),
+            "restarts": lambda: loaded().restart(args.restarts),
+            "upgrade": lambda: loaded().upgrade(args.next_image or f"{args.image}-next"),
+            "drain": lambda: loaded().drain(),
+            "scale": lambda: loaded().scale_by_helm(),
+            "invalid": lambda: loaded().reject_invalid(),
+            "kubectl-scale": lambda: loaded().scale_by_kubectl(),
+            "evict": lambda: loaded().evict_while_scaling(),
+            "delete": lambda: loaded().delete_all(),
+            "reinstall": lambda: loaded().reinstall(args.image),
+        }
+        run_steps(steps, args.only)
+
+
+if __name__ == "__main__":
+    exit_with(main)

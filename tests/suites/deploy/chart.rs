@@ -1,0 +1,255 @@
+//! Renders the Helm chart with several sets of values, and validates the objects and the
+//! configurations in them. `cargo xtask e2e kubernetes` installs it.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+
+use anyhow::{Context as _, ensure};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tollgate_tests::certificates::TestCa;
+use tollgate_tests::{binary, python, tool};
+
+use crate::deploy::files::{OPEN_LISTENER, deploy_dir, expect_accepted, expect_pinned};
+use crate::deploy::kubernetes::{POD_NAME, expect_schemas_hold, selects};
+
+/// A large number must not turn into a float, nor braces into a template.
+const CONFIG: &str = r#"{
+  "providers": {"keys": {"api_key": {}}},
+  "limits": {"plan": {"by": ["client"], "limit": 5000000000, "window": "month"}},
+  "upstreams": {"shop": {"endpoints": ["http://shop:80"]}},
+  "routes": [
+    {"id": "a", "match": {"path": "/a"}, "auth": "none", "direct_response": {"body": "{{ a }}"}},
+    {"id": "b", "match": {"path": "/*"}, "auth": "keys", "limits": ["plan"], "upstream": "shop"}
+  ]
+}"#;
+
+/// Arguments of `--set`, each on top of [`CONFIG`].
+const VARIANTS: [&str; 5] = [
+    "replicas=3",
+    "replicas=5,edge.enabled=true,edge.autoscaling.enabled=true,edge.service.type=LoadBalancer,\
+     agent.namespaces={a,b},metrics.dashboards.enabled=true,commonLabels.team=api",
+    "mode=single,edge.enabled=true,persistence.storageClass=fast,agent.namespaces={a}",
+    "tls.secretName=a,tls.peerSecretName=b,edge.enabled=true,edge.tlsSecretName=c,\
+     edge.tokenSecretName=d,secret.existingSecret=e,agent.namespaces={a}",
+    "spread=preferred,persistence.enabled=false,secret.pepper=false,networkPolicy.enabled=false,\
+     nodeSelector.pool=api,imagePullSecrets[0].name=registry,priorityClassName=high,\
+     omitUserIds=true,recoverFrom=/backup",
+];
+
+struct Chart {
+    helm: PathBuf,
+    python: PathBuf,
+    dir: TempDir,
+}
+
+impl Chart {
+    fn or_skip(test: &str) -> anyhow::Result<Option<Self>> {
+        let name = format!("deploy::chart::{test}");
+        let Some(helm) = tool::or_skip(&name, "TOLLGATE_HELM") else { return Ok(None) };
+        let Some(python) = python::or_skip(&name, "kubernetes_validate") else { return Ok(None) };
+        Ok(Some(Self { helm, python, dir: tempfile::tempdir()? }))
+    }
+
+    /// In YAML, the release's name is a boolean and its namespace a number, unless quoted.
+    fn template(&self, values: &str) -> anyhow::Result<Output> {
+        let mut helm = Command::new(&self.helm);
+        helm.args(["template", "n", "--namespace=1", "--kube-version=1.29", "--set", values]);
+        helm.arg("--set-json").arg(format!("config={}", CONFIG.parse::<Value>()?));
+        Ok(helm.arg(deploy_dir().join("helm/tollgate")).output()?)
+    }
+
+    fn file(&self) -> PathBuf {
+        self.dir.path().join("rendered.yaml")
+    }
+
+    fn render(&self, values: &str) -> anyhow::Result<Vec<Value>> {
+        let output = self.template(values)?;
+        ensure!(output.status.success(), "{values}: {}", String::from_utf8_lossy(&output.stderr));
+        fs::write(self.file(), output.stdout)?;
+        python::yaml(&self.python, &self.file())
+    }
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn find<'a>(objects: &'a [Value], kind: &str, name: &Value) -> anyhow::Result<&'a Value> {
+    let found = objects.iter().find(|one| one["kind"] == kind && one["metadata"]["name"] == *name);
+    found.with_context(|| format!("no {kind} {name}"))
+}
+
+/// The pods and pod templates among the objects.
+fn pods(objects: &[Value]) -> impl Iterator<Item = &Value> {
+    objects.iter().filter_map(|one| match one["kind"] == "Pod" {
+        true => Some(one),
+        false => one["spec"].get("template"),
+    })
+}
+
+/// Runs `tollgate check` on a configuration whose only secrets are the directories in `mounted`.
+fn expect_valid(config: &str, mounted: &[&str]) -> anyhow::Result<()> {
+    let (root, ca) = (tempfile::tempdir()?, TestCa::new()?);
+    let (issued, secret) = (ca.issue("localhost")?, "0123456789abcdef".repeat(2));
+    for dir in mounted.iter().map(|dir| root.path().join(dir.trim_start_matches('/'))) {
+        fs::create_dir_all(&dir)?;
+        for (name, text) in
+            [("tls.crt", &issued.cert), ("tls.key", &issued.key), ("ca.crt", &ca.pem())]
+                .into_iter()
+                .chain(["cluster.secret", "pepper", "token"].map(|name| (name, &secret)))
+        {
+            fs::write(dir.join(name), text)?;
+        }
+    }
+    let within =
+        |text: &str, dir: &str| text.replace(dir, &format!("{}{dir}", root.path().display()));
+    let file = root.path().join("tollgate.yaml");
+    fs::write(&file, within(&within(config, "/run/secrets"), "/var/lib/tollgate"))?;
+    let output = binary::command()?.arg("check").arg(file).output()?;
+    let notes = String::from_utf8_lossy(&output.stderr);
+    let is_clean = !notes.contains(OPEN_LISTENER) && !notes.contains("would fail");
+    ensure!(output.status.success() && is_clean, "{config}\n{notes}");
+    ensure!(config.contains("5000000000") && config.contains("{{ a }}"), "{config}");
+    Ok(())
+}
+
+/// Checks a pod's container against the level `restricted`, its volumes and the binary.
+fn expect_runnable(objects: &[Value], pod: &Value, container: &Value) -> anyhow::Result<()> {
+    let own = &container["securityContext"];
+    let setting = |key: &str| own.get(key).unwrap_or(&pod["securityContext"][key]);
+    ensure!(
+        setting("runAsNonRoot") == true
+            && setting("seccompProfile")["type"] == "RuntimeDefault"
+            && own["allowPrivilegeEscalation"] == false
+            && own["capabilities"] == json!({"drop": ["ALL"]}),
+        "{pod}"
+    );
+    let image = container["image"].as_str().context("no image")?;
+    expect_pinned(image)?;
+    if image.starts_with("tollgate:") {
+        expect_accepted(&items(&container["args"]).filter_map(Value::as_str).collect::<Vec<_>>())?;
+    }
+    let mounts = || items(&container["volumeMounts"]);
+    let mounted: Vec<_> = mounts().filter_map(|mount| mount["mountPath"].as_str()).collect();
+    for mount in mounts().filter(|mount| mount["name"] != "data") {
+        let volume = items(&pod["volumes"]).find(|volume| volume["name"] == mount["name"]);
+        if let Some(map) =
+            volume.with_context(|| format!("no volume for {mount}"))?.get("configMap")
+        {
+            let config = &find(objects, "ConfigMap", &map["name"])?["data"]["tollgate.yaml"];
+            expect_valid(config.as_str().context("no tollgate.yaml")?, &mounted)?;
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn every_variant_renders_valid_objects() -> anyhow::Result<()> {
+    let Some(chart) = Chart::or_skip("every_variant_renders_valid_objects")? else { return Ok(()) };
+    for values in VARIANTS {
+        let objects = chart.render(values)?;
+        expect_schemas_hold(&chart.python, &[chart.file()]).context(values)?;
+        let mut specs: Vec<_> = pods(&objects).map(|pod| pod["spec"].clone()).collect();
+        for patch in objects.iter().filter_map(|one| one["data"]["sidecar"].as_str()) {
+            fs::write(chart.file(), patch)?;
+            specs.push(
+                python::yaml(&chart.python, &chart.file())?[0]["spec"]["template"]["spec"].take(),
+            );
+        }
+        for spec in &specs {
+            for container in items(&spec["containers"]).chain(items(&spec["initContainers"])) {
+                expect_runnable(&objects, spec, container).context(values)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn each_selector_matches_one_workload() -> anyhow::Result<()> {
+    let Some(chart) = Chart::or_skip("each_selector_matches_one_workload")? else { return Ok(()) };
+    let objects = chart.render(VARIANTS[1])?;
+    let selectors = objects
+        .iter()
+        .filter_map(|one| one["spec"].get("selector").or_else(|| one["spec"].get("podSelector")));
+    for selector in selectors.filter(|one| one.get(POD_NAME).is_none()) {
+        let matched = pods(&objects).filter(|pod| selects(selector, &pod["metadata"]["labels"]));
+        ensure!(matched.count() == 1, "{selector}");
+    }
+    Ok(())
+}
+
+#[test]
+fn only_restart_settings_replace_pods() -> anyhow::Result<()> {
+    let Some(chart) = Chart::or_skip("only_restart_settings_replace_pods")? else { return Ok(()) };
+    let templates = |values: &str| {
+        let mut objects = chart.render(&format!("edge.enabled=true,{values}"))?;
+        objects.retain(|one| one["kind"] == "StatefulSet" || one["kind"] == "Deployment");
+        anyhow::Ok(pods(&objects).cloned().collect::<Vec<_>>())
+    };
+    let before = templates("replicas=3")?;
+    ensure!(templates("replicas=5,config.limits.plan.limit=7")? == before);
+    let after = templates("config.telemetry.log_level=debug")?;
+    ensure!(before.len() == 2 && before.iter().zip(&after).all(|(old, new)| old != new));
+    Ok(())
+}
+
+#[test]
+fn operator_objects_select_the_services() -> anyhow::Result<()> {
+    let Some(chart) = Chart::or_skip("operator_objects_select_the_services")? else {
+        return Ok(());
+    };
+    let values =
+        "edge.enabled=true,metrics.serviceMonitor.enabled=true,metrics.alerts.enabled=true";
+    let (objects, name) = (chart.render(values)?, json!("n-tollgate"));
+    let monitor = &find(&objects, "ServiceMonitor", &name)?["spec"];
+    let scraped =
+        objects.iter().filter(|one| selects(&monitor["selector"], &one["metadata"]["labels"]));
+    let mut ports: Vec<_> = scraped.map(|service| &service["spec"]["ports"][0]["name"]).collect();
+    ports.sort_by_key(|port| port.as_str());
+    ensure!(items(&monitor["endpoints"]).map(|one| &one["port"]).eq(ports), "{monitor}");
+    let alerts = python::yaml(&chart.python, &deploy_dir().join("prometheus/alerts.yaml"))?;
+    ensure!(find(&objects, "PrometheusRule", &name)?["spec"] == alerts[0]);
+    Ok(())
+}
+
+#[test]
+fn ineffective_values_are_rejected() -> anyhow::Result<()> {
+    let Some(chart) = Chart::or_skip("ineffective_values_are_rejected")? else { return Ok(()) };
+    for (values, expected) in [
+        ("replicas=1", "mode: single"),
+        ("replicas=7", "found 7"),
+        ("mode=single,replicas=5", "mode: cluster"),
+        ("replicaCount=5", "replicaCount"),
+        ("edge.enable=true", "enable"),
+        ("config.listeners.http.address=:80", "config.listeners.http.address"),
+        ("config.listeners.edge.proxy_protocol=true", "edge.enabled"),
+    ] {
+        let output = chart.template(values)?;
+        let printed = String::from_utf8_lossy(&output.stderr);
+        ensure!(!output.status.success() && printed.contains(expected), "{values}: {printed}");
+    }
+    Ok(())
+}
+
+/// Argo CD renders without a cluster, and syncs whatever differs from the last time.
+#[test]
+fn templates_are_deterministic_and_of_this_version() -> anyhow::Result<()> {
+    let chart = deploy_dir().join("helm/tollgate");
+    let read = |path: &Path| fs::read_to_string(path).with_context(|| path.display().to_string());
+    for entry in fs::read_dir(chart.join("templates"))? {
+        let text = read(&entry?.path())?;
+        let mut words = text.split(|c: char| !c.is_alphanumeric());
+        let is_impure = |word: &&str| {
+            ["lookup", "now", "uuidv4", "genCA", "Revision", "IsInstall", "IsUpgrade"]
+                .contains(word)
+                || word.starts_with("rand")
+        };
+        ensure!(words.find(is_impure).is_none(), "{text}");
+    }
+    let (metadata, version) = (read(&chart.join("Chart.yaml"))?, env!("CARGO_PKG_VERSION"));
+    ensure!(metadata.contains(&format!("\nversion: {version}\nappVersion: {version}\n")));
+    Ok(())
+}
