@@ -52,8 +52,10 @@ class Disruptions:
             {"name": "load", "image": PYTHON_IMAGE, "command": ["python3", "/load/load.py"]},
             {"name": "envoy", "image": envoy[0], "command": ["envoy", "-c", "/load/envoy.yaml"]},
         ]
-        containers[0].update(env=[{"name": "KEY", "value": key}], volumeMounts=mounts)
-        containers[1].update(args=options, volumeMounts=mounts)
+        # Without a request, the callers would get no CPU on a busy machine, and send less.
+        shared = {"volumeMounts": mounts, "resources": {"requests": {"cpu": "200m"}}}
+        containers[0].update(shared, env=[{"name": "KEY", "value": key}])
+        containers[1].update(shared, args=options)
         spec = restricted_pod(
             containers, volumes=[{"name": "files", "configMap": {"name": "load"}}]
         )

@@ -84,7 +84,7 @@ class Release:
         """Prints what explains a failure."""
         commands: Sequence[Sequence[str]] = [
             ["get", "pods", "-o", "wide"],
-            ["get", "events", "--field-selector", "type=Warning"],
+            ["get", "events", "--field-selector", "type=Warning,reason!=Unhealthy"],
             ["logs", "-l", "app.kubernetes.io/instance=tollgate", "--prefix", "--tail=10"],
         ]
         for command in commands:

@@ -16,6 +16,7 @@ use super::groups::RunningGroups;
 use super::inner::NodeInner;
 use super::options::NodeOptions;
 use super::ping::{PING_INTERVAL, member_reports};
+use super::step_down::transfer_all;
 use crate::bootstrap::PeerInfo;
 use crate::events::{self, log};
 use crate::meta::{ClusterSpec, Incarnation};
@@ -195,6 +196,8 @@ async fn remove_self(node: &NodeInner, running: &RunningGroups) {
         if !Census::take(node, running).should_shrink() {
             return;
         }
+        // The others forward no batches to a leader that is no member.
+        transfer_all(running).await;
         let result = submit_change(node, ClusterChange::Remove(name.clone())).await;
         sleep(LEAVE_INTERVAL).await;
         has_left = result.is_ok() || node.is_removed();

@@ -81,6 +81,22 @@ fn scales_down_and_up_again() {
 }
 
 #[test]
+fn leaving_member_first_hands_its_groups_over() {
+    with_five(16, async |nodes, _| {
+        for (group, name) in [(META_GROUP, "d"), (1, "e")] {
+            nodes.node("a").change(ClusterChange::Lead { group, name: name.into() }).await.unwrap();
+        }
+        let watch = wait_until("three members", || {
+            let spec = nodes.node("a").spec().unwrap();
+            let mut leaders = (0..=2).filter_map(|group| nodes.group("a", group).leader());
+            assert!(leaders.all(|(id, _)| spec.member(id).is_some()));
+            spec.members().len() == 3
+        });
+        tokio::join!(stop(&nodes, &["d", "e"]), watch);
+    });
+}
+
+#[test]
 fn eviction_during_scale_down_keeps_majority() {
     for (seed, evicted, rest) in [(4, "a", ["b", "c"]), (5, "b", ["a", "c"]), (6, "c", ["a", "b"])]
     {
