@@ -69,7 +69,7 @@ def run_script(commands: list[str]) -> str:
 
 
 def commands_in(notes: str) -> list[str]:
-    return re.findall(r"^  (\S.*)", notes.partition("NOTES:")[2], re.M)
+    return re.findall(r"^  (\S.*)", notes.partition("NOTES:")[2], re.MULTILINE)
 
 
 def start_client(release: Release, ca_secret: str | None = None) -> None:
@@ -106,7 +106,7 @@ def follow_notes(image: str) -> None:
         started = time.monotonic()
         notes = release.helm("install", *([] if image == DEFAULT_IMAGE else image_values(image)))
         printed = run_script(commands_in(notes))
-        statuses = re.findall(r" (\d{3})$", printed, re.M)
+        statuses = re.findall(r" (\d{3})$", printed, re.MULTILINE)
         expect(statuses == ["200", "200", "429"] and "#link=" in printed, printed)
         print(f"e2e: the first 429 came {time.monotonic() - started:.0f} s after `helm install`")
         release.helm("test")

@@ -37,7 +37,13 @@ def attempt(
     """Runs a command, whatever its exit status."""
     try:
         return subprocess.run(
-            command, input=stdin or "", cwd=cwd, timeout=timeout, capture_output=True, text=True
+            command,
+            input=stdin or "",
+            cwd=cwd,
+            timeout=timeout,
+            capture_output=True,
+            text=True,
+            check=False,
         )
     except FileNotFoundError as error:
         raise Failure(f"cannot run `{command[0]}`: install it, or add it to PATH") from error
@@ -78,8 +84,8 @@ def wait_until(what: str, seconds: float, probe: Callable[[], T | None]) -> T:
 
 def console_blocks(page: Path) -> list[list[str]]:
     """The commands of each `console` block of a page, without their prompts."""
-    blocks = re.findall(r"^```console\n(.*?)^```", page.read_text(), re.M | re.S)
-    return [re.findall(r"^[$#] ((?:.*\\\n)*.*)", block, re.M) for block in blocks]
+    blocks = re.findall(r"^```console\n(.*?)^```", page.read_text(), re.MULTILINE | re.DOTALL)
+    return [re.findall(r"^[$#] ((?:.*\\\n)*.*)", block, re.MULTILINE) for block in blocks]
 
 
 def run_steps(steps: Mapping[str, Callable[[], None]], only: Sequence[str] | None) -> None:
