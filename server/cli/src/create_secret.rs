@@ -3,7 +3,6 @@
 //! The image has no shell and no `kubectl`, and a chart that generates random values gets new ones
 //! at every rendering.
 
-use std::fmt::Write as _;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -13,10 +12,8 @@ use serde_json::{Map, Value, json};
 use super::client::Session;
 use super::error::{CliError, CliResult, next};
 use super::exit::{Cause, Exit};
+use super::init::random_secret;
 use super::output::{print_out, sanitize};
-
-/// Random bytes of a value: as many as the key of an HMAC-SHA-256.
-const VALUE_BYTES: usize = 32;
 
 const AFTER_HELP: &str = "\
 The Helm chart runs this command in a Job. Each value is 32 random bytes in
@@ -62,13 +59,15 @@ fn object_name(text: &str) -> Result<String, String> {
 impl CreateSecretArgs {
     pub(super) fn run(&self) -> CliResult {
         let Self { name, namespace, keys, service_account: dir } = self;
-        let values: Result<Map<_, _>, CliError> =
-            keys.iter().map(|key| Ok((key.clone(), random_value()?.into()))).collect();
+        let values: anyhow::Result<Map<_, _>> =
+            keys.iter().map(|key| Ok((key.clone(), random_secret()?.into()))).collect();
+        let values =
+            values.map_err(|error| CliError::from_error(Cause::Other, &error, next::OWN_HELP))?;
         let secret = json!({
             "apiVersion": "v1",
             "kind": "Secret",
             "metadata": {"name": name},
-            "stringData": values?,
+            "stringData": values,
         });
         let mut session = Session::https(&api_server()?, &dir.join("token"), dir.join("ca.crt"))?;
         let target = format!("/api/v1/namespaces/{namespace}/secrets");
@@ -104,16 +103,4 @@ fn api_server() -> Result<String, CliError> {
     } else {
         format!("https://{host}:{port}")
     })
-}
-
-fn random_value() -> Result<String, CliError> {
-    let mut bytes = [0; VALUE_BYTES];
-    getrandom::fill(&mut bytes).map_err(|error| {
-        let message = format!("cannot get random bytes from the operating system: {error}");
-        CliError::new(Cause::Other, message, next::OWN_HELP)
-    })?;
-    Ok(bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    }))
 }

@@ -136,10 +136,14 @@ fn write_secret(files: &mut NewFiles, path: &Path) -> anyhow::Result<()> {
         output::print_err(&format!("note: keeping the existing secret {name}"));
         return Ok(());
     }
+    files.create_file(path, &format!("{}\n", random_secret()?), 0o600)
+}
+
+/// 32 random bytes, in hexadecimal.
+pub(super) fn random_secret() -> anyhow::Result<String> {
     let mut secret = [0_u8; 32];
     getrandom::fill(&mut secret).context("cannot generate a random secret")?;
-    let hex = secret.map(|byte| format!("{byte:02x}")).concat();
-    files.create_file(path, &format!("{hex}\n"), 0o600)
+    Ok(secret.map(|byte| format!("{byte:02x}")).concat())
 }
 
 /// A path as one argument of a command that the user can paste.
