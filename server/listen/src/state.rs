@@ -3,30 +3,18 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use tollgate_runtime::drain::DrainSignal;
-
-/// Shared by everything that answers a health check.
-#[derive(Clone, Debug)]
+/// Shared by everything that answers a health check. By default, the process is alive and not ready.
+#[derive(Clone, Debug, Default)]
 pub struct HealthState {
     ready: Arc<AtomicBool>,
     forced_unhealthy: Arc<AtomicBool>,
     removed: Arc<AtomicBool>,
     out_of_sync: Arc<AtomicBool>,
-    draining: DrainSignal,
+    /// No `DrainSignal`, which takes a lock: every HTTP request reads this.
+    draining: Arc<AtomicBool>,
 }
 
 impl HealthState {
-    /// Starting: alive, not ready.
-    pub fn starting(draining: DrainSignal) -> Self {
-        Self {
-            ready: Arc::default(),
-            forced_unhealthy: Arc::default(),
-            removed: Arc::default(),
-            out_of_sync: Arc::default(),
-            draining,
-        }
-    }
-
     /// Latches readiness; a drain, removal or being out of sync overrides it.
     pub fn set_ready(&self) {
         self.ready.store(true, Ordering::Release);
@@ -67,8 +55,13 @@ impl HealthState {
         self.out_of_sync.load(Ordering::Acquire)
     }
 
+    /// Notes that the shutdown has begun.
+    pub fn set_draining(&self) {
+        self.draining.store(true, Ordering::Release);
+    }
+
     /// Whether the process takes no new work.
     pub fn is_draining(&self) -> bool {
-        self.draining.has_started()
+        self.draining.load(Ordering::Acquire)
     }
 }

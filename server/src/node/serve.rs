@@ -80,7 +80,7 @@ pub(super) async fn serve(
     // Before reporting ready, so that an early signal is not lost.
     let mut signals = start.early_exit.listen()?;
     let shutdown = Shutdown::default();
-    let state = HealthState::starting(shutdown.announced.watch());
+    let state = shutdown.state.clone();
     let health = initial_health(start.health, &decider, &state).await;
     let Sockets { decide, http, admin, edge, admin_socket, addresses, hot_restart } = sockets;
     let budget = start.budget;
@@ -133,7 +133,7 @@ pub(super) async fn serve(
     tokio::select! {
         result = result => result?,
         result = accept_operators(&acceptors, admin, shutdown.handed_over.watch()) => result?,
-        result = ticker.run(may_start_cold) => result?,
+        () = ticker.run(may_start_cold, &shutdown.removed) => {}
         // In the ticker's task, so that a hung ledger stops it too.
         () = systemd::feed_watchdog() => {}
         () = reload.run() => {}
@@ -162,6 +162,9 @@ async fn finish(
     shutdown::join(signals, || operators.join()).await?;
     shutdown::wait(signals, telemetry.finish()).await?;
     log!(events::DRAINED, "shutdown complete");
+    // The exit status makes a supervisor start the process again.
+    let is_removed = shutdown.removed.watch().has_started();
+    anyhow::ensure!(!is_removed, "the cluster has removed this member; start it again to rejoin");
     Ok(())
 }
 

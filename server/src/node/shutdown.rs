@@ -11,6 +11,7 @@
 use std::time::Duration;
 
 use tollgate_cluster::ReplicatedLedger;
+use tollgate_listen::state::HealthState;
 use tollgate_runtime::drain::{Drain, ShutdownSignal, Signals};
 use tollgate_runtime::systemd;
 use tollgate_service::grpc::Health;
@@ -29,7 +30,9 @@ pub(super) struct Shutdown {
     pub(super) admin_socket: Drain,
     /// The other process has taken over and serves operators.
     pub(super) handed_over: Drain,
-    pub(super) announced: Drain,
+    /// The cluster has removed this member, which can rejoin only as a new process.
+    pub(super) removed: Drain,
+    pub(super) state: HealthState,
     pub(super) callers: Drain,
     pub(super) operators: Drain,
 }
@@ -41,7 +44,7 @@ impl Shutdown {
         self.admin_socket.start();
     }
 
-    /// Waits for a signal or hot restart, then runs shutdown until callers are no longer accepted.
+    /// Waits for a reason to stop, then runs shutdown until callers are no longer accepted.
     pub(super) async fn run(
         &self,
         signals: &mut Signals,
@@ -70,6 +73,11 @@ impl Shutdown {
                 self.callers.start();
                 return Ok(());
             }
+            // Without a notice, because the node can decide nothing in that time.
+            () = self.removed.watch().started() => {
+                self.close(acceptors);
+                return Ok(());
+            }
         };
         // A person waits at a terminal. An orchestrator waits in any case, and for its callers this
         // node may still be the one to connect to.
@@ -82,13 +90,18 @@ impl Shutdown {
         let (signal, notice_ms) = (received.name(), notice.as_millis());
         log!(events::DRAINING, signal, notice_ms, "shutting down; health checks now fail");
         systemd::stopping();
-        self.announced.start();
+        self.state.set_draining();
         cluster.into_iter().for_each(ReplicatedLedger::start_draining);
         health.stop().await;
         tokio::select! {
             () = tokio::time::sleep(notice) => {}
             received = signals.next() => force_exit(received),
         }
+        self.close(acceptors);
+        Ok(())
+    }
+
+    fn close(&self, acceptors: &Acceptors) {
         let connections = acceptors.caller_connections();
         log!(
             events::CLOSING,
@@ -96,7 +109,6 @@ impl Shutdown {
             "closing the listeners and finishing the requests in flight"
         );
         self.callers.start();
-        Ok(())
     }
 }
 

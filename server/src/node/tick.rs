@@ -5,6 +5,7 @@ use std::time::Duration;
 use tollgate_cluster::ReplicatedLedger;
 use tollgate_listen::state::HealthState;
 use tollgate_registry::Registry;
+use tollgate_runtime::drain::Drain;
 use tollgate_service::decide::Decider;
 use tollgate_service::grpc::Health;
 use tollgate_telemetry::metrics::EndpointGauges;
@@ -37,8 +38,8 @@ impl<'a> Ticker<'a> {
         Self { decider, cluster, registry, acceptors, health, state }
     }
 
-    /// Ends only if the process must exit, so that its supervisor starts it again.
-    pub(super) async fn run(self, may_start_cold: bool) -> anyhow::Result<()> {
+    /// Never returns. Starts `removed` if the process must exit to rejoin its cluster.
+    pub(super) async fn run(self, may_start_cold: bool, removed: &Drain) {
         let Self { decider, cluster, registry, acceptors, health, state } = self;
         let mut interval = tokio::time::interval(TICK);
         interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
@@ -57,12 +58,12 @@ impl<'a> Ticker<'a> {
             if state.is_draining() || state.is_removed() {
                 continue;
             }
-            if cluster.is_some_and(ReplicatedLedger::needs_restart) {
-                anyhow::bail!("the cluster has removed this member; start it again to rejoin");
-            }
             if cluster.is_some_and(ReplicatedLedger::is_removed) {
                 state.set_removed();
                 health.stop().await;
+                if cluster.is_some_and(ReplicatedLedger::needs_restart) {
+                    removed.start();
+                }
                 continue;
             }
             let is_serving = || !state.is_out_of_sync() && !state.is_forced_unhealthy();

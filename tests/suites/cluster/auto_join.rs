@@ -62,6 +62,7 @@ async fn unlisted_process_joins_and_leaves() -> anyhow::Result<()> {
     wait_member_count(&cluster, NAMES.len()).await?;
     process.signal(Signal::Continue)?;
     ensure!(process.wait_exit(TIMEOUT).await?.code() == Some(1), "{}", process.log_tail());
+    ensure!(process.log_tail().contains("shutdown complete"), "{}", process.log_tail());
 
     let (_process, third) = join(&cluster).await?;
     ensure!([first, second, third] == [200, 200, 429], "{first}, {second}, {third}");
