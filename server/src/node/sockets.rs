@@ -55,17 +55,7 @@ impl Sockets {
         admin: TcpListener,
         admin_socket: Option<AdminSocket>,
     ) -> anyhow::Result<Self> {
-        let listeners = &config.listeners;
-        let decide = match (&listeners.decide_socket, listeners.decide) {
-            (Some(path), _) => {
-                let socket = UnixSocket::bind(path, DECIDE_SOCKET_MODE);
-                Some(Listener::Unix(socket.context("listeners.grpc.socket")?))
-            }
-            (None, Some(address)) => Some(bind("grpc", address)?.into()),
-            (None, None) => None,
-        };
-        let http = listeners.http.map(|address| bind("http", address)).transpose()?;
-        let edge = bind_edge(config, None)?;
+        let CallerSockets { decide, http, edge } = CallerSockets::bind(config)?;
         let addresses = Addresses {
             edge: local_addrs(&edge)?,
             decide: decide.as_ref().map(Listener::local_address).transpose()?,
@@ -108,6 +98,29 @@ impl Sockets {
     }
 }
 
+/// A node's sockets for callers.
+pub(super) struct CallerSockets {
+    decide: Option<Listener>,
+    http: Option<TcpListener>,
+    edge: Vec<TcpListener>,
+}
+
+impl CallerSockets {
+    pub(super) fn bind(config: &Config) -> anyhow::Result<Self> {
+        let listeners = &config.listeners;
+        let decide = match (&listeners.decide_socket, listeners.decide) {
+            (Some(path), _) => {
+                let socket = UnixSocket::bind(path, DECIDE_SOCKET_MODE);
+                Some(Listener::Unix(socket.context("listeners.grpc.socket")?))
+            }
+            (None, Some(address)) => Some(bind("grpc", address)?.into()),
+            (None, None) => None,
+        };
+        let http = listeners.http.map(|address| bind("http", address)).transpose()?;
+        Ok(Self { decide, http, edge: bind_edge(config, None)? })
+    }
+}
+
 /// Binds the operators' listener, which answers before the others do.
 pub(super) fn bind_admin(
     config: &Config,
@@ -116,16 +129,6 @@ pub(super) fn bind_admin(
     let address = config.listeners.admin;
     let inherited = inherited.and_then(|inherited| inherited.admin.take(address));
     inherited.map_or_else(|| bind("admin", address), Ok)
-}
-
-/// Fails if an address for callers is taken. The sockets close again: callers of a member that
-/// waits for its peers must be refused, not queued.
-pub(super) fn check_addresses(config: &Config) -> anyhow::Result<()> {
-    let listeners = &config.listeners;
-    let decide = listeners.decide.filter(|_| listeners.decide_socket.is_none());
-    decide.map(|address| bind("grpc", address)).transpose()?;
-    listeners.http.map(|address| bind("http", address)).transpose()?;
-    bind_edge(config, None).map(drop)
 }
 
 /// Binds the admin socket of a node.

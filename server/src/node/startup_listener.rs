@@ -151,7 +151,8 @@ pub(super) fn join_cluster(
     }
     if systemd::is_supervised() {
         // systemd considers a member started before it has joined, and would miss a later error.
-        sockets::check_addresses(config)?;
+        // The sockets close again: callers must be refused meanwhile, not queued.
+        drop(sockets::CallerSockets::bind(config)?);
     }
     let progress = JoinProgress::default();
     let listener = StartupListener::open(early, config, budget, clock, &progress)?;
