@@ -52,10 +52,15 @@ impl Chart {
         Ok(Some(Self { helm, python, dir: tempfile::tempdir()? }))
     }
 
-    /// In YAML, the release's name is a boolean and its namespace a number, unless quoted.
     fn template(&self, values: &str) -> anyhow::Result<Output> {
+        self.helm(["template", "--kube-version=1.29"], values)
+    }
+
+    /// In YAML, the release's name is a boolean and its namespace a number, unless quoted.
+    fn helm(&self, command: [&str; 2], values: &str) -> anyhow::Result<Output> {
         let mut helm = Command::new(&self.helm);
-        helm.args(["template", "n", "--namespace=1", "--kube-version=1.29", "--set", values]);
+        helm.env("KUBECONFIG", self.dir.path().join("none"));
+        helm.args(command).args(["n", "--namespace=1", "--set", values]);
         helm.arg("--set-json").arg(format!("config={}", CONFIG.parse::<Value>()?));
         Ok(helm.arg(deploy_dir().join("helm/tollgate")).output()?)
     }
@@ -230,6 +235,28 @@ fn ineffective_values_are_rejected() -> anyhow::Result<()> {
         let output = chart.template(values)?;
         let printed = String::from_utf8_lossy(&output.stderr);
         ensure!(!output.status.success() && printed.contains(expected), "{values}: {printed}");
+    }
+    Ok(())
+}
+
+#[test]
+fn notes_warn_of_values_without_effect() -> anyhow::Result<()> {
+    let Some(chart) = Chart::or_skip("notes_warn_of_values_without_effect")? else { return Ok(()) };
+    for (values, expected) in [
+        ("replicas=3", None),
+        (VARIANTS[3], None),
+        ("config.node.shutdown_delay=15s", None),
+        ("config.node.shutdown_delay=1m30s", Some("at least 120")),
+        ("edge.service.type=LoadBalancer", Some("edge.enabled")),
+        ("config.agent.max_staleness=1m", Some("agent.namespaces")),
+        ("persistence.enabled=false,persistence.storageClass=a", Some("persistence.enabled")),
+    ] {
+        let output = chart.helm(["install", "--dry-run=client"], values)?;
+        let printed = String::from_utf8_lossy(&output.stdout);
+        let warning = printed.lines().find(|line| line.starts_with("Warning: "));
+        let is_expected =
+            expected.map_or(warning.is_none(), |text| warning.is_some_and(|it| it.contains(text)));
+        ensure!(output.status.success() && is_expected, "{values}: {output:?}");
     }
     Ok(())
 }

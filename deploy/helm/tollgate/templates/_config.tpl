@@ -33,6 +33,28 @@
 {{- end -}}
 {{- end -}}
 
+{{/* One warning per line. These are no errors, because an overlay may turn a feature off. */}}
+{{- define "tollgate.warnings" -}}
+{{- with .Values.edge }}
+{{- if and (not .enabled) (or .autoscaling.enabled .tlsSecretName .tokenSecretName .podAnnotations .podLabels .affinity .service.annotations (ne .service.type "ClusterIP") (ne (int .replicas) 2)) }}
+the values under `edge` have no effect without `edge.enabled: true`
+{{- end }}
+{{- end }}
+{{- if and .Values.config.agent (not .Values.agent.namespaces) }}
+`config.agent` has no effect without `agent.namespaces`
+{{- end }}
+{{- if and .Values.persistence.storageClass (not .Values.persistence.enabled) }}
+`persistence.storageClass` has no effect without `persistence.enabled: true`
+{{- end }}
+{{- $node := .Values.config.node | default dict }}
+{{- $delay := $node.shutdown_delay | default $node.drain_notice | default "5s" | toString }}
+{{- $start := toDate "2006" "2000" }}
+{{- $needed := sub (dateModify (replace "min" "m" $delay) $start | unixEpoch) (unixEpoch $start) | add 30 }}
+{{- if lt (int .Values.terminationGracePeriodSeconds) $needed }}
+with a `shutdown_delay` of {{ $delay }}, Kubernetes may kill pods that have requests in flight; set `terminationGracePeriodSeconds` to at least {{ $needed }}
+{{- end }}
+{{- end -}}
+
 {{/* Whether the chart adds the limit `example`. */}}
 {{- define "tollgate.hasExample" -}}
 {{- with .Values.config }}{{ if not (or .limits .ratelimit_files (dig "ratelimit" "xds" false .)) }}true{{ end }}{{ else }}true{{ end -}}
