@@ -33,10 +33,11 @@ def envoy_config() -> str:
 class Disruptions:
     def __init__(self, release: Release, image: str) -> None:
         self.release = release
-        self.rows = [["event", *CALLERS, "over the limit", "seconds"]]
+        self.rows = [["event", *CALLERS, "over the limit", "slowest call", "seconds"]]
         self.calls: Counter[str] = Counter()
         self.failed: Counter[str] = Counter()
         self.errors: list[str] = []
+        self.slowest_seconds = 0.0
         release.helm("install", "-f", str(HERE / "load-values.yaml"), *image_values(image))
         release.wait_members(3)
         release.wait_rollout("deployment/tollgate-edge")
@@ -69,6 +70,7 @@ class Disruptions:
         for name, tally in report["callers"].items():
             self.calls[name] += tally["calls"]
             self.failed[name] += tally["failed"]
+            self.slowest_seconds = max(self.slowest_seconds, tally["slowest_seconds"])
             self.errors += [f"{name}: {error}" for error in tally["errors"]]
         return report
 
@@ -97,6 +99,7 @@ class Disruptions:
         """Adds the table's row for what happens in the block, and checks it."""
         self.report()
         self.calls, self.failed, self.errors = Counter(), Counter(), []
+        self.slowest_seconds = 0
         started = time.monotonic()
         yield
         report = self.wait_steady()
@@ -105,7 +108,8 @@ class Disruptions:
         if may_fail:
             took = f"calls work {seconds - report['seconds_since_failure']:.1f} s after the command"
         cells = [f"{self.failed[caller]} of {self.calls[caller]}" for caller in CALLERS]
-        self.rows.append([name, *cells, str(report["over_limit"]), took])
+        slowest = f"{self.slowest_seconds * 1000:.0f} ms"
+        self.rows.append([name, *cells, str(report["over_limit"]), slowest, took])
         expect(report["over_limit"] == 0, f"{report['over_limit']} hits beyond a limit passed")
         for caller, acknowledged in report["acknowledged"].items():
             used = self.used(caller)

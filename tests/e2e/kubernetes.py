@@ -2,6 +2,7 @@
 
 The cluster needs three schedulable machines, a default StorageClass and both images. The tests
 create and delete the namespaces `tollgate` and `tollgate-e2e-*`, and cordon one machine briefly.
+Keep the machines otherwise idle: a node that lacks CPU for a second fails its calls in flight.
 """
 
 from __future__ import annotations

@@ -27,6 +27,7 @@ CALLS_PER_USER = 8
 class Tally:
     calls: int = 0
     failed: int = 0
+    slowest_seconds: float = 0
     errors: list[str] = field(default_factory=list)
 
 
@@ -45,6 +46,7 @@ class Caller:
 
     def call(self, path: str, headers: dict[str, str], body: str | None, expected: set[int]) -> int:
         global last_failure
+        started = time.monotonic()
         try:
             self.connection.request("POST" if body else "GET", path, body, headers)
             response = self.connection.getresponse()
@@ -56,6 +58,7 @@ class Caller:
         with lock:
             tally = tallies.setdefault(self.name, Tally())
             tally.calls += 1
+            tally.slowest_seconds = max(tally.slowest_seconds, time.monotonic() - started)
             if status not in expected:
                 tally.failed += 1
                 last_failure = time.monotonic()
