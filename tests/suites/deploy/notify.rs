@@ -88,6 +88,24 @@ async fn node_reports_start_reload_and_stop() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+async fn stopping_node_reports_no_reload() -> anyhow::Result<()> {
+    let manager = Manager::bind()?;
+    let builder = Tollgate::builder().env("NOTIFY_SOCKET", &manager.path());
+    let mut node = builder.shutdown_delay("10m").start().await?;
+    node.process().signal(Signal::Terminate)?;
+    manager.expect("STOPPING=1").await?;
+
+    node.replace_config("limits: 7")?;
+    node.process().signal(Signal::Hangup)?;
+    node.wait_events("config_rejected", 1).await?;
+    node.kill()?;
+    UnixDatagram::unbound()?.send_to(b"END=1", manager.path()).await?;
+    let next = manager.expect("=1").await?;
+    ensure!(next == "END=1", "{next}");
+    Ok(())
+}
+
+#[tokio::test]
 async fn waiting_member_is_ready_and_survives_reload() -> anyhow::Result<()> {
     let (manager, ports) = (Manager::bind()?, ports()?);
     let mut process = manager.start_member(&ports, "127.0.0.1:0")?;
