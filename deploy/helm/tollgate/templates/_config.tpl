@@ -33,7 +33,7 @@
 {{- end -}}
 {{- end -}}
 
-{{/* One warning per line. These are no errors, because an overlay may turn a feature off. */}}
+{{/* One warning per line. These are not errors, because an overlay may turn a feature off. */}}
 {{- define "tollgate.warnings" -}}
 {{- with .Values.edge }}
 {{- if and (not .enabled) (or .autoscaling.enabled .tlsSecretName .tokenSecretName .podAnnotations .podLabels .affinity .service.annotations (ne .service.type "ClusterIP") (ne (int .replicas) 2)) }}
@@ -48,6 +48,7 @@ the values under `edge` have no effect without `edge.enabled: true`
 {{- end }}
 {{- $node := .Values.config.node | default dict }}
 {{- $delay := $node.shutdown_delay | default $node.drain_notice | default "5s" | toString }}
+{{- /* Helm can parse a duration only by adding it to a date. */}}
 {{- $start := toDate "2006" "2000" }}
 {{- $needed := sub (dateModify (replace "min" "m" $delay) $start | unixEpoch) (unixEpoch $start) | add 30 }}
 {{- if lt (int .Values.terminationGracePeriodSeconds) $needed }}
