@@ -64,6 +64,21 @@ impl CredentialSource {
         }
     }
 
+    /// Whether the credential follows this scheme in a header.
+    pub fn has_scheme(&self, name: &str) -> bool {
+        matches!(self, Self::Header { scheme: Some(own), .. } if own.eq_ignore_ascii_case(name))
+    }
+
+    /// Whether both can find the same credential.
+    pub fn overlaps(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Header { name, scheme: Some(scheme) }, Self::Header { name: theirs, .. }) => {
+                name == theirs && other.has_scheme(scheme)
+            }
+            _ => self == other,
+        }
+    }
+
     /// The credential's carrier, so that it can be stripped before forwarding.
     pub fn carrier<'a>(&'a self, request: &AuthRequest<'a>) -> Option<Carrier<'a>> {
         match self {

@@ -61,8 +61,7 @@ tollgate_core::declare_errors! {
         /// The request has a header that only the proxy may set, or names one in `Connection`. The
         /// message names the header.
         Reserved = 400 "reserved_header",
-        /// The credential is missing or invalid. `WWW-Authenticate` is set if the route accepts
-        /// JWTs (RFC 6750).
+        /// The credential is missing or invalid. `WWW-Authenticate` says what the route accepts.
         Unauthenticated = 401 "unauthenticated",
         /// The route or its policy denies the request, or the API key is suspended or revoked.
         Forbidden = 403 "forbidden",
@@ -73,7 +72,7 @@ tollgate_core::declare_errors! {
         /// A limit is exhausted, or the address has sent too many invalid API keys. `Retry-After`
         /// says when to retry.
         Limited = 429 "rate_limited",
-        /// A JWKS, the counter store or the nodes are unavailable. For counters, `on_unavailable`
+        /// A JWKS, an issuer, the counter store or the nodes are unavailable. For counters, `on_unavailable`
         /// of the limit and the route applies.
         Unavailable = 503 "unavailable",
         /// Tollgate has a bug.

@@ -17,6 +17,9 @@ tollgate_runtime::declare_events! {
         /// A fetched JWKS has no usable key, so all JWTs of the provider are rejected. Action:
         /// Check the issuer's keys, `keys.url` and the event `auth_key_left_out`.
         pub(crate) AUTH_KEYS_WITHDRAWN = WARN "auth_keys_withdrawn" [provider, left_out],
+        /// A call to an issuer's introspection endpoint failed. Repeats are logged ever more
+        /// rarely. Action: Check the issuer, and the provider's `url`, `client` and `ca`.
+        pub(crate) INTROSPECTION_FAILED = WARN "introspection_failed" [provider, error, failures],
         /// An identity header was omitted because its value exceeds 4096 bytes. Logged once per
         /// route, header and configuration. Action: Shorten the claim, or set `forward: true` and
         /// read the JWT in the upstream.

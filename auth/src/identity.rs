@@ -1,6 +1,7 @@
 //! The authenticated identity.
 
 mod client;
+mod merge;
 
 use std::fmt;
 use std::sync::Arc;
@@ -34,7 +35,7 @@ pub struct Identity {
     pub record: Option<Arc<Client>>,
     /// No credential was presented, and the route allows that.
     pub is_anonymous: bool,
-    /// All JWT claims; `None` for other credentials.
+    /// All claims of a token; `None` for other credentials.
     pub claims: Option<Arc<Claims>>,
     /// Fields that are empty because their claim has an unusable value.
     pub unusable: Vec<UnusableClaim>,

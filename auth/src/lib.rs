@@ -16,6 +16,7 @@ mod denial;
 pub mod events;
 mod http;
 mod identity;
+pub mod introspection;
 mod issuer;
 pub mod jwks;
 pub mod jwt;

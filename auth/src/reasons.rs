@@ -70,6 +70,20 @@ declare_errors! {
         CERTIFICATE_WITHOUT_NAME = 401 "certificate_without_name",
         /// The API key has expired. `tollgate keys update` changes its expiry.
         EXPIRED_KEY = 401 "expired_key",
+        /// The token is an API key, another issuer's JWT, too long, or lacks the provider's
+        /// `prefixes`. It was not sent to the issuer.
+        FOREIGN_TOKEN = 401 "foreign_token",
+        /// The issuer says that the token is not active: unknown, expired or revoked. Keycloak also
+        /// says so if the token's audience lacks the provider's `client.id`.
+        INACTIVE_TOKEN = 401 "inactive_token",
+        /// The issuer says that the token is an ID token, a refresh token or of another type. Send
+        /// an access token.
+        NOT_ACCESS_TOKEN = 401 "not_access_token",
+        /// The introspection response has another `iss` than the provider's `issuer`.
+        OTHER_ISSUER = 401 "other_issuer",
+        /// The introspection response has no `token_type`, as for a refresh token. If the issuer
+        /// never sends it, set `require_type: false`.
+        UNTYPED_TOKEN = 401 "untyped_token",
         /// The API key is too long.
         KEY_TOO_LONG = 401 "long",
         /// The request has no credential that the route accepts. Check the route's `auth` and
@@ -129,6 +143,12 @@ declare_errors! {
         NOT_JUDGED = 500 "not_judged",
         /// The evaluation panicked. Report a bug.
         PANIC = 500 "panic",
+        /// The issuer did not answer for this token; a node's event `introspection_failed` has the
+        /// cause. A standalone edge calls no issuer.
+        INTROSPECTION_FAILED = 503 "introspection_failed",
+        /// Invalid tokens have exceeded the provider's `invalid_token_rate`, or too many tokens
+        /// wait for the issuer.
+        INTROSPECTION_THROTTLED = 503 "introspection_throttled",
         /// No JWKS fetch has succeeded yet. Check the issuer and `keys.url`.
         KEYS_NOT_FETCHED = 503 "keys_not_fetched",
         /// The JWT's `kid` is unknown, and refetching the JWKS failed. See the event

@@ -26,6 +26,8 @@ pub enum Requirement {
     /// Every requirement must be met. The first supplies the identity; the others fill in a missing
     /// user, email, client and claims.
     All(Vec<Requirement>),
+    /// Like `All`, but each of these fields comes from the requirement at its index.
+    AllFrom(Vec<Requirement>, Box<[(IdentityField, usize)]>),
     /// The inner requirement, or this identity if no credential is presented.
     Optional(Box<Requirement>, Arc<Identity>),
 }
@@ -52,7 +54,7 @@ impl Requirement {
     fn add_providers(&self, all: &mut Vec<usize>) {
         match self {
             Self::Provider(provider) => all.push(*provider),
-            Self::Any(each) | Self::All(each) => {
+            Self::Any(each) | Self::All(each) | Self::AllFrom(each, _) => {
                 each.iter().for_each(|one| one.add_providers(all));
             }
             Self::Optional(one, _) => one.add_providers(all),
@@ -64,7 +66,8 @@ impl Requirement {
         match self {
             Self::Provider(provider) => outcome_of(*provider),
             Self::Any(each) => any(each.iter().map(|one| one.evaluate(outcome_of))),
-            Self::All(each) => all(each.iter().map(|one| one.evaluate(outcome_of))),
+            Self::All(each) => all(each.iter().map(|one| one.evaluate(outcome_of)), &[]),
+            Self::AllFrom(each, from) => all(each.iter().map(|it| it.evaluate(outcome_of)), from),
             Self::Optional(one, anonymous) => match one.evaluate(outcome_of) {
                 AuthnOutcome { result: AuthnResult::Missing, is_ambient } => AuthnOutcome {
                     result: AuthnResult::Verified(Arc::clone(anonymous)),
@@ -91,13 +94,16 @@ fn any(each: impl Iterator<Item = AuthnOutcome>) -> AuthnOutcome {
     best.unwrap_or(AuthnOutcome { result: AuthnResult::Missing, is_ambient: false })
 }
 
-fn all(each: impl Iterator<Item = AuthnOutcome>) -> AuthnOutcome {
+fn all(
+    each: impl Iterator<Item = AuthnOutcome>,
+    sources: &[(IdentityField, usize)],
+) -> AuthnOutcome {
     let each: Vec<_> = each.collect();
     let is_ambient = each.iter().all(|one| one.is_ambient);
     let worst = each.iter().max_by_key(|one| severity(&one.result));
     let result = match worst.map(|worst| &worst.result) {
         None => AuthnResult::Missing,
-        Some(AuthnResult::Verified(_)) => AuthnResult::Verified(merge_identities(&each)),
+        Some(AuthnResult::Verified(_)) => AuthnResult::Verified(merge_identities(&each, sources)),
         Some(worst) => worst.clone(),
     };
     AuthnOutcome { result, is_ambient }
@@ -112,41 +118,15 @@ const fn severity(result: &AuthnResult) -> u8 {
     }
 }
 
-fn merge_identities(each: &[AuthnOutcome]) -> Arc<Identity> {
-    let mut verified = each.iter().filter_map(|one| match &one.result {
+fn merge_identities(each: &[AuthnOutcome], sources: &[(IdentityField, usize)]) -> Arc<Identity> {
+    let verified = each.iter().filter_map(|one| match &one.result {
         AuthnResult::Verified(identity) => Some(identity),
         _ => None,
     });
-    let Some(first) = verified.next() else { return Arc::default() };
-    let mut merged = Identity::clone(first);
-    for other in verified {
-        let fill = |own: &mut Option<Box<str>>, others: &Option<Box<str>>| {
-            if own.is_none() {
-                own.clone_from(others);
-            }
-        };
-        fill(&mut merged.user, &other.user);
-        fill(&mut merged.email, &other.email);
-        // The tier and overrides follow the client.
-        if merged.client.is_none() && other.client.is_some() {
-            fill(&mut merged.tier, &other.tier);
-            merged.overrides.clone_from(&other.overrides);
-        }
-        fill(&mut merged.client, &other.client);
-        if merged.claims.is_none() {
-            merged.claims.clone_from(&other.claims);
-        }
-        let is_needed = |field| match field {
-            IdentityField::User => merged.user.is_none(),
-            IdentityField::Email => merged.email.is_none(),
-            IdentityField::Client => merged.client.is_none(),
-            IdentityField::Tier => {
-                first.client.is_none() && other.client.is_some() && merged.tier.is_none()
-            }
-            IdentityField::Roles | IdentityField::Scopes => false,
-        };
-        let unusable = other.unusable.iter().filter(|unusable| is_needed(unusable.field));
-        merged.unusable.extend(unusable.cloned());
+    let verified: Vec<_> = verified.collect();
+    let mut merged = Identity::merge(&verified);
+    for (field, source) in sources {
+        verified.get(*source).into_iter().for_each(|source| merged.take(*field, source));
     }
     Arc::new(merged)
 }

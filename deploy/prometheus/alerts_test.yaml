@@ -286,6 +286,23 @@ tests:
       - {series: 'tollgate_tls_certificate_not_after_timestamp_seconds{job="t", listener="admin"}', values: 1296000x20}
     alert_rule_test: [{alertname: TollgateCertificateExpiring, eval_time: 11m, exp_alerts: []}]
 
+  - name: TollgateAcmeFailing fires when orders fail, a host is missing or a renewal is overdue
+    interval: 1m
+    input_series:
+      - {series: 'tollgate_acme_failures{instance="a"}', values: 2x80}
+      - {series: 'tollgate_acme_hosts_missing{instance="b"}', values: 1x80}
+      - {series: 'tollgate_acme_renewal_timestamp_seconds{instance="c"}', values: 0x80}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="TollgateAcmeFailing", alertstate="firing"})
+        eval_time: 78m
+        exp_samples: [{labels: '{}', value: 3}]
+  - name: TollgateAcmeFailing is silent when a later attempt succeeds
+    interval: 1m
+    input_series:
+      - {series: 'tollgate_acme_failures{instance="a"}', values: 1x5 0x20}
+      - {series: 'tollgate_acme_renewal_timestamp_seconds{instance="a"}', values: 86400x25}
+    alert_rule_test: [{alertname: TollgateAcmeFailing, eval_time: 16m, exp_alerts: []}]
+
   - name: TollgateTelemetryDropping fires when spans keep being lost
     interval: 1m
     input_series:

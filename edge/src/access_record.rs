@@ -31,6 +31,24 @@ pub trait RequestObserver {
 
     /// Called when a request finishes.
     fn on_complete(&self, record: &AccessRecord);
+
+    /// Called when the copy of a request finishes or is dropped.
+    fn on_mirror(&self, _route: &str, _result: MirrorResult) {}
+}
+
+/// What became of the copy of a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MirrorResult {
+    /// The mirror responded.
+    Status(StatusCode),
+    /// The mirror did not respond.
+    Failed,
+    /// Dropped, because too many copies are in flight.
+    Overflow,
+    /// Dropped, because the mirror has no healthy endpoint.
+    Unhealthy,
+    /// Dropped, because the body is too long, or was incomplete when the response began.
+    Body,
 }
 
 /// The no-op observer.

@@ -13,6 +13,7 @@ use tollgate_core::route::Match;
 use crate::cache_policy::{CachePolicy, ResponseScope};
 use crate::decide::Allowed;
 use crate::header_value::value;
+use crate::headers::cache_control::directives;
 use crate::headers::edits::HeaderEdits;
 use crate::headers::{join_vary, remove_if};
 use crate::route_table::{Action, Route};
@@ -47,6 +48,7 @@ impl CachePolicy {
         } else if transforms().flat_map(|transform| &transform.request).any(BodyEdits::is_personal)
             || forwards().flat_map(|forward| &forward.query).any(|edits| edits.is_personal())
             || legs.iter().any(|leg| leg.target.is_personal())
+            || legs.iter().flat_map(|leg| &leg.request).any(BodyEdits::is_personal)
             || route.response_headers.is_personal()
         {
             ResponseScope::Caller
@@ -195,23 +197,6 @@ fn states_audience(headers: &HeaderMap) -> bool {
 
 fn forbids_sharing(directive: &str) -> bool {
     ["private", "no-store"].iter().any(|name| directive.eq_ignore_ascii_case(name))
-}
-
-/// The directives of all `Cache-Control` lines.
-fn directives(headers: &HeaderMap) -> impl Iterator<Item = &str> {
-    let lines = headers.get_all(CACHE_CONTROL).iter().filter_map(|line| line.to_str().ok());
-    lines.flat_map(split_directives)
-}
-
-/// The directives of one line. A comma in a quoted string separates none (RFC 9110 §5.6.4).
-pub(crate) fn split_directives(line: &str) -> impl Iterator<Item = &str> {
-    let (mut is_quoted, mut is_escaped) = (false, false);
-    let all = line.split(move |letter| {
-        is_quoted ^= letter == '"' && !is_escaped;
-        is_escaped = letter == '\\' && is_quoted && !is_escaped;
-        letter == ',' && !is_quoted
-    });
-    all.map(str::trim).filter(|directive| !directive.is_empty())
 }
 
 fn has_name(directive: &str, name: &str) -> bool {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use tollgate_core::route::HostPattern;
 use tollgate_runtime::connections;
 
+use crate::acme_challenge::AcmeChallenges;
 use crate::codes;
 use crate::failure::EdgeError;
 use crate::proxies::TrustedProxies;
@@ -30,6 +31,8 @@ pub struct Downstream {
     pub trusted_proxies: Option<Arc<TrustedProxies>>,
     /// The HTTPS redirect, if TLS is required.
     pub to_https: Option<HttpsRedirect>,
+    /// The open ACME challenges, if the edge obtains a certificate.
+    pub challenges: Option<Arc<dyn AcmeChallenges>>,
     /// The handle that marks its connection as in use.
     pub handle: connections::Connection,
 }

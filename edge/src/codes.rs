@@ -80,6 +80,8 @@ declare_errors! {
         ANSWER_ENCODING = 502 "answer_encoding",
         /// The response to transform or compose is invalid JSON or too complex.
         ANSWER_NOT_JSON = 502 "answer_not_json",
+        /// The result of a subrequest with `join` is not a list. Set its `response_body.unwrap`.
+        ANSWER_NOT_LIST = 502 "answer_not_list",
         /// A subrequest's upstream returned a status that is neither a success nor an error, such
         /// as a redirect.
         ANSWER_STATUS = 502 "answer_status",

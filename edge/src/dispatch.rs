@@ -21,8 +21,8 @@ use crate::response::ResponseBody;
 use crate::route_table::{Fallback, Forward, ResponseTimeout};
 use crate::traffic_split::{Sender, VersionSample};
 use crate::upstream::{
-    AttemptLog, BreakerPermit, Call, Caller, NotCounted, RequestHead, RouteCircuit, TimeoutSource,
-    Upload, UpstreamError, outcome,
+    AttemptLog, BreakerPermit, Call, Caller, CircuitBreaker, HasBreaker as _, NotCounted,
+    RequestHead, RouteCircuit, TimeoutSource, Upload, UpstreamError,
 };
 
 /// Request options that apply to whichever service is chosen.
@@ -57,6 +57,7 @@ impl<'a> Dispatch<'a> {
             trailers,
             interim,
             has_fallback,
+            sticky_endpoint: None,
         }
     }
 }
@@ -92,7 +93,9 @@ impl<D: Decide> Edge<D> {
             headers: &HeaderLines(headers),
             preferred_version: allowed.preferred_version.as_deref(),
         };
-        let Some(chosen) = versions.choose(&sender, self.upstreams.next_random()) else {
+        let random = self.upstreams.next_random();
+        let Some(chosen) = forward.choose_version(&sender, random, || self.clock.monotonic())
+        else {
             return &forward.service;
         };
         *sample = versions.sample(&chosen, &sender, &*self.clock).map(Box::new);
@@ -116,7 +119,11 @@ impl<D: Decide> Edge<D> {
         let has_waited_out = matches!(result, Err(UpstreamError::Deadline));
         let Some(mut permit) = admitted.permit.take_if(|_| !has_waited_out) else { return result };
         let has_more = result.as_ref().is_ok_and(|response| !response.body().is_end_stream());
-        permit.report(route_outcome(&result), has_more, self.clock.monotonic());
+        permit.report(
+            route_outcome(&result, permit.target.breaker()),
+            has_more,
+            self.clock.monotonic(),
+        );
         result.map(|response| response.map(|body| body.with_permit(permit)))
     }
 
@@ -175,10 +182,13 @@ impl Drop for AttemptGuard<'_> {
 }
 
 /// Classifies a result for the route's breaker.
-fn route_outcome(result: &Result<Response<ResponseBody>, UpstreamError>) -> Outcome {
+fn route_outcome(
+    result: &Result<Response<ResponseBody>, UpstreamError>,
+    breaker: &CircuitBreaker,
+) -> Outcome {
     match result {
         Ok(response) if response.extensions().get::<NotCounted>().is_some() => Outcome::Unknown,
-        Ok(response) => outcome(response.status(), response.headers()),
+        Ok(response) => breaker.classify(response.status(), response.headers()),
         Err(UpstreamError::Unreachable | UpstreamError::Broken | UpstreamError::Timeout) => {
             Outcome::Failure { retry_after: None }
         }

@@ -1,4 +1,4 @@
-//! Entity tags of edited responses, and their way back in conditional requests (RFC 9110 §13.1).
+//! Entity tags of edited and compressed responses, and their way back in conditional requests (RFC 9110 §13.1).
 //!
 //! An edited body is not the upstream's byte for byte, so its tag is weak. `If-Match` compares
 //! strongly, so the upstream must get its own tag back. A suffix tells the tags that the edge
@@ -10,13 +10,16 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use crate::header_value::value;
 
 const WEAK: &[u8] = b"W/";
-const SUFFIX: &[u8] = b"--edited";
 
-/// Turns a response's strong tag `"v1"` into `W/"v1--edited"`.
-pub(crate) fn weaken(headers: &mut HeaderMap) {
+pub(crate) const EDITED: &str = "--edited";
+pub(crate) const GZIP: &str = "--gzip";
+pub(crate) const ZSTD: &str = "--zstd";
+
+/// Turns a response's strong tag `"v1"` into `W/"v1--edited"`, or with another suffix.
+pub(crate) fn weaken(headers: &mut HeaderMap, suffix: &str) {
     if let Some(tag) = headers.get_mut(ETAG).filter(|tag| !tag.as_bytes().starts_with(WEAK)) {
         let (text, quote) = split_closing_quote(tag.as_bytes());
-        *tag = value([WEAK, text, SUFFIX, quote].concat());
+        *tag = value([WEAK, text, suffix.as_bytes(), quote].concat());
     }
 }
 
@@ -24,14 +27,15 @@ pub(crate) fn weaken(headers: &mut HeaderMap) {
 /// `If-None-Match` names a stored body instead, so only a route that edits bodies restores it.
 #[cold]
 pub(crate) fn restore_preconditions(method: &Method, headers: &mut HeaderMap) {
-    restore(headers, &IF_MATCH);
+    restore(headers, &IF_MATCH, &[EDITED, GZIP, ZSTD]);
     if !method.is_safe() {
-        restore(headers, &IF_NONE_MATCH);
+        restore(headers, &IF_NONE_MATCH, &[EDITED, GZIP, ZSTD]);
     }
 }
 
 /// Undoes [`weaken`] in a list of tags. Returns whether the list had a weakened tag.
-pub(crate) fn restore(headers: &mut HeaderMap, name: &HeaderName) -> bool {
+pub(crate) fn restore(headers: &mut HeaderMap, name: &HeaderName, suffixes: &[&str]) -> bool {
+    let original = |tag| suffixes.iter().find_map(|suffix| original(tag, suffix));
     let sent = || headers.get_all(name).iter().flat_map(tags);
     if !sent().any(|tag| original(tag).is_some()) {
         return false;
@@ -52,9 +56,9 @@ fn tags(line: &HeaderValue) -> impl Iterator<Item = &[u8]> {
 }
 
 /// The upstream's tag, if `tag` is a weakened one. Some clients drop `W/` for `If-Match`.
-fn original(tag: &[u8]) -> Option<Vec<u8>> {
+fn original(tag: &[u8], suffix: &str) -> Option<Vec<u8>> {
     let (text, quote) = split_closing_quote(tag.strip_prefix(WEAK).unwrap_or(tag));
-    Some([text.strip_suffix(SUFFIX)?, quote].concat())
+    Some([text.strip_suffix(suffix.as_bytes())?, quote].concat())
 }
 
 /// Some upstreams send tags without quotes.
@@ -72,9 +76,9 @@ mod tests {
             [b"\"v1\"", b"W/\"v1\"", b"\"\"", b"\"a, b\"", b"bare", b"\"\xe4\"", b"\"a--edited\""];
         for tag in tags {
             let mut headers = HeaderMap::from_iter([(ETAG, value(tag))]);
-            weaken(&mut headers);
+            weaken(&mut headers, EDITED);
             assert!(headers[ETAG].as_bytes().starts_with(WEAK), "{headers:?}");
-            restore(&mut headers, &ETAG);
+            restore(&mut headers, &ETAG, &[EDITED]);
             assert_eq!(headers[ETAG], value(tag));
         }
     }

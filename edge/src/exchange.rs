@@ -22,10 +22,12 @@ use tollgate_core::route;
 use tollgate_core::time::Clock;
 
 use crate::access_record::{AccessRecord, RequestObserver};
+use crate::acme_challenge::{self, ACME_PREFIX};
 use crate::admission_bounds::AdmissionBounds;
 use crate::buffer::BufferBudget;
 use crate::client::Downstream;
 use crate::codes;
+use crate::compression::EncoderSlots;
 use crate::connection_context::ConnectionContext;
 use crate::cors::UpstreamHeaders;
 use crate::decide::{Allowed, Decide};
@@ -41,6 +43,7 @@ use crate::request_context::{self, NO_HOST, RequestContext, method_not_allowed};
 use crate::response::{RecordGuard, ResponseBody, asterisk_form, response_version, without_body};
 use crate::route_table::{Route, RouteTable};
 use crate::routing::{self, RoutedRequest};
+use crate::template::TemplateVars;
 use crate::upstream::{Upload, Upstreams};
 
 const PROTECTED_HEADER: EdgeError = EdgeError::new(
@@ -56,7 +59,8 @@ pub struct Edge<D> {
     pub(crate) admission: AdmissionBounds,
     pub(crate) ids: IdGenerator,
     pub(crate) clock: Arc<dyn Clock>,
-    observer: Rc<dyn RequestObserver>,
+    pub(crate) encoders: EncoderSlots,
+    pub(crate) observer: Rc<dyn RequestObserver>,
     discarder: BodyDiscarder,
 }
 
@@ -102,6 +106,7 @@ impl<D: Decide> Edge<D> {
             admission: AdmissionBounds::default(),
             ids: IdGenerator::new(secret),
             clock,
+            encoders: EncoderSlots::default(),
             observer,
             discarder,
         }
@@ -225,6 +230,12 @@ impl<D: Decide> Edge<D> {
         downstream.check_host(normalized_host)?;
         let (client, source) = client_address(downstream, table, &mut headers);
         exchange.record.client = client;
+        if let Some(challenges) = &downstream.challenges
+            && let Some(token) = path.path.strip_prefix(ACME_PREFIX)
+            && let Some(answer) = challenges.key_authorization(normalized_host, token).await
+        {
+            return Ok(ResponseBody::local(acme_challenge::response(answer)));
+        }
         let found = routing::find_route(table, normalized_host, &path, &method, &headers, client);
         let matched = found.as_ref().ok().map(|(matches, _)| *matches);
         let is_https = || source.is_https(&headers);
@@ -260,17 +271,11 @@ impl<D: Decide> Edge<D> {
         let is_upgrade = hop_options.websocket && !has_body;
         let upgrade = extensions.remove::<OnUpgrade>().filter(|_| is_upgrade);
         let parts = RequestParts { headers, hop_options, upgrade, edited: None };
-        if route.cors.is_none() && route.errors.is_none() {
+        if route.cors.is_none() && route.errors.is_none() && route.compression.is_none() {
             return self.run_route(&ctx, parts, exchange).await;
         }
         // Boxed to keep the common future small.
-        Box::pin(async {
-            match &route.cors {
-                Some(cors) => self.with_cors(cors, &ctx, parts, exchange).await,
-                None => self.with_error_format(&ctx, parts, exchange).await,
-            }
-        })
-        .await
+        Box::pin(self.with_compression(&ctx, parts, exchange)).await
     }
 }
 
@@ -351,7 +356,7 @@ pub(crate) fn finalize_response(
     let headers = response.headers_mut();
     let mut is_personal = caching.inspect(headers, &allowed);
     if !response_headers.is_empty() {
-        response_headers.apply(headers, ctx);
+        response_headers.apply(headers, &TemplateVars::new(ctx));
         is_personal = is_personal || caching.inspect_edited(headers, &allowed);
     }
     caching.enforce(headers, is_personal);

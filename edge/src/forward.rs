@@ -11,6 +11,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, Uri
 use hyper::upgrade::OnUpgrade;
 
 use crate::access_record::AccessRecord;
+use crate::affinity::Affinity;
 use crate::decide::{Allowed, Decide};
 use crate::dispatch::{AttemptGuard, Dispatch};
 use crate::exchange::{Edge, Exchange, RequestParts, finalize, finalize_error};
@@ -25,11 +26,11 @@ use crate::protocol::Protocol;
 use crate::request_context::RequestContext;
 use crate::response::ResponseBody;
 use crate::rewrite::{AMBIGUOUS_TARGET, rewrite_target};
-use crate::route_table::Forward;
+use crate::route_table::{Fallback, Forward};
 use crate::routing::RoutedRequest;
 use crate::template::TemplateVars;
 use crate::upstream::{
-    AttemptLog, Call, RequestHead, Tunnel, UpgradeResponse, Upload, UpstreamError,
+    AttemptLog, Call, RequestHead, Service, Tunnel, UpgradeResponse, Upload, UpstreamError,
 };
 
 const GRPC_TIMEOUT: &str = "grpc-timeout";
@@ -56,10 +57,10 @@ impl<D: Decide> Edge<D> {
         exchange: Exchange<'_, D::Snapshot>,
     ) -> Result<Response<ResponseBody>, EdgeError> {
         let RequestParts { mut headers, hop_options, upgrade, edited } = parts;
-        let service =
-            self.pick_version(forward, ctx, &allowed, &headers, &mut exchange.record.sample);
-        exchange.record.service = Some(Arc::clone(&service.name));
-        exchange.record.expect_response(&headers, upgrade.is_some());
+        let record = exchange.record;
+        let service = self.pick_version(forward, ctx, &allowed, &headers, &mut record.sample);
+        record.service = Some(Arc::clone(&service.name));
+        record.expect_response(&headers, upgrade.is_some());
         let uri = upstream_target(forward, ctx, &allowed)
             .map_err(|error| finalize_error(error, ctx, &allowed.limit_headers))?;
         let deadline = find(&headers, GRPC_TIMEOUT).and_then(grpc_timeout);
@@ -69,42 +70,38 @@ impl<D: Decide> Edge<D> {
             (allowed.caller(ctx.client), &*exchange.meter, Some(&interim));
         let trailers = hop_options.trailers || meter.as_deref().is_some_and(Meter::reads_trailers);
         let dispatch = Dispatch { forward, caller, deadline, trailers, interim };
+        let affinity = Affinity::new(forward, service, ctx, &headers);
         self.set_upstream_headers(&mut headers, ctx, &exchange.conn.forwarded, forward, &allowed);
-        let method = forward.method.as_ref().unwrap_or(ctx.method).clone();
-        let mut head = RequestHead { method, uri, headers };
+        let mut head = request_head(ctx, forward, service, uri, headers);
         let mut call = dispatch.call(service);
+        call.sticky_endpoint = affinity.as_ref().and_then(|affinity| affinity.endpoint);
         let is_h1 = service.protocol == Protocol::Http1;
-        meter
-            .iter()
-            .for_each(|it| it.start(&mut head.headers, is_h1 && forward.fallback.is_none()));
+        let is_only_h1 = is_h1 && forward.fallback.is_none();
+        meter.iter().for_each(|it| it.start(&mut head.headers, is_only_h1));
         if let (Some(client), Some(active), &Method::GET, true) =
             (upgrade, exchange.active, ctx.method, is_h1)
         {
             set_upgrade_headers(&mut head.headers);
             let upgrade =
                 PendingUpgrade { tunnel: exchange.conn.tunnel(), client, answering: active, meter };
-            let (record, empty) = (exchange.record, Upload::empty());
-            let mut guard = AttemptGuard::new(&mut *record);
+            let (mut guard, empty) = (AttemptGuard::new(&mut *record), Upload::empty());
             let handshake = self.upgrade(&call, &head, upgrade, &mut guard.attempts);
             // Rare and large: boxed to keep the common future small.
             let mut result = Box::pin(self.with_breaker(forward, &call, &empty, handshake)).await;
             drop(guard);
             record.record_outcome(&result, deadline);
-            meter.iter().for_each(|meter| measure(meter, &mut result, record));
+            conclude(&mut result, meter.as_ref(), affinity.as_deref(), record);
             return finalize(result, ctx, allowed);
         }
         // gRPC streams may legitimately be idle.
         let body_timeout = exchange.conn.body_timeout.filter(|_| !is_grpc(&head.headers));
-        let upload = |body| Upload::new(body, forward.body_bytes_max, &self.clock, body_timeout);
+        let open = |body| Upload::new(body, forward.body_bytes_max, &self.clock, body_timeout);
         let upload = match &edited {
             // Held only while a retry may need it.
             Some(edited) => edited,
-            None => {
-                let upload = exchange.unread.take().map_or_else(Upload::empty, upload);
-                &*exchange.upload.insert(upload)
-            }
+            None => exchange.upload.insert(exchange.unread.take().map_or_else(Upload::empty, open)),
         };
-        let record = exchange.record;
+        let copy = forward.mirror.as_ref().and_then(|it| self.select_copy(it, ctx, upload));
         let fallback = forward.fallback.as_deref().filter(|fallback| !fallback.is(service));
         call.has_fallback = fallback.is_some();
         let result = if forward.breakers.is_empty() {
@@ -116,11 +113,18 @@ impl<D: Decide> Edge<D> {
         record.record_outcome(&result, deadline);
         let mut result = match (result, fallback) {
             (Err(error), Some(fallback)) if can_fall_back(error, record, upload) => {
+                if let Fallback::Service(service) = fallback {
+                    head.headers.insert(HOST, secondary_host(ctx, forward, service));
+                }
                 Box::pin(self.fall_back(&dispatch, fallback, error, &head, upload, record)).await
             }
             (result, _) => result,
         };
-        meter.iter().for_each(|meter| measure(meter, &mut result, record));
+        if let Some(copy) = copy {
+            head.headers.insert(HOST, secondary_host(ctx, forward, &copy.mirror.service));
+            self.send_copy(*copy, head, upload, trailers);
+        }
+        conclude(&mut result, meter.as_ref(), affinity.as_deref(), record);
         finalize(result, ctx, allowed)
     }
 
@@ -164,12 +168,42 @@ impl<D: Decide> Edge<D> {
         let prefix = forward.target.as_ref().and_then(|target| target.prefix(&ctx.path.path));
         prefix.into_iter().for_each(|prefix| forwarded::append_prefix(headers, prefix));
         trace::propagate(headers, ctx.id, &self.ids);
-        headers.insert(HOST, upstream_host(ctx, forward));
-        ctx.route.request_headers.apply_to_request(headers, ctx);
+        headers.insert(HOST, default_host(ctx, forward));
+        if !ctx.route.request_headers.is_empty() {
+            ctx.route.request_headers.apply_to_request(headers, &TemplateVars::new(ctx));
+        }
         ctx.route.caching.prepare_request(ctx.method, headers);
         // Last, so that nothing overrides them.
         set_identity_headers(headers, allowed, &allowed.remove);
         ctx.route.request_headers.restore(&allowed.remove, headers, ctx);
+    }
+}
+
+#[inline]
+fn request_head(
+    ctx: &RoutedRequest<'_>,
+    forward: &Forward,
+    service: &Service,
+    uri: Uri,
+    mut headers: HeaderMap,
+) -> RequestHead {
+    if service.host.is_some() {
+        headers.insert(HOST, upstream_host(ctx, forward, service));
+    }
+    RequestHead { method: forward.method.as_ref().unwrap_or(ctx.method).clone(), uri, headers }
+}
+
+/// Gives a result to the request's meter and affinity cookies, if it has any.
+#[inline]
+fn conclude(
+    result: &mut Result<Response<ResponseBody>, UpstreamError>,
+    meter: Option<&Rc<Meter>>,
+    affinity: Option<&Affinity<'_>>,
+    record: &AccessRecord,
+) {
+    meter.into_iter().for_each(|meter| measure(meter, result, record));
+    if let (Some(affinity), Ok(response)) = (affinity, result) {
+        affinity.set_cookies(response.headers_mut(), record);
     }
 }
 
@@ -216,9 +250,24 @@ pub(crate) fn set_identity_headers(
     }
 }
 
-/// The upstream `Host`. Many servers require one, so a request without it uses the first
-/// endpoint's, as health checks do.
-pub(crate) fn upstream_host(ctx: &RequestContext<'_>, forward: &Forward) -> HeaderValue {
+/// The `Host` for one of a route's versions: the route's, or else the service's.
+pub(crate) fn upstream_host(
+    ctx: &RequestContext<'_>,
+    forward: &Forward,
+    service: &Service,
+) -> HeaderValue {
+    let own = service.host.clone().filter(|_| forward.host.is_none());
+    own.unwrap_or_else(|| default_host(ctx, forward))
+}
+
+/// The `Host` for a fallback or a mirror. The route's is meant for its own service, so theirs wins.
+fn secondary_host(ctx: &RequestContext<'_>, forward: &Forward, service: &Service) -> HeaderValue {
+    service.host.clone().unwrap_or_else(|| default_host(ctx, forward))
+}
+
+/// The route's `Host`, or else the client's. Many servers require one, so a request without it uses
+/// the first endpoint's, as health checks do.
+fn default_host(ctx: &RequestContext<'_>, forward: &Forward) -> HeaderValue {
     match (&forward.host, forward.service.endpoints.first()) {
         (Some(host), _) => host.clone(),
         (None, Some(endpoint)) if ctx.host.is_empty() => value(&**endpoint),

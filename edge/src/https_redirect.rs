@@ -5,11 +5,9 @@ use http::{Response, StatusCode};
 use tollgate_core::path::NormalizedPath;
 use tollgate_core::route::Match;
 
+use crate::acme_challenge::ACME_PREFIX;
 use crate::client::{Downstream, HTTPS_PORT, HttpsRedirect};
 use crate::redirect;
-
-/// The path of ACME HTTP challenges, served in cleartext (RFC 8555 §8.3).
-const ACME_PREFIX: &str = "/.well-known/acme-challenge/";
 
 const HTTP_PORT: u16 = 80;
 

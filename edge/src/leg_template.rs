@@ -15,8 +15,6 @@ pub struct LegTarget {
     pub(crate) path: Vec<TextTemplate>,
     /// Names and values, not encoded.
     pub(crate) query: Vec<(Box<str>, TextTemplate)>,
-    /// Bitmask of the legs that must finish first.
-    pub(crate) depends_on: u32,
     pub(crate) text: Box<str>,
 }
 
@@ -87,12 +85,7 @@ impl LegTarget {
             Ok((decode(name).into(), parse(value)?.percent_decoded()))
         });
         let query = parameters.collect::<Result<_, _>>()?;
-        let this = Self { path, query, depends_on: 0, text: text.into() };
-        let legs = this.parts().flat_map(TextTemplate::pieces).filter_map(|piece| match piece {
-            Piece::Leg { leg, .. } => Some(1 << leg),
-            _ => None,
-        });
-        Ok(Self { depends_on: legs.fold(0, |all, leg: u32| all | leg), ..this })
+        Ok(Self { path, query, text: text.into() })
     }
 
     /// The identity attributes that it uses.
@@ -105,7 +98,11 @@ impl LegTarget {
         self.parts().any(TextTemplate::is_personal)
     }
 
-    pub(crate) fn parts(&self) -> impl Iterator<Item = &TextTemplate> {
+    pub(crate) fn pieces(&self) -> impl Iterator<Item = &Piece> {
+        self.parts().flat_map(TextTemplate::pieces)
+    }
+
+    fn parts(&self) -> impl Iterator<Item = &TextTemplate> {
         self.path.iter().chain(self.query.iter().map(|(_, value)| value))
     }
 }
@@ -134,7 +131,7 @@ mod tests {
         let (pattern, earlier) = (PathPattern::default(), ["a".into(), "b".into()]);
         let parse = |text| LegTarget::parse(text, &pattern, &earlier);
         let [new, old] = ["/{requests.b.id}", "/{legs.b.id}"].map(|text| parse(text).unwrap());
-        assert_eq!((new.depends_on, old.depends_on), (0b10, 0b10));
+        assert!(matches!(new.pieces().next(), Some(Piece::Leg { leg: 1, .. })));
         assert_eq!(new.path, old.path);
         let Err(LegTargetError::Template(TemplateError::Unknown(name, known))) =
             parse("/{requests.c.id}")

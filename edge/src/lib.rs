@@ -10,14 +10,17 @@
 //! [`RouteTable`]. A connection and its upstream connections stay on one core.
 
 mod access_record;
+mod acme_challenge;
 mod admission;
 mod admission_bounds;
+mod affinity;
 mod buffer;
 mod cache_policy;
 mod caching;
 mod client;
 pub mod codes;
 mod compose;
+mod compression;
 mod connection;
 mod connection_context;
 mod cors;
@@ -39,6 +42,7 @@ mod http2_request;
 mod https_redirect;
 mod leg_template;
 mod meter;
+mod mirror;
 mod origin;
 mod parameter_name;
 mod preflight;
@@ -53,6 +57,7 @@ mod route_action;
 mod route_table;
 mod routing;
 mod short_timeouts;
+mod sticky_cookie;
 mod supervisor;
 mod template;
 #[cfg(test)]
@@ -62,10 +67,12 @@ mod transform;
 mod transform_filter;
 mod upstream;
 
-pub use self::access_record::{AccessRecord, LegRecord, RequestObserver};
+pub use self::access_record::{AccessRecord, LegRecord, MirrorResult, RequestObserver};
+pub use self::acme_challenge::AcmeChallenges;
 pub use self::cache_policy::CachePolicy;
 pub use self::client::{CertificateHosts, Downstream, HttpsRedirect};
 pub use self::compose::{LEGS_MAX, Preview};
+pub use self::compression::{Coding, Compression};
 pub use self::connection::{Settings, serve};
 pub use self::cors::Cors;
 pub use self::decide::{AdmissionState, Allowed, BodyValues, Decide, DecisionRequest, EdgeVerdict};
@@ -82,9 +89,11 @@ pub use self::redirect::{DirectResponse, Redirect};
 pub use self::request_trace::{AttemptSpan, CollectedSpans, RequestTrace};
 pub use self::rewrite::{Rewrite, RewriteError};
 pub use self::route_table::{
-    Action, Admission, Composition, Fallback, Forward, Leg, ResponseTimeout, Route, RouteTable,
+    Action, Admission, Composition, Fallback, Forward, Leg, Mirror, Placement, ResponseTimeout,
+    Route, RouteTable,
 };
 pub use self::short_timeouts::mark_short_timeouts;
+pub use self::sticky_cookie::StickyCookie;
 pub use self::supervisor::maintain;
 pub use self::template::{HeaderTemplate, JsonTemplate, Scope, TemplateError, TextTemplate};
 pub use self::traffic_split::{
@@ -93,5 +102,6 @@ pub use self::traffic_split::{
 pub use self::transform::{BodyEdits, ErrorFormat, QueryEdits, StatusMap, StatusMatch, Transform};
 pub use self::upstream::{
     Balance, Decoded, EndpointStatus, GrpcClient, GrpcError, HealthCheck, HealthCheckKind, Node,
-    NodeSettings, ResponseDecoder, ResponseError, RouteBreaker, Service, UpstreamTls, check_nodes,
+    NodeSettings, ResponseDecoder, ResponseError, RetryOn, RouteBreaker, Service, UpstreamTls,
+    check_nodes,
 };

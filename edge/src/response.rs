@@ -20,7 +20,9 @@ use crate::framing::ActiveRequest;
 use crate::grpc::grpc_status;
 use crate::headers::hop_by_hop;
 use crate::meter::Meter;
-use crate::upstream::{BodyError, BreakerPermit, RouteCircuit, Upload, UpstreamBody, cause};
+use crate::upstream::{
+    BodyError, BreakerPermit, RouteCircuit, StreamBody, Upload, UpstreamBody, cause,
+};
 
 /// A response body.
 pub(crate) struct ResponseBody {
@@ -35,6 +37,7 @@ enum BodySource {
     Local(Full<Bytes>),
     /// With the meter of a request whose cost reads the response.
     Upstream(Box<UpstreamBody>, Option<Rc<Meter>>),
+    Compressed(Box<dyn StreamBody>),
 }
 
 /// Reports a request on drop, when its response has finished or was abandoned.
@@ -80,6 +83,10 @@ impl ResponseBody {
 
     pub(crate) fn relayed(response: Response<UpstreamBody>) -> Response<Self> {
         response.map(|body| Self::new(BodySource::Upstream(Box::new(body), None)))
+    }
+
+    pub(crate) fn compressed(body: impl StreamBody + 'static) -> Self {
+        Self::new(BodySource::Compressed(Box::new(body)))
     }
 
     /// Shows a response to its request's meter, before any edit.
@@ -134,6 +141,7 @@ impl Body for ResponseBody {
             }
             BodySource::Upstream(body, None) => Pin::new(&mut **body).poll_frame(cx),
             BodySource::Upstream(body, Some(meter)) => meter.poll(&mut **body, cx),
+            BodySource::Compressed(body) => Pin::new(&mut **body).poll_frame(cx),
         };
         if let Poll::Ready(Some(Ok(frame))) = &mut polled
             && let Some(trailers) = frame.trailers_mut()
@@ -160,6 +168,7 @@ impl Body for ResponseBody {
     fn is_end_stream(&self) -> bool {
         match &self.body {
             BodySource::Local(body) => body.is_end_stream(),
+            BodySource::Compressed(body) => body.is_end_stream(),
             BodySource::Upstream(body, meter) => {
                 body.is_end_stream() && !meter.as_deref().is_some_and(Meter::edits_body)
             }
@@ -169,6 +178,7 @@ impl Body for ResponseBody {
     fn size_hint(&self) -> SizeHint {
         match &self.body {
             BodySource::Local(body) => body.size_hint(),
+            BodySource::Compressed(_) => SizeHint::default(),
             BodySource::Upstream(_, Some(meter)) if meter.edits_body() => SizeHint::default(),
             BodySource::Upstream(body, _) => body.size_hint(),
         }

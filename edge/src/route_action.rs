@@ -1,4 +1,5 @@
-//! HOT PATH: runs a matched route: CORS, error format, body size, the decision, then its action.
+//! HOT PATH: runs a matched route: compression, CORS, error format, body size, the decision, then
+//! its action.
 
 use std::borrow::Cow;
 
@@ -21,8 +22,28 @@ use crate::route_table::Action;
 use crate::routing::RoutedRequest;
 
 impl<D: Decide> Edge<D> {
+    /// Runs a route that has compression, CORS or an error format.
+    pub(crate) async fn with_compression(
+        &self,
+        ctx: &RoutedRequest<'_>,
+        mut parts: RequestParts,
+        exchange: Exchange<'_, D::Snapshot>,
+    ) -> Result<Response<ResponseBody>, EdgeError> {
+        let compression = ctx.route.compression.as_deref();
+        let negotiated = compression
+            .map(|it| it.negotiate(ctx.method, exchange.record.version, &mut parts.headers));
+        let response = match &ctx.route.cors {
+            Some(cors) => self.with_cors(cors, ctx, parts, exchange).await?,
+            None => self.with_error_format(ctx, parts, exchange).await?,
+        };
+        Ok(match compression.zip(negotiated) {
+            Some((it, negotiated)) => it.apply(response, ctx.method, negotiated, &self.encoders),
+            None => response,
+        })
+    }
+
     /// Answers preflights and adds CORS headers to other responses.
-    pub(crate) async fn with_cors(
+    async fn with_cors(
         &self,
         cors: &Cors,
         ctx: &RoutedRequest<'_>,
@@ -47,7 +68,7 @@ impl<D: Decide> Edge<D> {
     }
 
     /// Runs the route, applying its error format if it has one.
-    pub(crate) async fn with_error_format(
+    async fn with_error_format(
         &self,
         ctx: &RoutedRequest<'_>,
         parts: RequestParts,

@@ -4,8 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::Service;
-use crate::route_table::{Action, Fallback, Forward, ResponseTimeout, Route};
+use crate::route_table::{Action, ResponseTimeout, Route};
 use crate::upstream::is_much_shorter;
 
 /// Marks the routes that wait much less for a service than another route does. Their timeouts must
@@ -13,7 +12,7 @@ use crate::upstream::is_much_shorter;
 pub fn mark_short_timeouts(routes: &mut [&mut Route]) {
     let mut longest = HashMap::<Arc<str>, Duration>::new();
     for forward in routes.iter().flat_map(|route| route.action.forwards()) {
-        for service in services(forward) {
+        for service in forward.services() {
             let timeout = match forward.response_timeout {
                 ResponseTimeout::Inherit => service.response_timeout,
                 ResponseTimeout::After(timeout) | ResponseTimeout::Short(timeout) => timeout,
@@ -28,21 +27,12 @@ pub fn mark_short_timeouts(routes: &mut [&mut Route]) {
     for route in routes {
         if let Action::Forward(forward) = &mut route.action
             && let ResponseTimeout::After(timeout) = forward.response_timeout
-            && services(forward)
+            && forward
+                .services()
                 .filter_map(|service| longest.get(&service.name))
                 .any(|longest| is_much_shorter(timeout, *longest))
         {
             forward.response_timeout = ResponseTimeout::Short(timeout);
         }
     }
-}
-
-/// Every service that a route can send requests to.
-fn services(forward: &Forward) -> impl Iterator<Item = &Arc<Service>> {
-    let fallback = match forward.fallback.as_deref() {
-        Some(Fallback::Service(service)) => Some(service),
-        Some(Fallback::Reply(_)) | None => None,
-    };
-    let versions = forward.versions.iter().flat_map(|versions| versions.services());
-    versions.chain([&forward.service]).chain(fallback)
 }

@@ -15,7 +15,7 @@ use crate::buffer::{
 use crate::caching;
 use crate::codes;
 use crate::decide::{Allowed, Decide};
-use crate::entity_tag;
+use crate::entity_tag::{self, EDITED};
 use crate::exchange::{Edge, Exchange, RequestParts, finalize_error};
 use crate::failure::EdgeError;
 use crate::grpc::is_grpc;
@@ -24,8 +24,8 @@ use crate::route_table::Forward;
 use crate::routing::RoutedRequest;
 use crate::template::TemplateVars;
 use crate::transform::{
-    BodyEdits, ErrorFormat, Transform, TransformError, error_vars, is_json, json_request_type,
-    mark_gzip, request_readable, strip_body_headers,
+    BodyEdits, ErrorFormat, NOT_JSON, Transform, TransformError, error_vars, is_json,
+    json_request_type, mark_gzip, request_readable, strip_body_headers,
 };
 use crate::upstream::Upload;
 
@@ -63,7 +63,7 @@ impl<D: Decide> Edge<D> {
         let mut has_edited_copy = false;
         if let Some(edits) = &transform.response {
             request_readable(&mut message.headers);
-            has_edited_copy = entity_tag::restore(&mut message.headers, &IF_NONE_MATCH)
+            has_edited_copy = entity_tag::restore(&mut message.headers, &IF_NONE_MATCH, &[EDITED])
                 || !edits.passes_non_json && !message.headers.contains_key(IF_NONE_MATCH);
         }
         let gzip_ok = message.headers.contains_key(ACCEPT_ENCODING);
@@ -80,7 +80,7 @@ impl<D: Decide> Edge<D> {
             // A cache finds its copy by the tag, and updates its other headers (RFC 9111 §4.3.4).
             strip_body_headers(response.headers_mut());
             if has_edited_copy {
-                entity_tag::weaken(response.headers_mut());
+                entity_tag::weaken(response.headers_mut(), EDITED);
             }
         }
         if !status.is_success() || edits.passes_non_json && !is_json(response.headers()) {
@@ -112,10 +112,7 @@ impl<D: Decide> Edge<D> {
         if is_empty || !is_json(&message.headers) && edits.passes_non_json {
             return Ok(());
         }
-        let Some(content_type) = json_request_type(&message.headers) else {
-            let message = "Content-Type must be application/json";
-            return Err(EdgeError::new(codes::NOT_JSON, message));
-        };
+        let content_type = json_request_type(&message.headers).ok_or(NOT_JSON)?;
         let encoding = Encoding::from_headers(&message.headers);
         let encoding =
             encoding.map_err(|error| TransformError::Buffer(error).to_request_error())?;
@@ -278,7 +275,7 @@ impl<D: Decide> Edge<D> {
 /// Corrects the headers of a response whose body the edge replaces.
 fn describe_edited(headers: &mut HeaderMap, is_gzip: bool) {
     strip_body_headers(headers);
-    entity_tag::weaken(headers);
+    entity_tag::weaken(headers, EDITED);
     if is_gzip {
         mark_gzip(headers);
     }

@@ -103,7 +103,9 @@ fn is_expired(tls: &Tls, clock: &Arc<dyn Clock>) -> bool {
     let budget = MemoryBudget::new(usize::MAX);
     let loaded = TlsAcceptor::tls("check", tls, Protocol::Either, budget, Arc::clone(clock));
     let now = i64::try_from(clock.wall().as_nanos() / NANOS_PER_SECOND).unwrap_or(i64::MAX);
-    loaded.is_ok_and(|(_, reloader)| reloader.status().snapshot().not_after <= now)
+    loaded.is_ok_and(|(_, reloader)| {
+        reloader.status().snapshot().not_after.is_some_and(|end| end <= now)
+    })
 }
 
 /// Why `address` cannot be bound, if its IP address is not this machine's.

@@ -54,6 +54,9 @@ const ALLOWED_DEPS: &[(&str, Allowed)] = &[
     ("reload", Only(&[
         "admin-api", "config", "core", "listen", "proto", "registry", "runtime", "service", "telemetry",
     ])),
+    ("acme", Only(&[
+        "auth", "config", "core", "listen", "proto", "registry", "runtime", "service", "telemetry",
+    ])),
     ("edge-host", Only(&[
         "auth", "config", "core", "edge", "listen", "proto", "runtime", "service", "telemetry",
     ])),
@@ -66,7 +69,7 @@ const ALLOWED_DEPS: &[(&str, Allowed)] = &[
         "telemetry", "testing",
     ])),
     ("server", Only(&[
-        "admin", "admin-api", "auth", "cli", "cluster", "config", "core", "edge", "edge-host",
+        "acme", "admin", "admin-api", "auth", "cli", "cluster", "config", "core", "edge", "edge-host",
         "listen", "otlp", "proto", "raft", "registry", "reload", "runtime", "service", "telemetry",
         "testing",
     ])),

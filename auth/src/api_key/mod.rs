@@ -10,6 +10,7 @@
 //! An unknown ID, a wrong secret, and a revoked key with a wrong secret get the same response after
 //! the same time: a miss is padded to cover the cost of reading a key.
 
+mod basic;
 mod key;
 mod pepper;
 #[cfg(test)]
@@ -51,6 +52,11 @@ pub trait ApiKeyStore: Send + Sync {
 
     /// Whether any key was imported.
     fn has_imported(&self) -> bool;
+
+    /// Whether a lookup for the current request needs a record that an agent must fetch first.
+    fn lacks_records(&self) -> bool {
+        false
+    }
 
     /// Time since the store was last known to be current; `None` if it never was.
     fn age(&self, now: Monotonic) -> Option<Duration>;
@@ -123,6 +129,25 @@ impl ApiKeys {
                 self.pad_refusal(started);
                 KeyLookup { result: refused(reasons::UNKNOWN_KEY), is_foreign: minted.is_none() }
             }
+        }
+    }
+
+    /// Authenticates Basic credentials. If they hold no key, they may be an imported key as a whole.
+    pub(crate) fn identify_basic(&self, credentials: &str, now: Wall) -> KeyLookup {
+        let decoded = basic::key(credentials).map(|key| self.identify(&key, now));
+        decoded.filter(|it| !it.is_foreign).unwrap_or_else(|| self.identify(credentials, now))
+    }
+
+    /// Whether a text is or was an imported key, which must not go to a token's issuer.
+    pub(crate) fn is_imported(&self, text: &str) -> Result<bool, Unavailable> {
+        let is_imported = text.len() <= TEXT_BYTES_MAX && self.store.has_imported() && {
+            let mut hashes = self.settings.peppers.hashes(text.as_bytes());
+            hashes.any(|hash| self.store.find_imported(&hash).is_some())
+        };
+        if self.store.lacks_records() {
+            Err(Unavailable(reasons::NO_NODE))
+        } else {
+            Ok(is_imported)
         }
     }
 

@@ -27,7 +27,7 @@ impl Authorizer {
                 return self.providers.get(*at).map(|it| it.name.to_string()).unwrap_or_default();
             }
             Requirement::Any(all) => join(all, " or "),
-            Requirement::All(all) => join(all, " and "),
+            Requirement::All(all) | Requirement::AllFrom(all, _) => join(all, " and "),
             Requirement::Optional(inner, _) => {
                 format!("{} or anonymous", self.describe(inner, true))
             }

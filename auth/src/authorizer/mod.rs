@@ -12,6 +12,7 @@
 mod authorized;
 mod client_record;
 mod describe;
+mod opaque_token;
 mod provider;
 #[cfg(test)]
 mod provider_tests;
@@ -32,7 +33,7 @@ use tollgate_core::route::{self, RouteRequest, Routes};
 use tollgate_core::time::Wall;
 
 pub use self::authorized::Authorized;
-use self::provider::{AuthnAttempt, carriers_to_strip, deduplicate};
+use self::provider::{AuthnAttempt, Peers, carriers_to_strip, deduplicate};
 pub use self::provider::{Provider, ProviderKind};
 pub use self::rule::{RouteAccess, Rule};
 use crate::denial::{Denial, DenialKind};
@@ -130,8 +131,8 @@ impl Authorizer {
         self.by_id.get(route).map_or(&[], |rule| &rule.limits)
     }
 
-    /// Authorizes a request that the proxy forwards unchanged. Waits only, and briefly, for a
-    /// provider's keys.
+    /// Authorizes a request that the proxy forwards unchanged. Waits only for a provider's keys or
+    /// its issuer.
     pub async fn authorize<'a>(&'a self, request: &AuthRequest<'a>, now: Wall) -> AuthVerdict<'a> {
         self.authorize_with(self, request, now).await
     }
@@ -273,13 +274,16 @@ impl Authorizer {
         let mut results = match providers {
             // Most routes have one provider.
             [only] if let Ok(Ok(one)) = resolve(only) => {
-                vec![one.authenticate(request, &newer.providers, now).await]
+                let peers = Peers { all: &newer.providers, of_route: &[] };
+                vec![one.authenticate(request, peers, now).await]
             }
             all => {
                 let resolved = all.iter().map(resolve).collect::<Result<Vec<_>, Denial>>()?;
+                let of_route: Vec<_> = resolved.iter().flatten().copied().collect();
+                let peers = Peers { all: &newer.providers, of_route: &of_route };
                 let run = async |provider: Result<&'a Provider, &'a Provider>| match provider {
-                    Ok(provider) => provider.authenticate(request, &newer.providers, now).await,
-                    Err(removed) => removed.authenticate(request, &[], now).await.into_refused(),
+                    Ok(provider) => provider.authenticate(request, peers, now).await,
+                    Err(removed) => removed.refuse(request),
                 };
                 join_all(resolved.into_iter().map(run)).await
             }
@@ -372,7 +376,7 @@ impl Authorizer {
         };
         let is_refused = denied.kind == DenialKind::Unauthenticated && denied.challenges.is_empty();
         let challenges = match is_refused {
-            true => rule.challenges(Some(r#"error="invalid_token""#)),
+            true => rule.challenges(Some("invalid_token")),
             false => denied.challenges,
         };
         Err(Denial { challenges, ..denied })

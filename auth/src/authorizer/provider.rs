@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use tollgate_core::time::Wall;
 
+use super::opaque_token;
 use crate::api_key::KeyLookup;
+use crate::introspection::Introspector;
 use crate::jwt::{self, Token};
 use crate::reasons;
 use crate::{
@@ -33,6 +35,17 @@ pub enum ProviderKind {
         /// Verifies the token.
         verifier: jwt::Verifier,
     },
+    /// By a token that its issuer is asked about.
+    Introspection {
+        /// The credential's possible locations in a request.
+        sources: Vec<CredentialSource>,
+        /// Whether the upstream gets it, too.
+        is_forwarded: bool,
+        /// Asks the issuer.
+        introspector: Arc<Introspector>,
+        /// The tokens that operators have revoked.
+        revocations: Arc<dyn jwt::Revocations>,
+    },
     /// By API key.
     ApiKey {
         /// The credential's possible locations in a request.
@@ -51,6 +64,15 @@ pub enum ProviderKind {
     },
 }
 
+/// The providers beside the one that authenticates.
+#[derive(Clone, Copy)]
+pub(super) struct Peers<'a> {
+    /// Its certificate providers declare the proxies that may report a bound token's certificate.
+    pub(super) all: &'a [Provider],
+    /// Those that examine the same request.
+    pub(super) of_route: &'a [&'a Provider],
+}
+
 /// One provider's attempt to authenticate a request.
 pub(super) struct AuthnAttempt<'a> {
     pub(super) outcome: AuthnOutcome,
@@ -66,15 +88,6 @@ pub(super) struct AuthnAttempt<'a> {
 }
 
 impl<'a> AuthnAttempt<'a> {
-    /// Refuses any presented credential, because the provider was removed.
-    pub(super) fn into_refused(mut self) -> Self {
-        if self.outcome.result != AuthnResult::Missing {
-            self.outcome.result =
-                AuthnResult::Invalid(CredentialError::Refused(reasons::PROVIDER_GONE));
-        }
-        self
-    }
-
     fn new(result: AuthnResult) -> Self {
         let is_wrong_key = matches!(result, AuthnResult::Invalid(CredentialError::Key(_)));
         let outcome = AuthnOutcome { result, is_ambient: false };
@@ -89,38 +102,46 @@ impl<'a> AuthnAttempt<'a> {
     }
 
     fn with_credential(found: Credential<'a>, result: AuthnResult, is_foreign: bool) -> Self {
-        let (text, carrier) = found;
+        let Credential { text, carrier, .. } = found;
         Self { credential: Some(text), is_foreign, carrier, ..Self::new(result) }
     }
 }
 
 impl Provider {
-    /// Authenticates a request. The certificate providers among `all` declare the proxies that may
-    /// report the certificate for a bound token.
+    /// Authenticates a request.
     pub(super) async fn authenticate<'a>(
         &'a self,
         request: &AuthRequest<'a>,
-        all: &[Self],
+        peers: Peers<'_>,
         now: Wall,
     ) -> AuthnAttempt<'a> {
         match &self.kind {
             ProviderKind::Certificate { certificates, trusted_proxies } => {
-                let is_trusted = !certificates.is_in_header()
-                    || trusted_proxies.iter().any(|proxy| proxy.is_sender(request));
-                // A header from an untrusted peer is ignored and stripped.
-                let result =
-                    if is_trusted { certificates.identify(request) } else { AuthnResult::Missing };
+                identify_certificate(certificates, trusted_proxies, request)
+            }
+            ProviderKind::Introspection { sources, is_forwarded, introspector, revocations } => {
+                let found = match find(sources, request) {
+                    Ok(found) => found,
+                    Err(result) => return AuthnAttempt::new(result),
+                };
+                let (revocations, text) = (&**revocations, &*found.text);
+                let verify =
+                    opaque_token::verify(introspector, revocations, text, request, peers, now);
+                // Boxed, so that the future stays small for the other kinds.
+                let result = Box::pin(verify).await;
+                let foreign =
+                    AuthnResult::Invalid(CredentialError::Refused(reasons::FOREIGN_TOKEN));
+                let (is_foreign, result) = (result.is_none(), result.unwrap_or(foreign));
                 AuthnAttempt {
-                    outcome: AuthnOutcome { result, is_ambient: true },
-                    carrier: certificates.header().map(Carrier::Header),
-                    is_forwarded: is_trusted && certificates.is_forwarded(),
-                    ..AuthnAttempt::new(AuthnResult::Missing)
+                    is_forwarded: *is_forwarded,
+                    ..AuthnAttempt::with_credential(found, result, is_foreign)
                 }
             }
             ProviderKind::Token { sources, is_forwarded, verifier } => match find(sources, request)
             {
                 Ok(found) => {
-                    let (result, is_foreign) = verify(verifier, &found.0, request, all, now).await;
+                    let (result, is_foreign) =
+                        verify(verifier, &found.text, request, peers.all, now).await;
                     AuthnAttempt {
                         is_forwarded: *is_forwarded,
                         ..AuthnAttempt::with_credential(found, result, is_foreign)
@@ -130,7 +151,10 @@ impl Provider {
             },
             ProviderKind::ApiKey { sources, is_forwarded, keys } => match find(sources, request) {
                 Ok(found) => {
-                    let KeyLookup { result, is_foreign } = keys.identify(&found.0, now);
+                    let KeyLookup { result, is_foreign } = match found.source.has_scheme("Basic") {
+                        true => keys.identify_basic(&found.text, now),
+                        false => keys.identify(&found.text, now),
+                    };
                     AuthnAttempt {
                         is_forwarded: *is_forwarded,
                         ..AuthnAttempt::with_credential(found, result, is_foreign)
@@ -141,16 +165,57 @@ impl Provider {
         }
     }
 
+    /// Refuses any credential for a provider that was removed, and sends it nowhere.
+    pub(super) fn refuse<'a>(&'a self, request: &AuthRequest<'a>) -> AuthnAttempt<'a> {
+        let gone = AuthnResult::Invalid(CredentialError::Refused(reasons::PROVIDER_GONE));
+        let mut attempt = match (&self.kind, find(self.sources(), request)) {
+            (ProviderKind::Certificate { certificates, trusted_proxies }, _) => {
+                identify_certificate(certificates, trusted_proxies, request)
+            }
+            // Any other provider that examines the same credential outranks it.
+            (_, Ok(found)) => AuthnAttempt::with_credential(found, gone.clone(), true),
+            (_, Err(result)) => AuthnAttempt::new(result),
+        };
+        if attempt.outcome.result != AuthnResult::Missing {
+            attempt.outcome.result = gone;
+        }
+        attempt
+    }
+
+    fn sources(&self) -> &[CredentialSource] {
+        match &self.kind {
+            ProviderKind::Certificate { .. } => &[],
+            ProviderKind::Token { sources, .. }
+            | ProviderKind::Introspection { sources, .. }
+            | ProviderKind::ApiKey { sources, .. } => sources,
+        }
+    }
+
     /// Headers in which it finds credentials, in lower case.
     pub(super) fn headers(&self) -> Vec<&str> {
         match &self.kind {
             ProviderKind::Certificate { certificates, .. } => {
                 certificates.header().into_iter().collect()
             }
-            ProviderKind::Token { sources, .. } | ProviderKind::ApiKey { sources, .. } => {
-                sources.iter().filter_map(CredentialSource::header).collect()
-            }
+            _ => self.sources().iter().filter_map(CredentialSource::header).collect(),
         }
+    }
+}
+
+fn identify_certificate<'a>(
+    certificates: &'a Certificates,
+    trusted_proxies: &[TrustedProxy],
+    request: &AuthRequest<'a>,
+) -> AuthnAttempt<'a> {
+    let is_trusted = !certificates.is_in_header()
+        || trusted_proxies.iter().any(|proxy| proxy.is_sender(request));
+    // A header from an untrusted peer is ignored and stripped.
+    let result = if is_trusted { certificates.identify(request) } else { AuthnResult::Missing };
+    AuthnAttempt {
+        outcome: AuthnOutcome { result, is_ambient: true },
+        carrier: certificates.header().map(Carrier::Header),
+        is_forwarded: is_trusted && certificates.is_forwarded(),
+        ..AuthnAttempt::new(AuthnResult::Missing)
     }
 }
 
@@ -167,7 +232,11 @@ pub(super) fn carriers_to_strip<'a>(attempts: &[AuthnAttempt<'a>]) -> Vec<Carrie
 }
 
 /// A credential, and what carries it.
-type Credential<'a> = (Cow<'a, str>, Option<Carrier<'a>>);
+struct Credential<'a> {
+    text: Cow<'a, str>,
+    carrier: Option<Carrier<'a>>,
+    source: &'a CredentialSource,
+}
 
 /// The single credential in these sources, or the result to report instead.
 fn find<'a>(
@@ -182,7 +251,7 @@ fn find<'a>(
                     reasons::SEVERAL_CREDENTIALS,
                 )));
             }
-            found = Some((text, source.carrier(request)));
+            found = Some(Credential { text, carrier: source.carrier(request), source });
         }
     }
     found.ok_or(AuthnResult::Missing)
@@ -216,7 +285,7 @@ async fn verify(
 
 /// Checks that the client has the certificate to which its token is bound (RFC 8705 §3). A trusted
 /// proxy's header takes precedence, because the connection's certificate is then the proxy's own.
-fn check_binding(
+pub(super) fn check_binding(
     bound_to: &[u8],
     request: &AuthRequest<'_>,
     providers: &[Provider],

@@ -8,6 +8,8 @@ use ipnet::IpNet;
 
 use crate::{HeaderPolicy, Policy, Requirement, RouteLimit, network_contains};
 
+const BEARER: &str = "Bearer";
+
 /// The authorization rule of one route.
 #[derive(Debug)]
 pub struct Rule {
@@ -17,6 +19,8 @@ pub struct Rule {
     pub allow_from: Box<[IpNet]>,
     /// The required authentication.
     pub access: RouteAccess,
+    /// The URL of the protected-resource metadata, which challenges name (RFC 9728 §5.1).
+    pub metadata_url: Option<Box<str>>,
     /// Scopes that the credential must all have.
     pub scopes: Vec<Box<str>>,
     /// All must hold for a request to be allowed.
@@ -48,12 +52,30 @@ pub enum RouteAccess {
         requirement: Requirement,
         /// Indexes of those providers.
         providers: Box<[usize]>,
-        /// `WWW-Authenticate` schemes for challenges.
+        /// The challenges of `WWW-Authenticate`; that of `Bearer` has no parameters yet.
         schemes: Box<[Cow<'static, str>]>,
     },
 }
 
 impl Rule {
+    /// The rule of a route that everybody may use without limits.
+    pub fn public(id: Arc<str>, header_policy: HeaderPolicy) -> Self {
+        Self {
+            id,
+            allow_from: Box::default(),
+            access: RouteAccess::Public,
+            metadata_url: None,
+            scopes: Vec::new(),
+            allow: Box::default(),
+            shadow: None,
+            header_policy,
+            limits: Box::default(),
+            fails_open: false,
+            shows_quotas: false,
+            first: Box::default(),
+        }
+    }
+
     /// Whether a client at this address may use the route.
     #[inline]
     pub(super) fn allows_source(&self, source: Option<IpAddr>) -> bool {
@@ -61,20 +83,38 @@ impl Rule {
         self.allow_from.is_empty() || source.is_some_and(is_listed)
     }
 
-    /// The `WWW-Authenticate` values for a missing or invalid credential.
+    /// The `WWW-Authenticate` values of a 401. A missing credential gets no error code (RFC 6750
+    /// §3.1).
     pub(super) fn challenges(&self, error: Option<&str>) -> Vec<Cow<'static, str>> {
-        let RouteAccess::Required { schemes, .. } = &self.access else { return Vec::new() };
-        let challenge = |scheme: &Cow<'static, str>| match error {
-            // RFC 6750 §3.1: a missing credential gets no error code.
-            None => scheme.clone(),
-            Some(error) => format!("{scheme} {error}").into(),
+        let challenge = |scheme: &Cow<'static, str>| match &**scheme {
+            BEARER => self.bearer(error, self.metadata_url.is_some()),
+            _ => scheme.clone(),
         };
-        schemes.iter().map(challenge).collect()
+        self.schemes().iter().map(challenge).collect()
     }
 
-    /// The challenges for insufficient scope (RFC 6750 §3.1).
+    /// The challenge for insufficient scope, if the route takes bearer tokens (RFC 6750 §3.1).
     pub(super) fn scope_challenges(&self) -> Vec<Cow<'static, str>> {
-        let scopes = self.scopes.join(" ");
-        self.challenges(Some(&format!(r#"error="insufficient_scope", scope="{scopes}""#)))
+        let bearer = self.schemes().iter().filter(|scheme| *scheme == BEARER);
+        bearer.map(|_| self.bearer(Some("insufficient_scope"), true)).collect()
+    }
+
+    fn schemes(&self) -> &[Cow<'static, str>] {
+        if let RouteAccess::Required { schemes, .. } = &self.access { schemes } else { &[] }
+    }
+
+    fn bearer(&self, error: Option<&str>, names_scopes: bool) -> Cow<'static, str> {
+        let scopes = (names_scopes && !self.scopes.is_empty()).then(|| self.scopes.join(" "));
+        let parameters = [
+            ("error", error),
+            ("scope", scopes.as_deref()),
+            ("resource_metadata", self.metadata_url.as_deref()),
+        ];
+        let mut challenge = Cow::Borrowed(BEARER);
+        for (name, value) in parameters.iter().filter_map(|(name, value)| Some((name, (*value)?))) {
+            let separator = if challenge == BEARER { " " } else { ", " };
+            challenge.to_mut().extend([separator, name, "=\"", value, "\""]);
+        }
+        challenge
     }
 }

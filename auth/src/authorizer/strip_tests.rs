@@ -22,6 +22,7 @@ fn authorizer(providers: Vec<ProviderKind>, is_optional: bool) -> Authorizer {
     let requirement =
         if is_optional { Requirement::Optional(Box::new(any), anonymous) } else { any };
     let rule = Rule {
+        metadata_url: None,
         id: "all".into(),
         access: RouteAccess::Required { requirement, providers: indexes, schemes: Box::default() },
         scopes: Vec::new(),

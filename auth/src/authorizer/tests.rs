@@ -55,6 +55,7 @@ pub(super) fn rule(id: &str, access: RouteAccess) -> Rule {
     let user = Injection::new("x-user-id", HeaderSource::User, false).unwrap();
     let header_policy = HeaderPolicy::new(&ReservedHeaders::default(), vec![user]).unwrap();
     Rule {
+        metadata_url: None,
         id: id.into(),
         access,
         scopes: Vec::new(),

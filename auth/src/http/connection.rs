@@ -30,6 +30,14 @@ pub(super) struct ForwardProxy {
     pub(super) credentials: Option<HeaderValue>,
 }
 
+/// What a caller takes as a response, and how many connections it keeps.
+#[derive(Clone, Copy)]
+pub(super) struct Expected {
+    pub(super) bytes_max: usize,
+    pub(super) is_any_status: bool,
+    pub(super) pooled_max: usize,
+}
+
 /// A connection. It closes when this is dropped.
 pub(super) struct Connection {
     sender: SendRequest<Full<Bytes>>,
@@ -59,11 +67,13 @@ impl Connection {
     pub(super) async fn send(
         &mut self,
         request: &Request<Bytes>,
-        bytes_max: usize,
+        Expected { bytes_max, is_any_status, .. }: Expected,
     ) -> Result<Response<Bytes>, FetchError> {
         let response = self.request(request).await?;
         match response.status() {
-            StatusCode::OK => read_body(response, bytes_max).await,
+            status if is_any_status || status == StatusCode::OK => {
+                read_body(response, bytes_max).await
+            }
             StatusCode::NOT_MODIFIED if request.headers().contains_key(header::IF_NONE_MATCH) => {
                 Ok(response.map(|_| Bytes::new()))
             }

@@ -1,7 +1,7 @@
 //! Sends requests to external servers, without following redirects.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,8 @@ use tokio::time::timeout;
 use tollgate_runtime::connect::{self, AddressPolicy, BoxIo, ConnectError};
 use tollgate_runtime::dns::Name;
 
-use super::connection::{Connection, ForwardProxy};
+use super::connection::{Connection, Expected, ForwardProxy};
+use super::policy::{FetchPolicy, refuse_private};
 use super::proxy::{Proxies, ProxyVar, authority};
 use super::public_address::is_public;
 use super::{FetchError, tunnel};
@@ -27,46 +28,6 @@ const HEDGE_DELAY_MIN: Duration = Duration::from_millis(500);
 const HEDGE_DIVISOR: u32 = 4;
 /// Pooled connections: discovery and JWKS may be on two servers.
 const POOLED_MAX: usize = 2;
-
-/// Where fetches may go. By default: over TLS, to public addresses.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct FetchPolicy {
-    /// Allow plain HTTP, where an on-path attacker can replace the keys.
-    pub insecure_http: bool,
-    /// Allow non-public addresses, such as cluster and loopback ones.
-    pub private_networks: bool,
-}
-
-impl FetchPolicy {
-    /// Checks a URL as far as possible without resolving it.
-    pub fn permits(self, url: &Uri) -> Result<(), FetchError> {
-        match url.scheme_str() {
-            Some("https") => {}
-            Some("http") if self.insecure_http => {}
-            Some("http") => {
-                return Err(FetchError::Url(
-                    "the JWKS or issuer URL must use `https://`, unless `keys.insecure_http` is \
-                     true",
-                ));
-            }
-            _ => return Err(FetchError::Url("the JWKS or issuer URL must start with `https://`")),
-        }
-        match url.authority() {
-            Some(authority) if authority.as_str().contains('@') => Err(FetchError::Url(
-                "the JWKS or issuer URL must not contain a user name or password",
-            )),
-            Some(authority) if !authority.host().is_empty() => Ok(()),
-            _ => Err(FetchError::Url("the JWKS or issuer URL has no host")),
-        }
-    }
-
-    /// The error of every fetch from `url`, if its host is an address that the policy excludes.
-    pub fn address_error(self, url: &Uri) -> Option<FetchError> {
-        let host = url.host()?.trim_matches(['[', ']']);
-        let is_excluded = |error: &_| matches!(error, FetchError::Address(_));
-        refuse_private(host).err().filter(is_excluded).filter(|_| !self.private_networks)
-    }
-}
 
 /// A DNS resolver.
 pub(super) trait Resolve: Send + Sync {
@@ -162,14 +123,37 @@ impl HttpFetcher {
         request: &Request<Bytes>,
         bytes_max: usize,
     ) -> Result<Response<Bytes>, FetchError> {
+        let expected = Expected { bytes_max, is_any_status: false, pooled_max: POOLED_MAX };
+        self.send_hedged(request, expected).await
+    }
+
+    /// Like a fetch, but returns a response of any status. With a `pooled_max` of zero, no request
+    /// is sent twice.
+    ///
+    /// # Errors
+    /// [`FetchError`] if there is no whole response.
+    pub async fn call(
+        &self,
+        request: &Request<Bytes>,
+        bytes_max: usize,
+        pooled_max: usize,
+    ) -> Result<Response<Bytes>, FetchError> {
+        self.send_hedged(request, Expected { bytes_max, is_any_status: true, pooled_max }).await
+    }
+
+    async fn send_hedged(
+        &self,
+        request: &Request<Bytes>,
+        expected: Expected,
+    ) -> Result<Response<Bytes>, FetchError> {
         self.policy.permits(request.uri())?;
         let origin = Origin::from_url(request.uri());
         let fresh =
-            async { self.send_on(&origin, self.open(&origin).await?, request, bytes_max).await };
+            async { self.send_on(&origin, self.open(&origin).await?, request, expected).await };
         let Some(conn) = self.take_pooled(&origin) else {
             return fresh.await;
         };
-        let mut pooled = pin!(self.send_on(&origin, conn, request, bytes_max));
+        let mut pooled = pin!(self.send_on(&origin, conn, request, expected));
         match timeout(self.hedge_delay, pooled.as_mut()).await {
             // The server just closed the pooled connection.
             Ok(Err(FetchError::Http(_))) => return fresh.await,
@@ -220,12 +204,12 @@ impl HttpFetcher {
         origin: &Origin,
         mut conn: Connection,
         request: &Request<Bytes>,
-        bytes_max: usize,
+        expected: Expected,
     ) -> Result<Response<Bytes>, FetchError> {
-        let response = conn.send(request, bytes_max).await?;
+        let response = conn.send(request, expected).await?;
         let mut pooled = self.pooled.lock();
-        pooled.truncate(POOLED_MAX - 1);
         pooled.insert(0, (origin.clone(), conn));
+        pooled.truncate(expected.pooled_max);
         Ok(response)
     }
 
@@ -311,23 +295,6 @@ impl HttpFetcher {
             false => AddressPolicy::Only(is_public),
         };
         Ok(policy.filter(addresses)?)
-    }
-}
-
-/// Refuses private address literals. Only the proxy resolves names, so those are its
-/// responsibility.
-fn refuse_private(host: &str) -> Result<(), FetchError> {
-    let host = host.trim_end_matches('.').to_ascii_lowercase();
-    let last = host.rsplit('.').next().unwrap_or_default();
-    match host.parse::<IpAddr>() {
-        Ok(address) if is_public(address) => Ok(()),
-        Ok(address) => Err(FetchError::Address(address)),
-        Err(_) if last == "localhost" => Err(FetchError::Address(Ipv4Addr::LOCALHOST.into())),
-        // `127.1` and `0x7f000001` are addresses for many resolvers; no name ends so.
-        Err(_) if last.starts_with(|first: char| first.is_ascii_digit()) => {
-            Err(FetchError::Url("the URL's host is an IP address in a non-standard notation"))
-        }
-        Err(_) => Ok(()),
     }
 }
 

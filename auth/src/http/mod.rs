@@ -6,6 +6,7 @@ mod connection;
 mod fetcher;
 #[cfg(test)]
 mod fetcher_tests;
+mod policy;
 mod proxy;
 #[cfg(test)]
 mod proxy_tests;
@@ -17,7 +18,8 @@ use std::net::IpAddr;
 
 use tollgate_runtime::connect::ConnectError;
 
-pub use self::fetcher::{FetchPolicy, HttpFetcher};
+pub use self::fetcher::HttpFetcher;
+pub use self::policy::FetchPolicy;
 pub use self::proxy::Proxies;
 
 /// Why a request got no usable response.
@@ -82,6 +84,12 @@ impl From<ConnectError> for FetchError {
 }
 
 impl FetchError {
+    /// The message for a section that has the keys `private_networks` and `insecure_http` itself.
+    pub fn describe(&self, section: &str) -> String {
+        let message = self.to_string().replace("the JWKS or issuer URL", "the URL");
+        message.replace("`keys.", &format!("`{section}."))
+    }
+
     /// The metric label.
     pub const fn name(&self) -> &'static str {
         match self {

@@ -22,6 +22,7 @@ pub use self::fetch::{Fetch, FetchRequest, FetchResponse};
 pub use self::freshness::Freshness;
 pub use self::key::{Key, Thumbprint};
 pub use self::material::KeyError;
+pub(crate) use self::remote::clock;
 pub use self::remote::{JwksLocation, RefreshTask, RemoteKeys, Settings, log_skipped_key};
 pub use self::set::{Candidates, KeyOrigin, KeySet, KeySetBounds, KeySetError, SkippedKey};
 pub use self::source::{KeyStore, StaticKeys};

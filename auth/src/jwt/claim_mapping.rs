@@ -26,6 +26,10 @@ pub struct ClaimMapping {
     pub roles: Vec<Box<str>>,
     /// By default `scope`, `scp`: a list, or a text with spaces between them (RFC 8693 §4.2).
     pub scopes: Vec<Box<str>>,
+    /// Precedes the user, to tell it from another issuer's.
+    pub user_prefix: Box<str>,
+    /// The same for the client.
+    pub client_prefix: Box<str>,
 }
 
 impl Default for ClaimMapping {
@@ -38,13 +42,15 @@ impl Default for ClaimMapping {
             tier: paths(&["tier"]),
             roles: paths(&["roles"]),
             scopes: paths(&["scope", "scp"]),
+            user_prefix: Box::default(),
+            client_prefix: Box::default(),
         }
     }
 }
 
 impl ClaimMapping {
     /// Builds the identity from `claims`.
-    pub(super) fn identity(&self, provider: &Arc<str>, claims: Arc<Claims>) -> Identity {
+    pub(crate) fn identity(&self, provider: &Arc<str>, claims: Arc<Claims>) -> Identity {
         let mut reader = Reader { claims: &claims, unusable: Vec::new() };
         let email = |value: &Value| match key(value)? {
             Some(_) if !is_email_trusted(&claims) => Err(ValueError::Unverified),
@@ -55,9 +61,13 @@ impl ClaimMapping {
             record: None,
             key: None,
             provider: Arc::clone(provider),
-            user: reader.read(IdentityField::User, &self.user, key),
+            user: reader
+                .read(IdentityField::User, &self.user, key)
+                .map(|it| prefixed(&self.user_prefix, it)),
             email: reader.read(IdentityField::Email, &self.email, email),
-            client: reader.read(IdentityField::Client, &self.client, key),
+            client: reader
+                .read(IdentityField::Client, &self.client, key)
+                .map(|it| prefixed(&self.client_prefix, it)),
             tier: reader.read(IdentityField::Tier, &self.tier, tier),
             roles: reader.read(IdentityField::Roles, &self.roles, roles).unwrap_or_default(),
             scopes: reader.read(IdentityField::Scopes, &self.scopes, scopes).unwrap_or_default(),
@@ -97,6 +107,10 @@ fn is_email_trusted(claims: &Claims) -> bool {
     verified.is_none_or(|value| {
         claim::scalar(value).is_some_and(|text| text.eq_ignore_ascii_case("true") || text == "1")
     })
+}
+
+fn prefixed(prefix: &str, name: Box<str>) -> Box<str> {
+    if prefix.is_empty() { name } else { [prefix, &name].concat().into() }
 }
 
 fn key(value: &Value) -> Result<Option<Box<str>>, ValueError> {

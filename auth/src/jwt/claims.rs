@@ -23,28 +23,28 @@ const BACKDATED_MAX: Duration = Duration::from_secs(5 * 60);
 /// The registered claims. A wrong type is refused: parsers that disagree on whether
 /// `["https://idp"]` is a string would see different issuers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct RegisteredClaims {
-    pub(super) issuer: Box<str>,
+pub(crate) struct RegisteredClaims {
+    pub(crate) issuer: Box<str>,
     /// The tenant, if the issuer is multi-tenant.
-    pub(super) tenant: Option<Box<str>>,
-    pub(super) subject: Option<Box<str>>,
-    pub(super) id: Option<Box<str>>,
-    pub(super) validity: Validity,
+    pub(crate) tenant: Option<Box<str>>,
+    pub(crate) subject: Option<Box<str>>,
+    pub(crate) id: Option<Box<str>>,
+    pub(crate) validity: Validity,
     /// The client certificate that must accompany the token.
-    pub(super) bound_to: Option<binding::CertificateDigest>,
+    pub(crate) bound_to: Option<binding::CertificateDigest>,
 }
 
 /// A token's validity period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Validity {
-    pub(super) expires_at: Option<Wall>,
-    pub(super) not_before: Option<Wall>,
-    pub(super) issued_at: Option<Wall>,
+pub(crate) struct Validity {
+    pub(crate) expires_at: Option<Wall>,
+    pub(crate) not_before: Option<Wall>,
+    pub(crate) issued_at: Option<Wall>,
 }
 
 impl RegisteredClaims {
     /// Parses the claims and checks that the token is for this provider.
-    pub(super) fn parse(claims: &Claims, settings: &Settings) -> Result<Self, JwtError> {
+    pub(crate) fn parse(claims: &Claims, settings: &Settings) -> Result<Self, JwtError> {
         let is_present =
             |path: &str| claim::find(claims, path).is_some_and(|value| !claim::is_absent(value));
         if let Some(name) = settings.required.iter().find(|name| !is_present(name)) {
@@ -71,7 +71,7 @@ impl RegisteredClaims {
     }
 
     /// The claims that revocations match.
-    pub(super) fn revocation_key(&self) -> RevocationKey<'_> {
+    pub(crate) fn revocation_key(&self) -> RevocationKey<'_> {
         let Self { issuer, subject, id, validity, .. } = self;
         RevocationKey {
             issuer,
@@ -84,7 +84,7 @@ impl RegisteredClaims {
 
 impl Validity {
     /// Checks validity at `now`. A token expires exactly at `exp` plus the leeway.
-    pub(super) fn validate(&self, now: Wall, settings: &Settings) -> Result<(), JwtError> {
+    pub(crate) fn validate(&self, now: Wall, settings: &Settings) -> Result<(), JwtError> {
         let &Settings { leeway, max_lifetime, .. } = settings;
         if self.expiry(leeway).is_some_and(|expiry| now >= expiry) {
             return Err(JwtError::Expired);
@@ -100,7 +100,7 @@ impl Validity {
     }
 
     /// The expiry time including leeway.
-    pub(super) fn expiry(&self, leeway: Duration) -> Option<Wall> {
+    pub(crate) fn expiry(&self, leeway: Duration) -> Option<Wall> {
         self.expires_at.map(|time| time.plus(leeway))
     }
 

@@ -88,24 +88,25 @@ impl JwtError {
     pub fn detail(&self) -> Cow<'static, str> {
         let text = match self {
             Self::Member(name) => {
-                return format!("the JWT's `{name}` has the wrong type or is out of range").into();
+                return format!("the token's `{name}` has the wrong type or is out of range")
+                    .into();
             }
             Self::Missing(name) if **name == *"aud" => {
-                "the JWT lacks the required claim `aud`; for such JWTs, set the provider's \
+                "the token lacks the required claim `aud`; for such tokens, set the provider's \
                  `clients` instead of `audiences`"
             }
             Self::Missing(name) => {
-                return format!("the JWT's required claim `{name}` is missing or empty").into();
+                return format!("the token's required claim `{name}` is missing or empty").into();
             }
             Self::Tenant(name) => {
                 let problem = "does not match `iss` or is not in the provider's `tenants`";
                 return format!("the JWT's tenant claim `{name}` {problem}").into();
             }
             Self::Client(name) => {
-                return format!("the JWT's `{name}` is not in the provider's `clients`").into();
+                return format!("the token's `{name}` is not in the provider's `clients`").into();
             }
             Self::NoClient => {
-                "the provider sets `clients`, but the JWT has no `client_id`, `azp`, `cid` or \
+                "the provider sets `clients`, but the token has no `client_id`, `azp`, `cid` or \
                  `appid`"
             }
             Self::TooLong => "the JWT is larger than 16 KiB",
@@ -126,30 +127,30 @@ impl JwtError {
             Self::UnknownIssuer => {
                 "the JWT's `iss` is not the `issuer` of any provider that the route accepts"
             }
-            Self::Audience => "the JWT's `aud` does not match the provider's `audiences`",
+            Self::Audience => "the token's `aud` does not match the provider's `audiences`",
             Self::IdToken => {
-                "the JWT's `aud` is its own client ID, as in an ID token; send an access token, or \
+                "the token's `aud` is its own client ID, as in an ID token; send an access token, or \
                  add the client ID to `audiences`"
             }
-            Self::Expired => "the JWT has expired: `exp` is more than `leeway` in the past",
+            Self::Expired => "the token has expired: `exp` is more than `leeway` in the past",
             Self::NotYetValid => {
-                "the JWT is not valid yet: `nbf` or `iat` is more than `leeway` in the future"
+                "the token is not valid yet: `nbf` or `iat` is more than `leeway` in the future"
             }
             Self::Lifetime => "the JWT's lifetime, from `iat` to `exp`, exceeds `max_lifetime`",
             Self::Revoked => {
-                "the JWT is revoked; see `tollgate revocations list` and `authorization.revoked`"
+                "the token is revoked; see `tollgate revocations list` and `authorization.revoked`"
             }
             Self::UnknownKey => "the provider's JWKS has no key for the JWT's `kid` and `alg`",
             Self::Signature => "the JWT's signature does not match any key of the provider",
             Self::UnsupportedBinding => {
-                "the JWT's `cnf` has a binding other than `x5t#S256`, which cannot be verified; \
-                 set `token_binding: ignore` to accept the JWT as a bearer token"
+                "the token's `cnf` has a binding other than `x5t#S256`, which cannot be verified; \
+                 set `token_binding: ignore` to accept the token as a bearer token"
             }
             Self::NoCertificate => {
-                "the JWT is bound to a client certificate (`cnf`), but the request has none; check \
+                "the token is bound to a client certificate (`cnf`), but the request has none; check \
                  that the edge has `tls.client_ca` or that the proxy forwards the certificate"
             }
-            Self::OtherCertificate => "the JWT is bound to a different client certificate (`cnf`)",
+            Self::OtherCertificate => "the token is bound to another client certificate (`cnf`)",
             Self::UnusableClaim(claim) => {
                 return format!("{claim}; a limit of the route requires this value").into();
             }

@@ -21,7 +21,7 @@ mod jws;
 mod number_literals;
 mod revocations;
 mod settings;
-mod strict_json;
+pub(crate) mod strict_json;
 mod token;
 mod verified;
 mod verifier;
@@ -43,6 +43,7 @@ mod verifier_tests;
 
 pub use self::cache::TokenCache;
 pub use self::claim_mapping::ClaimMapping;
+pub(crate) use self::claims::RegisteredClaims;
 pub use self::error::JwtError;
 pub use self::revocations::{
     REVOCATIONS_MAX, Revocation, RevocationKey, RevocationLimitError, RevocationList, Revocations,

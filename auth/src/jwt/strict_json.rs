@@ -29,7 +29,7 @@ const LIST_BYTES: usize = 96;
 const ELEMENT_BYTES: usize = 48;
 
 /// Parses exactly one JSON object; also returns its approximate size in memory.
-pub(super) fn parse_object(text: &[u8]) -> Result<(Claims, usize), JwtError> {
+pub(crate) fn parse_object(text: &[u8]) -> Result<(Claims, usize), JwtError> {
     let mut state = ParseState { bytes: 0, error: None, numbers: NumberLiterals::new(text) };
     let mut json = serde_json::Deserializer::from_slice(text);
     let value = ValueSeed { state: &mut state, depth: 0 }.deserialize(&mut json);

@@ -62,6 +62,11 @@ impl<'a> Token<'a> {
         }
     }
 
+    /// Whether the text is a JWT, and not an opaque token that happens to have two dots.
+    pub(crate) fn has_json_header(&self) -> bool {
+        self.header().is_ok_and(|header| serde_json::from_slice::<crate::Claims>(&header).is_ok())
+    }
+
     /// The cache digest, if the token is cacheable.
     pub(super) fn digest(&self) -> Option<Digest> {
         self.digest

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use super::StatusSet;
+
 /// When a breaker opens, and for how long.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BreakerConfig {
@@ -15,6 +17,8 @@ pub struct BreakerConfig {
     pub open_max: Duration,
     /// Which requests pass after the open time.
     pub half_open: HalfOpen,
+    /// The only responses that count as failures; `None` for the default ones.
+    pub statuses: Option<StatusSet>,
 }
 
 impl BreakerConfig {

@@ -9,6 +9,7 @@ const LEASE: Duration = Duration::from_secs(20);
 
 fn config() -> BreakerConfig {
     BreakerConfig {
+        statuses: None,
         failures: 5,
         rate: Some(ErrorRate { percent: 50.0, requests_min: 20, window: Duration::from_secs(10) }),
         open: Duration::from_secs(30),

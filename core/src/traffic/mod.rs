@@ -23,6 +23,7 @@ pub mod round_trip;
 mod silence;
 pub mod split;
 pub mod stats;
+mod status_set;
 pub mod verdict;
 pub mod weight;
 
@@ -40,6 +41,7 @@ pub use self::rollout_plan::Plan;
 pub use self::silence::Witnesses;
 pub use self::split::choose;
 pub use self::stats::{Histogram, IntervalStats, VersionStats};
+pub use self::status_set::StatusSet;
 pub use self::verdict::{CanaryVerdict, Concern, Share};
 pub use self::weight::Weight;
 

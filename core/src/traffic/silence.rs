@@ -70,8 +70,14 @@ mod tests {
     /// A breaker after these outcomes, `step` milliseconds apart.
     fn after(outcomes: impl IntoIterator<Item = Outcome>, step: u64) -> Breaker {
         let half_open = HalfOpen::OneProbe { lease: OPEN };
-        let config =
-            BreakerConfig { failures: 5, rate: None, open: OPEN, open_max: OPEN, half_open };
+        let config = BreakerConfig {
+            failures: 5,
+            rate: None,
+            open: OPEN,
+            open_max: OPEN,
+            half_open,
+            statuses: None,
+        };
         let mut breaker = Breaker::new(config);
         let permit = breaker.admit(at(0), 0.0).unwrap();
         for (number, outcome) in (0..).zip(outcomes) {

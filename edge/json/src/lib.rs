@@ -16,6 +16,7 @@
 //! ```
 
 mod edits;
+mod join;
 mod merge;
 mod name;
 mod node;
@@ -28,6 +29,7 @@ mod tests;
 use std::fmt;
 
 pub use self::edits::Edits;
+pub use self::join::Join;
 pub use self::name::quote;
 use self::node::{Node, NodeBudget};
 pub use self::pointer::{Pointer, PointerError};
@@ -118,6 +120,28 @@ impl<'a> Json<'a> {
         self.root.is_object()
     }
 
+    /// Whether the value is a list.
+    pub fn is_list(&self) -> bool {
+        self.root.is_list()
+    }
+
+    /// The value at a pointer, as JSON. A pointer with `*` gives the list of its values.
+    ///
+    /// # Errors
+    /// [`BudgetError`].
+    pub fn select(mut self, at: &Pointer) -> Result<Option<String>, BudgetError> {
+        let (mut found, budget) = (Vec::new(), &mut self.budget);
+        self.root.for_each(at.tokens(), budget, &mut |node, _| {
+            found.push(node.to_string());
+            Ok(())
+        })?;
+        if at.is_single() {
+            return Ok(found.pop());
+        }
+        let exists = !found.is_empty() || self.root.crosses_empty_list(at.tokens(), budget)?;
+        Ok(exists.then(|| format!("[{}]", found.join(","))))
+    }
+
     /// The value at a pointer, as text: a string without quotes, a number or boolean verbatim, or a
     /// list's elements joined by commas. `None` if the value is missing, `null` or an object, or if
     /// an element is `null`, an object or a list.
@@ -167,6 +191,6 @@ impl<'a> Json<'a> {
 
 impl fmt::Display for Json<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.root.write(f)
+        self.root.fmt(f)
     }
 }

@@ -17,6 +17,14 @@ impl<'a> Json<'a> {
         self.put(at, other, |node, other, budget| merge(node, other, Precedence::Theirs, budget))
     }
 
+    /// Like `merge`, but lists are concatenated, and `null` replaces nothing.
+    ///
+    /// # Errors
+    /// [`BudgetError`].
+    pub fn concatenate(&mut self, at: &Pointer, other: &Self) -> Result<bool, BudgetError> {
+        self.put(at, other, |node, other, budget| merge(node, other, Precedence::Both, budget))
+    }
+
     /// Like `merge`, but existing values win.
     ///
     /// # Errors
@@ -113,6 +121,8 @@ enum Precedence {
     Theirs,
     /// Unless that is `null`.
     Ours,
+    /// Both, if they are lists. Otherwise theirs, unless that is `null`.
+    Both,
 }
 
 /// Recursion is bounded by the depth of the values.
@@ -122,12 +132,22 @@ fn merge<'a>(
     precedence: Precedence,
     budget: &mut NodeBudget,
 ) -> Result<(), BudgetError> {
+    if precedence == Precedence::Both && to.is_list() && other.is_list() {
+        let lists = to.elements(budget)?.zip(other.elements(budget)?);
+        lists.into_iter().for_each(|(all, more)| all.append(more));
+        return Ok(());
+    }
     // Where only one is an object, it need not be opened.
     if other.members(budget)?.is_some() {
         to.members(budget)?;
     }
     let (Node::Object(ours), Node::Object(theirs)) = (&mut *to, &mut other) else {
-        if precedence == Precedence::Theirs || to.is_null() {
+        let replaces = match precedence {
+            Precedence::Theirs => true,
+            Precedence::Ours => to.is_null(),
+            Precedence::Both => !other.is_null(),
+        };
+        if replaces {
             *to = other;
         }
         return Ok(());

@@ -65,6 +65,10 @@ impl<'a> Node<'a> {
         matches!(self, Self::Object(_)) || self.starts_with('{')
     }
 
+    pub(super) fn is_list(&self) -> bool {
+        matches!(self, Self::List(_)) || self.starts_with('[')
+    }
+
     fn starts_with(&self, with: char) -> bool {
         matches!(self, Self::Text(text) if text.starts_with(with))
     }
@@ -187,8 +191,10 @@ impl<'a> Node<'a> {
         }
         Ok(())
     }
+}
 
-    pub(super) fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl fmt::Display for Node<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Text(text) => f.write_str(text),
             Self::Object(members) => {
@@ -196,14 +202,14 @@ impl<'a> Node<'a> {
                     f.write_str(if at == 0 { "{" } else { "," })?;
                     f.write_str(name.as_written())?;
                     f.write_str(":")?;
-                    node.write(f)?;
+                    node.fmt(f)?;
                 }
                 f.write_str(if members.is_empty() { "{}" } else { "}" })
             }
             Self::List(elements) => {
                 for (at, node) in elements.iter().enumerate() {
                     f.write_str(if at == 0 { "[" } else { "," })?;
-                    node.write(f)?;
+                    node.fmt(f)?;
                 }
                 f.write_str(if elements.is_empty() { "[]" } else { "]" })
             }

@@ -10,9 +10,10 @@ use http::{HeaderName, HeaderValue};
 use tollgate_core::time::Wall;
 
 use crate::buffer::Encoding;
-use crate::caching::{is_cdn_directive, split_directives};
+use crate::caching::is_cdn_directive;
 use crate::header_value::value;
 use crate::headers::add_vary;
+use crate::headers::cache_control::split_directives;
 use crate::transform::mark_gzip;
 
 /// The greatest number of seconds that a cache must understand (RFC 9111 §1.2.2).

@@ -3,15 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::header::{ACCEPT_ENCODING, HOST, HeaderMap};
-use http::{Response, StatusCode, Uri};
+use http::header::{ACCEPT_ENCODING, HeaderMap};
+use http::{Response, StatusCode};
 use tokio::time::timeout;
 use tollgate_core::time::{Monotonic, Wall};
 use tollgate_core::traffic::State;
 use tollgate_json::{Json, trim};
 
 use super::ComposeState;
-use super::target::RenderError;
 use crate::Service;
 use crate::access_record::LegRecord;
 use crate::buffer::{BufferError, BufferedBody, Encoding, decompress};
@@ -20,11 +19,9 @@ use crate::decide::Decide;
 use crate::dispatch::Dispatch;
 use crate::exchange::Edge;
 use crate::failure::EdgeError;
-use crate::forward::{set_identity_headers, upstream_host};
 use crate::headers::hop_by_hop;
 use crate::response::ResponseBody as Body;
-use crate::route_table::Leg;
-use crate::template::TemplateVars;
+use crate::route_table::{Leg, Placement};
 use crate::traffic_split::{Ending, VersionSample};
 use crate::transform::{TransformError, has_body};
 use crate::upstream::{
@@ -32,6 +29,9 @@ use crate::upstream::{
 };
 
 const TIMEOUT: EdgeError = EdgeError::new(codes::UPSTREAM_LATE, "an upstream request timed out");
+
+const NOT_LIST: EdgeError =
+    EdgeError::new(codes::ANSWER_NOT_LIST, "an upstream response is not a list");
 
 const UNEXPECTED_STATUS: EdgeError = EdgeError::new(
     codes::ANSWER_STATUS,
@@ -138,16 +138,10 @@ impl<D: Decide> Edge<D> {
         budget: LegTimeout,
     ) -> LegOutcome {
         let (leg, state) = (guard.leg, guard.state);
-        let head = match state.head(leg) {
-            Ok(head) => head,
-            Err(error) => {
-                let Some((failure, cause)) = error.failure() else { return LegOutcome::Skipped };
-                guard.attempts.cause = Some(cause.into());
-                return LegOutcome::Failed(failure);
-            }
+        let (mut head, upload) = match self.leg_request(guard) {
+            Ok(request) => request,
+            Err(failure) => return failure.map_or(LegOutcome::Skipped, LegOutcome::Failed),
         };
-        let body = state.body.clone().filter(|_| leg.sends_body(state.ctx.method));
-        let upload = body.map_or_else(Upload::empty, Upload::from_bytes);
         let service = self.pick_version(
             &leg.forward,
             state.ctx,
@@ -157,7 +151,9 @@ impl<D: Decide> Edge<D> {
         );
         guard.service = service;
         let dispatch = Dispatch { forward: &leg.forward, ..state.dispatch };
-        let call = budget.apply(dispatch.call(service));
+        state.set_host(leg, service, &mut head.headers);
+        let sticky_endpoint = service.sticky_endpoint(&state.headers);
+        let call = Call { sticky_endpoint, ..budget.apply(dispatch.call(service)) };
         let send = async {
             let response = self.upstreams.send(&call, &head, &upload, &mut guard.attempts).await?;
             Ok(Body::relayed(response))
@@ -187,8 +183,17 @@ impl<D: Decide> Edge<D> {
         }
         state.merge_cache_headers(response.headers(), self.clock.wall());
         let is_referenced = state.compose.referenced() & 1 << at != 0;
+        let copied = response.headers().iter().filter(|(it, _)| leg.copied_headers.contains(it));
+        let copied: Vec<_> = copied.map(|(name, it)| (at, name.clone(), it.clone())).collect();
+        let is_joined = matches!(leg.placement, Placement::Join(_));
         match self.read_part(guard, status, response, is_referenced, budget, elapsed).await {
-            Ok((part, original)) => LegOutcome::Part(part, original),
+            Ok((part, _)) if is_joined && !matches!(trim(&part.bytes), [b'[', ..] | b"null") => {
+                LegOutcome::Failed(NOT_LIST)
+            }
+            Ok((part, original)) => {
+                state.copied.borrow_mut().extend(copied);
+                LegOutcome::Part(part, original)
+            }
             Err(error) => {
                 // An unusable response counts as an error of this version.
                 let sample = guard.sample.iter_mut().filter(|_| error.is_upstream_fault());
@@ -196,6 +201,23 @@ impl<D: Decide> Edge<D> {
                 LegOutcome::Failed(error.to_response_error())
             }
         }
+    }
+
+    /// A leg's request, or else its error; none if the leg is skipped.
+    fn leg_request(
+        &self,
+        guard: &mut LegGuard<'_, D>,
+    ) -> Result<(RequestHead, Upload), Option<EdgeError>> {
+        let (leg, state) = (guard.leg, guard.state);
+        let legs: Vec<_> = (0..state.parts.len()).map(|at| state.original(at)).collect();
+        let vars = state.vars(&legs);
+        let mut head = state.head(leg, &vars).map_err(|error| {
+            let (failure, cause) = error.failure()?;
+            guard.attempts.cause = Some(cause.into());
+            Some(failure)
+        })?;
+        let upload = state.upload(leg, &mut head.headers, &vars, &self.buffers)?;
+        Ok((head, upload))
     }
 
     /// Reads and edits a leg's body; also returns the original if other legs reference it.
@@ -273,29 +295,5 @@ impl ComposeState<'_> {
         caching.merge(headers, now);
         // Some servers compress even when not requested to.
         caching.is_gzip &= self.headers.contains_key(ACCEPT_ENCODING);
-    }
-
-    fn vars<'a>(&'a self, legs: &'a [Option<&'a str>]) -> TemplateVars<'a> {
-        let (identity, stripped) = (&*self.allowed.identity, &*self.allowed.stripped_parameters);
-        TemplateVars { identity, stripped, legs, ..TemplateVars::new(self.ctx) }
-    }
-
-    /// Builds a leg's request head.
-    fn head(&self, leg: &Leg) -> Result<RequestHead, RenderError> {
-        let legs: Vec<_> = (0..self.parts.len()).map(|at| self.original(at)).collect();
-        let target = leg.target.render(&self.vars(&legs), self.tolerated)?;
-        let uri =
-            Uri::try_from(target).map_err(|_| RenderError::Ambiguous { from_client: false })?;
-        let mut headers = self.headers.clone();
-        leg.adapt_headers(&mut headers, self.ctx.method, self.body.is_some());
-        headers.insert(HOST, upstream_host(self.ctx, &leg.forward));
-        if !leg.request_headers.is_empty() {
-            leg.request_headers.apply_to_request(&mut headers, self.ctx);
-            // The client's values are gone already, unless a rename has brought one back.
-            let renamed = leg.request_headers.rename.iter().map(|(_, to)| to);
-            let remove = renamed.filter(|name| self.allowed.remove.contains(name)).cloned();
-            set_identity_headers(&mut headers, self.allowed, &remove.collect::<Vec<_>>());
-        }
-        Ok(RequestHead { method: leg.method.clone(), uri, headers })
     }
 }

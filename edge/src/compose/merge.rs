@@ -5,7 +5,7 @@ use tollgate_json::{BudgetError, Json, quote};
 
 use crate::codes;
 use crate::failure;
-use crate::route_table::{Composition, Leg};
+use crate::route_table::{Composition, Leg, Placement};
 
 /// A leg's contribution to the page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,32 +49,39 @@ pub(crate) fn total_failure(parts: &[Part<'_>]) -> Option<LegFailure> {
 pub(crate) fn merge_page(compose: &Composition, parts: &[Part<'_>]) -> Result<Page, BudgetError> {
     let (mut page, mut missing, mut errors) = (Json::empty(), Vec::new(), Vec::new());
     let mut is_empty = true;
-    for (leg, part) in compose.legs.iter().zip(parts) {
-        let found = match part {
-            Part::Success(text) => {
-                let json = Json::from_validated(text);
-                let is_inserted = insert(&mut page, leg, &json, is_empty)?;
-                is_empty &= !is_inserted || json.is_null();
-                if is_inserted { None } else { Some(BLOCKED) }
-            }
-            Part::Skipped => None,
-            Part::Missing(missing) => Some(*missing),
+    let mut report = |leg: &Leg, part: &Part<'_>, is_placed: bool| {
+        let LegFailure { status, reason } = match part {
+            Part::Missing(failure) => *failure,
+            _ if !is_placed => BLOCKED,
+            _ => return,
         };
-        if !matches!(part, Part::Success(_)) && !leg.at.is_root() {
+        let (name, status) = (quote(&leg.name), status.as_u16());
+        errors.push(format!(r#"{{"leg":{name},"status":{status},"error":"{reason}"}}"#));
+        missing.push(leg.name.to_string());
+    };
+    let all = || compose.legs.iter().zip(parts);
+    let merged = || all().filter(|(leg, _)| !matches!(leg.placement, Placement::Join(_)));
+    for (leg, part) in merged() {
+        let mut is_placed = true;
+        if let Part::Success(text) = part {
+            let json = Json::from_validated(text);
+            is_placed = insert(&mut page, leg, &json, is_empty)?;
+            is_empty &= !is_placed || json.is_null();
+        } else if !leg.at.is_root() {
             // Keeps its position in the member order.
             page.fill(&leg.at, &Json::null())?;
         }
-        if let Some(LegFailure { status, reason }) = found {
-            let (name, status) = (quote(&leg.name), status.as_u16());
-            errors.push(format!(r#"{{"leg":{name},"status":{status},"error":"{reason}"}}"#));
-            missing.push(leg.name.to_string());
-        }
+        report(leg, part, is_placed);
     }
     // Defaults go last, so that real responses take precedence.
-    for (leg, part) in compose.legs.iter().zip(parts) {
-        if !matches!(part, Part::Success(_)) {
-            page.fill(&leg.at, &Json::from_validated(&leg.default))?;
-        }
+    for (leg, _) in merged().filter(|(_, part)| !matches!(part, Part::Success(_))) {
+        page.fill(&leg.at, &Json::from_validated(&leg.default))?;
+    }
+    for (leg, part) in all() {
+        let Placement::Join(join) = &leg.placement else { continue };
+        let list = if let Part::Success(text) = part { text } else { "null" };
+        page.join(&leg.at, join, Json::from_validated(list), &leg.default)?;
+        report(leg, part, true);
     }
     if !errors.is_empty()
         && let Some(at) = &compose.errors
@@ -97,9 +104,13 @@ fn insert<'a>(
         if json.is_null() {
             return Ok(true);
         }
-        if !is_empty && !json.is_object() {
+        let extends = leg.placement == Placement::Append && page.is_list() && json.is_list();
+        if !is_empty && !json.is_object() && !extends {
             return Ok(false);
         }
     }
-    page.merge(&leg.at, json)
+    match leg.placement {
+        Placement::Append => page.concatenate(&leg.at, json),
+        _ => page.merge(&leg.at, json),
+    }
 }

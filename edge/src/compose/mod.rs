@@ -11,6 +11,7 @@
 mod cache_headers;
 mod leg;
 mod leg_headers;
+mod leg_request;
 mod merge;
 mod preview;
 mod target;
@@ -24,7 +25,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use http::header::{AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE};
+use http::header::{AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, SET_COOKIE};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response};
 use tollgate_core::path::PathOptions;
 use tollgate_core::time::Monotonic;
@@ -36,7 +37,7 @@ use self::merge::{LegFailure, Part, merge_page, total_failure};
 pub use self::preview::Preview;
 use crate::access_record::{AccessRecord, LegRecord};
 use crate::buffer::{BufferBudget, BufferedBody, gzip};
-use crate::caching::remove_cdn_directives;
+use crate::caching::{make_private, remove_cdn_directives};
 use crate::decide::{Allowed, Decide};
 use crate::dispatch::Dispatch;
 use crate::exchange::{Edge, Exchange, RequestParts, finalize_error, finalize_response};
@@ -70,6 +71,8 @@ struct ComposeState<'a> {
     parts: Box<[OnceCell<FinishedLeg>]>,
     /// The merged cache headers.
     caching: RefCell<CacheHeaders>,
+    /// The response headers that the client gets, each with its leg.
+    copied: RefCell<Vec<(usize, HeaderName, HeaderValue)>>,
     log: &'a RefCell<Vec<LegRecord>>,
     trace: Option<Arc<RequestTrace>>,
 }
@@ -95,9 +98,9 @@ impl Drop for LegLog<'_> {
 }
 
 impl Composition {
-    /// Bitmask of the legs that other legs' targets reference.
+    /// Bitmask of the legs that other legs reference.
     fn referenced(&self) -> u32 {
-        self.legs.iter().fold(0, |all, leg| all | leg.target.depends_on)
+        self.legs.iter().fold(0, |all, leg| all | leg.depends_on)
     }
 }
 
@@ -137,6 +140,7 @@ impl<D: Decide> Edge<D> {
             started: self.clock.monotonic(),
             parts: compose.legs.iter().map(|_| OnceCell::new()).collect(),
             caching: RefCell::new(CacheHeaders::new(is_authenticated)),
+            copied: RefCell::default(),
             log: &log.legs,
             trace,
         };
@@ -194,7 +198,7 @@ async fn run_legs<F: Future<Output = (usize, LegOutcome)>>(
     let (mut started, mut finished, mut in_flight) = (0_u32, 0_u32, FuturesUnordered::new());
     loop {
         for (at, leg) in legs.iter().enumerate() {
-            if started & 1 << at == 0 && leg.target.depends_on & !finished == 0 {
+            if started & 1 << at == 0 && leg.depends_on & !finished == 0 {
                 started |= 1 << at;
                 in_flight.push(send(at));
             }
@@ -241,6 +245,21 @@ impl ComposeState<'_> {
         }
     }
 
+    /// Adds the chosen headers of the legs. A later leg's replace an earlier leg's, except cookies.
+    fn copy_headers(&self, headers: &mut HeaderMap) {
+        let mut copied = self.copied.take();
+        copied.sort_by_key(|(at, ..)| *at);
+        for (at, name, value) in &copied {
+            let is_replaced = copied.iter().any(|(later, other, _)| later > at && other == name);
+            if !is_replaced || name == SET_COOKIE {
+                headers.append(name, value.clone());
+            }
+        }
+        if headers.contains_key(SET_COOKIE) {
+            make_private(headers);
+        }
+    }
+
     /// The merged response, and whether it is partial.
     fn response(
         &self,
@@ -263,6 +282,7 @@ impl ComposeState<'_> {
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
         caching.write(headers);
+        self.copy_headers(headers);
         let is_partial = !merged.missing.is_empty();
         if is_partial {
             headers.insert(PARTIAL, value(merged.missing.join(", ")));

@@ -49,7 +49,7 @@ impl RenderError {
                 (
                     EdgeError { status, ..MISSING_VALUE },
                     format!(
-                        "the variable `{{{piece}}}` in the subrequest's URL is missing or empty"
+                        "the variable `{{{piece}}}` in the subrequest is missing, empty or unusable"
                     ),
                 )
             }
@@ -136,8 +136,7 @@ impl LegTarget {
         if target.len() <= TARGET_BYTES_MAX {
             return Ok(());
         }
-        let pieces = self.parts().flat_map(TextTemplate::pieces);
-        let others = pieces.filter(|piece| !piece.is_client_input());
+        let others = self.pieces().filter(|piece| !piece.is_client_input());
         let length: usize = others.flat_map(|it| it.query_values(vars)).map(|it| it.len()).sum();
         Err(RenderError::TooLong { from_client: length < TARGET_BYTES_MAX / 2 })
     }

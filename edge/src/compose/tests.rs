@@ -15,12 +15,12 @@ use super::*;
 use crate::codes;
 use crate::leg_template::LegTarget;
 use crate::transform::StatusMap;
-use crate::{BodyEdits, Forward, HeaderEdits, Service};
+use crate::{BodyEdits, Forward, HeaderEdits, Placement, Service};
 
 fn leg(at: usize, path: &str, names: &[Arc<str>], is_required: bool) -> Leg {
     let service = Arc::new(Service::new("s", []));
     let pattern = PathPattern::parse("/*").unwrap();
-    Leg {
+    let leg = Leg {
         name: format!("l{at}").into(),
         forward: Forward::new(&service, 0),
         method: Method::GET,
@@ -38,7 +38,12 @@ fn leg(at: usize, path: &str, names: &[Arc<str>], is_required: bool) -> Leg {
             checks_shape: false,
         },
         statuses: StatusMap::default(),
-    }
+        placement: Placement::Replace,
+        depends_on: 0,
+        request: None,
+        copied_headers: Box::default(),
+    };
+    Leg { depends_on: leg.references(), ..leg }
 }
 
 /// Composes legs that respond after the given number of yields; `None` fails.
@@ -48,7 +53,7 @@ fn composed(legs: &[Leg], responses: &[(Option<String>, u8)]) -> Result<String, 
     let send = |at: usize| {
         let (response, yields) = responses[at].clone();
         // Whatever it needs is there.
-        let needs = legs[at].target.depends_on;
+        let needs = legs[at].depends_on;
         assert!(
             (0..legs.len()).all(|other| needs & 1 << other == 0 || parts[other].get().is_some())
         );

@@ -4,7 +4,7 @@ use http::header::{CONTENT_LENGTH, HOST, HeaderMap, HeaderName, TRAILER};
 
 use super::{hop_by_hop, remove_if};
 use crate::request_context::RequestContext;
-use crate::template::HeaderTemplate;
+use crate::template::{HeaderTemplate, Piece, TemplateVars};
 
 /// Changes to the headers of a request or of a response.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,6 +39,11 @@ impl HeaderEdits {
         values.chain(self.rename.iter().map(|(_, to)| to))
     }
 
+    /// The text and the variables of the values that these edits write.
+    pub(crate) fn pieces(&self) -> impl Iterator<Item = &Piece> {
+        self.set.iter().chain(&self.add).flat_map(|(_, value)| value.pieces())
+    }
+
     /// Whether an edit inserts a value that identifies the caller.
     pub(crate) fn is_personal(&self) -> bool {
         self.set.iter().chain(&self.add).any(|(_, value)| value.is_personal())
@@ -46,20 +51,16 @@ impl HeaderEdits {
 
     /// Edits a request. Also removes the client's other spellings of the edited names: PHP and other
     /// CGI servers read `x.debug` as `x-debug`.
-    #[inline]
-    pub(crate) fn apply_to_request(&self, headers: &mut HeaderMap, ctx: &RequestContext<'_>) {
-        if self.is_empty() {
-            return;
-        }
+    pub(crate) fn apply_to_request(&self, headers: &mut HeaderMap, vars: &TemplateVars<'_>) {
         remove_if(headers, |sent| {
             let renamed = self.rename.iter().map(|(from, _)| from);
             let mut edited = self.remove.iter().chain(renamed).chain(self.written());
             edited.any(|name| is_other_spelling(sent, name.as_str()))
         });
-        self.apply(headers, ctx);
+        self.apply(headers, vars);
     }
 
-    pub(crate) fn apply(&self, headers: &mut HeaderMap, ctx: &RequestContext<'_>) {
+    pub(crate) fn apply(&self, headers: &mut HeaderMap, vars: &TemplateVars<'_>) {
         for name in &self.remove {
             headers.remove(name);
         }
@@ -72,10 +73,10 @@ impl HeaderEdits {
             }
         }
         for (name, value) in &self.set {
-            headers.insert(name, value.render(ctx));
+            headers.insert(name, value.render(vars));
         }
         for (name, value) in &self.add {
-            headers.append(name, value.render(ctx));
+            headers.append(name, value.render(vars));
         }
     }
 
@@ -90,7 +91,7 @@ impl HeaderEdits {
     ) {
         for (name, value) in self.set.iter().chain(&self.add) {
             if stripped.contains(name) {
-                headers.append(name, value.render(ctx));
+                headers.append(name, value.render(&TemplateVars::new(ctx)));
             }
         }
     }

@@ -1,5 +1,7 @@
 //! Header handling: stripping, forwarding information, IDs and edits.
 
+pub(crate) mod accept_encoding;
+pub(crate) mod cache_control;
 pub(crate) mod edits;
 pub(crate) mod forwarded;
 pub(crate) mod hop_by_hop;

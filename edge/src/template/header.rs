@@ -1,12 +1,13 @@
 //! Header value templates.
 
+use std::sync::Arc;
+
 use http::HeaderValue;
 use percent_encoding::{AsciiSet, utf8_percent_encode};
 use tollgate_core::route::PathPattern;
 
 use super::{Builtin, Piece, Scope, TemplateError, TemplateVars, TextTemplate};
 use crate::header_value::value;
-use crate::request_context::RequestContext;
 
 /// Separators of list members and parameters in a header (RFC 9110 §5.6) that a normalized path may
 /// contain.
@@ -45,13 +46,17 @@ impl From<HeaderValue> for HeaderTemplate {
 }
 
 impl HeaderTemplate {
-    /// Reads a value for requests whose paths fit `pattern`.
+    /// Reads a value for requests whose paths fit `pattern`, behind the earlier `legs`.
     ///
     /// # Errors
     /// [`TemplateError`].
-    pub fn parse(text: &str, pattern: &PathPattern) -> Result<Self, TemplateError> {
+    pub fn parse(
+        text: &str,
+        pattern: &PathPattern,
+        legs: &[Arc<str>],
+    ) -> Result<Self, TemplateError> {
         HeaderValue::from_str(text).map_err(|_| TemplateError::Text)?;
-        let template = TextTemplate::parse(text, pattern, Scope::Header)?;
+        let template = TextTemplate::parse(text, pattern, Scope::Header(legs))?;
         let fixed = template.fixed().map(value);
         Ok(Self(fixed.map_or(Form::Dynamic(template), Form::Fixed)))
     }
@@ -80,17 +85,26 @@ impl HeaderTemplate {
         }
     }
 
+    /// The text and the variables; none if the value is fixed.
+    pub(crate) fn pieces(&self) -> &[Piece] {
+        match &self.0 {
+            Form::Fixed(_) => &[],
+            Form::Dynamic(template) | Form::Sensitive(SensitiveTemplate(template)) => {
+                template.pieces()
+            }
+        }
+    }
+
     /// The value for one request.
-    pub(crate) fn render(&self, ctx: &RequestContext<'_>) -> HeaderValue {
+    pub(crate) fn render(&self, vars: &TemplateVars<'_>) -> HeaderValue {
         let template = match &self.0 {
             Form::Fixed(value) => return value.clone(),
             Form::Dynamic(template) | Form::Sensitive(SensitiveTemplate(template)) => template,
         };
-        let vars = TemplateVars::new(ctx);
         let mut text = String::new();
         // Missing values render as empty.
         for piece in template.pieces() {
-            let part = piece.value(&vars).unwrap_or_default();
+            let part = piece.value(vars).unwrap_or_default();
             let is_path = matches!(piece, Piece::Captured(_) | Piece::Builtin(Builtin::Path));
             // Amid other text, the client's path must not add a list member or a parameter.
             if is_path && template.pieces().len() > 1 {
@@ -113,7 +127,7 @@ mod tests {
     #[test]
     fn invalid_template_fails_to_parse() {
         let pattern = PathPattern::parse("/users/:id").unwrap();
-        let parse = |text| HeaderTemplate::parse(text, &pattern);
+        let parse = |text| HeaderTemplate::parse(text, &pattern, &[]);
         assert_eq!(parse("a\nb"), Err(TemplateError::Text));
         assert_eq!(parse("{route"), Err(TemplateError::Unclosed));
         for text in ["{user}", "{:name}", "{identity.user}", "{status}"] {

@@ -41,6 +41,21 @@ impl JsonTemplate {
         self.0.strings().into_iter().flat_map(TextTemplate::identity).cloned().collect()
     }
 
+    /// The text and the variables of the strings that have placeholders.
+    pub(crate) fn pieces(&self) -> impl Iterator<Item = &Piece> {
+        self.0.strings().into_iter().flat_map(TextTemplate::pieces)
+    }
+
+    /// The first reference to an earlier leg that has no value.
+    pub(crate) fn missing_leg(&self, vars: &TemplateVars<'_>) -> Option<&Piece> {
+        self.0.strings().into_iter().find_map(|template| match template.pieces() {
+            [piece @ Piece::Leg { .. }] => piece.leg_json(vars).is_none().then_some(piece),
+            all => {
+                all.iter().find(|it| matches!(it, Piece::Leg { .. }) && it.value(vars).is_none())
+            }
+        })
+    }
+
     /// Whether the template inserts a value that identifies the caller.
     pub(crate) fn is_personal(&self) -> bool {
         self.0.strings().into_iter().any(TextTemplate::is_personal)
@@ -48,7 +63,7 @@ impl JsonTemplate {
 
     /// Whether the template inserts text that a client or an upstream chooses.
     pub fn has_foreign_text(&self) -> bool {
-        self.0.strings().into_iter().flat_map(TextTemplate::pieces).any(is_foreign_text)
+        self.pieces().any(is_foreign_text)
     }
 
     /// Where the template, read as HTML, has such text in a place that escaping does not protect.
@@ -148,8 +163,11 @@ impl Form {
     }
 }
 
-/// A string; the status of an error and its body keep their types where they stand alone.
+/// A string. A leg's value, an error's status and its body keep their types where they stand alone.
 fn render_string(template: &TextTemplate, vars: &TemplateVars<'_>, escape: Escape) -> String {
+    if let [piece @ Piece::Leg { .. }] = template.pieces() {
+        return piece.leg_json(vars).unwrap_or_else(|| "null".to_owned());
+    }
     let value: Option<String> = values(template, vars, escape).collect();
     match (template.pieces(), value) {
         ([Piece::ErrorField(ErrorField::Status | ErrorField::Body)], Some(typed)) => typed,

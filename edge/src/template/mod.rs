@@ -89,11 +89,11 @@ const ERROR_FIELDS: [(&str, ErrorField); 5] = [
 /// Where a template is used, which determines its variables.
 #[derive(Clone, Copy, Debug)]
 pub enum Scope<'a> {
-    /// In a header.
-    Header,
+    /// In a header, behind these legs.
+    Header(&'a [Arc<str>]),
     /// In a body or a query.
     Body,
-    /// In the target of a leg, behind these other legs.
+    /// In the target or body of a leg, behind these other legs.
     Leg(&'a [Arc<str>]),
     /// In an error response.
     Error,
@@ -130,8 +130,8 @@ impl fmt::Display for TemplateError {
                 write!(
                     f,
                     "unknown template variable `{{{name}}}`: `{{requests.NAME.KEY}}` is only \
-                     available in the `path` of a subrequest listed after NAME; expected one of \
-                     {names}"
+                     available in the `path`, `request_headers` and `request_body` of a subrequest \
+                     listed after NAME; expected one of {names}"
                 )
             }
             Self::Unknown(name, names) => {
@@ -150,7 +150,7 @@ impl Scope<'_> {
     fn piece(self, name: &str, pattern: &PathPattern) -> Option<Piece> {
         if let Some(captured) = name.strip_prefix(':') {
             let piece = match self {
-                Self::Header => Piece::Captured(captured.into()),
+                Self::Header(_) => Piece::Captured(captured.into()),
                 _ => Piece::Decoded(captured.into()),
             };
             return pattern.has_name(captured).then_some(piece);
@@ -160,20 +160,19 @@ impl Scope<'_> {
         }
         let error_field = || ERROR_FIELDS.iter().find(|(key, _)| *key == name);
         match (self, name.split_once('.')) {
-            (Self::Header, _) => None,
+            // `legs` is the released spelling.
+            (Self::Header(legs) | Self::Leg(legs), Some(("requests" | "legs", rest))) => {
+                let mut names = rest.split('.');
+                let leg = names.next().and_then(|leg| legs.iter().position(|key| **key == *leg))?;
+                Some(Piece::Leg { leg, at: Pointer::from_names(names.map(str::to_owned)).ok()? })
+            }
+            (Self::Header(_), _) => None,
             (Self::Error, _) => error_field().map(|(_, part)| Piece::ErrorField(*part)),
             _ if name.starts_with("claims[") => Some(Piece::Identity(name.into())),
             (_, Some(("identity" | "claims", rest))) if !rest.is_empty() => {
                 Some(Piece::Identity(name.into()))
             }
             (_, Some(("query", rest))) if !rest.is_empty() => Some(Piece::Query(rest.into())),
-            // `legs` is the released spelling.
-            (Self::Leg(legs), Some(("requests" | "legs", rest))) => {
-                let (leg, rest) = rest.split_once('.')?;
-                let leg = legs.iter().position(|key| **key == *leg)?;
-                let at = Pointer::from_names(rest.split('.').map(str::to_owned)).ok()?;
-                Some(Piece::Leg { leg, at })
-            }
             _ => None,
         }
     }
@@ -188,7 +187,7 @@ impl Scope<'_> {
             names.extend(ERROR_FIELDS.map(|(name, _)| name));
         }
         let mut names: Vec<_> = names.into_iter().map(|name| format!("`{{{name}}}`")).collect();
-        if let Self::Leg(legs) = self {
+        if let Self::Header(legs) | Self::Leg(legs) = self {
             names.extend(legs.iter().map(|leg| format!("`{{requests.{leg}.KEY}}`")));
         }
         names.join(", ")
@@ -263,6 +262,12 @@ impl Piece {
                 | Self::Query(_)
                 | Self::Builtin(Builtin::Host | Builtin::Method | Builtin::Path)
         )
+    }
+
+    /// The part of an earlier leg's response, as JSON; `None` if it has none.
+    pub(crate) fn leg_json(&self, vars: &TemplateVars<'_>) -> Option<String> {
+        let Self::Leg { leg, at } = self else { return None };
+        Json::from_validated((*vars.legs.get(*leg)?)?).select(at).ok()?
     }
 
     /// The value; `None` if the request lacks it.

@@ -13,7 +13,7 @@ fn path(text: &str) -> Match {
 }
 
 fn template(text: &str, route: &Match) -> HeaderTemplate {
-    HeaderTemplate::parse(text, &route.path).unwrap()
+    HeaderTemplate::parse(text, &route.path, &[]).unwrap()
 }
 
 /// The value of a header in an answer.

@@ -71,7 +71,7 @@ fn fixture() -> Fixture {
         let hosts =
             vec![HostPattern::parse("shop").unwrap(), HostPattern::parse("*.shop").unwrap()];
         let all = path("/all");
-        let host = HeaderTemplate::parse("<{host}>", &all.path).unwrap();
+        let host = HeaderTemplate::parse("<{host}>", &all.path, &[]).unwrap();
         let own =
             HeaderEdits { set: vec![("x-host".parse().unwrap(), host)], ..HeaderEdits::default() };
         let forwarding = Action::Forward(forward(service));

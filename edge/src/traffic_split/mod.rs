@@ -72,16 +72,29 @@ pub struct VersionChoice<'a> {
 impl Versions {
     /// The version of a request; `random` is another number for each.
     pub fn choose<'a>(&'a self, sender: &Sender<'_>, random: u64) -> Option<VersionChoice<'a>> {
+        self.choose_among(sender, random, |_| true)
+    }
+
+    /// Like [`Versions::choose`], but a split leaves out the versions that are not available. Only
+    /// their senders move.
+    pub(crate) fn choose_among<'a>(
+        &'a self,
+        sender: &Sender<'_>,
+        random: u64,
+        is_available: impl Fn(&Service) -> bool,
+    ) -> Option<VersionChoice<'a>> {
         let key = || self.sticky.key(sender, random);
         match &self.mode {
             SplitMode::Split(services) => {
                 let is_first = |(service, _): &&(Arc<Service>, u32)| {
-                    Some(&*service.name) == sender.preferred_version
+                    Some(&*service.name) == sender.preferred_version && is_available(service)
                 };
                 if let Some((service, _)) = services.iter().find(is_first) {
                     return Some(VersionChoice { service, is_first: true, rollout: None });
                 }
-                let weights = services.iter().map(|(service, weight)| (&*service.name, *weight));
+                let weights = services.iter().map(|(service, weight)| {
+                    (&*service.name, if is_available(service) { *weight } else { 0 })
+                });
                 let (service, _) = services.get(choose(&self.name, &key(), weights)?)?;
                 Some(VersionChoice { service, is_first: false, rollout: None })
             }

@@ -7,6 +7,8 @@ use tollgate_core::route;
 use tollgate_core::traffic::ClientId;
 
 use super::Sender;
+use crate::headers::request_id::REQUEST_ID;
+use crate::sticky_cookie::StickyCookie;
 
 /// The affinity key. Senders that lack it fall back to their address.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,6 +22,8 @@ pub enum Sticky {
     Header(Box<str>),
     /// The value of a cookie.
     Cookie(Box<str>),
+    /// The value of a cookie that the edge sets.
+    SetCookie(StickyCookie),
     /// The address; of IPv6 its /64, in which devices change theirs.
     Address,
     /// No affinity: each request is assigned at random.
@@ -32,7 +36,14 @@ impl Sticky {
         if *self == Self::Nothing {
             return Cow::Owned(random.to_be_bytes().to_vec());
         }
-        self.named_key(sender).unwrap_or_else(|| Cow::Owned(address_key(sender.address)))
+        self.named_key(sender).unwrap_or_else(|| match self {
+            // The value that the response will set.
+            Self::SetCookie(_) => {
+                let id = sender.headers.header_value(REQUEST_ID.as_str()).unwrap_or_default();
+                token_key(StickyCookie::token(id.as_bytes()))
+            }
+            _ => Cow::Owned(address_key(sender.address)),
+        })
     }
 
     /// The client that a rollout's analysis attributes a request to: its affinity key, or else its
@@ -40,8 +51,11 @@ impl Sticky {
     pub(super) fn client(&self, sender: &Sender<'_>) -> ClientId {
         // With `address`, all users of an address get one version, and so count as one.
         let identity = || Self::User.named_key(sender).filter(|_| *self != Self::Address);
-        match self.named_key(sender).or_else(identity) {
-            Some(key) => ClientId::new(&key, *self != Self::Nothing),
+        let named = self.named_key(sender);
+        // A client that ignores the edge's cookie gets a version at random.
+        let is_random = matches!((self, &named), (Self::Nothing, _) | (Self::SetCookie(_), None));
+        match named.or_else(identity) {
+            Some(key) => ClientId::new(&key, !is_random),
             None => ClientId::new(&address_key(sender.address), *self == Self::Address),
         }
     }
@@ -57,10 +71,15 @@ impl Sticky {
             Self::Cookie(name) => headers.header_value("cookie").and_then(|line| {
                 route::cookie(&line, name).map(|value| Cow::Owned(value.as_bytes().to_vec()))
             }),
+            Self::SetCookie(cookie) => cookie.read(headers).map(token_key),
             Self::Address | Self::Nothing => None,
         };
         key.filter(|key| !key.is_empty())
     }
+}
+
+fn token_key<'a>(token: u64) -> Cow<'a, [u8]> {
+    Cow::Owned(token.to_be_bytes().to_vec())
 }
 
 fn bytes(text: Cow<'_, str>) -> Cow<'_, [u8]> {

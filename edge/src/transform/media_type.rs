@@ -9,7 +9,7 @@ use crate::header_value::value;
 const FORM_WORDS: [&str; 2] = ["urlencoded", "multipart"];
 
 /// The type and subtype in lower case, without parameters.
-pub(super) fn essence(content_type: &HeaderValue) -> String {
+pub(crate) fn essence(content_type: &HeaderValue) -> String {
     let text = content_type.to_str().unwrap_or_default();
     text.split(';').next().unwrap_or_default().trim().to_ascii_lowercase()
 }

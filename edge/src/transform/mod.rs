@@ -18,15 +18,18 @@ use tollgate_json::{EditError, Edits, Json, JsonError, quote, trim};
 
 pub use self::error_format::ErrorFormat;
 pub(crate) use self::error_format::error_vars;
-pub(crate) use self::media_type::{accept_json, is_json, json_request_type};
+pub(crate) use self::media_type::{accept_json, essence, is_json, json_request_type};
 pub use self::query::QueryEdits;
 pub(crate) use self::status_map::has_body;
 pub use self::status_map::{StatusMap, StatusMatch};
 use crate::buffer::{BufferError, BufferedBody};
 use crate::codes;
 use crate::failure::{BODY_TOO_LONG, EdgeError};
-use crate::headers::add_vary;
-use crate::template::{JsonTemplate, TemplateVars};
+use crate::headers::{accept_encoding, add_vary};
+use crate::template::{JsonTemplate, Piece, TemplateVars};
+
+pub(crate) const NOT_JSON: EdgeError =
+    EdgeError::new(codes::NOT_JSON, "Content-Type must be application/json");
 
 const DIGESTS: [HeaderName; 4] = [
     HeaderName::from_static("content-digest"),
@@ -88,6 +91,11 @@ impl BodyEdits {
     /// The identity attributes that it uses.
     pub(crate) fn identity(&self) -> impl Iterator<Item = Arc<str>> {
         self.edits.set.iter().flat_map(|(_, value)| value.identity())
+    }
+
+    /// The text and the variables of the values that it sets.
+    pub(crate) fn pieces(&self) -> impl Iterator<Item = &Piece> {
+        self.edits.set.iter().flat_map(|(_, value)| value.pieces())
     }
 
     /// Whether an edit inserts a value that identifies the caller.
@@ -215,23 +223,15 @@ fn overflow() -> EdgeError {
 pub(crate) fn request_readable(headers: &mut HeaderMap) {
     headers.remove(RANGE);
     headers.remove(IF_RANGE);
-    let accepted = headers.get_all(ACCEPT_ENCODING).iter();
-    let gzip_ok = accepted.filter_map(|value| value.to_str().ok()).any(accepts_gzip);
+    let gzip_ok = accepts_gzip(headers);
     headers.remove(ACCEPT_ENCODING);
     if gzip_ok {
         headers.insert(ACCEPT_ENCODING, HeaderValue::from_static("gzip"));
     }
 }
 
-/// Whether a list of encodings has gzip with a weight (RFC 9110 §12.5.3).
-fn accepts_gzip(list: &str) -> bool {
-    list.split(',').any(|one| {
-        let mut parts = one.split(';').map(str::trim);
-        let is_gzip = parts.next().is_some_and(|name| name.eq_ignore_ascii_case("gzip"));
-        let weight =
-            parts.find_map(|part| part.strip_prefix(['q', 'Q'])?.strip_prefix('=')?.parse().ok());
-        is_gzip && weight.is_none_or(|weight: f32| weight > 0.0)
-    })
+fn accepts_gzip(headers: &HeaderMap) -> bool {
+    accept_encoding::weight(headers, "gzip").is_some_and(|weight| weight > 0.0)
 }
 
 /// Declares a response body that the edge has compressed because the client accepts gzip.
@@ -260,7 +260,8 @@ mod tests {
             ("identity", false),
             ("", false),
         ] {
-            assert_eq!(accepts_gzip(list), expected, "{list}");
+            let headers = HeaderMap::from_iter([(ACCEPT_ENCODING, HeaderValue::from_static(list))]);
+            assert_eq!(accepts_gzip(&headers), expected, "{list}");
         }
     }
 }

@@ -11,7 +11,7 @@ use tollgate_core::traffic::Outcome;
 
 use super::attempt_error::{AttemptError, Delivery};
 use super::call::{Call, TimeoutSource};
-use super::classify::{GRPC_DEADLINE_EXCEEDED, GRPC_UNAVAILABLE, NotCounted, outcome};
+use super::classify::{GRPC_DEADLINE_EXCEEDED, GRPC_UNAVAILABLE, NotCounted};
 use super::in_flight::{DeferredFailure, InFlightGuard};
 use super::request_kind::RequestKind;
 use super::timeouts::Deadlines;
@@ -58,7 +58,7 @@ impl Finished<'_> {
         deadlines: &Deadlines,
     ) -> Option<Outcome> {
         let (status, now) = (response.status(), self.now);
-        let outcome = outcome(status, response.headers());
+        let outcome = self.guard.permit.target.breaker.classify(status, response.headers());
         let elapsed = deadlines.sent_at.map(|sent| now.since(sent));
         let excused_from = deadlines.excused_from();
         if outcome == Outcome::Success {

@@ -51,7 +51,7 @@ enum Stage {
 /// A request admitted by a breaker. Dropping it without a result abandons it.
 #[derive(Debug)]
 pub(crate) struct BreakerPermit<T: HasBreaker> {
-    pub(super) target: Arc<T>,
+    pub(crate) target: Arc<T>,
     pub(super) pass: Permit,
     /// When the request was admitted.
     pub(super) started: Monotonic,

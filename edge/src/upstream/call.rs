@@ -26,6 +26,8 @@ pub(crate) struct Call<'a> {
     pub(crate) interim: Option<&'a InterimSender<'a>>,
     /// Whether a fallback takes the request if no endpoint passes its health checks.
     pub(crate) has_fallback: bool,
+    /// The endpoint that the client's cookie names.
+    pub(crate) sticky_endpoint: Option<u64>,
 }
 
 /// The sender of a request.
@@ -61,6 +63,7 @@ impl<'a> Call<'a> {
             trailers: false,
             interim: None,
             has_fallback: false,
+            sticky_endpoint: None,
         }
     }
 

@@ -2,15 +2,22 @@
 //!
 //! A closed breaker without failures costs two atomic loads; the lock is taken only for changes.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use arc_swap::ArcSwapOption;
+use http::{HeaderMap, StatusCode};
 use parking_lot::Mutex;
 use tollgate_core::time::{Monotonic, saturating_nanos};
-use tollgate_core::traffic::{Breaker, BreakerConfig, Cause, OpenError, Outcome, Permit, State};
+use tollgate_core::traffic::{
+    Breaker, BreakerConfig, Cause, OpenError, Outcome, Permit, State, StatusSet,
+};
 
+use super::classify::{is_grpc_server_error, listed_outcome, outcome};
 use super::maglev;
 use super::pool::SharedClock;
+use crate::grpc::grpc_status;
 
 /// The value of [`CircuitBreaker::open_until`] while closed.
 const CLOSED: u64 = 0;
@@ -29,6 +36,8 @@ pub(crate) struct CircuitBreaker {
     is_clean: AtomicBool,
     /// The slowest recent response, in nanoseconds.
     slowest: AtomicU64,
+    /// The rules' list of failures, to be read without the lock.
+    statuses: ArcSwapOption<StatusSet>,
 }
 
 /// A state transition to report.
@@ -45,6 +54,7 @@ pub(crate) enum Transition {
 
 impl CircuitBreaker {
     pub(super) fn new(rules: BreakerConfig) -> Self {
+        let statuses = ArcSwapOption::from_pointee(rules.statuses);
         let breaker = Breaker::new(rules);
         let is_clean = AtomicBool::new(breaker.is_pristine());
         let (open_until, epoch) = (AtomicU64::new(CLOSED), AtomicU64::new(breaker.epoch()));
@@ -54,12 +64,35 @@ impl CircuitBreaker {
             epoch,
             is_clean,
             slowest: AtomicU64::default(),
+            statuses,
         }
     }
 
     /// Replaces the rules.
     pub(super) fn set_rules(&self, rules: &BreakerConfig) {
         self.update(|breaker| breaker.set_config(rules.clone()));
+        self.statuses.store(rules.statuses.map(Arc::new));
+    }
+
+    /// Classifies a response head by this breaker's rules.
+    #[inline]
+    pub(crate) fn classify(&self, status: StatusCode, headers: &HeaderMap) -> Outcome {
+        if status.as_u16() < 400 && grpc_status(headers).is_none_or(|code| code == 0) {
+            return Outcome::Success;
+        }
+        match &*self.statuses.load() {
+            Some(list) => listed_outcome(list, status, headers),
+            None => outcome(status, headers),
+        }
+    }
+
+    /// Classifies the gRPC code in a response's trailers.
+    pub(super) fn classify_trailer(&self, code: u16) -> Outcome {
+        match &*self.statuses.load() {
+            Some(list) if list.has_grpc_code(code) => Outcome::Failure { retry_after: None },
+            None if is_grpc_server_error(code) => Outcome::Error,
+            _ => Outcome::Success,
+        }
     }
 
     fn update<T>(&self, act: impl FnOnce(&mut Breaker) -> T) -> (T, Option<Transition>) {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use http::header::{DATE, RETRY_AFTER};
 use http::{HeaderMap, StatusCode};
-use tollgate_core::traffic::Outcome;
+use tollgate_core::traffic::{Outcome, StatusSet};
 
 use crate::grpc::grpc_status;
 
@@ -42,8 +42,19 @@ pub(crate) fn outcome(status: StatusCode, headers: &HeaderMap) -> Outcome {
     if is_error || is_grpc_error(headers) { Outcome::Error } else { Outcome::Success }
 }
 
+/// Like [`outcome`], for a breaker that counts only the listed responses.
+pub(super) fn listed_outcome(list: &StatusSet, status: StatusCode, headers: &HeaderMap) -> Outcome {
+    let is_listed = list.has_status(status.as_u16())
+        || grpc_status(headers).is_some_and(|code| list.has_grpc_code(code));
+    if is_listed {
+        Outcome::Failure { retry_after: retry_after(headers) }
+    } else {
+        Outcome::Success
+    }
+}
+
 /// Parses `Retry-After`: seconds, or a date relative to the server's clock (RFC 9110 §10.2.3).
-fn retry_after(headers: &HeaderMap) -> Option<Duration> {
+pub(super) fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     let text = |name| headers.get(name)?.to_str().ok();
     let value = text(RETRY_AFTER)?;
     if let Ok(seconds) = value.parse() {

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 /// One request's slot.
 #[derive(Debug)]
-pub(super) struct ConcurrencySlot(Arc<AtomicU32>);
+pub(crate) struct ConcurrencySlot(Arc<AtomicU32>);
 
 impl ConcurrencySlot {
     /// Takes a slot, if below the limit.

@@ -12,8 +12,10 @@ use super::breaker_permit::HasBreaker;
 use super::circuit_breaker::{CircuitBreaker, Transition};
 use super::latency::Latency;
 use super::request_kind::ServedKinds;
+use super::slow_start::Warmup;
 use super::track_record::TrackRecord;
 use crate::events::{self, log};
+use crate::sticky_cookie::StickyCookie;
 
 /// After a logged failure, further ones of that endpoint are only counted for this long.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
@@ -35,6 +37,9 @@ pub(super) struct Endpoint {
     pub(super) addr: EndpointAddr,
     /// Requests in flight.
     pub(super) in_flight: AtomicU32,
+    /// The value of an affinity cookie that names it.
+    pub(super) token: u64,
+    pub(super) warmup: Warmup,
     pub(super) latency: Latency,
     pub(super) track_record: TrackRecord,
     pub(super) served: ServedKinds,
@@ -78,7 +83,9 @@ impl Endpoint {
     pub(super) fn new(service: &Arc<str>, addr: EndpointAddr, rules: &BreakerConfig) -> Self {
         Self {
             service: Arc::clone(service),
+            token: StickyCookie::token(addr.address.as_bytes()),
             addr,
+            warmup: Warmup::default(),
             in_flight: AtomicU32::default(),
             latency: Latency::default(),
             track_record: TrackRecord::default(),
@@ -149,6 +156,7 @@ impl HasBreaker for Endpoint {
         let (service, endpoint) = (&*self.service, &*self.addr.address);
         match change {
             Transition::Opened { length, cause } => {
+                self.warmup.restart();
                 let (seconds, cause) =
                     ((length.as_secs_f64() * 100.0).round() / 100.0, cause.description());
                 log!(
@@ -163,6 +171,7 @@ impl HasBreaker for Endpoint {
             Transition::Closed => {
                 // Drop the failure penalty, or others would be preferred for long.
                 self.latency.reset();
+                self.warmup.restart();
                 self.track_record.reset();
                 log!(
                     events::UPSTREAM_BACK,

@@ -53,7 +53,14 @@ fn round_robin_rotates_for_each_service() {
         service
     });
     let pick = |service: &Service| {
-        let ctx = PickContext { now: at(1), random: 0, key: None, has_fallback: false, tried: &[] };
+        let ctx = PickContext {
+            now: at(1),
+            random: 0,
+            key: None,
+            sticky: None,
+            has_fallback: false,
+            tried: &[],
+        };
         service.choose(&ctx).unwrap().endpoint.addr.address.to_string()
     };
     for expected in ["a:1", "b:1", "a:1"] {

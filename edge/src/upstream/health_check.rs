@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{join, join_all};
-use http::{HeaderMap, Method, Request, Response, StatusCode};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::{http1, http2};
@@ -43,6 +43,8 @@ const GRPC_SERVING: &[u8] = &[0, 0, 0, 0, 2, 8, 1];
 pub struct HealthCheck {
     /// The kind of check.
     pub kind: HealthCheckKind,
+    /// The `Host` of the request; by default the service's, or else the endpoint's name.
+    pub host: Option<HeaderValue>,
     /// Headers that the request carries.
     pub headers: HeaderMap,
     /// How often.
@@ -94,6 +96,7 @@ async fn run_checks(service: &Service, clock: &dyn Clock) {
             *count = if is_healthy == was_healthy { 0 } else { *count + 1 };
             if *count >= if is_healthy { HEALTHY_THRESHOLD } else { UNHEALTHY_THRESHOLD } {
                 *count = 0;
+                endpoint.warmup.restart();
                 endpoint.is_down.store(!is_healthy, Relaxed);
                 if is_healthy {
                     // Otherwise it would stay ejected although it has recovered.
@@ -132,8 +135,10 @@ async fn probe(service: &Service, endpoint: &Endpoint, check: &HealthCheck) -> R
         }
     };
     let is_h2 = service.protocol == Protocol::Http2;
+    let host = check.host.as_ref().or(service.host.as_ref()).and_then(|host| host.to_str().ok());
+    let host = host.unwrap_or(&endpoint.addr.name);
     let uri = match is_h2 {
-        true => format!("{}://{}{path}", service.scheme(), endpoint.addr.name),
+        true => format!("{}://{host}{path}", service.scheme()),
         false => path.to_owned(),
     };
     let mut request = Request::builder().method(method).uri(uri);
@@ -144,7 +149,7 @@ async fn probe(service: &Service, endpoint: &Endpoint, check: &HealthCheck) -> R
         _ => request.header("user-agent", "tollgate-health"),
     };
     if !is_h2 {
-        request = request.header("host", &*endpoint.addr.name);
+        request = request.header("host", host);
     }
     let mut request = request.body(Full::new(body)).map_err(text)?;
     request.headers_mut().extend(check.headers.clone());

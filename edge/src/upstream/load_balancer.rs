@@ -49,6 +49,8 @@ pub(super) struct PickContext<'a> {
     pub(super) random: u64,
     /// The request's hash, for consistent hashing.
     pub(super) key: Option<u64>,
+    /// The endpoint that the client's cookie names.
+    pub(super) sticky: Option<u64>,
     /// Whether a fallback is preferred to an endpoint that fails its health checks.
     pub(super) has_fallback: bool,
     /// Endpoints already tried.
@@ -91,7 +93,7 @@ impl Service {
     }
 
     /// Whether any endpoint is healthy.
-    pub(super) fn has_healthy(&self, now: Monotonic) -> bool {
+    pub(crate) fn has_healthy(&self, now: Monotonic) -> bool {
         self.members().endpoints.iter().any(|one| one.is_healthy(now))
     }
 
@@ -165,9 +167,18 @@ impl Service {
         if let [only] = endpoints {
             return self.is_last_resort(only, ctx).then_some(only);
         }
+        let is_available = |one: &&Arc<Endpoint>| one.is_healthy(ctx.now) && ctx.is_candidate(one);
+        let sticky = ctx.sticky.and_then(|token| endpoints.iter().find(|one| one.token == token));
+        if let Some(sticky) = sticky.filter(is_available) {
+            return Some(sticky);
+        }
         let is_panic = self.has_panic(members, ctx.now);
-        let eligible =
-            |one: &Arc<Endpoint>| (is_panic || one.is_healthy(ctx.now)) && ctx.is_candidate(one);
+        let warmth = self.slow_start.and_then(|length| Warmth::draw(length, endpoints, ctx));
+        let eligible = |one: &Arc<Endpoint>| {
+            (is_panic || one.is_healthy(ctx.now))
+                && ctx.is_candidate(one)
+                && warmth.is_none_or(|warmth| warmth.admits(one, ctx.now))
+        };
         let best = self
             .node_settings
             .map(|_| self.best_nodes(endpoints.iter().filter(|one| eligible(one))));
@@ -204,6 +215,30 @@ impl Service {
             }
         };
         chosen.or(Some(first))
+    }
+}
+
+/// How far an endpoint's slow start must be for one request.
+#[derive(Clone, Copy)]
+struct Warmth {
+    length: Duration,
+    share_min: f64,
+}
+
+impl Warmth {
+    /// Draws it so that the warmest candidate always passes. A key draws the same each time, so it
+    /// moves to a new endpoint only once.
+    #[inline(never)]
+    fn draw(length: Duration, endpoints: &[Arc<Endpoint>], ctx: &PickContext<'_>) -> Option<Self> {
+        let candidates =
+            endpoints.iter().filter(|one| one.is_healthy(ctx.now) && ctx.is_candidate(one));
+        let warmest = candidates.map(|one| one.warmup.share(length, ctx.now)).reduce(f64::max)?;
+        let random = maglev::hash(&ctx.key.unwrap_or(ctx.random).to_be_bytes());
+        Some(Self { length, share_min: warmest * (random as f64 / u64::MAX as f64) })
+    }
+
+    fn admits(self, endpoint: &Endpoint, now: Monotonic) -> bool {
+        !endpoint.is_healthy(now) || endpoint.warmup.share(self.length, now) >= self.share_min
     }
 }
 

@@ -34,10 +34,12 @@ mod request_kind;
 mod response_body;
 mod retry;
 mod retry_budget;
+mod retry_on;
 mod route_breaker;
 mod service;
 #[cfg(test)]
 mod simulation_tests;
+mod slow_start;
 mod timeouts;
 mod track_record;
 mod transport;
@@ -58,9 +60,11 @@ use tollgate_core::time::{Clock, Monotonic};
 use self::attempt_error::AttemptError;
 pub(crate) use self::attempt_error::cause;
 pub(crate) use self::attempt_log::AttemptLog;
-pub(crate) use self::breaker_permit::BreakerPermit;
+pub(crate) use self::breaker_permit::{BreakerPermit, HasBreaker};
 pub(crate) use self::call::{Call, Caller, TimeoutSource, is_much_shorter};
-pub(crate) use self::classify::{NotCounted, is_grpc_server_error, outcome};
+pub(crate) use self::circuit_breaker::CircuitBreaker;
+pub(crate) use self::classify::{NotCounted, is_grpc_server_error};
+pub(crate) use self::concurrency_limit::ConcurrencySlot;
 pub(crate) use self::discovery::refresh as refresh_addresses;
 use self::endpoint::Endpoint;
 pub use self::grpc_client::{GrpcClient, GrpcError};
@@ -73,7 +77,8 @@ pub use self::node::{Node, NodeSettings};
 pub use self::node_check::check_nodes;
 use self::pool::{Pools, Reuse};
 pub(crate) use self::request_body::{ReplayBody, Upload};
-pub(crate) use self::response_body::{BodyError, UpstreamBody};
+pub(crate) use self::response_body::{BodyError, StreamBody, UpstreamBody};
+pub use self::retry_on::RetryOn;
 pub use self::route_breaker::RouteBreaker;
 pub(crate) use self::route_breaker::RouteCircuit;
 pub use self::service::{EndpointStatus, Service, UpstreamTls};
@@ -198,6 +203,12 @@ struct Attempt<'a> {
 impl Upstreams {
     pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
         Self { pools: Rc::new(Pools::new(Arc::clone(&clock))), counter: Cell::default(), clock }
+    }
+
+    /// Another handle to the same connections, for a task of its own.
+    pub(crate) fn fork(&self) -> Self {
+        let counter = Cell::new(self.next_random());
+        Self { pools: Rc::clone(&self.pools), counter, clock: Arc::clone(&self.clock) }
     }
 
     /// Sends a request to one endpoint on a pooled or new connection; also returns whether it was

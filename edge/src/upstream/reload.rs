@@ -28,12 +28,16 @@ impl Service {
             ejection,
             outliers,
             connect_timeout,
+            host,
+            slow_start,
             protocol: _,
             tls: _,
             // Only requests read these, from their own configuration.
             response_timeout: _,
             attempt_timeout: _,
             retries_max: _,
+            retry_on: _,
+            sticky_cookie: _,
             idle_max: _,
             requests_max: _,
             forwards_interim: _,
@@ -43,6 +47,7 @@ impl Service {
         self.connects_like(other)
             && (name, endpoints, balance) == (&other.name, &other.endpoints, &other.balance)
             && (check, ejection, outliers) == (&other.check, &other.ejection, &other.outliers)
+            && (host, slow_start) == (&other.host, &other.slow_start)
             && *connect_timeout == other.connect_timeout
     }
 }

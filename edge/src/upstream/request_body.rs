@@ -37,6 +37,8 @@ struct Source {
     is_replayable: bool,
     /// Whether `buffer` keeps all of the body, because it is read ahead.
     keeps_all: bool,
+    /// Bytes that `buffer` keeps for a mirror, if that is more than retries need.
+    kept_max: u64,
     /// Whether the last of it was handed to a connection.
     is_sent: bool,
     /// Why the body ended early.
@@ -176,6 +178,22 @@ impl Upload {
         self.error().map_or(Ok(()), Err)
     }
 
+    /// Keeps a body of up to `max` bytes for [`Self::copy`], as it passes.
+    pub(crate) fn keep(&self, max: u64) {
+        for mut source in self.0.iter().map(|source| source.borrow_mut()) {
+            source.kept_max = if source.size.lower() <= max { max } else { 0 };
+        }
+    }
+
+    /// An independent copy, if the whole body has passed and has at most `max` bytes.
+    pub(crate) fn copy(&self, max: u64) -> Option<Self> {
+        let Some(source) = self.0.as_ref().map(|it| it.borrow()) else { return Some(Self(None)) };
+        let length = source.buffer.iter().map(|part| part.len() as u64).sum();
+        let is_whole = source.is_sent && source.error.is_none() && length >= source.received;
+        (is_whole && length <= max)
+            .then(|| Self::from_parts(source.buffer.clone(), SizeHint::with_exact(length)))
+    }
+
     /// Notes that a task sends the rest of the body, until the guard is dropped.
     pub(super) fn continue_in_task(&self) -> ContinuationGuard {
         self.0.iter().for_each(|source| source.borrow_mut().is_continuing = true);
@@ -221,6 +239,7 @@ impl Source {
             buffer,
             is_replayable: true,
             keeps_all: false,
+            kept_max: 0,
             is_sent: false,
             error: None,
             timer: None,
@@ -272,7 +291,7 @@ impl Source {
             }
         }
         self.is_replayable &= self.keeps_all || self.received <= REPLAY_BYTES_MAX as u64;
-        if self.is_replayable {
+        if self.is_replayable || self.received <= self.kept_max {
             self.buffer.push(data.clone());
             *next += 1;
         } else {

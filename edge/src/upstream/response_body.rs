@@ -10,8 +10,8 @@ use http_body::{Body, Frame, SizeHint};
 use tollgate_core::traffic::Outcome;
 
 use super::blame::LASTING;
-use super::breaker_permit::BreakerPermit;
-use super::classify::{GRPC_DEADLINE_EXCEEDED, GRPC_UNAVAILABLE, is_grpc_server_error};
+use super::breaker_permit::{BreakerPermit, HasBreaker as _};
+use super::classify::{GRPC_DEADLINE_EXCEEDED, GRPC_UNAVAILABLE};
 use super::http1::Http1Connection;
 use super::in_flight::InFlightGuard;
 use super::pool::Pool;
@@ -45,7 +45,7 @@ enum Source {
 }
 
 /// A body that releases its connection when it is dropped.
-pub(super) trait StreamBody:
+pub(crate) trait StreamBody:
     Body<Data = Bytes, Error = BodyError> + fmt::Debug + Unpin
 {
 }
@@ -101,6 +101,21 @@ impl UpstreamBody {
         self.permit.iter_mut().for_each(|permit| permit.fail_body(outcome));
     }
 
+    /// Records a gRPC code other than OK, for each breaker that counts it.
+    fn end_with(&mut self, code: u16) {
+        let in_flight = self.in_flight.as_ref();
+        let outcome = in_flight.map(|it| it.permit.target.breaker.classify_trailer(code));
+        // The route's breaker may count other codes than the endpoint's.
+        let ignoring = self
+            .permit
+            .take_if(|it| it.target.breaker().classify_trailer(code) == Outcome::Success);
+        match outcome.filter(|outcome| *outcome != Outcome::Success) {
+            Some(outcome) => self.fail(outcome, code == GRPC_UNAVAILABLE),
+            None => self.permit.iter_mut().for_each(|permit| permit.fail_body(Outcome::Error)),
+        }
+        drop(ignoring);
+    }
+
     /// Releases the connection.
     fn release(&mut self) {
         if let Source::Http1(conn, pool) = std::mem::replace(&mut self.source, Source::Done) {
@@ -134,9 +149,7 @@ impl Body for UpstreamBody {
                 if code == Some(GRPC_DEADLINE_EXCEEDED) {
                     this.in_flight.iter_mut().for_each(InFlightGuard::reach_deadline);
                 }
-                if code.is_some_and(is_grpc_server_error) {
-                    this.fail(Outcome::Error, code == Some(GRPC_UNAVAILABLE));
-                }
+                code.into_iter().filter(|code| *code != 0).for_each(|code| this.end_with(code));
             }
             Poll::Ready(None) | Poll::Pending => {}
         }

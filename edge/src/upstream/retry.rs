@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::Response;
-use http::header::RETRY_AFTER;
 use http_body::Body;
 use tokio::time::sleep;
 use tollgate_core::time::Monotonic;
@@ -15,13 +14,13 @@ use tollgate_runtime::backoff::{Backoff, jitter};
 use super::attempt_error::{AttemptError, Delivery};
 use super::attempt_log::AttemptLog;
 use super::blame::{Blame, Finished, Waiting};
-use super::classify::is_unavailable;
 use super::endpoint::Endpoint;
 use super::in_flight::InFlightGuard;
 use super::load_balancer::{Balance, Pick, PickContext, PickError};
 use super::timeouts::Deadlines;
 use super::{
     Attempt, Call, RequestHead, Reuse, Upload, UpstreamBody, UpstreamError, Upstreams, maglev,
+    retry_on,
 };
 
 /// An attempt that got no response.
@@ -68,7 +67,14 @@ impl Failures {
     /// Whether an endpoint is left for another attempt.
     fn leave_endpoint(&self, call: &Call<'_>, now: Monotonic) -> bool {
         let (has_fallback, tried) = (call.has_fallback, &*self.endpoints);
-        call.service.has_untried(&PickContext { now, random: 0, key: None, has_fallback, tried })
+        call.service.has_untried(&PickContext {
+            now,
+            random: 0,
+            key: None,
+            sticky: None,
+            has_fallback,
+            tried,
+        })
     }
 }
 
@@ -76,7 +82,8 @@ impl RetryState {
     fn new(call: &Call<'_>, head: &RequestHead, started: Monotonic) -> Self {
         Self {
             deadlines: Deadlines::new(call, started),
-            is_idempotent: head.is_idempotent(),
+            is_idempotent: head.is_idempotent()
+                || call.service.retry_on.is_some_and(|it| it.is_any_method),
             reuse: Reuse::Any,
             unprocessed: 0,
             failures: Failures::default(),
@@ -84,26 +91,29 @@ impl RetryState {
         }
     }
 
-    /// Records a response's outcome; true if it goes to the client without a retry.
-    fn is_final<T: Body>(
+    /// Records a response's outcome. Returns the least delay of its retry; `None` if it goes to the
+    /// client.
+    fn on_response<T: Body>(
         &mut self,
         mut attempt: Finished<'_>,
         response: &mut Response<T>,
         upload: &Upload,
         count: u32,
-    ) -> bool {
+    ) -> Option<Duration> {
         let failure = attempt.on_response(response, &self.deadlines);
-        let retries = is_unavailable(response.status())
-            && !response.headers().contains_key(RETRY_AFTER)
-            && self.is_idempotent
-            && upload.is_replayable()
-            && self.deadlines.has_time_left(attempt.now)
-            && self.retry(&attempt, Delivery::Unknown, count) != RetryAction::Stop;
+        let (rules, status) = (attempt.call.service.retry_on.as_ref(), response.status());
+        let delay = retry_on::delay(rules, status, response.headers(), self.is_idempotent);
+        let delay = delay.filter(|delay| {
+            upload.is_replayable()
+                && self.deadlines.has_time_left(attempt.now.plus(*delay))
+                && self.retry(&attempt, Delivery::Unknown, count) != RetryAction::Stop
+        });
+        let retries = delay.is_some();
         if retries {
             self.failures.last = UpstreamError::Broken;
         }
         failure.into_iter().for_each(|failure| self.blame.count(&mut attempt, failure, retries));
-        !retries
+        delay
     }
 
     /// Decides on another attempt for a request that is safe to send again.
@@ -113,12 +123,19 @@ impl RetryState {
             return self.resend(false);
         }
         self.failures.endpoints.push(Arc::clone(&attempt.guard.permit.target));
+        // With `retry_on`, another round begins once every endpoint was tried. It costs retries.
+        let repeats = call.service.retry_on.is_some()
+            && delivery != Delivery::EarlyGoaway
+            && !self.failures.leave_endpoint(call, now);
+        if repeats {
+            self.failures.endpoints.clear();
+        }
         match delivery {
-            Delivery::Unknown => {
+            _ if repeats || delivery == Delivery::Unknown => {
                 let can_retry = count <= call.service.retries_max
                     && self.failures.leave_endpoint(call, now)
                     && call.service.live().budget.withdraw(now);
-                if can_retry { RetryAction::Backoff } else { RetryAction::Stop }
+                if can_retry { RetryAction::Backoff(Duration::ZERO) } else { RetryAction::Stop }
             }
             // The last endpoint gets more attempts, because it may be reloading.
             Delivery::EarlyGoaway if !self.failures.leave_endpoint(call, now) => {
@@ -134,7 +151,7 @@ impl RetryState {
         self.unprocessed += 1;
         match self.unprocessed {
             1 if is_stale => RetryAction::Retry,
-            ..=UNPROCESSED_MAX => RetryAction::Backoff,
+            ..=UNPROCESSED_MAX => RetryAction::Backoff(Duration::ZERO),
             _ => RetryAction::Stop,
         }
     }
@@ -145,8 +162,8 @@ impl RetryState {
 enum RetryAction {
     Stop,
     Retry,
-    /// Retry after a jittered backoff, to avoid a thundering herd.
-    Backoff,
+    /// Retry after this delay and a jittered backoff, which avoids a thundering herd.
+    Backoff(Duration),
 }
 
 impl Upstreams {
@@ -198,10 +215,10 @@ impl Upstreams {
             let next = match result {
                 Ok(mut response) => {
                     attempts.reached_upstream = true;
-                    if state.is_final(attempt, &mut response, upload, attempts.count) {
-                        return Ok(response.map(|body| body.with_guard(guard)));
+                    match state.on_response(attempt, &mut response, upload, attempts.count) {
+                        Some(delay) => RetryAction::Backoff(delay),
+                        None => return Ok(response.map(|body| body.with_guard(guard))),
                     }
-                    RetryAction::Backoff
                 }
                 Err(error) => {
                     self.on_error(&mut state, attempt, error, upload, attempts, was_reused)
@@ -212,7 +229,7 @@ impl Upstreams {
             match next {
                 RetryAction::Stop => return Err(state.failures.last),
                 RetryAction::Retry => {}
-                RetryAction::Backoff => sleep(retry_delay(attempts.count)).await,
+                RetryAction::Backoff(least) => sleep(least + retry_delay(attempts.count)).await,
             }
             started = self.clock.monotonic();
         }
@@ -300,7 +317,8 @@ impl Upstreams {
             _ => None,
         };
         let (has_fallback, tried) = (call.has_fallback, &*failures.endpoints);
-        let ctx = PickContext { now, random: self.next_random(), key, has_fallback, tried };
+        let (random, sticky) = (self.next_random(), call.sticky_endpoint);
+        let ctx = PickContext { now, random, key, sticky, has_fallback, tried };
         let pick = call.service.choose(&ctx).map_err(|error| match error {
             PickError::Open(open) if attempts.count == 0 => {
                 UpstreamError::BreakerOpen(open.retry_after)

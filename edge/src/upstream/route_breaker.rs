@@ -66,6 +66,11 @@ impl RouteBreaker {
         self.live.get_or_init(|| Arc::new(live()))
     }
 
+    /// Whether no request gets through now.
+    pub(crate) fn is_open(&self, now: Monotonic) -> bool {
+        self.live().breaker.is_open(now)
+    }
+
     /// The breaker's current state, and how often it has opened.
     pub fn state(&self, now: Monotonic) -> (State, u64) {
         (self.live().breaker.state(now), self.live().breaker.openings())

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use http::uri::Scheme;
+use http::{HeaderMap, HeaderValue};
 use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tollgate_core::time::Monotonic;
@@ -20,9 +21,12 @@ use super::health_check::HealthCheck;
 use super::load_balancer::Balance;
 use super::node::NodeSettings;
 use super::retry_budget::SharedRetryBudget;
+use super::retry_on::RetryOn;
 use super::{UpstreamError, maglev};
 use crate::events::{self, log};
+use crate::headers::HeaderLines;
 use crate::protocol::Protocol;
+use crate::sticky_cookie::StickyCookie;
 
 /// The default idle connection timeout.
 const IDLE: Duration = Duration::from_secs(30);
@@ -34,6 +38,7 @@ pub(super) const EJECTION: BreakerConfig = BreakerConfig {
     open: Duration::from_secs(30),
     open_max: Duration::from_secs(300),
     half_open: HalfOpen::AllRequests,
+    statuses: None,
 };
 
 /// A set of interchangeable endpoints (an Envoy cluster).
@@ -49,6 +54,12 @@ pub struct Service {
     pub tls: Option<UpstreamTls>,
     /// The load balancing policy.
     pub balance: Balance,
+    /// The `Host` of its requests, unless a route sets one.
+    pub host: Option<HeaderValue>,
+    /// The cookie that keeps a client on one endpoint, if any.
+    pub sticky_cookie: Option<StickyCookie>,
+    /// How long a new or recovered endpoint takes to reach its full share.
+    pub slow_start: Option<Duration>,
     /// The active health check.
     pub check: Option<HealthCheck>,
     /// The connect timeout.
@@ -59,6 +70,8 @@ pub struct Service {
     pub attempt_timeout: Option<Duration>,
     /// Maximum retries per request.
     pub retries_max: u32,
+    /// The retry conditions, if not the default ones. An endpoint can then be tried again.
+    pub retry_on: Option<RetryOn>,
     /// The idle connection timeout.
     pub idle_max: Duration,
     /// Whether clients get the endpoints' interim (1xx) responses.
@@ -72,8 +85,9 @@ pub struct Service {
     pub requests_max: Option<u32>,
     /// Present if the endpoints are Tollgate's own nodes.
     pub node_settings: Option<NodeSettings>,
-    /// The runtime state, shared with earlier configurations that had the same settings.
-    pub(super) live: OnceLock<Arc<ServiceState>>,
+    /// The runtime state, shared with clones and with earlier configurations that had the same
+    /// settings.
+    pub(super) live: Arc<OnceLock<Arc<ServiceState>>>,
 }
 
 /// TLS towards servers.
@@ -94,6 +108,8 @@ pub(super) struct ServiceState {
     pub(super) budget: SharedRetryBudget,
     /// Requests in flight, counted only if limited.
     requests: Arc<AtomicU32>,
+    /// Copies of requests in flight, if the service is a mirror.
+    copies: Arc<AtomicU32>,
 }
 
 /// An endpoint's current status.
@@ -130,18 +146,22 @@ impl Service {
             protocol: Protocol::Http1,
             tls: None,
             balance: Balance::default(),
+            host: None,
+            sticky_cookie: None,
+            slow_start: None,
             check: None,
             connect_timeout: Duration::from_secs(1),
             response_timeout: Duration::from_secs(15),
             attempt_timeout: None,
             retries_max: 2,
+            retry_on: None,
             idle_max: IDLE,
             forwards_interim: true,
             ejection: EJECTION,
             outliers: None,
             requests_max: None,
             node_settings: None,
-            live: OnceLock::new(),
+            live: Arc::default(),
         }
     }
 
@@ -169,6 +189,16 @@ impl Service {
     pub(super) fn acquire_slot(&self) -> Result<Option<ConcurrencySlot>, OverflowError> {
         let Some(max) = self.requests_max else { return Ok(None) };
         ConcurrencySlot::try_acquire(&self.live().requests, max).map(Some).ok_or(OverflowError)
+    }
+
+    /// Takes the slot of a mirrored request, if fewer than `max` are in flight.
+    pub(crate) fn mirror_slot(&self, max: u32) -> Option<ConcurrencySlot> {
+        ConcurrencySlot::try_acquire(&self.live().copies, max)
+    }
+
+    /// The endpoint that a request's affinity cookie names.
+    pub(crate) fn sticky_endpoint(&self, headers: &HeaderMap) -> Option<u64> {
+        self.sticky_cookie.as_ref()?.read(&HeaderLines(headers))
     }
 
     /// Logs an endpoint failure, at most once in ten seconds each, with the suppressed count.
@@ -234,15 +264,22 @@ impl ServiceState {
         let addrs: Vec<_> = addrs.iter().flat_map(resolved).collect();
         // Connections are pooled by endpoint, so other connection settings need new endpoints.
         let is_same = previous.is_some_and(|previous| service.connects_like(previous));
+        if previous.is_some_and(|previous| previous.slow_start.is_none()) {
+            // Without slow start, nothing has ended the warm-up of those that recovered.
+            existing.iter().for_each(|endpoint| endpoint.warmup.skip());
+        }
         let members = EndpointSet::new(service, &addrs, if is_same { existing } else { &[] });
         let (members, budget) = (ArcSwap::from_pointee(members), SharedRetryBudget::default());
-        Self { members, budget, requests }
+        let copies = previous.map_or_else(Arc::default, |it| Arc::clone(&it.live().copies));
+        Self { members, budget, requests, copies }
     }
 }
 
 impl EndpointSet {
     fn new(service: &Service, addrs: &[EndpointAddr], existing: &[Arc<Endpoint>]) -> Self {
         let Service { name, balance, ejection, outliers, .. } = service;
+        // A new endpoint starts slowly only beside one that can take its requests.
+        let has_warm = existing.iter().any(|existing| addrs.contains(&existing.addr));
         let endpoint = |addr: &EndpointAddr| {
             let existing = existing.iter().find(|existing| existing.addr == *addr).cloned();
             let endpoint = match existing {
@@ -250,7 +287,13 @@ impl EndpointSet {
                     existing.breaker.set_rules(ejection);
                     existing
                 }
-                None => Arc::new(Endpoint::new(name, addr.clone(), ejection)),
+                None => {
+                    let new = Endpoint::new(name, addr.clone(), ejection);
+                    if has_warm {
+                        new.warmup.restart();
+                    }
+                    Arc::new(new)
+                }
             };
             endpoint.detects_outliers.store(outliers.is_some(), Relaxed);
             endpoint

@@ -17,7 +17,6 @@ use tollgate_runtime::io_timeout::TimeoutStream;
 
 use super::attempt_error::{AttemptError, Delivery};
 use super::blame::{Finished, Waiting};
-use super::classify::outcome;
 use super::endpoint::Endpoint;
 use super::http1::Http1Connection;
 use super::in_flight::InFlightGuard;
@@ -60,10 +59,12 @@ impl UpgradeResponse {
     }
 
     /// The outcome for the endpoint.
-    pub(super) fn outcome(&self) -> Outcome {
+    pub(super) fn outcome(&self, endpoint: &Endpoint) -> Outcome {
         match self {
             Self::Accepted(..) => Outcome::Success,
-            Self::Declined(response) => outcome(response.status(), response.headers()),
+            Self::Declined(response) => {
+                endpoint.breaker.classify(response.status(), response.headers())
+            }
         }
     }
 }
@@ -144,7 +145,8 @@ impl Upstreams {
                     if let UpgradeResponse::Accepted(..) = result {
                         pick.endpoint.served.add(RequestKind::Upgrade);
                     }
-                    guard.report(result.outcome(), None, false, now);
+                    attempts.reached_upstream = true;
+                    guard.report(result.outcome(&pick.endpoint), None, false, now);
                     return Ok(result);
                 }
                 Err(error) => error,

@@ -73,6 +73,7 @@ pub mod node_message {
     }
 }
 /// The stored records that edges need, such as rollouts, as defined in tollgate.records.v1.
+/// The whole `AcmeState`, without its account, is one record with the key `m`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Records {
     #[prost(message, repeated, tag = "1")]

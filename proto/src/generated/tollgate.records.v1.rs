@@ -331,6 +331,111 @@ pub struct RolloutReport {
     #[prost(message, optional, tag = "2")]
     pub stats: ::core::option::Option<IntervalStats>,
 }
+/// The certificate that the cluster obtains by ACME, and how far the next one is. The encoded message
+/// is split over consecutive records, which change together. Times are seconds since the UNIX epoch.
+/// Private keys are PKCS#8, sealed: a 12-byte nonce, then the output of AES-256-GCM.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AcmeState {
+    #[prost(message, optional, tag = "1")]
+    pub account: ::core::option::Option<AcmeAccount>,
+    #[prost(message, optional, tag = "2")]
+    pub certificate: ::core::option::Option<AcmeCertificate>,
+    /// The order that is open.
+    #[prost(message, optional, tag = "3")]
+    pub order: ::core::option::Option<AcmeOrder>,
+    /// Absent after a certificate for all hosts was issued.
+    #[prost(message, optional, tag = "4")]
+    pub failure: ::core::option::Option<AcmeFailure>,
+    /// When keys that the leader could not unseal were last discarded.
+    #[prost(uint64, tag = "5")]
+    pub discarded: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AcmeAccount {
+    /// The URL of the CA's directory.
+    #[prost(string, tag = "1")]
+    pub directory: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub url: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", tag = "3")]
+    pub sealed_key: ::prost::alloc::vec::Vec<u8>,
+    #[prost(string, tag = "4")]
+    pub email: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AcmeCertificate {
+    /// The CA's directory and the profile, with a space between them.
+    #[prost(string, tag = "1")]
+    pub issuer: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "2")]
+    pub hosts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// In DER, leaf first.
+    #[prost(bytes = "vec", repeated, tag = "3")]
+    pub chain: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    #[prost(bytes = "vec", tag = "4")]
+    pub sealed_key: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint64, tag = "5")]
+    pub not_before: u64,
+    #[prost(uint64, tag = "6")]
+    pub not_after: u64,
+    /// When the leader stored it.
+    #[prost(uint64, tag = "7")]
+    pub obtained: u64,
+    #[prost(uint64, tag = "8")]
+    pub renew_at: u64,
+    /// When the CA is next asked for its renewal information (RFC 9773).
+    #[prost(uint64, tag = "9")]
+    pub check_at: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AcmeOrder {
+    #[prost(string, tag = "1")]
+    pub url: ::prost::alloc::string::String,
+    /// As in `AcmeCertificate`.
+    #[prost(string, tag = "2")]
+    pub issuer: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "3")]
+    pub hosts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The key of the certificate to be, so that any leader can use what the CA issues.
+    #[prost(bytes = "vec", tag = "4")]
+    pub sealed_key: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint64, tag = "5")]
+    pub created: u64,
+    #[prost(message, repeated, tag = "6")]
+    pub challenges: ::prost::alloc::vec::Vec<AcmeChallenge>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AcmeChallenge {
+    #[prost(string, tag = "1")]
+    pub host: ::prost::alloc::string::String,
+    /// TLS-ALPN-01 if true, else HTTP-01.
+    #[prost(bool, tag = "2")]
+    pub tls_alpn: bool,
+    /// The token, a dot, and the thumbprint of the account's key (RFC 8555 §8.1).
+    #[prost(string, tag = "3")]
+    pub key_authorization: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AcmeFailure {
+    #[prost(string, tag = "1")]
+    pub error: ::prost::alloc::string::String,
+    /// Failures in a row, and the orders for all hosts among them that the CA refused.
+    #[prost(uint32, tag = "2")]
+    pub count: u32,
+    #[prost(uint32, tag = "3")]
+    pub refusals: u32,
+    #[prost(uint64, tag = "4")]
+    pub retry_at: u64,
+    /// A digest of the settings that failed. Other settings are tried at once.
+    #[prost(bytes = "vec", tag = "5")]
+    pub settings: ::prost::alloc::vec::Vec<u8>,
+    /// The hosts that the CA would have accepted, until an order for only those is placed.
+    #[prost(string, repeated, tag = "6")]
+    pub valid_hosts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The value of `refusals` during the order that found them, which selects its challenge.
+    #[prost(uint32, tag = "7")]
+    pub valid_round: u32,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Status {

@@ -53,7 +53,7 @@ pub(crate) fn selected(
         preferred_version: allowed.preferred_version().map(|name| &**name),
     };
     let versions = forward.versions.as_ref();
-    let found = versions.and_then(|versions| Some((versions, versions.choose(&sender, 0)?)));
+    let found = versions.zip(forward.choose_version(&sender, 0, || now));
     let (service, by, rollout) = match &found {
         None => (&forward.service, "only", None),
         Some((versions, found)) => {

@@ -4,11 +4,11 @@
 use serde::Serialize;
 use serde_json::Value;
 use tollgate_admin_api::view::{
-    ConfigView, CounterRow, Counters, EntryView, Explained, ExplainedCounter, ExplainedDescriptor,
-    ExplainedRequest, HeaderView, HoldRow, HoldState, IdentityView, LedgerView, LimitRow, Limits,
-    ListenerView, MetCounter, ProviderSays, ReservationRow, Reservations, ReservationsReleased,
-    Reset, Revoked, RouteMismatchView, ServerView, Status, Step, TlsView, TokenCreated, TokenRow,
-    Tokens, Whoami,
+    AcmeView, ConfigView, CounterRow, Counters, EntryView, Explained, ExplainedCounter,
+    ExplainedDescriptor, ExplainedRequest, HeaderView, HoldRow, HoldState, IdentityView,
+    LedgerView, LimitRow, Limits, ListenerView, MetCounter, ProviderSays, ReservationRow,
+    Reservations, ReservationsReleased, Reset, Revoked, RouteMismatchView, ServerView, Status,
+    Step, TlsView, TokenCreated, TokenRow, Tokens, Whoami,
 };
 
 use super::check::{self, FileView, IssueView};
@@ -278,15 +278,20 @@ fn an_explained_request_has_its_fields() {
     assert_eq!(fields(&explained), expected);
 }
 
+fn tls() -> TlsView {
+    let (hosts, missing_hosts) = (vec![text()], vec![text()]);
+    let acme = AcmeView { hosts, missing_hosts, renew_at: some(), error: some(), retry_at: some() };
+    TlsView { not_after: text(), is_expired: true, refused: some(), acme: Some(acme) }
+}
+
 #[test]
 fn a_status_has_its_fields() {
-    let tls = TlsView { not_after: text(), is_expired: true, refused: some() };
     let listener = ListenerView {
         name: text(),
         address: text(),
         connections: 1,
         connections_max: Some(1),
-        tls: Some(tls),
+        tls: Some(tls()),
     };
     let config = ConfigView {
         source: text(),
@@ -340,7 +345,10 @@ fn a_status_has_its_fields() {
                     ledger.evicted ledger.evicted_over_limit ledger.expired \
                     ledger.keys ledger.keys_max ledger.refused listeners listeners[].address \
                     listeners[].connections listeners[].connections_max listeners[].name \
-                    listeners[].tls listeners[].tls.is_expired listeners[].tls.not_after \
+                    listeners[].tls listeners[].tls.acme listeners[].tls.acme.error \
+                    listeners[].tls.acme.hosts listeners[].tls.acme.missing_hosts \
+                    listeners[].tls.acme.renew_at listeners[].tls.acme.retry_at \
+                    listeners[].tls.is_expired listeners[].tls.not_after \
                     listeners[].tls.refused pid ready route_mismatches \
                     route_mismatches[].edge route_mismatches[].last_at \
                     route_mismatches[].requests route_mismatches[].route troubles \

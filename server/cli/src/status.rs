@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use clap::Args;
 use tollgate_admin_api::view::{
-    ConfigView, EdgeView, LedgerView, ListenerView, MemberView, NodeView, RouteMismatchView,
-    ServerView, ServiceView, Status, TlsView,
+    AcmeView, ConfigView, EdgeView, LedgerView, ListenerView, MemberView, NodeView,
+    RouteMismatchView, ServerView, ServiceView, Status, TlsView,
 };
 use tollgate_core::text::counted;
 
@@ -79,6 +79,24 @@ fn names(status: &Status) -> Vec<String> {
     status.listeners.iter().map(|listener| listener.name.clone()).collect()
 }
 
+fn acme_lines(acme: &AcmeView, style: &Style) -> Vec<String> {
+    let AcmeView { hosts, missing_hosts, renew_at, error, retry_at } = acme;
+    let at = |what: &str, time: &Option<String>| {
+        time.as_ref().map(|time| format!("; {what} at {}", sanitize(time))).unwrap_or_default()
+    };
+    let mut lines =
+        vec![format!("ACME for {}{}", sanitize(&hosts.join(", ")), at("renewal", renew_at))];
+    if !missing_hosts.is_empty() && renew_at.is_some() {
+        let hosts = sanitize(&missing_hosts.join(", "));
+        lines.push(format!("{} {hosts}", style.tone(Tone::Bad, "No certificate for")));
+    }
+    lines.extend(error.iter().map(|error| {
+        let word = style.tone(Tone::Bad, "ACME failed");
+        format!("{word}{}: {}", at("next attempt", retry_at), sanitize(error))
+    }));
+    lines
+}
+
 fn listener_text(listener: &ListenerView, width: usize, style: &Style) -> String {
     let ListenerView { name, address, connections, connections_max, tls } = listener;
     let (name, address) =
@@ -89,10 +107,16 @@ fn listener_text(listener: &ListenerView, width: usize, style: &Style) -> String
         None => counted(open, "connection"),
     };
     let mut text = format!("  {name:<width$}  {address}  {connections}");
-    let Some(TlsView { not_after, is_expired, refused }) = tls else { return text + "\n" };
+    let Some(TlsView { not_after, is_expired, refused, acme }) = tls else { return text + "\n" };
     let expiry =
         if *is_expired { style.tone(Tone::Bad, "EXPIRED at") } else { "expires".to_owned() };
-    text.push_str(&format!(", TLS, certificate {expiry} {}\n", sanitize(not_after)));
+    text += &match &**not_after {
+        "" => format!(", TLS, {}\n", style.tone(Tone::Bad, "no certificate yet")),
+        time => format!(", TLS, certificate {expiry} {}\n", sanitize(time)),
+    };
+    for line in acme.iter().flat_map(|acme| acme_lines(acme, style)) {
+        text.push_str(&format!("  {:width$}  {line}\n", ""));
+    }
     if let Some(why) = refused {
         let (word, why) = (style.tone(Tone::Bad, "Certificate reload failed"), sanitize(why));
         let name = format!("{:width$}", "");
@@ -295,7 +319,7 @@ mod tests {
             "  http    [::]:1  2 of 9 connections\n"
         );
         let (not_after, refused) = ("2026".to_owned(), Some("a\x1bb".to_owned()));
-        listener.tls = Some(TlsView { not_after, is_expired: true, refused });
+        listener.tls = Some(TlsView { not_after, is_expired: true, refused, acme: None });
         let text = listener_text(&listener, 6, &Style::default());
         assert_eq!(
             text,

@@ -109,7 +109,7 @@ mod tests {
             auth: ClientAuth::Require,
             names: Vec::new(),
         };
-        let tls = Tls { pair: files.pair("node"), others: Vec::new(), clients: Some(clients) };
+        let tls = Tls::new(files.pair("node"), Some(clients));
         let (budget, clock) = (MemoryBudget::new(usize::MAX), Arc::new(ManualClock::default()));
         let (acceptor, _) =
             TlsAcceptor::tls("peer", &tls, Protocol::Cluster, budget, clock).unwrap();

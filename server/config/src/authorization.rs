@@ -10,7 +10,7 @@ use rustls::ClientConfig;
 use tollgate_auth::jwks::{self, StaticKeys};
 use tollgate_auth::jwt::{self, Revocation};
 use tollgate_auth::{
-    ApiKeySettings, Certificates, CredentialSource, RouteLimit, Rule, TrustedProxy,
+    ApiKeySettings, Certificates, CredentialSource, RouteLimit, Rule, TrustedProxy, introspection,
 };
 use tollgate_core::path::PathOptions;
 use tollgate_core::route::Match;
@@ -56,6 +56,8 @@ pub struct Authorization {
     pub rollouts: Arc<[Rollout]>,
     /// The receivers of events.
     pub webhooks: Arc<[crate::webhook::Webhook]>,
+    /// The certificate that the edge obtains by ACME.
+    pub acme: Option<Arc<crate::Acme>>,
     /// Limits whose balances and history a reload may orphan.
     pub retired_limits: Arc<[String]>,
     /// Files that keys were read from.
@@ -102,9 +104,19 @@ pub struct Provider {
     pub kind: ProviderSettings,
 }
 
+impl Provider {
+    /// What the claims of its tokens must say, if it takes tokens.
+    pub const fn claims(&self) -> Option<&jwt::Settings> {
+        match &self.kind {
+            ProviderSettings::Token { settings, .. } => Some(settings),
+            ProviderSettings::Introspection { issuer, .. } => Some(&issuer.settings.claims),
+            ProviderSettings::ApiKey { .. } | ProviderSettings::Certificate { .. } => None,
+        }
+    }
+}
+
 /// How a provider authenticates clients.
 #[derive(Clone, Debug)]
-#[expect(clippy::large_enum_variant, reason = "there are a few of them, and none moves")]
 pub enum ProviderSettings {
     /// By JWTs.
     Token {
@@ -116,6 +128,15 @@ pub enum ProviderSettings {
         settings: jwt::Settings,
         /// Where the keys come from.
         keys: KeySource,
+    },
+    /// By tokens that their issuer is asked about.
+    Introspection {
+        /// The parts of a request that may hold the credential.
+        locations: Vec<CredentialSource>,
+        /// Whether upstreams get them, too.
+        is_forwarded: bool,
+        /// How the issuer is asked.
+        issuer: Introspection,
     },
     /// By API keys.
     ApiKey {
@@ -133,6 +154,29 @@ pub enum ProviderSettings {
         /// Proxies trusted to forward them in headers.
         proxies: Vec<TrustedProxy>,
     },
+}
+
+/// How an issuer is asked about its tokens.
+#[derive(Clone, Debug)]
+pub struct Introspection {
+    /// Validation, caching and bounds.
+    pub settings: introspection::Settings,
+    /// The endpoint and our credentials for it.
+    pub endpoint: introspection::EndpointSettings,
+    /// Which networks and schemes calls may use.
+    pub reach: jwks::FetchPolicy,
+    /// The TLS settings that verify the server.
+    pub tls: Arc<ClientConfig>,
+    /// Changes with `tls`.
+    pub tls_fingerprint: u64,
+}
+
+impl Introspection {
+    /// Whether the results of one hold for the other.
+    pub fn is_same(&self, other: &Self) -> bool {
+        (&self.settings, &self.endpoint) == (&other.settings, &other.endpoint)
+            && (self.reach, self.tls_fingerprint) == (other.reach, other.tls_fingerprint)
+    }
 }
 
 /// Where keys come from.

@@ -5,6 +5,7 @@
 //! `FILE:LINE:COLUMN: KEY.PATH: what is wrong`. Nothing here applies a configuration or watches a
 //! file for changes.
 
+mod acme;
 mod agent;
 pub mod authorization;
 mod bearer_token;
@@ -46,6 +47,7 @@ use std::time::Duration;
 
 use tollgate_core::limit::{NAMED_DOMAIN, Options, Rules};
 
+pub use self::acme::{Acme, ChallengeKind, ExternalAccount};
 pub use self::agent::Agent;
 pub use self::authorization::Authorization;
 pub use self::bearer_token::BearerToken;

@@ -106,7 +106,7 @@ fn inherit(route: &mut Entries, name: &str, key: &Node, default: &Node) {
         return route.push((key.clone(), default.clone()));
     };
     // An empty key must not drop a limit in silence.
-    if own.is_null() && !matches!(name, "cors" | "error_format") {
+    if own.is_null() && !matches!(name, "cors" | "error_format" | "compression") {
         return *own = default.clone();
     }
     match (name, &mut own.kind, &default.kind) {

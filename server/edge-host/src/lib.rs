@@ -12,6 +12,7 @@ mod recorder;
 mod remote_decider;
 
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -19,10 +20,12 @@ use anyhow::Context as _;
 use ipnet::IpNet;
 use tollgate_auth::Fingerprint;
 use tollgate_config::{EdgeConnectionConfig, EdgeListenerConfig};
-use tollgate_edge::{CertificateHosts, Downstream, Edge, HttpsRedirect, Protocol, Settings};
+use tollgate_edge::{
+    AcmeChallenges, CertificateHosts, Downstream, Edge, HttpsRedirect, Protocol, Settings,
+};
 use tollgate_listen::allow_from::AllowFrom;
 use tollgate_listen::drain::unless_drained;
-use tollgate_listen::tls::TlsAcceptor;
+use tollgate_listen::tls::{ManagedCert, TlsAcceptor};
 use tollgate_runtime::connections::Connection;
 use tollgate_runtime::cores::{Acceptor, BoxServe, Cores, Options, Serve};
 use tollgate_runtime::drain::DrainSignal;
@@ -159,6 +162,9 @@ struct ListenerState {
 
 fn addresses(all: &[EdgeListener], draining: &DrainSignal) -> Vec<ListenerState> {
     let secure = all.iter().find(|at| at.config.tls.is_some()).map(|at| at.address.port());
+    // Every address answers challenges, since the CA also follows redirects.
+    let managed = all.iter().find_map(|at| at.tls.managed());
+    let challenges = managed.map(|it| Arc::new(Challenges(it.clone())) as Arc<dyn AcmeChallenges>);
     let address = |(EdgeListener { address, tls, config }, name): (&EdgeListener, _)| {
         let to_https = config.to_https;
         let client = Downstream {
@@ -167,6 +173,7 @@ fn addresses(all: &[EdgeListener], draining: &DrainSignal) -> Vec<ListenerState>
             trusted_proxies: config.trusted_proxies.clone().map(Arc::new),
             to_https: to_https
                 .map(|it| HttpsRedirect { local_port: secure.unwrap_or(it.local_port), ..it }),
+            challenges: challenges.clone(),
             ..Downstream::default()
         };
         let allow_from = || AllowFrom::new(name, &config.allow_from);
@@ -175,6 +182,20 @@ fn addresses(all: &[EdgeListener], draining: &DrainSignal) -> Vec<ListenerState>
         ListenerState { tls: tls.clone(), proxy_protocol, client, draining: draining.clone() }
     };
     all.iter().zip(LISTENER_NAMES).map(address).collect()
+}
+
+/// Gives the edge the HTTP-01 challenges of the managed certificate.
+#[derive(Debug)]
+struct Challenges(ManagedCert);
+
+impl AcmeChallenges for Challenges {
+    fn key_authorization<'a>(
+        &'a self,
+        host: &'a str,
+        token: &'a str,
+    ) -> Pin<Box<dyn Future<Output = Option<String>> + 'a>> {
+        Box::pin(self.0.key_authorization(host, token))
+    }
 }
 
 /// Serves the connections to one address on one core.

@@ -8,7 +8,7 @@ use foldhash::HashMap;
 use http::{HeaderMap, HeaderValue, Version};
 use serde::Serialize;
 use tollgate_core::traffic::State;
-use tollgate_edge::{AccessRecord, RequestObserver, RequestTrace};
+use tollgate_edge::{AccessRecord, MirrorResult, RequestObserver, RequestTrace};
 use tollgate_service::decide::Decider;
 use tollgate_telemetry::metrics;
 use tollgate_telemetry::statistics::LatencyRecorder;
@@ -107,6 +107,17 @@ impl RequestObserver for RequestRecorder {
     ) -> Option<Arc<RequestTrace>> {
         let source = if is_trusted_proxy { ContextSource::Proxy } else { ContextSource::Client };
         self.tracer.start_request(headers, source)
+    }
+
+    fn on_mirror(&self, route: &str, result: MirrorResult) {
+        let result = match &result {
+            MirrorResult::Status(status) => status.as_str(),
+            MirrorResult::Failed => "failed",
+            MirrorResult::Overflow => "dropped_overflow",
+            MirrorResult::Unhealthy => "dropped_unhealthy",
+            MirrorResult::Body => "dropped_body",
+        };
+        metrics::count_mirrored(route, result);
     }
 
     fn on_complete(&self, record: &AccessRecord) {

@@ -1,5 +1,6 @@
-//! Cluster-wide state besides counters: API keys, clients, JWT revocations, blocks, admin tokens and
-//! rollouts. All of it is stored in the records of group 0, on a single node too.
+//! Cluster-wide state besides counters: API keys, clients, JWT revocations, blocks, admin tokens,
+//! rollouts and the ACME certificate. All of it is stored in the records of group 0, on a single node
+//! too.
 //!
 //! ```text
 //! admin ─▶ keys, revocations ─▶ Cluster::write ─▶ the log of group 0 ─▶ index ◀─ every request
@@ -10,6 +11,7 @@
 //! high.
 
 pub mod access;
+mod acme;
 mod admin_tokens;
 pub mod audit;
 mod block_writes;
@@ -21,6 +23,7 @@ mod ended_rollouts;
 pub mod events;
 mod index;
 mod key_spec;
+mod key_store;
 mod keys;
 mod record_cache;
 mod record_key;
@@ -43,8 +46,9 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 pub use tollgate_auth::Client;
-use tollgate_auth::{ApiKeyStore, CachedKey, KeyQuota, QuotaOverride, SecretHash};
+use tollgate_auth::{ApiKeyStore as _, CachedKey, KeyQuota, QuotaOverride};
 use tollgate_core::time::{Clock, ManualClock, Monotonic, saturating_nanos};
+use tollgate_proto::records::AcmeState;
 use tollgate_raft::machine::ApplyWatcher;
 use tollgate_raft::meta::{
     LEVEL_OF_ADMISSIONS, LEVEL_OF_BLOCKS, LEVEL_OF_CUSTOMERS, Record, RecordWrite, Records,
@@ -107,6 +111,7 @@ pub struct Registry {
     is_durable: bool,
     /// The latest rollouts version, once the registry has synced.
     rollouts: watch::Sender<Option<RolloutsVersion>>,
+    acme: watch::Sender<Arc<AcmeState>>,
     /// This node's name in the records of rollouts, and a random number for this start of it.
     node: String,
     process: u64,
@@ -129,6 +134,7 @@ impl Registry {
             synced_at: AtomicU64::new(NEVER),
             is_durable,
             rollouts: watch::Sender::new(None),
+            acme: watch::Sender::default(),
             node: String::new(),
             process: RandomState::new().hash_one(()),
         }
@@ -342,42 +348,6 @@ fn is_of_level_9(write: &RecordWrite) -> bool {
 
 fn is_of_level_11(write: &RecordWrite) -> bool {
     RecordKind::from_key(&write.key) == Some(RecordKind::Client)
-}
-
-impl ApiKeyStore for Registry {
-    fn now(&self) -> Monotonic {
-        self.clock.monotonic()
-    }
-
-    fn find(&self, id: &str) -> Option<Arc<CachedKey>> {
-        self.key_cache.read(id, &self.find_record(&record_key::api_key(id))?)
-    }
-
-    fn cache(&self, id: &str) {
-        self.key_cache.remember(id, || self.find_record(&record_key::api_key(id)));
-    }
-
-    fn find_imported(&self, sealed: &SecretHash) -> Option<Arc<CachedKey>> {
-        let record = self.find_record(&record_key::imported(sealed))?;
-        self.find(std::str::from_utf8(record.value()).ok()?)
-    }
-
-    fn has_imported(&self) -> bool {
-        self.may_have(RecordKind::Imported)
-    }
-
-    fn age(&self, now: Monotonic) -> Option<Duration> {
-        match self.synced_at.load(Ordering::Relaxed) {
-            NEVER => None,
-            at => Some(now.since(Monotonic::from_nanos(at - 1))),
-        }
-    }
-
-    fn is_older_than(&self, max: Option<Duration>, now: Monotonic) -> bool {
-        let max = self.record_cache.as_ref().map_or(max, |cache| cache.staleness_max);
-        let is_old = |max| self.age(now).is_none_or(|age| age > max);
-        self.is_removed() || max.is_some_and(is_old)
-    }
 }
 
 /// Omits the records.

@@ -63,6 +63,11 @@ impl RecordCache {
         (result, ReadRecordsRequest::new(keys.into_iter().map(unknown).collect()))
     }
 
+    /// Whether a lookup within [`Self::track_misses`] has missed so far.
+    pub(crate) fn has_missed() -> bool {
+        MISSES.try_with(|misses| !misses.borrow().is_empty()).unwrap_or(false)
+    }
+
     /// The entries that were not confirmed at this revision.
     pub fn unconfirmed(&self, revision: u64) -> Vec<KnownRecord> {
         let unconfirmed = self.entries.iter().filter(|(_, entry)| entry.confirmed != revision);

@@ -27,10 +27,12 @@ pub(super) enum RecordKind {
     Trail,
     /// Ended rollouts that wait for their webhooks.
     EndedRollout,
+    /// The parts of the ACME certificate's state.
+    Acme,
 }
 
 impl RecordKind {
-    pub(super) const ALL: [Self; 10] = [
+    pub(super) const ALL: [Self; 11] = [
         Self::ApiKey,
         Self::Imported,
         Self::Revocation,
@@ -41,6 +43,7 @@ impl RecordKind {
         Self::Client,
         Self::Trail,
         Self::EndedRollout,
+        Self::Acme,
     ];
 
     pub(super) const fn prefix(self) -> &'static [u8] {
@@ -55,6 +58,7 @@ impl RecordKind {
             Self::Client => b"c",
             Self::Trail => b"t",
             Self::EndedRollout => b"w",
+            Self::Acme => b"m",
         }
     }
 
@@ -72,6 +76,11 @@ pub(super) fn api_key(id: &str) -> Bytes {
 /// The record key of a token of the admin API.
 pub(super) fn admin_token(id: &str) -> Bytes {
     [RecordKind::AdminToken.prefix(), id.as_bytes()].concat().into()
+}
+
+/// The record key of a part of the ACME state.
+pub(super) fn acme(index: u16) -> Bytes {
+    [RecordKind::Acme.prefix(), &index.to_be_bytes()].concat().into()
 }
 
 /// The record key of a block.

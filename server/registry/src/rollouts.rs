@@ -24,7 +24,7 @@ use super::store::deletion;
 /// Maximum length of the reason for a rollout's state.
 const REASON_BYTES_MAX: usize = 512;
 
-/// Changes with every change to rollouts.
+/// Changes with every change to the records that standalone edges get.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RolloutsVersion {
     count: usize,
@@ -205,18 +205,24 @@ impl Registry {
 
     pub(super) fn publish_rollouts(&self) {
         let version = self.records_age().map(|_| self.rollouts_version());
-        self.rollouts.send_if_modified(|existing| mem::replace(existing, version) != version);
+        if self.rollouts.send_if_modified(|existing| mem::replace(existing, version) != version) {
+            self.publish_acme();
+        }
     }
 
     fn rollouts_version(&self) -> RolloutsVersion {
-        if self.rollouts_count() == 0 {
+        if self.rollouts_count() + self.index.count(RecordKind::Acme) == 0 {
             return RolloutsVersion::default();
         }
         let records = self.records();
         let all = records.with_prefix(RecordKind::Rollout.prefix());
-        all.fold(RolloutsVersion::default(), |RolloutsVersion { count, latest }, one| {
-            RolloutsVersion { count: count + 1, latest: latest.max(one.revision()) }
-        })
+        all.chain(records.with_prefix(RecordKind::Acme.prefix())).fold(
+            RolloutsVersion::default(),
+            |RolloutsVersion { count, latest }, one| RolloutsVersion {
+                count: count + 1,
+                latest: latest.max(one.revision()),
+            },
+        )
     }
 
     /// The raw keys and values of all rollouts.

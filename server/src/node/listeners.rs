@@ -14,7 +14,7 @@ use tollgate_config::Config;
 use tollgate_edge_host::DecidedBy;
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::state::HealthState;
-use tollgate_listen::tls::{CertReloader, Protocol, Tls, TlsAcceptor};
+use tollgate_listen::tls::{CertReloader, ManagedCert, Protocol, Tls, TlsAcceptor};
 use tollgate_registry::Registry;
 use tollgate_registry::access::AccessControl;
 use tollgate_reload::ConfigStatus;
@@ -70,6 +70,8 @@ pub(super) struct ListenerDeps {
     pub(super) attached: Arc<AttachedEdges>,
     /// The edge's decider. With a remote one, the process serves only the edge.
     pub(super) decided_by: DecidedBy,
+    /// The certificate of the addresses with `tls.acme`.
+    pub(super) managed: ManagedCert,
 }
 
 /// The running cores of each listener.
@@ -104,11 +106,12 @@ impl Listeners {
         socket: Option<AdminSocket>,
     ) -> anyhow::Result<Self> {
         let (shares, budget, at) = (parts.shares, parts.budget, &config.listeners);
-        let body_bytes_max = config.bounds.message_bytes_max;
+        let (body_bytes_max, managed) = (config.bounds.message_bytes_max, parts.managed.clone());
         let (clock, mut renewals) = (Arc::clone(parts.decider.clock()), Vec::new());
         let mut acceptor = |name, tls: &Option<Tls>, protocol| -> anyhow::Result<TlsAcceptor> {
             let Some(tls) = tls else { return Ok(TlsAcceptor::plaintext()) };
-            let result = TlsAcceptor::tls(name, tls, protocol, budget, Arc::clone(&clock));
+            let tls = Tls { managed: tls.managed.as_ref().map(|_| managed.clone()), ..tls.clone() };
+            let result = TlsAcceptor::tls(name, &tls, protocol, budget, Arc::clone(&clock));
             let key = if name == "decide" { "grpc" } else { name };
             let (acceptor, renewal) = result.with_context(|| format!("listeners.{key}.tls"))?;
             renewals.push(renewal);

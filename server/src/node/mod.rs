@@ -24,16 +24,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use tollgate_acme::Certificates;
 use tollgate_admin_api::socket::AdminSocket;
 use tollgate_cluster::ClusterHandle;
 use tollgate_config::Config;
 use tollgate_core::key::KeySecret;
 use tollgate_core::time::Clock;
 use tollgate_listen::budget::MemoryBudget;
+use tollgate_listen::tls::ManagedCert;
 use tollgate_registry::{RecordCache, Registry, SingleNode};
 use tollgate_reload::{LoadedConfig, Process, Reload, Role};
 use tollgate_runtime::clock::SystemClock;
 use tollgate_service::authorize::SharedAuthState;
+use tollgate_service::decide::Decider;
 use tollgate_service::ledger::StoredCounters;
 use tollgate_telemetry::activity::EventQueue;
 use tollgate_telemetry::metrics;
@@ -115,6 +118,7 @@ pub(crate) fn run(
         Reload::prepare(origin, &file, process, &publisher, &access, sources, &decider)?
     };
     let start = Startup {
+        certificate: acme_certificate(&file, role, &decider, &registry)?,
         name,
         greeting,
         health,
@@ -140,6 +144,21 @@ pub(crate) fn run(
     otlp.into_iter().for_each(tollgate_otlp::Exporter::shutdown);
     single_node.into_iter().for_each(SingleNode::shutdown);
     result
+}
+
+/// The certificate of `tls.acme`, and its task. An agent serves no edge.
+fn acme_certificate(
+    file: &Config,
+    role: Role,
+    decider: &Arc<Decider>,
+    registry: &Arc<Registry>,
+) -> anyhow::Result<(ManagedCert, Option<Certificates>)> {
+    let managed = ManagedCert::default();
+    let certificates = match role {
+        Role::Agent => None,
+        _ => Certificates::new(file, role == Role::Node, decider, registry, &managed)?,
+    };
+    Ok((managed, certificates))
 }
 
 /// The sockets of the edge that this process replaces, if it does.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use futures_util::future::LocalBoxFuture;
 use metrics_exporter_prometheus::PrometheusHandle;
+use tollgate_acme::Certificates;
 use tollgate_admin::Api;
 use tollgate_cluster::ReplicatedLedger;
 use tollgate_config::{Config, HealthPolicy};
@@ -14,7 +15,7 @@ use tollgate_edge::RouteTable;
 use tollgate_edge_host::DecidedBy;
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::state::HealthState;
-use tollgate_listen::tls;
+use tollgate_listen::tls::{self, ManagedCert};
 use tollgate_registry::Registry;
 use tollgate_registry::access::AccessControl;
 use tollgate_reload::{Reload, Role};
@@ -61,6 +62,8 @@ pub(super) struct Startup {
     pub(super) role: Role,
     /// How this process takes part in rollouts.
     pub(super) rollouts: RolloutRole,
+    /// The ACME certificate, and the task that keeps it current.
+    pub(super) certificate: (ManagedCert, Option<Certificates>),
     /// The hot restart from the previous edge process.
     pub(super) inherited: Option<InheritedSockets>,
     /// Handles signals until serving starts.
@@ -104,6 +107,7 @@ pub(super) async fn serve(
         callers: shutdown.callers.watch(),
         operators: shutdown.operators.watch(),
         admin_socket: shutdown.admin_socket.watch(),
+        managed: start.certificate.0,
         decided_by: if start.role == Role::Node { DecidedBy::Local } else { DecidedBy::Nodes },
     };
     let listeners = Listeners::start(config, parts, &addresses, admin_socket)?;
@@ -111,14 +115,12 @@ pub(super) async fn serve(
     let mut records = RecordFollower::new(Arc::clone(&decider), Arc::clone(&start.registry));
     let rollouts = load_rollouts(start.rollouts, &decider, &start.registry, &attached);
     let (rollouts, ..) = tokio::join!(rollouts, start.sources.first_fetch(), records.poll());
+    let certificates = keep_certificate(start.certificate.1, start.inherited.is_some())?;
     announce(&state, &addresses);
     let demo = print_banner(start.greeting, &addresses, &start.registry, &decider, &api).await?;
     // The sockets already listen, so new connections just wait briefly.
-    start
-        .inherited
-        .map(InheritedSockets::notify_ready)
-        .transpose()
-        .context("cannot take over from the running edge")?;
+    let notified = start.inherited.map(InheritedSockets::notify_ready).transpose();
+    notified.context("cannot take over from the running edge")?;
     let accepting = acceptors.accept(decide, http, edge, shutdown.callers.watch());
     let (cluster, registry) = (start.cluster.as_deref(), &*start.registry);
     let ticker = Ticker::new(&decider, cluster, registry, &acceptors, &health, &state);
@@ -139,6 +141,7 @@ pub(super) async fn serve(
         () = reload.run() => {}
         served = serve_demo(demo, &addresses, &api) => served?,
         () = rollouts => {}
+        () = certificates => {}
         () = maintain_upstreams(&decider, start.role != Role::Node) => {}
         () = decider.leases().keep_renewed() => {}
         () = records.run() => {}
@@ -217,6 +220,19 @@ async fn load_rollouts(
         task = &mut loading => task,
         () = maintain_upstreams(decider, calls_nodes) => loading.await,
     }
+}
+
+/// Installs the ACME certificate now, and returns the task that renews it, which never ends.
+fn keep_certificate(
+    certificates: Option<Certificates>,
+    takes_over: bool,
+) -> anyhow::Result<LocalBoxFuture<'static, ()>> {
+    let Some(mut certificates) = certificates else { return Ok(Box::pin(std::future::pending())) };
+    // The running edge may have one.
+    if let Some(obstacle) = certificates.install().filter(|_| takes_over) {
+        anyhow::bail!("cannot take over without the TLS certificate: {obstacle}");
+    }
+    Ok(Box::pin(certificates.run()))
 }
 
 /// Accepts admin connections until a hot restart. Returns only on error.

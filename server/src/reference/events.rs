@@ -10,6 +10,7 @@ use super::{code_span, fill};
 
 const CRATES: &[&[Event]] = &[
     crate::events::ALL,
+    tollgate_acme::events::ALL,
     tollgate_admin::events::ALL,
     tollgate_auth::events::ALL,
     tollgate_cluster::events::ALL,

@@ -33,8 +33,8 @@ pub use self::connections::{refused_peers, set_connections, set_connections_max}
 pub use self::customers::{count_dropped_events, count_webhook_attempts, set_durable_max};
 pub(crate) use self::edge::{LEG_SECONDS, ROUTE_MISMATCHES};
 pub use self::edge::{
-    count_lost_lines, count_queued, count_retries, count_undecided, edge_leg_requests,
-    edge_requests,
+    count_lost_lines, count_mirrored, count_queued, count_retries, count_undecided,
+    edge_leg_requests, edge_requests,
 };
 pub use self::holds::{HeldLimit, HoldGauges, count_debt, count_lost_hold, count_settlement};
 pub use self::leases::{
@@ -43,7 +43,8 @@ pub use self::leases::{
 pub use self::node::{count_exports, set_dropped, set_ledger_info, set_time};
 pub(crate) use self::process::process;
 pub use self::tls::{
-    handshake_failures, tls_loaded, tls_recovered, tls_rejected, unauthenticated_peers,
+    AcmeGauges, handshake_failures, set_acme, tls_loaded, tls_recovered, tls_rejected,
+    unauthenticated_peers,
 };
 pub use self::traffic::{
     EndpointGauges, RolloutGauges, count_verdict, rollout_requests, set_attached,

@@ -6,12 +6,12 @@ use tokio::time::Instant;
 
 /// The time now.
 #[expect(clippy::disallowed_methods, reason = "this file is the clock")]
-pub(super) fn now() -> Instant {
+pub(crate) fn now() -> Instant {
     Instant::now()
 }
 
 /// The calendar time, to compare with the dates in a response.
 #[expect(clippy::disallowed_methods, reason = "this file is the clock")]
-pub(super) fn wall() -> SystemTime {
+pub(crate) fn wall() -> SystemTime {
     SystemTime::now()
 }

@@ -3,7 +3,7 @@
 //! One task per source fetches; verifiers read its latest result and may request a refresh. The
 //! last valid set stays until it is replaced, even by an empty one, or is too stale to trust.
 
-mod clock;
+pub(crate) mod clock;
 mod negative_cache;
 mod refresh;
 #[cfg(test)]

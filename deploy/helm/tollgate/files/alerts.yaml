@@ -168,6 +168,16 @@ groups:
         annotations:
           summary: "The TLS certificate of listener {{ $labels.listener }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
           runbook: docs/alerts.md#tollgatecertificateexpiring
+      - alert: TollgateAcmeFailing
+        expr: |-
+          tollgate_acme_failures > 0
+          or tollgate_acme_hosts_missing > 0
+          or time() - tollgate_acme_renewal_timestamp_seconds > 3600
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot obtain or renew its certificate from the ACME CA."
+          runbook: docs/alerts.md#tollgateacmefailing
       - alert: TollgateTelemetryDropping
         expr: rate(tollgate_telemetry_dropped_total[5m]) > 0
         for: 10m

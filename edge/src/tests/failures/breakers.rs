@@ -24,6 +24,7 @@ const ERROR_RATE: ErrorRate =
 
 fn ejection() -> BreakerConfig {
     BreakerConfig {
+        statuses: None,
         failures: 5,
         rate: None,
         open: OPEN,

@@ -44,7 +44,7 @@ pub use self::reservations::{
     HoldRow, HoldState, ReservationRow, Reservations, ReservationsReleased,
 };
 pub use self::status::{
-    ConfigView, LedgerView, ListenerView, RouteMismatchView, ServerView, Status, TlsView,
+    AcmeView, ConfigView, LedgerView, ListenerView, RouteMismatchView, ServerView, Status, TlsView,
 };
 pub use self::tokens::{Revoked, TokenCreated, TokenRow, Tokens, Whoami};
 pub use self::traffic::{

@@ -86,13 +86,35 @@ pub struct ListenerView {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TlsView {
-    /// The expiry time of the certificate in use.
+    /// The expiry time of the certificate in use. Empty until ACME has issued the only one.
     pub not_after: String,
     /// Whether that certificate has expired.
     pub is_expired: bool,
     /// The reason the current certificate files were rejected. Absent if they are in use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused: Option<String>,
+    /// The state of the certificate from an ACME CA. Absent without `tls.acme`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub acme: Option<AcmeView>,
+}
+
+/// The state of the certificate from an ACME CA.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct AcmeView {
+    /// The configured hosts.
+    pub hosts: Vec<String>,
+    /// The hosts for which this process has no certificate.
+    pub missing_hosts: Vec<String>,
+    /// The time at which the certificate is renewed. Absent until there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub renew_at: Option<String>,
+    /// The reason the last attempt failed. Absent after a success.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// The time of the next attempt after that failure.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retry_at: Option<String>,
 }
 
 /// The state of the configuration.

@@ -121,7 +121,8 @@ function listenerTable(nodes) {
   const certificate = (tls) => [
     tls.is_expired && [badge("expired"), " "],
     tls.refused && [badge("rejected", "Reload failed"), " "],
-    time(tls.not_after),
+    tls.acme?.error && [badge("rejected", "ACME failed"), " ", tls.acme.error, " "],
+    tls.not_after ? time(tls.not_after) : "No certificate yet",
   ];
   return table({
     title: "Listeners",

@@ -1,9 +1,9 @@
 //! The node's listeners: their addresses, connections and certificates.
 
 use parking_lot::Mutex;
-use tollgate_admin_api::view::{ListenerView, TlsView};
+use tollgate_admin_api::view::{AcmeView, ListenerView, TlsView};
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
-use tollgate_listen::tls::{CertSnapshot, CertStatus};
+use tollgate_listen::tls::{AcmeStatus, CertSnapshot, CertStatus};
 use tollgate_telemetry::time_format;
 
 /// The listeners and their open connections, as their tasks report them.
@@ -49,17 +49,33 @@ impl ListenerRegistry {
             address: listener.address.clone(),
             connections: listener.connections,
             connections_max: Some(listener.connections_max),
-            tls: listener.tls.as_ref().map(|tls| certificate(tls.snapshot(), now)),
+            tls: listener
+                .tls
+                .as_ref()
+                .map(|tls| certificate(tls.snapshot(), tls.acme().as_deref(), now)),
         };
         self.0.lock().iter().map(view).collect()
     }
 }
 
-fn certificate(CertSnapshot { not_after, refused }: CertSnapshot, now: Wall) -> TlsView {
+fn certificate(files: CertSnapshot, acme: Option<&AcmeStatus>, now: Wall) -> TlsView {
+    let wall = |seconds: u64| Wall::from_nanos(seconds.saturating_mul(NANOS_PER_SECOND));
+    let text = |seconds| time_format::rfc3339(wall(seconds));
     // An expiry before 1970 reads as 1970.
-    let expiry = u64::try_from(not_after).unwrap_or_default();
-    let expiry = Wall::from_nanos(expiry.saturating_mul(NANOS_PER_SECOND));
-    TlsView { not_after: time_format::rfc3339(expiry), is_expired: expiry <= now, refused }
+    let expiry = files.not_after.map(|time| u64::try_from(time).unwrap_or_default());
+    let expiry = expiry.into_iter().chain(acme.and_then(|acme| acme.not_after)).min();
+    TlsView {
+        not_after: expiry.map(text).unwrap_or_default(),
+        is_expired: expiry.is_some_and(|expiry| wall(expiry) <= now),
+        refused: files.refused,
+        acme: acme.map(|acme| AcmeView {
+            hosts: acme.hosts.clone(),
+            missing_hosts: acme.missing.clone(),
+            renew_at: acme.renew_at.map(text),
+            error: acme.error.clone(),
+            retry_at: acme.retry_at.map(text),
+        }),
+    }
 }
 
 #[cfg(test)]
@@ -69,8 +85,8 @@ mod tests {
     #[test]
     fn certificate_expires_at_not_after() {
         let view = |seconds| {
-            let certificate = CertSnapshot { not_after: 86_400, refused: None };
-            super::certificate(certificate, Wall::from_nanos(seconds * NANOS_PER_SECOND))
+            let certificate = CertSnapshot { not_after: Some(86_400), refused: None };
+            super::certificate(certificate, None, Wall::from_nanos(seconds * NANOS_PER_SECOND))
         };
         assert_eq!(view(1).not_after, "1970-01-02T00:00:00Z");
         assert_eq!((view(86_399).is_expired, view(86_400).is_expired), (false, true));

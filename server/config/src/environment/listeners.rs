@@ -118,7 +118,7 @@ fn tls(vars: &mut EnvReader<'_>) -> Option<Tls> {
         path
     });
     let clients = clients(vars);
-    let tls = Tls { pair: KeyPairFiles { cert: cert?, key: key? }, others: Vec::new(), clients };
+    let tls = Tls::new(KeyPairFiles { cert: cert?, key: key? }, clients);
     if let Err(error) = tls.check(Protocol::H2) {
         let is_culprit = |path: Option<PathBuf>| path.is_some_and(|path| path == error.path);
         let names = [KEY, CLIENT_CA, SERVER_CA];

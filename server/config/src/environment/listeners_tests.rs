@@ -47,7 +47,7 @@ fn variables_configure_listener_tls() {
         let set: Vec<_> = TLS_VARS.iter().chain(more).copied().collect();
         files.read(&set).unwrap().config.listeners.decide_tls.unwrap()
     };
-    assert_eq!(tls(&[]).pair.key, PathBuf::from(files.path("key")));
+    assert_eq!(tls(&[]).pair.unwrap().key, PathBuf::from(files.path("key")));
     assert_eq!(tls(&[]).clients, None);
     for (more, expected) in [
         (&[(CLIENT_CA, "ca")][..], ClientAuth::Require),

@@ -30,17 +30,26 @@ pub(crate) enum Syntax {
 }
 
 /// The syntax of the values at and below a key path; `*` is any key or index.
-const SYNTAX_BY_PATH: [(&str, Syntax); 45] = [
+const SYNTAX_BY_PATH: [(&str, Syntax); 55] = [
     ("agent.nodes", Syntax::Expanded),
     ("agent.token", Syntax::Expanded),
     ("authorization.api_keys.peppers", Syntax::Expanded),
     ("authorization.revoked.*.issuer", Syntax::Expanded),
     ("cluster.secret", Syntax::Expanded),
     ("listeners.edge.decision_token", Syntax::Expanded),
+    ("listeners.edge.tls.acme.ca", Syntax::Plain),
+    ("listeners.edge.tls.acme.profile", Syntax::Plain),
+    ("listeners.edge.tls.acme", Syntax::Expanded),
+    ("listeners.edge.additional_addresses.*.tls.acme", Syntax::Expanded),
+    ("providers.*.introspection.audiences", Syntax::Expanded),
+    ("providers.*.introspection.client", Syntax::Expanded),
+    ("providers.*.introspection.issuer", Syntax::Expanded),
+    ("providers.*.introspection.url", Syntax::Expanded),
     ("providers.*.jwt.audiences", Syntax::Expanded),
     ("providers.*.jwt.issuer", Syntax::Expanded),
     ("providers.*.jwt.keys.secret", Syntax::Expanded),
     ("providers.*.jwt.keys.url", Syntax::Expanded),
+    ("routes.*.resource", Syntax::Expanded),
     ("upstreams.*.endpoints", Syntax::Expanded),
     ("upstreams.*.health_check.headers", Syntax::Expanded),
     ("webhooks.*.previous_secret", Syntax::Expanded),
@@ -53,6 +62,7 @@ const SYNTAX_BY_PATH: [(&str, Syntax); 45] = [
     ("routes.*.response_headers.add", Syntax::Header),
     ("routes.*.response_headers.set", Syntax::Header),
     ("routes.*.compose.requests.*.path", Syntax::Template),
+    ("routes.*.compose.requests.*.request_body.set", Syntax::Template),
     ("routes.*.compose.requests.*.response_body.set", Syntax::Template),
     ("routes.*.error_format.body", Syntax::Template),
     ("routes.*.request_body.set", Syntax::Template),

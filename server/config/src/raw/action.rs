@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::traffic::{RawBreaker, RawFallback, RawVersion};
-use super::{Range, range};
+use super::traffic::{RawBreaker, RawFallback, RawMirror, RawVersion};
+use super::{Range, RawStickyCookie, range};
 use crate::quantity::{ByteSize, HumanDuration, Timeout};
 
 pub(crate) const BODY_BYTES: Range = range(0, 1 << 40);
@@ -33,10 +33,27 @@ pub(crate) struct RawForward {
     /// `user` falls back to the client ID, and `client` to the user. Requests without the value use
     /// the client address (IPv6 by /64). `none` picks a version at random for each request.
     ///
-    /// The version follows from a hash of the value, so all edges agree and no cookie is set. A
-    /// client keeps its version while that version's share grows.
+    /// The version follows from a hash of the value, so all edges agree. A client
+    /// keeps its version while that version's share grows.
     #[serde(default = "sticky")]
     pub(crate) sticky: String,
+    /// Cookie that the edge sets to keep a browser on one version. It replaces `sticky`. `{}` uses
+    /// the defaults. Default: none.
+    #[serde(default)]
+    pub(crate) sticky_cookie: Option<RawStickyCookie>,
+    /// Leaves an upstream out of `split` while none of its endpoints is healthy, or its
+    /// `circuit_breaker` here is open. Default: false.
+    ///
+    /// Only that upstream's clients move, and they return with it. An upstream with weight 0 gets
+    /// none of them. If all upstreams are unhealthy, the weights apply.
+    #[serde(default)]
+    pub(crate) skip_unhealthy: bool,
+    /// Sends copies of requests to another upstream and discards its responses. `mirror: next` is
+    /// short for `mirror: {service: next}`. Default: none.
+    ///
+    /// See `docs/canary.md#mirror-requests`.
+    #[serde(default)]
+    pub(crate) mirror: Option<RawMirror>,
     /// Circuit breaker for this route, in addition to the endpoints' breakers. `{}` uses the
     /// defaults. Default: none.
     ///
@@ -65,7 +82,7 @@ pub(crate) struct RawForward {
     /// Method sent to the upstream, in upper case. Default: the client's method.
     #[serde(default)]
     pub(crate) method: String,
-    /// `Host` header sent to the upstream. Default: the client's host.
+    /// `Host` header sent to the upstream. Default: the upstream's `host`, or else the client's.
     #[serde(default)]
     pub(crate) host: String,
     /// Maximum size of a request body. Larger requests get 413. Default: 10MiB. Range: 0 to 1TiB.

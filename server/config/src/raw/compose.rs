@@ -21,10 +21,10 @@ pub(crate) const COMPOSE_TIMEOUT: RangeInclusive<Duration> =
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawCompose {
     /// Upstream requests. They run concurrently, except that a subrequest waits for the earlier
-    /// subrequests that its `path` refers to. Required. Range: 1 to 16 entries.
+    /// subrequests that it refers to. Required. Range: 1 to 16 entries.
     ///
     /// Results are merged in file order. At the same location, objects are merged; otherwise the
-    /// later subrequest wins. A 2xx response without a body becomes `null`.
+    /// later subrequest wins, unless it sets `on_conflict`. A 2xx response without a body becomes `null`.
     ///
     /// Each subrequest uses its upstream's retries, health checks and breakers. It gets the headers
     /// of a forwarded request, with `Accept` narrowed to JSON types and without range headers. Only
@@ -90,7 +90,7 @@ pub(crate) struct RawLeg {
     /// unless `match.methods` lists others.
     #[serde(default = "get")]
     pub(crate) method: String,
-    /// `Host` header sent to the upstream. Default: the client's host.
+    /// `Host` header sent to the upstream. Default: the upstream's `host`, or else the client's.
     #[serde(default)]
     pub(crate) host: String,
     /// Fails the whole request and cancels the other subrequests if this subrequest fails. Default:
@@ -107,6 +107,26 @@ pub(crate) struct RawLeg {
     /// Default: the subrequest's name.
     #[serde(default)]
     pub(crate) target: String,
+    /// Handling of a value that an earlier subrequest has placed at the same location. Objects
+    /// always merge. Default: `replace`.
+    ///
+    /// Without this key, `tollgate check` warns of subrequests that write the same location.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "RawConflict"))]
+    pub(crate) on_conflict: Option<RawConflict>,
+    /// Distributes the result, a list, over the elements of another list. `target` names their new
+    /// member, such as `/posts/*/author`. Default: none.
+    ///
+    /// Joins run last, in file order, on the edited results. An element without a match gets
+    /// `default`. One join can add 16 MiB.
+    #[serde(default)]
+    pub(crate) join: Option<RawJoin>,
+    /// Headers of a successful response that the client gets too. A later subrequest's value
+    /// replaces an earlier one's, except for `Set-Cookie`. Default: none.
+    ///
+    /// A response with a copied cookie becomes `private`.
+    #[serde(default)]
+    pub(crate) copy_headers: Vec<String>,
     /// Timeout for this subrequest, capped by `compose.timeout`. 0s uses that value. Default: 0s.
     /// Range: 0s to 10m.
     #[serde(default)]
@@ -116,8 +136,19 @@ pub(crate) struct RawLeg {
     #[serde(default)]
     pub(crate) circuit_breaker: Option<RawBreaker>,
     /// Edits to this subrequest's request headers, in addition to the route's.
+    ///
+    /// Values can also contain `{requests.NAME.KEY}`. A value that is missing, empty or has a
+    /// control character fails the subrequest with `missing_value`.
     #[serde(default)]
     pub(crate) request_headers: RawHeaderEdits,
+    /// Edits to this subrequest's JSON body, as in the route's `request_body`. Without a body from
+    /// the client, they start from `{}`. Default: none.
+    ///
+    /// Strings in `set` can also contain `{requests.NAME.KEY}`. As a whole string, it keeps its JSON
+    /// type, and with `*` it becomes an array. A missing value fails the subrequest with
+    /// `missing_value`. To ignore the client's body, set `/`.
+    #[serde(default)]
+    pub(crate) request_body: Option<RawBodyEdits>,
     /// Edits to this subrequest's JSON response, as in the route's `response_body`.
     #[serde(default)]
     pub(crate) response_body: RawBodyEdits,
@@ -125,6 +156,35 @@ pub(crate) struct RawLeg {
     /// resource becomes `null`. Default: none. Range: 200 to 599.
     #[serde(default)]
     pub(crate) response_status: BTreeMap<String, u64>,
+}
+
+/// Handling of two results at one location.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum RawConflict {
+    /// The later value wins.
+    Replace,
+    /// Arrays are concatenated, also inside objects. Otherwise the later value wins, unless it is
+    /// `null`.
+    Append,
+}
+
+/// The keys by which two lists are joined.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RawJoin {
+    /// JSON pointer to the key in each receiving element, such as `/author_id`. An array of keys
+    /// receives an array. Required.
+    pub(crate) local: String,
+    /// JSON pointer to the key in each element of this result, such as `/id`. Required.
+    ///
+    /// Keys are compared as text, so `7` matches `"7"`.
+    pub(crate) foreign: String,
+    /// Gives each element an array of all its matches instead of the first. Default: false.
+    #[serde(default)]
+    pub(crate) many: bool,
 }
 
 fn get() -> String {

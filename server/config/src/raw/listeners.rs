@@ -216,6 +216,19 @@ pub(crate) struct RawTls {
     /// Additional certificates, selected by SNI. An exact name wins over a wildcard, and `cert` is
     /// the fallback. Default: none. Range: at most 1000 entries.
     pub(crate) certificates: Vec<RawCertKeyPair>,
+    /// Obtains and renews a certificate by ACME, for the edge only. Needs a data directory. Default:
+    /// none.
+    ///
+    /// For its hosts it wins over `cert`. A reload applies changes within this section. See
+    /// `docs/https.md`.
+    pub(crate) acme: Option<super::RawAcme>,
+}
+
+impl RawTls {
+    /// Whether the listener speaks TLS.
+    pub(crate) const fn is_enabled(&self) -> bool {
+        !self.cert.is_empty() || self.acme.is_some()
+    }
 }
 
 /// A certificate and its key.

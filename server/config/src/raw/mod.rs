@@ -5,20 +5,25 @@
 //! `Range: Y.` if it is bounded. Further paragraphs are notes. A field's comment replaces that of
 //! its type, so notes about a section belong on the field.
 
+mod acme;
 mod action;
 mod agent;
 mod authorization;
 mod cluster;
 mod compose;
+mod compression;
 mod edge;
+mod introspection;
 mod jwks;
 mod limit;
 mod limit_use;
 mod listeners;
 mod provider;
 mod ratelimit;
+mod requirement;
 mod route;
 mod route_defaults;
+mod sticky_cookie;
 mod telemetry;
 mod tier;
 mod traffic;
@@ -32,6 +37,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tollgate_core::reservation::{HOLD_MAX, HOLD_MIN};
 
+pub(super) use self::acme::{RawAcme, RawExternalAccount};
 pub(super) use self::action::{
     BODY_BYTES, CORS_AGE_MAX, REDIRECTS, RawCors, RawDeprecated, RawForward, RawHeaderEdits,
     RawRedirect, RawReply, STATUSES,
@@ -46,11 +52,15 @@ pub(super) use self::cluster::{
     RawClusterTls, RawDurability, RawMember, SECRET_BYTES,
 };
 pub(super) use self::compose::{
-    COMPOSE_TIMEOUT, RawBodyEdits, RawCompose, RawErrorFormat, RawLeg, RawNonJson, RawQueryEdits,
-    TRANSFORM_BYTES,
+    COMPOSE_TIMEOUT, RawBodyEdits, RawCompose, RawConflict, RawErrorFormat, RawLeg, RawNonJson,
+    RawQueryEdits, TRANSFORM_BYTES,
 };
+pub(super) use self::compression::{COMPRESSED_BYTES, RawCompression, RawEncoding};
 pub(super) use self::edge::{
     EXTRA_ADDRESSES_MAX, HEAD_BYTES, HTTPS_PORT, RawClientIpSource, RawEdgeAddress, RawEdgeListener,
+};
+pub(super) use self::introspection::{
+    INTROSPECTION_CACHE_MAX, INTROSPECTION_CALLS, RawClientAuthMethod, RawIntrospection,
 };
 pub(super) use self::jwks::{REFRESH, RawKeys, STALE_MAX, TIMEOUT};
 pub(super) use self::limit::{
@@ -63,13 +73,15 @@ pub(super) use self::listeners::{
 pub use self::provider::LEEWAY_MAX;
 pub(super) use self::provider::{
     LIFETIME_MAX, LIST_LEN, PROVIDERS_MAX, RawCertificate, RawCertificateSource, RawClaims,
-    RawCredentialSource, RawJwt, RawNamePart, RawProvider, RawRequirement, RawTokenBinding,
+    RawCredentialSource, RawJwt, RawNamePart, RawProvider, RawTokenBinding,
 };
 pub(super) use self::ratelimit::{RawHeaderNames, RawHeaderStyle, RawRatelimit};
+pub(super) use self::requirement::RawRequirement;
 pub(super) use self::route::{
     ROUTES_MAX, RawCacheHeaders, RawMatch, RawPaths, RawRoute, RawRouteUnavailable,
 };
 pub(super) use self::route_defaults::RawRouteDefaults;
+pub(super) use self::sticky_cookie::{COOKIE_AGE_MAX, RawSameSite, RawStickyCookie};
 pub(super) use self::telemetry::{
     FLUSH_INTERVAL, RawRatelimitPrometheus, RawStatsd, RawStatsdProtocol, RawTelemetry,
     RawTimeUnit, STATSD_PORT,
@@ -77,8 +89,9 @@ pub(super) use self::telemetry::{
 pub use self::telemetry::{LogFormat, LogLevel};
 pub(super) use self::tier::{RawTierBucket, RawTierQuota, RawTiers};
 pub(super) use self::traffic::{
-    FAILURES, INTERVAL, OPEN_MAX, REQUESTS_MAX, REQUESTS_MIN, ROLLOUT_DEADLINE, ROLLOUTS_MAX,
-    RawBreaker, RawFallback, RawOutliers, RawRollout, STEPS_MAX, VERSIONS_MAX, WEIGHTS, WINDOW,
+    FAILURES, INTERVAL, MIRROR_BYTES, MIRROR_REQUESTS, OPEN_MAX, REQUESTS_MAX, REQUESTS_MIN,
+    ROLLOUT_DEADLINE, ROLLOUTS_MAX, RawBreaker, RawFallback, RawMirror, RawOutliers, RawRollout,
+    STEPS_MAX, VERSIONS_MAX, WEIGHTS, WINDOW,
 };
 pub(super) use self::upstream::{
     ENDPOINTS_MAX, IDLE_MAX, RETRIES, RawBalance, RawHealthCheck, RawHealthCheckKind, RawProtocol,

@@ -1,10 +1,10 @@
-//! The raw `providers` and `requirements` sections.
+//! The raw `providers` section.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Range, RawKeys, range};
+use super::{Range, RawIntrospection, RawKeys, range};
 use crate::quantity::HumanDuration;
 
 /// The most clock skew that a JWT provider may tolerate.
@@ -13,18 +13,26 @@ pub(crate) const LIFETIME_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 60
 pub(crate) const PROVIDERS_MAX: usize = 64;
 pub(crate) const LIST_LEN: Range = range(0, 64);
 
-/// An authentication provider. It has exactly one of `jwt`, `api_key` and `certificate`.
+/// An authentication provider. It has exactly one of `jwt`, `introspection`, `api_key` and
+/// `certificate`.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, schemars(inline, extend("oneOf" = [
     { "required": ["jwt"] }, { "required": ["api_key"] }, { "required": ["certificate"] },
+    { "required": ["introspection"] },
 ])))]
 pub(crate) struct RawProvider {
     /// Accepts JWTs from one issuer. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawJwt"))]
     pub(crate) jwt: Option<RawJwt>,
+    /// Accepts tokens that one issuer calls active (RFC 7662). Default: none.
+    ///
+    /// See `docs/identity.md#opaque-tokens`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "RawIntrospection"))]
+    pub(crate) introspection: Option<RawIntrospection>,
     /// Accepts API keys created or imported with `tollgate keys`. `{}` uses the defaults. Default:
     /// none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -169,6 +177,9 @@ pub(crate) enum RawTokenBinding {
 pub(crate) struct RawApiKey {
     /// Locations of the API key in a request. Each entry has one of `header`, `cookie` and `query`.
     /// Default: `[{header: x-api-key}]`.
+    ///
+    /// With `{header: authorization, scheme: Basic}`, the key is the password. It is the user name
+    /// if the password is empty, or if only the user name is a key that Tollgate issued.
     pub(crate) from: Vec<RawCredentialSource>,
     /// Forwards the header, cookie or query parameter that carries the API key. Otherwise it is
     /// removed from the request. Default: false.
@@ -197,7 +208,7 @@ fn tenant_claim() -> String {
     "tid".to_owned()
 }
 
-const fn leeway() -> HumanDuration {
+pub(super) const fn leeway() -> HumanDuration {
     HumanDuration(Duration::from_secs(30))
 }
 
@@ -205,7 +216,7 @@ const fn lifetime() -> HumanDuration {
     HumanDuration(Duration::from_secs(36 * 60 * 60))
 }
 
-fn bearer() -> Vec<RawCredentialSource> {
+pub(super) fn bearer() -> Vec<RawCredentialSource> {
     let (header, scheme) = ("authorization".to_owned(), "Bearer".to_owned());
     vec![RawCredentialSource { header, scheme, ..RawCredentialSource::default() }]
 }
@@ -252,6 +263,14 @@ pub(crate) struct RawClaims {
     pub(crate) roles: Vec<String>,
     /// Claims for the scopes. Default: `[scope, scp]`.
     pub(crate) scopes: Vec<String>,
+    /// Text that precedes every user ID, such as `corp:`, to keep the users of two issuers apart.
+    /// Default: none. Range: at most 64 bytes.
+    ///
+    /// Limits, policies, blocks, logs and upstreams all see the prefixed ID.
+    pub(crate) user_prefix: String,
+    /// Text that precedes every client ID, like `user_prefix`. Default: none. Range: at most 64
+    /// bytes.
+    pub(crate) client_prefix: String,
 }
 
 impl Default for RawClaims {
@@ -264,6 +283,8 @@ impl Default for RawClaims {
             tier: names(&["tier"]),
             roles: names(&["roles"]),
             scopes: names(&["scope", "scp"]),
+            user_prefix: String::new(),
+            client_prefix: String::new(),
         }
     }
 }
@@ -332,24 +353,4 @@ pub(crate) enum RawNamePart {
     Full,
     /// The part after the trusted prefix.
     Suffix,
-}
-
-/// A combination of providers. It has either `any` or `all`.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct RawRequirement {
-    /// Providers or requirements, one of which must authenticate the request. Default: none.
-    ///
-    /// A request with two credentials is rejected. A client certificate is used only if the request
-    /// has no other credential.
-    pub(crate) any: Vec<String>,
-    /// Providers or requirements that must all authenticate the request. The first one supplies the
-    /// identity. Default: none.
-    pub(crate) all: Vec<String>,
-    /// Allows requests without a credential, as anonymous. Invalid credentials are still rejected.
-    /// Default: false.
-    pub(crate) allow_missing: bool,
-    /// Tier of anonymous clients. Needs `allow_missing`. Default: none.
-    pub(crate) anonymous_tier: String,
 }

@@ -9,8 +9,8 @@ use super::limit_use::RawLimitUse;
 use super::route_defaults::RawRouteDefaults;
 use super::tier::RawTiers;
 use super::{
-    RawBodyEdits, RawCompose, RawCors, RawDeprecated, RawErrorFormat, RawForward, RawHeaderEdits,
-    RawQueryEdits, RawRedirect, RawReply,
+    RawBodyEdits, RawCompose, RawCompression, RawCors, RawDeprecated, RawErrorFormat, RawForward,
+    RawHeaderEdits, RawQueryEdits, RawRedirect, RawReply,
 };
 use crate::quantity::HumanDuration;
 
@@ -44,6 +44,13 @@ pub(crate) struct RawRoute {
     /// Scopes that the credential must all have. Default: none.
     #[serde(default)]
     pub(crate) scopes: Vec<String>,
+    /// Public URL of the protected resource, such as `https://api.example.com/mcp`. The edge
+    /// publishes its metadata (RFC 9728), and challenges name it. Default: none.
+    ///
+    /// It can contain `${env:NAME}` and `${file:PATH}`. Routes with the same URL share one document
+    /// with all their issuers and scopes. See `docs/identity.md#mcp-servers`.
+    #[serde(default)]
+    pub(crate) resource: String,
     /// CEL policy that must be true, such as `"admin" in identity.roles`. An evaluation error
     /// denies the request. Default: none.
     #[serde(default)]
@@ -74,7 +81,8 @@ pub(crate) struct RawRoute {
     /// authorized and charged once. Default: none.
     ///
     /// The response gets the strictest `Cache-Control` and all `Vary` values of the subrequests;
-    /// see `docs/compose.md#cache-headers`. Their other headers, including cookies, are dropped.
+    /// see `docs/compose.md#cache-headers`. Their other headers are dropped, except those in
+    /// `copy_headers`.
     /// The response is compressed with gzip if a subrequest's response was.
     #[serde(default)]
     pub(crate) compose: Option<RawCompose>,
@@ -148,6 +156,12 @@ pub(crate) struct RawRoute {
     /// specific candidate that allows the origin answers it.
     #[serde(default)]
     pub(crate) cors: Option<RawCors>,
+    /// Compresses responses for clients that accept it. `{}` uses the defaults. Default: none.
+    ///
+    /// Do not compress a response that has a secret beside text from the request, because its size
+    /// reveals the secret (BREACH). See `docs/edge.md#compression`.
+    #[serde(default)]
+    pub(crate) compression: Option<RawCompression>,
     /// Whether the edge corrects cache headers for what it adds to a request or response. Default:
     /// `protect`.
     ///

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::action::{RawCors, RawHeaderEdits};
 use super::compose::RawErrorFormat;
+use super::compression::RawCompression;
 use super::limit_use::RawLimitUse;
 
 /// Settings that all routes inherit.
@@ -29,4 +30,7 @@ pub(crate) struct RawRouteDefaults {
     pub(crate) error_format: Option<RawErrorFormat>,
     /// The `cors` of routes that have none. A route with `cors: null` has no policy. Default: none.
     pub(crate) cors: Option<RawCors>,
+    /// The `compression` of routes that have none. A route with `compression: null` compresses
+    /// nothing. Default: none.
+    pub(crate) compression: Option<RawCompression>,
 }

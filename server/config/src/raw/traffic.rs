@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{Range, RawReply, range};
-use crate::quantity::HumanDuration;
+use crate::quantity::{ByteSize, HumanDuration};
 
 pub(crate) const FAILURES: Range = range(0, 10_000);
 pub(crate) const REQUESTS_MIN: Range = range(1, 1_000_000_000);
@@ -21,6 +21,8 @@ pub(crate) const INTERVAL: RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_secs(24 * 60 * 60);
 pub(crate) const ROLLOUT_DEADLINE: RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_secs(30 * 24 * 60 * 60);
+pub(crate) const MIRROR_BYTES: Range = range(0, 16 << 20);
+pub(crate) const MIRROR_REQUESTS: Range = range(1, 10_000);
 pub(crate) const VERSIONS_MAX: usize = 16;
 pub(crate) const ROLLOUTS_MAX: usize = 100;
 pub(crate) const STEPS_MAX: usize = 50;
@@ -60,6 +62,13 @@ pub(crate) struct RawBreaker {
     /// Longest time for which the breaker stays open. Must be at least `open_time`. Default: 5m.
     /// Range: 10ms to 1d.
     pub(crate) max_open_time: HumanDuration,
+    /// The only responses that count, for both triggers: statuses (`429`, `5xx`) and gRPC codes
+    /// (`unavailable`). Default: as described for the triggers.
+    ///
+    /// Failed connections and timeouts always count. With `[]`, no response does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Vec<RawStatus>"))]
+    pub(crate) failure_statuses: Option<Vec<String>>,
 }
 
 impl Default for RawBreaker {
@@ -72,7 +81,45 @@ impl Default for RawBreaker {
             window: seconds(10),
             open_time: seconds(30),
             max_open_time: seconds(300),
+            failure_statuses: None,
         }
+    }
+}
+
+/// A status, a class of statuses, or a gRPC code.
+#[cfg(test)]
+#[derive(schemars::JsonSchema)]
+#[schemars(inline, untagged)]
+#[expect(dead_code, reason = "it only describes the schema")]
+pub(super) enum RawStatus {
+    Number(u16),
+    Name(String),
+}
+
+/// An upstream that gets copies of a route's requests.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct RawMirror {
+    /// Name of an entry in `upstreams` that does not serve the route. Required.
+    pub(crate) service: String,
+    /// Percentage of requests that are copied. Default: 100. Range: 0 to 100.
+    pub(crate) percent: f64,
+    /// Requests with a larger body are not copied. Default: 1MiB. Range: 0 to 16MiB.
+    #[cfg_attr(test, schemars(range(min = MIRROR_BYTES.min, max = MIRROR_BYTES.max)))]
+    pub(crate) max_body_size: ByteSize,
+    /// Maximum number of copies in flight to this upstream, from all routes. Further copies are
+    /// dropped. Default: 100. Range: 1 to 10000.
+    ///
+    /// A copy counts from the start of the client's request.
+    #[cfg_attr(test, schemars(range(min = MIRROR_REQUESTS.min, max = MIRROR_REQUESTS.max)))]
+    pub(crate) max_requests: u64,
+}
+
+impl Default for RawMirror {
+    fn default() -> Self {
+        let max_body_size = ByteSize(1 << 20);
+        Self { service: String::new(), percent: 100.0, max_body_size, max_requests: 100 }
     }
 }
 

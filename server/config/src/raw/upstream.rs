@@ -6,9 +6,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 #[cfg(test)]
-use super::traffic::REQUESTS_MAX;
+use super::traffic::{REQUESTS_MAX, RawStatus};
 use super::traffic::{RawBreaker, RawOutliers};
-use super::{Range, range};
+use super::{Range, RawStickyCookie, range};
 use crate::quantity::HumanDuration;
 
 pub(crate) const UPSTREAMS_MAX: usize = 1_000;
@@ -27,7 +27,7 @@ pub(crate) struct RawUpstream {
     ///
     /// A URL has no path, and its port defaults to 80 or 443. `https` enables TLS and verifies the
     /// certificate, as `tls: {}` does. Either all endpoints use TLS or none. The client's `Host`
-    /// header is forwarded unless the route sets `upstream.host`, which most public APIs need.
+    /// header is forwarded unless the upstream or the route sets `host`, which most public APIs need.
     ///
     /// An entry can contain `${env:NAME}` and `${file:PATH}`.
     ///
@@ -48,6 +48,9 @@ pub(crate) struct RawUpstream {
     ///
     /// Changed certificate files are reloaded.
     pub(crate) tls: Option<RawUpstreamTls>,
+    /// `Host` header of requests and health checks. A route's `upstream.host` replaces it, except
+    /// where this upstream is the fallback or mirror. Default: the client's host.
+    pub(crate) host: String,
     /// Load-balancing policy. Default: `peak_ewma`.
     pub(crate) load_balancing: RawBalance,
     /// Header to hash with `load_balancing: hash`, as the upstream receives it, such as
@@ -55,6 +58,17 @@ pub(crate) struct RawUpstream {
     ///
     /// A request without this value is balanced as by `least_requests`.
     pub(crate) hash_by: String,
+    /// Cookie that the edge sets to keep a browser on one endpoint. `{}` uses the defaults.
+    /// Default: none.
+    ///
+    /// If that endpoint is gone, unhealthy or fails the request, another one serves it and the
+    /// cookie changes. Composed routes obey the cookie but do not set it.
+    pub(crate) sticky_cookie: Option<RawStickyCookie>,
+    /// Time in which a new or recovered endpoint grows from 10% to its full share of requests. 0s
+    /// disables it. Default: 0s. Range: 0s to 1h.
+    ///
+    /// Endpoints that all start together share the requests equally.
+    pub(crate) slow_start: HumanDuration,
     /// Active health checks. `{}` uses the defaults. Default: none.
     ///
     /// An endpoint is ejected after 3 consecutive failed checks. It returns after 2 successful
@@ -91,7 +105,7 @@ pub(crate) struct RawUpstream {
     /// Turn it off for clients that mistake them for the final response, as Python's `http.client`
     /// does.
     pub(crate) interim_responses: bool,
-    /// Maximum number of retries per request, each on another endpoint. Default: 2. Range: 0 to 10.
+    /// Maximum number of retries per request. Without `retry_on`, each needs another endpoint. Default: 2. Range: 0 to 10.
     ///
     /// The edge retries after a timeout, a closed connection, or a 502, 503 or 504 without
     /// `Retry-After`. It retries only `GET`, `HEAD`, `OPTIONS`, `PUT` and `DELETE`, with at most 64
@@ -104,6 +118,17 @@ pub(crate) struct RawUpstream {
     /// covers failed connection attempts, `REFUSED_STREAM` and GOAWAY.
     #[cfg_attr(test, schemars(range(min = RETRIES.min, max = RETRIES.max)))]
     pub(crate) retries: u64,
+    /// Responses to retry: statuses (`429`, `5xx`) and gRPC codes (`unavailable`). Add
+    /// `non_idempotent` to retry every method. Default: as described for `retries`.
+    ///
+    /// With this key, an endpoint is tried again once all have been tried. Timeouts and failed or
+    /// closed connections are still retried. `non_idempotent` alone stands for 502, 503 and 504 too.
+    ///
+    /// A gRPC code applies to any call, if the server sent it without headers or a message before. The edge waits for
+    /// a `Retry-After` of up to 2s, and passes a response with a longer one to the client.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Vec<RawStatus>"))]
+    pub(crate) retry_on: Option<Vec<String>>,
     /// Circuit breaker for each endpoint, replacing the ejection described under `endpoints`. `{}`
     /// uses the defaults. Default: none.
     ///
@@ -129,7 +154,10 @@ impl Default for RawUpstream {
             protocol: RawProtocol::Http1,
             tls: None,
             load_balancing: RawBalance::PeakEwma,
+            host: String::new(),
             hash_by: String::new(),
+            sticky_cookie: None,
+            slow_start: seconds(0),
             health_check: None,
             connect_timeout: seconds(1),
             timeout: seconds(15),
@@ -137,6 +165,7 @@ impl Default for RawUpstream {
             idle_timeout: seconds(30),
             interim_responses: true,
             retries: 2,
+            retry_on: None,
             circuit_breaker: None,
             outlier_detection: None,
             max_requests: 0,
@@ -195,6 +224,9 @@ pub(crate) struct RawHealthCheck {
     pub(crate) r#type: RawHealthCheckKind,
     /// Path that `http` checks request. Default: `/`.
     pub(crate) path: String,
+    /// `Host` header of `http` and `grpc` checks. Default: the upstream's `host`, or else the
+    /// endpoint as written.
+    pub(crate) host: String,
     /// Headers that `http` and `grpc` checks send. Values can contain `${env:NAME}` and
     /// `${file:PATH}`. Default: none. Range: at most 16 entries.
     pub(crate) headers: BTreeMap<String, String>,
@@ -209,6 +241,7 @@ impl Default for RawHealthCheck {
         Self {
             r#type: RawHealthCheckKind::Http,
             path: "/".to_owned(),
+            host: String::new(),
             headers: BTreeMap::new(),
             interval: HumanDuration(Duration::from_secs(5)),
             timeout: HumanDuration(Duration::from_secs(1)),

@@ -108,8 +108,8 @@ fn example_lists_every_property_with_default() {
     let mut all = BTreeSet::new();
     properties(&schema_value(), "", &mut all);
     for path in &all {
-        // Members and webhooks need a secret, and the others have no value that means their
-        // default: only configuration.md has them.
+        // Members, webhooks and introspection need a secret, and the others have no value that means
+        // their default: only configuration.md has them.
         if [
             ".cluster.members.*.",
             ".webhooks.*.",
@@ -118,9 +118,15 @@ fn example_lists_every_property_with_default() {
             ".agent.tls",
             ".route_defaults.cors.",
             ".route_defaults.error_format.",
+            ".route_defaults.compression.",
+            ".providers.*.introspection",
+            ".routes.*.upstream.sticky_cookie.",
+            ".routes.*.compose.requests.*.join.",
+            ".routes.*.compose.requests.*.request_body.",
         ]
         .iter()
         .any(|prefix| path.starts_with(prefix))
+            || path.contains(".tls.acme.")
         {
             continue;
         }

@@ -23,7 +23,8 @@ const SECRET_KEYS: [&str; 9] =
 const HEADER_MAPS: [&str; 5] = ["set", "add", "headers", "cookies", "query"];
 
 /// Mappings in whose place people write a secret by mistake.
-const SECRET_SECTIONS: [&str; 12] = [
+const SECRET_SECTIONS: [&str; 13] = [
+    "introspection",
     "api_key",
     "api_keys",
     "authorization",

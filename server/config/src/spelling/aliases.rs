@@ -133,6 +133,7 @@ pub(crate) const VALUES: &[Alias] = &[
 pub(crate) const SHORT_FORMS: &[(&str, &str)] = &[
     ("routes.*.upstream", "service"),
     ("routes.*.upstream.fallback", "service"),
+    ("routes.*.upstream.mirror", "service"),
     ("routes.*.limits.*", "name"),
     ("route_defaults.limits.*", "name"),
 ];

@@ -13,12 +13,13 @@ use tollgate_edge::{
     ResponseTimeout, Rewrite, Route, Service,
 };
 
+use super::rollouts::Rollouts;
 use super::route_hash::route_hash;
 use super::route_warnings::warn_about_route;
-use super::traffic::{Rollouts, breakers, route_breaker, route_fallback, versions};
+use super::traffic::{breakers, route_breaker, route_fallback, route_mirror, versions};
 use super::transform::{check_transform_upstream, error_format, upstream_method, with_transforms};
 use super::upstreams::Services;
-use super::{Field, Inputs, compose, cors, hints};
+use super::{Field, Inputs, compose, compression, cors, hints};
 use crate::quantity::{HumanDuration, Timeout};
 use crate::raw::{
     BODY_BYTES, REDIRECTS, RawCacheHeaders, RawDeprecated, RawForward, RawHeaderEdits, RawRedirect,
@@ -47,7 +48,7 @@ pub(super) fn edge_route(
     let matches = context.matches;
     let action = action(field, raw, context, inputs);
     let path = matches.map(|matches| &matches.path);
-    let mut edits = |key, edits| header_edits(&field.key(key), edits, path, inputs);
+    let mut edits = |key, edits| header_edits(&field.key(key), edits, path, &[], inputs);
     let mut response_headers = edits("response_headers", &raw.response_headers);
     if let Some(deprecated) = &raw.deprecated {
         deprecate(&field.key("deprecated"), deprecated, &mut response_headers);
@@ -57,6 +58,7 @@ pub(super) fn edge_route(
     let errors = raw.error_format.as_ref().zip(path);
     let errors =
         errors.and_then(|(format, path)| error_format(&field.key("error_format"), format, path));
+    let compression = raw.compression.as_ref();
     let mut route = Route {
         id: raw.id.as_str().into(),
         hash,
@@ -67,6 +69,8 @@ pub(super) fn edge_route(
         response_headers,
         cors: raw.cors.as_ref().map(|cors| cors::validate(&field.key("cors"), cors)),
         errors: errors.map(Box::new),
+        compression: compression
+            .map(|it| compression::validate(&field.key("compression"), it).into()),
         caching: CachePolicy::passthrough(),
         ..Route::default()
     };
@@ -130,7 +134,7 @@ fn forward_action(
     let RouteContext { id: route, matches, services, rollouts, .. } = context;
     let bytes = field.key("max_body_size").size(raw.max_body_size, BODY_BYTES);
     let target = path_rewrite(&field.key("path"), &raw.path, matches);
-    let host = exact_host(&field.key("host"), &raw.host);
+    let host = host_header(&field.key("host"), &raw.host);
     let answer_timeout = match raw.timeout {
         Timeout::Off => ResponseTimeout::Off,
         Timeout::After(length) if length.0.is_zero() => ResponseTimeout::Inherit,
@@ -154,8 +158,10 @@ fn forward_action(
         fallback.and_then(|one| route_fallback(&field.key("fallback"), one, only, services));
     let (service, versions) = versions(field, route, raw, services, rollouts)?;
     let breakers = breakers(route, &service, versions.as_ref(), breaker);
-    Some(Forward {
+    let forward = Forward {
         service,
+        skips_unhealthy: raw.skip_unhealthy,
+        mirror: None,
         versions: versions.map(Box::new),
         breakers,
         fallback: fallback.map(Box::new),
@@ -163,10 +169,13 @@ fn forward_action(
         method: upstream_method(&field.key("method"), &raw.method),
         query: None,
         transform: None,
-        host: host.and_then(|host| HeaderValue::from_str(&host).ok()),
+        host,
         body_bytes_max: bytes as u64,
         response_timeout: answer_timeout,
-    })
+    };
+    let mirror = raw.mirror.as_ref();
+    let mirror = mirror.and_then(|it| route_mirror(&field.key("mirror"), it, &forward, services));
+    Some(Forward { mirror: mirror.map(Box::new), ..forward })
 }
 
 /// The service of this name.
@@ -224,8 +233,13 @@ fn path_rewrite(field: &Field<'_>, text: &str, matches: Option<&Match>) -> Optio
     Rewrite::parse(text, &matches?.path).map_err(report).ok()
 }
 
+/// The value of a `Host` header, if the text is not empty.
+pub(super) fn host_header(field: &Field<'_>, text: &str) -> Option<HeaderValue> {
+    HeaderValue::from_str(&exact_host(field, text)?).ok()
+}
+
 /// One host, maybe with a port.
-pub(super) fn exact_host(field: &Field<'_>, text: &str) -> Option<String> {
+fn exact_host(field: &Field<'_>, text: &str) -> Option<String> {
     let name = text.rsplit_once(':').map_or(text, |(name, _)| name);
     let is_exact = matches!(HostPattern::parse(name), Some(HostPattern::Exact(_)));
     if !text.is_empty() && !is_exact {
@@ -242,6 +256,7 @@ pub(super) fn header_edits(
     field: &Field<'_>,
     raw: &RawHeaderEdits,
     path: Option<&PathPattern>,
+    legs: &[Arc<str>],
     inputs: &mut Inputs,
 ) -> HeaderEdits {
     let list = field.key("remove");
@@ -253,8 +268,8 @@ pub(super) fn header_edits(
         let at = section.key(from);
         rename.extend(editable_header(&at, from).zip(editable_header(&at, to)));
     }
-    let set = templates(&field.key("set"), &raw.set, path, inputs);
-    let add = templates(&field.key("add"), &raw.add, path, inputs);
+    let set = templates(&field.key("set"), &raw.set, path, legs, inputs);
+    let add = templates(&field.key("add"), &raw.add, path, legs, inputs);
     HeaderEdits { remove, rename, set, add }
 }
 
@@ -262,12 +277,13 @@ fn templates(
     section: &Field<'_>,
     raw: &BTreeMap<String, String>,
     path: Option<&PathPattern>,
+    legs: &[Arc<str>],
     inputs: &mut Inputs,
 ) -> Vec<(HeaderName, HeaderTemplate)> {
     let mut templates = Vec::new();
     for (name, text) in raw {
         let field = section.key(name);
-        let template = path.and_then(|path| inputs.header_template(&field, text, path));
+        let template = path.and_then(|path| inputs.header_template(&field, text, path, legs));
         templates.extend(editable_header(&field, name).zip(template));
     }
     templates

@@ -176,7 +176,7 @@ fn cluster_tls(section: &Field<'_>, raw: &raw::RawClusterTls, base_dir: &Path) -
     }
     let [cert, key, ca] = files.map(|(_, path)| base_dir.join(path));
     let clients = ClientCertPolicy { ca, auth: ClientAuth::Require, names: Vec::new() };
-    let tls = Tls { pair: KeyPairFiles { cert, key }, others: Vec::new(), clients: Some(clients) };
+    let tls = Tls::new(KeyPairFiles { cert, key }, Some(clients));
     if let Err(error) = tls.check(Protocol::Cluster) {
         let key = match key_of(&tls, &error) {
             "client_ca" => "ca",

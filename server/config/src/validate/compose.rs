@@ -3,16 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::HeaderValue;
+use http::Method;
 use tollgate_edge::{
-    Composition, Forward, LEGS_MAX, Leg, LegTarget, ResponseTimeout, Service, SplitMode, Sticky,
+    Composition, Forward, LEGS_MAX, Leg, LegTarget, ResponseTimeout, Scope, Service, SplitMode,
+    Sticky,
 };
-use tollgate_json::Pointer;
 
-use super::actions::{RouteContext, exact_host, find_service, header_edits};
+use super::actions::{RouteContext, find_service, header_edits, host_header};
+use super::placement::{check_join_targets, copied_headers, placement, warn_about_conflicts};
 use super::traffic::{breakers, route_breaker};
 use super::transform::{
-    body_edits, check_identity_vars, single_pointer, status_map, upstream_method,
+    body_edits, check_identity_vars, request_edits, single_pointer, status_map, upstream_method,
 };
 use super::{Field, Inputs};
 use crate::quantity::HumanDuration;
@@ -67,6 +68,10 @@ pub(super) fn validate(
     }
     // A partial list is unusable, and later legs refer to earlier ones by index.
     let is_complete = legs.len() == raw.requests.len();
+    if is_complete {
+        warn_about_conflicts(&section, &raw.requests, &legs);
+        check_join_targets(&section, &legs);
+    }
     is_complete.then(|| Composition { legs: legs.into(), timeout, errors, body_bytes_max })
 }
 
@@ -85,30 +90,39 @@ fn build_leg(
     let timeout = if own.is_zero() { timeout } else { own.min(timeout) };
     let target = field.key("path").check(LegTarget::parse(&raw.path, path, earlier));
     target.iter().for_each(|target| check_identity_vars(&field.key("path"), target.identity()));
-    let at = if raw.target.is_empty() {
-        Pointer::from_names([raw.name.clone()]).ok()
-    } else {
-        single_pointer(&field.key("target"), &raw.target)
-    };
-    let method = upstream_method(&field.key("method"), &raw.method);
-    let request_headers =
-        header_edits(&field.key("request_headers"), &raw.request_headers, Some(path), inputs);
-    let response = body_edits(&field.key("response_body"), &raw.response_body, path);
+    let placed = placement(field, raw);
+    let method = upstream_method(&field.key("method"), &raw.method).unwrap_or_default();
+    let section = field.key("request_headers");
+    let request_headers = header_edits(&section, &raw.request_headers, Some(path), earlier, inputs);
+    let section = field.key("request_body");
+    let request = raw.request_body.as_ref();
+    let request = request.map(|edits| request_edits(&section, edits, path, Scope::Leg(earlier)));
+    if request.is_some() && [Method::GET, Method::HEAD].contains(&method) {
+        let message = format!("a `{method}` subrequest has no body");
+        section.reject(message, "set `method: POST`, or remove `request_body`");
+    }
+    let response = body_edits(&field.key("response_body"), &raw.response_body, path, Scope::Body);
     let statuses = status_map(&field.key("response_status"), &raw.response_status);
     let forward = leg_forward(field, raw, timeout, context)?;
-    Some(Leg {
+    let (at, placement) = placed?;
+    let leg = Leg {
         name: raw.name.as_str().into(),
         forward,
-        method: method.unwrap_or_default(),
+        method,
         target: target?,
         is_required: raw.required,
         default: raw.default.to_string().into(),
-        at: at?,
+        at,
+        placement,
+        depends_on: 0,
+        request,
+        copied_headers: copied_headers(&field.key("copy_headers"), &raw.copy_headers),
         timeout,
         request_headers,
         response,
         statuses,
-    })
+    };
+    Some(Leg { depends_on: leg.references(), ..leg })
 }
 
 /// Leg names appear in JSON keys, headers and dotted paths.
@@ -127,7 +141,7 @@ fn leg_forward(
     context: RouteContext<'_>,
 ) -> Option<Forward> {
     let RouteContext { id: route, services, rollouts, .. } = context;
-    let host = exact_host(&field.key("host"), &raw.host);
+    let host = host_header(&field.key("host"), &raw.host);
     let breaker = raw.circuit_breaker.as_ref();
     let breaker = breaker.map(|one| route_breaker(&field.key("circuit_breaker"), one));
     let service = find_service(&field.key("service"), &raw.service, services)?;
@@ -146,7 +160,7 @@ fn leg_forward(
     Some(Forward {
         breakers: breakers(&name, &service, versions.as_deref(), breaker),
         versions,
-        host: host.and_then(|host| HeaderValue::from_str(&host).ok()),
+        host,
         response_timeout: ResponseTimeout::After(timeout),
         ..Forward::new(&service, 0)
     })

@@ -129,7 +129,7 @@ fn edge_listener(
     if options.proxy_protocol && has_none {
         listener.key("proxy_protocol").requires("trusted_proxies");
     }
-    if options.redirect_to_https && !options.tls.cert.is_empty() {
+    if options.redirect_to_https && options.tls.is_enabled() {
         listener.key("redirect_to_https").reject(
             "`redirect_to_https` cannot be set on an address with `tls`",
             "redirect from a plain HTTP address: `additional_addresses: [{address: '[::]:80', \

@@ -112,7 +112,7 @@ pub(super) fn protected_header(name: &HeaderName) -> &'static str {
     match name.as_str() {
         "host" => {
             "remove this entry: the edge forwards the client's `Host`, unless the route sets \
-             `upstream.host`"
+             `upstream.host`, or the upstream sets `host` or `health_check.host`"
         }
         "connection" | "upgrade" | "keep-alive" => {
             "remove this entry: the edge handles keep-alive and WebSocket upgrades automatically"

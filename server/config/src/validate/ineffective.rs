@@ -19,6 +19,8 @@ pub(super) fn warn_of_ineffective(root: &Field<'_>, raw: &RawConfig, inputs: &In
     warn_of_unknown_tiers(root, raw);
     warn_of_empty_audiences(root, raw);
     warn_of_endpoints(root, raw);
+    warn_of_decision_timeout(root, raw);
+    super::sticky_cookie::warn_of_shared_names(root, raw);
     let listeners = &raw.listeners;
     let is_off = |address: &str| address == "off";
     let are_others_off = is_off(&listeners.grpc.address)
@@ -34,9 +36,40 @@ pub(super) fn warn_of_ineffective(root: &Field<'_>, raw: &RawConfig, inputs: &In
     for (field, route) in section.items(&raw.routes) {
         warn_of_unserved_route(&field, route, has_only_edge);
         warn_of_unmatched_values(&field, route);
+        warn_of_removed_cookie(&field, route, raw);
         if route.auth == "none" {
             warn_of_missing_identity(&field, route);
         }
+    }
+}
+
+/// A node that waits for an issuer must not look dead to a standalone edge.
+fn warn_of_decision_timeout(root: &Field<'_>, raw: &RawConfig) {
+    let name = &raw.listeners.edge.decision_service;
+    let is_set = root.document().is_set(&["upstreams", name, "timeout"]);
+    let Some(nodes) = raw.upstreams.get(name).filter(|_| is_set) else { return };
+    let issuers = raw.providers.values().filter_map(|it| it.introspection.as_ref());
+    if let Some(longest) =
+        issuers.map(|it| it.timeout.0).max().filter(|it| *it * 2 >= nodes.timeout.0)
+    {
+        root.key("upstreams").key(name).key("timeout").warn(
+            format!("each of its two attempts ends before an introspection's `timeout` of {longest:?}"),
+            "remove or raise this timeout, or lower that one; a slow issuer would look like a failed node",
+        );
+    }
+}
+
+fn warn_of_removed_cookie(field: &Field<'_>, route: &RawRoute, raw: &RawConfig) {
+    let Some(forward) = &route.upstream else { return };
+    let services = forward.split.iter().map(|it| &it.service).chain([&forward.service]);
+    let mut upstreams = services.filter_map(|name| raw.upstreams.get(name));
+    let is_sticky =
+        forward.sticky_cookie.is_some() || upstreams.any(|it| it.sticky_cookie.is_some());
+    let edits = &route.response_headers;
+    let mut lost = edits.remove.iter().chain(edits.set.keys());
+    if is_sticky && lost.any(|name| name.eq_ignore_ascii_case("set-cookie")) {
+        let message = "editing `set-cookie` also removes the edge's `sticky_cookie`";
+        field.key("response_headers").warn(message, "remove one of the two settings");
     }
 }
 
@@ -181,8 +214,13 @@ fn warn_of_path(field: &Field<'_>, path: &str) {
 }
 
 fn warn_of_revocations(root: &Field<'_>, raw: &RawConfig, inputs: &Inputs) {
-    let jwts = || raw.providers.values().filter_map(|provider| provider.jwt.as_ref());
-    let issuers: Vec<_> = jwts().map(|jwt| tollgate_auth::Issuer::new(&jwt.issuer)).collect();
+    let names = || {
+        raw.providers.values().filter_map(|provider| {
+            let opaque = provider.introspection.as_ref().map(|it| &*it.issuer);
+            provider.jwt.as_ref().map(|it| &*it.issuer).or(opaque)
+        })
+    };
+    let issuers: Vec<_> = names().map(tollgate_auth::Issuer::new).collect();
     // An issuer without a value may be any.
     let are_known = !inputs.lacks_issuer();
     let section = root.key("authorization");
@@ -194,7 +232,7 @@ fn warn_of_revocations(root: &Field<'_>, raw: &RawConfig, inputs: &Inputs) {
                 "the revocation has no effect because no provider has the issuer `{}`",
                 excerpt(name)
             );
-            let help = did_you_mean(name, jwts().map(|jwt| &*jwt.issuer));
+            let help = did_you_mean(name, names());
             let help = help.unwrap_or_else(|| "write the JWT's `iss` claim exactly".to_owned());
             field.key("issuer").warn(message, help);
         }

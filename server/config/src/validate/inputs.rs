@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use http::HeaderValue;
 use tollgate_core::route::PathPattern;
@@ -15,7 +16,7 @@ use super::Field;
 use super::secret::parse_reference;
 use crate::document;
 use crate::placeholder::reference_len;
-use crate::raw::{RawConfig, RawJwt};
+use crate::raw::{RawConfig, RawIntrospection, RawJwt};
 use crate::report::Issue;
 use crate::report::excerpt;
 use crate::unresolved::{Component, UnresolvedReference};
@@ -142,6 +143,13 @@ impl Inputs {
             if let Some(jwt) = &mut provider.jwt {
                 self.expand_jwt(&section.key(name).key("jwt"), jwt);
             }
+            if let Some(issuer) = &mut provider.introspection {
+                self.expand_introspection(&section.key(name).key("introspection"), issuer);
+            }
+        }
+        let section = root.key("routes");
+        for (index, route) in raw.routes.iter_mut().enumerate() {
+            self.expand_or_warn(&section.index(index).key("resource"), &mut route.resource);
         }
         let section = root.key("authorization");
         for (index, revocation) in raw.authorization.revoked.iter_mut().enumerate() {
@@ -167,6 +175,15 @@ impl Inputs {
             self.expand_or_stand_in(&keys.key("url"), &mut jwt.keys.url);
         }
         self.watch_secret(&jwt.keys.secret);
+    }
+
+    fn expand_introspection(&mut self, field: &Field<'_>, raw: &mut RawIntrospection) {
+        self.expand_or_stand_in(&field.key("issuer"), &mut raw.issuer);
+        self.expand_or_stand_in(&field.key("url"), &mut raw.url);
+        self.expand_or_stand_in(&field.key("client").key("id"), &mut raw.client.id);
+        for (index, audience) in raw.audiences.iter_mut().enumerate() {
+            self.expand_or_stand_in(&field.key("audiences").index(index), audience);
+        }
     }
 
     /// For settings in which a reference is also valid as literal text: files that rely on that
@@ -226,6 +243,7 @@ impl Inputs {
         field: &Field<'_>,
         text: &str,
         path: &PathPattern,
+        legs: &[Arc<str>],
     ) -> Option<HeaderTemplate> {
         let text = trim_newlines(text);
         // Errors quote the template, so look for them before secrets are in it.
@@ -237,12 +255,12 @@ impl Inputs {
                         `{x-user: identity.user}`";
             field.error_with_help(error, has_identity.then_some(help));
         };
-        let template = HeaderTemplate::parse(&outline, path).map_err(report).ok()?;
+        let template = HeaderTemplate::parse(&outline, path, legs).map_err(report).ok()?;
         if outline == text {
             return Some(template);
         }
         let expanded = self.expand_for(field, text, Target::HeaderTemplate, Component::Edge)?;
-        let template = HeaderTemplate::parse(&expanded, path).ok();
+        let template = HeaderTemplate::parse(&expanded, path, legs).ok();
         field.check(template.ok_or(INVALID_HEADER)).map(HeaderTemplate::into_sensitive)
     }
 

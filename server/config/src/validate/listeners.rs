@@ -8,7 +8,7 @@ use ipnet::IpNet;
 use tollgate_auth::parse_network;
 use tollgate_listen::drain::ConnectionAge;
 use tollgate_listen::tls::{
-    ClientAuth, ClientCertPolicy, KeyPairFiles, PemError, Protocol, San, Tls,
+    ClientAuth, ClientCertPolicy, KeyPairFiles, ManagedCert, PemError, Protocol, San, Tls,
 };
 
 use super::edge::{connection_config, edge_addresses, edge_token, primary_listener};
@@ -220,17 +220,18 @@ pub(super) fn listener_tls(listener: &Field<'_>, raw: &RawTls, base_dir: &Path) 
             section.key(key).requires(other);
         }
     };
-    for (key, text, other, needed) in [
-        ("cert", &raw.cert, "key", &raw.key),
-        ("key", &raw.key, "cert", &raw.cert),
-        ("client_ca", &raw.client_ca, "cert", &raw.cert),
-    ] {
+    for (key, text, other, needed) in
+        [("cert", &raw.cert, "key", &raw.key), ("key", &raw.key, "cert", &raw.cert)]
+    {
         if !text.is_empty() && needed.is_empty() {
             refuse(key, other);
         }
     }
+    if !raw.client_ca.is_empty() && !raw.is_enabled() {
+        refuse("client_ca", "cert");
+    }
     // Ignoring `certificates` would serve plaintext where TLS is meant.
-    if !raw.certificates.is_empty() && raw.cert.is_empty() && !section.key("cert").is_reported() {
+    if !raw.certificates.is_empty() && !raw.is_enabled() && !section.key("cert").is_reported() {
         section.key("certificates").reject(
             "`certificates` requires a default certificate in `cert` and `key`",
             "move the first entry to `tls.cert` and `tls.key`; `certificates` lists additional \
@@ -246,10 +247,12 @@ pub(super) fn listener_tls(listener: &Field<'_>, raw: &RawTls, base_dir: &Path) 
         }
     }
     let names = client_sans(&section, &raw.client_sans);
-    if raw.cert.is_empty() || raw.key.is_empty() {
+    let pair = (!raw.cert.is_empty() && !raw.key.is_empty())
+        .then(|| KeyPairFiles { cert: base_dir.join(&raw.cert), key: base_dir.join(&raw.key) });
+    let managed = raw.acme.as_ref().map(|_| ManagedCert::default());
+    if pair.is_none() && managed.is_none() {
         return None;
     }
-    let pair = KeyPairFiles { cert: base_dir.join(&raw.cert), key: base_dir.join(&raw.key) };
     let clients = (!raw.client_ca.is_empty()).then(|| ClientCertPolicy {
         ca: base_dir.join(&raw.client_ca),
         auth: match raw.client_auth {
@@ -259,7 +262,7 @@ pub(super) fn listener_tls(listener: &Field<'_>, raw: &RawTls, base_dir: &Path) 
         names,
     });
     let others = extra_certificates(&section, raw, base_dir);
-    let tls = Tls { pair, others, clients };
+    let tls = Tls { pair, managed, others, clients };
     if let Err(error) = tls.check(Protocol::Either) {
         section.key(key_of(&tls, &error)).error(error);
     }
@@ -306,7 +309,7 @@ pub(crate) fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
 pub(super) fn key_of(tls: &Tls, error: &PemError) -> &'static str {
     match &tls.clients {
         Some(clients) if clients.ca == error.path => "client_ca",
-        _ if tls.pair.key == error.path => "key",
+        _ if tls.pair.as_ref().is_some_and(|pair| pair.key == error.path) => "key",
         _ => "cert",
     }
 }

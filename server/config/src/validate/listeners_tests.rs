@@ -37,7 +37,7 @@ fn tls_names_files_beside_the_configuration() {
                 client_auth: require, client_sans: [envoy.infra, 'spiffe://t/envoy']}}}";
     let config = Config::parse("t.yaml", text, dir.path()).unwrap();
     let tls = config.listeners.decide_tls.unwrap();
-    assert_eq!(tls.pair.cert, dir.path().join("cert.pem"));
+    assert_eq!(tls.pair.unwrap().cert, dir.path().join("cert.pem"));
     let clients = tls.clients.unwrap();
     assert_eq!((clients.auth, clients.names.len()), (tollgate_listen::tls::ClientAuth::Require, 2));
     assert_eq!(config.listeners.http_tls, None);

@@ -6,11 +6,13 @@
 //! Each section is a function from its raw type to its valid one. It reports through a [`Field`],
 //! and reads variables and files through [`Inputs`].
 
+mod acme;
 mod actions;
 mod agent;
 mod authorization;
 mod cluster;
 mod compose;
+mod compression;
 mod cors;
 mod diagnostics;
 mod edge;
@@ -21,10 +23,13 @@ mod inputs;
 mod limits;
 mod listeners;
 mod long_term;
+mod placement;
+mod rollouts;
 mod route_hash;
 mod route_table;
 mod route_warnings;
 mod secret;
+mod sticky_cookie;
 mod telemetry;
 mod traffic;
 mod transform;

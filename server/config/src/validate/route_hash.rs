@@ -37,6 +37,10 @@ const DOMAIN_SEPARATOR: &[u8] = b"tollgate-route-1\n";
 const FORMAT_NAMES: [(&str, &str); 3] =
     [("client_ips", "sources"), ("max_body_size", "body_bytes_max"), ("timeout", "answer_timeout")];
 
+/// Keys of `upstream` that no decision uses.
+const UNHASHED: [&str; 6] =
+    ["sticky", "sticky_cookie", "skip_unhealthy", "mirror", "circuit_breaker", "fallback"];
+
 /// Digest length. Routes are not chosen by an adversary looking for collisions.
 const BYTES: usize = 16;
 
@@ -68,9 +72,7 @@ fn canonical_json(route: &RawRoute, inherited_allow: &str) -> serde_json::Result
     let upstream = upstream.as_ref().map(|forward| -> serde_json::Result<_> {
         let mut configured = serde_json::to_value(forward)?;
         if let Value::Object(configured) = &mut configured {
-            configured.retain(|key, _| {
-                !["sticky", "circuit_breaker", "fallback"].contains(&key.as_str())
-            });
+            configured.retain(|key, _| !UNHASHED.contains(&key.as_str()));
             let services = forward.split.iter().map(|version| version.service.as_str());
             configured.insert("split".to_owned(), services.collect());
         }

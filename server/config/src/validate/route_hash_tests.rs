@@ -114,7 +114,7 @@ fn every_relevant_key_changes_the_hash() {
     assert_eq!(keys(serde_json::to_value(RawMatch::default()).unwrap()), listed(&match_cases));
     let mut covered = listed(&upstream_cases);
     // These do not affect authorization, except for the services of a split.
-    covered.extend(["split", "sticky", "circuit_breaker", "fallback"].map(str::to_owned));
+    covered.extend(UNHASHED.into_iter().chain(["split"]).map(str::to_owned));
     assert_eq!(keys(serde_json::to_value(forward).unwrap()), covered);
 
     let upstream = upstream_cases.iter().map(|(key, value)| match *key {

@@ -15,8 +15,8 @@ use tollgate_json::Pointer;
 
 use super::actions::{RouteContext, edge_route, find_service};
 use super::ineffective::drop_identity_edits;
+use super::rollouts::rollouts;
 use super::route_warnings::proxy_networks;
-use super::traffic::rollouts;
 use super::upstreams::{Services, services};
 use super::{Field, Inputs};
 use crate::Rollout;
@@ -31,6 +31,7 @@ pub(super) fn validate(
     root: &Field<'_>,
     raw: &RawConfig,
     routes: &[(Match, Arc<Rule>)],
+    published: Vec<Route>,
     before_auth: &[RouteLimit],
     tolerated: PathOptions,
     inputs: &mut Inputs,
@@ -43,7 +44,8 @@ pub(super) fn validate(
     let section = root.key("routes");
     let by_route = routes.chunk_by(|(_, one), (_, other)| Arc::ptr_eq(one, other));
     let by_id: HashMap<_, _> = by_route.map(|paths| (&*paths[0].1.id, paths)).collect();
-    let mut built = HashMap::new();
+    let mut built: HashMap<_, _> =
+        published.into_iter().map(|it| (Arc::clone(&it.id), it)).collect();
     for (index, route) in raw.routes.iter().enumerate().take(ROUTES_MAX) {
         let (field, paths) = (section.index(index), by_id.get(&*route.id).copied());
         let mut paths = paths.unwrap_or_default().iter();

@@ -28,6 +28,15 @@ pub(super) fn warn_about_route(field: &Field<'_>, raw: &RawRoute, route: &Route)
         );
     }
     let (section, edits) = (field.key("response_headers"), &raw.response_headers);
+    let mut written = edits.set.keys().chain(edits.add.keys());
+    if raw.direct_response.as_ref().is_some_and(|reply| reply.status == 401)
+        && !written.any(|name| name.eq_ignore_ascii_case("www-authenticate"))
+    {
+        field.key("direct_response").key("status").warn(
+            "a 401 response needs a `WWW-Authenticate` header",
+            "add `response_headers: {set: {www-authenticate: Bearer}}`, or use status 403",
+        );
+    }
     for (key, headers) in [("set", &edits.set), ("add", &edits.add)] {
         for (name, value) in headers {
             let (lower_name, value) = (name.to_ascii_lowercase(), value.to_ascii_lowercase());

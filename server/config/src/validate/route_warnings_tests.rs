@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::validate::testing::assert_issues;
+use crate::validate::testing::{assert_issues, parse_in};
 use crate::{Config, Issue};
 
 fn warnings(text: &str) -> Vec<Issue> {
@@ -98,4 +98,52 @@ fn trusting_every_proxy_warns() {
         all.iter().any(|warning| warning.path == "listeners.edge.trusted_proxies")
     };
     assert!(found("0.0.0.0/0") && found("::/0") && !found("10.0.0.0/8"));
+}
+
+#[test]
+fn settings_that_defeat_each_other_are_reported() {
+    let sticky = "{endpoints: ['127.0.0.1:1'], sticky_cookie: {name: c}}";
+    let issuer = |keys| {
+        format!(
+            "providers: {{p: {{introspection: {{client: {{id: a, secret: '${{env:PATH}}'}}, clients: [a], {keys}}}}}}}"
+        )
+    };
+    let compose = |keys| {
+        let legs =
+            format!("[{{name: p, service: a, path: /}}, {{name: q, service: a, path: /, {keys}}}]");
+        format!(
+            "upstreams: {{a: {sticky}}}\nroutes: [{{id: r, auth: none, compose: {{requests: {legs}}}}}]"
+        )
+    };
+    let nodes = "listeners: {edge: {address: ':1', decision_service: n}}
+upstreams: {n: {endpoints: ['127.0.0.1:2'], protocol: http2, timeout: 2s}}\n";
+    let acme = "tls: {acme: {hosts: [a.example], accept_terms: true, challenges: [http-01]}}";
+    let removing =
+        "routes: [{id: r, auth: none, upstream: a, response_headers: {remove: [Set-Cookie]}}]";
+    for (text, path) in [
+        (format!("upstreams: {{a: {sticky}, b: {sticky}}}"), "upstreams.b.sticky_cookie.name"),
+        (
+            format!("upstreams: {{a: {}}}", sticky.replace(": c", ": __Host-c, path: /a")),
+            "upstreams.a.sticky_cookie.name",
+        ),
+        (format!("upstreams: {{a: {sticky}}}\n{removing}"), "routes[0].response_headers"),
+        (
+            format!("listeners: {{edge: {{address: ':1', {acme}}}}}"),
+            "listeners.edge.tls.acme.challenges",
+        ),
+        (nodes.to_owned() + &issuer("issuer: 'https://a.example'"), "upstreams.n.timeout"),
+        (issuer("issuer: 'https://a.example/introspect'"), "providers.p.introspection.issuer"),
+        (
+            issuer("issuer: 'https://a.example', from: [{header: authorization, scheme: Basic}]"),
+            "providers.p.introspection.from",
+        ),
+        (compose("copy_headers: [x-*]"), "routes[0].compose.requests[1].copy_headers[0]"),
+        (
+            compose("join: {local: /a, foreign: /b}, target: /posts/*/q"),
+            "routes[0].compose.requests[1].target",
+        ),
+    ] {
+        let found = parse_in(&text, Path::new("")).map_or_else(|errors| errors, |it| it.warnings);
+        assert!(found.iter().any(|issue| issue.path == path), "{text}: {found:?}");
+    }
 }

@@ -1,21 +1,20 @@
-//! Validates circuit breakers, traffic splits, fallbacks and `rollouts`.
+//! Validates circuit breakers, traffic splits, fallbacks and mirrors.
 
-use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tollgate_core::traffic::{BreakerConfig, ErrorRate, HalfOpen, OutlierDetection, Plan, Weight};
-use tollgate_edge::{EdgeRollout, Fallback, RouteBreaker, Service, SplitMode, Sticky, Versions};
+use tollgate_core::traffic::{BreakerConfig, ErrorRate, HalfOpen, OutlierDetection, StatusSet};
+use tollgate_edge::{
+    Fallback, Forward, Mirror, RouteBreaker, Service, SplitMode, Sticky, Versions,
+};
 
 use super::actions::{direct_response, find_service};
-use super::authorization::check_name;
+use super::rollouts::Rollouts;
 use super::upstreams::Services;
-use super::{Field, is_header_name};
-use crate::Rollout;
+use super::{Field, is_header_name, sticky_cookie};
 use crate::raw::{
-    FAILURES, INTERVAL, OPEN_MAX, REQUESTS_MIN, ROLLOUT_DEADLINE, ROLLOUTS_MAX, RawBreaker,
-    RawConfig, RawFallback, RawForward, RawOutliers, RawRollout, RawRoute, STEPS_MAX, VERSIONS_MAX,
-    WEIGHTS, WINDOW,
+    FAILURES, MIRROR_BYTES, MIRROR_REQUESTS, OPEN_MAX, REQUESTS_MIN, RawBreaker, RawFallback,
+    RawForward, RawMirror, RawOutliers, VERSIONS_MAX, WEIGHTS, WINDOW,
 };
 use crate::report::excerpt;
 
@@ -24,15 +23,6 @@ const SPLIT_SALT: &str = "split";
 
 /// How long a route's breaker waits for a probe, whose response may have no timeout.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Rollouts, and which route takes part in which.
-#[derive(Default)]
-pub(super) struct Rollouts {
-    pub(super) plans: Vec<Rollout>,
-    pub(super) edge: Vec<EdgeRollout>,
-    /// By the route's id: the rollout, and both versions.
-    pub(super) by_route: HashMap<String, (EdgeRollout, Arc<Service>, Arc<Service>)>,
-}
 
 /// A circuit breaker. A probe without a result has failed after `lease`.
 pub(super) fn breaker_config(
@@ -62,13 +52,24 @@ pub(super) fn breaker_config(
     }
     let rate =
         ErrorRate { percent, requests_min: u32::try_from(requests).unwrap_or(u32::MAX), window };
+    let statuses = raw.failure_statuses.as_ref();
     BreakerConfig {
         failures: u32::try_from(failures).unwrap_or(u32::MAX),
         rate: (percent > 0.0).then_some(rate),
         open,
         open_max,
         half_open: HalfOpen::OneProbe { lease },
+        statuses: statuses.map(|all| status_set(&field.key("failure_statuses"), all, None)),
     }
+}
+
+/// A list of statuses and gRPC codes, which may also have the word `other`.
+pub(super) fn status_set(field: &Field<'_>, raw: &[String], other: Option<&str>) -> StatusSet {
+    let form = "a status from 400 to 599, `4xx`, `5xx`, or a gRPC code such as `unavailable`";
+    let parse = |text: &str| {
+        StatusSet::parse(text).or_else(|| (Some(text) == other).then(StatusSet::default))
+    };
+    field.parse_items(raw, form, parse).into_iter().fold(StatusSet::default(), StatusSet::union)
 }
 
 /// The breaker of a route.
@@ -113,6 +114,30 @@ pub(super) fn route_fallback(
     }
 }
 
+pub(super) fn route_mirror(
+    field: &Field<'_>,
+    raw: &RawMirror,
+    forward: &Forward,
+    services: &Services,
+) -> Option<Mirror> {
+    let share = field.key("percent").percent(raw.percent) / 100.0;
+    let body_bytes_max = field.key("max_body_size").size(raw.max_body_size, MIRROR_BYTES) as u64;
+    let requests = field.key("max_requests").integer(raw.max_requests, MIRROR_REQUESTS);
+    if raw.service.is_empty() {
+        field.reject_if_decoded("`mirror` requires `service`", "name an entry of `upstreams`");
+        return None;
+    }
+    let service = find_service(&field.key("service"), &raw.service, services)?;
+    if forward.services().any(|own| own.name == service.name) {
+        field.key("service").reject(
+            format!("mirror `{}` also serves this route's clients", service.name),
+            "name another upstream, so that copies cannot affect them",
+        );
+    }
+    let requests_max = u32::try_from(requests).unwrap_or(u32::MAX);
+    Some(Mirror { service, share, body_bytes_max, requests_max })
+}
+
 /// A route's primary service, and its versions if there are several.
 pub(super) fn versions(
     field: &Field<'_>,
@@ -121,8 +146,12 @@ pub(super) fn versions(
     services: &Services,
     rollouts: &Rollouts,
 ) -> Option<(Arc<Service>, Option<Versions>)> {
-    let sticky = sticky(&field.key("sticky"), &raw.sticky);
+    let has_versions = !raw.split.is_empty() || rollouts.by_route.contains_key(route);
+    let sticky = affinity(field, raw, has_versions);
     if raw.split.is_empty() {
+        if raw.skip_unhealthy && !field.key("split").is_reported() {
+            field.key("skip_unhealthy").requires("split");
+        }
         if raw.service.is_empty() && !field.key("split").is_reported() {
             field.reject_if_decoded(
                 "`upstream` requires `service` or `split`",
@@ -164,6 +193,22 @@ pub(super) fn versions(
     Some((Arc::clone(service), Some(versions)))
 }
 
+/// What keeps a client on one version.
+fn affinity(field: &Field<'_>, raw: &RawForward, has_versions: bool) -> Sticky {
+    let (sticky, section) = (sticky(&field.key("sticky"), &raw.sticky), field.key("sticky_cookie"));
+    let Some(cookie) = &raw.sticky_cookie else { return sticky };
+    if sticky != Sticky::default() {
+        section
+            .reject("`sticky` and `sticky_cookie` cannot be used together", "remove one of them");
+    } else if !has_versions {
+        section.warn(
+            "`sticky_cookie` has no effect, because the route has no `split` or rollout",
+            "to keep a client on one endpoint, set `sticky_cookie` on the entry of `upstreams`",
+        );
+    }
+    Sticky::SetCookie(sticky_cookie::validate(&section, cookie, "tollgate_version"))
+}
+
 fn sticky(field: &Field<'_>, text: &str) -> Sticky {
     let named = text.split_once(':').filter(|(_, name)| !name.is_empty());
     match (text, named) {
@@ -183,151 +228,6 @@ fn sticky(field: &Field<'_>, text: &str) -> Sticky {
     }
 }
 
-/// The section `rollouts`.
-pub(super) fn rollouts(root: &Field<'_>, raw: &RawConfig, services: &Services) -> Rollouts {
-    let section = root.key("rollouts");
-    let mut all = Rollouts::default();
-    if !section.check_len(raw.rollouts.len(), ROLLOUTS_MAX) {
-        return all;
-    }
-    let forwards = raw.routes.iter().map(|route| (&*route.id, unsplit_services(route)));
-    let forwards = forwards.collect();
-    for (name, rollout) in &raw.rollouts {
-        let field = section.key(name);
-        check_name(&field, name);
-        if name.starts_with('-') {
-            field.error(format!(
-                "rollout name `{}` must not start with `-`, which commands would read as an option",
-                excerpt(name)
-            ));
-        }
-        let stable = find_service(&field.key("from"), &rollout.from, services);
-        let canary = find_service(&field.key("to"), &rollout.to, services);
-        if rollout.from == rollout.to {
-            field.key("to").reject(
-                format!(
-                    "the rollout's `from` and `to` are the same upstream, `{}`",
-                    excerpt(&rollout.to)
-                ),
-                "set `to` to the upstream of the new version",
-            );
-        }
-        let plan = plan(&field, rollout);
-        let deadline = rollout_deadline(&field.key("deadline"), rollout);
-        let endpoints = canary.as_ref().map_or(&[][..], |canary| &canary.endpoints);
-        let edge = EdgeRollout::new(name, &rollout.from, &rollout.to, endpoints);
-        all.edge.push(edge.clone());
-        all.plans.push(Rollout { edge: edge.clone(), plan, deadline });
-        add_rollout_routes(&field, rollout, &forwards, |route| {
-            let Some((stable, canary)) = stable.as_ref().zip(canary.as_ref()) else {
-                return true;
-            };
-            let versions = (edge.clone(), Arc::clone(stable), Arc::clone(canary));
-            all.by_route.insert(route.to_owned(), versions).is_none()
-        });
-    }
-    all
-}
-
-/// Adds the routes of a rollout. `add` returns false if the route is already in one.
-fn add_rollout_routes(
-    field: &Field<'_>,
-    rollout: &RawRollout,
-    forwards: &BTreeMap<&str, Vec<&str>>,
-    mut add: impl FnMut(&str) -> bool,
-) {
-    let field = field.key("routes");
-    if rollout.routes.is_empty() {
-        field.error_if_decoded("a rollout's `routes` must list at least one route ID");
-    }
-    for (index, route) in rollout.routes.iter().enumerate() {
-        let field = field.index(index);
-        let is_duplicate = rollout.routes.iter().take(index).any(|other| other == route);
-        let id = excerpt(route);
-        let message = match forwards.get(route.as_str()) {
-            _ if is_duplicate => format!("route `{id}` is listed twice"),
-            None => {
-                field.unknown(
-                    "route",
-                    route,
-                    forwards.keys().copied(),
-                    "use the `id` of an entry in `routes`",
-                );
-                continue;
-            }
-            Some(services) if services.contains(&&*rollout.from) => {
-                if add(route) {
-                    continue;
-                }
-                format!("route `{id}` is already part of another rollout")
-            }
-            Some(_) => format!(
-                "route `{id}` must name the rollout's `from` upstream, `{}`, in \
-                 `upstream.service` or in one of its `compose.requests`",
-                excerpt(&rollout.from)
-            ),
-        };
-        field.error(message);
-    }
-}
-
-fn rollout_deadline(field: &Field<'_>, raw: &RawRollout) -> Option<Duration> {
-    let deadline = field.duration_in(raw.deadline?, ROLLOUT_DEADLINE);
-    if deadline <= raw.interval.0 {
-        let message = format!(
-            "`deadline` is not longer than `interval` ({}), so the rollout rolls back after a \
-             single inconclusive interval",
-            raw.interval
-        );
-        field.warn(message, "set `deadline` to several times `interval`");
-    }
-    Some(deadline)
-}
-
-fn plan(field: &Field<'_>, raw: &RawRollout) -> Plan {
-    let steps = field.key("steps");
-    let mut weights = Vec::new();
-    if steps.check_len(raw.steps.len(), STEPS_MAX) {
-        for (index, percent) in raw.steps.iter().enumerate() {
-            let weight = Weight::from_percent(*percent);
-            let rises =
-                weight.is_some_and(|weight| weights.last().is_none_or(|last| *last < weight));
-            if weight.is_none() {
-                steps.index(index).error(format!(
-                    "a rollout step must be a percentage from 0 to 100 with at most two decimals, \
-                     found {percent}"
-                ));
-            } else if !rises {
-                steps.index(index).error(format!(
-                    "a rollout step must be greater than the previous step, found {percent}"
-                ));
-            }
-            weights.extend(weight);
-        }
-        if weights.last() != Some(&Weight::ALL) && weights.len() == raw.steps.len() {
-            steps.error_if_decoded("the last of a rollout's `steps` must be 100");
-        }
-    }
-    let requests = field.key("min_requests").integer(raw.min_requests, REQUESTS_MIN);
-    Plan {
-        steps: weights,
-        interval: field.key("interval").duration_in(raw.interval, INTERVAL),
-        requests_min: requests as u64,
-        is_dry_run: raw.dry_run,
-    }
-}
-
-impl Rollouts {
-    /// The versions among which a route's requests are divided, if it takes part in a rollout.
-    pub(super) fn versions(&self, route: &str, sticky: Sticky) -> Option<Versions> {
-        let (rollout, stable, canary) = self.by_route.get(route)?;
-        let (rollout, stable) = (rollout.clone(), Arc::clone(stable));
-        let name = Arc::clone(&rollout.name);
-        let division = SplitMode::Rollout { rollout, stable, canary: Arc::clone(canary) };
-        Some(Versions { name, sticky, mode: division })
-    }
-}
-
 /// The breakers of a route, or of a leg: one for each service that may answer.
 pub(super) fn breakers(
     route: &str,
@@ -341,13 +241,6 @@ pub(super) fn breakers(
         RouteBreaker::new(route.into(), Arc::clone(&service.name), rules.clone())
     };
     all.into_iter().map(breaker_for).collect()
-}
-
-/// Services that get all requests of a route, or of one of its legs.
-fn unsplit_services(route: &RawRoute) -> Vec<&str> {
-    let forward = route.upstream.iter().filter(|forward| forward.split.is_empty());
-    let legs = route.compose.iter().flat_map(|compose| &compose.requests);
-    forward.map(|forward| &*forward.service).chain(legs.map(|leg| &*leg.service)).collect()
 }
 
 #[cfg(test)]

@@ -31,8 +31,10 @@ pub(super) fn with_transforms(
     let Some(Match { path, .. }) = matches else { return forward };
     let (request, response) = (raw.request_body.as_ref(), raw.response_body.as_ref());
     let transform = Transform {
-        request: request.map(|raw| request_edits(&field.key("request_body"), raw, path)),
-        response: response.map(|raw| body_edits(&field.key("response_body"), raw, path)),
+        request: request
+            .map(|raw| request_edits(&field.key("request_body"), raw, path, Scope::Body)),
+        response: response
+            .map(|raw| body_edits(&field.key("response_body"), raw, path, Scope::Body)),
         statuses: status_map(&field.key("response_status"), &raw.response_status),
     };
     let query = raw.request_query.as_ref();
@@ -52,8 +54,8 @@ pub(super) fn check_transform_upstream(field: &Field<'_>, raw: &RawRoute) {
     }
     let help = match &raw.compose {
         Some(_) => {
-            "with `compose`, set `response_body` or `response_status` on each entry of \
-             `compose.requests`"
+            "with `compose`, set `request_body`, `response_body` or `response_status` on each \
+             entry of `compose.requests`"
         }
         None => "add `upstream` to the route, or remove this key",
     };
@@ -70,15 +72,25 @@ pub(super) fn check_transform_upstream(field: &Field<'_>, raw: &RawRoute) {
 }
 
 /// Edits that a client cannot evade by spelling or structure.
-fn request_edits(field: &Field<'_>, raw: &RawBodyEdits, path: &PathPattern) -> BodyEdits {
-    let mut body = body_edits(field, raw, path);
+pub(super) fn request_edits(
+    field: &Field<'_>,
+    raw: &RawBodyEdits,
+    path: &PathPattern,
+    scope: Scope<'_>,
+) -> BodyEdits {
+    let mut body = body_edits(field, raw, path, scope);
     if !raw.exact_names {
         body.edits.ignore_case();
     }
     BodyEdits { checks_shape: !body.passes_non_json, ..body }
 }
 
-pub(super) fn body_edits(field: &Field<'_>, raw: &RawBodyEdits, path: &PathPattern) -> BodyEdits {
+pub(super) fn body_edits(
+    field: &Field<'_>,
+    raw: &RawBodyEdits,
+    path: &PathPattern,
+    scope: Scope<'_>,
+) -> BodyEdits {
     let pointers = |key, all: &[String]| -> Vec<Pointer> {
         field.key(key).items(all).filter_map(|(at, text)| pointer(&at, text)).collect()
     };
@@ -100,7 +112,7 @@ pub(super) fn body_edits(field: &Field<'_>, raw: &RawBodyEdits, path: &PathPatte
     for (target, value) in &raw.set {
         let section = field.key("set");
         let at = section.key(target);
-        let value = json_template(&at, value, path, Scope::Body);
+        let value = json_template(&at, value, path, scope);
         set.extend(pointer(&at, target).zip(value));
     }
     let edits = Edits {
@@ -129,7 +141,7 @@ pub(super) fn single_pointer(field: &Field<'_>, text: &str) -> Option<Pointer> {
     Some(parsed)
 }
 
-fn pointer(field: &Field<'_>, text: &str) -> Option<Pointer> {
+pub(super) fn pointer(field: &Field<'_>, text: &str) -> Option<Pointer> {
     let error = |error| format!("{error}, found `{}`", excerpt(text));
     field.check(Pointer::parse(text).map_err(error))
 }

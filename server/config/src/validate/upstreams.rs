@@ -6,14 +6,16 @@ use std::time::Duration;
 
 use http::uri::PathAndQuery;
 use rustls::pki_types::ServerName;
-use tollgate_edge::{Balance, HealthCheck, HealthCheckKind, Protocol, Service, UpstreamTls};
+use tollgate_edge::{
+    Balance, HealthCheck, HealthCheckKind, Protocol, RetryOn, Service, UpstreamTls,
+};
 use tollgate_listen::tls::{ClientTls, KeyPairFiles};
 
-use super::actions::editable_header;
+use super::actions::{editable_header, host_header};
 use super::authorization::check_name;
 use super::endpoints::Endpoints;
-use super::traffic::{breaker_config, outlier_detection};
-use super::{Field, Inputs, is_header_name};
+use super::traffic::{breaker_config, outlier_detection, status_set};
+use super::{Field, Inputs, is_header_name, sticky_cookie};
 use crate::Component;
 use crate::quantity::HumanDuration;
 use crate::raw::{
@@ -26,6 +28,11 @@ const PROBE_GRACE: Duration = Duration::from_secs(1);
 
 /// Headers of a health check, which needs few besides a credential.
 const HEALTH_HEADERS_MAX: usize = 16;
+
+const SLOW_START_MAX: Duration = Duration::from_secs(60 * 60);
+
+/// The entry of `retry_on` that allows retries of every method, as in nginx.
+const NON_IDEMPOTENT: &str = "non_idempotent";
 
 /// Services by their names.
 pub(super) type Services = BTreeMap<String, Arc<Service>>;
@@ -63,6 +70,14 @@ fn build_service(field: &Field<'_>, name: &str, raw: &RawUpstream, inputs: &mut 
     service.tls =
         tls.and_then(|tls| upstream_tls(&field.key("tls"), &tls, service.protocol, inputs));
     service.balance = balance(field, raw);
+    service.host = host_header(&field.key("host"), &raw.host);
+    service.sticky_cookie = raw.sticky_cookie.as_ref().map(|cookie| {
+        let default = format!("tollgate_endpoint_{name}");
+        sticky_cookie::validate(&field.key("sticky_cookie"), cookie, &default)
+    });
+    let slow_start = field.key("slow_start").duration(raw.slow_start, SLOW_START_MAX);
+    service.slow_start = (!slow_start.is_zero()).then_some(slow_start);
+    service.retry_on = raw.retry_on.as_ref().map(|all| retry_on(&field.key("retry_on"), all, raw));
     let is_http1 = raw.protocol == RawProtocol::Http1 && !field.key("protocol").is_reported();
     service.check = raw
         .health_check
@@ -88,6 +103,19 @@ fn build_service(field: &Field<'_>, name: &str, raw: &RawUpstream, inputs: &mut 
     let max = field.key("max_requests").integer(raw.max_requests, REQUESTS_MAX);
     service.requests_max = u32::try_from(max).ok().filter(|max| *max > 0);
     service
+}
+
+fn retry_on(field: &Field<'_>, conditions: &[String], raw: &RawUpstream) -> RetryOn {
+    let mut statuses = status_set(field, conditions, Some(NON_IDEMPOTENT));
+    if conditions == [NON_IDEMPOTENT] {
+        statuses = status_set(field, &["502", "503", "504"].map(str::to_owned), None);
+    }
+    if raw.retries == 0 {
+        field.warn("`retry_on` has no effect with `retries: 0`", "raise `retries`");
+    } else if statuses.has_grpc_codes() && raw.protocol == RawProtocol::Http1 {
+        field.warn("gRPC codes in `retry_on` apply only to gRPC-Web here", "set `protocol: http2`");
+    }
+    RetryOn { statuses, is_any_method: conditions.iter().any(|it| it == NON_IDEMPOTENT) }
 }
 
 fn balance(field: &Field<'_>, raw: &RawUpstream) -> Balance {
@@ -127,6 +155,10 @@ fn health_check(
             Some("remove `headers`, or set `type: http`"),
         );
     }
+    if raw.r#type == RawHealthCheckKind::Tcp && !raw.host.is_empty() {
+        let help = "remove `host`, or set `type: http`";
+        field.key("host").reject("a TCP health check sends no `Host` header", help);
+    }
     let mut headers = http::HeaderMap::new();
     let fits = section.check_len(raw.headers.len(), HEALTH_HEADERS_MAX);
     let mut is_complete = true;
@@ -138,6 +170,7 @@ fn health_check(
         }
     }
     let check = HealthCheck {
+        host: host_header(&field.key("host"), &raw.host),
         headers,
         kind: match raw.r#type {
             RawHealthCheckKind::Http => HealthCheckKind::Http(raw.path.as_str().into()),

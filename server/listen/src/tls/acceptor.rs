@@ -21,6 +21,7 @@ use tollgate_telemetry::metrics;
 use super::budgeted_stream::BudgetedStream;
 use super::cert_reload::CertReloader;
 use super::handshake_error::describe_error;
+use super::managed::ManagedCert;
 use super::peer_certificate::PeerCertificate;
 use super::pem::PemError;
 use super::san::{self, San};
@@ -87,6 +88,7 @@ pub(super) struct AcceptorState {
     pub(super) listener: &'static str,
     /// The TLS configuration for new connections; open ones keep theirs.
     pub(super) current: ArcSwap<LoadedTls>,
+    managed: Option<ManagedCert>,
     handshake_timeout: Duration,
     budget: MemoryBudget,
     requests_client_cert: bool,
@@ -117,6 +119,7 @@ impl TlsAcceptor {
         let state = Arc::new(AcceptorState {
             listener,
             current: ArcSwap::from_pointee(loaded),
+            managed: tls.managed.clone(),
             handshake_timeout: protocol.handshake_timeout(),
             budget,
             requests_client_cert: tls.clients.is_some(),
@@ -133,6 +136,11 @@ impl TlsAcceptor {
     pub fn client_config(&self) -> Option<Arc<rustls::ClientConfig>> {
         let current = self.0.as_ref()?.current.load();
         current.client_config.clone()
+    }
+
+    /// The listener's certificate from an ACME CA, if it has one.
+    pub fn managed(&self) -> Option<&ManagedCert> {
+        self.0.as_ref()?.managed.as_ref()
     }
 
     /// Accepts a connection; `None` if the handshake fails.
@@ -172,9 +180,16 @@ impl AcceptorState {
     async fn handshake(&self, stream: Stream, peer: Peer) -> Option<MaybeTlsStream> {
         let stream = BudgetedStream::new(stream, self.budget);
         let loaded = self.current.load_full();
-        let handshake = tokio_rustls::TlsAcceptor::from(Arc::clone(&loaded.config)).accept(stream);
+        let config = Arc::clone(&loaded.config);
+        let handshake = async {
+            match &self.managed {
+                None => tokio_rustls::TlsAcceptor::from(config).accept(stream).await.map(Some),
+                Some(managed) => managed.accept(stream, config).await,
+            }
+        };
         let failed = match tokio::time::timeout(self.handshake_timeout, handshake).await {
-            Ok(Ok(mut stream)) => {
+            Ok(Ok(None)) => return None,
+            Ok(Ok(Some(mut stream))) => {
                 stream.get_mut().0.finish_handshake();
                 let presented = stream.get_ref().1.peer_certificates().and_then(|all| all.first());
                 let names = presented.map(|certificate| san::names(certificate).into());
@@ -184,6 +199,9 @@ impl AcceptorState {
                 let hosts = loaded.resolver.names(stream.get_ref().1.server_name());
                 let info = HandshakeInfo { names: names.unwrap_or_default(), hosts };
                 return Some(MaybeTlsStream::Tls(Box::new(stream), info));
+            }
+            Ok(Err(_)) if !loaded.resolver.has_certificate() => {
+                "there is no certificate from the ACME CA yet; see `tollgate status`".to_owned()
             }
             Ok(Err(error)) => describe_error(&error),
             Err(_) => {

@@ -46,7 +46,7 @@ impl CertReloader {
         served: u64,
     ) -> Self {
         let not_after = acceptor.current.load().not_after;
-        let status = CertStatus::new(not_after);
+        let status = CertStatus::new(not_after, tls.managed.clone());
         let new =
             Self { acceptor, tls, protocol, clock, status, served, suspect: None, refused: None };
         new.log_loaded(not_after);
@@ -112,7 +112,8 @@ impl CertReloader {
 
     /// Reports the served certificate. An expired one is still served: not every peer checks, and a
     /// clock may be wrong.
-    fn log_loaded(&self, not_after: i64) {
+    fn log_loaded(&self, not_after: Option<i64>) {
+        let Some(not_after) = not_after else { return };
         let listener = self.acceptor.listener;
         metrics::tls_loaded(listener, not_after);
         let now = i64::try_from(self.clock.wall().as_nanos() / NANOS_PER_SECOND);

@@ -27,7 +27,7 @@ impl TestCerts {
     fn tls(&self, auth: Option<ClientAuth>, names: &[&str]) -> Tls {
         let names = names.iter().map(|name| San::parse(name).unwrap()).collect();
         let clients = auth.map(|auth| ClientCertPolicy { ca: self.path("ca.pem"), auth, names });
-        Tls { pair: self.pair("node"), others: Vec::new(), clients }
+        Tls::new(self.pair("node"), clients)
     }
 
     fn reloader(&self) -> CertReloader {
@@ -241,7 +241,7 @@ fn symlink_swap_is_detected() {
     std::os::unix::fs::symlink("1", files.path("..data")).unwrap();
     let pair =
         KeyPairFiles { cert: files.path("..data/tls.crt"), key: files.path("..data/tls.key") };
-    let tls = Tls { pair, others: Vec::new(), clients: None };
+    let tls = Tls::new(pair, None);
     let mut reloader = TlsAcceptor::tls("decide", &tls, Protocol::H2, budget(), clock()).unwrap().1;
     assert_eq!(served_cert(&reloader, &files, "node.test"), der(&files.path("1/tls.crt")));
     std::os::unix::fs::symlink("2", files.path("next")).unwrap();

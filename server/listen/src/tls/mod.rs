@@ -5,7 +5,8 @@
 //! listener; `acceptor.rs` runs the handshake and `budgeted_stream.rs` bounds its memory;
 //! `cert_reload.rs` reloads certificates and `cert_status.rs` reports on them; `san` allows clients
 //! by name; `peer_certificate` revalidates them after the handshake; `cluster_peer.rs` is mTLS
-//! between nodes; `handshake_error.rs` describes failed handshakes.
+//! between nodes; `handshake_error.rs` describes failed handshakes; `managed.rs` serves a certificate
+//! from an ACME CA.
 
 mod acceptor;
 mod budgeted_stream;
@@ -14,6 +15,7 @@ mod cert_status;
 mod client;
 mod cluster_peer;
 mod handshake_error;
+mod managed;
 mod peer_certificate;
 pub mod pem;
 mod san;
@@ -28,6 +30,7 @@ pub use self::cert_reload::{CertReloader, run as renew};
 pub use self::cert_status::{CertSnapshot, CertStatus};
 pub use self::client::ClientTls;
 pub use self::handshake_error::{certificate_alert, describe_error, find_tls_error};
+pub use self::managed::{AcmeStatus, Challenge, ManagedCert};
 pub use self::peer_certificate::PeerCertificate;
 pub use self::pem::{KeyPairFiles, PemError};
 pub use self::san::San;

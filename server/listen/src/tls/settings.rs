@@ -1,6 +1,5 @@
 //! A listener's TLS settings, and their conversion to a rustls configuration.
 
-use std::iter;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -15,6 +14,7 @@ use rustls::{
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use super::acceptor::Protocol;
+use super::managed::ManagedCert;
 use super::pem::{self, KeyPairFiles, PemError};
 use super::san::{self, San};
 use super::sni::SniResolver;
@@ -22,8 +22,10 @@ use super::sni::SniResolver;
 /// TLS of a listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tls {
-    /// The default certificate.
-    pub pair: KeyPairFiles,
+    /// The default certificate; absent only beside a managed one.
+    pub pair: Option<KeyPairFiles>,
+    /// The certificate from an ACME CA.
+    pub managed: Option<ManagedCert>,
     /// Further certificates, selected by SNI.
     pub others: Vec<KeyPairFiles>,
     /// Client authentication; `None` requests no certificate.
@@ -60,11 +62,16 @@ pub(super) struct LoadedTls {
     pub(super) verifier: Option<Arc<dyn ClientCertVerifier>>,
     /// Selects the server certificate.
     pub(super) resolver: Arc<SniResolver>,
-    /// The earliest certificate expiry, in seconds since the UNIX epoch.
-    pub(super) not_after: i64,
+    /// The earliest expiry of the certificates in files, in seconds since the UNIX epoch.
+    pub(super) not_after: Option<i64>,
 }
 
 impl Tls {
+    /// TLS with one certificate from files.
+    pub const fn new(pair: KeyPairFiles, clients: Option<ClientCertPolicy>) -> Self {
+        Self { pair: Some(pair), managed: None, others: Vec::new(), clients }
+    }
+
     /// Validates the files for a listener that speaks `protocol`.
     ///
     /// # Errors
@@ -75,24 +82,20 @@ impl Tls {
 
     /// Loads the files into a configuration for `protocol`.
     pub(super) fn load(&self, protocol: Protocol) -> Result<LoadedTls, PemError> {
-        let identity = self.pair.load()?;
-        let mut expiry = not_after(&self.pair.cert, identity.cert.first())?;
-        let mut certs = SniResolver::new(Arc::clone(&identity));
-        for pair in &self.others {
-            let other = pair.load()?;
-            expiry = expiry.min(not_after(&pair.cert, other.cert.first())?);
-            certs.add(other);
+        let (mut identities, mut expiry) = (Vec::new(), None);
+        for pair in self.pair.iter().chain(&self.others) {
+            let identity = pair.load()?;
+            let own = not_after(&pair.cert, identity.cert.first())?;
+            expiry = Some(own.min(expiry.unwrap_or(own)));
+            identities.push(identity);
         }
-        let invalid = |path: &Path, error: &dyn std::fmt::Display| PemError {
-            path: path.to_owned(),
-            message: error.to_string(),
-        };
+        let path = self.pair.as_ref().map(|pair| pair.cert.clone()).unwrap_or_default();
         let builder = ServerConfig::builder_with_provider(pem::provider())
             .with_protocol_versions(protocol.versions())
-            .map_err(|error| invalid(&self.pair.cert, &error))?;
-        let client_config = match &self.clients {
-            Some(clients) if protocol == Protocol::Cluster => {
-                Some(clients.client_config(&self.pair.cert, &identity, expiry)?)
+            .map_err(|error| PemError { path: path.clone(), message: error.to_string() })?;
+        let client_config = match (&self.clients, identities.first(), expiry) {
+            (Some(clients), Some(identity), Some(expiry)) if protocol == Protocol::Cluster => {
+                Some(clients.client_config(&path, identity, expiry)?)
             }
             _ => None,
         };
@@ -101,7 +104,7 @@ impl Tls {
             None => builder.with_no_client_auth(),
             Some(verifier) => builder.with_client_cert_verifier(Arc::clone(verifier)),
         };
-        let resolver = Arc::new(certs);
+        let resolver = Arc::new(SniResolver::new(identities, self.managed.clone()));
         let mut config = builder.with_cert_resolver(Arc::clone(&resolver) as _);
         config.alpn_protocols = protocol.alpn_names().iter().map(|name| name.to_vec()).collect();
         // No session resumption: connections are long-lived, so it gains nothing, and it would
@@ -119,7 +122,7 @@ impl Tls {
 
     /// A hash of the files' content.
     pub(super) fn fingerprint(&self) -> u64 {
-        let pairs = iter::once(&self.pair).chain(&self.others);
+        let pairs = self.pair.iter().chain(&self.others);
         let files = pairs.flat_map(|pair| [&pair.cert, &pair.key]);
         pem::fingerprint(files.chain(self.clients.as_ref().map(|clients| &clients.ca)))
     }

@@ -6,6 +6,7 @@ use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use tollgate_core::route::HostPattern;
 
+use super::managed::ManagedCert;
 use super::pem::Identity;
 use super::san;
 
@@ -15,21 +16,22 @@ pub(crate) type Hosts = (Arc<[HostPattern]>, Arc<[HostPattern]>);
 /// A listener's certificates.
 #[derive(Debug)]
 pub(crate) struct SniResolver {
-    /// The default certificate.
-    first: NamedCert,
-    others: Vec<NamedCert>,
-    /// The names of all.
+    /// Those from files; the first is the default.
+    files: Vec<Arc<NamedCert>>,
+    /// The names of these.
     names: Arc<[HostPattern]>,
+    /// Wins for its hosts once it is issued, and is the default if there are no files.
+    managed: Option<ManagedCert>,
 }
 
 #[derive(Debug)]
-struct NamedCert {
+pub(super) struct NamedCert {
     identity: Identity,
     names: Arc<[HostPattern]>,
 }
 
 impl NamedCert {
-    fn new(identity: Identity) -> Self {
+    pub(super) fn new(identity: Identity) -> Self {
         let names =
             identity.cert.first().map(|presented| san::names(presented)).unwrap_or_default();
         let names = names.iter().filter_map(|name| HostPattern::parse(&name.to_string()));
@@ -52,34 +54,40 @@ impl NamedCert {
 }
 
 impl SniResolver {
-    pub(super) fn new(first: Identity) -> Self {
-        let first = NamedCert::new(first);
-        Self { names: Arc::clone(&first.names), first, others: Vec::new() }
+    pub(super) fn new(files: Vec<Identity>, managed: Option<ManagedCert>) -> Self {
+        let files: Vec<_> = files.into_iter().map(NamedCert::new).map(Arc::new).collect();
+        let names = files.iter().flat_map(|named| &*named.names).cloned().collect();
+        Self { files, names, managed }
     }
 
-    pub(super) fn add(&mut self, other: Identity) {
-        let other = NamedCert::new(other);
-        self.names = self.names.iter().chain(&*other.names).cloned().collect();
-        self.others.push(other);
-    }
-
-    fn select(&self, name: Option<&str>) -> &NamedCert {
+    /// `None` until the managed certificate is issued, if there is no other.
+    fn select(&self, name: Option<&str>) -> Option<Arc<NamedCert>> {
         let name = name.map(str::to_ascii_lowercase).unwrap_or_default();
-        let all = || std::iter::once(&self.first).chain(&self.others);
-        let exact = all().find(|named| named.matches_exactly(&name));
-        exact.or_else(|| all().find(|named| named.matches(&name))).unwrap_or(&self.first)
+        let managed = self.managed.as_ref().and_then(ManagedCert::current);
+        let exact = managed.iter().chain(&self.files).find(|named| named.matches_exactly(&name));
+        let matching = exact.or_else(|| self.files.iter().find(|named| named.matches(&name)));
+        matching.or(self.files.first()).or(managed.as_ref()).cloned()
+    }
+
+    pub(super) fn has_certificate(&self) -> bool {
+        self.select(None).is_some()
     }
 
     /// The hosts of the certificate selected for `name`; `None` if there is only one.
     pub(super) fn names(&self, name: Option<&str>) -> Option<Hosts> {
-        let has_others = !self.others.is_empty();
-        has_others.then(|| (Arc::clone(&self.select(name).names), Arc::clone(&self.names)))
+        let managed = self.managed.as_ref().and_then(ManagedCert::current);
+        let all = match (managed, self.files.len()) {
+            (None, ..=1) | (_, 0) => return None,
+            (None, _) => Arc::clone(&self.names),
+            (Some(managed), _) => self.names.iter().chain(&*managed.names).cloned().collect(),
+        };
+        Some((Arc::clone(&self.select(name)?.names), all))
     }
 }
 
 impl ResolvesServerCert for SniResolver {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        Some(Arc::clone(&self.select(hello.server_name()).identity))
+        Some(Arc::clone(&self.select(hello.server_name())?.identity))
     }
 }
 
@@ -101,9 +109,8 @@ mod tests {
     #[test]
     fn selects_by_sni_or_falls_back() {
         let all = [identity(&["a.test"]), identity(&["*.b.test"]), identity(&["x.b.test"])];
-        let mut resolver = SniResolver::new(Arc::clone(&all[0]));
-        assert!(resolver.names(None).is_none());
-        all[1..].iter().for_each(|other| resolver.add(Arc::clone(other)));
+        assert!(SniResolver::new(all[..1].to_vec(), None).names(None).is_none());
+        let resolver = SniResolver::new(all.to_vec(), None);
         for (name, presented) in [
             (None, 0),
             (Some("a.test"), 0),
@@ -113,7 +120,10 @@ mod tests {
             (Some("y.z.b.test"), 0),
             (Some("x.b.test"), 2),
         ] {
-            assert!(Arc::ptr_eq(&resolver.select(name).identity, &all[presented]), "{name:?}");
+            assert!(
+                Arc::ptr_eq(&resolver.select(name).unwrap().identity, &all[presented]),
+                "{name:?}"
+            );
         }
         let (presented, every) = resolver.names(Some("y.b.test")).unwrap();
         assert!(presented.len() == 1 && every.len() == 3);

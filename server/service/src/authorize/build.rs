@@ -52,10 +52,7 @@ pub fn authorization(
     sources.resume(&table);
     sources.warn_removed_tiers(&config.tiers);
     sources.warn_of_stranded_clients(config);
-    let issuer = |provider: &tollgate_config::authorization::Provider| match &provider.kind {
-        ProviderSettings::Token { settings, .. } => Some(settings.issuer.clone()),
-        _ => None,
-    };
+    let issuers = config.providers.iter().filter_map(|it| Some(it.claims()?.issuer.clone()));
     let hash = |route: &Route| (Arc::clone(&route.id), Arc::clone(&route.hash));
     Authorization {
         authorizer,
@@ -70,7 +67,7 @@ pub fn authorization(
         named: config.named.clone(),
         value_sources: value_sources(config),
         tiers: Arc::clone(&config.tiers),
-        issuers: config.providers.iter().filter_map(issuer).collect(),
+        issuers: issuers.collect(),
         issuing: config.issuing.clone(),
         staleness_max: config.staleness_max,
         wrong_keys: config.wrong_keys_max.map(|max| (Arc::clone(&sources.key_throttle), max)),
@@ -78,6 +75,7 @@ pub fn authorization(
         log: config.log,
         rollouts: Arc::clone(&config.rollouts),
         webhooks: Arc::clone(&config.webhooks),
+        acme: config.acme.clone(),
         retired_limits: Arc::clone(&config.retired_limits),
     }
 }
@@ -114,6 +112,14 @@ fn provider(
                 sources: places.clone(),
                 is_forwarded: *is_forwarded,
                 keys: ApiKeys::new(settings.clone(), Arc::clone(&sources.registry) as _),
+            }
+        }
+        ProviderSettings::Introspection { locations, is_forwarded, issuer } => {
+            ProviderKind::Introspection {
+                sources: locations.clone(),
+                is_forwarded: *is_forwarded,
+                introspector: sources.introspector(issuer),
+                revocations: Arc::clone(revoked),
             }
         }
         ProviderSettings::Token { locations: places, is_forwarded, settings, keys } => {

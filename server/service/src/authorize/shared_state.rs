@@ -9,10 +9,11 @@ use futures_util::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
+use tollgate_auth::introspection::{Endpoint, Introspector};
 use tollgate_auth::jwks::{HttpFetcher, KeySet, KeyStore, Proxies, RemoteKeys};
 use tollgate_auth::jwt::{RevocationList, TokenCache};
 use tollgate_auth::{ApiKey, Unavailable};
-use tollgate_config::authorization::RemoteJwks;
+use tollgate_config::authorization::{Introspection, RemoteJwks};
 use tollgate_core::time::{Clock as _, Monotonic};
 use tollgate_edge::RouteTable;
 use tollgate_registry::{Client, Registry};
@@ -39,6 +40,7 @@ pub struct SharedAuthState {
     /// Recent invalid API keys.
     pub(super) key_throttle: Arc<KeyThrottle>,
     key_sources: Mutex<Vec<(RemoteJwks, Weak<JwksSource>)>>,
+    introspectors: Mutex<Vec<(Introspection, Weak<Introspector>)>>,
     /// The edge's current route table.
     table: Mutex<Arc<RouteTable>>,
     /// The tiers of the last configuration.
@@ -115,6 +117,7 @@ impl SharedAuthState {
             registry,
             key_throttle: Arc::default(),
             key_sources,
+            introspectors: Mutex::default(),
             table,
             tiers,
             proxies,
@@ -214,6 +217,27 @@ impl SharedAuthState {
             key_sources.push((config.clone(), Arc::downgrade(&source)));
         }
         source
+    }
+
+    /// A provider's introspector, with the results that it has cached unless the provider changed.
+    pub(super) fn introspector(&self, config: &Introspection) -> Arc<Introspector> {
+        let mut all = self.introspectors.lock();
+        all.retain(|(_, introspector)| introspector.strong_count() > 0);
+        let mut same = all.iter().filter(|(earlier, _)| earlier.is_same(config));
+        same.find_map(|(_, introspector)| introspector.upgrade()).unwrap_or_else(|| {
+            let http = HttpFetcher::new(&config.tls, config.reach)
+                .with_proxies(self.proxies.clone())
+                .with_timeout(config.settings.timeout);
+            let endpoint = Endpoint::new(config.endpoint.clone(), http);
+            let endpoint = self.is_fetching.then_some(endpoint);
+            let new = Arc::new(Introspector::new(
+                config.settings.clone(),
+                endpoint,
+                self.runtime.clone(),
+            ));
+            all.push((config.clone(), Arc::downgrade(&new)));
+            new
+        })
     }
 
     /// Waits briefly for the first fetch attempt of every source without keys.

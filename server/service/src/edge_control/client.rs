@@ -89,7 +89,7 @@ impl ControlClient {
     /// Returns once the edge has the state of its rollouts, or has tried every node.
     pub async fn load(&mut self) {
         let table = self.table();
-        let Some(nodes) = table.decided_by.clone().filter(|_| !table.rollouts.is_empty()) else {
+        let Some(nodes) = table.decided_by.clone().filter(|_| self.needs_records()) else {
             return;
         };
         let tried = self.node_count(&nodes);
@@ -110,20 +110,20 @@ impl ControlClient {
                 self.wait(RECONNECT_DELAY).await;
                 continue;
             };
-            // Without rollouts, attach only with credentials: nodes log unauthorized edges, and
+            // Without a need, attach only with credentials: nodes log unauthorized edges, and
             // older nodes lack this service.
-            let has_rollouts = !table.rollouts.is_empty();
-            if has_rollouts || self.edge.secret.is_some() || self.edge.token.is_some() {
+            let needs_records = self.needs_records();
+            if needs_records || self.edge.secret.is_some() || self.edge.token.is_some() {
                 let Err(reason) = self.exchange(nodes).await;
                 self.records.detach();
                 metrics::set_attached(false);
-                if let Some(number) = has_rollouts.then(|| detach_log.count()).flatten() {
+                if let Some(number) = needs_records.then(|| detach_log.count()).flatten() {
                     log!(
                         events::EDGE_DETACHED,
                         number,
                         error = reason.message(),
-                        "cannot get rollout state from any node; this edge keeps its current \
-                         traffic weights until it reconnects"
+                        "cannot get rollout or certificate state from any node; this edge keeps its \
+                         current state until it reconnects"
                     );
                 }
             }
@@ -139,8 +139,13 @@ impl ControlClient {
     fn reconnect_delay(&self) -> Duration {
         let now = self.decider.clock().monotonic();
         let was_attached = self.status_sent.is_some_and(|at| now.since(at) < IDLE_RECONNECT_DELAY);
-        let is_idle = self.table().rollouts.is_empty() && !was_attached;
+        let is_idle = !self.needs_records() && !was_attached;
         if is_idle { IDLE_RECONNECT_DELAY } else { RECONNECT_DELAY }
+    }
+
+    /// Whether the edge has rollouts or an ACME certificate.
+    fn needs_records(&self) -> bool {
+        !self.table().rollouts.is_empty() || self.decider.active().authorization.acme.is_some()
     }
 
     fn table(&self) -> Arc<RouteTable> {
@@ -168,7 +173,7 @@ impl ControlClient {
 
     /// Opens a stream and applies its first records. An edge with rollouts tries all nodes at once.
     async fn attach(&mut self, nodes: &Arc<Service>) -> Result<NodeStream, Status> {
-        let count = if self.table().rollouts.is_empty() { 1 } else { self.node_count(nodes) };
+        let count = if self.needs_records() { self.node_count(nodes) } else { 1 };
         let (edge, ranked) = (self.edge.clone(), nodes.ranked_nodes(self.edge.instance));
         let mut opening = pin!(async {
             let mut result = Err(Status::unavailable("cannot resolve the address of any node"));
@@ -187,18 +192,22 @@ impl ControlClient {
                 Err(_) => drop(self.sync_rollouts()),
             }
         };
-        self.on_attached(&stream.node, records);
+        self.on_attached(&stream, records);
         Ok(stream)
     }
 
-    fn on_attached(&mut self, node: &Node, records: Vec<RolloutRecord>) {
-        self.receive(records);
+    fn on_attached(&mut self, stream: &NodeStream, records: Vec<RolloutRecord>) {
+        self.receive(stream, records);
+        let node = &stream.node;
         metrics::set_attached(true);
         log!(events::EDGE_ATTACHED, node = node.address(), "receiving rollout state from a node");
         self.reported = (Vec::new(), None);
     }
 
-    fn receive(&mut self, records: Vec<RolloutRecord>) {
+    fn receive(&mut self, stream: &NodeStream, records: Vec<RolloutRecord>) {
+        if let Some(registry) = &self.decider.active().authorization.clients {
+            stream.received.iter().for_each(|it| registry.receive_acme(&it.key, &it.value));
+        }
         let (table, now) = (self.table(), self.decider.clock().monotonic());
         self.records.receive(records, now);
         self.follower.follow(&table, self.records.current(now).unwrap_or_default());
@@ -215,14 +224,14 @@ impl ControlClient {
         loop {
             tokio::select! {
                 records = stream.next_records(&edge) => {
-                    self.receive(records?);
+                    self.receive(&stream, records?);
                     continue;
                 }
                 (next, records) = &mut better => {
                     // A node that is behind its cluster could undo a rollback.
                     if next.progress >= stream.progress {
                         stream = next;
-                        self.on_attached(&stream.node, records);
+                        self.on_attached(&stream, records);
                     }
                     better.set(open_better(&decider, &edge, stream.node.clone()));
                 }

@@ -1,5 +1,5 @@
 //! The control channel between nodes and standalone edges (`tollgate.edge.v1`): rollout records
-//! down, stats and the state of upstreams up.
+//! and the ACME certificate down, stats and the state of upstreams up.
 //!
 //! `server.rs` is the node's end, `client.rs` the edge's, `challenge.rs` how an edge proves that it
 //! belongs to the cluster, and `node_stream.rs` how it chooses a node.

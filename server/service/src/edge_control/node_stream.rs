@@ -58,6 +58,8 @@ pub(super) struct NodeStream {
     pub(super) node: Node,
     /// The [`progress`] of the last records.
     pub(super) progress: u128,
+    /// The last records as they came.
+    pub(super) received: Vec<Record>,
     outgoing: mpsc::Sender<EdgeMessage>,
     incoming: Streaming<NodeMessage>,
 }
@@ -121,7 +123,7 @@ impl NodeStream {
         let client = EdgesClient::new(connect(node.clone()).await?);
         let mut client = client.max_decoding_message_size(MESSAGE_BYTES_MAX);
         let incoming = client.attach(call).await?.into_inner();
-        let mut stream = Self { node, progress: 0, outgoing, incoming };
+        let mut stream = Self { node, progress: 0, received: Vec::new(), outgoing, incoming };
         let records = stream.next_records(edge).await?;
         Ok((stream, records))
     }
@@ -139,7 +141,8 @@ impl NodeStream {
             {
                 Some(FromNode::Records(records)) => {
                     let read = |one: &Record| RolloutRecord::read(&one.key, &one.value, 0);
-                    let records: Vec<_> = records.records.iter().filter_map(read).collect();
+                    self.received = records.records;
+                    let records: Vec<_> = self.received.iter().filter_map(read).collect();
                     self.progress = progress(&records);
                     return Ok(records);
                 }

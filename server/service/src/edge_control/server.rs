@@ -243,7 +243,8 @@ impl Session {
             }
             let latest = *rollouts.borrow_and_update();
             if latest.is_some() && *sent != latest {
-                let records = self.state.registry.rollout_records();
+                let mut records = self.state.registry.rollout_records();
+                records.extend(self.state.registry.acme_record());
                 if self.state.registry.records_age().is_none() {
                     return Err(Status::unavailable("this node is rejoining its cluster"));
                 }

@@ -72,7 +72,7 @@ fn tls(dir: &std::path::Path, budget: MemoryBudget) -> (TlsAcceptor, TlsConnecto
     let pair = KeyPairFiles { cert: dir.join("a.crt"), key: dir.join("a.key") };
     fs::write(&pair.cert, generated.cert.pem()).unwrap();
     fs::write(&pair.key, generated.signing_key.serialize_pem()).unwrap();
-    let tls = Tls { pair, others: Vec::new(), clients: None };
+    let tls = Tls::new(pair, None);
     let clock = Arc::new(ManualClock::default());
     let (acceptor, _) = TlsAcceptor::tls("decide", &tls, Protocol::H2, budget, clock).unwrap();
     let mut roots = RootCertStore::empty();

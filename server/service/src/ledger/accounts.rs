@@ -90,7 +90,8 @@ impl Ledger {
     }
 
     /// Whether this process does the work that one does for all.
-    pub(crate) fn is_coordinator(&self) -> bool {
+    #[must_use]
+    pub fn is_coordinator(&self) -> bool {
         match &self.backend {
             Backend::Local(_) => true,
             Backend::Replicated(store) => store.is_coordinator(),

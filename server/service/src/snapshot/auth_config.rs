@@ -62,6 +62,8 @@ pub struct Authorization {
     pub rollouts: Arc<[Rollout]>,
     /// The receivers of events.
     pub webhooks: Arc<[Webhook]>,
+    /// The certificate that the edge obtains by ACME.
+    pub acme: Option<Arc<tollgate_config::Acme>>,
     /// Limits whose balances and history may be orphaned.
     pub retired_limits: Arc<[String]>,
 }

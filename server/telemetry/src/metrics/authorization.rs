@@ -44,6 +44,12 @@ declare_metrics! {
         reason: "`malformed`, `type`, `curve`, `purpose`, `algorithm`, `weak`, `symmetric`, \
             `exposed`",
     };
+    /// Calls to a provider's introspection endpoint, and calls that were withheld.
+    INTROSPECTIONS: Counter = "tollgate_auth_introspections_total" {
+        provider: "",
+        result: "`active`, `inactive`, `throttled`, `client` (credentials refused), `response` \
+            (invalid), or a cause as in `tollgate_auth_keys_fetches_total`",
+    };
     /// JWTs whose key ID was not in the provider's JWKS.
     KEYS_LACKED: Counter = "tollgate_auth_keys_lacked_total" { provider: "" };
 }

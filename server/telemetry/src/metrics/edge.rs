@@ -14,6 +14,11 @@ declare_metrics! {
     QUEUED: Counter = "tollgate_edge_queued_requests_total" { route: "" };
     /// Upstream requests that the edge retried.
     RETRIES: Counter = "tollgate_edge_retries_total" { service: "" };
+    /// Copies of requests for a route's mirror, including those that were not sent.
+    MIRRORED: Counter = "tollgate_edge_mirror_requests_total" {
+        route: "",
+        result: "the mirror's status, `failed`, `dropped_overflow`, `dropped_unhealthy` or `dropped_body`",
+    };
     /// Subrequests of composed routes, except cancelled ones.
     LEGS: Counter = "tollgate_edge_leg_requests_total" {
         route: "",
@@ -49,6 +54,11 @@ pub fn edge_leg_requests(route: &str, leg: &str, status: u16) -> Counter {
 /// Counts requests that were sent to a service again.
 pub fn count_retries(service: &str, count: u32) {
     counter!(RETRIES, "service" => service.to_owned()).increment(u64::from(count));
+}
+
+/// Counts the copy of a request for a mirror.
+pub fn count_mirrored(route: &str, result: &str) {
+    counter!(MIRRORED, "route" => route.to_owned(), "result" => result.to_owned()).increment(1);
 }
 
 /// Counts a request that waited in a limit's queue.

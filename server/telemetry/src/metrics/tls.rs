@@ -17,6 +17,15 @@ declare_metrics! {
     TLS_SUCCESS: Gauge = "tollgate_tls_last_reload_success" { listener: "" };
     /// The earliest expiry among the listener's certificates, in seconds since the UNIX epoch.
     TLS_NOT_AFTER: Gauge = "tollgate_tls_certificate_not_after_timestamp_seconds" { listener: "" };
+    /// When the ACME certificate in use expires. Absent until there is one.
+    ACME_NOT_AFTER: Gauge = "tollgate_acme_certificate_not_after_timestamp_seconds";
+    /// When that certificate is due for renewal. Alert if this time is hours in the past.
+    ACME_RENEWAL: Gauge = "tollgate_acme_renewal_timestamp_seconds";
+    /// Hosts of `tls.acme` for which this process has no certificate.
+    ACME_HOSTS_MISSING: Gauge = "tollgate_acme_hosts_missing";
+    /// Failed attempts in a row to obtain or use the ACME certificate. `tollgate status` shows the
+    /// last error.
+    ACME_FAILURES: Gauge = "tollgate_acme_failures";
 }
 
 /// The counter of handshakes that failed on a listener.
@@ -47,4 +56,25 @@ pub fn tls_rejected(listener: &'static str) {
 /// The files match the served certificate again.
 pub fn tls_recovered(listener: &'static str) {
     gauge!(TLS_SUCCESS, "listener" => listener).set(1.0);
+}
+
+/// The state of the ACME certificate. Times are seconds since the UNIX epoch.
+#[derive(Clone, Copy, Debug)]
+pub struct AcmeGauges {
+    /// When the certificate in use expires.
+    pub not_after: Option<u64>,
+    /// When it is renewed.
+    pub renew_at: Option<u64>,
+    /// The hosts that it lacks.
+    pub hosts_missing: usize,
+    /// Failed attempts in a row.
+    pub failures: u32,
+}
+
+/// Publishes the state of the ACME certificate.
+pub fn set_acme(state: &AcmeGauges) {
+    state.not_after.into_iter().for_each(|time| gauge!(ACME_NOT_AFTER).set(time as f64));
+    state.renew_at.into_iter().for_each(|time| gauge!(ACME_RENEWAL).set(time as f64));
+    gauge!(ACME_HOSTS_MISSING).set(state.hosts_missing as f64);
+    gauge!(ACME_FAILURES).set(state.failures);
 }

@@ -8,7 +8,7 @@ use tollgate_auth::jwt::{ClaimMapping, Settings};
 use tollgate_auth::{Algorithm, ApiKeySettings, CredentialSource, Issuer, has_stray_bracket};
 
 use super::jwks::{KeyOwner, key_source};
-use super::{Field, Inputs, RESERVED_NAMES, certificate, check_name};
+use super::{Field, Inputs, RESERVED_NAMES, certificate, check_name, introspection};
 use crate::authorization::{KeySource, Provider, ProviderSettings};
 use crate::raw::{
     self, LEEWAY_MAX, LIFETIME_MAX, PROVIDERS_MAX, RawCredentialSource, RawJwt, RawTokenBinding,
@@ -17,7 +17,10 @@ use crate::report::excerpt;
 use crate::validate::is_header_name;
 
 /// Maximum names, algorithms, sources or claims in one list.
-const LIST_LEN_MAX: usize = 64;
+pub(super) const LIST_LEN_MAX: usize = 64;
+
+/// Bytes of a prefix of user or client IDs.
+const PREFIX_BYTES_MAX: usize = 64;
 
 /// Tenants of one issuer: all are compared with a token's.
 const TENANTS_MAX: usize = 1_000;
@@ -45,26 +48,31 @@ pub(super) fn providers(
             );
         }
         check_name(&field, name);
-        let by = match (&one.jwt, &one.api_key, &one.certificate) {
-            (Some(jwt), None, None) => jwt_provider(&field.key("jwt"), name, jwt, inputs),
-            (None, Some(raw), None) => Some(ProviderSettings::ApiKey {
+        let by = match (&one.jwt, &one.api_key, &one.certificate, &one.introspection) {
+            (Some(jwt), None, None, None) => jwt_provider(&field.key("jwt"), name, jwt, inputs),
+            (None, Some(raw), None, None) => Some(ProviderSettings::ApiKey {
                 locations: credential_sources(&field.key("api_key").key("from"), &raw.from),
                 is_forwarded: raw.forward,
                 settings: ApiKeySettings { provider: name.as_str().into(), ..api_keys.clone() },
             }),
-            (None, None, Some(certificate)) => {
+            (None, None, Some(certificate), None) => {
                 certificate::validate(&field.key("certificate"), name, certificate)
             }
-            (None, None, None) => {
+            (None, None, None, Some(raw)) => {
+                introspection::validate(&field.key("introspection"), name, raw, inputs)
+            }
+            (None, None, None, None) => {
                 field.reject_if_decoded(
                     format!("provider `{}` has no authentication method", excerpt(name)),
-                    "set `jwt`, `api_key` or `certificate` to a mapping, such as `api_key: {}`",
+                    "set `jwt`, `introspection`, `api_key` or `certificate` to a mapping, such as \
+                     `api_key: {}`",
                 );
                 None
             }
             _ => {
                 field.reject_if_decoded(
-                    "a provider must have only one of `jwt`, `api_key` and `certificate`",
+                    "a provider must have only one of `jwt`, `introspection`, `api_key` and \
+                     `certificate`",
                     "define one provider for each, and combine them with `requirements: {NAME: \
                      {any: [A, B]}}`",
                 );
@@ -120,7 +128,7 @@ fn jwt_provider(
     Some(ProviderSettings::Token { locations: sources, is_forwarded: raw.forward, settings, keys })
 }
 
-fn claim_mapping(section: &Field<'_>, raw: &raw::RawClaims) -> ClaimMapping {
+pub(super) fn claim_mapping(section: &Field<'_>, raw: &raw::RawClaims) -> ClaimMapping {
     ClaimMapping {
         user: claim_paths(&section.key("user"), &raw.user),
         email: claim_paths(&section.key("email"), &raw.email),
@@ -128,7 +136,16 @@ fn claim_mapping(section: &Field<'_>, raw: &raw::RawClaims) -> ClaimMapping {
         tier: claim_paths(&section.key("tier"), &raw.tier),
         roles: claim_paths(&section.key("roles"), &raw.roles),
         scopes: claim_paths(&section.key("scopes"), &raw.scopes),
+        user_prefix: prefix(&section.key("user_prefix"), &raw.user_prefix),
+        client_prefix: prefix(&section.key("client_prefix"), &raw.client_prefix),
     }
+}
+
+fn prefix(field: &Field<'_>, text: &str) -> Box<str> {
+    if text.len() > PREFIX_BYTES_MAX || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
+        field.expected("at most 64 printable ASCII characters, such as `corp:`", text);
+    }
+    text.into()
 }
 
 fn claim_paths(field: &Field<'_>, raw: &[String]) -> Vec<Box<str>> {
@@ -173,7 +190,7 @@ fn issuer(field: &Field<'_>, text: &str) -> Option<Issuer> {
 }
 
 /// Non-empty names to match in tokens. GUIDs are case-insensitive and stored in lower case.
-fn token_names(field: &Field<'_>, raw: &[String], max: usize) -> Vec<Box<str>> {
+pub(super) fn token_names(field: &Field<'_>, raw: &[String], max: usize) -> Vec<Box<str>> {
     field.check_len(raw.len(), max);
     if let Some(index) = raw.iter().position(String::is_empty) {
         field.index(index).error(format!("an entry of `{}` is empty", field.name()));
@@ -261,7 +278,10 @@ fn refuse_shared_secrets(
     field.reject_if_decoded(message, help);
 }
 
-fn credential_sources(field: &Field<'_>, raw: &[RawCredentialSource]) -> Vec<CredentialSource> {
+pub(super) fn credential_sources(
+    field: &Field<'_>,
+    raw: &[RawCredentialSource],
+) -> Vec<CredentialSource> {
     if raw.is_empty() {
         field.error_if_decoded("`from` must list at least one header, cookie or query parameter");
     }

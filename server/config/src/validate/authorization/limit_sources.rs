@@ -137,9 +137,9 @@ impl SourceParser<'_> {
 /// not clients.
 pub(super) fn credential_sources(provider: &Provider) -> &[CredentialSource] {
     match &provider.kind {
-        ProviderSettings::Token { locations, .. } | ProviderSettings::ApiKey { locations, .. } => {
-            locations
-        }
+        ProviderSettings::Token { locations, .. }
+        | ProviderSettings::Introspection { locations, .. }
+        | ProviderSettings::ApiKey { locations, .. } => locations,
         ProviderSettings::Certificate { .. } => &[],
     }
 }

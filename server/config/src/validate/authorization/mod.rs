@@ -2,7 +2,9 @@
 
 mod api_keys;
 mod certificate;
+mod challenges;
 mod expressions;
+mod introspection;
 mod jwks;
 mod jwt;
 mod limit_costs;
@@ -11,6 +13,7 @@ mod limit_sources;
 mod limit_tiers;
 mod limit_warnings;
 mod requirements;
+mod resources;
 mod route_limits;
 mod routes;
 
@@ -68,7 +71,8 @@ pub(super) fn validate(
     let expressions = Expressions::default();
     let named = NamedLimits::new(root, raw, limits, &expressions, &providers);
     limit_warnings::warn_of_unused(root, raw);
-    let routes = routes::validate(root, raw, &named, &requirements, &providers, &expressions);
+    let mut routes = routes::validate(root, raw, &named, &requirements, &providers, &expressions);
+    let published = resources::publish(root, raw, &providers, &mut routes);
     let section = root.key("authorization");
     let before = named.before_auth(&section.key("limits"), &raw.authorization.limits);
     let failed = named.before_auth(&section.key("failed_limits"), &raw.authorization.failed_limits);
@@ -80,7 +84,8 @@ pub(super) fn validate(
         double_encoding: is_tolerated(RawPathTolerance::DoubleEncoding),
         empty_segments: is_tolerated(RawPathTolerance::EmptySegments),
     };
-    let (table, rollouts) = route_table::validate(root, raw, &routes, &before, tolerated, inputs);
+    let (table, rollouts) =
+        route_table::validate(root, raw, &routes, published, &before, tolerated, inputs);
     Authorization {
         trusted_proxies: trusted_proxies(listeners, &table),
         table: Arc::new(table),
@@ -106,6 +111,7 @@ pub(super) fn validate(
             RawDecisionLog::All => DecisionLog::All,
         },
         webhooks: super::webhooks::validate(root, raw, inputs),
+        acme: super::acme::validate(root, raw, inputs),
         retired_limits: raw.retired_limits.as_slice().into(),
         files: std::mem::take(&mut inputs.key_files),
     }

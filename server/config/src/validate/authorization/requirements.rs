@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use tollgate_auth::{Identity, Requirement};
+use tollgate_auth::{Identity, IdentityField, Requirement};
 
+use super::introspection::refuse_shared_tokens;
 use super::{Field, RESERVED_NAMES, check_name};
 use crate::authorization::Provider;
 use crate::raw::RawRequirement;
@@ -43,6 +44,16 @@ pub(super) fn validate(
         for (key, names) in [("any", &one.any), ("all", &one.all)] {
             refuse_unknown(&field.key(key), names, raw, &by_name);
         }
+        for (key, _, source) in identity_sources(one) {
+            if !one.all.iter().any(|name| name == source) && !field.key("all").is_reported() {
+                let message =
+                    format!("`{}` is not an entry of this requirement's `all`", excerpt(source));
+                field
+                    .key("identity_from")
+                    .key(key)
+                    .reject(message, "add it to `all`, or name an entry");
+            }
+        }
         let help = "rename the requirement";
         if RESERVED_NAMES.contains(&name.as_str()) {
             field.reject(format!("the name `{name}` is reserved for `auth: {name}`"), help);
@@ -60,7 +71,10 @@ pub(super) fn validate(
                     excerpt(name)
                 ));
             }
-            Ok(requirement) => drop(by_name.insert(name.clone(), requirement)),
+            Ok(requirement) => {
+                refuse_shared_tokens(&section.key(name), &requirement, providers);
+                by_name.insert(name.clone(), requirement);
+            }
             // Another requirement's error is reported there, unless it is about depth.
             Err(ResolveError { requirement, kind })
                 if requirement != *name && !matches!(kind, ErrorKind::TooDeep) => {}
@@ -68,6 +82,19 @@ pub(super) fn validate(
         }
     }
     by_name
+}
+
+/// The keys of `identity_from` that are set. The tier follows the client, which also replaces it.
+fn identity_sources(raw: &RawRequirement) -> impl Iterator<Item = (&str, IdentityField, &str)> {
+    let from = &raw.identity_from;
+    let all = [
+        ("user", IdentityField::User, &*from.user),
+        ("client", IdentityField::Client, &from.client),
+        ("tier", IdentityField::Tier, &from.tier),
+        ("roles", IdentityField::Roles, &from.roles),
+        ("scopes", IdentityField::Scopes, &from.scopes),
+    ];
+    all.into_iter().filter(|(.., source)| !source.is_empty())
 }
 
 /// Whether a provider or requirement has this name, valid or not.
@@ -162,7 +189,15 @@ impl<'a> Resolver<'a> {
         let requirement = match (one.any.as_slice(), one.all.as_slice()) {
             ([], []) | ([_, ..], [_, ..]) => return Err(unresolved(ErrorKind::Malformed)),
             (any, []) => Requirement::Any(self.resolve_all(any)?),
-            ([], all) => Requirement::All(self.resolve_all(all)?),
+            ([], all) if identity_sources(one).next().is_none() => {
+                Requirement::All(self.resolve_all(all)?)
+            }
+            ([], all) => {
+                let sources = identity_sources(one).filter_map(|(_, field, source)| {
+                    Some((field, all.iter().position(|name| name == source)?))
+                });
+                Requirement::AllFrom(self.resolve_all(all)?, sources.collect())
+            }
         };
         self.stack.pop();
         if !one.allow_missing {

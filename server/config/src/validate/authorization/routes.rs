@@ -5,20 +5,22 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 use tollgate_auth::{
-    CredentialSource, HeaderError, HeaderPolicy, HeaderSource, Injection, Policy, Requirement,
-    ReservedHeaders, RouteAccess, Rule,
+    CredentialSource, HeaderError, HeaderPolicy, HeaderSource, Injection, Policy, ReservedHeaders,
+    RouteAccess, Rule,
 };
 use tollgate_core::route::{
     Condition, HostPattern, Match, PathPattern, Routes, UnreachableRoute, ValueMatch,
 };
 
+use super::challenges::challenges;
 use super::expressions::Expressions;
 use super::jwt::check_claim_path;
 use super::limit_sources::credential_sources;
 use super::requirements::is_declared;
+use super::resources::metadata_url;
 use super::route_limits::{NamedLimits, network_list};
 use super::{Field, Requirements, check_name};
-use crate::authorization::{Provider, ProviderSettings};
+use crate::authorization::Provider;
 use crate::is_header_name;
 use crate::raw::{ROUTES_MAX, RawConfig, RawMatch, RawPaths, RawRoute, RawRouteUnavailable};
 use crate::report::{ISSUES_MAX, excerpt};
@@ -82,6 +84,7 @@ pub(super) fn validate(
             id: route.id.as_str().into(),
             allow_from,
             access,
+            metadata_url: metadata_url(&field.key("resource"), &route.resource),
             scopes: route.scopes.iter().map(|scope| scope.as_str().into()).collect(),
             allow: allow.into_iter().flatten().collect(),
             shadow,
@@ -231,7 +234,7 @@ fn route_access(
     };
     Some(RouteAccess::Required {
         providers: requirement.providers().into(),
-        schemes: auth_schemes(requirement, providers),
+        schemes: challenges(requirement, providers),
         requirement: requirement.clone(),
     })
 }
@@ -312,16 +315,4 @@ fn credential_headers(providers: &[Provider]) -> impl Iterator<Item = &str> {
         CredentialSource::Header { name, .. } => Some(&**name),
         CredentialSource::Query(_) | CredentialSource::Cookie(_) => None,
     })
-}
-
-/// The schemes to challenge a client without credentials with.
-fn auth_schemes(
-    requirement: &Requirement,
-    providers: &[Provider],
-) -> Box<[std::borrow::Cow<'static, str>]> {
-    let named = requirement.providers();
-    let is_token = |index: &usize| {
-        providers.get(*index).is_some_and(|one| matches!(one.kind, ProviderSettings::Token { .. }))
-    };
-    if named.iter().any(is_token) { Box::new(["Bearer".into()]) } else { Box::default() }
 }

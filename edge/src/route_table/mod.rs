@@ -1,5 +1,7 @@
 //! The route table: one value, replaced atomically.
 
+mod composition;
+
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,15 +10,15 @@ use http::{HeaderValue, Method};
 use tollgate_core::path::PathOptions;
 use tollgate_core::response::ResponseSelection;
 use tollgate_core::route::Routes;
+use tollgate_core::time::Monotonic;
 use tollgate_json::Pointer;
 
-use crate::leg_template::LegTarget;
-use crate::traffic_split::EdgeRollout;
-use crate::transform::StatusMap;
+pub use self::composition::{Composition, Leg, Placement};
+use crate::traffic_split::{EdgeRollout, Sender, VersionChoice};
 use crate::upstream::RouteBreaker;
 use crate::{
-    BodyEdits, CachePolicy, Cors, DirectResponse, ErrorFormat, HeaderEdits, QueryEdits, Redirect,
-    Rewrite, Service, Transform, TrustedProxies, Versions,
+    BodyEdits, CachePolicy, Compression, Cors, DirectResponse, ErrorFormat, HeaderEdits,
+    QueryEdits, Redirect, Rewrite, Service, Transform, TrustedProxies, Versions,
 };
 
 /// All routes and their services.
@@ -88,6 +90,8 @@ pub struct Route {
     pub cors: Option<Cors>,
     /// The format of all its errors; `None` leaves them unchanged.
     pub errors: Option<Box<ErrorFormat>>,
+    /// How its responses are compressed, if they are.
+    pub compression: Option<Box<Compression>>,
     /// The identity attributes that its templates use.
     pub identity: Box<[Arc<str>]>,
     /// What shared caches must know about its responses.
@@ -117,7 +121,9 @@ impl Route {
     /// Whether the route can replace the body of an upstream's response.
     pub fn edits_responses(&self) -> bool {
         let mut transforms = self.action.forwards().flat_map(|forward| &forward.transform);
-        self.errors.is_some() || transforms.any(|transform| transform.response.is_some())
+        self.errors.is_some()
+            || self.compression.is_some()
+            || transforms.any(|transform| transform.response.is_some())
     }
 
     /// The identity attributes that its templates use, deduplicated.
@@ -126,7 +132,9 @@ impl Route {
         if let Action::Compose(compose) = &self.action {
             for leg in &compose.legs {
                 names.extend(leg.target.identity().cloned());
-                names.extend(leg.response.identity());
+                names.extend(
+                    leg.request.iter().chain([&leg.response]).flat_map(BodyEdits::identity),
+                );
             }
         }
         for forward in self.action.forwards() {
@@ -199,6 +207,10 @@ pub struct Forward {
     pub service: Arc<Service>,
     /// Versions of it among which they are divided.
     pub versions: Option<Box<Versions>>,
+    /// Whether a version gets no requests while it is unhealthy and another is not.
+    pub skips_unhealthy: bool,
+    /// Where copies of requests go, if anywhere.
+    pub mirror: Option<Box<Mirror>>,
     /// The route's circuit breakers: one per service, or none.
     pub breakers: Box<[RouteBreaker]>,
     /// The fallback for requests that cannot reach the service.
@@ -225,6 +237,8 @@ impl Forward {
         Self {
             service: Arc::clone(service),
             versions: None,
+            skips_unhealthy: false,
+            mirror: None,
             breakers: Box::default(),
             fallback: None,
             target: None,
@@ -237,9 +251,36 @@ impl Forward {
         }
     }
 
+    /// Every service that can respond to the route's clients.
+    pub fn services(&self) -> impl Iterator<Item = &Arc<Service>> {
+        let fallback = match self.fallback.as_deref() {
+            Some(Fallback::Service(service)) => Some(service),
+            Some(Fallback::Reply(_)) | None => None,
+        };
+        let versions = self.versions.iter().flat_map(|versions| versions.services());
+        versions.chain([&self.service]).chain(fallback)
+    }
+
     /// The breaker of this route for a service.
     pub fn breaker_for(&self, service: &Service) -> Option<&RouteBreaker> {
         self.breakers.iter().find(|breaker| breaker.service() == &*service.name)
+    }
+
+    /// The version of a request, if there are several; `random` is another number for each.
+    pub fn choose_version(
+        &self,
+        sender: &Sender<'_>,
+        random: u64,
+        now: impl FnOnce() -> Monotonic,
+    ) -> Option<VersionChoice<'_>> {
+        let versions = self.versions.as_ref()?;
+        let healthy = self.skips_unhealthy.then(now).and_then(|now| {
+            versions.choose_among(sender, random, |service| {
+                service.has_healthy(now)
+                    && self.breaker_for(service).is_none_or(|it| !it.is_open(now))
+            })
+        });
+        healthy.or_else(|| versions.choose(sender, random))
     }
 
     fn describe(&self) -> String {
@@ -252,6 +293,19 @@ impl Forward {
             }
         }
     }
+}
+
+/// A service that gets copies of a route's requests.
+#[derive(Clone, Debug)]
+pub struct Mirror {
+    /// The service.
+    pub service: Arc<Service>,
+    /// The part of the requests that is copied, from 0 to 1.
+    pub share: f64,
+    /// A request with a longer body is not copied.
+    pub body_bytes_max: u64,
+    /// Copies in flight to the service, at most.
+    pub requests_max: u32,
 }
 
 /// The fallback for requests that reach no endpoint.
@@ -284,58 +338,6 @@ pub enum ResponseTimeout {
     Off,
 }
 
-/// How the responses of several services are merged.
-#[derive(Clone, Debug)]
-pub struct Composition {
-    /// In the order in which they are put together.
-    pub legs: Box<[Leg]>,
-    /// How long all of them may take.
-    pub timeout: Duration,
-    /// Where the merged response lists failed legs, if anywhere.
-    pub errors: Option<Pointer>,
-    /// Bytes of a request's body, at most, where a leg sends it on.
-    pub body_bytes_max: u64,
-}
-
-/// A request for one service.
-#[derive(Clone, Debug)]
-pub struct Leg {
-    /// The leg's name.
-    pub name: Arc<str>,
-    /// The leg's upstream.
-    pub forward: Forward,
-    /// The request's method.
-    pub method: Method,
-    /// The request's path and query.
-    pub target: LegTarget,
-    /// Whether the client gets an error if it fails.
-    pub is_required: bool,
-    /// The JSON used if the leg is skipped, or is optional and fails.
-    pub default: Box<str>,
-    /// The leg's position in the merged response.
-    pub at: Pointer,
-    /// The leg's timeout.
-    pub timeout: Duration,
-    /// Changes to the headers of its request, beside those of the route.
-    pub request_headers: HeaderEdits,
-    /// Edits to its response body.
-    pub response: BodyEdits,
-    /// Status remapping.
-    pub statuses: StatusMap,
-}
-
-impl Composition {
-    /// Lists the legs and their services.
-    pub(crate) fn describe(&self) -> String {
-        let leg = |leg: &Leg| {
-            let optional = if leg.is_required { "" } else { ", optional" };
-            format!("{} (upstream {}{optional})", leg.name, leg.forward.service.name)
-        };
-        let legs: Vec<_> = self.legs.iter().map(leg).collect();
-        format!("response composed from {}", legs.join(", "))
-    }
-}
-
 impl Route {
     /// Describes the route's transforms other than header edits.
     pub fn changes(&self) -> Vec<String> {
@@ -345,7 +347,9 @@ impl Route {
                 changes.push(format!("{what}: {text}"));
             }
         };
-        if let Action::Forward(Forward { method, query, transform, .. }) = &self.action {
+        if let Action::Forward(Forward { method, query, transform, mirror, .. }) = &self.action {
+            let copies = |it: &Mirror| format!("{}% to {}", it.share * 100.0, it.service.name);
+            add("mirror", mirror.as_deref().map(copies).unwrap_or_default());
             add("request method", method.as_ref().map(ToString::to_string).unwrap_or_default());
             add("request query", query.as_ref().map(|edits| edits.describe()).unwrap_or_default());
             if let Some(transform) = transform {
@@ -357,6 +361,8 @@ impl Route {
         }
         let form = self.errors.as_ref().and_then(|format| format.content_type.to_str().ok());
         add("errors", form.map(|kind| format!("formatted as {kind}")).unwrap_or_default());
+        let codings = self.compression.iter().flat_map(|it| &it.codings).map(|it| it.name());
+        add("compression", codings.collect::<Vec<_>>().join(", "));
         changes
     }
 }

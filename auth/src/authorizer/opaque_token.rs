@@ -1,0 +1,62 @@
+//! Decides whether a token may go to a provider's issuer, and checks what the issuer says.
+
+use std::sync::Arc;
+
+use tollgate_core::time::Wall;
+
+use super::provider::{Peers, check_binding};
+use super::{Provider, ProviderKind};
+use crate::introspection::Introspector;
+use crate::jwt::{Revocations, Token};
+use crate::{AuthRequest, AuthnResult, CredentialError, Unavailable, reasons};
+
+/// Verifies a token; `None` if it is somebody else's, and was not sent.
+pub(super) async fn verify(
+    introspector: &Arc<Introspector>,
+    revocations: &dyn Revocations,
+    text: &str,
+    request: &AuthRequest<'_>,
+    peers: Peers<'_>,
+    now: Wall,
+) -> Option<AuthnResult> {
+    if peers.of_route.iter().any(|provider| verifies_locally(provider, text)) {
+        return None;
+    }
+    if revocations.is_cut_off() {
+        return Some(AuthnResult::Unavailable(Unavailable(reasons::STALE_REVOCATIONS)));
+    }
+    let outcome = match introspector.cached(text, now) {
+        Ok(outcome) => outcome,
+        Err(_) if introspector.is_foreign(text) => return None,
+        Err(miss) => {
+            let keys = peers.all.iter().find_map(|provider| match &provider.kind {
+                ProviderKind::ApiKey { keys, .. } => Some(keys),
+                _ => None,
+            });
+            match keys.map_or(Ok(false), |keys| keys.is_imported(text)) {
+                Ok(true) => return None,
+                Ok(false) => introspector.introspect(text, miss, request.source, now).await,
+                Err(unavailable) => Err(unavailable),
+            }
+        }
+    };
+    let token = match outcome {
+        Ok(Ok(token)) => token,
+        Ok(Err(invalid)) => return Some(AuthnResult::Invalid(invalid)),
+        Err(unavailable) => return Some(AuthnResult::Unavailable(unavailable)),
+    };
+    let checked = token.check(&introspector.settings().claims, revocations, now).and_then(|()| {
+        token.registered.bound_to.map_or(Ok(()), |bound| check_binding(&bound, request, peers.all))
+    });
+    Some(match checked {
+        Ok(()) => AuthnResult::Verified(Arc::clone(&token.identity)),
+        Err(error) => AuthnResult::Invalid(CredentialError::Token(error)),
+    })
+}
+
+/// Whether a JWT provider is responsible for this text.
+fn verifies_locally(provider: &Provider, text: &str) -> bool {
+    let ProviderKind::Token { verifier, .. } = &provider.kind else { return false };
+    let is_own = |issuer: &str| verifier.settings().issuer.matches(issuer);
+    Token::new(text.as_bytes()).is_ok_and(|token| token.issuer().is_ok_and(is_own))
+}

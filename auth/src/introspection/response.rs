@@ -1,0 +1,103 @@
+//! Validates an introspection response (RFC 7662 §2.2). Its members are checked as a JWT's claims.
+
+use std::sync::Arc;
+
+use serde_json::Value;
+use tollgate_core::time::Wall;
+
+use crate::jwt::{JwtError, RegisteredClaims, RevocationKey, Revocations, Settings};
+use crate::{Claims, CredentialError, Identity, reasons};
+
+/// A result's memory beside its claims: the identity, the key and the cache's slot.
+const ENTRY_BYTES: usize = 1_024;
+
+/// Members that state a token's type: RFC 7662's, Ory Hydra's and Keycloak's.
+const TYPE_MEMBERS: [&str; 3] = ["token_type", "token_use", "typ"];
+
+/// Their values for an access token. `cnf` decides about one of type `DPoP`.
+const ACCESS_TYPES: [&str; 7] = [
+    "bearer",
+    "access_token",
+    "access",
+    "at+jwt",
+    "jwt",
+    "dpop",
+    "urn:ietf:params:oauth:token-type:access_token",
+];
+
+/// A token that its issuer calls active, and that is meant for this provider.
+#[derive(Debug)]
+pub(crate) struct ActiveToken {
+    pub(crate) identity: Arc<Identity>,
+    pub(crate) registered: RegisteredClaims,
+    /// Approximate size in memory.
+    pub(super) bytes: usize,
+}
+
+impl ActiveToken {
+    /// `response` has the members and their size in memory.
+    pub(super) fn new(response: Response, settings: &Settings) -> Result<Self, CredentialError> {
+        let Response { mut claims, bytes } = response;
+        if claims.remove("active") != Some(Value::Bool(true)) {
+            return Err(CredentialError::Refused(reasons::INACTIVE_TOKEN));
+        }
+        // Some issuers write `null` for what they do not know.
+        claims.retain(|_, value| !value.is_null());
+        check_type(&claims, settings)?;
+        claims.entry("iss").or_insert_with(|| settings.issuer.as_str().into());
+        // A client among the audiences marks an ID token only if the issuer names no type.
+        let is_typed = TYPE_MEMBERS.iter().any(|name| claims.contains_key(*name));
+        let is_unchecked = is_typed && settings.audiences.is_empty();
+        let audience = is_unchecked.then(|| claims.remove_entry("aud")).flatten();
+        let registered =
+            RegisteredClaims::parse(&claims, settings).map_err(|error| match error {
+                JwtError::Issuer => CredentialError::Refused(reasons::OTHER_ISSUER),
+                error => error.into(),
+            })?;
+        claims.extend(audience);
+        let identity = Arc::new(settings.mapping.identity(&settings.name, Arc::new(claims)));
+        Ok(Self { identity, registered, bytes: bytes + ENTRY_BYTES })
+    }
+
+    /// Whether `exp` has passed, so that only the issuer can say if the token still holds.
+    pub(super) fn has_expired(&self, now: Wall) -> bool {
+        self.registered.validity.expires_at.is_some_and(|expiry| now >= expiry)
+    }
+
+    /// Checks what can change while the result is cached.
+    pub(crate) fn check(
+        &self,
+        settings: &Settings,
+        revocations: &dyn Revocations,
+        now: Wall,
+    ) -> Result<(), JwtError> {
+        self.registered.validity.validate(now, settings)?;
+        let (key, user) = (self.registered.revocation_key(), self.identity.user.as_deref());
+        let is_revoked = revocations.is_revoked(key)
+            || user != key.user && revocations.is_revoked(RevocationKey { user, id: None, ..key });
+        if is_revoked { Err(JwtError::Revoked) } else { Ok(()) }
+    }
+}
+
+/// The members of a response.
+#[derive(Debug, Default)]
+pub struct Response {
+    pub(super) claims: Claims,
+    pub(super) bytes: usize,
+}
+
+/// Issuers also call ID tokens and refresh tokens active, which grant no access to an API.
+fn check_type(claims: &Claims, settings: &Settings) -> Result<(), CredentialError> {
+    let is =
+        |value: &Value, name: &str| value.as_str().is_some_and(|it| it.eq_ignore_ascii_case(name));
+    let stated = || TYPE_MEMBERS.iter().filter_map(|name| claims.get(*name));
+    if !stated().all(|value| ACCESS_TYPES.iter().any(|name| is(value, name))) {
+        Err(CredentialError::Refused(reasons::NOT_ACCESS_TOKEN))
+    } else if settings.is_type_required && stated().next().is_none() {
+        Err(CredentialError::Refused(reasons::UNTYPED_TOKEN))
+    } else if settings.is_binding_checked && stated().any(|value| is(value, "dpop")) {
+        Err(JwtError::UnsupportedBinding.into())
+    } else {
+        Ok(())
+    }
+}

@@ -1,0 +1,92 @@
+//! The calls to the CA that concern the account and the certificate in use.
+
+use instant_acme::{Account, CertificateIdentifier, Error, ExternalAccountKey, NewAccount};
+use rustls::pki_types::CertificateDer;
+use tollgate_config::Acme;
+use tollgate_proto::records::{AcmeAccount, AcmeCertificate};
+
+use crate::failure::Failure;
+use crate::schedule::set_renewal;
+use crate::sealing::Sealer;
+use crate::transport::Transport;
+
+/// Seconds until a CA that gave no renewal information is asked again.
+const RECHECK_SECONDS: u64 = 6 * 3_600;
+
+/// The CA, for the length of one step.
+pub(crate) struct Ca<'a> {
+    pub(crate) acme: &'a Acme,
+    pub(crate) sealer: &'a Sealer,
+    pub(crate) transport: Transport,
+    /// Seconds since the UNIX epoch.
+    pub(crate) now: u64,
+}
+
+impl Ca<'_> {
+    /// Creates an account, or updates the email address of the one at this CA.
+    pub(crate) async fn register(
+        &self,
+        stored: Option<&AcmeAccount>,
+    ) -> Result<AcmeAccount, Failure> {
+        let Acme { directory, email, external_account, .. } = self.acme;
+        let address = format!("mailto:{email}");
+        let contact = if email.is_empty() { &[][..] } else { &[&*address] };
+        if let Some(stored) = stored.filter(|stored| stored.directory == *directory) {
+            let updated = self.account(Some(stored)).await?.update_contacts(contact).await;
+            updated.map_err(|error| Failure::of_step("change the email address", &error))?;
+            return Ok(AcmeAccount { email: email.clone(), ..stored.clone() });
+        }
+        let binding = external_account.as_ref();
+        let binding =
+            binding.map(|it| ExternalAccountKey::new(it.key_id.clone(), it.key.as_bytes()));
+        let new =
+            NewAccount { contact, terms_of_service_agreed: true, only_return_existing: false };
+        let builder = Account::builder_with_http(Box::new(self.transport.clone()));
+        let created = builder.create(&new, directory.clone(), binding.as_ref()).await;
+        let (account, credentials) =
+            created.map_err(|error| Failure::of_step("create an account", &error))?;
+        Ok(AcmeAccount {
+            directory: directory.clone(),
+            url: account.id().to_owned(),
+            sealed_key: self.sealer.seal(credentials.private_key().secret_pkcs8_der())?,
+            email: email.clone(),
+        })
+    }
+
+    /// Reads the CA's directory for a stored account.
+    pub(crate) async fn account(&self, stored: Option<&AcmeAccount>) -> Result<Account, Failure> {
+        let stored = stored.ok_or_else(|| Failure::local("there is no account"))?;
+        let key = self.sealer.unseal(&stored.sealed_key)?.into();
+        let builder = Account::builder_with_http(Box::new(self.transport.clone()));
+        let account = builder.from_parts(stored.url.clone(), key, stored.directory.clone()).await;
+        account.map_err(|error| Failure::of_step("read the CA's directory", &error))
+    }
+
+    /// Applies the CA's renewal information (RFC 9773). Without an answer, the earlier time stays.
+    pub(crate) async fn check_renewal(
+        &self,
+        account: Option<&AcmeAccount>,
+        certificate: &mut AcmeCertificate,
+    ) {
+        let info = match (self.account(account).await, identifier(certificate)) {
+            (Ok(account), Some(id)) => account.renewal_info(&id).await,
+            (Ok(_), None) => Err(Error::Unsupported("no identifier")),
+            (Err(_), _) => Err(Error::Timeout(None)),
+        };
+        let (window, check_in) = match info {
+            Ok((info, delay)) => {
+                let window = [info.suggested_window.start, info.suggested_window.end];
+                (window.map(|it| u64::try_from(it.unix_timestamp()).unwrap_or(0)), delay.as_secs())
+            }
+            Err(Error::Unsupported(_)) => ([certificate.renew_at; 2], RECHECK_SECONDS),
+            Err(_) => ([certificate.renew_at; 2], RECHECK_SECONDS / 6),
+        };
+        set_renewal(certificate, Some(window), check_in, self.now);
+    }
+}
+
+/// The name of a certificate in renewal information and in `replaces`.
+pub(crate) fn identifier(certificate: &AcmeCertificate) -> Option<CertificateIdentifier<'static>> {
+    let leaf = CertificateDer::from(certificate.chain.first()?.as_slice());
+    CertificateIdentifier::try_from(&leaf).ok().map(CertificateIdentifier::into_owned)
+}

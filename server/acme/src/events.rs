@@ -1,0 +1,21 @@
+//! The log events of this crate.
+
+pub(crate) use tollgate_runtime::log;
+
+tollgate_runtime::declare_events! {
+    Listeners {
+        /// The leader has ordered a certificate from the ACME CA.
+        pub(crate) ACME_ORDERED = INFO "acme_ordered" [hosts, order],
+        /// This process now serves a certificate from the ACME CA.
+        pub(crate) ACME_INSTALLED = INFO "acme_installed" [hosts, not_after],
+        /// The leader cannot obtain or renew the certificate. The previous one stays in use. Action:
+        /// Check that each host resolves to the edge, and that the CA reaches port 443 or 80.
+        pub(crate) ACME_FAILED = WARN "acme_failed" [error, failures, retry_in_seconds],
+        /// This process cannot use the stored certificate, or nobody orders one for its hosts. Action:
+        /// Give all nodes and edges the same `tls.acme`, including its `sealing_keys`.
+        pub(crate) ACME_UNUSABLE = WARN "acme_unusable" [error],
+        /// The leader cannot unseal the stored keys, and orders a new certificate. Action: Unless
+        /// you replaced the sealing key, give all nodes the same one.
+        pub(crate) ACME_DISCARDED = WARN "acme_discarded" [],
+    }
+}

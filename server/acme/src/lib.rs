@@ -1,0 +1,102 @@
+//! Certificates by ACME (RFC 8555): one order for a whole cluster and its standalone edges.
+//!
+//! ```text
+//! the leader     schedule ─▶ one step with the CA ─▶ the state, a record of group 0
+//! every process  the state ─▶ installer ─▶ the certificate and the challenges of its listeners
+//! ```
+//!
+//! Every step starts from the stored state and ends by compare-and-swap. So a new leader continues
+//! the open order, and a deposed one changes nothing. A handshake never starts an order.
+
+mod ca;
+pub mod events;
+mod failure;
+mod installer;
+mod leader;
+mod order;
+mod schedule;
+mod sealing;
+mod transport;
+
+use std::sync::Arc;
+
+use tollgate_config::Config;
+use tollgate_config::cluster::PeerSecret;
+use tollgate_core::time::NANOS_PER_SECOND;
+use tollgate_listen::tls::ManagedCert;
+use tollgate_registry::Registry;
+use tollgate_service::decide::Decider;
+
+use self::installer::Installer;
+use self::leader::Leader;
+use self::sealing::Sealer;
+
+/// One process's part in keeping the edge's certificate valid.
+pub struct Certificates {
+    context: Context,
+    installer: Installer,
+}
+
+/// What the leader and the installer read.
+struct Context {
+    decider: Arc<Decider>,
+    registry: Arc<Registry>,
+    /// Seals keys if the configuration has no `sealing_keys`.
+    default_key: Option<PeerSecret>,
+}
+
+impl Certificates {
+    /// Serves the certificate through `managed`; `None` if `file` has no `tls.acme`.
+    ///
+    /// # Errors
+    /// If this process has no key that seals private keys.
+    pub fn new(
+        file: &Config,
+        is_node: bool,
+        decider: &Arc<Decider>,
+        registry: &Arc<Registry>,
+        managed: &ManagedCert,
+    ) -> anyhow::Result<Option<Self>> {
+        let Some(acme) = &file.authorization.acme else { return Ok(None) };
+        let default_key = match (&file.cluster, &file.node.data) {
+            (Some(cluster), _) => Some(cluster.secret.clone()),
+            (None, Some(dir)) if is_node => Some(sealing::key_file(dir)?),
+            (None, _) => None,
+        };
+        anyhow::ensure!(
+            default_key.is_some() || !acme.sealing_keys.is_empty(),
+            "a standalone edge cannot unseal the certificate's private key; set the same \
+             `tls.acme.sealing_keys` on the edge and its nodes"
+        );
+        let (decider, registry) = (Arc::clone(decider), Arc::clone(registry));
+        let context = Context { decider, registry, default_key };
+        Ok(Some(Self { context, installer: Installer::new(managed.clone()) }))
+    }
+
+    /// Installs the certificate that is known now. Call it before the listeners accept. Returns why
+    /// none can be expected, if that is so.
+    pub fn install(&mut self) -> Option<String> {
+        self.context.registry.publish_acme();
+        self.installer.update(&self.context);
+        self.installer.obstacle(&self.context)
+    }
+
+    /// Keeps the certificate installed, and renews it while this node leads. Never returns.
+    pub async fn run(mut self) {
+        tokio::join!(self.installer.run(&self.context), Leader::new(&self.context).run());
+    }
+}
+
+impl Context {
+    /// The active settings; `None` if a reload has removed them.
+    fn settings(&self) -> Option<(Arc<tollgate_config::Acme>, Sealer)> {
+        let acme = self.decider.active().authorization.acme.clone()?;
+        let sealer = Sealer::new(acme.sealing_keys.iter().chain(&self.default_key));
+        Some((acme, sealer))
+    }
+
+    /// Seconds since the UNIX epoch.
+    fn now(&self) -> u64 {
+        self.decider.clock().wall().as_nanos() / NANOS_PER_SECOND
+    }
+}

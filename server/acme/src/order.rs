@@ -1,0 +1,242 @@
+//! Takes an order from its creation to its certificate (RFC 8555 §7.4).
+//!
+//! The certificate's key is stored with the order before the CA sees it, and the challenges are
+//! stored before the CA is told to validate them.
+
+use std::time::Duration;
+
+use instant_acme::{
+    AuthorizationStatus, ChallengeStatus, ChallengeType, Error, Identifier, NewOrder, Order,
+    OrderStatus, Problem, RetryPolicy,
+};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
+use tokio::time::sleep;
+use tollgate_config::ChallengeKind;
+use tollgate_listen::tls::ManagedCert;
+use tollgate_proto::records::{AcmeCertificate, AcmeChallenge, AcmeOrder, AcmeState};
+
+use crate::ca::{Ca, identifier};
+use crate::failure::{Failure, FailureKind, describe, verdict};
+use crate::schedule::{self, issuer, set_renewal};
+
+/// How one step waits for the CA.
+const POLLING: RetryPolicy = RetryPolicy::new().timeout(Duration::from_secs(90)).backoff(1.5);
+
+/// Reads of a refused order, a second apart, until all its hosts have a result.
+const RESULT_POLLS_MAX: usize = 15;
+
+/// What a step has achieved.
+pub(crate) enum Progress {
+    /// These challenges must reach every edge.
+    Challenges(Vec<AcmeChallenge>),
+    /// The CA has a result, which the next step reads.
+    Validated,
+    Issued(Box<AcmeCertificate>),
+}
+
+impl Ca<'_> {
+    /// Creates an order, with a new key for its certificate.
+    pub(crate) async fn order(
+        &self,
+        state: &AcmeState,
+        hosts: Vec<String>,
+    ) -> Result<AcmeOrder, Failure> {
+        let account = self.account(state.account.as_ref()).await?;
+        let names: Vec<_> = hosts.iter().cloned().map(Identifier::Dns).collect();
+        let new = || match &*self.acme.profile {
+            "" => NewOrder::new(&names),
+            profile => NewOrder::new(&names).profile(profile),
+        };
+        // Let's Encrypt exempts such a renewal from its limits.
+        let replaced = state.certificate.as_ref().filter(|it| it.issuer == issuer(self.acme));
+        let replacing = match replaced.and_then(identifier) {
+            Some(id) => Some(account.new_order(&new().replaces(id)).await),
+            None => None,
+        };
+        let created = match replacing {
+            // An order that was lost may have replaced it already, or the CA lacks the extension.
+            Some(Err(error)) if !is_about_replacing(&error) => Err(error),
+            Some(Err(_)) | None => account.new_order(&new()).await,
+            Some(Ok(order)) => Ok(order),
+        };
+        let order = created.map_err(|error| {
+            let failure = Failure::of_step("order a certificate", &error);
+            match verdict(&error) {
+                Some(problem) => failure.into_refusal(accepted_hosts(&hosts, problem)),
+                None => failure,
+            }
+        })?;
+        let key = rcgen::KeyPair::generate().map_err(Failure::local)?;
+        Ok(AcmeOrder {
+            url: order.url().to_owned(),
+            issuer: issuer(self.acme),
+            hosts,
+            sealed_key: self.sealer.seal(key.serialized_der())?,
+            created: self.now,
+            challenges: Vec::new(),
+        })
+    }
+
+    /// Takes the next step of the open order, whichever the CA says that is.
+    pub(crate) async fn advance(
+        &self,
+        state: &AcmeState,
+        open: &AcmeOrder,
+    ) -> Result<Progress, Failure> {
+        let account = self.account(state.account.as_ref()).await?;
+        let mut order = account.order(open.url.clone()).await.map_err(|error| {
+            let failure = Failure::of_step("read the order", &error);
+            if verdict(&error).is_some() { failure.into_refusal(Vec::new()) } else { failure }
+        })?;
+        let key = self.sealer.unseal(&open.sealed_key)?;
+        match order.state().status {
+            OrderStatus::Invalid => return Err(refusal(&mut order).await),
+            OrderStatus::Pending => return self.validate(state, open, &mut order).await,
+            OrderStatus::Ready => {
+                let request = signing_request(&open.hosts, &key).map_err(Failure::local)?;
+                let finalized = order.finalize_csr(&request).await;
+                finalized.map_err(|error| Failure::of_step("finalize the order", &error))?;
+            }
+            OrderStatus::Processing | OrderStatus::Valid => {}
+        }
+        let chain = order.poll_certificate(&POLLING).await;
+        let chain = chain.map_err(|error| Failure::of_step("download the certificate", &error))?;
+        Ok(Progress::Issued(Box::new(self.certificate(open, &chain, key)?)))
+    }
+
+    /// Publishes the challenges, or has the CA validate those that are published.
+    async fn validate(
+        &self,
+        state: &AcmeState,
+        open: &AcmeOrder,
+        order: &mut Order,
+    ) -> Result<Progress, Failure> {
+        let failed = |error: Error| Failure::of_step("answer the challenges", &error);
+        let kinds = schedule::challenges(state, self.acme, &open.hosts);
+        let (mut challenges, mut authorizations) =
+            (open.challenges.clone(), order.authorizations());
+        while let Some(authorization) = authorizations.next().await {
+            let mut authorization = authorization.map_err(failed)?;
+            if authorization.status != AuthorizationStatus::Pending {
+                continue;
+            }
+            let host = authorization.identifier().to_string();
+            let published = open.challenges.iter().find(|it| it.host == host);
+            let is_offered =
+                |it: &ChallengeType| authorization.challenges.iter().any(|c| c.r#type == *it);
+            let kind = match published {
+                Some(published) => Some(challenge_type(published.tls_alpn)),
+                None => kinds
+                    .clone()
+                    .map(|it| challenge_type(it == ChallengeKind::TlsAlpn))
+                    .find(is_offered),
+            };
+            let Some(mut challenge) = kind.and_then(|kind| authorization.challenge(kind)) else {
+                let message = format!("the CA offers none of `tls.acme.challenges` for {host}");
+                return Err(Failure::new(FailureKind::Refused(Vec::new()), message));
+            };
+            if published.is_none() {
+                let key_authorization = challenge.key_authorization().as_str().to_owned();
+                let tls_alpn = challenge.r#type == ChallengeType::TlsAlpn01;
+                challenges.push(AcmeChallenge { host, tls_alpn, key_authorization });
+            } else if challenge.status == ChallengeStatus::Pending {
+                // A verdict shows in the order, and the other hosts still get theirs.
+                let ready = challenge.set_ready().await;
+                ready.or_else(|error| {
+                    if verdict(&error).is_some() { Ok(()) } else { Err(failed(error)) }
+                })?;
+            }
+        }
+        if challenges.len() > open.hosts.len() {
+            let message = "the order has more authorizations than hosts";
+            return Err(Failure::new(FailureKind::Refused(Vec::new()), message));
+        }
+        if challenges != open.challenges {
+            return Ok(Progress::Challenges(challenges));
+        }
+        match order.poll_ready(&POLLING).await {
+            Err(error) if order.state().status != OrderStatus::Invalid => Err(failed(error)),
+            _ => Ok(Progress::Validated),
+        }
+    }
+
+    /// Reads a chain, which must belong to the order's key.
+    fn certificate(
+        &self,
+        open: &AcmeOrder,
+        pem: &str,
+        key: Vec<u8>,
+    ) -> Result<AcmeCertificate, Failure> {
+        let unusable = |error: &dyn std::fmt::Display| {
+            Failure::local(format_args!("the CA's certificate is unusable: {error}"))
+        };
+        let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
+        let chain: Vec<_> =
+            chain.map_err(|it| unusable(&it))?.iter().map(|it| it.to_vec()).collect();
+        ManagedCert::identity(&chain, key).map_err(|error| unusable(&error))?;
+        let leaf = x509_parser::parse_x509_certificate(chain.first().map_or(&[], Vec::as_slice));
+        let validity = leaf.map_err(|error| unusable(&error))?.1.validity().clone();
+        let [not_before, not_after] = [validity.not_before, validity.not_after]
+            .map(|time| u64::try_from(time.timestamp()).unwrap_or(0));
+        let mut certificate = AcmeCertificate {
+            issuer: open.issuer.clone(),
+            hosts: open.hosts.clone(),
+            chain,
+            sealed_key: open.sealed_key.clone(),
+            not_before,
+            not_after,
+            obtained: self.now,
+            ..AcmeCertificate::default()
+        };
+        set_renewal(&mut certificate, None, 0, self.now);
+        Ok(AcmeCertificate { check_at: self.now, ..certificate })
+    }
+}
+
+const fn challenge_type(is_tls_alpn: bool) -> ChallengeType {
+    if is_tls_alpn { ChallengeType::TlsAlpn01 } else { ChallengeType::Http01 }
+}
+
+fn is_about_replacing(error: &Error) -> bool {
+    verdict(error).is_some()
+        || matches!(error, Error::Unsupported(_))
+        || matches!(error, Error::Other(other) if other.to_string().starts_with("replaces"))
+}
+
+/// The hosts that a problem does not name, if it names any (RFC 8555 §6.7.1).
+fn accepted_hosts(hosts: &[String], problem: &Problem) -> Vec<String> {
+    let named: Vec<_> = problem.subproblems.iter().filter_map(|it| it.identifier.clone()).collect();
+    let is_accepted = |host: &&String| !named.contains(&Identifier::Dns((*host).clone()));
+    hosts.iter().filter(|_| !named.is_empty()).filter(is_accepted).cloned().collect()
+}
+
+/// Why the CA has refused an order, and which of its hosts it has validated.
+async fn refusal(order: &mut Order) -> Failure {
+    let (mut valid, mut causes, mut polls) = (Vec::new(), Vec::new(), 0);
+    let own = order.state().error.as_ref().map(describe);
+    let mut authorizations = order.authorizations();
+    while let Some(Ok(mut authorization)) = authorizations.next().await {
+        while authorization.status == AuthorizationStatus::Pending && polls < RESULT_POLLS_MAX {
+            polls += 1;
+            sleep(Duration::from_secs(1)).await;
+            let _ = authorization.refresh().await;
+        }
+        let host = authorization.identifier().to_string();
+        let problem = authorization.challenges.iter().find_map(|it| it.error.as_ref());
+        match (authorization.status, problem) {
+            (AuthorizationStatus::Valid, _) => valid.push(host),
+            (_, Some(problem)) => causes.push(format!("{host}: {}", describe(problem))),
+            (_, None) => {}
+        }
+    }
+    let causes =
+        if causes.is_empty() { own.unwrap_or("it has expired".into()) } else { causes.join("; ") };
+    Failure::new(FailureKind::Refused(valid), format_args!("the CA refused the order: {causes}"))
+}
+
+fn signing_request(hosts: &[String], key: &[u8]) -> Result<Vec<u8>, rcgen::Error> {
+    let mut params = rcgen::CertificateParams::new(hosts)?;
+    params.distinguished_name = rcgen::DistinguishedName::new();
+    Ok(params.serialize_request(&rcgen::KeyPair::try_from(key)?)?.der().to_vec())
+}

@@ -1,0 +1,59 @@
+//! The raw affinity cookie, part of `upstreams` and `routes`.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::quantity::HumanDuration;
+
+/// Browsers cap a cookie's lifetime at 400 days.
+pub(crate) const COOKIE_AGE_MAX: Duration = Duration::from_secs(400 * 24 * 60 * 60);
+
+/// A cookie that the edge sets. It is always `HttpOnly`.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct RawStickyCookie {
+    /// Name of the cookie. Default: `tollgate_endpoint_` and the upstream's name, or
+    /// `tollgate_version` on a route.
+    pub(crate) name: String,
+    /// Lifetime of the cookie. With 0s, it ends with the browser's session. Default: 0s. Range: 0s
+    /// to 400d.
+    pub(crate) max_age: HumanDuration,
+    /// The cookie's `Path`. Default: `/`.
+    pub(crate) path: String,
+    /// The cookie's `Domain`. Default: none.
+    pub(crate) domain: String,
+    /// The cookie's `SameSite`. Default: `lax`.
+    pub(crate) same_site: RawSameSite,
+    /// Marks the cookie `Secure`. Default: true for requests over HTTPS.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "bool"))]
+    pub(crate) secure: Option<bool>,
+}
+
+impl Default for RawStickyCookie {
+    fn default() -> Self {
+        Self {
+            name: String::new(),
+            max_age: HumanDuration::default(),
+            path: "/".to_owned(),
+            domain: String::new(),
+            same_site: RawSameSite::Lax,
+            secure: None,
+        }
+    }
+}
+
+/// The requests from other sites that carry a cookie.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum RawSameSite {
+    /// No request from another site.
+    Strict,
+    /// Only navigations.
+    Lax,
+    /// All requests. The cookie is then always `Secure`.
+    None,
+}

@@ -1,0 +1,156 @@
+//! Validates providers that ask an issuer about its tokens.
+
+use std::time::Duration;
+
+use http::Uri;
+use tollgate_auth::Requirement;
+use tollgate_auth::introspection::{ClientAuth, ClientSecret, EndpointSettings, Settings};
+use tollgate_auth::jwks::FetchPolicy;
+use tollgate_auth::jwt;
+use tollgate_listen::tls::ClientTls;
+
+use super::jwt::{LIST_LEN_MAX, claim_mapping, credential_sources, token_names};
+use super::{Field, Inputs};
+use crate::Component;
+use crate::authorization::{Introspection, Provider, ProviderSettings};
+use crate::raw::{
+    INTROSPECTION_CACHE_MAX, INTROSPECTION_CALLS, LEEWAY_MAX, RawClientAuthMethod,
+    RawIntrospection, RawTokenBinding, TIMEOUT,
+};
+use crate::validate::secret::check_reference;
+
+pub(super) fn validate(
+    field: &Field<'_>,
+    name: &str,
+    raw: &RawIntrospection,
+    inputs: &mut Inputs,
+) -> Option<ProviderSettings> {
+    let calls_max = field.key("max_requests").integer(raw.max_requests, INTROSPECTION_CALLS);
+    let rate = raw.invalid_token_rate;
+    let hits = u32::try_from(rate.hits).unwrap_or(u32::MAX);
+    if hits == 0 || rate.per > Duration::from_secs(60) {
+        let message = format!("`invalid_token_rate` must be at least 1/m, found `{rate}`");
+        field.key("invalid_token_rate").reject(message, "write a rate such as `50/s`");
+    }
+    let prefixes = field.key("prefixes");
+    prefixes.check_len(raw.prefixes.len(), LIST_LEN_MAX);
+    let non_empty = |text: &str| (!text.is_empty()).then(|| text.into());
+    let settings = Settings {
+        claims: claims(field, name, raw),
+        prefixes: prefixes.parse_items(&raw.prefixes, "the start of a token", non_empty),
+        cache: field.key("cache").duration(raw.cache, INTROSPECTION_CACHE_MAX),
+        timeout: field.key("timeout").duration_in(raw.timeout, TIMEOUT),
+        calls_max,
+        inactive_interval: rate.per / hits.max(1),
+    };
+    let reach =
+        FetchPolicy { insecure_http: raw.insecure_http, private_networks: raw.private_networks };
+    let (key, url) = if raw.url.is_empty() { ("issuer", &raw.issuer) } else { ("url", &raw.url) };
+    let url = permitted_url(&field.key(key), url, reach);
+    let (client, locations) =
+        (field.key("client"), credential_sources(&field.key("from"), &raw.from));
+    if locations.iter().any(|location| location.has_scheme("Basic")) {
+        let message = "Basic authentication carries a password, which must not go to the issuer";
+        field.key("from").reject(message, "use `scheme: Bearer`, or an `api_key` provider");
+    }
+    let secret = client.key("secret");
+    let secret = secret.check(check_reference(&raw.client.secret)).and_then(|()| {
+        // A standalone edge calls no issuer, and so needs no secret.
+        inputs.expand_secret(&secret, &raw.client.secret, Component::Authorizer)
+    });
+    if raw.client.id.is_empty() {
+        client
+            .key("id")
+            .error_if_decoded("`id` is empty: expected Tollgate's client ID at the issuer");
+    }
+    let ca = (!raw.ca.is_empty()).then(|| inputs.base_dir.join(&raw.ca));
+    let files = ClientTls { identity: None, roots: ca };
+    inputs.key_files.extend(files.files().cloned());
+    let tls = field.key("ca").check(files.load())?;
+    let endpoint = EndpointSettings {
+        provider: name.into(),
+        issuer: raw.issuer.as_str().into(),
+        url: Some(url?).filter(|_| !raw.url.is_empty()),
+        client_id: raw.client.id.as_str().into(),
+        client_secret: ClientSecret(secret.unwrap_or_default().into()),
+        auth: match raw.client.auth_method {
+            RawClientAuthMethod::Basic => ClientAuth::Basic,
+            RawClientAuthMethod::Post => ClientAuth::Post,
+        },
+        pooled_max: calls_max,
+    };
+    let issuer =
+        Introspection { settings, endpoint, reach, tls, tls_fingerprint: files.fingerprint() };
+    Some(ProviderSettings::Introspection { locations, is_forwarded: raw.forward, issuer })
+}
+
+/// What a response must say.
+fn claims(field: &Field<'_>, name: &str, raw: &RawIntrospection) -> jwt::Settings {
+    let is_reported = ["audiences", "clients"].iter().any(|key| field.key(key).is_reported());
+    if raw.audiences.is_empty() && raw.clients.is_empty() && !is_reported {
+        field.reject(
+            "an introspection provider requires `audiences` or `clients`",
+            "list the accepted `aud` values; for tokens without `aud`, list client IDs in `clients`",
+        );
+    }
+    if raw.issuer.contains("/.well-known/") || raw.issuer.ends_with("/introspect") {
+        let help = "set `issuer` to the tokens' `iss`; `url` takes the introspection endpoint";
+        field.key("issuer").warn("this looks like an endpoint of the issuer", help);
+    } else if raw.issuer.is_empty() || raw.issuer.contains(['{', '}']) {
+        field.key("issuer").expected("the URL of one issuer", &raw.issuer);
+    }
+    jwt::Settings {
+        name: name.into(),
+        issuer: raw.issuer.as_str().into(),
+        audiences: token_names(&field.key("audiences"), &raw.audiences, LIST_LEN_MAX),
+        clients: token_names(&field.key("clients"), &raw.clients, LIST_LEN_MAX),
+        required: raw.audiences.first().map(|_| "aud".into()).into_iter().collect(),
+        is_type_required: raw.require_type.unwrap_or(raw.audiences.is_empty()),
+        leeway: field.key("leeway").duration(raw.leeway, LEEWAY_MAX),
+        max_lifetime: None,
+        is_binding_checked: raw.token_binding == RawTokenBinding::Verify,
+        mapping: claim_mapping(&field.key("claims"), &raw.claims),
+        ..jwt::Settings::default()
+    }
+}
+
+fn permitted_url(field: &Field<'_>, text: &str, reach: FetchPolicy) -> Option<Uri> {
+    let url = text.parse::<Uri>().map_err(|_| field.expected("a URL", text)).ok()?;
+    field.check(reach.permits(&url).map_err(|error| error.describe("introspection")))?;
+    if let Some(error) = reach.address_error(&url) {
+        let message = "the issuer cannot be called, so all tokens get 503";
+        field.warn(message, error.describe("introspection"));
+    }
+    Some(url)
+}
+
+/// Refuses a requirement in which one token could go to two issuers.
+pub(super) fn refuse_shared_tokens(field: &Field<'_>, requirement: &Requirement, all: &[Provider]) {
+    let used = requirement.providers().into_iter().filter_map(|index| all.get(index));
+    let issuers: Vec<_> = used
+        .filter_map(|provider| match &provider.kind {
+            ProviderSettings::Introspection { locations, issuer, .. } => {
+                Some((&provider.name, locations, &issuer.settings.prefixes))
+            }
+            _ => None,
+        })
+        .collect();
+    for (at, (name, locations, prefixes)) in issuers.iter().enumerate() {
+        let overlaps = |theirs: &[Box<str>]| {
+            let extends = |a: &[Box<str>], b: &[Box<str>]| {
+                b.is_empty() || a.iter().any(|one| b.iter().any(|other| one.starts_with(&**other)))
+            };
+            extends(prefixes, theirs) || extends(theirs, prefixes)
+        };
+        let shared = issuers[..at].iter().find(|(_, their_locations, theirs)| {
+            locations.iter().any(|it| their_locations.iter().any(|other| it.overlaps(other)))
+                && overlaps(theirs)
+        });
+        if let Some((other, ..)) = shared {
+            return field.reject(
+                format!("one token would go to the issuers of both `{other}` and `{name}`"),
+                "give both providers `prefixes` that do not overlap, or different `from` locations",
+            );
+        }
+    }
+}

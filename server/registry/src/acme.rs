@@ -1,0 +1,99 @@
+//! Stores the state of the ACME certificate, and tells this process of its changes.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use prost::Message as _;
+use tokio::sync::watch;
+use tollgate_proto::records::AcmeState;
+use tollgate_raft::meta::{Precondition, RecordWrite, VALUE_BYTES_MAX};
+use tollgate_raft::node::WriteError;
+
+use super::Registry;
+use super::clients::expecting;
+use super::record_key::{self, RecordKind};
+use super::store::deletion;
+
+impl Registry {
+    /// The stored state, and its revision; zero if there is none.
+    pub fn acme_state(&self) -> (AcmeState, u64) {
+        let records = self.records();
+        let parts = records.with_prefix(RecordKind::Acme.prefix());
+        let encoded: Vec<u8> = parts.flat_map(|part| part.value().iter().copied()).collect();
+        let revision = records.get(&record_key::acme(0)).map_or(0, |first| first.revision());
+        (AcmeState::decode(&*encoded).unwrap_or_default(), revision)
+    }
+
+    /// Replaces the state of this revision; false if another write came first.
+    pub async fn write_acme(&self, state: &AcmeState, revision: u64) -> Result<bool, WriteError> {
+        let (encoded, records) = (state.encode_to_vec(), self.records());
+        // The first record exists even for an empty state, and guards the others.
+        let parts = encoded.chunks(VALUE_BYTES_MAX).chain(encoded.is_empty().then_some(&[][..]));
+        let mut writes: Vec<_> = (0..=u16::MAX)
+            .zip(parts)
+            .map(|(index, part)| RecordWrite {
+                key: record_key::acme(index),
+                value: Some(Bytes::copy_from_slice(part)),
+                precondition: if index == 0 { expecting(revision) } else { Precondition::Any },
+            })
+            .collect();
+        let surplus = records.with_prefix(RecordKind::Acme.prefix()).skip(writes.len());
+        writes.extend(surplus.map(|part| deletion(part.key())));
+        self.try_write(writes).await
+    }
+
+    /// Subscribes to the state: that of the records, or what a standalone edge gets from its node.
+    pub fn watch_acme(&self) -> watch::Receiver<Arc<AcmeState>> {
+        self.acme.subscribe()
+    }
+
+    /// Tells the subscribers if the stored state has changed.
+    pub fn publish_acme(&self) {
+        if self.index.count(RecordKind::Acme) > 0 {
+            self.set_acme(self.acme_state().0);
+        }
+    }
+
+    /// The state as one record for standalone edges, which need no account.
+    pub fn acme_record(&self) -> Option<(Bytes, Bytes)> {
+        let (state, revision) = self.acme_state();
+        let value = AcmeState { account: None, ..state }.encode_to_vec();
+        (revision > 0).then(|| (Bytes::from_static(RecordKind::Acme.prefix()), value.into()))
+    }
+
+    /// Takes a record from a node, if it is that of [`Self::acme_record`].
+    pub fn receive_acme(&self, key: &[u8], value: &[u8]) {
+        if key == RecordKind::Acme.prefix()
+            && let Ok(state) = AcmeState::decode(value)
+        {
+            self.set_acme(state);
+        }
+    }
+
+    fn set_acme(&self, state: AcmeState) {
+        if **self.acme.borrow() != state {
+            self.acme.send_replace(Arc::new(state));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tollgate_core::time::ManualClock;
+    use tollgate_proto::records::AcmeCertificate;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn state_spans_records_and_swaps_whole() {
+        let registry = Registry::in_memory(Arc::new(ManualClock::default()));
+        for bytes in [10_000, 10, 5_000] {
+            let certificate = AcmeCertificate { chain: vec![vec![7; bytes]], ..Default::default() };
+            let state = AcmeState { certificate: Some(certificate), ..AcmeState::default() };
+            let (_, revision) = registry.acme_state();
+            assert_eq!(registry.write_acme(&state, revision).await, Ok(true));
+            assert_eq!(registry.write_acme(&AcmeState::default(), revision).await, Ok(false));
+            assert_eq!(registry.acme_state().0, state);
+        }
+    }
+}

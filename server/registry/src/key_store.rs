@@ -1,0 +1,51 @@
+//! Looks API keys up for requests.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tollgate_auth::{ApiKeyStore, CachedKey, SecretHash};
+use tollgate_core::time::Monotonic;
+
+use super::record_key::{self, RecordKind};
+use super::{NEVER, RecordCache, Registry};
+
+impl ApiKeyStore for Registry {
+    fn now(&self) -> Monotonic {
+        self.clock.monotonic()
+    }
+
+    fn find(&self, id: &str) -> Option<Arc<CachedKey>> {
+        self.key_cache.read(id, &self.find_record(&record_key::api_key(id))?)
+    }
+
+    fn cache(&self, id: &str) {
+        self.key_cache.remember(id, || self.find_record(&record_key::api_key(id)));
+    }
+
+    fn find_imported(&self, sealed: &SecretHash) -> Option<Arc<CachedKey>> {
+        let record = self.find_record(&record_key::imported(sealed))?;
+        self.find(std::str::from_utf8(record.value()).ok()?)
+    }
+
+    fn has_imported(&self) -> bool {
+        self.may_have(RecordKind::Imported)
+    }
+
+    fn lacks_records(&self) -> bool {
+        RecordCache::has_missed()
+    }
+
+    fn age(&self, now: Monotonic) -> Option<Duration> {
+        match self.synced_at.load(Ordering::Relaxed) {
+            NEVER => None,
+            at => Some(now.since(Monotonic::from_nanos(at - 1))),
+        }
+    }
+
+    fn is_older_than(&self, max: Option<Duration>, now: Monotonic) -> bool {
+        let max = self.record_cache.as_ref().map_or(max, |cache| cache.staleness_max);
+        let is_old = |max| self.age(now).is_none_or(|age| age > max);
+        self.is_removed() || max.is_some_and(is_old)
+    }
+}
