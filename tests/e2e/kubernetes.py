@@ -35,13 +35,14 @@ from support import (
 
 DEFAULT_IMAGE = "tollgate:0.1.0"
 
-# Prints the status of one request. The arguments are a URL, a CA's file, an API key and a body.
+# Prints the status of one request. The arguments are a URL, a CA's file, a credential and a body.
 REQUEST = """
 import ssl, sys, urllib.error, urllib.request as request
 url, ca, key, body = sys.argv[1:]
 context = ssl.create_default_context(cafile=ca) if ca else None
 try:
-    call = request.Request(url, body.encode() or None, {"x-api-key": key})
+    headers = {"authorization": f"Bearer {key}"} if key.startswith("eyJ") else {"x-api-key": key}
+    call = request.Request(url, body.encode() or None, headers)
     print(request.urlopen(call, context=context, timeout=5).status)
 except urllib.error.HTTPError as error:
     print(error.code)
@@ -179,6 +180,32 @@ def use_single_node_and_agent(image: str) -> None:
         release.helm("test")
 
 
+def authenticate_pods(image: str) -> None:
+    page = (ROOT / "docs/kubernetes.md").read_text().partition("## Authenticate pods")[2]
+    values, commands, volume, *_ = re.findall(r"^```\w+\n(.*?)^```", page, re.DOTALL | re.MULTILINE)
+    with namespace("tollgate-e2e-pods") as release, ExitStack() as stack:
+        stack.callback(attempt, ["kubectl", "delete", "clusterrolebinding", "public-jwks"])
+        printed = run_script(commands.replace("$ ", "").splitlines())
+        issuer = json.JSONDecoder().raw_decode(printed)[0]["issuer"]
+        file = stack.enter_context(tempfile.NamedTemporaryFile("w"))
+        file.write(re.sub(r"issuer: .*", f"issuer: {issuer}", values).replace("1000", "2"))
+        file.flush()
+        release.helm("install", f"-f{file.name}", *image_values(image))
+        release.wait_rollout("deployment/tollgate-edge")
+        start_client(release)
+        mount = "[{name: client, volumeMounts: [{name: tollgate-token, mountPath: /token}]}]"
+        pod = f"{{containers: {mount}, volumes: [{{{', '.join(volume.splitlines())}}}]}}"
+        release.kubectl("patch", "deployment/client", "-p", f"spec: {{template: {{spec: {pod}}}}}")
+        release.wait_rollout("deployment/client")
+        own = release.kubectl("exec", "deployment/client", "--", "cat", "/token/token")
+        release.kubectl("create", "serviceaccount", "other")
+        other = release.kubectl("create", "token", "other", "--audience", "tollgate")
+        default = release.kubectl("create", "token", "other")
+        tokens = [own, own, own, other, default]
+        statuses = [request(release, "http://tollgate-edge/", it.strip()) for it in tokens]
+        expect(statuses == [200, 200, 429, 200, 401], f"the statuses are {statuses}")
+
+
 def restore_snapshot(image: str) -> None:
     *_, backup, restore = console_blocks(ROOT / "docs/kubernetes.md")
     with namespace("tollgate") as release:
@@ -233,6 +260,7 @@ def main() -> None:
             "notes": lambda: follow_notes(args.image),
             "tls": lambda: use_tls(args.image),
             "single": lambda: use_single_node_and_agent(args.image),
+            "pods": lambda: authenticate_pods(args.image),
             "restore": lambda: restore_snapshot(args.image),
             "kustomize": lambda: use_kustomize(args.image),
             "restarts": lambda: loaded().restart(args.restarts),

@@ -1,4 +1,4 @@
-//! Third-party proxies that use forward auth: nginx, Traefik, Caddy.
+//! Third-party proxies that use forward auth: nginx, Traefik, Caddy, HAProxy.
 //!
 //! `cargo xtask test` finds them; a machine without one skips its test by name.
 
@@ -33,6 +33,8 @@ pub enum Kind {
     Traefik,
     /// Caddy.
     Caddy,
+    /// HAProxy.
+    HaProxy,
 }
 
 impl Kind {

@@ -1,4 +1,4 @@
-//! nginx, Traefik and Caddy each protect an upstream through Tollgate's forward auth.
+//! nginx, Traefik, Caddy and HAProxy each protect an upstream through Tollgate's forward auth.
 //!
 //! `identity_headers.rs` has what they let through of a client's headers.
 
@@ -10,7 +10,7 @@ use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::upstream::Upstream;
 
 use crate::auth::fixture::{node, single_header};
-use crate::auth::proxy_configs::{ConfigureFn, ProxyAddresses, caddy, nginx, traefik};
+use crate::auth::proxy_configs::{ConfigureFn, ProxyAddresses, caddy, haproxy, nginx, traefik};
 
 /// Protects an upstream and sends requests as each kind of client.
 async fn expect_protected(name: &str, kind: Kind, arrange: ConfigureFn) -> anyhow::Result<()> {
@@ -54,6 +54,10 @@ async fn expect_protected(name: &str, kind: Kind, arrange: ConfigureFn) -> anyho
         let response = proxy.get(path, headers).await?;
         ensure!(response.status == status, "{kind:?} {path}: not {status} but {response:?}");
     }
+    for count in 85..105 {
+        let response = proxy.get("/orders/7", &vec![("x-many", "1"); count]).await?;
+        ensure!(response.status.as_u16() >= 400, "{kind:?} {count} headers: {response:?}");
+    }
     // Path traversal: some proxies normalize it first, and none lets it pass.
     for path in ["/open/../closed", "/open/%2e%2e/closed", "/open/..%2fclosed", "//closed"] {
         let response = proxy.get(path, &[("authorization", &ann)]).await?;
@@ -71,8 +75,17 @@ async fn nginx_protects_an_upstream() -> anyhow::Result<()> {
 /// nginx accepts only 401 and 403, yet still reports a spent limit.
 #[tokio::test]
 async fn nginx_sends_retry_after() -> anyhow::Result<()> {
-    let name = "auth::forward_auth::nginx_sends_retry_after";
-    let Some(program) = Kind::Nginx.or_skip(name) else { return Ok(()) };
+    expect_limited("auth::forward_auth::nginx_sends_retry_after", Kind::Nginx, nginx).await
+}
+
+#[tokio::test]
+async fn haproxy_sends_retry_after() -> anyhow::Result<()> {
+    expect_limited("auth::forward_auth::haproxy_sends_retry_after", Kind::HaProxy, haproxy).await
+}
+
+/// Spends a limit, and then stops the node.
+async fn expect_limited(name: &str, kind: Kind, arrange: ConfigureFn) -> anyhow::Result<()> {
+    let Some(program) = kind.or_skip(name) else { return Ok(()) };
     let sections = "
 limits: {few: {by: [ip], limit: 2, window: 365d}}
 routes:
@@ -80,11 +93,11 @@ routes:
   - {id: open, match: {path: /open/*}, auth: none}
 ";
     let node = Tollgate::builder().http("forward_auth: {proxies: [127.0.0.1]}").sections(sections);
-    let node = node.start().await?;
+    let mut node = node.start().await?;
     let upstream = Upstream::start().await?;
     let (tollgate, behind) = (node.http_addr(), upstream.address());
     let proxy = Proxy::start(&program, |dir, proxy| {
-        nginx(dir, ProxyAddresses { proxy, tollgate, upstream: behind })
+        arrange(dir, ProxyAddresses { proxy, tollgate, upstream: behind })
     });
     let proxy = proxy.await?;
     for status in [200, 200, 429] {
@@ -94,10 +107,11 @@ routes:
         ensure!(response.headers.contains_key("x-should-retry") == (status == 429), "{response:?}");
     }
     let response = proxy.get("/nowhere", &[]).await?;
-    ensure!(
-        response.status == 403 && !response.headers.contains_key("retry-after"),
-        "{response:?}"
-    );
+    assert_eq!(response.status, if kind == Kind::Nginx { 403 } else { 404 });
+    ensure!(!response.headers.contains_key("retry-after"), "{response:?}");
+    node.kill()?;
+    let response = proxy.get("/open/x", &[]).await?;
+    ensure!(response.status.is_server_error(), "{response:?}");
     Ok(())
 }
 
@@ -110,4 +124,10 @@ async fn traefik_protects_an_upstream() -> anyhow::Result<()> {
 #[tokio::test]
 async fn caddy_protects_an_upstream() -> anyhow::Result<()> {
     expect_protected("auth::forward_auth::caddy_protects_an_upstream", Kind::Caddy, caddy).await
+}
+
+#[tokio::test]
+async fn haproxy_protects_an_upstream() -> anyhow::Result<()> {
+    let name = "auth::forward_auth::haproxy_protects_an_upstream";
+    expect_protected(name, Kind::HaProxy, haproxy).await
 }

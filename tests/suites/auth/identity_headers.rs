@@ -8,6 +8,7 @@ use anyhow::{Context as _, ensure};
 use http::request::Parts;
 use serde_json::{Value, json};
 use tollgate_tests::envoy::{self, Envoy};
+use tollgate_tests::http::get;
 use tollgate_tests::issuer::{AUDIENCE, ISSUER, Issuer};
 use tollgate_tests::proxy::{self, Kind, Proxy};
 use tollgate_tests::tollgate::Tollgate;
@@ -304,8 +305,7 @@ async fn envoy_over_http_keeps_upstreams_safe() -> anyhow::Result<()> {
 async fn the_edge_keeps_upstreams_safe() -> anyhow::Result<()> {
     let fixture = Fixture::start("").await?;
     let address = fixture.node.edge_addr()?;
-    let front = FrontProxy { address, forged: 200, in_query: 200, forwards: true };
-    fixture.check_all(front).await
+    fixture.check_all(FrontProxy { address, forged: 200, in_query: 200, forwards: true }).await
 }
 
 /// The nginx recipe removes credentials itself, whatever their provider says.
@@ -324,14 +324,24 @@ async fn nginx_keeps_upstreams_safe() -> anyhow::Result<()> {
     Ok(())
 }
 
-#[tokio::test]
-async fn traefik_keeps_upstreams_safe() -> anyhow::Result<()> {
-    let name = "auth::identity_headers::traefik_keeps_upstreams_safe";
-    let Some(program) = Kind::Traefik.or_skip(name) else { return Ok(()) };
+async fn check_proxy(name: &str, kind: Kind, arrange: ConfigureFn) -> anyhow::Result<()> {
+    let Some(program) = kind.or_skip(&format!("auth::identity_headers::{name}")) else {
+        return Ok(());
+    };
     let fixture = Fixture::start("").await?;
-    let proxy = fixture.start_proxy(&program, proxy_configs::traefik).await?;
+    let proxy = fixture.start_proxy(&program, arrange).await?;
     let address = proxy.address();
     fixture.check_all(FrontProxy { address, forged: 400, in_query: 400, forwards: true }).await
+}
+
+#[tokio::test]
+async fn traefik_keeps_upstreams_safe() -> anyhow::Result<()> {
+    check_proxy("traefik_keeps_upstreams_safe", Kind::Traefik, proxy_configs::traefik).await
+}
+
+#[tokio::test]
+async fn haproxy_keeps_upstreams_safe() -> anyhow::Result<()> {
+    check_proxy("haproxy_keeps_upstreams_safe", Kind::HaProxy, proxy_configs::haproxy).await
 }
 
 /// The older Caddy keeps headers that the response lacks, so the docs require a newer one; forging
@@ -367,8 +377,7 @@ async fn a_refused_header_is_named() -> anyhow::Result<()> {
             ("x_user_id", "root"),
         ];
         for path in ["/auth/forward", "/auth/nginx"] {
-            let response =
-                tollgate_tests::http::get(fixture.node.http_addr(), path, &headers).await?;
+            let response = get(fixture.node.http_addr(), path, &headers).await?;
             let reported = response
                 .header("x-tollgate-status")
                 .map_or(response.status.as_u16(), |reported| reported.parse().unwrap_or_default());

@@ -21,7 +21,7 @@ pub(crate) struct ProxyAddresses {
 pub(crate) type ConfigureFn = fn(&TempDir, ProxyAddresses) -> anyhow::Result<Vec<String>>;
 
 /// The example in the document that has this text, with each `from` in it replaced by its `to`.
-fn doc_example(part: &str, changes: &[(&str, &str)]) -> anyhow::Result<String> {
+pub(super) fn doc_example(part: &str, changes: &[(&str, &str)]) -> anyhow::Result<String> {
     let blocks = DOCUMENT.split("```").skip(1).step_by(2);
     let block = blocks.filter(|block| block.contains(part)).collect::<Vec<_>>();
     let [block] = &*block else { anyhow::bail!("{} examples have `{part}`", block.len()) };
@@ -114,6 +114,23 @@ http://:{port} {{
     );
     let config = file(dir, "Caddyfile", &text)?;
     Ok(["run", "--adapter", "caddyfile", "--config", &config].map(Into::into).into())
+}
+
+pub(crate) fn haproxy(dir: &TempDir, at: ProxyAddresses) -> anyhow::Result<Vec<String>> {
+    let [proxy, tollgate, upstream] = [at.proxy, at.tollgate, at.upstream].map(|it| it.to_string());
+    // Tests share the abstract namespace.
+    let socket = ("abns@tollgate", &*format!("abns@tollgate-{}", at.proxy.port()));
+    let changes = [socket, ("\"x-api-key\"", "\"x-api-key\", \"x-auth-token\"")];
+    let script = file(dir, "tollgate.lua", &doc_example("core.register_action", &changes)?)?;
+    let changes = [
+        socket,
+        ("/etc/haproxy/tollgate.lua", &script),
+        ("bind :80", &format!("bind {proxy}")),
+        ("tollgate:8080", &tollgate),
+        ("api:3000", &upstream),
+    ];
+    let config = file(dir, "haproxy.cfg", &doc_example("lua-load", &changes)?)?;
+    Ok(vec!["-db".into(), "-f".into(), config])
 }
 
 /// Envoy's bootstrap with the gRPC ext_authz filter, or those for HTTP.
