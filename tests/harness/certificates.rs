@@ -11,12 +11,14 @@ pub use rcgen::SanType;
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd,
 };
+use rustls::client::WantsClientCert;
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
+use rustls::{ClientConfig, ConfigBuilder, RootCertStore, ServerConfig};
 use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::issuer;
 
@@ -136,12 +138,7 @@ impl TestCa {
         client: Option<&IssuedCert>,
         protocols: &[&[u8]],
     ) -> anyhow::Result<TlsStream<TcpStream>> {
-        let mut roots = RootCertStore::empty();
-        roots.add(self.issuer.der().clone())?;
-        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-        let builder = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()?
-            .with_root_certificates(roots);
+        let builder = client_trusting(self.issuer.der().clone())?;
         let mut config = match client {
             None => builder.with_no_client_auth(),
             Some(client) => {
@@ -151,17 +148,59 @@ impl TestCa {
         };
         config.enable_sni = false;
         config.alpn_protocols = protocols.iter().map(|name| name.to_vec()).collect();
-        let name = ServerName::try_from(name.to_owned())?;
-        let handshake = async {
-            let stream = TcpStream::connect(address).await?;
-            TlsConnector::from(Arc::new(config)).connect(name, stream).await
-        };
-        let handshake = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await;
-        Ok(handshake.context("no handshake in time")??)
+        handshake(config, address, name).await
     }
 }
 
+/// Connects with SNI to a server whose certificate comes from the PEM `root`.
+///
+/// # Errors
+/// When there is no handshake in time, or the certificate is not valid for `name`.
+pub async fn connect_trusting(
+    root: &str,
+    address: SocketAddr,
+    name: &str,
+) -> anyhow::Result<TlsStream<TcpStream>> {
+    let builder = client_trusting(CertificateDer::from_pem_slice(root.as_bytes())?)?;
+    handshake(builder.with_no_client_auth(), address, name).await
+}
+
+fn provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::aws_lc_rs::default_provider())
+}
+
+fn client_trusting(
+    root: CertificateDer<'_>,
+) -> anyhow::Result<ConfigBuilder<ClientConfig, WantsClientCert>> {
+    let mut roots = RootCertStore::empty();
+    roots.add(root)?;
+    let builder = ClientConfig::builder_with_provider(provider());
+    Ok(builder.with_safe_default_protocol_versions()?.with_root_certificates(roots))
+}
+
+async fn handshake(
+    config: ClientConfig,
+    address: SocketAddr,
+    name: &str,
+) -> anyhow::Result<TlsStream<TcpStream>> {
+    let name = ServerName::try_from(name.to_owned())?;
+    let handshake = async {
+        let stream = TcpStream::connect(address).await?;
+        TlsConnector::from(Arc::new(config)).connect(name, stream).await
+    };
+    let handshake = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await;
+    Ok(handshake.context("no handshake in time")??)
+}
+
 impl IssuedCert {
+    /// Accepts connections with this certificate.
+    pub(crate) fn acceptor(&self) -> anyhow::Result<TlsAcceptor> {
+        let key = PrivateKeyDer::from_pem_slice(self.key.as_bytes())?;
+        let builder = ServerConfig::builder_with_provider(provider());
+        let builder = builder.with_safe_default_protocol_versions()?.with_no_client_auth();
+        Ok(Arc::new(builder.with_single_cert(vec![self.der.clone()], key)?).into())
+    }
+
     /// Whether this is the presented certificate.
     #[must_use]
     pub fn matches_der(&self, presented: &[u8]) -> bool {

@@ -30,6 +30,7 @@ mod node_builder;
 mod node_config;
 pub mod otlp;
 pub mod output_capture;
+pub mod pebble;
 pub mod printed;
 pub mod process;
 pub mod proxy;

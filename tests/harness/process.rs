@@ -3,6 +3,7 @@
 //! It is signalled and killed by its own pid only, and is reaped here and nowhere else, so the pid
 //! cannot have passed to a stranger. It knows nothing of what it runs.
 
+use std::net::{Ipv4Addr, SocketAddr};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
@@ -106,6 +107,21 @@ impl Process {
             .context("cannot run sh")?;
         ensure!(status.success(), "kill -s {} {}: {status}", signal.name(), self.pid());
         Ok(())
+    }
+
+    /// The loopback address of a server that prints its port as a line.
+    ///
+    /// # Errors
+    /// When it prints none in time.
+    pub async fn wait_port(&mut self, bound: Duration) -> anyhow::Result<SocketAddr> {
+        wait::until("a server's port", bound, async || {
+            match self.stdout().all().iter().find_map(|line| line.parse().ok()) {
+                Some(port) => Probe::Ready(SocketAddr::from((Ipv4Addr::LOCALHOST, port))),
+                None if matches!(self.exited(), Ok(None)) => Probe::NotYet(self.log_tail()),
+                None => Probe::Never(self.log_tail()),
+            }
+        })
+        .await
     }
 
     /// Waits for the end, at most for `bound`.

@@ -13,7 +13,7 @@ use crate::workspace::Workspace;
 use crate::{chart, process, setup, test_tools};
 
 const DASHBOARD: &str = "server/admin/dashboard";
-const BROWSER_TESTS: &str = "tests/browser";
+const TESTS_LINT: [&str; 5] = ["--config", "browser/eslint.config.cjs", "--max-warnings", "0", "."];
 const TYPED_PYTHON: &str = "tests/e2e";
 
 const ESLINT: &str = "eslint/bin/eslint.js";
@@ -50,10 +50,10 @@ pub(crate) fn run_ci(workspace: &Workspace) -> Result<Option<String>> {
         Ok(modules) => modules,
         Err(error) => return Ok(Some(format!("ESLint and tsc cannot be installed: {error:#}"))),
     };
-    let (dashboard, tests) = (workspace.root.join(DASHBOARD), workspace.root.join(BROWSER_TESTS));
+    let (dashboard, tests) = (workspace.root.join(DASHBOARD), workspace.root.join("tests"));
     let results = [
         process::run(node(&modules, ESLINT, &dashboard).args(["--max-warnings", "0", "."])),
-        process::run(node(&modules, ESLINT, &tests).args(["--max-warnings", "0", "."])),
+        process::run(node(&modules, ESLINT, &tests).args(TESTS_LINT)),
         process::run(node(&modules, TSC, &dashboard).args(["--project", "."])),
     ];
     results.into_iter().collect::<Result<()>>().map(|()| None)

@@ -1,10 +1,11 @@
 //! Finds the programs that the tests run, and names each in a variable.
 //!
-//! A program comes from its variable, else from `PATH`, else from PyPI, npm, Debian or conda-forge
-//! into the target folder. A test whose program is missing is skipped by name.
+//! A program comes from its variable, else from `PATH`, else from PyPI, npm, Debian, conda-forge
+//! or Go's modules into the target folder. A test whose program is missing is skipped by name.
 
 use std::ffi::OsString;
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Mutex;
@@ -14,14 +15,20 @@ use anyhow::{Context as _, Result, ensure};
 use crate::workspace::Workspace;
 use crate::{process, setup};
 
-/// These packages drive the browser, check accessibility in it, and serve as an upstream.
-const NODE_PACKAGES: [&str; 3] = ["playwright-core@1.66.1", "axe-core@4.14.1", "express@5.3.0"];
+/// These packages drive the browser, check accessibility in it, and serve as an upstream and an
+/// issuer.
+const NODE_PACKAGES: [&str; 4] =
+    ["playwright-core@1.66.1", "axe-core@4.14.1", "express@5.3.0", "oidc-provider@9.16.1"];
 
 /// These packages check the dashboard's JavaScript. ESLint 10 has dependencies that need Node 22.
 const LINT_PACKAGES: [&str; 4] =
     ["eslint@9.39.5", "@eslint/js@9.39.5", "globals@17.15.1", "typescript@5.9.3"];
 
 const HELM: &str = "kubernetes-helm=4.2";
+const OAUTH2_PROXY: &str = "oauth2-proxy=7.15";
+
+/// Debian's Pebble has no renewal information.
+const PEBBLE: &str = "github.com/letsencrypt/pebble/v2/cmd/...@v2.10.3";
 
 const BROWSERS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
 
@@ -76,6 +83,7 @@ type Variable = (&'static str, OsString);
 pub(crate) fn variables(workspace: &Workspace) -> Result<Vec<Variable>> {
     let tools = workspace.target.join("tools");
     let debian = |name| on_path(name).or_else(|_| unpack_prometheus(&tools, name));
+    let conda = |name, package| on_path(name).or_else(|_| conda(workspace, name, package));
     let browser = || BROWSERS.into_iter().find_map(|name| on_path(name).ok());
     let found = [
         setup::given("TOLLGATE_VECTORS")?.map(|path| ("TOLLGATE_VECTORS", path.into())),
@@ -85,7 +93,10 @@ pub(crate) fn variables(workspace: &Workspace) -> Result<Vec<Variable>> {
         find("TOLLGATE_OLDER_CADDY", || setup::wheel(workspace, OLDER_CADDY, "bin/caddy")),
         find("TOLLGATE_CHROMIUM", || browser().context("chromium is not on PATH")),
         find("TOLLGATE_HELM", || helm(workspace)),
+        find("TOLLGATE_HAPROXY", || on_path("haproxy").or_else(|_| unpack_haproxy(&tools))),
+        find("TOLLGATE_OAUTH2_PROXY", || conda("oauth2-proxy", OAUTH2_PROXY)),
         find("TOLLGATE_GO", || on_path("go")),
+        find("TOLLGATE_PEBBLE", || pebble(&tools.join("pebble"))),
         find("TOLLGATE_NODE_MODULES", || node_modules(&tools.join("browser"), &NODE_PACKAGES)),
         find("TOLLGATE_PROMETHEUS", || debian("prometheus")),
         find("TOLLGATE_PROMTOOL", || debian("promtool")),
@@ -101,20 +112,33 @@ pub(crate) fn lint_modules(workspace: &Workspace) -> Result<PathBuf> {
 
 /// Helm, from its variable, `PATH` or conda-forge.
 pub(crate) fn helm(workspace: &Workspace) -> Result<PathBuf> {
-    // Two stages of CI need it at the same time.
-    static INSTALLING: Mutex<()> = Mutex::new(());
     if let Some(helm) = setup::given("TOLLGATE_HELM")?.or_else(|| on_path("helm").ok()) {
         return Ok(helm);
     }
-    let (_guard, dir) = (INSTALLING.lock(), workspace.target.join("tools").join("helm"));
-    setup::install_once(&dir.join("installed.txt"), &[HELM], || {
+    conda(workspace, "helm", HELM)
+}
+
+/// The program `name` of a package from conda-forge.
+fn conda(workspace: &Workspace, name: &str, package: &str) -> Result<PathBuf> {
+    // Two stages of CI need Helm at the same time.
+    static INSTALLING: Mutex<()> = Mutex::new(());
+    let (_guard, dir) = (INSTALLING.lock(), workspace.target.join("tools").join(name));
+    setup::install_once(&dir.join("installed.txt"), &[package], || {
         let _ = fs::remove_dir_all(&dir);
         let mut create = Command::new("micromamba");
-        create.args(["create", "-q", "-y", "--override-channels", "-c", "conda-forge", HELM, "-p"]);
-        process::run(create.arg(&dir))
+        create.args(["create", "-q", "-y", "--override-channels", "-c", "conda-forge", package]);
+        process::run(create.arg("-p").arg(&dir))
     })
-    .context("helm is not on PATH, and micromamba cannot install it")?;
-    Ok(dir.join("bin/helm"))
+    .with_context(|| format!("{name} is not on PATH, and micromamba cannot install it"))?;
+    Ok(dir.join("bin").join(name))
+}
+
+/// The folder that has Pebble and its DNS server.
+fn pebble(dir: &Path) -> Result<PathBuf> {
+    setup::install_once(&dir.join("installed.txt"), &[PEBBLE], || {
+        process::run(Command::new("go").args(["install", PEBBLE]).env("GOBIN", dir))
+    })?;
+    Ok(dir.to_owned())
 }
 
 /// The variable of one of [`PROXIES`].
@@ -169,22 +193,43 @@ fn node_modules(dir: &Path, packages: &[&str]) -> Result<PathBuf> {
     Ok(dir.join("node_modules"))
 }
 
-/// A program of Debian's package, which is unpacked: installing it would start a service.
 fn unpack_prometheus(tools: &Path, name: &str) -> Result<PathBuf> {
-    let dir = tools.join("prometheus");
+    let program = unpack(tools, &["prometheus"])?.join("usr/bin").join(name);
+    ensure!(program.is_file(), "the package prometheus does not have it");
+    Ok(program)
+}
+
+/// A script that runs Debian's HAProxy with the libraries that a small system lacks.
+fn unpack_haproxy(tools: &Path) -> Result<PathBuf> {
+    let dir =
+        unpack(tools, &["haproxy", "liblua5.3-0", "libopentracing-c-wrapper0", "libopentracing1"])?;
+    let script = dir.join("haproxy");
+    let text = "#!/bin/sh\nat=${0%/*}\n\
+        LD_LIBRARY_PATH=$at/usr/lib/$(uname -m)-linux-gnu exec \"$at/usr/sbin/haproxy\" \"$@\"\n";
+    if !script.exists() {
+        fs::write(&script, text)?;
+        fs::set_permissions(&script, fs::Permissions::from_mode(0o755))?;
+    }
+    process::output(Command::new(&script).arg("-v"))?;
+    Ok(script)
+}
+
+/// The folder with the files of Debian's packages. Installing them would start a service.
+fn unpack(tools: &Path, packages: &[&str]) -> Result<PathBuf> {
+    let dir = tools.join(packages[0]);
     if !dir.exists() {
         fs::create_dir_all(tools)?;
         let staging = tempfile::tempdir_in(tools)?;
         let mut download = Command::new("apt-get");
-        process::run(download.args(["download", "-qq", "prometheus"]).current_dir(&staging))?;
-        let package = fs::read_dir(&staging)?.next().context("apt-get left no package")??.path();
+        process::run(download.args(["download", "-qq"]).args(packages).current_dir(&staging))?;
         let unpacked = staging.path().join("root");
-        process::run(Command::new("dpkg-deb").arg("--extract").arg(package).arg(&unpacked))?;
+        for package in fs::read_dir(&staging)?.collect::<Result<Vec<_>, _>>()? {
+            let mut extract = Command::new("dpkg-deb");
+            process::run(extract.arg("--extract").arg(package.path()).arg(&unpacked))?;
+        }
         fs::rename(unpacked, &dir)?;
     }
-    let program = dir.join("usr/bin").join(name);
-    ensure!(program.is_file(), "the package prometheus does not have it");
-    Ok(program)
+    Ok(dir)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! Each server in `edit_evasion/` reports what it reads. Every request also goes to it directly, to
 //! prove that the server would have been misled without the edge.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -15,7 +15,6 @@ use tollgate_tests::http::{self, HttpResponse};
 use tollgate_tests::process::Process;
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::upstream::Upstream;
-use tollgate_tests::wait::{self, Probe};
 use tollgate_tests::{python, tool};
 
 /// Wait timeout, sized for a busy machine.
@@ -101,12 +100,8 @@ async fn send(address: SocketAddr, attempt: &Attempt) -> anyhow::Result<HttpResp
 /// Sends every attempt to the server that `command` starts. Those in `misleading` make it read
 /// `is_admin` if they arrive directly.
 async fn check_server(command: &mut Command, misleading: &[&str]) -> anyhow::Result<()> {
-    let server = Process::start("upstream", command)?;
-    let port = wait::until("the upstream's port", TIMEOUT, async || {
-        let port = server.stdout().all().first().and_then(|line| line.parse::<u16>().ok());
-        port.map_or_else(|| Probe::NotYet(server.log_tail()), Probe::Ready)
-    });
-    let upstream = SocketAddr::from((Ipv4Addr::LOCALHOST, port.await?));
+    let mut server = Process::start("upstream", command)?;
+    let upstream = server.wait_port(TIMEOUT).await?;
     let node = start_edge(upstream, "").await?;
     let read = |response: &HttpResponse| -> Value {
         serde_json::from_slice(&response.body).unwrap_or_default()

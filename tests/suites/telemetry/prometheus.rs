@@ -13,11 +13,13 @@ use tollgate_admin_api::query::encode;
 use tollgate_tests::ads::FakeAds;
 use tollgate_tests::certificates::TestCa;
 use tollgate_tests::held_port::HeldPort;
+use tollgate_tests::pebble::Pebble;
 use tollgate_tests::process::Process;
 use tollgate_tests::wait::{self, Probe};
 use tollgate_tests::{http, rls, tool};
 
 use crate::config::xds_node;
+use crate::edge::acme;
 use crate::telemetry::observed_cluster::ObservedCluster;
 use crate::yaml;
 
@@ -148,18 +150,21 @@ async fn send_traffic(observed: &ObservedCluster, round: u32) -> anyhow::Result<
 #[tokio::test]
 async fn every_expression_returns_live_data() -> anyhow::Result<()> {
     let name = "telemetry::prometheus::every_expression_returns_live_data";
-    let tools =
-        ["TOLLGATE_PROMETHEUS", "TOLLGATE_PROMTOOL"].map(|variable| tool::or_skip(name, variable));
-    let [Some(binary), Some(promtool)] = tools else { return Ok(()) };
+    let tools = ["TOLLGATE_PROMETHEUS", "TOLLGATE_PROMTOOL", "TOLLGATE_PEBBLE"]
+        .map(|variable| tool::or_skip(name, variable));
+    let [Some(binary), Some(promtool), Some(pebble)] = tools else { return Ok(()) };
     let observed = ObservedCluster::start(Some(&TestCa::new()?)).await?;
     observed.cluster.nodes()[0].run_json(&["canary", "start", "orders-2"])?;
     // Only a single node with xDS has the metrics of both.
     let ads = FakeAds::start("1", Vec::new(), None)?;
     let single = xds_node::XdsNode::start(&ads, &[]).await?;
+    let pebble = Pebble::start(&pebble, 86_400 * 90, json!({})).await?;
+    let https = acme::node(&pebble, &["api.example.test"], "").await?;
     let members: Vec<_> =
         observed.cluster.nodes().iter().map(|node| node.addresses().admin).collect();
     let job = |name, targets: &[SocketAddr]| json!({"job_name": name, "static_configs": [{"targets": targets}]});
-    let jobs = json!([job("cluster", &members), job("single", &[single.admin])]);
+    let jobs =
+        json!([job("cluster", &members), job("single", &[single.admin, https.admin_addr()])]);
     let (dir, port) = (tempfile::tempdir()?, HeldPort::any()?);
     let address = port.address()?;
     let prometheus = start_prometheus(&binary, dir.path(), address, &jobs)?;
