@@ -11,6 +11,7 @@ pub(crate) mod bare_hyper;
 mod holds;
 mod idle;
 mod load;
+mod mirror;
 mod nodes;
 pub(crate) mod origin;
 mod other_proxies;
@@ -44,6 +45,9 @@ pub(crate) struct Arguments {
     /// Compares a concurrency limit with a rate, and a scanned event stream with a forwarded one.
     #[arg(long, conflicts_with = "against")]
     holds: bool,
+    /// Compares routes whose mirror is dead, slow or healthy with a route that has none.
+    #[arg(long, conflicts_with_all = ["against", "holds"])]
+    mirror: bool,
 }
 
 #[derive(Debug, clap::Args)]
@@ -68,6 +72,9 @@ pub(crate) struct Options {
 pub(crate) async fn measure(arguments: &Arguments, report: &mut Report) -> anyhow::Result<()> {
     if arguments.holds {
         return holds::measure(&arguments.options, report).await;
+    }
+    if arguments.mirror {
+        return mirror::measure(&arguments.options, report).await;
     }
     if arguments.pair.against.is_some() {
         return paired::measure(arguments, report).await;

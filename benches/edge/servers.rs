@@ -178,7 +178,7 @@ pub(crate) async fn start(
 }
 
 /// A request as browsers and clients send it.
-fn request(path: &str, more: &str) -> Vec<u8> {
+pub(super) fn request(path: &str, more: &str) -> Vec<u8> {
     format!(
         "GET {path} HTTP/1.1\r\nhost: api.example.com\r\naccept: application/json\r\n\
          accept-encoding: gzip, deflate\r\nuser-agent: bench/1.0\r\n{more}\r\n"
