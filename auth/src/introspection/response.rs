@@ -45,9 +45,12 @@ impl ActiveToken {
         claims.retain(|_, value| !value.is_null());
         check_type(&claims, settings)?;
         claims.entry("iss").or_insert_with(|| settings.issuer.as_str().into());
-        // A client among the audiences marks an ID token only if the issuer names no type.
+        // An ID token has only clients as its audiences, and some issuers call it `Bearer` too.
+        let is_other = |name: &Value| !settings.clients.iter().any(|client| *name == **client);
+        let has_api = claims.get("aud").and_then(Value::as_array);
+        let has_api = has_api.is_some_and(|all| all.iter().any(is_other));
         let is_typed = TYPE_MEMBERS.iter().any(|name| claims.contains_key(*name));
-        let is_unchecked = is_typed && settings.audiences.is_empty();
+        let is_unchecked = is_typed && has_api && settings.audiences.is_empty();
         let audience = is_unchecked.then(|| claims.remove_entry("aud")).flatten();
         let registered =
             RegisteredClaims::parse(&claims, settings).map_err(|error| match error {

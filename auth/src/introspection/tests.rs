@@ -139,15 +139,18 @@ fn only_our_access_tokens_are_accepted() {
 }
 
 #[test]
-fn own_audience_needs_a_stated_type() {
+fn own_audience_alone_marks_id_tokens() {
     let (audiences, clients) = (Default::default(), ["app".into()].into());
     let required = Default::default();
     let settings =
         jwt::Settings { audiences, clients, required, is_type_required: false, ..claims() };
-    for (kind, is_accepted) in [(json!("Bearer"), true), (json!("ID"), false), (json!(null), false)]
-    {
-        let members =
-            json!({"active": true, "aud": ["app"], "client_id": "app", "token_type": kind});
-        assert_eq!(ActiveToken::new(response(&members), &settings).is_ok(), is_accepted, "{kind}");
+    for (kind, audience, is_accepted) in [
+        (json!("Bearer"), json!(["app", "api"]), true),
+        (json!("Bearer"), json!(["app"]), false),
+        (json!("Bearer"), json!("app"), false),
+        (json!(null), json!(["app", "api"]), false),
+    ] {
+        let all = json!({"active": true, "aud": audience, "client_id": "app", "token_type": kind});
+        assert_eq!(ActiveToken::new(response(&all), &settings).is_ok(), is_accepted, "{all}");
     }
 }
