@@ -197,7 +197,8 @@ def authenticate_pods(image: str) -> None:
         pod = f"{{containers: {mount}, volumes: [{{{', '.join(volume.splitlines())}}}]}}"
         release.kubectl("patch", "deployment/client", "-p", f"spec: {{template: {{spec: {pod}}}}}")
         release.wait_rollout("deployment/client")
-        own = release.kubectl("exec", "deployment/client", "--", "cat", "/token/token")
+        read = ["python3", "-c", "print(open('/token/token').read())"]
+        own = release.kubectl("exec", "deployment/client", "--", *read)
         release.kubectl("create", "serviceaccount", "other")
         other = release.kubectl("create", "token", "other", "--audience", "tollgate")
         default = release.kubectl("create", "token", "other")
