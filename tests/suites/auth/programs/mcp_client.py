@@ -1,5 +1,7 @@
 """Prints the result of a tool. It knows only the MCP server's URL, which is the argument."""
 
+from __future__ import annotations
+
 import asyncio
 import sys
 
