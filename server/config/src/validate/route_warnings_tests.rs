@@ -131,6 +131,13 @@ upstreams: {n: {endpoints: ['127.0.0.1:2'], protocol: http2, timeout: 2s}}\n";
             format!("listeners: {{edge: {{address: ':1', {acme}}}}}"),
             "listeners.edge.tls.acme.challenges",
         ),
+        (
+            format!(
+                "listeners: {{edge: {{address: ':1', additional_addresses: [{{address: ':2', {}}}]}}}}",
+                acme.replace("challenges: [http-01]", "profile: '${env:PATH}'")
+            ),
+            "listeners.edge.additional_addresses[0].tls.acme.profile",
+        ),
         (nodes.to_owned() + &issuer("issuer: 'https://a.example'"), "upstreams.n.timeout"),
         (issuer("issuer: 'https://a.example/introspect'"), "providers.p.introspection.issuer"),
         (
