@@ -36,7 +36,7 @@ pub trait RequestObserver {
     fn on_mirror(&self, _route: &str, _result: MirrorResult) {}
 }
 
-/// What became of the copy of a request.
+/// The result of a mirrored request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MirrorResult {
     /// The mirror responded.

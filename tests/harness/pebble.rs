@@ -60,7 +60,7 @@ pub struct Pebble {
     _tasks: JoinSet<()>,
 }
 
-/// What stands between the clients and the CA.
+/// A reverse proxy before the CA.
 #[derive(Debug)]
 struct Relay {
     ca: SocketAddr,

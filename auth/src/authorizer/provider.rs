@@ -69,7 +69,7 @@ pub enum ProviderKind {
 pub(super) struct Peers<'a> {
     /// Its certificate providers declare the proxies that may report a bound token's certificate.
     pub(super) all: &'a [Provider],
-    /// Those that examine the same request.
+    /// The providers of the request's route.
     pub(super) of_route: &'a [&'a Provider],
 }
 

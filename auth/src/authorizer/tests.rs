@@ -54,20 +54,7 @@ fn optional(requirement: Requirement) -> Requirement {
 pub(super) fn rule(id: &str, access: RouteAccess) -> Rule {
     let user = Injection::new("x-user-id", HeaderSource::User, false).unwrap();
     let header_policy = HeaderPolicy::new(&ReservedHeaders::default(), vec![user]).unwrap();
-    Rule {
-        metadata_url: None,
-        id: id.into(),
-        access,
-        scopes: Vec::new(),
-        allow: Box::default(),
-        shadow: None,
-        header_policy,
-        limits: Box::default(),
-        fails_open: false,
-        shows_quotas: false,
-        first: Box::default(),
-        allow_from: Box::default(),
-    }
+    Rule { access, ..Rule::public(id.into(), header_policy) }
 }
 
 fn policy(text: &str) -> Option<Arc<crate::Policy>> {

@@ -34,7 +34,7 @@ pub struct Compression {
     pub bytes_min: u64,
 }
 
-/// What a request allows for its response.
+/// The result of content negotiation for one request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Negotiated {
     coding: Option<Coding>,

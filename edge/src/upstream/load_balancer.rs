@@ -218,7 +218,7 @@ impl Service {
     }
 }
 
-/// How far an endpoint's slow start must be for one request.
+/// The slow-start share that an endpoint needs to get one request.
 #[derive(Clone, Copy)]
 struct Warmth {
     length: Duration,

@@ -18,7 +18,7 @@ pub(crate) struct Failure {
     pub(crate) message: String,
 }
 
-/// What a failure leaves of the open order.
+/// The kind of a failure, which decides whether the open order continues.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum FailureKind {
     /// The order continues, so that no second certificate is issued for it.

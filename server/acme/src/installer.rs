@@ -28,7 +28,7 @@ pub(crate) struct Installer {
     /// The certificate in use. It stays if the state loses it.
     installed: Option<AcmeCertificate>,
     challenges: Vec<AcmeChallenge>,
-    /// Why a certificate is missing that the leader does not miss.
+    /// This process's own error: it cannot unseal the key, or nobody orders its hosts.
     error: Option<String>,
     /// Checks in a row that found a host without a certificate, an order or a failure.
     unordered_checks: u32,

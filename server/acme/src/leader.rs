@@ -20,6 +20,9 @@ const STEP_INTERVAL: Duration = Duration::from_millis(500);
 /// The longest step, however slow the CA is.
 const STEP_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
+/// The pause after a failed write. The step is repeated, which must not flood the CA.
+const STORE_RETRY_DELAY: Duration = Duration::from_secs(30);
+
 /// A leader with older records may have been deposed.
 const STALENESS_MAX: Duration = Duration::from_secs(2);
 
@@ -27,69 +30,56 @@ const STALENESS_MAX: Duration = Duration::from_secs(2);
 /// Encrypt's five certificates a week.
 const DISCARD_INTERVAL: u64 = 2 * 86_400;
 
-/// The leader's side.
-pub(crate) struct Leader<'a> {
-    context: &'a Context,
+/// Never returns.
+pub(crate) async fn run(context: &Context) {
+    let Context { decider, registry, .. } = context;
+    loop {
+        sleep(STEP_INTERVAL).await;
+        let is_current = registry.records_age().is_some_and(|age| age < STALENESS_MAX);
+        if !is_current || !decider.ledger().is_coordinator() {
+            continue;
+        }
+        let (state, revision) = registry.acme_state();
+        let Some(next) = next_state(context, &state).await.filter(|next| *next != state) else {
+            continue;
+        };
+        if let Err(error) = registry.write_acme(&next, revision).await {
+            let (failures, retry_in_seconds) = (0, STORE_RETRY_DELAY.as_secs());
+            log!(events::ACME_FAILED, %error, failures, retry_in_seconds, "cannot store the ACME state");
+            sleep(STORE_RETRY_DELAY).await;
+        }
+    }
 }
 
-impl<'a> Leader<'a> {
-    pub(crate) const fn new(context: &'a Context) -> Self {
-        Self { context }
-    }
-
-    /// Never returns.
-    pub(crate) async fn run(self) {
-        let Context { decider, registry, .. } = self.context;
-        loop {
-            sleep(STEP_INTERVAL).await;
-            let is_current = registry.records_age().is_some_and(|age| age < STALENESS_MAX);
-            if !is_current || !decider.ledger().is_coordinator() {
-                continue;
-            }
-            let (state, revision) = registry.acme_state();
-            let Some(next) = self.next_state(&state).await.filter(|next| *next != state) else {
-                continue;
-            };
-            if let Err(error) = registry.write_acme(&next, revision).await {
-                let (failures, retry_in_seconds) = (0, STEP_TIMEOUT.as_secs() / 20);
-                log!(events::ACME_FAILED, %error, failures, retry_in_seconds, "cannot store the ACME state");
-                // The step is repeated, which must not flood the CA.
-                sleep(Duration::from_secs(retry_in_seconds)).await;
-            }
+/// The state after the step that is due, if one is.
+async fn next_state(context: &Context, state: &AcmeState) -> Option<AcmeState> {
+    let ((acme, sealer), now) = (context.settings()?, context.now());
+    match reseal(state, &sealer) {
+        Ok(resealed) if resealed != *state => return Some(resealed),
+        Err(_) if now.abs_diff(state.discarded) > DISCARD_INTERVAL => {
+            log!(events::ACME_DISCARDED, "cannot unseal the stored ACME keys; starting over");
+            return Some(AcmeState { discarded: now, ..AcmeState::default() });
         }
+        // A step that needs a key reports it.
+        Ok(_) | Err(_) => {}
     }
-
-    /// The state after the step that is due, if one is.
-    async fn next_state(&self, state: &AcmeState) -> Option<AcmeState> {
-        let ((acme, sealer), now) = (self.context.settings()?, self.context.now());
-        match reseal(state, &sealer) {
-            Ok(resealed) if resealed != *state => return Some(resealed),
-            Err(_) if now.abs_diff(state.discarded) > DISCARD_INTERVAL => {
-                log!(events::ACME_DISCARDED, "cannot unseal the stored ACME keys; starting over");
-                return Some(AcmeState { discarded: now, ..AcmeState::default() });
-            }
-            // A step that needs a key reports it.
-            Ok(_) | Err(_) => {}
-        }
-        let step = next_step(state, &acme, now)?;
-        let ca = Ca { acme: &acme, sealer: &sealer, transport: Transport::new(&acme), now };
-        let failure = match timeout(STEP_TIMEOUT, take_step(&ca, step.clone(), state.clone())).await
-        {
-            Ok(Ok(next)) => return Some(next),
-            Ok(Err(failure)) => failure,
-            Err(_) => Failure::local("the CA did not respond in time"),
-        };
-        let (retry_after, now) = (ca.transport.take_retry_after(), self.context.now());
-        let next = after_failure(state.clone(), &acme, &step, failure, retry_after, now);
-        if let Some(failure) = &next.failure {
-            let (failures, retry_in_seconds) = (failure.count, failure.retry_at - now);
-            log!(
-                events::ACME_FAILED, error = %failure.error, failures, retry_in_seconds,
-                "cannot obtain the TLS certificate"
-            );
-        }
-        Some(next)
+    let step = next_step(state, &acme, now)?;
+    let ca = Ca { acme: &acme, sealer: &sealer, transport: Transport::new(&acme), now };
+    let failure = match timeout(STEP_TIMEOUT, take_step(&ca, step.clone(), state.clone())).await {
+        Ok(Ok(next)) => return Some(next),
+        Ok(Err(failure)) => failure,
+        Err(_) => Failure::local("the CA did not respond in time"),
+    };
+    let (retry_after, now) = (ca.transport.take_retry_after(), context.now());
+    let next = after_failure(state.clone(), &acme, &step, failure, retry_after, now);
+    if let Some(failure) = &next.failure {
+        let (failures, retry_in_seconds) = (failure.count, failure.retry_at - now);
+        log!(
+            events::ACME_FAILED, error = %failure.error, failures, retry_in_seconds,
+            "cannot obtain the TLS certificate"
+        );
     }
+    Some(next)
 }
 
 async fn take_step(ca: &Ca<'_>, step: Step, mut state: AcmeState) -> Result<AcmeState, Failure> {

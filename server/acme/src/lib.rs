@@ -28,7 +28,6 @@ use tollgate_registry::Registry;
 use tollgate_service::decide::Decider;
 
 use self::installer::Installer;
-use self::leader::Leader;
 use self::sealing::Sealer;
 
 /// One process's part in keeping the edge's certificate valid.
@@ -37,7 +36,7 @@ pub struct Certificates {
     installer: Installer,
 }
 
-/// What the leader and the installer read.
+/// The dependencies of the leader and the installer.
 struct Context {
     decider: Arc<Decider>,
     registry: Arc<Registry>,
@@ -83,7 +82,7 @@ impl Certificates {
 
     /// Keeps the certificate installed, and renews it while this node leads. Never returns.
     pub async fn run(mut self) {
-        tokio::join!(self.installer.run(&self.context), Leader::new(&self.context).run());
+        tokio::join!(self.installer.run(&self.context), leader::run(&self.context));
     }
 }
 

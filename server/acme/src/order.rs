@@ -26,7 +26,7 @@ const POLLING: RetryPolicy = RetryPolicy::new().timeout(Duration::from_secs(90))
 /// Reads of a refused order, a second apart, until all its hosts have a result.
 const RESULT_POLLS_MAX: usize = 15;
 
-/// What a step has achieved.
+/// The result of one step of an open order.
 pub(crate) enum Progress {
     /// These challenges must reach every edge.
     Challenges(Vec<AcmeChallenge>),

@@ -50,9 +50,8 @@ impl Fixture {
     async fn or_skip(name: &str, kind: Protocol) -> anyhow::Result<Option<Self>> {
         let Some(python) = python::or_skip(name, kind.module) else { return Ok(None) };
         let mut server = program(&python, kind, "server", &[])?;
-        let port = wait_lines(&mut server, 1).await?.remove(0);
-        let gone = HeldPort::any()?;
-        let sections = sections(&format!("127.0.0.1:{port}"), &gone, kind)?;
+        let (upstream, gone) = (server.wait_port(TIMEOUT).await?, HeldPort::any()?);
+        let sections = sections(&upstream.to_string(), &gone, kind)?;
         let authority = TestCa::new()?;
         let address = SanType::IpAddress([127, 0, 0, 1].into());
         let issued = authority.issue_as(&[address], "*", false)?;

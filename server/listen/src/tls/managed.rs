@@ -64,7 +64,7 @@ pub enum Challenge {
 pub struct AcmeStatus {
     /// The configured hosts.
     pub hosts: Vec<String>,
-    /// Those that the certificate in use lacks.
+    /// The hosts that the certificate in use lacks.
     pub missing: Vec<String>,
     /// When that certificate expires; `None` until there is one.
     pub not_after: Option<u64>,

@@ -16,7 +16,7 @@ pub(crate) type Hosts = (Arc<[HostPattern]>, Arc<[HostPattern]>);
 /// A listener's certificates.
 #[derive(Debug)]
 pub(crate) struct SniResolver {
-    /// Those from files; the first is the default.
+    /// The certificates from files; the first is the default.
     files: Vec<Arc<NamedCert>>,
     /// The names of these.
     names: Arc<[HostPattern]>,

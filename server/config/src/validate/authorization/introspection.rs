@@ -84,7 +84,7 @@ pub(super) fn validate(
     Some(ProviderSettings::Introspection { locations, is_forwarded: raw.forward, issuer })
 }
 
-/// What a response must say.
+/// The checks and the claim mapping for an introspection response.
 fn claims(field: &Field<'_>, name: &str, raw: &RawIntrospection) -> jwt::Settings {
     let is_reported = ["audiences", "clients"].iter().any(|key| field.key(key).is_reported());
     if raw.audiences.is_empty() && raw.clients.is_empty() && !is_reported {

@@ -18,7 +18,7 @@ use crate::validate::cors;
 
 const WELL_KNOWN: &str = "/.well-known/oauth-protected-resource";
 
-/// What the routes of one resource say together.
+/// A protected resource, merged from the routes that name it.
 struct Resource<'a> {
     /// The first route's position in the file, and its rule.
     index: usize,
