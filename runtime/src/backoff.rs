@@ -1,10 +1,14 @@
-//! Exponential backoff, and jitter that spreads out tasks that fail or start together.
+//! Exponential backoff, the delay that a server asks for, and jitter that spreads out tasks that
+//! fail or start together.
 //!
 //! [`Backoff`] is deterministic, so the cluster simulation may use it. Jitter has no seed.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::ops::Range;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
+
+use http::header::{DATE, HeaderMap, RETRY_AFTER};
+use tollgate_core::time::Wall;
 
 /// A delay that doubles with each retry.
 #[derive(Clone, Copy, Debug)]
@@ -20,6 +24,19 @@ impl Backoff {
     pub fn delay(self, retries: u32) -> Duration {
         self.first.saturating_mul(2_u32.saturating_pow(retries)).min(self.max)
     }
+}
+
+/// Parses `Retry-After` (RFC 9110 §10.2.3). A date is relative to the server's own `Date`, since its
+/// clock may differ from ours, or else to `now`.
+pub fn retry_after(headers: &HeaderMap, now: Option<Wall>) -> Option<Duration> {
+    let text = |name| Some(headers.get(name)?.to_str().ok()?.trim()).filter(|it| !it.is_empty());
+    let date = |name| httpdate::parse_http_date(text(name)?).ok()?.duration_since(UNIX_EPOCH).ok();
+    let value = text(RETRY_AFTER)?;
+    if value.bytes().all(|byte| byte.is_ascii_digit()) {
+        return Some(Duration::from_secs(value.parse().unwrap_or(u64::MAX)));
+    }
+    let sent = date(DATE).or(now.map(|now| Duration::from_nanos(now.as_nanos())))?;
+    Some(date(RETRY_AFTER)?.saturating_sub(sent))
 }
 
 /// Multiplies `delay` by a random one of `factors`.
@@ -43,6 +60,25 @@ mod tests {
     use std::collections::HashSet;
 
     use super::*;
+
+    #[test]
+    fn retry_after_is_seconds_or_a_date() {
+        let seconds = |retry: &str, date: &str, now| {
+            let headers = [(RETRY_AFTER, retry), (DATE, date)];
+            let headers = headers.map(|(name, value)| (name, value.parse().unwrap()));
+            retry_after(&headers.into_iter().collect(), now).map(|it| it.as_secs())
+        };
+        let (sent, later) = ("Thu, 01 Jan 1970 00:00:10 GMT", "Thu, 01 Jan 1970 00:01:40 GMT");
+        let now = Some(Wall::from_nanos(40_000_000_000));
+        assert_eq!(seconds("120", sent, now), Some(120));
+        assert_eq!(seconds("99999999999999999999", sent, now), Some(u64::MAX));
+        assert_eq!(seconds(later, sent, now), Some(90));
+        assert_eq!(seconds(later, "", now), Some(60));
+        assert_eq!(seconds(sent, later, now), Some(0));
+        for (retry, date) in [(later, ""), ("soon", sent), ("-1", sent), ("", sent)] {
+            assert_eq!(seconds(retry, date, None), None, "{retry}, {date}");
+        }
+    }
 
     #[test]
     fn delay_doubles_up_to_maximum() {

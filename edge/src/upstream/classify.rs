@@ -1,10 +1,8 @@
 //! Classifies upstream responses as successes, errors or failures.
 
-use std::time::Duration;
-
-use http::header::{DATE, RETRY_AFTER};
 use http::{HeaderMap, StatusCode};
 use tollgate_core::traffic::{Outcome, StatusSet};
+use tollgate_runtime::backoff::retry_after;
 
 use crate::grpc::grpc_status;
 
@@ -35,7 +33,7 @@ pub(super) fn is_unavailable(status: StatusCode) -> bool {
 /// Classifies a response head.
 pub(crate) fn outcome(status: StatusCode, headers: &HeaderMap) -> Outcome {
     if is_unavailable(status) {
-        return Outcome::Failure { retry_after: retry_after(headers) };
+        return Outcome::Failure { retry_after: retry_after(headers, None) };
     }
     // A status above 599 is treated as 5xx (RFC 9110 §15).
     let is_error = status.as_u16() >= 500 && !UNSUPPORTED.contains(&status);
@@ -47,21 +45,10 @@ pub(super) fn listed_outcome(list: &StatusSet, status: StatusCode, headers: &Hea
     let is_listed = list.has_status(status.as_u16())
         || grpc_status(headers).is_some_and(|code| list.has_grpc_code(code));
     if is_listed {
-        Outcome::Failure { retry_after: retry_after(headers) }
+        Outcome::Failure { retry_after: retry_after(headers, None) }
     } else {
         Outcome::Success
     }
-}
-
-/// Parses `Retry-After`: seconds, or a date relative to the server's clock (RFC 9110 §10.2.3).
-pub(super) fn retry_after(headers: &HeaderMap) -> Option<Duration> {
-    let text = |name| headers.get(name)?.to_str().ok();
-    let value = text(RETRY_AFTER)?;
-    if let Ok(seconds) = value.parse() {
-        return Some(Duration::from_secs(seconds));
-    }
-    let until = httpdate::parse_http_date(value).ok()?;
-    until.duration_since(httpdate::parse_http_date(text(DATE)?).ok()?).ok()
 }
 
 /// Whether gRPC says in these headers or trailers that a server failed.
@@ -76,24 +63,7 @@ pub(crate) fn is_grpc_server_error(status: u16) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use http::HeaderValue;
-
     use super::*;
-
-    #[test]
-    fn retry_after_parses_seconds_and_dates() {
-        let run = |retry: &'static str, date: &'static str| {
-            let headers = [(RETRY_AFTER, retry), (DATE, date)];
-            let values = headers.map(|(name, value)| (name, HeaderValue::from_static(value)));
-            retry_after(&values.into_iter().collect())
-        };
-        let (now, later) = ("Tue, 22 Dec 2026 14:00:00 GMT", "Tue, 22 Dec 2026 14:01:30 GMT");
-        assert_eq!(run("120", now), Some(Duration::from_secs(120)));
-        assert_eq!(run(later, now), Some(Duration::from_secs(90)));
-        for (retry, date) in [(now, later), (later, ""), ("soon", now), ("-1", now), ("", now)] {
-            assert_eq!(run(retry, date), None, "{retry}, {date}");
-        }
-    }
 
     #[test]
     fn only_server_faults_are_errors() {

@@ -5,8 +5,9 @@ use std::time::Duration;
 use http::header::RETRY_AFTER;
 use http::{HeaderMap, StatusCode};
 use tollgate_core::traffic::StatusSet;
+use tollgate_runtime::backoff::retry_after;
 
-use super::classify::{is_unavailable, retry_after};
+use super::classify::is_unavailable;
 use crate::grpc::grpc_status;
 
 /// The longest `Retry-After` that the edge waits for. The client can do better with a longer one.
@@ -39,6 +40,6 @@ pub(super) fn delay(
     match (is_listed, headers.contains_key(RETRY_AFTER)) {
         (false, _) => None,
         (true, false) => Some(Duration::ZERO),
-        (true, true) => retry_after(headers).filter(|wait| *wait <= WAIT_MAX),
+        (true, true) => retry_after(headers, None).filter(|wait| *wait <= WAIT_MAX),
     }
 }

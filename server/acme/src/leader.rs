@@ -64,7 +64,7 @@ async fn next_state(context: &Context, state: &AcmeState) -> Option<AcmeState> {
         Ok(_) | Err(_) => {}
     }
     let step = next_step(state, &acme, now)?;
-    let ca = Ca { acme: &acme, sealer: &sealer, transport: Transport::new(&acme), now };
+    let ca = Ca { acme: &acme, sealer: &sealer, transport: Transport::new(&acme, now), now };
     let failure = match timeout(STEP_TIMEOUT, take_step(&ca, step.clone(), state.clone())).await {
         Ok(Ok(next)) => return Some(next),
         Ok(Err(failure)) => failure,

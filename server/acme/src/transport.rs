@@ -4,16 +4,18 @@
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{DATE, RETRY_AFTER, USER_AGENT};
-use http::{HeaderMap, Request};
+use http::Request;
+use http::header::{RETRY_AFTER, USER_AGENT};
 use http_body_util::BodyExt as _;
 use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient};
 use tokio::time::timeout;
 use tollgate_auth::jwks::{FetchPolicy, HttpFetcher, Proxies};
 use tollgate_config::Acme;
+use tollgate_core::time::{NANOS_PER_SECOND, Wall};
+use tollgate_runtime::backoff;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -28,15 +30,21 @@ pub(crate) const RETRY_AFTER_MAX: u64 = 7 * 86_400;
 pub(crate) struct Transport {
     http: Arc<HttpFetcher>,
     retry_after: Arc<AtomicU64>,
+    /// When the step began.
+    started: Wall,
 }
 
 impl Transport {
-    pub(crate) fn new(acme: &Acme) -> Self {
+    pub(crate) fn new(acme: &Acme, now: u64) -> Self {
         // The operator has named the CA, and an internal one has a private address.
         let policy = FetchPolicy { insecure_http: false, private_networks: true };
         let proxies = Proxies::from_env(|name| std::env::var(name).ok());
         let http = HttpFetcher::new(&acme.tls, policy).with_proxies(proxies);
-        Self { http: Arc::new(http.with_timeout(REQUEST_TIMEOUT / 3)), retry_after: Arc::default() }
+        Self {
+            http: Arc::new(http.with_timeout(REQUEST_TIMEOUT / 3)),
+            retry_after: Arc::default(),
+            started: Wall::from_nanos(now * NANOS_PER_SECOND),
+        }
     }
 
     /// The seconds that the CA's last error asked us to wait. The library does not report them.
@@ -54,7 +62,8 @@ impl Transport {
         let response = response.await.map_err(|_| Error::Str("the CA did not respond in time"))?;
         let (mut parts, body) = response.map_err(|error| Error::Other(error.into()))?.into_parts();
         // The library adds any number to the time, which can overflow.
-        let seconds = retry_after(&parts.headers).map(|seconds| seconds.min(RETRY_AFTER_MAX));
+        let seconds = backoff::retry_after(&parts.headers, Some(self.started));
+        let seconds = seconds.map(|delay| delay.as_secs().min(RETRY_AFTER_MAX));
         parts.headers.remove(RETRY_AFTER);
         parts.headers.extend(seconds.map(|seconds| (RETRY_AFTER, seconds.into())));
         if !parts.status.is_success() {
@@ -76,12 +85,4 @@ impl HttpClient for Transport {
     ) -> Pin<Box<dyn Future<Output = Result<BytesResponse, Error>> + Send>> {
         Box::pin(self.clone().send(request))
     }
-}
-
-/// Seconds, or a date relative to the server's clock (RFC 9110 §10.2.3).
-fn retry_after(headers: &HeaderMap) -> Option<u64> {
-    let text = |name| headers.get(name)?.to_str().ok();
-    let date = |name| httpdate::parse_http_date(text(name)?).ok()?.duration_since(UNIX_EPOCH).ok();
-    let seconds = text(RETRY_AFTER)?.trim().parse().ok();
-    seconds.or_else(|| Some(date(RETRY_AFTER)?.saturating_sub(date(DATE)?).as_secs()))
 }

@@ -3,17 +3,18 @@
 
 use std::error::Error;
 use std::io::Read as _;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use flate2::read::GzDecoder;
-use http::header::{CONTENT_ENCODING, CONTENT_TYPE, DATE, LOCATION, RETRY_AFTER};
+use http::header::{CONTENT_ENCODING, CONTENT_TYPE, LOCATION};
 use http::{HeaderMap, StatusCode};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
 use percent_encoding::percent_decode_str;
 use prost::Message as _;
 use tollgate_core::time::Wall;
+use tollgate_runtime::backoff;
 use tonic_types::{RpcStatusExt as _, Status};
 
 /// Bytes of a response, also after decompression, as the specification recommends.
@@ -102,7 +103,8 @@ impl CollectorResponse {
             _ => String::from_utf8_lossy(&body).into_owned(),
         };
         let is_retryable = matches!(self.status.as_u16(), 429 | 502..=504);
-        let retry_after = is_retryable.then(|| self.retry_after(now).unwrap_or_default());
+        let retry_after =
+            is_retryable.then(|| backoff::retry_after(&self.fields, Some(now)).unwrap_or_default());
         Err(ExportError::Status {
             status: self.status.to_string(),
             message: printable(&message),
@@ -134,18 +136,6 @@ impl CollectorResponse {
         let message = percent_decode_str(self.field("grpc-message").unwrap_or_default());
         let message = printable(&message.decode_utf8_lossy());
         Err(ExportError::Status { status: format!("gRPC status {code}"), message, retry_after })
-    }
-
-    /// `Retry-After`, in seconds or as a date (RFC 9110 §10.2.3). A date is compared with the
-    /// collector's own clock, if the response shows that.
-    fn retry_after(&self, now: Wall) -> Option<Duration> {
-        let value = self.field(RETRY_AFTER.as_str()).filter(|value| !value.is_empty())?;
-        if value.bytes().all(|byte| byte.is_ascii_digit()) {
-            return Some(Duration::from_secs(value.parse().unwrap_or(u64::MAX)));
-        }
-        let sent = self.field(DATE.as_str()).and_then(|date| httpdate::parse_http_date(date).ok());
-        let sent = sent.unwrap_or(UNIX_EPOCH + Duration::from_nanos(now.as_nanos()));
-        httpdate::parse_http_date(value).ok()?.duration_since(sent).ok()
     }
 
     /// The delay of the status's `RetryInfo`, if it has one.

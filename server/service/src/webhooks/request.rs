@@ -1,15 +1,16 @@
 //! One attempt to deliver an event, signed as the Standard Webhooks specification says.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use aws_lc_rs::hmac;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use http::header::{CONTENT_TYPE, RETRY_AFTER};
+use http::header::CONTENT_TYPE;
 use http::{Request, StatusCode};
 use tollgate_auth::jwks::HttpFetcher;
 use tollgate_config::Webhook;
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
+use tollgate_runtime::backoff;
 
 /// First attempts that one webhook gets at once, and as many retries.
 pub(super) const LANES: usize = 8;
@@ -46,18 +47,11 @@ pub(super) async fn post(
     if head.status.is_success() {
         return Ok(());
     }
-    let asked = head.headers.get(RETRY_AFTER).and_then(|it| pause(it.to_str().ok()?, timestamp));
+    let asked = backoff::retry_after(&head.headers, Some(now));
     // The specification disables an endpoint that is gone, but only the file can do that here.
     let retry_after = asked.or((head.status == StatusCode::GONE).then_some(Duration::MAX));
     let error = format!("the response has status {}", head.status.as_u16());
     Err(Failure { error, retry_after })
-}
-
-/// The length of a `Retry-After` that is sent at `now`, in seconds since 1970.
-fn pause(value: &str, now: u64) -> Option<Duration> {
-    let until = || httpdate::parse_http_date(value).ok()?.duration_since(UNIX_EPOCH).ok();
-    let left = || Some(until()?.as_secs().saturating_sub(now));
-    value.parse().ok().or_else(left).map(Duration::from_secs)
 }
 
 /// A signature by each secret, so that a receiver can change its own at any time.
@@ -71,13 +65,6 @@ fn signatures(secrets: &[Box<[u8]>], id: &str, timestamp: u64, body: &str) -> St
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn retry_after_is_seconds_or_a_date() {
-        let values = ["7", "Thu, 01 Jan 1970 00:01:10 GMT", "Thu, 01 Jan 1970 00:00:01 GMT", "x"];
-        let seconds = values.map(|value| pause(value, 10).map(|it| it.as_secs()));
-        assert_eq!(seconds, [Some(7), Some(60), Some(0), None]);
-    }
 
     #[test]
     fn signature_matches_the_reference_libraries() {
