@@ -13,8 +13,9 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use base64::Engine as _;
-use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
+use http::header::CONTENT_LENGTH;
 use http::{Method, Request, Response};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
@@ -32,7 +33,7 @@ use tokio_rustls::client::TlsStream;
 
 use crate::certificates::{self, SanType, TestCa};
 use crate::held_port::HeldPort;
-use crate::http::{HttpResponse, post, send_over};
+use crate::http::{post, send_over};
 use crate::process::Process;
 use crate::wait::{self, Probe};
 
@@ -73,6 +74,8 @@ struct Relay {
     traps: Mutex<VecDeque<&'static str>>,
     /// The `Retry-After` with which orders are refused.
     rate_limit: Mutex<Option<u64>>,
+    /// Replaces the CA's renewal information.
+    advice: Mutex<Option<Value>>,
 }
 
 impl Pebble {
@@ -111,8 +114,9 @@ impl Pebble {
         // It still rejects 5% of the nonces, as a CA may.
         command.env("PEBBLE_VA_NOSLEEP", "1").env("PEBBLE_AUTHZREUSE", "0");
         let (targets, mut tasks) = (watch::Sender::new(None), JoinSet::new());
-        let (requests, traps, rate_limit) = Default::default();
-        let relay = Relay { ca, root, targets: targets.subscribe(), requests, traps, rate_limit };
+        let (requests, traps, rate_limit, advice) = Default::default();
+        let relay =
+            Relay { ca, root, targets: targets.subscribe(), requests, traps, rate_limit, advice };
         let (relay, relay_address) = (Arc::new(relay), front.local_addr()?);
         tasks.spawn(Arc::clone(&relay).accept(front, issued.acceptor()?));
         tasks.spawn(balance(http, 0, targets.subscribe()));
@@ -193,19 +197,10 @@ impl Pebble {
             .map(|it| log.iter().filter(|l| l.contains(it)).count())
     }
 
-    /// Asks for the immediate renewal of a certificate (RFC 9773).
-    ///
-    /// # Errors
-    /// When the CA refuses.
-    pub async fn ask_for_renewal(&self, certificate: &[u8]) -> anyhow::Result<()> {
-        let text = STANDARD.encode(certificate);
-        let pem = format!("-----BEGIN CERTIFICATE-----\n{text}\n-----END CERTIFICATE-----\n");
-        let window = json!({"start": "2020-01-01T00:00:00Z", "end": "2020-01-02T00:00:00Z"});
-        let info = json!({"suggestedWindow": window}).to_string();
-        let body = json!({"Certificate": pem, "ARIResponse": info}).to_string();
-        let response = self.manage(Method::POST, "/set-renewal-info/", body.into()).await?;
-        anyhow::ensure!(response.status == 200, "{response:?}");
-        Ok(())
+    /// Gives this renewal information (RFC 9773) for every certificate. Pebble's own window for a
+    /// short lifetime starts at once.
+    pub fn advise(&self, info: Value) {
+        *self.relay.advice.lock() = Some(info);
     }
 
     /// The root of the certificates that this CA issues, in PEM.
@@ -213,17 +208,10 @@ impl Pebble {
     /// # Errors
     /// When the CA does not respond.
     pub async fn root(&self) -> anyhow::Result<String> {
-        Ok(self.manage(Method::GET, "/roots/0", Bytes::new()).await?.text().into_owned())
-    }
-
-    async fn manage(
-        &self,
-        method: Method,
-        path: &str,
-        body: Bytes,
-    ) -> anyhow::Result<HttpResponse> {
-        let stream = self.relay.connect(self.management).await?;
-        send_over(stream, self.management, method, path, &[("user-agent", "test")], body).await
+        let (address, headers) = (self.management, [("user-agent", "test")]);
+        let stream = self.relay.connect(address).await?;
+        let root = send_over(stream, address, Method::GET, "/roots/0", &headers, Bytes::new());
+        Ok(root.await?.text().into_owned())
     }
 }
 
@@ -265,6 +253,10 @@ impl Relay {
         }
         let mut response = Response::new(Full::new(answer.body));
         (*response.status_mut(), *response.headers_mut()) = (answer.status, answer.headers);
+        if let Some(info) = self.advice.lock().as_ref().filter(|_| path.contains("/renewalInfo/")) {
+            *response.body_mut() = info.to_string().into();
+            response.headers_mut().remove(CONTENT_LENGTH);
+        }
         Ok(response)
     }
 }

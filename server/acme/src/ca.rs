@@ -1,11 +1,16 @@
 //! The calls to the CA that concern the account and the certificate in use.
 
-use instant_acme::{Account, CertificateIdentifier, Error, ExternalAccountKey, NewAccount};
+use std::time::Duration;
+
+use instant_acme::{
+    Account, CertificateIdentifier, Error, ExternalAccountKey, NewAccount, RenewalInfo,
+};
 use rustls::pki_types::CertificateDer;
 use tollgate_config::Acme;
 use tollgate_proto::records::{AcmeAccount, AcmeCertificate};
 
-use crate::failure::Failure;
+use crate::events::{self, log};
+use crate::failure::{Failure, printable};
 use crate::schedule::set_renewal;
 use crate::sealing::Sealer;
 use crate::transport::Transport;
@@ -68,20 +73,38 @@ impl Ca<'_> {
         account: Option<&AcmeAccount>,
         certificate: &mut AcmeCertificate,
     ) {
-        let info = match (self.account(account).await, identifier(certificate)) {
-            (Ok(account), Some(id)) => account.renewal_info(&id).await,
-            (Ok(_), None) => Err(Error::Unsupported("no identifier")),
-            (Err(_), _) => Err(Error::Timeout(None)),
-        };
-        let (window, check_in) = match info {
-            Ok((info, delay)) => {
-                let window = [info.suggested_window.start, info.suggested_window.end];
-                (window.map(|it| u64::try_from(it.unix_timestamp()).unwrap_or(0)), delay.as_secs())
+        let (info, check_in) = match self.renewal_info(account, certificate).await {
+            Ok(Some((info, delay))) => (Some(info), delay.as_secs()),
+            Ok(None) => (None, RECHECK_SECONDS),
+            Err(Failure { message: error, .. }) => {
+                log!(events::ACME_ADVICE_FAILED, error, "the certificate keeps its renewal time");
+                (None, RECHECK_SECONDS / 6)
             }
-            Err(Error::Unsupported(_)) => ([certificate.renew_at; 2], RECHECK_SECONDS),
-            Err(_) => ([certificate.renew_at; 2], RECHECK_SECONDS / 6),
         };
-        set_renewal(certificate, Some(window), check_in, self.now);
+        let window = info.as_ref().map(|it| [it.suggested_window.start, it.suggested_window.end]);
+        let window = window.map(|it| it.map(|it| u64::try_from(it.unix_timestamp()).unwrap_or(0)));
+        let earlier = certificate.renew_at;
+        set_renewal(certificate, window, check_in, self.now);
+        if certificate.renew_at != earlier {
+            let explanation =
+                printable(&info.and_then(|it| it.explanation_url).unwrap_or_default());
+            let renew_at = certificate.renew_at;
+            log!(events::ACME_ADVISED, renew_at, explanation, "the CA has set the renewal time");
+        }
+    }
+
+    /// The information, and the time until it is due again; `None` if the CA offers none.
+    async fn renewal_info(
+        &self,
+        account: Option<&AcmeAccount>,
+        certificate: &AcmeCertificate,
+    ) -> Result<Option<(RenewalInfo, Duration)>, Failure> {
+        let Some(id) = identifier(certificate) else { return Ok(None) };
+        match self.account(account).await?.renewal_info(&id).await {
+            Ok(info) => Ok(Some(info)),
+            Err(Error::Unsupported(_)) => Ok(None),
+            Err(error) => Err(Failure::of_step("read the renewal information", &error)),
+        }
     }
 }
 

@@ -8,6 +8,12 @@ tollgate_runtime::declare_events! {
         pub(crate) ACME_ORDERED = INFO "acme_ordered" [hosts, order],
         /// This process now serves a certificate from the ACME CA.
         pub(crate) ACME_INSTALLED = INFO "acme_installed" [hosts, not_after],
+        /// The CA has advised another time for the renewal, in seconds since 1970. `explanation` is
+        /// the URL of its reasons, if it gives any.
+        pub(crate) ACME_ADVISED = INFO "acme_advised" [renew_at, explanation],
+        /// The leader cannot ask the CA when to renew, and tries again within an hour. Action: If
+        /// this lasts, check that the nodes reach the CA, since the renewal would fail too.
+        pub(crate) ACME_ADVICE_FAILED = WARN "acme_advice_failed" [error],
         /// The leader cannot obtain or renew the certificate. The previous one stays in use. Action:
         /// Check that each host resolves to the edge, and that the CA reaches port 443 or 80.
         pub(crate) ACME_FAILED = WARN "acme_failed" [error, failures, retry_in_seconds],

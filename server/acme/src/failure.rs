@@ -31,9 +31,7 @@ pub(crate) enum FailureKind {
 
 impl Failure {
     pub(crate) fn new(kind: FailureKind, message: impl Display) -> Self {
-        let message = message.to_string();
-        let printable = message.chars().map(|it| if is_unprintable(it) { ' ' } else { it });
-        Self { kind, message: printable.take(MESSAGE_CHARS_MAX).collect() }
+        Self { kind, message: printable(&message.to_string()) }
     }
 
     /// A failure that is not the CA's verdict.
@@ -69,6 +67,14 @@ impl Failure {
             _ => Self { kind: FailureKind::Refused(valid_hosts), ..self },
         }
     }
+}
+
+/// A CA's text, as it may be stored and shown.
+pub(crate) fn printable(text: &str) -> String {
+    text.chars()
+        .map(|it| if is_unprintable(it) { ' ' } else { it })
+        .take(MESSAGE_CHARS_MAX)
+        .collect()
 }
 
 /// The problem of an error that repeating the request cannot end.

@@ -171,9 +171,7 @@ impl Ca<'_> {
         let unusable = |error: &dyn std::fmt::Display| {
             Failure::local(format_args!("the CA's certificate is unusable: {error}"))
         };
-        let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
-        let chain: Vec<_> =
-            chain.map_err(|it| unusable(&it))?.iter().map(|it| it.to_vec()).collect();
+        let chain = parse_chain(pem).map_err(|error| unusable(&error))?;
         ManagedCert::identity(&chain, key).map_err(|error| unusable(&error))?;
         let leaf = x509_parser::parse_x509_certificate(chain.first().map_or(&[], Vec::as_slice));
         let validity = leaf.map_err(|error| unusable(&error))?.1.validity().clone();
@@ -192,6 +190,15 @@ impl Ca<'_> {
         set_renewal(&mut certificate, None, 0, self.now);
         Ok(AcmeCertificate { check_at: self.now, ..certificate })
     }
+}
+
+/// The certificates in DER. A file with anything else is invalid (RFC 8555 §11.4).
+fn parse_chain(pem: &str) -> Result<Vec<Vec<u8>>, String> {
+    if pem.split("-----BEGIN").skip(1).any(|rest| !rest.starts_with(" CERTIFICATE-")) {
+        return Err("its file has more than certificates".into());
+    }
+    let chain = CertificateDer::pem_slice_iter(pem.as_bytes());
+    chain.map(|it| it.map(|der| der.to_vec()).map_err(|error| error.to_string())).collect()
 }
 
 const fn challenge_type(is_tls_alpn: bool) -> ChallengeType {
@@ -239,4 +246,17 @@ fn signing_request(hosts: &[String], key: &[u8]) -> Result<Vec<u8>, rcgen::Error
     let mut params = rcgen::CertificateParams::new(hosts)?;
     params.distinguished_name = rcgen::DistinguishedName::new();
     Ok(params.serialize_request(&rcgen::KeyPair::try_from(key)?)?.der().to_vec())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::parse_chain;
+
+    #[test]
+    fn chain_has_only_certificates() {
+        let section = |label| format!("-----BEGIN {label}-----\nAQ==\n-----END {label}-----\n");
+        let certificate = section("CERTIFICATE");
+        assert_eq!(parse_chain(&certificate.repeat(2)), Ok(vec![vec![1]; 2]));
+        assert!(parse_chain(&(section("PRIVATE KEY") + &certificate)).is_err());
+    }
 }

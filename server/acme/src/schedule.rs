@@ -193,8 +193,8 @@ fn doubled(first: u64, times: u32) -> u64 {
     first << times.min(20)
 }
 
-/// Sets when a certificate is renewed: within the CA's window, or else with a third of its lifetime
-/// left. `check_in` is the time until the CA is asked again.
+/// Sets when a certificate is renewed: within the CA's latest valid window (RFC 9773 §4.2), or else
+/// with a third of its lifetime left. `check_in` is the time until the CA is asked again.
 pub(crate) fn set_renewal(
     certificate: &mut AcmeCertificate,
     window: Option<[u64; 2]>,
@@ -202,11 +202,13 @@ pub(crate) fn set_renewal(
     now: u64,
 ) {
     let (lifetime, not_after) = (lifetime(certificate), certificate.not_after);
-    let wanted = window.map_or(not_after - lifetime / 3, |[start, end]| {
+    let earlier =
+        Some(certificate.renew_at).filter(|it| *it > 0).unwrap_or(not_after - lifetime / 3);
+    let wanted = window.filter(|[start, end]| start < end).map_or(earlier, |[start, end]| {
         // The same place in the window at each check, or checks would drift towards its start.
         let leaf = certificate.chain.first().map_or(&[][..], Vec::as_slice);
         let share = u64::from(digest::digest(&digest::SHA256, leaf).as_ref()[0]);
-        start + end.saturating_sub(start) / 256 * share
+        start + (end - start) / 256 * share
     });
     // Neither a wrong clock nor a wrong window may order certificates in a loop.
     let earliest = certificate.obtained + (lifetime / 10).clamp(1, 6 * HOUR);

@@ -113,7 +113,18 @@ fn window_is_kept_within_the_lifetime() {
     };
     assert!((10 * DAY..12 * DAY).contains(&renewal([10 * DAY, 12 * DAY])));
     assert_eq!(renewal([0, 1]), 6 * HOUR);
-    assert_eq!(renewal([400 * DAY, 1]), 75 * DAY);
+    assert_eq!(renewal([400 * DAY, 401 * DAY]), 75 * DAY);
+}
+
+#[test]
+fn missing_or_invalid_window_changes_nothing() {
+    let mut certificate = issued("a").certificate.unwrap();
+    set_renewal(&mut certificate, Some([20 * DAY, 21 * DAY]), 0, 0);
+    let advised = certificate.renew_at;
+    for window in [None, Some([0, 0]), Some([2 * DAY, DAY])] {
+        set_renewal(&mut certificate, window, 0, 0);
+        assert_eq!(certificate.renew_at, advised, "{window:?}");
+    }
 }
 
 /// Runs a day against a CA. It forbids the hosts `x` and `y`, cannot reach `u` and `v`, and reaches

@@ -213,6 +213,14 @@ async fn renewal_fails_no_request() -> anyhow::Result<()> {
     let Some(pebble) = pebble("renewal_fails_no_request", 60, json!({})).await? else {
         return Ok(());
     };
+    let advise = |year: u32| {
+        let [start, end] = [1, 2].map(|day| format!("{year}-01-0{day}T00:00:00Z"));
+        let reasons = format!("https://ca.test/{year}");
+        pebble.advise(
+            json!({"suggestedWindow": {"start": start, "end": end}, "explanationURL": reasons}),
+        );
+    };
+    advise(2100);
     let fleet = Fleet::start(&pebble, "").await?;
     let first = wait_certificate(&pebble, fleet.addresses()[0], HOSTS[0], &[]).await?;
     let (root, edges) = (pebble.root().await?, fleet.addresses());
@@ -228,7 +236,7 @@ async fn renewal_fails_no_request() -> anyhow::Result<()> {
         anyhow::Ok(())
     };
     let renewal = async {
-        pebble.ask_for_renewal(&first).await?;
+        advise(2020);
         for edge in &edges {
             wait_certificate(&pebble, *edge, HOSTS[1], &first).await?;
         }
@@ -239,6 +247,9 @@ async fn renewal_fails_no_request() -> anyhow::Result<()> {
     let orders = pebble.requests("/order-plz");
     ensure!(orders.iter().any(|order| order["replaces"].is_string()), "{orders:?}");
     ensure!(responses.into_inner() >= edges.len());
+    let nodes = fleet.cluster.nodes().iter();
+    let mut advice = nodes.flat_map(|node| startup::events(node.process(), "acme_advised"));
+    ensure!(advice.any(|event| event["explanation"] == "https://ca.test/2020"));
     Ok(())
 }
 

@@ -84,7 +84,7 @@ fn settings(
         field.key("directory").expected("an `https://` URL", &directory);
     }
     let email = expand(&field.key("email"), &raw.email, inputs).unwrap_or_default();
-    if !email.is_empty() && (!email.contains('@') || email.contains([' ', ',', ':', '<'])) {
+    if !email.is_empty() && (!email.contains('@') || email.contains([' ', ',', ':', '<', '?'])) {
         let help = "write one address such as `ops@example.com`, without a name or `mailto:`";
         field.key("email").reject("`email` is not an email address", help);
     }

@@ -138,6 +138,11 @@ upstreams: {n: {endpoints: ['127.0.0.1:2'], protocol: http2, timeout: 2s}}\n";
             ),
             "listeners.edge.additional_addresses[0].tls.acme.profile",
         ),
+        (
+            format!("listeners: {{edge: {{address: ':1', {acme}}}}}")
+                .replace("challenges: [http-01]", "email: 'a@b.example?subject=c'"),
+            "listeners.edge.tls.acme.email",
+        ),
         (nodes.to_owned() + &issuer("issuer: 'https://a.example'"), "upstreams.n.timeout"),
         (issuer("issuer: 'https://a.example/introspect'"), "providers.p.introspection.issuer"),
         (
