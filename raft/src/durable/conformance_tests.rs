@@ -1,4 +1,4 @@
-//! The durable log and its state against openraft's own suite.
+//! The log and the state machine against openraft's own suite.
 
 use openraft::StorageError;
 use openraft::testing::log::{StoreBuilder, Suite};
@@ -10,9 +10,9 @@ use crate::machine::StateMachine;
 use crate::snapshot::BlockingExecutor;
 use crate::types::TypeConfig;
 
-struct DiskStoreBuilder(Durability);
+struct Builder(Durability);
 
-impl StoreBuilder<TypeConfig, DurableLog, StateMachine, TempDir> for DiskStoreBuilder {
+impl StoreBuilder<TypeConfig, DurableLog, StateMachine, TempDir> for Builder {
     async fn build(&self) -> Result<(TempDir, DurableLog, StateMachine), StorageError<TypeConfig>> {
         let dir = tempfile::tempdir().expect("a folder");
         let options = StorageOptions { executor: BlockingExecutor::ThreadPool, ..options(self.0) };
@@ -23,10 +23,15 @@ impl StoreBuilder<TypeConfig, DurableLog, StateMachine, TempDir> for DiskStoreBu
 
 #[tokio::test]
 async fn disk_durability_passes_openraft_suite() {
-    Suite::test_all(DiskStoreBuilder(Durability::Disk)).await.expect("openraft's suite");
+    Suite::test_all(Builder(Durability::Disk)).await.expect("openraft's suite");
 }
 
 #[tokio::test]
 async fn os_durability_passes_openraft_suite() {
-    Suite::test_all(DiskStoreBuilder(Durability::Os)).await.expect("openraft's suite");
+    Suite::test_all(Builder(Durability::Os)).await.expect("openraft's suite");
+}
+
+#[tokio::test(start_paused = true)]
+async fn memory_durability_passes_openraft_suite() {
+    Suite::test_all(Builder(Durability::Memory)).await.expect("openraft's suite");
 }

@@ -19,8 +19,12 @@ pub struct DurableLog {
 }
 
 impl DurableLog {
-    pub(super) fn new(memory: MemoryLog, disk: Option<WriteQueue>) -> Self {
-        Self { memory, disk }
+    pub(super) fn new(memory: MemoryLog, disk: WriteQueue) -> Self {
+        Self { memory, disk: Some(disk) }
+    }
+
+    pub(crate) fn without_disk(memory: MemoryLog) -> Self {
+        Self { memory, disk: None }
     }
 }
 

@@ -227,7 +227,7 @@ fn in_memory(options: &StorageOptions) -> GroupStorage {
     let memory = MemoryLog::new(Arc::clone(clock), GroupState::read_stamp(owner.group));
     let machine = SharedState::new(GroupState::for_group(owner.group));
     let store = StateMachine::new(machine.clone(), memory.clone(), Arc::clone(watcher), *executor);
-    let log = DurableLog::new(memory.clone(), None);
+    let log = DurableLog::without_disk(memory.clone());
     let health = DiskHealth::new(*owner, Arc::clone(clock));
     GroupStorage { log, store, memory, machine, maintenance: Maintenance::noop(), health }
 }
@@ -266,7 +266,7 @@ fn open_in(
     store.set_snapshot_store(Arc::<SnapshotFiles>::clone(&snapshots));
     let (queue, closed) = WriteQueue::start(writer, tail.committed, executor)?;
     let maintenance = Maintenance::new(options, machine.clone(), segments, snapshots, closed);
-    let log = DurableLog::new(memory.clone(), Some(queue));
+    let log = DurableLog::new(memory.clone(), queue);
     Ok(GroupStorage { log, store, memory, machine, maintenance, health })
 }
 

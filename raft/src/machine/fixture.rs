@@ -18,6 +18,7 @@ use parking_lot::Mutex;
 use tollgate_core::time::{ManualClock, Wall};
 
 use super::{GroupState, NoopWatcher, SharedState, StateMachine, configure, run_compaction};
+use crate::durable::DurableLog;
 use crate::log::{MemoryLog, Retention};
 use crate::machine::SnapshotData;
 use crate::meta::ClusterId;
@@ -118,7 +119,8 @@ impl Fixture {
                 BlockingExecutor::ThreadPool,
             );
             let network = Factory { from: id, links: links.clone() };
-            let raft = Raft::new(id, Arc::clone(&config), network, log.clone(), store);
+            let storage = DurableLog::without_disk(log.clone());
+            let raft = Raft::new(id, Arc::clone(&config), network, storage, store);
             let raft = raft.await.expect("a node");
             tokio::spawn(run_compaction(raft.clone(), log.clone(), retention));
             links.0.lock().nodes.insert(id, raft.clone());

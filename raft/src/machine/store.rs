@@ -193,7 +193,3 @@ impl SharedState {
         (state.applied, state.machine.view())
     }
 }
-
-#[cfg(test)]
-#[path = "store_tests.rs"]
-mod tests;

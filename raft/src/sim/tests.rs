@@ -76,7 +76,13 @@ fn assert_caught(bug: InjectedBug, by: &[&str]) {
         let report = run(*seed, Some(bug));
         report.violations.iter().any(|violation| by.contains(&violation.invariant))
     };
-    let found = (1..=SEEDS_PER_BUG).find(finds);
+    // The seeds that have found the rare bugs go first, which only saves time.
+    let first = match bug {
+        InjectedBug::ForgottenVotes => 14,
+        InjectedBug::IgnoredIdentity => 17,
+        _ => 1,
+    };
+    let found = (first..=SEEDS_PER_BUG).chain(1..first).find(finds);
     println!("{bug:?} is found by seed {found:?}");
     assert!(found.is_some(), "{bug:?} is not found by {by:?}");
 }
