@@ -10,7 +10,7 @@ use std::process::Command;
 use anyhow::{Context as _, Result, bail};
 
 use crate::process::{self, cargo};
-use crate::stages::{self, Plan};
+use crate::stages::{self, Phase};
 use crate::test::Tests;
 use crate::workspace::Workspace;
 use crate::{arrows, chart, dist, lint, released, sim, tidy};
@@ -27,8 +27,8 @@ const ADVISORIES_SECONDS: &str = "60";
 /// Runs the stages; fails with the first stage that fails.
 pub(crate) fn run(workspace: &Workspace) -> Result<()> {
     let tests = Tests::new(workspace);
-    let plan = Plan {
-        first: &[
+    let build = Phase {
+        foreground: &[
             ("toolchain", &|| toolchain(workspace)),
             ("fmt", &fmt),
             ("house", &|| house(workspace)),
@@ -36,23 +36,31 @@ pub(crate) fn run(workspace: &Workspace) -> Result<()> {
             ("advisories", &advisories),
             ("build", &|| tests.build_suites()),
         ],
+        background: &[],
+    };
+    let processes = Phase {
         foreground: &[
             ("suites", &|| tests.run_suites()),
             ("released", &|| released::run_ci(workspace, tests.suites()?)),
-            ("unit", &|| tests.run_units()),
         ],
+        // The first three end on one core. The last keeps both busy once the tests are over.
         background: &[
-            ("unit-build", &|| tests.build_units()),
             ("clippy", &clippy),
-            ("lint", &|| lint::run_ci(workspace)),
-            ("chart", &|| chart::run_ci(workspace)),
-            ("sim", &|| sim::run_ci(workspace).map(|()| None)),
-            ("doctests", &|| tests.cargo_test(&["--doc".into()]).map(|()| None)),
             ("doc", &doc),
             ("binary", &binary),
+            ("unit-build", &|| tests.build_units()),
         ],
     };
-    stages::run(workspace, &plan)
+    let units = Phase {
+        foreground: &[("unit", &|| tests.run_units())],
+        background: &[
+            ("lint", &|| lint::run_ci(workspace)),
+            ("chart", &|| chart::run_ci(workspace)),
+            ("doctests", &|| tests.cargo_test(&["--doc".into()]).map(|()| None)),
+            ("sim", &|| sim::run_ci(workspace).map(|()| None)),
+        ],
+    };
+    stages::run(workspace, &[build, processes, units])
 }
 
 fn fmt() -> Result<Option<String>> {

@@ -31,6 +31,11 @@ impl Program {
         command
     }
 
+    /// The size of the executable.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.executable.metadata().map_or(0, |file| file.len())
+    }
+
     fn from_message(message: &str) -> Option<Self> {
         let message: Value = serde_json::from_str(message).ok()?;
         (message["profile"]["test"] == true).then_some(Self {

@@ -1,7 +1,7 @@
 //! Runs the stages of `ci` and `test` in two lanes, so that tests which wait for timers leave no
 //! core idle.
 //!
-//! A failing stage ends its lane. The table of minutes and the list of skips are always printed,
+//! A failing stage ends its lane and the later phases. The table of minutes and the list of skips are always printed,
 //! so no gap hides behind a green line.
 
 use std::panic::resume_unwind;
@@ -20,11 +20,9 @@ const LOWEST_PRIORITY: i32 = 19;
 /// A name, and the work. `Ok(Some(reason))` means that the stage cannot run on this machine.
 pub(crate) type Stage<'a> = (&'static str, &'a (dyn Fn() -> Result<Option<String>> + Sync));
 
-/// The stages of one run.
-pub(crate) struct Plan<'a> {
-    /// Must pass before the lanes start.
-    pub(crate) first: &'a [Stage<'a>],
-    /// Tests with deadlines. They never call cargo, whose lock the background holds.
+/// Two lanes that run at the same time. The next phase starts when both have passed.
+pub(crate) struct Phase<'a> {
+    /// Tests with deadlines. They never call cargo while the background holds its lock.
     pub(crate) foreground: &'a [Stage<'a>],
     /// Work that needs only CPU time, and runs at the lowest priority.
     pub(crate) background: &'a [Stage<'a>],
@@ -44,21 +42,23 @@ struct Row {
 }
 
 /// Runs the stages; fails with the first stage that fails.
-pub(crate) fn run(workspace: &Workspace, plan: &Plan<'_>) -> Result<()> {
+pub(crate) fn run(workspace: &Workspace, phases: &[Phase<'_>]) -> Result<()> {
     skips::clear(workspace)?;
     let watch = Stopwatch::start();
     let mut skipped = Vec::new();
-    let mut rows = run_stages(plan.first, false);
-    let has_failed = rows.iter().any(|row| matches!(row.outcome, Outcome::Failed(_)));
-    thread::scope(|scope| {
-        let background = scope.spawn(|| {
-            // On Linux this applies to the calling thread and the processes that it starts.
-            let _ = rustix::process::setpriority_process(None, LOWEST_PRIORITY);
-            run_stages(plan.background, has_failed)
+    let mut rows: Vec<Row> = Vec::new();
+    for phase in phases {
+        let has_failed = rows.iter().any(|row| matches!(row.outcome, Outcome::Failed(_)));
+        thread::scope(|scope| {
+            let background = scope.spawn(|| {
+                // On Linux this applies to the calling thread and the processes that it starts.
+                let _ = rustix::process::setpriority_process(None, LOWEST_PRIORITY);
+                run_stages(phase.background, has_failed)
+            });
+            rows.extend(run_stages(phase.foreground, has_failed));
+            rows.extend(background.join().unwrap_or_else(|panic| resume_unwind(panic)));
         });
-        rows.extend(run_stages(plan.foreground, has_failed));
-        rows.extend(background.join().unwrap_or_else(|panic| resume_unwind(panic)));
-    });
+    }
     print!("{}", table(&rows, minutes(watch.read())));
     let mut failure = None;
     for Row { name, outcome, .. } in rows {

@@ -3,6 +3,7 @@
 //! The tests start real processes; they find them through the environment that is set here and
 //! never search for them. Arguments go to `cargo test` as they are.
 
+use std::cmp::Reverse;
 use std::ffi::OsString;
 use std::io::{IsTerminal as _, Write as _};
 use std::panic::resume_unwind;
@@ -15,7 +16,7 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 
 use crate::process::{self, cargo};
 use crate::programs::{self, Program};
-use crate::stages::{self, Plan};
+use crate::stages::{self, Phase};
 use crate::workspace::Workspace;
 use crate::{failures, skips, test_tools};
 
@@ -27,8 +28,8 @@ pub(crate) struct Tests<'a> {
     workspace: &'a Workspace,
     variables: OnceLock<Vec<(&'static str, OsString)>>,
     suites: OnceLock<Program>,
-    /// All other test programs; `None` if they do not compile.
-    units: OnceLock<Option<Vec<Program>>>,
+    /// All other test programs.
+    units: OnceLock<Vec<Program>>,
 }
 
 /// Runs the tests and then lists what they skipped.
@@ -42,15 +43,16 @@ pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
         skips::print(&skips::read(workspace)?);
         return outcome;
     }
-    let plan = Plan {
-        first: &[("build", &|| tests.build_suites())],
-        foreground: &[("suites", &|| tests.run_suites()), ("unit", &|| tests.run_units())],
-        background: &[
-            ("unit-build", &|| tests.build_units()),
-            ("doctests", &|| tests.cargo_test(&["--doc".into()]).map(|()| None)),
-        ],
+    let build = Phase { foreground: &[("build", &|| tests.build_suites())], background: &[] };
+    let processes = Phase {
+        foreground: &[("suites", &|| tests.run_suites())],
+        background: &[("unit-build", &|| tests.build_units())],
     };
-    stages::run(workspace, &plan)
+    let units = Phase {
+        foreground: &[("unit", &|| tests.run_units())],
+        background: &[("doctests", &|| tests.cargo_test(&["--doc".into()]).map(|()| None))],
+    };
+    stages::run(workspace, &[build, processes, units])
 }
 
 impl<'a> Tests<'a> {
@@ -80,16 +82,17 @@ impl<'a> Tests<'a> {
         run_quoting_failures(self.with_tools(self.suites()?.command(self.workspace))).map(|()| None)
     }
 
-    /// Must be the first stage of its lane, because [`Self::run_units`] waits for it.
     pub(crate) fn build_units(&self) -> Result<Option<String>> {
-        let mut built = programs::build(&["--tests"]);
-        let _ = self.units.set(built.as_mut().ok().map(std::mem::take));
-        built.map(|_| None)
+        let mut units = programs::build(&["--tests"])?;
+        // The largest tend to run longest, and would end the run on one core.
+        units.sort_by_cached_key(|program| Reverse(program.bytes()));
+        let _ = self.units.set(units);
+        Ok(None)
     }
 
     /// Runs the programs two at a time: most end with one long test, which uses one core.
     pub(crate) fn run_units(&self) -> Result<Option<String>> {
-        let Some(units) = self.units.wait() else { return Ok(Some("not compiled".into())) };
+        let units = self.units.get().context("the unit tests are not built")?;
         let next = AtomicUsize::new(0);
         let work = || -> String {
             iter::from_fn(|| units.get(next.fetch_add(1, Ordering::Relaxed)))
@@ -140,6 +143,9 @@ impl<'a> Tests<'a> {
         command.env("TOLLGATE_SKIP_LOG", skips::log(self.workspace));
         // With random cases, a commit could fail for a fault that has nothing to do with it.
         command.env(SEED, std::env::var_os(SEED).unwrap_or_else(|| "1".into()));
+        // Otherwise Python compiles each module at every start, or writes into the source tree.
+        command.env("PYTHONPYCACHEPREFIX", self.workspace.target.join("tools/pycache"));
+        command.env_remove("PYTHONDONTWRITEBYTECODE");
         command.envs(self.variables.get().into_iter().flatten().cloned());
         command
     }

@@ -48,6 +48,8 @@ fn old_client_program_still_passes() -> anyhow::Result<()> {
         let tested = binary::command()?;
         let mut run = Command::new(version.file("client/run"));
         run.arg(tested.get_program()).arg(repository()).env("PROGRAM_TARGET", &target);
+        // Nobody debugs or edits this build.
+        run.envs([("CARGO_PROFILE_DEV_DEBUG", "false"), ("CARGO_INCREMENTAL", "0")]);
         expect_success(&version, &mut run)?;
     }
     Ok(())
