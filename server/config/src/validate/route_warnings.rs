@@ -27,16 +27,8 @@ pub(super) fn warn_about_route(field: &Field<'_>, raw: &RawRoute, route: &Route)
              with the charset UTF-8",
         );
     }
+    warn_about_missing_challenge(field, raw);
     let (section, edits) = (field.key("response_headers"), &raw.response_headers);
-    let mut written = edits.set.keys().chain(edits.add.keys());
-    if raw.direct_response.as_ref().is_some_and(|reply| reply.status == 401)
-        && !written.any(|name| name.eq_ignore_ascii_case("www-authenticate"))
-    {
-        field.key("direct_response").key("status").warn(
-            "a 401 response needs a `WWW-Authenticate` header",
-            "add `response_headers: {set: {www-authenticate: Bearer}}`, or use status 403",
-        );
-    }
     for (key, headers) in [("set", &edits.set), ("add", &edits.add)] {
         for (name, value) in headers {
             let (lower_name, value) = (name.to_ascii_lowercase(), value.to_ascii_lowercase());
@@ -44,6 +36,22 @@ pub(super) fn warn_about_route(field: &Field<'_>, raw: &RawRoute, route: &Route)
                 section.key(key).key(name).warn(message, help);
             }
         }
+    }
+}
+
+/// A 401 that the route makes itself needs a challenge (RFC 9110 §11.6.1).
+fn warn_about_missing_challenge(field: &Field<'_>, raw: &RawRoute) {
+    let mut written = raw.response_headers.set.keys().chain(raw.response_headers.add.keys());
+    if written.any(|name| name.eq_ignore_ascii_case("www-authenticate")) {
+        return;
+    }
+    let message = "a 401 response needs a `WWW-Authenticate` header";
+    let help = "add `response_headers: {set: {www-authenticate: Bearer}}`, or use status 403";
+    if raw.direct_response.as_ref().is_some_and(|reply| reply.status == 401) {
+        field.key("direct_response").key("status").warn(message, help);
+    }
+    if raw.response_status.iter().any(|(from, to)| *to == 401 && from != "401") {
+        field.key("response_status").warn(message, help);
     }
 }
 

@@ -143,6 +143,12 @@ upstreams: {n: {endpoints: ['127.0.0.1:2'], protocol: http2, timeout: 2s}}\n";
                 .replace("challenges: [http-01]", "email: 'a@b.example?subject=c'"),
             "listeners.edge.tls.acme.email",
         ),
+        (
+            format!(
+                "upstreams: {{a: {sticky}}}\nroutes: [{{id: r, auth: none, upstream: a, response_status: {{403: 401}}}}]"
+            ),
+            "routes[0].response_status",
+        ),
         (nodes.to_owned() + &issuer("issuer: 'https://a.example'"), "upstreams.n.timeout"),
         (issuer("issuer: 'https://a.example/introspect'"), "providers.p.introspection.issuer"),
         (
