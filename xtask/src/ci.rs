@@ -27,17 +27,16 @@ const ADVISORIES_SECONDS: &str = "60";
 /// Runs the stages; fails with the first stage that fails.
 pub(crate) fn run(workspace: &Workspace) -> Result<()> {
     let tests = Tests::new(workspace);
-    let build = Phase {
-        foreground: &[
+    let quick = Phase {
+        foreground: &[("house", &|| house(workspace))],
+        background: &[
             ("toolchain", &|| toolchain(workspace)),
             ("fmt", &fmt),
-            ("house", &|| house(workspace)),
             ("deny", &deny),
             ("advisories", &advisories),
-            ("build", &|| tests.build_suites()),
         ],
-        background: &[],
     };
+    let build = Phase { foreground: &[("build", &|| tests.build_suites())], background: &[] };
     let processes = Phase {
         foreground: &[
             ("suites", &|| tests.run_suites()),
@@ -45,9 +44,9 @@ pub(crate) fn run(workspace: &Workspace) -> Result<()> {
         ],
         // The first three end on one core. The last keeps both busy once the tests are over.
         background: &[
+            ("binary", &binary),
             ("clippy", &clippy),
             ("doc", &doc),
-            ("binary", &binary),
             ("unit-build", &|| tests.build_units()),
         ],
     };
@@ -60,7 +59,7 @@ pub(crate) fn run(workspace: &Workspace) -> Result<()> {
             ("sim", &|| sim::run_ci(workspace).map(|()| None)),
         ],
     };
-    stages::run(workspace, &[build, processes, units])
+    stages::run(workspace, &[quick, build, processes, units])
 }
 
 fn fmt() -> Result<Option<String>> {

@@ -102,7 +102,7 @@ pub(crate) fn variables(workspace: &Workspace) -> Result<Vec<Variable>> {
         find("TOLLGATE_PROMTOOL", || debian("promtool")),
     ];
     let proxies = PROXIES.map(|Proxy { name, .. }| proxy(workspace, name));
-    Ok(found.into_iter().chain(proxies).flatten().collect())
+    Ok(found.into_iter().chain(proxies).flatten().chain(go_settings()).collect())
 }
 
 /// The folder that has [`LINT_PACKAGES`]. It is not the tests', which may be in use meanwhile.
@@ -133,10 +133,20 @@ fn conda(workspace: &Workspace, name: &str, package: &str) -> Result<PathBuf> {
     Ok(dir.join("bin").join(name))
 }
 
+/// Go programs run only briefly here, so they are not optimized. With the same settings, all builds
+/// share one compilation of the standard library.
+fn go_settings() -> [Variable; 3] {
+    let own = process::output(Command::new("go").args(["env", "GOFLAGS"])).unwrap_or_default();
+    let flags = format!("{} '-gcflags=all=-N -l -dwarf=false' -ldflags=-w", own.trim());
+    [("GOFLAGS", flags.into()), ("CGO_ENABLED", "0".into()), ("GOGC", "400".into())]
+}
+
 /// The folder that has Pebble and its DNS server.
 fn pebble(dir: &Path) -> Result<PathBuf> {
     setup::install_once(&dir.join("installed.txt"), &[PEBBLE], || {
-        process::run(Command::new("go").args(["install", PEBBLE]).env("GOBIN", dir))
+        process::run(
+            Command::new("go").args(["install", PEBBLE]).env("GOBIN", dir).envs(go_settings()),
+        )
     })?;
     Ok(dir.to_owned())
 }
