@@ -136,10 +136,10 @@ async fn http_listener_conforms_to_openapi() -> anyhow::Result<()> {
     let permissions = ["inline_limits", "refund", "reset"].map(|one| ["--permission", one]);
     let all = [&["--role", "caller"], permissions.as_flattened()].concat();
     let all = token(&node, &all)?;
-    // Chains of calls, too: what is reserved is committed or cancelled. A caller without a token
-    // adds only refusals, which do not depend on a schema's bounds.
-    for (token, phases) in [(None, "fuzzing"), (Some(&*all), "coverage,fuzzing,stateful")] {
+    for token in [None, Some(&*all)] {
         let address = node.http_addr();
+        // Chains of calls, too: what is reserved is committed or cancelled.
+        let phases = "coverage,fuzzing,stateful";
         Run { python: &python, tag: "decisions", address, token, phases }.pass().await?;
     }
     Ok(())
@@ -156,12 +156,10 @@ async fn admin_listener_conforms_to_openapi() -> anyhow::Result<()> {
     ensure!(check.status == 200, "{check:?}");
     let [admin, viewer] = ["admin", "viewer"].map(|role| token(&node, &["--role", role]));
     let (admin, viewer) = (admin?, viewer?);
-    // No chains of calls: they would find this test's own tokens in a list and revoke them. The
-    // other callers add only refusals, which do not depend on a schema's bounds.
-    let runs =
-        [(Some(&*admin), "coverage,fuzzing"), (Some(&*viewer), "fuzzing"), (None, "fuzzing")];
-    for (token, phases) in runs {
+    for token in [Some(&*admin), Some(&*viewer), None] {
         let address = node.admin_addr();
+        // No chains of calls: they would find this test's own tokens in a list and revoke them.
+        let phases = "coverage,fuzzing";
         Run { python: &python, tag: "admin", address, token, phases }.pass().await?;
     }
     Ok(())
