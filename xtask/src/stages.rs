@@ -1,8 +1,8 @@
 //! Runs the stages of `ci` and `test` in two lanes, so that tests which wait for timers leave no
 //! core idle.
 //!
-//! A failing stage ends its lane and the later phases. The table of minutes and the list of skips are always printed,
-//! so no gap hides behind a green line.
+//! A failing stage ends its lane and the later phases. The table of minutes and the list of skips
+//! are always printed, so no gap hides behind a green line.
 
 use std::panic::resume_unwind;
 use std::thread;
