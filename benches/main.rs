@@ -12,6 +12,7 @@ mod load;
 mod neighbours;
 mod peers;
 mod rls;
+mod scale;
 mod start;
 mod usage;
 
@@ -72,6 +73,7 @@ enum Driver {
     Cluster(cluster::Arguments),
     Lease(lease::Arguments),
     Failover(failover::Arguments),
+    Scale(scale::Arguments),
     Edge(edge::Arguments),
     Peers(peers::Arguments),
     Neighbours(neighbours::Arguments),
@@ -106,6 +108,7 @@ async fn measure(driver: &Driver, report: &mut Report) -> anyhow::Result<()> {
         Driver::Cluster(arguments) => cluster::measure(arguments, report).await,
         Driver::Lease(arguments) => lease::measure(arguments, report).await,
         Driver::Failover(arguments) => failover::measure(arguments, report).await,
+        Driver::Scale(arguments) => scale::measure(arguments, report).await,
         Driver::Edge(arguments) => edge::measure(arguments, report).await,
         Driver::Peers(arguments) => peers::measure(arguments, report).await,
         Driver::Neighbours(arguments) => neighbours::measure(arguments, report).await,

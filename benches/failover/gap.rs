@@ -53,6 +53,7 @@ struct CallLog {
 /// Repeats the event, restarting killed nodes in between.
 pub(crate) async fn measure(
     cluster: &mut Cluster,
+    binary: &str,
     event: Event,
     rounds: NonZeroU32,
     report: &mut Report,
@@ -91,7 +92,7 @@ pub(crate) async fn measure(
     gaps.sort_unstable();
     let at = |part: f64| millis(gaps[((gaps.len() - 1) as f64 * part).round() as usize]);
     report
-        .row("time without decisions", &[("event", event.description())])
+        .row("time without decisions", &[("event", event.description()), ("binary", binary)])
         .median("p50 ms", at(0.5))
         .median("p99 ms", at(0.99))
         .median("max ms", at(1.0))

@@ -6,12 +6,13 @@
 //! answers.
 
 mod gap;
-mod rejoin;
+pub(crate) mod rejoin;
 
 use std::num::NonZeroU32;
+use std::path::PathBuf;
 
 use clap::Parser;
-use tollgate_tests::cluster::Cluster;
+use tollgate_tests::cluster::{Cluster, ClusterOptions};
 
 use self::gap::Event;
 use crate::load::report::Report;
@@ -34,24 +35,35 @@ pub(crate) struct Arguments {
     /// The cluster's `durability`.
     #[arg(long, default_value = "memory", value_parser = ["memory", "os", "disk"])]
     durability: String,
+    /// Another binary, whose cluster gets each event too.
+    #[arg(long, value_name = "BINARY")]
+    against: Option<PathBuf>,
 }
 
 pub(crate) async fn measure(arguments: &Arguments, report: &mut Report) -> anyhow::Result<()> {
-    let Arguments { rounds, keys, durability } = arguments;
+    let Arguments { rounds, keys, durability, against } = arguments;
     report.note(format!("{rounds} rounds of each event; durability: {durability}"));
     let settings = match durability.as_str() {
         "memory" => String::new(),
         durable => format!("  durability: {durable}\n  data_dir: data\n"),
     };
-    let start = || Cluster::start_with(&settings, LIMITS, SECTIONS);
-    let mut cluster = start().await?;
+    let start = |binary| {
+        let options = ClusterOptions { keys: &settings, binary, ..ClusterOptions::default() };
+        Cluster::start_with_options(ClusterOptions {
+            limits: LIMITS,
+            sections: SECTIONS,
+            ..options
+        })
+    };
+    let other = against.as_deref().map(|binary| ("other", Some(binary)));
     for event in Event::ALL {
-        gap::measure(&mut cluster, event, *rounds, report).await?;
+        for (name, binary) in std::iter::once(("this", None)).chain(other) {
+            gap::measure(&mut start(binary).await?, name, event, *rounds, report).await?;
+        }
     }
-    drop(cluster);
     for keys in keys {
         eprintln!("a node comes back to {keys} keys");
-        rejoin::measure(&mut start().await?, *keys, report).await?;
+        rejoin::measure(&mut start(None).await?, *keys, report).await?;
     }
     Ok(())
 }

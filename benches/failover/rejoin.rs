@@ -24,6 +24,19 @@ pub(crate) async fn measure(
     keys: u64,
     report: &mut Report,
 ) -> anyhow::Result<()> {
+    fill(cluster, keys).await?;
+    let row = report.row("a killed node comes back", &[("keys", &keys.to_string())]);
+    for _ in 0..ROUNDS {
+        cluster.kill("c")?;
+        let started = Stopwatch::start();
+        cluster.start_again("c").await?;
+        row.range("seconds until ready", started.elapsed().as_secs_f64());
+    }
+    Ok(())
+}
+
+/// Creates `keys` counters of the limit `many`.
+pub(crate) async fn fill(cluster: &Cluster, keys: u64) -> anyhow::Result<()> {
     let node = cluster.nodes().first().context("no node")?;
     let endpoint = format!("http://{}", node.addresses().decide);
     let client = Client::builder().endpoint(endpoint).timeout(TIMEOUT).build()?;
@@ -33,13 +46,6 @@ pub(crate) async fn measure(
         for decision in client.check_batch(&checks).await? {
             let _ = decision?;
         }
-    }
-    let row = report.row("a killed node comes back", &[("keys", &keys.to_string())]);
-    for _ in 0..ROUNDS {
-        cluster.kill("c")?;
-        let started = Stopwatch::start();
-        cluster.start_again("c").await?;
-        row.range("seconds until ready", started.elapsed().as_secs_f64());
     }
     Ok(())
 }

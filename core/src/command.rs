@@ -15,7 +15,7 @@ use crate::lease::Grant;
 use crate::limit::Quota;
 pub use crate::operands::{
     AccountAction, AccountUpdate, ChargeOp, Combiner, HoldAction, HoldOp, HoldUpdate, LeaseOp,
-    all_allow,
+    all_allow, slot_of_label,
 };
 use crate::plan::Plan;
 use crate::reservation::Reservation;
@@ -184,6 +184,19 @@ pub struct GroupBounds {
     pub bytes_max: usize,
     /// Open reservations.
     pub reservations_max: usize,
+}
+
+impl GroupBounds {
+    /// One of this many equal parts, rounded up.
+    #[must_use]
+    pub fn divided_by(self, parts: usize) -> Self {
+        let each = |whole: usize| whole.div_ceil(parts.max(1));
+        Self {
+            keys_max: each(self.keys_max),
+            bytes_max: each(self.bytes_max),
+            reservations_max: each(self.reservations_max),
+        }
+    }
 }
 
 /// Identifies a repeated command.

@@ -283,7 +283,7 @@ fn close(
 }
 
 /// Removes an expired reservation and its holds.
-fn expire(state: &mut impl LedgerState, id: ReservationId) {
+pub(crate) fn expire(state: &mut impl LedgerState, id: ReservationId) {
     let Some(mut expired) = state.reservations().0.take_expired(id) else { return };
     if expired.kind == ReservationKind::Running
         && admission::spend(state, &mut expired, Some(&[])).is_ok()

@@ -7,7 +7,8 @@ metadata:
     app.kubernetes.io/name: tollgate
 spec:
   serviceName: tollgate-peers
-  # From 3 to 5. Members join and leave by themselves. Do not use an autoscaler.
+  # From 3 to 5, or to 15 with `cluster.replicas`. Members join and leave by themselves. Do not
+  # use an autoscaler.
   replicas: 3
   # A new cluster forms only when three members are running, so the pods must start in parallel.
   podManagementPolicy: Parallel
@@ -63,6 +64,8 @@ spec:
           env:
             - name: TOLLGATE_NODE
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: TOLLGATE_ZONE
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
             - {name: TOLLGATE_ADMIN_SOCKET, value: /run/tollgate/admin.sock}
           ports:
             - {name: decide, containerPort: 8081}

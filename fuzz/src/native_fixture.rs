@@ -88,7 +88,7 @@ impl NativeFixture {
         let mut keys = Vec::new();
         let now = self.decider.now();
         let mut keep = |key, text: &str| keys.push((key, text.to_owned()));
-        self.decider.ledger().visit(now, |slot, _| keep(slot.key, slot.text));
+        self.decider.ledger().own().visit(now, |slot, _| keep(slot.key, slot.text));
         let (active, now) = (self.decider.active(), self.decider.now());
         for (key, text) in keys {
             let Some((domain, entries)) = Label::parse(&text) else { continue };
@@ -100,11 +100,12 @@ impl NativeFixture {
             let request = Request { domain, descriptors: &descriptors, hits_addend: 0 };
             let plan = Plan::new(&active.limits, &request);
             let matched = plan.operations.iter().find(|operation| operation.key == key);
-            let Some((matched, mut bucket)) = matched.zip(self.decider.ledger().bucket(key)) else {
+            let Some((matched, mut bucket)) = matched.zip(self.decider.ledger().own().bucket(key))
+            else {
                 continue;
             };
             let spent = bucket.charge(&matched.quota, Charge::Hits(0), now).before;
-            let held = self.decider.ledger().held(key, now);
+            let held = self.decider.ledger().own().held(key, now);
             let max = matched.quota.burst();
             assert!(spent + held <= max, "{text}: {spent} spent, {held} held of {max}");
         }

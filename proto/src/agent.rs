@@ -102,6 +102,8 @@ impl DecideResponse {
             hidden: status.current.is_some_and(|current| current.is_hidden),
         };
         Self {
+            id: 0,
+            leader: 0,
             error: String::new(),
             permission: String::new(),
             allowed: decision.overall == Code::Ok,

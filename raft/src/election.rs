@@ -1,4 +1,4 @@
-//! Drives a group's heartbeats and elections.
+//! Drives a group's elections. `heartbeats.rs` drives the heartbeats of all groups.
 //!
 //! openraft fixes its timers at startup, and ours follow the round trip. So its ticks are off, and
 //! this task triggers what they would. Raft's safety depends on none of these timers.
@@ -14,7 +14,6 @@ use openraft::raft::VoteRequest;
 use openraft::{Instant as _, ServerState};
 use openraft_rt::{AsyncRuntime as _, WatchReceiver as _};
 use rand::Rng as _;
-use tokio::time::{Interval, MissedTickBehavior};
 
 use crate::group::Group;
 use crate::network::NetworkFactory;
@@ -24,30 +23,25 @@ use crate::types::{Instant, Membership, NodeId, RaftVote};
 /// Longest sleep before a follower computes its election deadline again.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Runs a group's timers until the group stops. The groups of a node share `origin`, so that one
-/// wake-up and one packet serve all their heartbeats.
-pub(crate) async fn run_timers(
-    group: Arc<Group>,
-    factory: NetworkFactory,
-    origin: tokio::time::Instant,
-) {
-    let mut heartbeats = tokio::time::interval_at(origin, group.timing.heartbeat());
-    heartbeats.set_missed_tick_behavior(MissedTickBehavior::Skip);
+/// Runs a group's election timer until the group stops.
+pub(crate) async fn run_timers(group: Arc<Group>, factory: NetworkFactory) {
     let (raft, id) = (group.raft(), factory.from);
     let is_sole_voter =
         raft.with_raft_state(move |state| state.membership_state.effective().voter_ids().eq([id]));
-    if is_sole_voter.await.unwrap_or(false) {
+    if is_sole_voter.await.unwrap_or(false) && !group.is_below_floor() {
         let _ = raft.trigger().elect(false).await;
     }
     let mut metrics = raft.server_metrics();
     loop {
         let current = metrics.borrow_and_update().clone();
+        if current.state == ServerState::Leader {
+            group.trigger_heartbeat();
+        }
         let members = &*current.membership_config;
         let role = Role { group: &group, factory: &factory, vote: current.vote, members };
         tokio::select! {
             biased;
             changed = metrics.changed() => if changed.is_err() { return },
-            () = role.lead(&mut heartbeats), if current.state == ServerState::Leader => {}
             () = role.follow(), if current.state != ServerState::Leader => {}
         }
     }
@@ -62,17 +56,6 @@ struct Role<'a> {
 }
 
 impl Role<'_> {
-    async fn lead(&self, heartbeats: &mut Interval) {
-        loop {
-            heartbeats.tick().await;
-            // Heartbeats to a minority would keep it from electing a leader that has a majority
-            // (Ongaro's dissertation, §6.2).
-            if self.group.is_leader().is_some() || self.is_quorum(|id| self.is_reachable(id)) {
-                let _ = self.group.raft().trigger().heartbeat().await;
-            }
-        }
-    }
-
     async fn follow(&self) {
         loop {
             let jitter = f64::from(Runtime::thread_rng().next_u32()) / f64::from(u32::MAX);
@@ -80,7 +63,8 @@ impl Role<'_> {
             let deadline = || self.group.election_deadline(since, jitter);
             while Instant::now() < deadline() {
                 // The deadline also moves closer, when a shorter round trip is measured.
-                Runtime::sleep_until(deadline().min(Instant::now() + RECHECK_INTERVAL)).await;
+                let left = deadline().saturating_duration_since(Instant::now());
+                self.group.timing.sleep(left.min(RECHECK_INTERVAL)).await;
             }
             let Some(_campaign) = self.group.start_campaign() else { continue };
             // A leader or a better candidate may have turned up during the pre-vote.
@@ -105,7 +89,7 @@ impl Role<'_> {
         let others = self.members.voter_ids().filter(|id| *id != local);
         let mut responses: FuturesUnordered<_> = others.filter_map(call).collect();
         let mut granted = BTreeSet::new();
-        while !self.is_quorum(|id| granted.contains(&id)) {
+        while !is_quorum(self.members, |id| id == local || granted.contains(&id)) {
             let Some((id, response)) = responses.next().await else { return false };
             let Ok(response) = response else { continue };
             // A voter with a later term and an older log can neither win nor grant this. The real
@@ -117,19 +101,10 @@ impl Role<'_> {
         }
         true
     }
+}
 
-    /// Whether this node and the voters that match are a majority of each configuration.
-    fn is_quorum(&self, matches: impl Fn(NodeId) -> bool) -> bool {
-        self.members.membership().get_joint_config().iter().all(|voters| {
-            let count = voters.iter().filter(|id| **id == self.factory.from || matches(**id));
-            count.count() > voters.len() / 2
-        })
-    }
-
-    fn is_reachable(&self, id: NodeId) -> bool {
-        self.members.membership().get_node(&id).is_some_and(|member| {
-            let peer = self.factory.peers.member(member);
-            !peer.is_silent() && peer.report().is_none_or(|report| report.id == id)
-        })
-    }
+/// Whether the voters that match are a majority of each configuration.
+pub(crate) fn is_quorum(members: &Membership, matches: impl Fn(NodeId) -> bool) -> bool {
+    let mut configs = members.membership().get_joint_config().iter();
+    configs.all(|voters| voters.iter().filter(|id| matches(**id)).count() > voters.len() / 2)
 }

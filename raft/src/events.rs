@@ -15,6 +15,24 @@ tollgate_runtime::declare_events! {
         pub(crate) CLUSTER_JOINED = INFO "cluster_joined" [cluster],
         /// The node found a running cluster and waits for a quorum to admit it.
         pub(crate) CLUSTER_JOINING = INFO "cluster_joining" [cluster, told_by],
+        /// A restored cluster has as many groups as its snapshot, not as `cluster.groups`. Action: To
+        /// get more groups, restore again with a multiple of `stored`.
+        pub(crate) GROUPS_NOT_DIVIDED = WARN "groups_not_divided" [stored, wanted],
+        /// An unlisted member has finished its requests, and exits once its replicas have moved.
+        pub(crate) HANDING_OVER = INFO "handing_over" [],
+        /// A member has no replica left, and was removed as requested. It can be stopped.
+        pub(crate) MEMBER_LEFT = INFO "member_left" [name],
+        /// The node deleted its replica of a group, which has moved to another member.
+        pub(crate) REPLICA_DELETED = INFO "replica_deleted" [group],
+        /// The node cannot start or delete a replica, so a move waits. Action: Fix the `error`,
+        /// usually by freeing space in the data directory.
+        pub(crate) REPLICA_NOT_CHANGED = WARN "replica_not_changed" [error],
+        /// A group's replicas are on the members in `to`.
+        pub(crate) REPLICAS_MOVED = INFO "replicas_moved" [group, to],
+        /// A group's replicas began to move.
+        pub(crate) REPLICAS_MOVING = INFO "replicas_moving" [group, from, to],
+        /// The cluster adopted the `counter_store` on which its members agree.
+        pub(crate) STORE_RESIZED = INFO "store_resized" [counters],
         /// The cluster's tasks did not end in time at shutdown. Action: None.
         pub(crate) CLUSTER_NOT_STOPPED = WARN "cluster_not_stopped" [],
         /// The node bootstrapped a new cluster from the data in `--recover-from`. Action: Start the

@@ -9,6 +9,7 @@ pub mod events;
 mod executor;
 pub mod gateway;
 pub mod group;
+mod heartbeats;
 pub mod log;
 pub mod machine;
 pub mod meta;

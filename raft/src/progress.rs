@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use tollgate_core::time::Monotonic;
+
 use crate::types::{LogId, NodeId};
 
 /// A leader's commit position and its age.
@@ -13,6 +15,26 @@ pub(crate) struct LeaderCommit {
     pub(crate) committed: LogId,
     /// Time since the last quorum acknowledgement; no other leader can have committed before that.
     pub(crate) elapsed: Duration,
+}
+
+/// The latest moment at which a node provably had all of group 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Freshness {
+    /// When the leader was queried.
+    pub(crate) requested_at: Monotonic,
+    /// The moment is at most this long before that.
+    pub(crate) quorum_age: Duration,
+}
+
+impl Freshness {
+    /// Whether the node has every entry that was committed before `time`.
+    pub(crate) fn covers(self, time: Monotonic) -> bool {
+        self.requested_at.since(time) > self.quorum_age
+    }
+
+    pub(crate) fn age(self, now: Monotonic) -> Duration {
+        now.since(self.requested_at) + self.quorum_age
+    }
 }
 
 /// A group's replication progress, as its leader sees it.
@@ -26,6 +48,8 @@ pub(crate) struct GroupProgress {
     pub(crate) caught_up: BTreeSet<NodeId>,
     /// A change is half done.
     pub(crate) is_joint: bool,
+    /// The entry that names these members is committed.
+    pub(crate) is_committed: bool,
 }
 
 /// Each incarnation's last observed entry in one group.

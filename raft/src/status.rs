@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::group::GroupStatus;
-use crate::meta::ClusterId;
+use crate::meta::{ClusterId, Layout};
 pub use crate::network::Contacts;
 use crate::network::Refusal;
 use crate::types::NodeId;
@@ -31,8 +31,10 @@ pub struct ClusterStatus {
     pub level: u32,
     /// Names that may join.
     pub invited: Vec<String>,
-    /// This node's groups, sorted by id.
+    /// All groups, sorted by id.
     pub groups: Vec<GroupStatus>,
+    /// Which members have each group; `None` if all have all.
+    pub layout: Option<Layout>,
     /// Whether any group has no known leader.
     pub is_leaderless: bool,
     /// Reachability in both directions.

@@ -1,8 +1,10 @@
 //! A node's timeouts, derived from its settings and the measured round trip to its peers.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use tokio::time::{Instant, Sleep, sleep_until};
 use tollgate_core::time::saturating_nanos;
 
 /// The election timeout without any distance. Followers wait three times as long or more, which
@@ -35,11 +37,15 @@ impl Default for Timers {
 pub struct Timing {
     timers: Timers,
     round_trip_nanos: AtomicU64,
+    /// Whether nothing has happened in the node's groups for a while.
+    is_idle: AtomicBool,
+    /// The time of the first heartbeat.
+    origin: OnceLock<Instant>,
 }
 
 impl Timing {
     pub(crate) fn new(timers: Timers) -> Self {
-        Self { timers, round_trip_nanos: AtomicU64::new(0) }
+        Self { timers, ..Self::default() }
     }
 
     /// The round trip to the farthest peer; zero until one has responded.
@@ -53,6 +59,38 @@ impl Timing {
 
     pub(crate) fn heartbeat(&self) -> Duration {
         self.timers.heartbeat
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        self.is_idle.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_idle(&self, is_idle: bool) {
+        self.is_idle.store(is_idle, Ordering::Relaxed);
+    }
+
+    /// The time between this node's heartbeats. No load delays those of an idle node, so one in
+    /// each election timeout is enough.
+    fn period(&self) -> Duration {
+        self.heartbeat() * if self.is_idle() { HEARTBEATS_MIN } else { 1 }
+    }
+
+    /// Sleeps until the next heartbeat is due.
+    pub(crate) fn next_heartbeat(&self) -> Sleep {
+        sleep_until(self.heartbeat_before(now() + self.period()))
+    }
+
+    /// Sleeps for at most `length`, until a heartbeat is due if one is. Waking a thread costs more
+    /// than most periodic work, so all of that work shares the heartbeats' wake-ups.
+    pub(crate) fn sleep(&self, length: Duration) -> Sleep {
+        let now = now();
+        let aligned = self.heartbeat_before(now + length);
+        sleep_until(if aligned > now + length / 2 { aligned } else { now + length })
+    }
+
+    fn heartbeat_before(&self, end: Instant) -> Instant {
+        let elapsed = end.saturating_duration_since(*self.origin.get_or_init(now));
+        end - Duration::from_nanos(saturating_nanos(elapsed) % saturating_nanos(self.period()))
     }
 
     /// The election timeout. A candidate waits once to twice this long between attempts.
@@ -81,6 +119,11 @@ impl Timing {
     pub(crate) fn cut_timeout(&self) -> Duration {
         Duration::from_secs(1) + self.round_trip() * 10
     }
+}
+
+#[expect(clippy::disallowed_methods, reason = "it is the runtime's time, which timers use")]
+fn now() -> Instant {
+    Instant::now()
 }
 
 #[cfg(test)]

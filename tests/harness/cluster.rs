@@ -1,4 +1,4 @@
-//! Three nodes of one cluster, each a process with a file of its own.
+//! The nodes of one cluster, each a process with a file of its own.
 //!
 //! Their peers' addresses must stand in the file before anybody listens, so the ports are taken
 //! from the system and held, so that a node that was lost can come back to its own.
@@ -22,6 +22,9 @@ use crate::process::{Process, Signal};
 
 /// The names of the nodes.
 pub const NAMES: [&str; 3] = ["a", "b", "c"];
+
+/// The nodes that a cluster with replicas can grow by.
+pub const SPARES: [&str; 6] = ["d", "e", "f", "g", "h", "i"];
 
 /// The longest wait from the start of the last node until every group has a leader that every node
 /// knows.
@@ -61,6 +64,11 @@ pub struct ClusterOptions<'a> {
     pub has_links: bool,
     /// Whether the decide listener of a node that starts again has the port that it had before.
     pub has_fixed_decide: bool,
+    /// Whether to write files for [`SPARES`] too, with three replicas. The nodes are in three zones
+    /// in turn, and only the files of the spares list them.
+    pub has_spares: bool,
+    /// The `node.workers` of each node, if more than one.
+    pub workers: usize,
     /// Injects disk and clock faults, if set.
     pub faults: Option<FaultInjector>,
     /// The CA for peer TLS, if any: see [`Cluster::install_cert`].
@@ -70,7 +78,7 @@ pub struct ClusterOptions<'a> {
     pub binary: Option<&'a Path>,
 }
 
-/// A cluster of three nodes on this machine.
+/// A cluster on this machine, which starts with three nodes.
 #[derive(Debug)]
 pub struct Cluster {
     nodes: Vec<Node>,
@@ -128,59 +136,9 @@ impl Cluster {
     /// # Errors
     /// As of [`Cluster::start`].
     pub async fn start_with_options(options: ClusterOptions<'_>) -> anyhow::Result<Self> {
-        let ClusterOptions {
-            keys,
-            limits,
-            sections,
-            listeners,
-            decide_keys,
-            has_links,
-            faults,
-            ca,
-            binary,
-            ..
-        } = options;
         let dir = tempfile::tempdir()?;
-        fs::write(dir.path().join(SECRET_FILE), SECRET)?;
-        fs::write(dir.path().join(LIMITS_FILE), limits)?;
-        let (mut members, mut own, mut held, mut endpoints) =
-            (String::new(), vec![], vec![], vec![]);
-        for name in NAMES {
-            let port = HeldPort::any()?;
-            let listen_addr = port.address()?;
-            held.push(port);
-            let mut address = listen_addr;
-            if has_links {
-                let proxy = std::net::TcpListener::bind(("127.0.0.1", 0))?;
-                address = proxy.local_addr()?;
-                endpoints.push(LinkEndpoint { name, listen_addr, proxy });
-            }
-            own.push((name, listen_addr));
-            members.push_str(&format!("    {name}: {{address: \"{address}\"}}\n"));
-        }
-        let has_timers = !has_links || keys.contains("election_timeout:");
-        let timers = if has_timers { "" } else { LINKED_TIMERS };
-        for (name, listen_addr) in own {
-            let mut tls = String::new();
-            if let Some(ca) = ca {
-                install_cert(dir.path(), name, &issue(ca)?, &ca.pem())?;
-                tls = format!("{TLS_KEY}{{cert: {name}.crt, key: {name}.key, ca: {name}.ca}}\n");
-            }
-            let mut decide = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-            if options.has_fixed_decide {
-                held.push(HeldPort::any()?);
-                decide = held.last().context("no port")?.address()?;
-            }
-            // Released binaries read this file too, so it uses the key names that they know.
-            let config = format!(
-                "node: {{workers: 1, drain_notice: 0s}}\n\
-                 listeners:\n  decide: {{address: \"{decide}\"{decide_keys}}}\n  http: {{address: \"127.0.0.1:0\"}}\n  \
-                 admin: {{address: \"127.0.0.1:0\"}}\n{listeners}\
-                 cluster:\n  secret: \"${{file:{SECRET_FILE}}}\"\n  listen: \"{listen_addr}\"\n{tls}{timers}{keys}  members:\n{members}\
-                 ratelimit_files: [\"{LIMITS_FILE}\"]\ntelemetry: {{log_format: json}}\n{sections}\n"
-            );
-            fs::write(config_file(dir.path(), name), config)?;
-        }
+        let (held, endpoints) = write_files(dir.path(), &options)?;
+        let ClusterOptions { has_links, faults, binary, .. } = options;
         let links = if has_links { Some(Links::start(endpoints)?) } else { None };
         let binary = binary.map(Path::to_owned);
         let mut cluster = Self { nodes: Vec::new(), dir, links, faults, binary, _held: held };
@@ -366,6 +324,60 @@ impl Cluster {
         ensure!(text.contains(from), "no {from} in {text}");
         Ok(fs::write(file, text.replace(from, to))?)
     }
+}
+
+/// Writes the files of all nodes, and returns their ports and the ends of their links.
+fn write_files(
+    dir: &Path,
+    options: &ClusterOptions<'_>,
+) -> anyhow::Result<(Vec<HeldPort>, Vec<LinkEndpoint>)> {
+    let ClusterOptions { keys, limits, sections, listeners, decide_keys, has_links, .. } = *options;
+    fs::write(dir.join(SECRET_FILE), SECRET)?;
+    fs::write(dir.join(LIMITS_FILE), limits)?;
+    let (mut members, mut own, mut held, mut endpoints) = (vec![], vec![], vec![], vec![]);
+    for name in NAMES.into_iter().chain(SPARES.into_iter().filter(|_| options.has_spares)) {
+        let port = HeldPort::any()?;
+        let listen_addr = port.address()?;
+        held.push(port);
+        let mut address = listen_addr;
+        if has_links {
+            let proxy = std::net::TcpListener::bind(("127.0.0.1", 0))?;
+            address = proxy.local_addr()?;
+            endpoints.push(LinkEndpoint { name, listen_addr, proxy });
+        }
+        own.push((name, listen_addr));
+        members.push(format!("    {name}: {{address: \"{address}\"}}\n"));
+    }
+    let has_timers = !has_links || keys.contains("election_timeout:");
+    let timers = if has_timers { "" } else { LINKED_TIMERS };
+    let workers = options.workers.max(1);
+    for (index, (name, listen_addr)) in own.into_iter().enumerate() {
+        let mut more = String::new();
+        if let Some(ca) = options.ca {
+            install_cert(dir, name, &issue(ca)?, &ca.pem())?;
+            more = format!("{TLS_KEY}{{cert: {name}.crt, key: {name}.key, ca: {name}.ca}}\n");
+        }
+        if options.has_spares {
+            more.push_str(&format!("  replicas: 3\n  zone: zone-{}\n", index % NAMES.len()));
+        }
+        let mut decide = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+        if options.has_fixed_decide {
+            held.push(HeldPort::any()?);
+            decide = held.last().context("no port")?.address()?;
+        }
+        let listed = if index < NAMES.len() { NAMES.len() } else { members.len() };
+        let members = members[..listed].concat();
+        // Released binaries read this file too, so it uses the key names that they know.
+        let config = format!(
+            "node: {{workers: {workers}, drain_notice: 0s}}\n\
+             listeners:\n  decide: {{address: \"{decide}\"{decide_keys}}}\n  http: {{address: \"127.0.0.1:0\"}}\n  \
+             admin: {{address: \"127.0.0.1:0\"}}\n{listeners}\
+             cluster:\n  secret: \"${{file:{SECRET_FILE}}}\"\n  listen: \"{listen_addr}\"\n{more}{timers}{keys}  members:\n{members}\
+             ratelimit_files: [\"{LIMITS_FILE}\"]\ntelemetry: {{log_format: json}}\n{sections}\n"
+        );
+        fs::write(config_file(dir, name), config)?;
+    }
+    Ok((held, endpoints))
 }
 
 /// A certificate for a node of this machine.

@@ -14,7 +14,7 @@ use crate::workspace::Workspace;
 use crate::{build_time, setup, test_tools};
 
 /// The subcommands of the program `bench`.
-const DRIVERS: [&str; 12] = [
+const DRIVERS: [&str; 13] = [
     "rls",
     "authz",
     "ledger",
@@ -22,6 +22,7 @@ const DRIVERS: [&str; 12] = [
     "cluster",
     "lease",
     "failover",
+    "scale",
     "edge",
     "peers",
     "neighbours",
@@ -30,7 +31,7 @@ const DRIVERS: [&str; 12] = [
 ];
 
 /// The drivers that can compare two binaries of Tollgate.
-const PAIRED: [&str; 2] = ["rls", "edge"];
+const PAIRED: [&str; 4] = ["rls", "edge", "failover", "scale"];
 
 /// The argument that names the other binary.
 const AGAINST: &str = "--against";
@@ -73,7 +74,7 @@ pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
 fn pairing_error(name: &str, args: &[String]) -> Option<String> {
     let at = args.iter().position(|arg| arg.split('=').next() == Some(AGAINST))?;
     if !PAIRED.contains(&name) {
-        let paired = PAIRED.join(" and ");
+        let paired = PAIRED.join(", ");
         return Some(format!("`bench {name}` cannot compare two binaries, only {paired} can"));
     }
     let binary = args[at].split_once('=').map(|(_, binary)| binary);
@@ -98,7 +99,7 @@ mod tests {
         assert_eq!(check("rls", &["--rounds", "3", "--against", &own]), None);
         assert_eq!(check("edge", &[&format!("--against={own}")]), None);
         for (name, args, why) in [
-            ("cluster", &["--against", &own] as &[&str], "only rls and edge"),
+            ("cluster", &["--against", &own] as &[&str], "only rls, edge"),
             ("rls", &["--against"], "needs the path"),
             ("rls", &["--against", "no/such/binary"], "no binary at no/such/binary"),
         ] {

@@ -76,6 +76,7 @@ Benchmarks
                      as they are installed, and then bench edge
   bench failover [ARGS] how long a cluster of three is unavailable when it loses a leader, and how long
                      a node takes to come back
+  bench scale [ARGS]    an idle cluster, nine members compared with three, and ten million counters
   bench neighbours [ARGS] how long a caller waits beside a greedy one on every listener, 60 s; an error if
                      that is more than three times as long as alone
   bench start [ARGS] the restart time of a single node with a million API keys
@@ -93,6 +94,7 @@ Fuzzing and fault injection
                      the cluster in simulation, 200 seeds from 1 on: nodes, network, clocks, faults
                      and callers of one seed, checked against the invariants in raft/src/sim. A failing
                      seed prints the end of its trace.
+  sim --moves        only the seeds in which replicas move among up to nine members: every fourth
   sim --leases       the lease protocol instead, with each algorithm for each seed; the other
                      options apply. A hundred seeds take about a second.
   sim --seed S       replays one seed, and prints the whole trace if it fails.

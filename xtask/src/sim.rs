@@ -1,5 +1,5 @@
-//! `cargo xtask sim [--seeds N] [--from F] [--seed S] [--leases]`: the cluster, or the lease
-//! protocol, in simulation, seed after seed.
+//! `cargo xtask sim [--seeds N] [--from F] [--seed S] [--moves] [--leases]`: the cluster, or the
+//! lease protocol, in simulation, seed after seed.
 //!
 //! Each simulation is a test of its crate, so that it reaches inside of it; this builds it once
 //! and runs it in two processes at a time. A broken seed prints what happened and how to run it
@@ -30,7 +30,7 @@ const TEST: &str = "sim::tests::seeds_break_nothing";
 const LEASES_TEST: &str = "lease::simulation_tests::faults_never_exceed_a_limit";
 
 /// The parsed arguments.
-#[derive(Debug, PartialEq)]
+#[derive(Debug, Default, PartialEq)]
 struct Options {
     from: u64,
     seeds: u64,
@@ -38,6 +38,8 @@ struct Options {
     is_single: bool,
     /// Simulates leases instead of the cluster.
     is_leases: bool,
+    /// Counts only the seeds in which replicas move.
+    is_moves: bool,
 }
 
 /// Runs the seeds that `args` name.
@@ -50,7 +52,7 @@ pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
 
 /// Runs the seeds for CI.
 pub(crate) fn run_ci(workspace: &Workspace) -> Result<()> {
-    run_seeds(workspace, &Options { from: 1, seeds: SEEDS_CI, is_single: false, is_leases: false })
+    run_seeds(workspace, &Options { from: 1, seeds: SEEDS_CI, ..Options::default() })
 }
 
 fn run_seeds(workspace: &Workspace, options: &Options) -> Result<()> {
@@ -96,6 +98,9 @@ fn start(mut test: Command, from: u64, seeds: u64, options: &Options) -> Result<
         "--nocapture",
     ]);
     test.env("TOLLGATE_SIM_FROM", from.to_string()).env("TOLLGATE_SIM_SEEDS", seeds.to_string());
+    if options.is_moves && !options.is_single {
+        test.env("TOLLGATE_SIM_MOVES", "1");
+    }
     if options.is_single {
         test.env("TOLLGATE_SIM_EVENTS", "1");
     }
@@ -103,7 +108,7 @@ fn start(mut test: Command, from: u64, seeds: u64, options: &Options) -> Result<
 }
 
 fn parse_args(args: &[String]) -> Result<Options, String> {
-    let mut options = Options { from: 1, seeds: SEEDS, is_single: false, is_leases: false };
+    let mut options = Options { from: 1, seeds: SEEDS, ..Options::default() };
     let mut args = args.iter();
     while let Some(arg) = args.next() {
         let number = || {
@@ -114,6 +119,10 @@ fn parse_args(args: &[String]) -> Result<Options, String> {
             "--seeds" => options.seeds = number()?,
             "--from" => options.from = number()?,
             "--seed" => options = Options { from: number()?, seeds: 1, is_single: true, ..options },
+            "--moves" => {
+                options.is_moves = true;
+                continue;
+            }
             "--leases" => {
                 options.is_leases = true;
                 continue;
@@ -138,7 +147,8 @@ mod tests {
 
     #[test]
     fn arguments_select_the_seeds() {
-        let all = |from, seeds, is_single| Ok(Options { from, seeds, is_single, is_leases: false });
+        let all =
+            |from, seeds, is_single| Ok(Options { from, seeds, is_single, ..Options::default() });
         assert_eq!(parse(""), all(1, SEEDS, false));
         assert_eq!(parse("--seeds 10 --from 5"), all(5, 10, false));
         assert_eq!(parse("--seed 7"), all(7, 1, true));
@@ -150,7 +160,7 @@ mod tests {
     #[test]
     fn every_seed_is_run_once() {
         for seeds in 1..10 {
-            let shares = shares(&Options { from: 3, seeds, is_single: false, is_leases: false });
+            let shares = shares(&Options { from: 3, seeds, ..Options::default() });
             let all: Vec<_> = shares.iter().flat_map(|(from, count)| *from..from + count).collect();
             assert_eq!(all, (3..3 + seeds).collect::<Vec<_>>());
         }

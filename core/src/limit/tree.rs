@@ -139,6 +139,11 @@ impl Rules {
         &self.nodes
     }
 
+    /// Whether several values of a descriptor's first entry may share a counter.
+    pub fn has_shared_counters(&self) -> bool {
+        self.nodes.iter().any(|node| node.share_threshold)
+    }
+
     /// The nodes. Their keys and values must not be changed.
     pub(super) fn nodes_mut(&mut self) -> &mut [Node] {
         &mut self.nodes

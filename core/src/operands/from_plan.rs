@@ -5,7 +5,7 @@ use crate::decision::{DescriptorMatch, Modes};
 use crate::descriptor::{Entry, Request};
 use crate::key::{HashSlot, KeySecret};
 use crate::limit::{NAMED_DOMAIN, NAMED_KEY, Quota};
-use crate::plan::{Item, Operation, Plan};
+use crate::plan::{Item, Label, Operation, Plan};
 
 impl Plan<'_> {
     /// The charges of a command. `secret` is the one that the plan's keys are hashed with.
@@ -81,6 +81,17 @@ impl Operation<'_> {
         });
         secret.hash_slot(label.domain, first)
     }
+}
+
+/// The hash slot of the counter with this label; `None` if the label is cut short. It is wrong for
+/// a counter that several values of the first entry share.
+pub fn slot_of_label(text: &str, secret: &KeySecret) -> Option<HashSlot> {
+    let (domain, entries) = Label::parse(text)?;
+    let is_named = domain == NAMED_DOMAIN && entries.first().is_some_and(|it| it.key == NAMED_KEY);
+    Some(match is_named {
+        true => named_slot(entries.into_iter(), secret),
+        false => secret.hash_slot(domain, entries.first().copied()),
+    })
 }
 
 /// Hashes the named limit's first key, so that one client's buckets share a slot, or its name if it

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use self::combiner::all_allow;
+pub use self::from_plan::slot_of_label;
 use crate::decision::{DescriptorMatch, Modes};
 use crate::descriptor::Charge;
 use crate::key::{DomainTag, HashSlot, Key, ReservationId};

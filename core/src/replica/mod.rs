@@ -12,6 +12,7 @@
 
 mod call_result;
 mod idempotency_cache;
+mod selection;
 mod sessions;
 mod shards;
 mod snapshot;
@@ -19,7 +20,9 @@ mod state;
 
 pub use call_result::{CallResult, REPLIES_BYTES_MAX, weight};
 pub use idempotency_cache::{KEYS_MAX as IDEMPOTENCY_KEYS_MAX, PARTS as IDEMPOTENCY_PARTS};
+pub use selection::Selection;
 pub use sessions::{REPLIES_MAX, SESSIONS_MAX};
+pub use shards::keys_ceiling;
 pub use snapshot::{ReplicaSnapshot, RestoreError, SessionSnapshot, SnapshotHead, View};
 
 use std::collections::BTreeMap;

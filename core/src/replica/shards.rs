@@ -13,6 +13,8 @@ use crate::time::Now;
 /// so small ones keep that charge short.
 const KEYS_PER_SHARD: usize = 1_024;
 
+/// Keys of a full shard after the bounds have grown, at most: half of its positions.
+const GROWN_KEYS_PER_SHARD: usize = 32_768;
 /// The fewest shards: what a charge copies stays small in a small group.
 const SHARDS_MIN: usize = 64;
 
@@ -42,8 +44,7 @@ impl Shards {
     /// Sets the total capacity. The first call creates the shards and marks the group's start time.
     pub(super) fn set_bounds(&mut self, bounds: GroupBounds, now: Now) {
         if self.all.is_empty() {
-            let required = bounds.keys_max.div_ceil(KEYS_PER_SHARD).clamp(SHARDS_MIN, SHARDS_MAX);
-            let count = required.next_power_of_two();
+            let count = shard_count(bounds.keys_max);
             let empty = Arc::new(Shard::starting_at(now, shard_bounds(bounds, count)));
             self.all = vec![empty; count];
         }
@@ -135,6 +136,12 @@ impl Shards {
         self.all.len()
     }
 
+    /// A copy in which `replace` has replaced each shard.
+    pub(super) fn map(&self, replace: impl Fn(usize, &Shard) -> Arc<Shard>) -> Self {
+        let all = self.iter().enumerate().map(|(at, shard)| replace(at, shard)).collect();
+        Self { all, weights: self.weights.clone(), ..*self }
+    }
+
     /// The next one to be swept.
     pub(super) fn hand(&self) -> usize {
         self.hand
@@ -180,7 +187,7 @@ impl Shards {
         Ok(Self { all, each, weights, hand })
     }
 
-    fn index(&self, key: Key) -> Option<usize> {
+    pub(super) fn index(&self, key: Key) -> Option<usize> {
         usize::try_from(key.high() % u64::try_from(self.all.len()).ok()?.max(1)).ok()
     }
 }
@@ -202,6 +209,16 @@ fn make_mut<'a>(
     shard.approach_bounds(bounds);
     shard.set_weights(weights);
     shard
+}
+
+/// The most keys that a group can grow to, which started with room for `first_keys_max`. It keeps
+/// its shards, and each has 16-bit positions.
+pub fn keys_ceiling(first_keys_max: usize) -> usize {
+    shard_count(first_keys_max) * GROWN_KEYS_PER_SHARD
+}
+
+fn shard_count(keys_max: usize) -> usize {
+    keys_max.div_ceil(KEYS_PER_SHARD).clamp(SHARDS_MIN, SHARDS_MAX).next_power_of_two()
 }
 
 fn shard_bounds(bounds: GroupBounds, count: usize) -> store::ShardBounds {

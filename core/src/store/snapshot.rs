@@ -179,6 +179,36 @@ impl Shard {
         Ok(shard)
     }
 
+    /// A copy with the counters that `keep` accepts by key and label, and their holds and leases.
+    pub(crate) fn filtered(&self, keep: impl Fn(Key, &str) -> bool) -> Self {
+        let mut snapshot = self.snapshot();
+        snapshot.cells.retain(|cell| cell.as_ref().is_some_and(|it| keep(it.key, &it.text)));
+        snapshot.accounts.retain(|(key, counter)| keep(*key, &counter.text));
+        snapshot.leases.by_key.retain(|key, leased| keep(*key, &leased.text));
+        snapshot.holds.retain(|hold| keep(hold.key, self.slot(hold.key).map_or("", |it| it.text)));
+        (snapshot.hand, snapshot.free) = (0, Vec::new());
+        // A part of a consistent shard is consistent.
+        Self::from_snapshot(snapshot).unwrap_or_else(|_| self.clone())
+    }
+
+    /// A copy that has only the holds.
+    pub(crate) fn without_counters(&self) -> Self {
+        let mut shard = self.with_accounts(std::iter::empty());
+        shard.holds = self.holds.clone();
+        shard
+    }
+
+    /// A shard of the same time that has only these durable counters.
+    pub(crate) fn with_accounts<'a>(
+        &self,
+        accounts: impl Iterator<Item = (Key, &'a DurableCounter)>,
+    ) -> Self {
+        let mut shard = Self::new(self.bounds);
+        shard.advance_clock(self.latest());
+        accounts.for_each(|(key, counter)| shard.accounts.set(key, Some(counter.clone())));
+        shard
+    }
+
     /// Appends a slot.
     fn restore_slot(&mut self, slot: SlotSnapshot) -> Result<(), InvalidShardError> {
         let SlotSnapshot { key, bucket, text, domain, fill, origin } = slot;

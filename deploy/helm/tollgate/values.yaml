@@ -1,6 +1,6 @@
 # `cluster`, or `single` for one node. Changing the mode starts with empty counters and no API keys.
 mode: cluster
-# Members of the cluster: 3, 4 or 5.
+# Members of the cluster: 3 to 5, or up to 15 with `config.cluster.replicas`.
 replicas: 3
 
 image:
@@ -35,7 +35,7 @@ tls:
   # A Secret with `tls.crt`, `tls.key` and `ca.crt` for the gRPC and HTTP listeners. The certificate
   # must name the Service RELEASE-api.NAMESPACE.svc.
   secretName: ""
-  # Likewise for mutual TLS between members. The certificate must name RELEASE-0 to RELEASE-4.
+  # Likewise for mutual TLS between members. The certificate must name every pod, from RELEASE-0.
   peerSecretName: ""
 
 persistence:
@@ -59,6 +59,9 @@ resources:
   limits: {memory: 2Gi}
 # `required` needs three machines. With `preferred`, one machine's failure may stop the cluster.
 spread: required
+# With `config.cluster.replicas`, what the replicas of a counter are spread over: `machine` or `zone`.
+# `zone` needs the pod label `topology.kubernetes.io/zone`, which Kubernetes sets since 1.35.
+failureDomain: machine
 # The pause after each pod of a rolling update, in which callers find the new pod.
 minReadySeconds: 10
 # Must exceed `config.node.shutdown_delay` by 30 s.

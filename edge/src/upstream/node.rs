@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
-use tollgate_core::traffic::{BestNodes, NodeHealth};
+use tollgate_core::traffic::{BestNodes, NodeHealth, NodeState};
 
 use super::endpoint::Endpoint;
 use super::{Balance, Service, maglev, transport};
@@ -47,6 +47,16 @@ impl Node {
         self.service.best_nodes(self.service.members().endpoints.iter()).contains(self.health())
     }
 
+    /// Like [`Self::is_preferred`], but false once a reload or DNS has replaced the node, and while
+    /// it is not serving.
+    pub fn is_preferred_in(&self, service: &Arc<Service>) -> bool {
+        Arc::ptr_eq(&self.service, service)
+            && service.members().endpoints.iter().any(|it| Arc::ptr_eq(it, &self.endpoint))
+            && !self.endpoint.is_down.load(Relaxed)
+            && self.health().state() == NodeState::Serving
+            && self.is_preferred()
+    }
+
     /// Opens a dedicated connection.
     ///
     /// # Errors
@@ -84,6 +94,11 @@ impl Service {
         nodes
     }
 
+    /// Whether the file leaves the choice of a node to Tollgate.
+    pub fn has_default_balance(&self) -> bool {
+        self.balance == Balance::Fastest
+    }
+
     /// The best of these nodes. A balancing policy other than the default ignores distance.
     pub(super) fn best_nodes<'a>(
         &self,
@@ -106,7 +121,7 @@ impl Service {
     pub const DECISION_ATTEMPTS: u32 = 2;
 
     /// The timeout of the next attempt at a decision.
-    pub(super) fn decision_timeout(&self) -> Duration {
+    pub fn decision_timeout(&self) -> Duration {
         let base = self.response_timeout / Self::DECISION_ATTEMPTS;
         if self.node_settings.is_none_or(|settings| settings.has_answer_timeout) {
             return base;
@@ -153,7 +168,7 @@ impl Service {
 
 #[cfg(test)]
 mod tests {
-    use tollgate_core::traffic::{NodeCheck, NodeState};
+    use tollgate_core::traffic::NodeCheck;
 
     use super::*;
 

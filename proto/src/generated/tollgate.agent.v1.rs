@@ -29,6 +29,9 @@ pub struct DecideRequest {
     /// One bit for each descriptor whose hits are held instead of spent.
     #[prost(uint32, tag = "10")]
     pub held_descriptors: u32,
+    /// In a stream, the number that the response repeats.
+    #[prost(uint64, tag = "11")]
+    pub id: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Descriptor {
@@ -82,6 +85,12 @@ pub struct DecideResponse {
     /// The ID for updates of the holds, if the request was admitted with any.
     #[prost(message, optional, tag = "9")]
     pub hold: ::core::option::Option<super::super::log::v1::Id>,
+    /// In a stream, the number of the request.
+    #[prost(uint64, tag = "10")]
+    pub id: u64,
+    /// In a stream, the member that leads the Raft group of the request's first limit; 0 if unknown.
+    #[prost(fixed64, tag = "11")]
+    pub leader: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Status {
@@ -185,6 +194,9 @@ pub struct ReadRecordsResponse {
     pub blocks_digest: u64,
     #[prost(bool, tag = "7")]
     pub has_clients: bool,
+    /// The ID by which `DecideResponse.leader` names this node; 0 outside a cluster.
+    #[prost(fixed64, tag = "8")]
+    pub member: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Record {
@@ -323,6 +335,33 @@ pub mod agents_client {
                 .insert(GrpcMethod::new("tollgate.agent.v1.Agents", "Decide"));
             self.inner.unary(req, path, codec).await
         }
+        /// Like `Decide`, for many requests. Responses come in any order, and at most 1024 requests are
+        /// read ahead of them. If the node ends the stream with `STREAM_ENDED`, it has not executed the
+        /// unanswered requests. Older nodes lack this call.
+        pub async fn decide_stream(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::DecideRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::DecideResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tollgate.agent.v1.Agents/DecideStream",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tollgate.agent.v1.Agents", "DecideStream"));
+            self.inner.streaming(req, path, codec).await
+        }
         /// Opens, renews and returns the agent's leases.
         pub async fn renew(
             &mut self,
@@ -415,6 +454,22 @@ pub mod agents_server {
             &self,
             request: tonic::Request<super::DecideRequest>,
         ) -> std::result::Result<tonic::Response<super::DecideResponse>, tonic::Status>;
+        /// Server streaming response type for the DecideStream method.
+        type DecideStreamStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::DecideResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Like `Decide`, for many requests. Responses come in any order, and at most 1024 requests are
+        /// read ahead of them. If the node ends the stream with `STREAM_ENDED`, it has not executed the
+        /// unanswered requests. Older nodes lack this call.
+        async fn decide_stream(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::DecideRequest>>,
+        ) -> std::result::Result<
+            tonic::Response<Self::DecideStreamStream>,
+            tonic::Status,
+        >;
         /// Opens, renews and returns the agent's leases.
         async fn renew(
             &self,
@@ -552,6 +607,52 @@ pub mod agents_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tollgate.agent.v1.Agents/DecideStream" => {
+                    #[allow(non_camel_case_types)]
+                    struct DecideStreamSvc<T: Agents>(pub Arc<T>);
+                    impl<T: Agents> tonic::server::StreamingService<super::DecideRequest>
+                    for DecideStreamSvc<T> {
+                        type Response = super::DecideResponse;
+                        type ResponseStream = T::DecideStreamStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                tonic::Streaming<super::DecideRequest>,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agents>::decide_stream(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DecideStreamSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -521,11 +521,74 @@ pub struct Spec {
     /// The feature level, which limits what members may write; zero means one.
     #[prost(uint32, tag = "11")]
     pub level: u32,
+    /// Absent if every member has a replica of every group. Requires feature level 12.
+    #[prost(message, optional, tag = "12")]
+    pub layout: ::core::option::Option<Layout>,
+    /// The `keys_max` that the groups started with; zero if it has not changed.
+    #[prost(uint64, tag = "13")]
+    pub first_keys_max: u64,
+}
+/// The members that have a replica of each counter group. Members are named, so that a new
+/// incarnation takes over its predecessor's replicas.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Layout {
+    /// The number of replicas that each group should have.
+    #[prost(uint32, tag = "1")]
+    pub replicas: u32,
+    /// The zones of the members that have one.
+    #[prost(message, repeated, tag = "2")]
+    pub zones: ::prost::alloc::vec::Vec<Zone>,
+    /// Members that are removed once they have no replica.
+    #[prost(string, repeated, tag = "3")]
+    pub leaving: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// From group 1 on.
+    #[prost(message, repeated, tag = "4")]
+    pub groups: ::prost::alloc::vec::Vec<Placement>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Zone {
+    #[prost(string, tag = "1")]
+    pub member: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub zone: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Placement {
+    /// Grows with each change of `target`.
+    #[prost(uint64, tag = "1")]
+    pub version: u64,
+    /// The members that should vote.
+    #[prost(string, repeated, tag = "2")]
+    pub target: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The last target that the group has reached.
+    #[prost(string, repeated, tag = "3")]
+    pub settled: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The members that run a replica: every target since `settled`.
+    #[prost(string, repeated, tag = "4")]
+    pub holders: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether the group has yet to confirm this version.
+    #[prost(bool, tag = "5")]
+    pub is_moving: bool,
+}
+/// Replaces the layout and the bounds, unless the spec has changed since `revision`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Reconfigured {
+    #[prost(uint64, tag = "1")]
+    pub revision: u64,
+    #[prost(message, optional, tag = "2")]
+    pub layout: ::core::option::Option<Layout>,
+    /// Per counter group.
+    #[prost(uint64, tag = "3")]
+    pub keys_max: u64,
+    #[prost(uint64, tag = "4")]
+    pub bytes_max: u64,
+    #[prost(uint64, tag = "5")]
+    pub reservations_max: u64,
 }
 /// A log entry of Raft group 0: a change of the membership or of records.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MetaEntry {
-    #[prost(oneof = "meta_entry::Kind", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "meta_entry::Kind", tags = "1, 2, 3, 4, 5, 6, 7")]
     pub kind: ::core::option::Option<meta_entry::Kind>,
 }
 /// Nested message and enum types in `MetaEntry`.
@@ -549,6 +612,9 @@ pub mod meta_entry {
         /// Record writes. Requires feature level 3.
         #[prost(message, tag = "6")]
         Writes(super::Writes),
+        /// Requires feature level 12.
+        #[prost(message, tag = "7")]
+        Reconfigured(super::Reconfigured),
     }
 }
 /// Record writes, applied atomically.
@@ -705,6 +771,164 @@ pub struct PingResponse {
     /// Whether this node has begun its shutdown.
     #[prost(bool, tag = "12")]
     pub is_draining: bool,
+    /// This node's settings that the cluster adopts once its members agree.
+    #[prost(message, optional, tag = "13")]
+    pub settings: ::core::option::Option<Settings>,
+    /// The revision of the spec whose replicas this node runs.
+    #[prost(uint64, tag = "14")]
+    pub revision: u64,
+    /// The groups that this node leads, if the cluster has a layout.
+    #[prost(message, repeated, tag = "15")]
+    pub groups: ::prost::alloc::vec::Vec<GroupReport>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Settings {
+    #[prost(string, tag = "1")]
+    pub zone: ::prost::alloc::string::String,
+    /// Zero if it is not set.
+    #[prost(uint32, tag = "2")]
+    pub replicas: u32,
+    /// Of the whole store.
+    #[prost(uint64, tag = "3")]
+    pub keys_max: u64,
+    #[prost(uint64, tag = "4")]
+    pub bytes_max: u64,
+    #[prost(uint64, tag = "5")]
+    pub reservations_max: u64,
+}
+/// A group as its leader sees it.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GroupReport {
+    #[prost(uint32, tag = "1")]
+    pub group: u32,
+    #[prost(uint64, tag = "2")]
+    pub term: u64,
+    /// The version of the placement whose target are the committed voters; zero if there is none.
+    #[prost(uint64, tag = "3")]
+    pub settled: u64,
+    /// The names of the voters.
+    #[prost(string, repeated, tag = "4")]
+    pub voters: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "5")]
+    pub keys: u64,
+    #[prost(uint64, tag = "6")]
+    pub bytes: u64,
+    #[prost(uint64, tag = "7")]
+    pub reservations: u64,
+    /// The part of `reservations_max` that is in use.
+    #[prost(uint64, tag = "8")]
+    pub reservations_used: u64,
+    #[prost(uint64, tag = "9")]
+    pub durable: u64,
+    #[prost(uint64, tag = "10")]
+    pub durable_bytes: u64,
+    /// Durable counters that have notices.
+    #[prost(uint64, tag = "11")]
+    pub notifying: u64,
+    /// The largest limits.
+    #[prost(message, repeated, tag = "12")]
+    pub limits: ::prost::alloc::vec::Vec<LimitUsage>,
+    /// The time of the last applied entry, in nanoseconds.
+    #[prost(fixed64, tag = "13")]
+    pub log: u64,
+    #[prost(fixed64, tag = "14")]
+    pub epoch: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LimitUsage {
+    #[prost(fixed32, tag = "1")]
+    pub tag: u32,
+    #[prost(uint64, tag = "2")]
+    pub keys: u64,
+    #[prost(uint64, tag = "3")]
+    pub bytes: u64,
+}
+/// Keeps the sender's followers from starting an election, and acknowledges their heartbeats.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Heartbeat {
+    /// Set on the first message of a stream. Its group is ignored.
+    #[prost(message, optional, tag = "1")]
+    pub route: ::core::option::Option<Route>,
+    /// Identifies this heartbeat to its sender.
+    #[prost(message, optional, tag = "2")]
+    pub id: ::core::option::Option<HeartbeatId>,
+    /// The groups that the sender leads.
+    #[prost(message, repeated, tag = "3")]
+    pub leads: ::prost::alloc::vec::Vec<Lead>,
+    /// The last heartbeat that the sender has received from the recipient.
+    #[prost(message, optional, tag = "4")]
+    pub received: ::core::option::Option<HeartbeatId>,
+    /// The groups of that heartbeat in which the sender follows the recipient, and has its commits.
+    #[prost(message, repeated, tag = "5")]
+    pub follows: ::prost::alloc::vec::Vec<Follows>,
+    /// The commit position of group 0, if the sender is its leader.
+    #[prost(message, optional, tag = "6")]
+    pub leader_commit: ::core::option::Option<LeaderCommit>,
+    /// Nanoseconds from the arrival of `received` until the sender found `follows` still true.
+    #[prost(uint64, tag = "7")]
+    pub held: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HeartbeatId {
+    /// The process.
+    #[prost(fixed64, tag = "1")]
+    pub session: u64,
+    /// Nanoseconds on its own clock.
+    #[prost(uint64, tag = "2")]
+    pub sent_at: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Lead {
+    #[prost(uint32, tag = "1")]
+    pub group: u32,
+    #[prost(uint64, tag = "2")]
+    pub term: u64,
+    /// The commit index. If it is absent, the entry only names the leader, and is no heartbeat.
+    #[prost(uint64, optional, tag = "3")]
+    pub committed: ::core::option::Option<u64>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Follows {
+    #[prost(uint32, tag = "1")]
+    pub group: u32,
+    #[prost(uint64, tag = "2")]
+    pub term: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadRequest {
+    #[prost(message, optional, tag = "1")]
+    pub route: ::core::option::Option<Route>,
+    /// The recipient first applies this entry.
+    #[prost(uint64, tag = "2")]
+    pub index: u64,
+    /// Everything if it is absent.
+    #[prost(oneof = "read_request::Selection", tags = "3, 4, 5, 6")]
+    pub selection: ::core::option::Option<read_request::Selection>,
+}
+/// Nested message and enum types in `ReadRequest`.
+pub mod read_request {
+    /// Everything if it is absent.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Selection {
+        /// The counters of these keys, 16 bytes each, with their reservations and leases.
+        #[prost(bytes, tag = "3")]
+        Keys(::prost::bytes::Bytes),
+        /// The durable counters of some shards.
+        #[prost(message, tag = "4")]
+        Accounts(super::ShardRange),
+        /// The durable counters that have notices.
+        #[prost(message, tag = "5")]
+        Notifying(super::Blank),
+        #[prost(message, tag = "6")]
+        Reservations(super::Blank),
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ShardRange {
+    #[prost(uint32, tag = "1")]
+    pub start: u32,
+    #[prost(uint32, tag = "2")]
+    pub end: u32,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GroupLeader {
@@ -1047,6 +1271,54 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("tollgate.peer.v1.Peer", "Ping"));
             self.inner.unary(req, path, codec).await
         }
+        /// The heartbeats of all groups between two members, in one direction. Requires feature level 12.
+        pub async fn heartbeats(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::Heartbeat>,
+        ) -> std::result::Result<tonic::Response<super::Blank>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tollgate.peer.v1.Peer/Heartbeats",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tollgate.peer.v1.Peer", "Heartbeats"));
+            self.inner.client_streaming(req, path, codec).await
+        }
+        /// Reads a part of a counter group, for a member that has no replica of it. The responses are the
+        /// frames of a snapshot. Requires feature level 12.
+        pub async fn read(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReadRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::SnapshotRequest>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tollgate.peer.v1.Peer/Read",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tollgate.peer.v1.Peer", "Read"));
+            self.inner.server_streaming(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -1136,6 +1408,23 @@ pub mod peer_server {
             &self,
             request: tonic::Request<super::PingRequest>,
         ) -> std::result::Result<tonic::Response<super::PingResponse>, tonic::Status>;
+        /// The heartbeats of all groups between two members, in one direction. Requires feature level 12.
+        async fn heartbeats(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::Heartbeat>>,
+        ) -> std::result::Result<tonic::Response<super::Blank>, tonic::Status>;
+        /// Server streaming response type for the Read method.
+        type ReadStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::SnapshotRequest, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Reads a part of a counter group, for a member that has no replica of it. The responses are the
+        /// frames of a snapshot. Requires feature level 12.
+        async fn read(
+            &self,
+            request: tonic::Request<super::ReadRequest>,
+        ) -> std::result::Result<tonic::Response<Self::ReadStream>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct PeerServer<T> {
@@ -1649,6 +1938,95 @@ pub mod peer_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tollgate.peer.v1.Peer/Heartbeats" => {
+                    #[allow(non_camel_case_types)]
+                    struct HeartbeatsSvc<T: Peer>(pub Arc<T>);
+                    impl<T: Peer> tonic::server::ClientStreamingService<super::Heartbeat>
+                    for HeartbeatsSvc<T> {
+                        type Response = super::Blank;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<tonic::Streaming<super::Heartbeat>>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Peer>::heartbeats(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = HeartbeatsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.client_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tollgate.peer.v1.Peer/Read" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadSvc<T: Peer>(pub Arc<T>);
+                    impl<
+                        T: Peer,
+                    > tonic::server::ServerStreamingService<super::ReadRequest>
+                    for ReadSvc<T> {
+                        type Response = super::SnapshotRequest;
+                        type ResponseStream = T::ReadStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReadRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Peer>::read(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

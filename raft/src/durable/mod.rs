@@ -26,6 +26,7 @@ mod replay;
 mod salvage;
 mod segments;
 mod snapshots;
+mod tombstone;
 mod write_queue;
 mod writer;
 
@@ -46,6 +47,7 @@ use self::replay::{RecoveredGroup, replay};
 pub use self::salvage::{SalvagedGroup, salvage};
 use self::segments::Segments;
 pub use self::snapshots::{SnapshotFileError, SnapshotFiles};
+pub(crate) use self::tombstone::Tombstone;
 use self::write_queue::WriteQueue;
 use self::writer::{SEGMENT_BYTES, SegmentWriter, WriteOptions};
 use crate::disk_health::DiskHealth;
@@ -119,6 +121,14 @@ impl GroupStorage {
         self.log.purge(last).await?;
         self.memory.mark_loaded();
         Ok(())
+    }
+
+    /// Takes over the vote of a deleted replica, unless this one has voted since.
+    pub(crate) async fn inherit_vote(&mut self, vote: RaftVote) -> io::Result<()> {
+        match self.memory.vote() {
+            Some(own) if own.leader_id.term >= vote.leader_id.term => Ok(()),
+            _ => self.log.save_vote(&vote).await,
+        }
     }
 }
 

@@ -18,8 +18,10 @@ use tollgate_core::time::Now;
 use tollgate_runtime::time_slice::Owner;
 
 use super::dispatch::CallTiming;
-use super::multi_group::{bit_of, merge_responses, select_part};
-use super::split::{GroupPart, in_order, rolled_back_outcome, single_group, split};
+use super::multi_group::merge_responses;
+use super::split::{
+    GroupPart, bit_of, in_order, rolled_back_outcome, select_part, single_group, split,
+};
 use super::{CallError, CallResponse, Gateway};
 #[cfg(test)]
 use crate::sim::bugs::{self, InjectedBug};
@@ -64,7 +66,7 @@ impl Gateway {
         } else {
             attempt.cancel().await;
             let Attempt { ops, outcomes, .. } = &attempt;
-            self.deny_from_cache(ops, &Combiner::all_of(ops.len()), outcomes)
+            self.deny_from_cache(ops, &Combiner::all_of(ops.len()), outcomes, timing).await
         };
         let outcomes = outcomes.ok_or(CommandError::Malformed)?;
         let at = attempt.outcomes.last().map(|(_, (_, at))| *at).unwrap_or_default();

@@ -41,7 +41,8 @@ const DRIFT_DIVISOR: u32 = 1_000;
 /// fetches the longer wait.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Lifetime of a denial that reports remaining hits: others may take them, or more may accrue.
+/// Lifetime of a denial that reports remaining hits, which may change, and of one from a group whose
+/// refunds this node does not see.
 const REMAINING_TTL: Duration = Duration::from_millis(100);
 
 /// Denials, by their bucket.
@@ -82,6 +83,8 @@ pub(super) struct DenialOrigin {
     pub(super) sent: Monotonic,
     /// When the answer came.
     pub(super) received: Monotonic,
+    /// Whether this node applies the group's entries, and so learns of refunds.
+    pub(super) is_local: bool,
 }
 
 /// The result of caching a denial.
@@ -187,7 +190,7 @@ impl DenialCache {
         let wait = if charging.quota.window.is_endless() { REMAINING_TTL } else { wait };
         let mut expires_at = origin.sent.plus(wait - wait / DRIFT_DIVISOR);
         let covers_more = opens_at_once(&charging.quota, outcome);
-        if outcome.remaining > 0 || hits > 1 && !covers_more {
+        if outcome.remaining > 0 || hits > 1 && !covers_more || !origin.is_local {
             expires_at = expires_at.min(origin.received.plus(REMAINING_TTL));
         }
         if expires_at <= origin.received {

@@ -46,7 +46,7 @@ fn denied(wait: Duration) -> Outcome {
 
 fn origin(index: u64, sent: u64, received: u64) -> DenialOrigin {
     let (sent, received) = (at(sent), at(received));
-    DenialOrigin { group: 1, index, at: log_at(0), sent, received }
+    DenialOrigin { group: 1, index, at: log_at(0), sent, received, is_local: true }
 }
 
 fn cache_with_denial(wait: Duration) -> DenialCache {

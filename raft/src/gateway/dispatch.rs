@@ -12,7 +12,7 @@ use tollgate_runtime::wake_batch::batched_wake;
 
 use super::denial_cache::{DenialOrigin, InsertResult};
 use super::queue::{CallReply, CallResult, PendingCall};
-use super::split::{single_group, split};
+use super::split::{select_part, single_group, split};
 use super::traits::GroupId;
 use super::{CallError, CallResponse, Gateway, TIMEOUT_DEFAULT, TIMEOUT_MAX, wire};
 
@@ -157,7 +157,8 @@ impl Gateway {
                 // Boxed, so that the future of a call without cached denials stays small.
                 return Box::pin(self.charge_rest(charges, rule, &cached, at, timing)).await;
             };
-            if let Some(outcomes) = self.deny_from_cache(charges, combining, &cached) {
+            if let Some(outcomes) = self.deny_from_cache(charges, combining, &cached, timing).await
+            {
                 self.stats.denied_locally.add(cached.len() as u64);
                 return Ok(CallResponse::from_cache(outcomes, at));
             }
@@ -229,12 +230,13 @@ impl Gateway {
     }
 
     /// The outcomes of an atomic request that cached denials alone deny. Uncached charges are
-    /// previewed on the local replica, if possible.
-    pub(super) fn deny_from_cache(
+    /// previewed, on the local replica if there is one.
+    pub(super) async fn deny_from_cache(
         &self,
         charges: &[ChargeOp],
         combining: &tollgate_core::command::Combiner,
         cached: &[(usize, (Outcome, Now))],
+        timing: CallTiming,
     ) -> Option<Vec<Outcome>> {
         let mut outcomes = vec![ADMITTED; charges.len()];
         for &(position, (outcome, _)) in cached {
@@ -243,21 +245,36 @@ impl Gateway {
         if combining.passes(charges, &outcomes) {
             return None;
         }
-        for part in split(charges.iter().map(|charging| charging.slot), self.groups.len()) {
-            let subset = part.positions.iter().filter_map(|position| charges.get(*position));
-            let subset: Vec<_> = subset.cloned().collect();
-            let previews = self.client(part.group).map(|client| client.group.preview(&subset));
-            let previews = previews.unwrap_or_default();
+        for mut part in split(charges.iter().map(|charging| charging.slot), self.groups.len()) {
+            part.positions.retain(|position| cached.iter().all(|(hit, _)| hit != position));
+            let subset = select_part(charges, &part);
+            let previews = match self.client(part.group).filter(|_| !subset.is_empty()) {
+                Some(client) if client.group.is_local() => client.group.preview(&subset),
+                Some(_) => Box::pin(self.preview_remotely(part.group, subset, timing)).await,
+                None => continue,
+            };
             for (position, (found, previewed)) in part.positions.into_iter().zip(previews) {
-                let is_cached = cached.iter().any(|(hit, _)| *hit == position);
-                let Some(outcome) = outcomes.get_mut(position).filter(|_| !is_cached) else {
-                    continue;
-                };
+                let Some(outcome) = outcomes.get_mut(position) else { continue };
                 let uncharged = Outcome { over: false, retry_after: None, ..found };
                 *outcome = if previewed.over { previewed } else { uncharged };
             }
         }
         Some(outcomes)
+    }
+
+    /// Like [`GroupHandle::preview`](super::traits::GroupHandle::preview), through the leader.
+    async fn preview_remotely(
+        &self,
+        group: GroupId,
+        charges: Vec<ChargeOp>,
+        timing: CallTiming,
+    ) -> Vec<(Outcome, Outcome)> {
+        let command = Command::Preview { charges, atomicity: Atomicity::Independent };
+        let reply = self.call_group(group, &Call { idempotency: None, command }, timing).await;
+        match reply.map(|reply| reply.response) {
+            Ok(Reply::Previewed { peeked, outcomes }) => peeked.into_iter().zip(outcomes).collect(),
+            _ => Vec::new(),
+        }
     }
 
     /// Caches denials and invalidates refunded keys.
@@ -285,6 +302,7 @@ impl Gateway {
             at: reply.at,
             sent: timing.started,
             received: self.clock.monotonic(),
+            is_local: self.client(reply.group).is_some_and(|client| client.group.is_local()),
         };
         for (charging, outcome) in charges.iter().zip(outcomes) {
             match self.denials.insert(charging, outcome, &origin) {

@@ -20,8 +20,7 @@ impl Gateway {
     ) -> Option<(Arc<Self>, GatewayTasks)> {
         let spec = cluster.spec()?;
         let handle =
-            |id| Some(Arc::new(RaftGroupHandle(cluster.group(id)?)) as Arc<dyn GroupHandle>);
-        let node = cluster.clone();
+            |id| Some(Arc::new(RaftGroupHandle(cluster.slot(id)?)) as Arc<dyn GroupHandle>);
         let parts = GatewayParts {
             me: cluster.id(),
             session: cluster.session(),
@@ -29,8 +28,7 @@ impl Gateway {
             forward: cluster.forwarder()?,
             clock,
             timing: cluster.timing(),
-            bounds: spec.bounds(),
-            level: Arc::new(move || node.spec().map_or(0, |spec| spec.level())),
+            capacity: cluster.capacity()?,
             secret: spec.key_secret(),
             denials,
         };

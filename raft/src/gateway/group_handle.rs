@@ -14,13 +14,19 @@ use tollgate_core::time::{Monotonic, Now};
 
 use super::denial_cache::DenialCache;
 use super::traits::{Committed, Forward, GroupHandle, GroupId, GroupSummary, ProposeError};
-use crate::group::Group;
+use crate::group::GroupSlot;
 use crate::machine::ApplyWatcher;
 use crate::network::Forwarder;
 use crate::types::NodeId;
 
-/// A group of a cluster on this node.
-pub struct RaftGroupHandle(pub Arc<Group>);
+/// A group of a cluster, with or without a replica on this node.
+pub struct RaftGroupHandle(pub Arc<GroupSlot>);
+
+impl RaftGroupHandle {
+    fn read<T>(&self, read: impl FnOnce(&Replica) -> T) -> Option<T> {
+        self.0.voter()?.machine().read(|machine| machine.counters().map(read))
+    }
+}
 
 impl GroupHandle for RaftGroupHandle {
     fn id(&self) -> GroupId {
@@ -28,11 +34,11 @@ impl GroupHandle for RaftGroupHandle {
     }
 
     fn leader(&self) -> Option<(NodeId, u64)> {
-        self.0.known_leader()
+        self.0.leader()
     }
 
     fn leader_term(&self) -> Option<u64> {
-        self.0.is_leader()
+        self.0.replica()?.is_leader()
     }
 
     fn propose(
@@ -40,13 +46,17 @@ impl GroupHandle for RaftGroupHandle {
         term: u64,
         data: Bytes,
     ) -> BoxFuture<'static, Result<Committed, ProposeError>> {
-        let group = Arc::clone(&self.0);
-        Box::pin(async move { group.propose(term, data).await })
+        let group = self.0.replica().ok_or(ProposeError::NotLeader(None));
+        Box::pin(async move { group?.propose(term, data).await })
     }
 
     fn last_stamp(&self) -> Option<(Now, Monotonic)> {
+        let stamp = match self.0.replica() {
+            Some(replica) => replica.last_stamp(),
+            None => (self.0.latest(), Monotonic::default()),
+        };
         // An empty log reports zeros.
-        Some(self.0.last_stamp()).filter(|(at, _)| *at != Now::default())
+        Some(stamp).filter(|(at, _)| *at != Now::default())
     }
 
     fn leader_changed(&self) -> BoxFuture<'static, ()> {
@@ -59,19 +69,33 @@ impl GroupHandle for RaftGroupHandle {
         }
     }
 
+    fn is_local(&self) -> bool {
+        self.0.voter().is_some()
+    }
+
     fn summary(&self) -> GroupSummary {
-        self.0.machine().read(|machine| machine.counters().map(summarize)).unwrap_or_default()
+        self.read(summarize).unwrap_or_else(|| {
+            let report = self.0.report().unwrap_or_default();
+            let usage = usage(report.keys, report.bytes);
+            let usage = Usage { reservations: report.reservations_used as usize, ..usage };
+            GroupSummary { usage, ..GroupSummary::default() }
+        })
     }
 
     fn usage_by_limit(&self) -> BTreeMap<DomainTag, Usage> {
-        let usage = self.0.machine().read(|it| it.counters().map(Replica::usage_by_limit));
-        usage.unwrap_or_default()
+        self.read(Replica::usage_by_limit).unwrap_or_else(|| {
+            let report = self.0.report().unwrap_or_default();
+            report.limits.iter().map(|it| (DomainTag(it.tag), usage(it.keys, it.bytes))).collect()
+        })
     }
 
     fn preview(&self, charges: &[ChargeOp]) -> Vec<(Outcome, Outcome)> {
-        let on_replica = |replica: &Replica| preview(replica, charges);
-        self.0.machine().read(|machine| machine.counters().map(on_replica)).unwrap_or_default()
+        self.read(|replica| preview(replica, charges)).unwrap_or_default()
     }
+}
+
+fn usage(keys: u64, bytes: u64) -> Usage {
+    Usage { keys: keys as usize, bytes: bytes as usize, ..Usage::default() }
 }
 
 impl std::fmt::Debug for RaftGroupHandle {

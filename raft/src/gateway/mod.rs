@@ -38,7 +38,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use tollgate_core::command::{Call, Command, CommandError, GroupBounds, HashSlot, Reply};
+use tollgate_core::command::{Call, Command, CommandError, HashSlot, Reply};
 use tollgate_core::key::{KeySecret, ReservationId};
 use tollgate_core::time::{Clock, Monotonic, Now};
 use tollgate_runtime::boxed::pin_in_place;
@@ -51,7 +51,7 @@ use self::short_deadline::ShortDeadline;
 pub use self::split::GROUPS_MAX;
 pub use self::stats::{Counter, GatewayStats};
 pub use self::tasks::GatewayTasks;
-use self::traits::{Committed, Forward, GroupHandle, GroupId, ProposeError, ReadLevel};
+use self::traits::{Committed, Forward, GroupHandle, GroupId, ProposeError, ReadCapacity};
 use crate::node::ForwardHandler;
 use crate::timing::Timing;
 use crate::types::NodeId;
@@ -140,10 +140,8 @@ pub struct GatewayParts {
     pub clock: Arc<dyn Clock>,
     /// The node's timeouts.
     pub timing: Arc<Timing>,
-    /// A group's equal part of the store's capacity.
-    pub bounds: GroupBounds,
-    /// Reads the cluster's feature level.
-    pub level: ReadLevel,
+    /// Reads the store's capacity.
+    pub capacity: ReadCapacity,
     /// The secret for deriving reservation ids.
     pub secret: KeySecret,
     /// The denial cache, invalidated by the groups' state machines.

@@ -18,9 +18,9 @@ use tollgate_core::key::Key;
 
 use super::dispatch::{CallTiming, GroupReply};
 use super::split::{
-    GroupPart, Phase, combining_for, group_of, in_order, rolled_back_outcome, spent, split,
+    GroupPart, Phase, bit_of, combining_for, group_of, in_order, rolled_back_outcome, select_part,
+    spent, split,
 };
-use super::traits::GroupId;
 use super::{CallError, CallResponse, Gateway, TIMEOUT_MAX};
 
 /// Distinguishes a rollback's idempotency key from its call's.
@@ -288,15 +288,6 @@ impl Gateway {
         let mask = slots.map(bit).fold(0, |all, bit| all | bit);
         if mask == 0 { 1 } else { mask }
     }
-}
-
-/// The bit of a group from 1 on.
-pub(super) fn bit_of(group: GroupId) -> u8 {
-    1_u8.checked_shl(group.saturating_sub(1)).unwrap_or(0)
-}
-
-pub(super) fn select_part<T: Clone>(all: &[T], part: &GroupPart) -> Vec<T> {
-    part.positions.iter().filter_map(|position| all.get(*position)).cloned().collect()
 }
 
 fn rule_of(rule: &Atomicity, charges: &[ChargeOp], part: &GroupPart) -> Atomicity {

@@ -25,8 +25,8 @@ use super::stats::GatewayStats;
 use super::traits::{Committed, GroupHandle, GroupId, ProposeError};
 use super::wire;
 
-/// Maximum pending proposals per group: what eight distant nodes have in flight.
-const PROPOSED_MAX: usize = 64;
+/// Maximum pending proposals per group: what sixteen distant nodes have in flight.
+const PROPOSED_MAX: usize = 128;
 
 /// How long batches wait for the commit of those before them.
 const LINGER: Duration = Duration::from_millis(2);
@@ -88,7 +88,7 @@ impl Proposer {
         ticker.reset();
         let mut changed = self.group.leader_changed();
         let (mut waiting, mut is_due) = (Vec::<Proposal>::new(), false);
-        let (check_bytes, mut unchecked_bytes) = (self.capacity.check_bytes(), 0);
+        let (mut check_bytes, mut unchecked_bytes) = (self.capacity.check_bytes(), 0);
         let mut linger = pin!(sleep(LINGER));
         loop {
             self.sync_term(&mut leadership, &in_flight);
@@ -96,7 +96,7 @@ impl Proposer {
                 for proposal in waiting.drain(..) {
                     unchecked_bytes += proposal.raw.len();
                     if unchecked_bytes >= check_bytes {
-                        unchecked_bytes = 0;
+                        (check_bytes, unchecked_bytes) = (self.capacity.check_bytes(), 0);
                         self.resize(leadership.as_mut(), 0, &in_flight);
                     }
                     self.handle(proposal, leadership.as_mut(), &in_flight);
@@ -120,6 +120,7 @@ impl Proposer {
                 // and an idle group must be initialized too.
                 _ = ticker.tick() => {
                     if let Some(leadership) = &mut leadership {
+                        check_bytes = self.capacity.check_bytes();
                         self.on_tick(leadership, &in_flight);
                     }
                 }
@@ -142,7 +143,7 @@ impl Proposer {
         if let Some(leadership) = leadership
             && self.group.summary().bounds.is_none()
         {
-            self.propose_internal(leadership, Command::SetBounds(self.capacity.part), in_flight);
+            self.propose_internal(leadership, Command::SetBounds(self.capacity.part()), in_flight);
         }
     }
 
@@ -177,7 +178,7 @@ impl Proposer {
         leadership.discipline(&*self.clock);
         let summary = self.group.summary();
         if summary.bounds.is_none() {
-            self.propose_internal(leadership, Command::SetBounds(self.capacity.part), in_flight);
+            self.propose_internal(leadership, Command::SetBounds(self.capacity.part()), in_flight);
         } else if summary.has_expirable {
             self.propose_internal(leadership, Command::Tick, in_flight);
         }

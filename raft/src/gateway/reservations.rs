@@ -17,10 +17,11 @@ use tollgate_core::store::{Cost, SettleOutcome};
 use tollgate_runtime::time_slice::Owner;
 
 use super::dispatch::{CallTiming, GroupReply};
-use super::multi_group::{
-    PartResult, bit_of, merge_errors, merge_responses, rollback_key, select_part,
+use super::multi_group::{PartResult, merge_errors, merge_responses, rollback_key};
+use super::split::{
+    EXTRA_ITEMS, GroupPart, bit_of, combining_for, in_order, rolled_back_outcome, select_part,
+    split,
 };
-use super::split::{EXTRA_ITEMS, GroupPart, combining_for, in_order, rolled_back_outcome, split};
 use super::traits::GroupId;
 use super::{CallError, CallResponse, Gateway};
 
@@ -37,8 +38,11 @@ impl Gateway {
         };
         let slots = || holdings.iter().map(|holding| holding.op.slot);
         let parts = split(slots(), self.groups.len());
-        let id =
-            derive_id(id, idempotency.as_ref().filter(|_| parts.len() > 1), self.mask_of(slots()));
+        let mask = self.mask_of(slots());
+        // A single bit means a single group, whose part needs no merging.
+        let is_ambiguous = parts.len() > 1 && mask.is_power_of_two();
+        let mask = if is_ambiguous { mask | mask.rotate_left(1) } else { mask };
+        let id = derive_id(id, idempotency.as_ref().filter(|_| parts.len() > 1), mask);
         let mut guard = ReleaseGuard::new(self, id, idempotency.is_none());
         if parts.len() < 2 {
             let group = parts.first().map_or(1, |part| part.group);
@@ -190,22 +194,20 @@ impl Gateway {
     ) -> Result<CallResponse, CallError> {
         let results =
             self.call_parts(call, self.holders(id)?, |_| call.command.clone(), timing).await;
+        // Groups that share a bit of the mask need not all have the reservation.
+        let results =
+            if self.groups.len() > u8::BITS as usize { drop_unknown(results)? } else { results };
         let error = merge_errors(results.iter().map(|(_, reply)| reply.as_ref()));
         error.map_or_else(|| Ok(merge_responses(Reply::Done, &results)), Err)
     }
 
     /// The groups that may hold something for a reservation: all, if its id has no mask.
     pub(super) fn holders(&self, id: ReservationId) -> Result<Vec<GroupPart>, CallError> {
-        let may_hold = |group: &GroupId| match id.groups() {
-            0 => self.client(*group).is_some(),
-            mask => mask & bit_of(*group) != 0,
-        };
-        let holders: Vec<_> = (1..=u8::BITS)
-            .filter(may_hold)
-            .map(|group| GroupPart { group, positions: Vec::new() })
-            .collect();
-        let all_exist = holders.iter().all(|part| self.client(part.group).is_some());
-        let is_valid = all_exist && !holders.is_empty();
+        let (groups, mask) = (|| (1..).take(self.groups.len()), id.groups());
+        let may_hold = |group: &GroupId| mask == 0 || mask & bit_of(*group) != 0;
+        let holders = groups().filter(may_hold);
+        let holders = holders.map(|group| GroupPart { group, positions: Vec::new() }).collect();
+        let is_valid = groups().fold(mask, |rest, group| rest & !bit_of(group)) == 0;
         if is_valid { Ok(holders) } else { Err(CommandError::UnknownReservation.into()) }
     }
 }

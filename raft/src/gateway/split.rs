@@ -8,7 +8,7 @@ use tollgate_core::descriptor::Charge;
 use super::traits::GroupId;
 use crate::meta;
 
-/// Groups that fit in a reservation id's mask.
+/// The most groups of counters.
 pub const GROUPS_MAX: usize = meta::GROUPS_MAX as usize;
 
 /// Items that a part has after the request's: see [`combining_for`].
@@ -25,6 +25,16 @@ pub(super) struct GroupPart {
 /// The group of a slot.
 pub(super) fn group_of(slot: HashSlot, groups: usize) -> GroupId {
     meta::group_of(slot, u32::try_from(groups.clamp(1, GROUPS_MAX)).unwrap_or(1))
+}
+
+/// A group's bit in the mask of a reservation's id. Beyond eight groups, several share a bit.
+pub(super) fn bit_of(group: GroupId) -> u8 {
+    1_u8.rotate_left(group.saturating_sub(1))
+}
+
+/// The items of a request that belong to one group.
+pub(super) fn select_part<T: Clone>(all: &[T], part: &GroupPart) -> Vec<T> {
+    part.positions.iter().filter_map(|position| all.get(*position)).cloned().collect()
 }
 
 /// The group shared by all slots, if there is one; the first group if there are no slots.

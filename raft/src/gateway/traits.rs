@@ -42,10 +42,15 @@ pub trait GroupHandle: Send + Sync + 'static {
     /// Waits until [`Self::leader`] differs from its value at the time of this call.
     fn leader_changed(&self) -> BoxFuture<'static, ()>;
 
-    /// Summarizes the local replica.
+    /// Whether this node applies the group's entries.
+    fn is_local(&self) -> bool {
+        true
+    }
+
+    /// Summarizes the local replica, or else the leader's.
     fn summary(&self) -> GroupSummary;
 
-    /// Estimates what each limit uses in the local replica.
+    /// Estimates what each limit uses in the group.
     fn usage_by_limit(&self) -> BTreeMap<DomainTag, Usage>;
 
     /// For each charge, the local replica's current state and the charge's outcome in isolation.
@@ -66,8 +71,8 @@ pub struct GroupSummary {
     pub has_expirable: bool,
 }
 
-/// Reads the cluster's feature level.
-pub type ReadLevel = Arc<dyn Fn() -> u32 + Send + Sync>;
+/// Reads a group's equal part of the store's capacity, and the cluster's feature level.
+pub type ReadCapacity = Arc<dyn Fn() -> (GroupBounds, u32) + Send + Sync>;
 
 /// Forwards batches to other nodes.
 pub trait Forward: Send + Sync + 'static {

@@ -17,7 +17,7 @@ pub(super) struct Contact {
     pub(super) term: u64,
     pub(super) at: Instant,
     /// The leader's commit index.
-    committed: Option<u64>,
+    pub(super) committed: Option<u64>,
 }
 
 impl Group {
@@ -34,11 +34,7 @@ impl Group {
             if metrics.state != ServerState::Leader {
                 return None;
             }
-            // A sole voter needs no acknowledgements.
-            let mut voters = metrics.membership_config.membership().voter_ids();
-            if !voters.all(|id| id == metrics.id)
-                && metrics.last_quorum_acked.as_ref()?.elapsed() > self.timing.ack_timeout()
-            {
+            if self.quorum_age(&metrics)? > self.timing.ack_timeout() {
                 return None;
             }
         }
@@ -98,9 +94,14 @@ impl Group {
     /// Whether this node can stand in for another voter: it is in contact with the current leader,
     /// and has nearly all that is committed.
     pub(crate) fn is_caught_up(&self) -> bool {
+        self.is_voter() && self.is_following()
+    }
+
+    /// Like [`Group::is_caught_up`], but also for a learner.
+    pub(crate) fn is_following(&self) -> bool {
         let committed = self.last_contact.lock().and_then(|contact| contact.committed);
         let last = self.log.stats().last.map(|last| last.index.saturating_add(LAG_MAX));
-        self.is_voter() && self.has_leader() && last >= committed
+        self.has_leader() && last >= committed
     }
 
     /// Records a leader's message, unless that leader is deposed.

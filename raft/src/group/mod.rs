@@ -1,11 +1,14 @@
 //! One Raft group on this node: its log, state machine and leader.
 
+mod heartbeat;
 mod install_snapshot;
 mod leadership;
+mod slot;
 mod voting;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,7 +20,10 @@ use parking_lot::Mutex;
 use tokio::sync::{RwLock, Semaphore, watch};
 use tollgate_core::time::{Monotonic, Now};
 
+use self::heartbeat::Acks;
+pub(crate) use self::heartbeat::Lead;
 use self::leadership::Contact;
+pub use self::slot::GroupSlot;
 use self::voting::Candidacy;
 use crate::disk_health::DiskHealth;
 use crate::log::{MemoryLog, Stamp};
@@ -51,7 +57,7 @@ pub enum ProposeError {
 }
 
 /// A group's status on this node, for operators.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupStatus {
     /// The group's id.
     pub id: GroupId,
@@ -73,7 +79,7 @@ pub struct GroupStatus {
     pub elections: u64,
     /// The voters' names.
     pub voters: Vec<String>,
-    /// `leader`, `follower`, `candidate`, `learner` or `stopped`.
+    /// `leader`, `follower`, `candidate`, `learner`, `stopped`, or `remote` without a replica.
     pub state: &'static str,
     /// Bytes of the entries that this node keeps.
     pub log_bytes: usize,
@@ -81,6 +87,9 @@ pub struct GroupStatus {
 
 /// Entries a node may lag and still count as caught up; it has them a moment later.
 const LAG_MAX: u64 = 512;
+
+/// Longest wait for a committed entry, on a fast network.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// One group on this node.
 pub struct Group {
@@ -97,6 +106,11 @@ pub struct Group {
     /// The newest leader that a peer is in contact with, and its term.
     reported_leader: watch::Sender<Option<(NodeId, u64)>>,
     candidacy: Mutex<Candidacy>,
+    acks: Mutex<Acks>,
+    /// The last entry of a replica that this node has deleted. It votes as if it still had it.
+    floor: Option<LogId>,
+    /// The version of the placement whose target are the committed voters, while this node leads.
+    pub(crate) settled: AtomicU64,
     /// Proposals take the read lock; the write lock pauses them: see [`Group::transfer_to`].
     pub(crate) proposal_lock: RwLock<()>,
     /// Allows one incoming snapshot at a time.
@@ -111,6 +125,7 @@ impl Group {
         log: MemoryLog,
         timing: Arc<Timing>,
         disk: Arc<DiskHealth>,
+        floor: Option<LogId>,
     ) -> Self {
         Self {
             id,
@@ -123,6 +138,9 @@ impl Group {
             last_contact: Mutex::default(),
             reported_leader: watch::Sender::default(),
             candidacy: Mutex::default(),
+            acks: Mutex::default(),
+            floor,
+            settled: AtomicU64::new(0),
             proposal_lock: RwLock::default(),
             receiving: Arc::new(Semaphore::new(1)),
         }
@@ -164,6 +182,12 @@ impl Group {
     pub fn last_stamp(&self) -> (Now, Monotonic) {
         let Stamp { at, received } = self.log.last_stamp();
         (at, received)
+    }
+
+    /// Waits until this node has applied an entry; false if that takes too long.
+    pub async fn wait_applied(&self, index: u64) -> bool {
+        let waiting = self.raft.wait(Some(self.timing.timeout(APPLY_TIMEOUT)));
+        waiting.applied_index_at_least(Some(index), "waiting for an entry").await.is_ok()
     }
 
     /// The state on this node.
@@ -216,8 +240,9 @@ impl Group {
         if let (Some(matching), Some(heartbeats)) = (&metrics.replication, &metrics.heartbeat) {
             for (id, at) in matching {
                 let has_all = at.is_some_and(|at| at.index.saturating_add(LAG_MAX) >= last);
-                let acked_at = heartbeats.get(id).and_then(Option::as_ref);
-                if has_all && acked_at.is_some_and(|acked_at| acked_at.elapsed() < timeout) {
+                let own = heartbeats.get(id).and_then(Option::as_ref).map(|at| at.elapsed());
+                let mut ages = own.into_iter().chain(self.ack_of(*id, metrics.current_term));
+                if has_all && ages.any(|age| age < timeout) {
                     caught_up.insert(*id);
                 }
             }
@@ -227,6 +252,7 @@ impl Group {
             learners: membership.learner_ids().collect(),
             caught_up,
             is_joint: membership.get_joint_config().len() > 1,
+            is_committed: metrics.membership_config == metrics.committed_membership_config,
         })
     }
 
@@ -260,12 +286,7 @@ impl Group {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         let committed = metrics.local_committed.filter(|last| last.leader_id.term == term)?;
-        let mut voters = metrics.membership_config.membership().voter_ids();
-        let elapsed = match voters.all(|id| id == metrics.id) {
-            true => Duration::ZERO,
-            false => metrics.last_quorum_acked.as_ref()?.elapsed(),
-        };
-        Some(LeaderCommit { committed, elapsed })
+        Some(LeaderCommit { committed, elapsed: self.quorum_age(&metrics)? })
     }
 
     /// The last known leader, for tests that do not share the node's clock.
@@ -291,6 +312,14 @@ impl Group {
         metrics.borrow_watched().committed_membership_config.voter_ids().collect()
     }
 
+    /// The committed membership, and the latest one.
+    #[cfg(test)]
+    pub(crate) fn memberships(&self) -> [Arc<crate::types::Membership>; 2] {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        [&metrics.committed_membership_config, &metrics.membership_config].map(Arc::clone)
+    }
+
     /// Whether this node is a voter, and no change of voters is half done. During a change, the
     /// group also needs a majority of the old voters, and so tolerates one failure less.
     pub(crate) fn is_voter(&self) -> bool {
@@ -304,6 +333,17 @@ impl Group {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         metrics.committed_membership_config.voter_ids().any(|voter| voter == id)
+    }
+
+    /// The same for any incarnation of a member, in the committed or a later membership.
+    pub(crate) fn has_voter_named(&self, name: &str) -> bool {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        [&metrics.committed_membership_config, &metrics.membership_config].iter().any(|members| {
+            members
+                .voter_ids()
+                .any(|id| members.membership().get_node(&id).is_some_and(|it| it.name == name))
+        })
     }
 
     /// The number of committed voters; during joint consensus, of both configurations.

@@ -1,6 +1,8 @@
 //! When a node stands for election, and when it supports another candidate.
 //!
-//! These rules only keep a working leader in place. openraft grants and stores the real votes.
+//! These rules keep a working leader in place, and openraft grants and stores the real votes. One
+//! rule is needed for safety: a node that has deleted its replica must not help to elect a leader
+//! that lacks what the replica had acknowledged.
 
 use std::sync::Arc;
 
@@ -10,7 +12,7 @@ use openraft::raft::{VoteRequest, VoteResponse};
 use openraft_rt::WatchReceiver as _;
 
 use super::Group;
-use crate::types::{Instant, TypeConfig};
+use crate::types::{Instant, LogId, TypeConfig};
 
 /// This node's state as a candidate.
 #[derive(Default)]
@@ -50,7 +52,8 @@ impl Group {
         // A voter whose removal is not committed may be the only one that can win.
         let is_voter = self.has_voter(id) || latest.voter_ids().any(|voter| voter == id);
         let mut candidacy = self.candidacy.lock();
-        candidacy.is_campaigning = is_voter && !candidacy.is_retired && self.disk.fault().is_none();
+        let is_able = self.disk.fault().is_none() && !self.is_below_floor();
+        candidacy.is_campaigning = is_voter && !candidacy.is_retired && is_able;
         candidacy.is_campaigning.then(|| CampaignGuard(self))
     }
 
@@ -84,12 +87,23 @@ impl Group {
         &self,
         mut request: VoteRequest<TypeConfig>,
     ) -> Result<VoteResponse<TypeConfig>, RaftError<TypeConfig>> {
-        if !request.leadership_transfer && self.is_lease_valid() {
+        let is_early = !request.leadership_transfer && self.is_lease_valid();
+        if is_early || request.last_log_id < self.floor {
             return Ok(self.rejection());
         }
         // The flag's only effect is that openraft skips the same check with its own, fixed lease.
         request.leadership_transfer = true;
         self.raft.vote(request).await
+    }
+
+    /// The last entry that this incarnation has acknowledged, in this replica or a deleted one.
+    pub(crate) fn last_acked(&self) -> Option<LogId> {
+        self.log.stats().last.max(self.floor)
+    }
+
+    /// Whether this replica still lacks entries that a deleted one had.
+    pub(crate) fn is_below_floor(&self) -> bool {
+        self.log.stats().last < self.floor
     }
 
     fn is_lease_valid(&self) -> bool {
@@ -101,6 +115,6 @@ impl Group {
 
     fn rejection(&self) -> VoteResponse<TypeConfig> {
         let vote = self.raft.metrics().borrow_watched().vote;
-        VoteResponse::new(vote, self.log.stats().last, false)
+        VoteResponse::new(vote, self.last_acked(), false)
     }
 }

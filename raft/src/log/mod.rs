@@ -134,6 +134,10 @@ impl MemoryLog {
         Ok(())
     }
 
+    pub(crate) fn vote(&self) -> Option<RaftVote> {
+        self.shared.state.lock().vote
+    }
+
     pub(crate) fn set_vote(&self, vote: RaftVote) {
         self.shared.state.lock().vote = Some(vote);
     }

@@ -1,11 +1,13 @@
 //! Log compaction: records a snapshot position and purges the entries it covers.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::{Config, Raft, SnapshotPolicy};
 
 use super::StateMachine;
 use crate::log::{MemoryLog, Purgeable, Retention};
+use crate::timing::Timing;
 use crate::types::TypeConfig;
 
 /// Interval between compaction checks.
@@ -35,9 +37,10 @@ pub async fn run_compaction(
     raft: Raft<TypeConfig, StateMachine>,
     log: MemoryLog,
     retention: Retention,
+    timing: Arc<Timing>,
 ) {
     loop {
-        tokio::time::sleep(COMPACTION_INTERVAL).await;
+        timing.sleep(COMPACTION_INTERVAL).await;
         let Some(purgeable) = log.purgeable(&retention) else { continue };
         let is_little = purgeable.bytes < retention.bytes_min / PURGE_MIN_DIVISOR;
         if is_little && !purgeable.is_overdue {

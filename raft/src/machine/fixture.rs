@@ -122,7 +122,7 @@ impl Fixture {
             let storage = DurableLog::without_disk(log.clone());
             let raft = Raft::new(id, Arc::clone(&config), network, storage, store);
             let raft = raft.await.expect("a node");
-            tokio::spawn(run_compaction(raft.clone(), log.clone(), retention));
+            tokio::spawn(run_compaction(raft.clone(), log.clone(), retention, Default::default()));
             links.0.lock().nodes.insert(id, raft.clone());
             nodes.insert(id, Node { id, raft, log, machine });
         }

@@ -27,8 +27,8 @@ use crate::meta::tests::{incarnation, three_members};
 use crate::meta::{
     ClusterId, LEVEL_MAX, LEVEL_OF_ADMISSIONS, LEVEL_OF_BLOCKS, LEVEL_OF_COLD_STARTS,
     LEVEL_OF_CUSTOMERS, LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_RECORDS,
-    LEVEL_OF_RESIZING, LEVEL_OF_ROUND_TRIPS, LEVEL_OF_WEIGHTS, META_GROUP, MetaState, Precondition,
-    RecordWrite,
+    LEVEL_OF_REPLICAS, LEVEL_OF_RESIZING, LEVEL_OF_ROUND_TRIPS, LEVEL_OF_WEIGHTS, Layout,
+    META_GROUP, MetaState, Precondition, RecordWrite,
 };
 use crate::snapshot::{GroupRef, SnapshotDecoder, SnapshotEncoder};
 use crate::types::{SnapshotMeta, log_id};
@@ -252,8 +252,14 @@ fn meta_entries(level: u32) -> Vec<Bytes> {
         value: value.map(Bytes::from),
         precondition: expects,
     };
-    vec![
-        MetaState::bootstrap_entry(&three_members(7).with_level(level).expect("a newer level")),
+    let spec = three_members(7).with_level(level).expect("a newer level");
+    let mut layout = Layout::full(3, &spec.names(), spec.groups());
+    (layout.zones, layout.leaving) = ([("a".into(), "east".into())].into(), ["c".into()].into());
+    layout.groups[1].retarget(["a".into(), "b".into()].into());
+    let reconfigure =
+        MetaState::reconfigure_entry(&spec, Some(&layout), spec.bounds().divided_by(2));
+    let mut entries = vec![
+        MetaState::bootstrap_entry(&spec),
         MetaState::write_entry(&[
             write("key/a", Some("one"), Precondition::Any),
             write("key/b", Some("two"), Precondition::Absent),
@@ -263,7 +269,11 @@ fn meta_entries(level: u32) -> Vec<Bytes> {
             write("key/c", Some(""), Precondition::Absent),
         ]),
         MetaState::join_entry(&incarnation(9, "b"), 2),
-    ]
+    ];
+    if level >= LEVEL_OF_REPLICAS {
+        entries.insert(1, reconfigure);
+    }
+    entries
 }
 
 fn machine(group: u32, entries: &[Bytes]) -> GroupState {

@@ -19,7 +19,8 @@
 /// | 9 | queued and unlimited quotas; blocks; API keys with a burst or an unlimited quota |
 /// | 10 | admissions; concurrency limits; debt; numbers beyond 32 bits; extended reservations |
 /// | 11 | calendar windows; credits; durable counters; clients; events for webhooks |
-pub const LEVEL_MAX: u32 = 11;
+/// | 12 | layouts; bounds that change; up to 15 members; shared heartbeats |
+pub const LEVEL_MAX: u32 = 12;
 
 /// The first level.
 pub const LEVEL_MIN: u32 = 1;
@@ -63,3 +64,6 @@ pub const LEVEL_OF_ADMISSIONS: u32 = 10;
 
 /// The first level with calendar windows, credits, durable counters and the records of clients.
 pub const LEVEL_OF_CUSTOMERS: u32 = 11;
+/// The first level at which a group may live on some of the members, the store's bounds may change,
+/// and the groups share their heartbeats.
+pub const LEVEL_OF_REPLICAS: u32 = 12;

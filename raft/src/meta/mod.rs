@@ -1,11 +1,13 @@
 //! Group 0, the cluster's metadata. Its first entry is the bootstrap [`ClusterSpec`]; later ones
-//! replace a member's incarnation, invite a name or remove a member. It also stores [`Records`] for
+//! replace a member's incarnation, invite a name, remove a member or move replicas. It also stores [`Records`] for
 //! other components, which a successor cluster inherits.
 //!
 //! Pure, like the counters' machine: the same entries in the same order make the same state.
 
 mod chunks;
 mod feature_level;
+mod layout;
+mod planner;
 mod records;
 mod spec;
 mod wire;
@@ -15,6 +17,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use prost::Message as _;
+use tollgate_core::command::GroupBounds;
 use tollgate_proto::peer as message;
 use tollgate_proto::peer::meta_entry::Kind;
 
@@ -24,9 +27,11 @@ pub(crate) use chunks::{MetaAssembler, MetaChunks};
 pub use feature_level::{
     LEVEL_MAX, LEVEL_MIN, LEVEL_OF_ADMISSIONS, LEVEL_OF_BLOCKS, LEVEL_OF_COLD_STARTS,
     LEVEL_OF_CUSTOMERS, LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_RECORDS,
-    LEVEL_OF_ROUND_TRIPS, LEVEL_OF_SPARE_RECORDS,
+    LEVEL_OF_REPLICAS, LEVEL_OF_ROUND_TRIPS, LEVEL_OF_SPARE_RECORDS,
 };
 pub(crate) use feature_level::{LEVEL_OF_CHANGE_SENDERS, LEVEL_OF_RESIZING, LEVEL_OF_WEIGHTS};
+pub use layout::{Layout, Names, Placement};
+pub(crate) use planner::{Health, Observed, next_layout};
 pub use records::{RECORDS_BYTES_MAX, RECORDS_MAX, RECORDS_SPARE, Record, Records};
 pub use spec::{
     ClusterId, ClusterSpec, GROUPS_MAX, Incarnation, MEMBERS_MAX, NAME_BYTES_MAX, is_valid_name,
@@ -141,6 +146,21 @@ impl MetaState {
         entry(Kind::LevelRaised(level))
     }
 
+    /// The entry that replaces the layout and the bounds of `spec`, unless that has changed.
+    pub(crate) fn reconfigure_entry(
+        spec: &ClusterSpec,
+        layout: Option<&Layout>,
+        bounds: GroupBounds,
+    ) -> Bytes {
+        entry(Kind::Reconfigured(message::Reconfigured {
+            revision: spec.revision(),
+            layout: layout.map(Layout::to_message),
+            keys_max: bounds.keys_max as u64,
+            bytes_max: bounds.bytes_max as u64,
+            reservations_max: bounds.reservations_max as u64,
+        }))
+    }
+
     /// The entry that makes these writes if all preconditions hold.
     pub fn write_entry(writes: &[RecordWrite]) -> Bytes {
         let writes = writes.iter().map(RecordWrite::to_message).collect();
@@ -171,6 +191,7 @@ impl MetaState {
             (Some(spec), Some(Kind::Invited(name))) => spec.with_invitation(&name),
             (Some(spec), Some(Kind::Removed(name))) => spec.without_member(&name),
             (Some(spec), Some(Kind::LevelRaised(level))) => spec.with_level(level),
+            (Some(spec), Some(Kind::Reconfigured(change))) => spec.reconfigured(change),
             (Some(spec), Some(Kind::Writes(writes))) if spec.level() >= LEVEL_OF_RECORDS => {
                 return self.write(writes);
             }

@@ -5,16 +5,18 @@ use std::fmt;
 
 use tollgate_core::command::{GroupBounds, HashSlot};
 use tollgate_core::key::KeySecret;
+use tollgate_core::replica::keys_ceiling;
 
-use super::feature_level::LEVEL_MIN;
+use super::feature_level::{LEVEL_MIN, LEVEL_OF_REPLICAS};
+use super::layout::{Layout, Names, Placement};
 use crate::types::{Member, NodeId};
 
-/// Maximum members. A larger quorum is slower and survives no more realistic failures.
-pub const MEMBERS_MAX: usize = 9;
-
-/// Groups of counters, at most: a reservation names its groups in one byte.
-pub const GROUPS_MAX: u32 = 8;
-
+/// Maximum members. Each pair of them exchanges heartbeats and pings.
+pub const MEMBERS_MAX: usize = 15;
+/// Maximum members before [`LEVEL_OF_REPLICAS`].
+const OLD_MEMBERS_MAX: usize = 9;
+/// Groups of counters, at most. More groups make smaller batches.
+pub const GROUPS_MAX: u32 = 32;
 /// Bytes of a node's name, at most: it is a label of metrics and logs.
 pub const NAME_BYTES_MAX: usize = 64;
 
@@ -65,6 +67,9 @@ pub struct ClusterSpec {
     pub(super) revision: u64,
     pub(super) invited: BTreeSet<String>,
     pub(super) level: u32,
+    pub(super) layout: Option<Layout>,
+    /// The `keys_max` that the groups started with, once it has changed.
+    pub(super) first_keys_max: Option<usize>,
 }
 
 impl ClusterSpec {
@@ -77,10 +82,19 @@ impl ClusterSpec {
         bounds: GroupBounds,
         members: Vec<Incarnation>,
     ) -> Option<Self> {
-        let invited = BTreeSet::new();
-        let (epoch, revision, level) = (1, 0, LEVEL_MIN);
-        let first =
-            Self { cluster, key_secret, groups, bounds, members, epoch, revision, invited, level };
+        let first = Self {
+            cluster,
+            key_secret,
+            groups,
+            bounds,
+            members,
+            epoch: 1,
+            revision: 0,
+            invited: BTreeSet::new(),
+            level: LEVEL_MIN,
+            layout: None,
+            first_keys_max: None,
+        };
         first.validated()
     }
 
@@ -113,13 +127,15 @@ impl ClusterSpec {
     pub(crate) fn with_invitation(&self, name: &str) -> Option<Self> {
         let mut spec = self.clone();
         let is_new = self.by_name(name).is_none() && spec.invited.insert(name.to_owned());
-        if is_new { spec.next_revision() } else { None }
+        let has_room = spec.members.len() + spec.invited.len() <= self.members_max();
+        if is_new && has_room { spec.next_revision() } else { None }
     }
 
     /// The spec without this name; nothing if it is the last member's, or nobody's.
     pub(crate) fn without_member(&self, name: &str) -> Option<Self> {
         let mut spec = self.clone();
         spec.members.retain(|member| member.member.name != name);
+        spec.layout.iter_mut().for_each(|layout| layout.remove(name));
         let was_there = spec.invited.remove(name) || spec.members.len() < self.members.len();
         if was_there { spec.next_revision() } else { None }
     }
@@ -132,8 +148,27 @@ impl ClusterSpec {
         spec.invited.remove(&local.member.name);
         spec.cluster = cluster;
         spec.members = vec![local];
+        spec.layout = None;
         spec.revision += 1;
         spec
+    }
+
+    /// The spec in which each group is divided into this many; nothing if they would be too many.
+    pub(crate) fn divided(&self, parts: u32) -> Option<Self> {
+        let bounds = self.bounds.divided_by(parts as usize);
+        let (groups, epoch) = (self.groups.checked_mul(parts)?, self.epoch + 1);
+        let first_keys_max = self.first_keys_max.or(Some(self.bounds.keys_max));
+        Self { groups, bounds, epoch, first_keys_max, ..self.clone() }.validated()
+    }
+
+    /// The spec with another layout and other bounds.
+    pub(super) fn with_layout(&self, layout: Option<Layout>, bounds: GroupBounds) -> Option<Self> {
+        // Members have deleted replicas, and only moves bring those back.
+        if self.level < LEVEL_OF_REPLICAS || self.layout.is_some() && layout.is_none() {
+            return None;
+        }
+        let first_keys_max = self.first_keys_max.or(Some(self.bounds.keys_max));
+        Self { layout, bounds, first_keys_max, ..self.clone() }.next_revision()
     }
 
     fn next_revision(mut self) -> Option<Self> {
@@ -150,6 +185,7 @@ impl ClusterSpec {
             && names.len() == self.members.len()
             && !ids.contains(&NO_INCARNATION)
             && names.iter().all(|name| is_valid_name(name))
+            && self.layout.iter().all(|it| it.is_valid(self.groups, |name| names.contains(name)))
             && self.members.len() + self.invited.len() <= MEMBERS_MAX
             && self.invited.iter().all(|name| is_valid_name(name) && !names.contains(name));
         self.members.sort_by(|one, other| one.member.name.cmp(&other.member.name));
@@ -174,6 +210,41 @@ impl ClusterSpec {
     /// The capacity of each counter group.
     pub fn bounds(&self) -> GroupBounds {
         self.bounds
+    }
+
+    /// The most keys that a group can be given.
+    pub fn keys_ceiling(&self) -> usize {
+        keys_ceiling(self.first_keys_max.unwrap_or(self.bounds.keys_max))
+    }
+
+    /// Which members have each group; `None` if all have all.
+    pub fn layout(&self) -> Option<&Layout> {
+        self.layout.as_ref()
+    }
+
+    /// The placement of a group; `None` if every member has it.
+    pub fn placement(&self, group: u32) -> Option<&Placement> {
+        self.layout.as_ref()?.placement(group)
+    }
+
+    /// Whether this member runs a replica of a group.
+    pub fn is_holder(&self, name: &str, group: u32) -> bool {
+        self.placement(group).is_none_or(|placement| placement.holders.contains(name))
+    }
+
+    /// Whether this member is removed once it has no replica.
+    pub fn is_leaving(&self, name: &str) -> bool {
+        self.layout.as_ref().is_some_and(|layout| layout.leaving.contains(name))
+    }
+
+    /// The most members and invitations at the cluster's feature level.
+    pub fn members_max(&self) -> usize {
+        if self.level < LEVEL_OF_REPLICAS { OLD_MEMBERS_MAX } else { MEMBERS_MAX }
+    }
+
+    /// The members' names.
+    pub fn names(&self) -> Names {
+        self.members.iter().map(|one| one.member.name.clone()).collect()
     }
 
     /// The members, sorted by name.
@@ -228,6 +299,7 @@ impl fmt::Debug for ClusterSpec {
             .field("revision", &self.revision)
             .field("invited", &self.invited)
             .field("level", &self.level)
+            .field("layout", &self.layout)
             .finish_non_exhaustive()
     }
 }

@@ -4,6 +4,7 @@ use tollgate_core::command::GroupBounds;
 use tollgate_proto::peer as message;
 
 use super::feature_level::LEVEL_MIN;
+use super::layout::Layout;
 use super::spec::{ClusterId, ClusterSpec, Incarnation};
 use crate::types::Member;
 
@@ -52,16 +53,14 @@ impl ClusterSpec {
             revision: self.revision,
             invited: self.invited.iter().cloned().collect(),
             level: self.level,
+            layout: self.layout.as_ref().map(Layout::to_message),
+            first_keys_max: self.first_keys_max.map_or(0, count),
         }
     }
 
     pub(crate) fn from_message(spec: message::Spec) -> Result<Self, SpecError> {
-        let count = |number: u64| usize::try_from(number).map_err(|_| SpecError::Bound);
-        let bounds = GroupBounds {
-            keys_max: count(spec.keys_max)?,
-            bytes_max: count(spec.bytes_max)?,
-            reservations_max: count(spec.reservations_max)?,
-        };
+        let bounds = read_bounds([spec.keys_max, spec.bytes_max, spec.reservations_max])?;
+        let first_keys_max = usize::try_from(spec.first_keys_max).map_err(|_| SpecError::Bound)?;
         Self {
             cluster: ClusterId::from_bytes(&spec.cluster).ok_or(SpecError::Length)?,
             key_secret: spec.key_secret.as_ref().try_into().map_err(|_| SpecError::Length)?,
@@ -72,10 +71,28 @@ impl ClusterSpec {
             revision: spec.revision,
             invited: spec.invited.into_iter().collect(),
             level: spec.level.max(LEVEL_MIN),
+            layout: spec.layout.map(Layout::from_message),
+            first_keys_max: Some(first_keys_max).filter(|keys| *keys > 0),
         }
         .validated()
         .ok_or(SpecError::Members)
     }
+
+    /// The spec after this entry; `None` if the entry is invalid, or meant for another revision.
+    pub(super) fn reconfigured(&self, change: message::Reconfigured) -> Option<Self> {
+        let bounds = read_bounds([change.keys_max, change.bytes_max, change.reservations_max]);
+        let bounds = bounds.ok().filter(|_| change.revision == self.revision)?;
+        self.with_layout(change.layout.map(Layout::from_message), bounds)
+    }
+}
+
+fn read_bounds([keys, bytes, reservations]: [u64; 3]) -> Result<GroupBounds, SpecError> {
+    let count = |number: u64| usize::try_from(number).map_err(|_| SpecError::Bound);
+    Ok(GroupBounds {
+        keys_max: count(keys)?,
+        bytes_max: count(bytes)?,
+        reservations_max: count(reservations)?,
+    })
 }
 
 impl Incarnation {

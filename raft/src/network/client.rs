@@ -49,14 +49,19 @@ impl NetworkFactory {
         Self { group, ..self.clone() }
     }
 
+    /// The route of this group's messages to a member.
+    pub(crate) fn route(&self, to: NodeId) -> message::Route {
+        let cluster = self.cluster.to_bytes().to_vec().into();
+        message::Route { cluster, group: self.group, from: self.from, to }
+    }
+
     /// This group's client for a member.
     pub(crate) fn network(&self, to: NodeId, member: &Member) -> PeerNetwork {
-        let (cluster, group) = (self.cluster.to_bytes().to_vec().into(), self.group);
         PeerNetwork {
             peer: self.peers.member(member),
             timing: Arc::clone(self.peers.timing()),
-            route: message::Route { cluster, group, from: self.from, to },
-            owner: GroupRef { cluster: self.cluster, group },
+            route: self.route(to),
+            owner: GroupRef { cluster: self.cluster, group: self.group },
             executor: self.executor,
             heartbeats: None,
             probe: LogProbe::Done,

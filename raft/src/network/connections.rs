@@ -8,6 +8,7 @@ use std::time::Duration;
 use http::Uri;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 use tollgate_core::time::Clock;
 use tollgate_proto::peer::peer_client::PeerClient;
 use tonic::service::interceptor::InterceptedService;
@@ -70,11 +71,14 @@ pub(super) struct Connector {
     pub(super) interceptor: SecretInterceptor,
     pub(super) timing: Arc<Timing>,
     pub(super) stats: Arc<DialStats>,
+    /// The runtime of the connections. A status request may be the first to name a peer, on a runtime
+    /// that ends soon.
+    pub(super) runtime: Handle,
 }
 
 impl Connector {
     pub(super) fn connect(&self, target: Target) -> Arc<Connections> {
-        let dial_error = LastDialError::default();
+        let (dial_error, _entered) = (LastDialError::default(), self.runtime.enter());
         Arc::new(Connections {
             bulk: self.client(&target, &dial_error),
             control: self.client(&target, &dial_error),

@@ -29,7 +29,7 @@ use crate::timing::Timing;
 use crate::types::NodeId;
 
 /// Batches that wait for a peer's stream, at most.
-const QUEUE_MAX: usize = 64;
+const QUEUE_MAX: usize = 256;
 
 /// Timeout for the peer to accept the stream, on a fast network.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(1);

@@ -16,7 +16,7 @@ use crate::meta::NO_INCARNATION;
 use crate::types::NodeId;
 
 /// Maximum in-flight batches per node, several per group. Beyond it the stream is not read.
-pub(super) const IN_FLIGHT_MAX: usize = 64;
+pub(super) const IN_FLIGHT_MAX: usize = 256;
 
 /// Timeout for a batch: a leader that lost its majority never responds.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -1,8 +1,10 @@
-//! Hands a peer's votes, transfers and snapshots to their group, once the route is checked.
+//! Hands a peer's votes, transfers, snapshots and reads to their group, once the route is checked.
 
 use std::time::Duration;
 
+use futures_util::{Stream, StreamExt as _};
 use openraft::alias::SnapshotOf;
+use tollgate_core::replica::Selection;
 use tollgate_proto::peer as message;
 use tollgate_proto::peer::beat_request::Kind as RequestKind;
 use tollgate_proto::peer::beat_response::Kind as ResponseKind;
@@ -12,7 +14,9 @@ use tonic::{Status, Streaming};
 use super::convert;
 use crate::codec::MalformedError;
 use crate::group::Group;
-use crate::snapshot::{BlockingExecutor, GroupRef, SnapshotData, SnapshotReceiver};
+use crate::machine::StateView;
+use crate::meta::ClusterId;
+use crate::snapshot::{self, BlockingExecutor, GroupRef, SnapshotData, SnapshotReceiver};
 use crate::types::{NodeId, RaftVote, TypeConfig};
 
 /// Idle timeout while receiving a snapshot.
@@ -51,6 +55,9 @@ pub(super) async fn handle_beat(
             let response = group.handle_pre_vote(&request);
             ResponseKind::Vote(convert::vote_response(&response))
         }
+        RequestKind::Transfer(_) if group.is_below_floor() => {
+            return Err(Status::unavailable("the member is still receiving its replica"));
+        }
         RequestKind::Transfer(request) => {
             let request = convert::read_transfer(from, request)?;
             let response = group.raft().handle_transfer_leader(request).await;
@@ -73,7 +80,30 @@ pub(super) async fn install_snapshot(
     group.install_snapshot(vote, snapshot).await.map_err(|error| unavailable(&error))
 }
 
-async fn receive(
+/// The frames of a part of this node's replica, once that has applied the entry `index`.
+pub(super) async fn read_frames(
+    group: &Group,
+    route: &message::Route,
+    index: u64,
+    selection: Selection,
+    executor: BlockingExecutor,
+) -> Result<impl Stream<Item = message::SnapshotRequest> + use<>, Status> {
+    let cluster =
+        ClusterId::from_bytes(&route.cluster).ok_or(MalformedError("invalid cluster ID"))?;
+    if !group.has_voter(route.to) || !group.wait_applied(index).await {
+        return Err(Status::unavailable("the member's replica is not up to date"));
+    }
+    let SnapshotOf::<TypeConfig, SnapshotData> { meta, snapshot } = group.machine().snapshot();
+    let StateView::Counters(view) = snapshot.into_view() else {
+        return Err(MalformedError("only a counter group can be read").into());
+    };
+    let part = executor.run(move || StateView::Counters(Box::new(view.select(&selection)))).await;
+    let owner = GroupRef { cluster, group: route.group };
+    let frames = snapshot::send(owner, &meta, SnapshotData::new(part), executor);
+    Ok(frames.map(|frame| message::SnapshotRequest { part: Some(Part::Frame(frame)) }))
+}
+
+pub(super) async fn receive(
     mut requests: Streaming<message::SnapshotRequest>,
     owner: GroupRef,
     executor: BlockingExecutor,

@@ -12,6 +12,9 @@ use super::forward_client::Forwarder;
 use crate::group::{Committed, Group, GroupId, ProposeError};
 use crate::types::NodeId;
 
+/// Takes one member's shared heartbeats.
+pub(crate) type HeartbeatSink = Box<dyn Fn(message::Heartbeat) + Send>;
+
 /// The node behind the peer service.
 pub(crate) trait PeerHandler: Send + Sync + 'static {
     /// The group that a message is for, if it is for this node at all.
@@ -22,6 +25,9 @@ pub(crate) trait PeerHandler: Send + Sync + 'static {
 
     /// Whether this incarnation may take part in a group, or in any, as far as this node knows.
     fn is_member(&self, group: Option<GroupId>, id: NodeId) -> bool;
+
+    /// The receiver of a stream of shared heartbeats, if that is for this node.
+    fn heartbeats(&self, route: &message::Route) -> Result<HeartbeatSink, Status>;
 
     /// Describes this node to a peer.
     fn hello(&self, request: message::HelloRequest) -> message::HelloResponse;

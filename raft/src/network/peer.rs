@@ -12,6 +12,7 @@ use tollgate_proto::peer::PingResponse;
 
 use super::connections::{Client, Connections};
 use super::transport::Target;
+use crate::types::NodeId;
 
 /// The pings that the round trip is estimated from.
 const SAMPLES: usize = 5;
@@ -68,6 +69,12 @@ impl Peer {
     /// Whether the last ping failed or is overdue. One lost packet can cause that.
     pub(crate) fn is_silent(&self) -> bool {
         self.state.lock().is_silent
+    }
+
+    /// Whether this incarnation responds, as far as the peer's version tells.
+    pub(crate) fn is_responsive_as(&self, id: NodeId) -> bool {
+        let state = self.state.lock();
+        !state.is_silent && state.report.as_ref().is_none_or(|report| report.id == id)
     }
 
     /// Completes when the peer next turns from responsive to silent.

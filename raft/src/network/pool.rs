@@ -39,7 +39,8 @@ impl PeerPool {
         interceptor: SecretInterceptor,
         timing: Arc<Timing>,
     ) -> Self {
-        let connector = Connector { dial, clock, interceptor, timing, stats: Arc::default() };
+        let (stats, runtime) = (Arc::default(), tokio::runtime::Handle::current());
+        let connector = Connector { dial, clock, interceptor, timing, stats, runtime };
         let (contacts, one_way, open) = (Mutex::default(), Mutex::default(), Mutex::default());
         Self { connector, refusals: Arc::default(), contacts, one_way, open }
     }
@@ -96,4 +97,39 @@ pub struct Contacts {
     pub missed: BTreeMap<String, BTreeSet<String>>,
     /// The starts that answered.
     pub incarnations: BTreeSet<NodeId>,
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::Ordering;
+
+    use futures_util::future::BoxFuture;
+    use tollgate_core::time::{ManualClock, Wall};
+    use tollgate_proto::peer::PingRequest;
+
+    use super::*;
+    use crate::network::{BoxIo, ClusterSecret};
+
+    struct Refuse;
+
+    impl Dial for Refuse {
+        fn dial(&self, _: Target) -> BoxFuture<'static, std::io::Result<BoxIo>> {
+            Box::pin(async { Err(std::io::ErrorKind::ConnectionRefused.into()) })
+        }
+    }
+
+    #[tokio::test]
+    async fn peer_outlives_the_runtime_that_first_named_it() {
+        let clock = Arc::new(ManualClock::starting_at(Wall::default()));
+        let secret = ClusterSecret::new(vec![7; 32]).unwrap();
+        let interceptor = SecretInterceptor::new(secret, "a");
+        let pool = PeerPool::new(Arc::new(Refuse), clock, interceptor, Arc::default());
+        let name_it = || {
+            let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+            runtime.block_on(async { pool.named("b", "b:1") })
+        };
+        let peer = std::thread::scope(|scope| scope.spawn(name_it).join().unwrap());
+        peer.control().ping(PingRequest::default()).await.unwrap_err();
+        assert_eq!(pool.dial_stats().dialed.load(Ordering::Relaxed), 1);
+    }
 }

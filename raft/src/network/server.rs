@@ -7,6 +7,7 @@ use futures_util::TryFutureExt as _;
 use futures_util::future::{self, BoxFuture, Either};
 use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
 use openraft::vote::RaftLeaderId as _;
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tollgate_proto::grpc::reject_non_grpc;
 use tollgate_proto::peer as message;
@@ -23,9 +24,10 @@ use super::connections::{
 };
 use super::convert;
 use super::forward_server;
-use super::group_calls::{handle_beat, install_snapshot};
+use super::group_calls::{handle_beat, install_snapshot, read_frames};
 use super::handler::PeerHandler;
 use super::interceptor::AuthInterceptor;
+use super::member_calls::read_selection;
 use super::refusals::{NOT_A_MEMBER, RefusalStats};
 use super::secret::ClusterSecret;
 use super::transport::{ConnectionInfo, Incoming, bounded};
@@ -37,13 +39,15 @@ use crate::snapshot::{BlockingExecutor, GroupRef};
 use crate::types::NodeId;
 
 /// Streams of one connection, at most: a few for each group.
-const STREAMS_MAX: u32 = 128;
+const STREAMS_MAX: u32 = 256;
 
 /// Maximum calls reset before this node accepted them; beyond it the connection is closed. A
 /// briefly stalled node finds one per heartbeat and group. The default of 20 would close its
 /// connection, and a busy node's repeatedly.
 const RESET_STREAMS_MAX: usize = 4_096;
 
+/// Reads that other members make at once. Each takes a thread.
+const READERS_MAX: usize = 8;
 /// Timeout for a unary call, or for a stream's first message.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -63,10 +67,15 @@ pub(crate) fn serve(
 ) -> BoxFuture<'static, ()> {
     let incoming = bounded(incoming, Arc::clone(&refusals));
     let auth = AuthInterceptor::new(secret, Arc::clone(&refusals));
-    let service =
-        PeerServer::new(PeerService { handler, refusals, executor, shutdown: shutdown.clone() })
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(MESSAGE_BYTES_MAX);
+    let service = PeerServer::new(PeerService {
+        handler,
+        refusals,
+        executor,
+        readers: Arc::new(Semaphore::new(READERS_MAX)),
+        shutdown: shutdown.clone(),
+    })
+    .max_decoding_message_size(MESSAGE_BYTES_MAX)
+    .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let mut service = tonic::service::interceptor::InterceptedService::new(service, auth);
     let service = tower::service_fn(move |request: http::Request<Body>| {
         match reject_non_grpc(request.method(), request.headers()) {
@@ -76,7 +85,8 @@ pub(crate) fn serve(
         }
     });
     let served = Server::builder()
-        .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
+        // The caller's pings keep the link working. These only free what a lost caller has left.
+        .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL * 5))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
@@ -109,6 +119,7 @@ struct PeerService {
     handler: Arc<dyn PeerHandler>,
     refusals: Arc<RefusalStats>,
     executor: BlockingExecutor,
+    readers: Arc<Semaphore>,
     shutdown: CancellationToken,
 }
 
@@ -164,6 +175,7 @@ impl PeerService {
 #[tonic::async_trait]
 impl peer_server::Peer for PeerService {
     type AppendStream = ResponseStream<message::AppendResponse>;
+    type ReadStream = ResponseStream<message::SnapshotRequest>;
     type ForwardStream = ResponseStream<message::ForwardResponse>;
 
     async fn append(
@@ -272,6 +284,43 @@ impl peer_server::Peer for PeerService {
         let (handler, refusals) = (Arc::clone(&self.handler), Arc::clone(&self.refusals));
         let responses = forward_server::response_stream(handler, refusals, route.from, requests);
         Ok(self.until_shutdown(responses.map(Ok)))
+    }
+
+    async fn heartbeats(
+        &self,
+        request: Request<Streaming<message::Heartbeat>>,
+    ) -> Result<Response<message::Blank>, Status> {
+        let mut heartbeats = request.into_inner();
+        let route = Self::first(&mut heartbeats).await?.route;
+        let sink =
+            self.handler.heartbeats(&route.ok_or(MalformedError("missing field `route`"))?)?;
+        let receive = async move {
+            while let Ok(Some(heartbeat)) = heartbeats.message().await {
+                sink(heartbeat);
+            }
+        };
+        self.shutdown.run_until_cancelled(receive).await;
+        Ok(Response::new(message::Blank {}))
+    }
+
+    async fn read(
+        &self,
+        request: Request<message::ReadRequest>,
+    ) -> Result<Response<Self::ReadStream>, Status> {
+        let message::ReadRequest { route, index, selection } = request.into_inner();
+        let route = route.ok_or(MalformedError("missing field `route`"))?;
+        self.require_member(&route)?;
+        let (group, selection) = (self.handler.group(&route)?, read_selection(selection)?);
+        let read = async {
+            let permit = Arc::clone(&self.readers).acquire_owned().await;
+            let frames = read_frames(&group, &route, index, selection, self.executor).await?;
+            Ok::<_, Status>(frames.inspect(move |_| {
+                let _held_until_the_end = &permit;
+            }))
+        };
+        let frames = tokio::time::timeout(CALL_TIMEOUT, read).await;
+        let frames = frames.map_err(|_| Status::deadline_exceeded("timed out reading the replica"));
+        Ok(self.until_shutdown(frames??.map(Ok)))
     }
 
     async fn hello(

@@ -41,6 +41,10 @@ impl PeerHandler for FakeHandler {
         id == 1
     }
 
+    fn heartbeats(&self, _route: &message::Route) -> Result<super::HeartbeatSink, Status> {
+        Err(misrouted("another cluster"))
+    }
+
     fn hello(&self, _request: message::HelloRequest) -> message::HelloResponse {
         message::HelloResponse::default()
     }
@@ -283,8 +287,8 @@ fn malformed_append_requests_are_refused() {
     assert!(!read(append(vec![membership])), "an empty membership");
 }
 
-#[test]
-fn one_way_partition_report_is_delayed() {
+#[tokio::test]
+async fn one_way_partition_report_is_delayed() {
     let clock = Arc::new(ManualClock::starting_at(Wall::default()));
     let interceptor = SecretInterceptor::new(secret(1), "b");
     let peers =

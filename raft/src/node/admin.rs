@@ -3,6 +3,7 @@
 //! The leader of the affected group makes the change; any other node forwards the request to its
 //! peers.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tollgate_proto::peer as message;
@@ -13,9 +14,9 @@ use super::groups::RunningGroups;
 use super::inner::NodeInner;
 use crate::bootstrap;
 use crate::events::{self, log};
-use crate::group::{Group, GroupId};
+use crate::group::{Group, GroupId, GroupSlot};
 use crate::meta::{
-    ClusterId, ClusterSpec, LEVEL_OF_CHANGE_SENDERS, MEMBERS_MAX, META_GROUP, MetaState,
+    ClusterId, ClusterSpec, Incarnation, LEVEL_OF_CHANGE_SENDERS, META_GROUP, MetaState,
     NAME_BYTES_MAX, NO_INCARNATION, is_valid_name,
 };
 use crate::network::{NetworkFactory, misrouted};
@@ -44,9 +45,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// A change to the cluster that an operator requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClusterChange {
-    /// A node of this name may join, as one more member.
+    /// A node of this name may join, as one more member; or a leaving member stays.
     Invite(String),
-    /// The member of this name belongs to the cluster no more, or is no longer invited.
+    /// The member of this name belongs to the cluster no more, or is no longer invited. With a
+    /// layout, it leaves once its replicas have moved.
     Remove(String),
     /// A member is to lead a group.
     Lead {
@@ -83,6 +85,7 @@ impl ClusterChange {
             format!("unknown member `{name}`; known members: {}", names.join(", "))
         };
         match self {
+            Self::Invite(name) | Self::Remove(name) if spec.is_leaving(name) => Ok(()),
             Self::Invite(name) if spec.by_name(name).is_some() => {
                 Err(format!("`{name}` is already a member of the cluster"))
             }
@@ -95,20 +98,26 @@ impl ClusterChange {
                 name.escape_debug().take(2 * NAME_BYTES_MAX).collect::<String>()
             )),
             Self::Invite(name) if spec.with_invitation(name).is_none() => Err(format!(
-                "cannot add member `{name}`: a cluster has at most {MEMBERS_MAX} members"
+                "cannot add member `{name}`: the cluster has room for {} members",
+                spec.members_max()
             )),
             Self::Remove(name)
                 if spec.by_name(name).is_none() && !spec.invited().contains(name) =>
             {
                 Err(unknown(name))
             }
-            Self::Remove(name) if spec.without_member(name).is_none() => {
+            Self::Remove(name)
+                if spec.names().iter().all(|it| it == name || spec.is_leaving(it)) =>
+            {
                 Err(format!("cannot remove `{name}`: it is the last member of the cluster"))
             }
             Self::Lead { group, .. } if *group > spec.groups() => {
                 Err(format!("unknown Raft group {group}: expected 0 to {}", spec.groups()))
             }
             Self::Lead { name, .. } if spec.by_name(name).is_none() => Err(unknown(name)),
+            Self::Lead { group, name } if !spec.is_holder(name, *group) => {
+                Err(format!("member `{name}` has no replica of Raft group {group}"))
+            }
             Self::Invite(_) | Self::Remove(_) | Self::Lead { .. } => Ok(()),
         }
     }
@@ -182,7 +191,7 @@ async fn attempt_change(
     running: &RunningGroups,
     change: &ClusterChange,
 ) -> Result<(), ChangeError> {
-    if let Ok(result) = apply(running, change).await {
+    if let Ok(result) = apply(node, running, change).await {
         return result.map_err(ChangeError::Refused);
     }
     let request = change.to_message(running.cluster, running.id);
@@ -203,7 +212,7 @@ async fn wait_change_applied(running: &RunningGroups, change: &ClusterChange) ->
     };
     let is_known = || {
         let spec = running.membership.spec();
-        spec.by_name(name).is_some() || spec.invited().contains(name)
+        spec.by_name(name).is_some() && !spec.is_leaving(name) || spec.invited().contains(name)
     };
     let applied = async {
         while is_known() != should_be_known {
@@ -237,7 +246,7 @@ pub(super) async fn handle_change(
         node.peers.refusals.count_non_member(request.from);
         return Ok(message::ChangeResponse { refused: SENDER_REMOVED.to_owned() });
     }
-    let result = apply(&running, &change).await?;
+    let result = apply(node, &running, &change).await?;
     Ok(message::ChangeResponse { refused: result.err().unwrap_or_default() })
 }
 
@@ -248,19 +257,17 @@ fn may_change(running: &RunningGroups, from: NodeId) -> bool {
 }
 
 /// The group that a change affects, and the term in which this node leads it.
-fn require_leader<'a>(
-    running: &'a RunningGroups,
+fn require_leader(
+    running: &RunningGroups,
     change: &ClusterChange,
-) -> Result<(&'a Group, u64), Status> {
-    let group = running.group(change.group());
-    let group: &Group = group.ok_or_else(|| misrouted("unknown Raft group"))?;
-    let term = group
-        .is_leader()
-        .ok_or_else(|| misrouted("the receiving node is not the leader of the Raft group"))?;
-    Ok((group, term))
+) -> Result<(Arc<Group>, u64), Status> {
+    let led = running.group(change.group()).and_then(|group| Some((group.is_leader()?, group)));
+    led.map(|(term, group)| (group, term))
+        .ok_or_else(|| misrouted("the receiving node is not the leader of the Raft group"))
 }
 
 async fn apply(
+    node: &NodeInner,
     running: &RunningGroups,
     change: &ClusterChange,
 ) -> Result<Result<(), String>, Status> {
@@ -269,19 +276,33 @@ async fn apply(
         return Ok(Err(refused));
     }
     let (group, term) = require_leader(running, change)?;
-    let entry = match change {
-        ClusterChange::Invite(name) => MetaState::invite_entry(name),
-        ClusterChange::Remove(name) => {
-            if let Err(refused) = check_quorum(running, &spec, name) {
-                return Ok(Err(refused));
-            }
-            MetaState::remove_entry(name)
-        }
+    let (name, is_removal) = match change {
+        ClusterChange::Invite(name) => (name, false),
+        ClusterChange::Remove(name) => (name, true),
         ClusterChange::Lead { name, .. } => {
-            return Ok(transfer_leader(group, &running.factory, &spec, name).await);
+            return Ok(transfer_leader(&group, &running.factory, &spec, name).await);
         }
     };
-    group.propose(term, entry).await.map_err(|error| Status::unavailable(error.to_string()))?;
+    if is_removal && let Err(refused) = check_quorum(running, &spec, name) {
+        return Ok(Err(refused));
+    }
+    let propose = async |entry| {
+        group.propose(term, entry).await.map_err(|error| Status::unavailable(error.to_string()))
+    };
+    match spec.layout().filter(|_| spec.by_name(name).is_some()) {
+        None if is_removal => drop(propose(MetaState::remove_entry(name)).await?),
+        None => drop(propose(MetaState::invite_entry(name)).await?),
+        Some(layout) => {
+            let (_guard, mut layout) = (node.membership_lock.lock().await, layout.clone());
+            layout.leaving.retain(|other| other != name);
+            layout.leaving.extend(is_removal.then(|| name.clone()));
+            propose(MetaState::reconfigure_entry(&spec, Some(&layout), spec.bounds())).await?;
+            let after = running.membership.spec();
+            if after.by_name(name).is_some() && after.is_leaving(name) != is_removal {
+                return Err(Status::unavailable("the layout has changed meanwhile"));
+            }
+        }
+    }
     log!(events::MEMBERS_CHANGED, change = ?change, "changed the cluster membership");
     Ok(Ok(()))
 }
@@ -289,13 +310,27 @@ async fn apply(
 /// Requires a live majority without the member: a lost quorum could not be restored.
 fn check_quorum(running: &RunningGroups, spec: &ClusterSpec, name: &str) -> Result<(), String> {
     let Some(target) = spec.by_name(name) else { return Ok(()) };
-    let others = spec.members().len() - 1;
-    for group in &running.groups {
+    let holds = |slot: &&Arc<GroupSlot>| {
+        spec.placement(slot.id()).is_some_and(|it| it.holders.contains(name))
+    };
+    if let Some(stopped) = running.slots.iter().filter(holds).find(|slot| !slot.has_leader()) {
+        return Err(format!(
+            "cannot remove member `{name}`: Raft group {} has no leader, so its replica cannot \
+             move; check `tollgate cluster status`",
+            stopped.id()
+        ));
+    }
+    // A group that has a placement keeps the member until its successor votes.
+    for group in running.replicas().filter(|group| spec.placement(group.id()).is_none()) {
         // Only a group's leader sees its progress; this node leads at least group 0.
         let Some(progress) = group.leader_view() else { continue };
-        let local = *group.raft().node_id();
-        let is_up = |id: u64| id != target.id && (id == local || progress.caught_up.contains(&id));
-        let up = spec.members().iter().filter(|member| is_up(member.id)).count();
+        let votes = |one: &&Incarnation| {
+            one.id != target.id && running.leader_choice.votes(spec, group.id(), &one.member.name)
+        };
+        let is_up =
+            |one: &&Incarnation| one.id == running.id || progress.caught_up.contains(&one.id);
+        let remaining = || spec.members().iter().filter(votes);
+        let (others, up) = (remaining().count(), remaining().filter(is_up).count());
         if up <= others / 2 {
             return Err(format!(
                 "cannot remove member `{name}`: the cluster would lose quorum, with {up} of \
@@ -318,8 +353,11 @@ async fn transfer_leader(
     if target.id == *group.raft().node_id() {
         return Ok(());
     }
-    let is_ready =
-        || group.leader_view().is_some_and(|progress| progress.caught_up.contains(&target.id));
+    let is_ready = || {
+        group.leader_view().is_some_and(|it| {
+            it.caught_up.contains(&target.id) && it.voters.contains_key(&target.id)
+        })
+    };
     let transfer = async {
         // Retry: a busy member may briefly lag, or need longer than proposals are paused.
         while group.leader().map(|(leader, _)| leader) != Some(target.id) {
@@ -341,30 +379,5 @@ async fn transfer_leader(
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::meta::tests::three_members;
-
-    #[test]
-    fn invalid_changes_explain_the_reason() {
-        let spec = three_members(1);
-        let lead = |group, name: &str| ClusterChange::Lead { group, name: name.into() };
-        for (change, expected) in [
-            (ClusterChange::Invite("b".into()), "`b`"),
-            (ClusterChange::Invite("two words".into()), "`two words`"),
-            (ClusterChange::Remove("d".into()), "a, b, c"),
-            (lead(4, "a"), "4"),
-            (lead(1, "d"), "a, b, c"),
-        ] {
-            let refused = change.validate(&spec).unwrap_err();
-            assert!(refused.contains(expected), "{refused}");
-        }
-        for change in
-            [ClusterChange::Invite("d".into()), ClusterChange::Remove("a".into()), lead(0, "c")]
-        {
-            assert_eq!(change.validate(&spec), Ok(()));
-            let Some(kind) = change.to_message(ClusterId(1), 1).kind else { panic!("no kind") };
-            assert_eq!(ClusterChange::from_message(kind), change);
-        }
-    }
-}
+#[path = "admin_tests.rs"]
+mod tests;

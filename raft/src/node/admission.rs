@@ -100,7 +100,7 @@ pub(super) async fn admit(
 
 /// Group 0's leader, if a joining node cannot know it. Only listed nodes relay, so none loops.
 fn unlisted_leader(node: &NodeInner, running: &RunningGroups) -> Option<Member> {
-    let (leader, _) = running.groups.first()?.leader()?;
+    let (leader, _) = running.meta.leader()?;
     let (leader, options) = (running.membership.spec().member(leader)?.clone(), &node.options);
     (options.is_unlisted(&leader.name) && !options.is_unlisted(&options.name)).then_some(leader)
 }
@@ -111,7 +111,7 @@ async fn assign_slot(
     joiner: &Incarnation,
 ) -> Result<Result<Arc<ClusterSpec>, String>, Status> {
     let not_leader = || misrouted("the receiving node is not the cluster leader");
-    let meta = running.groups.first().ok_or_else(not_leader)?;
+    let meta = &running.meta;
     let term = meta.is_leader().ok_or_else(not_leader)?;
     // Relays repeat a request, and each decision must see the previous one's result.
     let _guard = node.membership_lock.lock().await;
@@ -135,6 +135,10 @@ async fn assign_slot(
                 return Err(not_leader());
             }
             if let Err(refused) = auto_join::check_room(&node.options, &spec, name) {
+                // A new cluster gets its layout, and with it more room, in a moment.
+                if spec.layout().is_none() && node.settings.lock().replicas.is_some() {
+                    return Err(Status::unavailable(refused));
+                }
                 return Ok(Err(refused));
             }
             let invited = meta.propose(term, MetaState::invite_entry(name)).await;

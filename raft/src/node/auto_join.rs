@@ -3,22 +3,27 @@
 //!
 //! A process cannot tell a restart from a scale-down. So an absent member stays while the cluster
 //! survives one more failure without it, and is removed at once otherwise. Unlisted members are
-//! always a minority, so every majority includes a node that a bootstrap waits for.
+//! always a minority of group 0, so every majority includes a node that a bootstrap waits for.
+//!
+//! With a layout, they have no vote in group 0, and one that stops first hands its replicas over.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::Instant as _;
 use tokio::time::{sleep, timeout};
 
+use super::Phase;
 use super::admin::{ClusterChange, submit_change};
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
 use super::options::NodeOptions;
-use super::ping::{PING_INTERVAL, member_reports};
+use super::ping::{PING_INTERVAL, silent_members};
 use super::step_down::transfer_all;
 use crate::bootstrap::PeerInfo;
 use crate::events::{self, log};
+use crate::group::GroupSlot;
 use crate::meta::{ClusterSpec, Incarnation};
 use crate::types::{Instant, NodeId};
 
@@ -29,6 +34,8 @@ const SILENCE_MIN: Duration = Duration::from_secs(3);
 /// Longest wait of a stopping member: the others' shutdown delay and drain, with their defaults.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(15);
 
+/// Longest wait of a stopping member for its replicas to move.
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(300);
 /// Interval between a stopping member's checks.
 const LEAVE_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -57,13 +64,18 @@ pub(super) fn check_room(
     spec: &ClusterSpec,
     name: &str,
 ) -> Result<(), String> {
+    if spec.layout().is_some() {
+        return ClusterChange::Invite(name.to_owned())
+            .validate(spec)
+            .or_else(|refused| if spec.invited().contains(name) { Ok(()) } else { Err(refused) });
+    }
     let is_unlisted = |one: &&Incarnation| options.is_unlisted(&one.member.name);
     let unlisted = spec.members().iter().filter(is_unlisted).count();
     let listed = spec.members().len() - unlisted;
     if options.is_unlisted(name) && unlisted + 1 >= listed {
         return Err(format!(
             "no room for member `{name}`: a cluster with {listed} of `cluster.members` admits at \
-             most {} others; run at most {} nodes",
+             most {} others; run at most {} nodes, or set `cluster.replicas`",
             listed.saturating_sub(1),
             (2 * listed).saturating_sub(1)
         ));
@@ -130,16 +142,18 @@ impl Census {
 /// Removes silent unlisted members, while this node leads group 0.
 pub(super) async fn remove_absent_loop(node: &NodeInner) {
     let Some(AutoJoin { remove_after, .. }) = node.options.auto_join else { return };
+    cancel_own_removal(node).await;
     // Followers count too, so that a new leader does not start over.
     let mut silent_since = BTreeMap::<NodeId, Instant>::new();
     while let Some(running) = node.running() {
-        let silent = silent_unlisted(node, &running);
+        let (spec, mut silent) = (running.membership.spec(), silent_members(node, &running));
+        silent.retain(|_, name| node.options.is_unlisted(name) && !spec.is_leaving(name));
         silent_since.retain(|id, _| silent.contains_key(id));
-        let limit = match Census::take(node, &running).should_shrink() {
+        let limit = match spec.layout().is_none() && Census::take(node, &running).should_shrink() {
             true => node.peers.timing().timeout(SILENCE_MIN).min(remove_after),
             false => remove_after,
         };
-        let is_leader = running.groups.first().is_some_and(|meta| meta.is_leader().is_some());
+        let is_leader = running.meta.is_leader().is_some();
         for (id, name) in silent {
             let silence = silent_since.entry(id).or_insert_with(Instant::now).elapsed();
             if is_leader
@@ -155,39 +169,77 @@ pub(super) async fn remove_absent_loop(node: &NodeInner) {
             }
         }
         drop(running);
-        sleep(PING_INTERVAL).await;
+        node.peers.timing().sleep(PING_INTERVAL).await;
     }
 }
 
-/// The names of the unlisted members that respond neither to this node nor to its peers.
-fn silent_unlisted(node: &NodeInner, running: &RunningGroups) -> BTreeMap<NodeId, String> {
-    let (spec, reports) = (running.membership.spec(), member_reports(node, running));
-    let is_silent = |one: &&Incarnation| {
-        one.id != running.id
-            && node.options.is_unlisted(&one.member.name)
-            && node.peers.member(&one.member).is_silent()
-            && reports.iter().all(|report| report.silent.contains(&one.member.name))
-    };
-    spec.members().iter().filter(is_silent).map(|one| (one.id, one.member.name.clone())).collect()
+/// Keeps an unlisted member that starts again before its replicas have moved.
+async fn cancel_own_removal(node: &NodeInner) {
+    let name = &node.options.name;
+    // Only then does it know the latest layout.
+    drop(node.phase.subscribe().wait_for(|phase| *phase == Phase::Member).await);
+    let is_leaving = || node.running().is_some_and(|it| it.membership.spec().is_leaving(name));
+    while node.options.is_unlisted(name)
+        && is_leaving()
+        && !node.is_draining()
+        && !node.is_removed()
+    {
+        drop(submit_change(node, ClusterChange::Invite(name.clone())).await);
+        sleep(PING_INTERVAL).await;
+    }
 }
 
 /// Prepares this node's stop, once it has answered its last call. An unlisted member leaves if the
 /// cluster is safer without it. A listed one waits for that, if the majority depends on it.
 pub(super) async fn leave(node: &NodeInner) {
     let Some(running) = node.running().filter(|_| node.options.auto_join.is_some()) else { return };
-    let left = async {
-        match node.options.is_unlisted(&node.options.name) {
-            true => remove_self(node, &running).await,
-            false => wait_for_shrink(node, &running).await,
+    let limit = node.peers.timing().timeout(LEAVE_TIMEOUT);
+    let has_layout = running.membership.spec().layout().is_some();
+    let has_left = match (has_layout, node.options.is_unlisted(&node.options.name)) {
+        (true, true) => {
+            log!(events::HANDING_OVER, "waiting for this member's replicas to move to others");
+            timeout(HAND_OVER_TIMEOUT, hand_over(node, &running, limit)).await == Ok(true)
         }
+        (true, false) => true,
+        (false, true) => timeout(limit, remove_self(node, &running)).await.is_ok(),
+        (false, false) => timeout(limit, wait_for_shrink(node, &running)).await.is_ok(),
     };
-    if timeout(node.peers.timing().timeout(LEAVE_TIMEOUT), left).await.is_err() {
+    if !has_left && has_layout {
+        log!(
+            events::CLUSTER_NOT_SHRUNK,
+            "timed out waiting for this member's replicas to move; their groups have one replica \
+             less until it is replaced or starts again"
+        );
+    } else if !has_left {
         log!(
             events::CLUSTER_NOT_SHRUNK,
             "timed out waiting for the removal of stopping members; the cluster may lack a quorum \
              until they start again"
         );
     }
+}
+
+/// Waits until the others have this node's replicas, or all have stopped. False if no replica has
+/// been moving for `patience`.
+async fn hand_over(node: &NodeInner, running: &RunningGroups, patience: Duration) -> bool {
+    let (name, mut moved_at) = (&node.options.name, Instant::now());
+    while !node.is_removed() && Census::take(node, running).up > 0 {
+        let spec = running.membership.spec();
+        if !spec.is_leaving(name) {
+            drop(submit_change(node, ClusterChange::Remove(name.clone())).await);
+        }
+        let is_moving =
+            |slot: &&Arc<GroupSlot>| spec.placement(slot.id()).is_some_and(|it| it.is_moving);
+        if running.meta.has_leader()
+            && running.slots.iter().filter(is_moving).any(|it| it.has_leader())
+        {
+            moved_at = Instant::now();
+        } else if moved_at.elapsed() > patience {
+            return false;
+        }
+        sleep(LEAVE_INTERVAL).await;
+    }
+    true
 }
 
 async fn remove_self(node: &NodeInner, running: &RunningGroups) {
@@ -203,7 +255,7 @@ async fn remove_self(node: &NodeInner, running: &RunningGroups) {
         has_left = result.is_ok() || node.is_removed();
     }
     // A group may need this vote for its own change, whose end the leader does not send here.
-    while running.groups.iter().any(|group| group.has_voter(running.id) && group.has_leader()) {
+    while running.replicas().any(|group| group.has_voter(running.id) && group.has_leader()) {
         sleep(LEAVE_INTERVAL).await;
     }
 }
@@ -212,7 +264,7 @@ async fn wait_for_shrink(node: &NodeInner, running: &RunningGroups) {
     loop {
         let census = Census::take(node, running);
         let is_changing = census.failures_tolerated(census.members).is_some()
-            && running.groups.iter().any(|group| group.voter_count() > census.members);
+            && running.replicas().any(|group| group.voter_count() > census.members);
         if node.is_removed() || !census.must_shrink() && !is_changing {
             return;
         }

@@ -2,27 +2,43 @@
 //! permanently lost its majority.
 //!
 //! A backup has the layout of a data directory, but cannot be resumed as the node that wrote it.
-//! Restoring creates a new single-node cluster, which the others join as new nodes.
+//! Restoring creates a new single-node cluster, which the others join as new nodes. It can also
+//! divide each group into several.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use openraft::alias::SnapshotOf;
 use openraft::storage::RaftLogStorageExt as _;
+use tollgate_core::replica::Selection;
 use tollgate_core::time::Clock;
 
 use super::data_dir::{DataDir, DataOptions};
-use super::groups::RunningGroups;
+use super::division::divide;
+use super::groups::{RunningGroups, StoredGroups};
 use super::inner::NodeInner;
+use super::reads::read_remote;
 use crate::bootstrap;
 use crate::durable::{self, Durability, GroupStorage, NodeIdentity, SalvagedGroup};
 use crate::events::{self, log};
-use crate::group::{Group, GroupId};
+use crate::group::{GroupId, GroupSlot};
 use crate::log::Retention;
-use crate::machine::{NoopWatcher, StateView};
+use crate::machine::{GroupState, NoopWatcher, StateView};
 use crate::meta::{ClusterId, ClusterSpec, Incarnation, META_GROUP};
 use crate::snapshot::{BlockingExecutor, GroupRef, SnapshotData};
-use crate::types::{Member, Membership, SnapshotMeta};
+use crate::types::{LogId, Member, Membership, SnapshotMeta, TypeConfig, log_id};
+
+/// A backup to restore.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Recovery {
+    /// The backup's directory.
+    pub dir: PathBuf,
+    /// The groups of the new cluster, if they may differ from the backup's.
+    pub groups: Option<u32>,
+    /// Whether several values of a descriptor may share a counter, whose label then hides its slot.
+    pub has_shared_counters: bool,
+}
 
 /// Writes the state and the unapplied entries of every group into `dir`, which must be empty or not there.
 pub(super) async fn write_backup(node: &NodeInner, dir: PathBuf) -> Result<(), String> {
@@ -38,11 +54,25 @@ pub(super) async fn write_backup(node: &NodeInner, dir: PathBuf) -> Result<(), S
     let files = files.map_err(|error| error.to_string())?;
     // A follower learns of a commit after the caller does, so the entries that it has not applied
     // belong to the backup. They are read first: compaction may purge what a snapshot covers.
-    let copy = |group: &Arc<Group>| {
+    let copy = |slot: &Arc<GroupSlot>| {
+        let is_everywhere = running.membership.spec().placement(slot.id()).is_none();
+        let group = if is_everywhere { slot.replica() } else { slot.voter() }?;
         let next = group.machine().applied().map_or(0, |applied| applied.index + 1);
-        (group.id(), group.log().range(next..), group.machine().snapshot())
+        Some((group.log().range(next..), group.machine().snapshot()))
     };
-    for (group, mut tail, snapshot) in running.groups.iter().map(copy).collect::<Vec<_>>() {
+    let mut missing = Vec::new();
+    for (group, copy) in (META_GROUP..).zip(running.slots.iter().map(copy).collect::<Vec<_>>()) {
+        let (mut tail, snapshot) = match copy {
+            Some(copy) => copy,
+            None => {
+                let read = read_remote(node, &running, group, 0, &Selection::All).await;
+                let snapshot = read.unwrap_or_else(|reason| {
+                    missing.push(reason);
+                    empty_snapshot(group)
+                });
+                (Vec::new(), snapshot)
+            }
+        };
         tail.retain(|entry| {
             Some(entry.log_id.index) > snapshot.meta.last_log_id.map(|id| id.index)
         });
@@ -56,13 +86,26 @@ pub(super) async fn write_backup(node: &NodeInner, dir: PathBuf) -> Result<(), S
         close_storage(storage).await?;
     }
     let name = &node.options.name;
-    files.write_identity(running.cluster, name, running.id, true).map_err(|error| error.to_string())
+    files.write_identity(running.cluster, name, running.id, true).map_err(|it| it.to_string())?;
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let missing = missing.join("; ");
+    Err(format!("the snapshot is incomplete, and restores these groups empty: {missing}"))
+}
+
+fn empty_snapshot(group: GroupId) -> SnapshotOf<TypeConfig, SnapshotData> {
+    let meta =
+        SnapshotMeta { last_log_id: Some(log_id(1, 1)), last_membership: Default::default() };
+    let snapshot = SnapshotData::new(GroupState::for_group(group).view());
+    SnapshotOf::<TypeConfig, SnapshotData> { meta, snapshot }
 }
 
 impl NodeInner {
     /// Bootstraps a single-node cluster from the backup in `from`. The old members' names may join
     /// it.
-    pub(super) async fn recover(&self, from: &Path) -> Result<Arc<RunningGroups>, String> {
+    pub(super) async fn recover(&self, recovery: &Recovery) -> Result<Arc<RunningGroups>, String> {
+        let from = &recovery.dir;
         let responses = bootstrap::hello_all(&self.peers, &self.local()).await;
         if let Some(other) = responses.values().find(|peer| peer.cluster.is_some()) {
             return Err(format!(
@@ -85,30 +128,10 @@ impl NodeInner {
         let cluster = ClusterId(u128::from_be_bytes(cluster));
         let address = self.options.peers.get(&self.options.name).cloned().unwrap_or_default();
         let local = Incarnation { id, member: Member { name: self.options.name.clone(), address } };
-        let (mut states, mut spec) = (Vec::new(), None);
-        while spec.as_ref().is_none_or(|spec: &ClusterSpec| states.len() <= spec.groups() as usize)
-        {
-            let group = GroupId::try_from(states.len()).unwrap_or(GroupId::MAX);
-            let owner = GroupRef { cluster: identity.cluster, group };
-            let SalvagedGroup { last, view, .. } = self.read_backup_group(from, owner).await?;
-            let view = match view {
-                StateView::Meta(old) => {
-                    let old_spec = old.spec().ok_or_else(|| {
-                        format!("the snapshot in {at} contains no list of cluster members")
-                    })?;
-                    let recovered = old_spec.recovered(cluster, local.clone());
-                    let meta = old.inherited(&recovered);
-                    spec = Some(recovered);
-                    StateView::Meta(meta)
-                }
-                counters => counters,
-            };
-            states.push((last, view));
-        }
-        let spec = spec.ok_or("the snapshot contains no cluster metadata (Raft group 0)")?;
+        let (spec, states) = self.read_backup(recovery, identity.cluster, cluster, &local).await?;
         self.load_inherited().await?;
         self.prepare_data_dir(cluster, id).await?;
-        let mut storage = Vec::new();
+        let mut storage = StoredGroups::default();
         for (group, (last, view)) in (META_GROUP..).zip(states) {
             let mut next =
                 self.open_group(cluster, group).await.map_err(|error| error.to_string())?;
@@ -117,7 +140,7 @@ impl NodeInner {
             let meta = SnapshotMeta { last_log_id: Some(last), last_membership };
             let seeded = next.seed(meta, SnapshotData::new(view), id).await;
             seeded.map_err(|error| error.to_string())?;
-            storage.push(next);
+            storage.replicas.insert(group, next);
         }
         let running = RunningGroups::start(self, id, spec, None, storage).await?;
         self.state.lock().running = Some(Arc::clone(&running));
@@ -129,6 +152,35 @@ impl NodeInner {
              directories, and omit `--recover-from` at the next start"
         );
         Ok(running)
+    }
+
+    /// The spec and the groups of the new `cluster`, from the backup of the cluster `old`.
+    async fn read_backup(
+        &self,
+        recovery: &Recovery,
+        old: ClusterId,
+        cluster: ClusterId,
+        local: &Incarnation,
+    ) -> Result<(ClusterSpec, Vec<(LogId, StateView)>), String> {
+        let read = |group| self.read_backup_group(&recovery.dir, GroupRef { cluster: old, group });
+        let SalvagedGroup { last, view: StateView::Meta(meta), .. } = read(META_GROUP).await?
+        else {
+            return Err("the snapshot contains no cluster metadata (Raft group 0)".into());
+        };
+        let stored = meta.spec().ok_or_else(|| {
+            format!(
+                "the snapshot in {} contains no list of cluster members",
+                recovery.dir.display()
+            )
+        })?;
+        let mut counters = Vec::new();
+        for group in 1..=stored.groups() {
+            counters.push(read(group).await.map(|it| (it.last, it.view))?);
+        }
+        let (spec, counters) =
+            divide(stored.recovered(cluster, local.clone()), counters, recovery)?;
+        let meta = (last, StateView::Meta(meta.inherited(&spec)));
+        Ok((spec, std::iter::once(meta).chain(counters).collect()))
     }
 
     /// Reads the files of the group `owner` from the backup in `from`.

@@ -9,13 +9,14 @@ use tokio_util::sync::CancellationToken;
 
 use super::Phase;
 use super::auto_join::remove_absent_loop;
-use super::freshness::freshness_loop;
+use super::group_reports::count_loop;
 use super::groups::RunningGroups;
 use super::init_groups::{finish_bootstrap, finish_join, init_counter_groups};
 use super::inner::{InitialState, NodeInner};
 use super::log_positions::track_log_positions;
 use super::options::StartError;
 use super::readiness::readiness_loop;
+use super::rebalance::rebalance_loop;
 use super::removal::{retire, wait_removed};
 use super::resume::rejoin;
 use crate::bootstrap::{
@@ -107,7 +108,8 @@ async fn run_member(node: &NodeInner) {
     let background = async {
         tokio::join!(
             level_loop(node),
-            freshness_loop(node),
+            rebalance_loop(node),
+            count_loop(node),
             track_log_positions(node),
             readiness_loop(node),
             remove_absent_loop(node)
@@ -129,9 +131,9 @@ fn common_level<'a>(responses: impl IntoIterator<Item = (&'a String, &'a PeerInf
 /// group 0. Runs as long as the node.
 async fn level_loop(node: &NodeInner) {
     loop {
-        tokio::time::sleep(LEVEL_INTERVAL).await;
+        node.peers.timing().sleep(LEVEL_INTERVAL).await;
         let Some(running) = node.running() else { return };
-        let Some(meta) = running.groups.first() else { return };
+        let meta = &running.meta;
         let (spec, Some(term)) = (running.membership.spec(), meta.is_leader()) else { continue };
         if spec.level() >= node.options.level() {
             continue;
@@ -282,8 +284,8 @@ fn new_spec(
     };
     let members = ids.into_iter().filter_map(incarnation).collect();
     let cluster = ClusterId(u128::from_be_bytes(cluster));
-    let options = &node.options;
-    Ok(ClusterSpec::new(cluster, key_secret, options.groups, options.bounds, members))
+    let (groups, settings) = (node.options.groups, node.settings.lock());
+    Ok(ClusterSpec::new(cluster, key_secret, groups, settings.bounds_of(groups), members))
 }
 
 /// Sets the phase and logs changes.

@@ -4,6 +4,7 @@
 //! DIR/lock       held by the running process
 //! DIR/identity   the node that last ran here
 //! DIR/groups/0   each group's storage: see `durable`
+//! DIR/groups/3.deleted  the tombstone of a replica that has moved away
 //! DIR/lost       groups of an earlier incarnation that this node could not resume
 //! DIR/unborn     groups of an abortive incarnation, while `lost` holds a cluster's data
 //! ```
@@ -16,7 +17,9 @@ use tokio::sync::Mutex;
 
 use super::options::StartError;
 use super::permissions::restrict_permissions;
-use crate::durable::{self, DirLock, Durability, FEATURE_LEVEL, IdentityError, NodeIdentity};
+use crate::durable::{
+    self, DirLock, Durability, FEATURE_LEVEL, IdentityError, NodeIdentity, Tombstone,
+};
 use crate::group::GroupId;
 use crate::meta::{ClusterId, META_GROUP};
 #[cfg(test)]
@@ -26,6 +29,8 @@ use crate::types::NodeId;
 pub(super) const GROUPS: &str = "groups";
 pub(super) const LOST: &str = "lost";
 pub(super) const UNBORN: &str = "unborn";
+/// The directory of a group while it is being deleted.
+const TRASH: &str = "trash";
 
 /// Where a node persists its state, and how durably.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -161,11 +166,35 @@ impl DataDir {
         fs::rename(groups, aside)
     }
 
-    /// Whether all groups up to this one have a directory; deleting one by hand loses the node's
-    /// state.
-    pub(super) fn has_groups(&self, last: GroupId) -> bool {
-        (META_GROUP..=last).all(|group| is_nonempty(&self.group_dir(group)))
+    /// Whether a group has a directory; deleting one by hand loses the node's state.
+    pub(super) fn has_group(&self, group: GroupId) -> bool {
+        is_nonempty(&self.group_dir(group))
     }
+
+    /// The tombstone of a group's deleted replica.
+    pub(super) fn tombstone(&self, group: GroupId) -> io::Result<Option<Tombstone>> {
+        Tombstone::read(&self.data.dir.join(GROUPS), &tombstone_name(group))
+    }
+
+    /// Replaces a group's files by its tombstone. A crash leaves all of them or none.
+    pub(super) fn delete_group(&self, group: GroupId, tombstone: &Tombstone) -> io::Result<()> {
+        if self.durability_of(group) == Durability::Memory {
+            return Ok(());
+        }
+        let groups = self.data.dir.join(GROUPS);
+        tombstone.write(&groups, &tombstone_name(group))?;
+        let trash = groups.join(TRASH);
+        durable::remove(&trash)?;
+        if self.group_dir(group).exists() {
+            fs::rename(self.group_dir(group), &trash)?;
+            fs::File::open(&groups)?.sync_all()?;
+        }
+        durable::remove(&trash)
+    }
+}
+
+fn tombstone_name(group: GroupId) -> String {
+    format!("{group}.deleted")
 }
 
 fn is_nonempty(dir: &Path) -> bool {
@@ -212,11 +241,11 @@ mod tests {
         data_dir.set_aside(false).unwrap();
         for round in ["first", "second"] {
             fs::create_dir_all(data_dir.group_dir(0)).unwrap();
-            assert!(!data_dir.has_groups(0));
+            assert!(!data_dir.has_group(0));
             fs::write(data_dir.group_dir(0).join(round), "").unwrap();
-            assert!(data_dir.has_groups(0) && !data_dir.has_groups(1));
+            assert!(data_dir.has_group(0) && !data_dir.has_group(1));
             data_dir.set_aside(false).unwrap();
-            assert!(!data_dir.has_groups(0));
+            assert!(!data_dir.has_group(0));
         }
         let lost = data_dir.lost_dir(0);
         assert!(lost.join("second").exists() && !lost.join("first").exists());

@@ -14,7 +14,7 @@ use tollgate_core::command::GroupBounds;
 use tollgate_core::time::{Clock, Monotonic, Wall, saturating_nanos};
 use turmoil::net::{TcpListener, TcpStream};
 
-use super::{Cluster, NodeOptions, NodeParts, Phase, Random, Timers};
+use super::{Cluster, NodeOptions, NodeParts, Phase, Random, Settings, Timers};
 use crate::durable::kill::kill;
 use crate::group::Group;
 use crate::machine::NoopWatcher;
@@ -93,7 +93,12 @@ pub(super) fn options(name: &str) -> NodeOptions {
         auto_join: None,
         secret: ClusterSecret::new(vec![1; 16]).unwrap(),
         groups: 2,
-        bounds: GroupBounds { keys_max: 1_000, bytes_max: 1 << 20, reservations_max: 10 },
+        settings: Settings {
+            zone: String::new(),
+            replicas: None,
+            replace_after: Duration::from_secs(5),
+            bounds: GroupBounds { keys_max: 2_000, bytes_max: 2 << 20, reservations_max: 20 },
+        },
         timers: Timers::default(),
         preferred_leaders: Vec::new(),
         data: None,

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use tollgate_core::time::saturating_nanos;
 use tollgate_proto::peer as message;
 use tonic::Status;
 
@@ -16,9 +15,9 @@ use super::{admin, inspect, ping, record_writes};
 use crate::bootstrap::{InheritedPosition, rank};
 use crate::codec;
 use crate::group::{Committed, Group, GroupId, ProposeError};
+use crate::heartbeats::commit_message;
 use crate::meta::{ClusterId, ClusterSpec, META_GROUP};
-use crate::network::{Forwarder, PeerHandler, misrouted};
-use crate::progress::LeaderCommit;
+use crate::network::{Forwarder, HeartbeatSink, PeerHandler, misrouted};
 #[cfg(test)]
 use crate::sim::bugs::{self, InjectedBug};
 use crate::types::{LogId, NodeId};
@@ -29,12 +28,11 @@ pub(super) struct NodeHandler(pub(super) Arc<NodeInner>);
 impl PeerHandler for NodeHandler {
     fn group(&self, route: &message::Route) -> Result<Arc<Group>, Status> {
         let running = self.0.running_for(route)?;
-        let group = running.group(route.group).ok_or_else(|| misrouted("unknown Raft group"))?;
+        let group = running.group(route.group);
+        let group =
+            group.ok_or_else(|| misrouted("the receiving node has no replica of the group"))?;
         // Entries would pile up in memory, and votes cannot be stored.
-        group
-            .disk
-            .fault()
-            .map_or_else(|| Ok(Arc::clone(group)), |fault| Err(Status::unavailable(fault)))
+        group.disk.fault().map_or(Ok(group), |fault| Err(Status::unavailable(fault)))
     }
 
     fn check_route(&self, route: &message::Route) -> Result<(), Status> {
@@ -45,15 +43,20 @@ impl PeerHandler for NodeHandler {
         self.0.running().is_some_and(|running| running.has_member(group, id))
     }
 
+    fn heartbeats(&self, route: &message::Route) -> Result<HeartbeatSink, Status> {
+        let (heartbeats, from) = (Arc::clone(&self.0.running_for(route)?.heartbeats), route.from);
+        Ok(Box::new(move |heartbeat| heartbeats.receive(from, heartbeat)))
+    }
+
     fn hello(&self, request: message::HelloRequest) -> message::HelloResponse {
         let local = self.0.local();
         self.0.conflicts.observe(&local, &request, self.0.clock.monotonic());
         let running = self.0.running();
         let inheritance =
             self.0.state.lock().inheritance.inherited.clone().filter(|_| running.is_none());
-        let groups = || running.iter().flat_map(|running| &running.groups);
+        let groups = || running.iter().flat_map(|running| running.replicas());
         let positions = |of: NodeId| {
-            let log = move |group: &Arc<Group>| {
+            let log = move |group: Arc<Group>| {
                 let last = Some(codec::log_id(&group.last_known_log(of)?));
                 Some(message::LogPosition { group: group.id(), last })
             };
@@ -84,12 +87,7 @@ impl PeerHandler for NodeHandler {
             inherited: inheritance.map(|inherited| inherited.position.to_message()),
             observed_logs,
             own_logs,
-            leader_commit: leader_commit.map(|LeaderCommit { committed, elapsed }| {
-                message::LeaderCommit {
-                    committed: Some(codec::log_id(&committed)),
-                    elapsed: saturating_nanos(elapsed),
-                }
-            }),
+            leader_commit: leader_commit.map(commit_message),
             unreachable: unreachable.collect(),
             is_leaderless,
         }

@@ -12,7 +12,7 @@ use super::resume::is_replaced;
 use crate::bootstrap::{self, LocalNode, PeerInfo};
 use crate::events::{self, log};
 use crate::group::Group;
-use crate::meta::{META_GROUP, MetaState};
+use crate::meta::MetaState;
 
 /// Interval for checking whether bootstrap has completed.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -32,7 +32,7 @@ pub(super) async fn finish_bootstrap(
     running: &RunningGroups,
     is_bootstrapper: bool,
 ) -> bool {
-    let Some(meta) = running.groups.first() else { return false };
+    let meta = &running.meta;
     if is_bootstrapper {
         initialize(running, meta).await;
     }
@@ -71,12 +71,12 @@ pub(super) async fn finish_bootstrap(
     true
 }
 
-/// Waits until this node votes in every group. False if it was removed meanwhile, or if the cluster
+/// Waits until this node votes in its groups. False if it was removed meanwhile, or if the cluster
 /// is gone: all other nodes respond and none belongs to it. Keeping its state would then block a
 /// new bootstrap.
 pub(super) async fn finish_join(node: &Arc<NodeInner>, running: &RunningGroups) -> bool {
     let mut polls = 0;
-    while !running.groups.iter().all(|group| group.is_caught_up()) {
+    while !running.is_caught_up(node) {
         tokio::time::sleep(POLL_INTERVAL).await;
         polls += 1;
         if polls % HELLO_POLLS == 0 {
@@ -129,7 +129,9 @@ fn has_spec(meta: &Group) -> bool {
 /// for an absent member. Initializing twice is harmless: the entry is the same.
 pub(super) async fn init_counter_groups(running: &RunningGroups) {
     let mut waiting = Vec::new();
-    for group in running.groups.iter().filter(|group| group.id() != META_GROUP) {
+    // A replica that has moved here is empty too, but its group is not.
+    let has_moves = running.membership.spec().layout().is_some();
+    for group in running.counter_replicas().filter(|it| !has_moves && !it.is_below_floor()) {
         if matches!(group.is_initialized().await, Ok(false)) {
             waiting.push(group);
         }
@@ -139,7 +141,7 @@ pub(super) async fn init_counter_groups(running: &RunningGroups) {
     }
     let members = running.membership.initial().members();
     let local = members.iter().position(|incarnation| incarnation.id == running.id);
-    let counters = || waiting.iter().copied();
+    let counters = || waiting.iter();
     let is_assigned = |group: &&Arc<Group>| {
         usize::try_from(group.id() - 1).is_ok_and(|group| Some(group % members.len()) == local)
     };

@@ -14,10 +14,11 @@ use tollgate_core::time::Clock;
 use super::admission::OnAdmitted;
 use super::conflicts::IdentityConflicts;
 use super::data_dir::DataDir;
-use super::groups::RunningGroups;
+use super::groups::{RunningGroups, StoredGroups};
 use super::inherited::Inheritance;
 use super::inspect::InspectHandler;
 use super::options::{NodeOptions, Random, StartError};
+use super::settings::Settings;
 use super::{ForwardHandler, Phase};
 use crate::bootstrap::LocalNode;
 use crate::events::{self, log};
@@ -31,6 +32,7 @@ use crate::types::{LogId, NodeId};
 /// The state that a node's tasks share.
 pub(super) struct NodeInner {
     pub(super) options: NodeOptions,
+    pub(super) settings: Mutex<Settings>,
     pub(super) config: Arc<Config>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) random: Random,
@@ -54,7 +56,7 @@ pub(super) struct NodeInner {
     pub(super) inspect_handler: OnceLock<Arc<dyn InspectHandler>>,
     pub(super) on_admitted: OnceLock<OnAdmitted>,
     pub(super) state: Mutex<NodeState>,
-    /// Held while the node takes up or abandons a membership, or admits another node.
+    /// Held while the node takes up or abandons a membership, or changes members or replicas.
     pub(super) membership_lock: tokio::sync::Mutex<()>,
     /// The runtime of all this node's tasks.
     pub(super) runtime: tokio::runtime::Handle,
@@ -115,6 +117,11 @@ impl NodeInner {
             .collect()
     }
 
+    /// Whether this node runs group 0 for itself, and can never have peers.
+    pub(super) fn is_single(&self) -> bool {
+        self.options.peers.len() == 1
+    }
+
     pub(super) fn is_draining(&self) -> bool {
         self.draining.load(Ordering::Relaxed)
     }
@@ -155,8 +162,10 @@ impl NodeInner {
             InitialState::FromLeader(last) => last,
         };
         self.prepare_data_dir(cluster, id).await?;
-        let mut storage = Vec::new();
-        for group in META_GROUP..=spec.groups() {
+        let mut storage = StoredGroups::default();
+        for group in
+            (META_GROUP..=spec.groups()).filter(|it| spec.is_holder(&self.options.name, *it))
+        {
             let next = self.open_group(cluster, group).await;
             let mut next = next.map_err(|error| error.to_string())?;
             if let Some(inherited) = inherited.as_ref().filter(|_| group == META_GROUP) {
@@ -165,7 +174,7 @@ impl NodeInner {
                     format!("cannot restore the stored cluster metadata: {error}")
                 })?;
             }
-            storage.push(next);
+            storage.replicas.insert(group, next);
         }
         let running = RunningGroups::start(self, id, spec, starts_after, storage).await?;
         running.open();
@@ -227,9 +236,7 @@ impl NodeInner {
         // Its files are put aside when the node is a member again, or read in vain at the next
         // start.
         running.stop().await;
-        if let Some(meta) = running.groups.first() {
-            self.inherit_from(meta);
-        }
+        self.inherit_from(&running.meta);
         let mut state = self.state.lock();
         state.running = None;
         state.id = id;

@@ -9,7 +9,7 @@ use tollgate_proto::peer as message;
 use tonic::{Code, Status};
 
 use super::inner::NodeInner;
-use crate::meta::{Incarnation, META_GROUP};
+use crate::meta::Incarnation;
 use crate::network::Connections;
 
 /// How long a member may take on a fast network. One that hangs delays every answer by this much.
@@ -36,8 +36,7 @@ pub(super) async fn inspect_peers(node: &NodeInner, query: &str) -> Vec<Inspecti
     let spec = running.membership.spec();
     let timeout = node.peers.timing().timeout(INSPECT_TIMEOUT);
     let call = |Incarnation { id, member, .. }: &Incarnation| {
-        let cluster = running.cluster.to_bytes().to_vec().into();
-        let route = message::Route { cluster, group: META_GROUP, from: running.id, to: *id };
+        let route = running.factory.route(*id);
         let request = message::InspectRequest { route: Some(route), query: query.to_owned() };
         let (peer, member) = (node.peers.member(member).connections(), member.name.clone());
         async move { Inspection { member, result: inspect(&peer, request, timeout).await } }

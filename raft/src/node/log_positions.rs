@@ -18,12 +18,12 @@ pub(super) async fn track_log_positions(node: &NodeInner) {
         let responses = bootstrap::hello_all(&node.peers, &node.local_with_members()).await;
         node.check_membership(&running, responses.values());
         for peer in responses.values().filter(|peer| peer.cluster == Some(running.cluster)) {
-            for group in &running.groups {
+            for group in running.replicas() {
                 if let Some(last) = peer.own_logs.get(&group.id()) {
                     group.record_log_progress(peer.id, *last);
                 }
             }
         }
-        tokio::time::sleep(HELLO_INTERVAL).await;
+        node.peers.timing().sleep(HELLO_INTERVAL).await;
     }
 }

@@ -1,4 +1,4 @@
-//! Describes the members and the links to them, for operators.
+//! Describes the cluster, its members and the links to them, for operators.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,13 +6,48 @@ use std::time::Duration;
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
 use super::ping;
-use crate::group::Group;
+use super::settings::Poll;
+use crate::durable::Durability;
+use crate::group::GroupSlot;
 use crate::meta::{Incarnation, META_GROUP};
 use crate::network::Target;
-use crate::status::{MemberState, MemberStatus};
+use crate::status::{ClusterStatus, MemberState, MemberStatus};
+
+/// The cluster as this node sees it.
+pub(super) fn status(node: &NodeInner) -> ClusterStatus {
+    let (running, options, id) = (node.running(), &node.options, node.state.lock().id);
+    let spec = running.as_ref().map(|running| running.membership.spec());
+    let member = running.as_deref().zip(spec.as_deref());
+    let groups = member.iter().flat_map(|(it, spec)| it.slots.iter().map(|slot| slot.status(spec)));
+    let mut warnings = node.conflicts.recent(node.clock.monotonic());
+    warnings.extend(network_warnings(node));
+    if let Some(spec) = spec.as_ref().filter(|_| !node.is_single()) {
+        warnings.extend(Poll::take(node, spec).warnings(spec));
+    }
+    let (phase, contacts) = (node.phase.borrow().clone(), node.peers.contacts.lock().clone());
+    ClusterStatus {
+        name: options.name.clone(),
+        id,
+        phase,
+        cluster: running.as_ref().map(|running| running.cluster),
+        members: running.iter().flat_map(|running| list(node, running)).collect(),
+        unready: running.as_ref().and_then(|running| running.unready.lock().clone()),
+        election: node.peers.timing().election(),
+        decision_time: running.as_ref().map(|it| decision_time(node, it)).unwrap_or_default(),
+        level: spec.as_ref().map_or(0, |spec| spec.level()),
+        invited: spec.iter().flat_map(|spec| spec.invited()).cloned().collect(),
+        groups: groups.collect(),
+        layout: spec.as_ref().and_then(|spec| spec.layout().cloned()),
+        contacts,
+        warnings,
+        refusals: node.peers.refusals.totals(),
+        persists_counters: options.data.iter().any(|data| data.durability != Durability::Memory),
+        is_leaderless: running.as_ref().is_some_and(|running| running.is_leaderless()),
+    }
+}
 
 /// The state of each member.
-pub(super) fn list(node: &NodeInner, running: &RunningGroups) -> Vec<MemberStatus> {
+fn list(node: &NodeInner, running: &RunningGroups) -> Vec<MemberStatus> {
     let (contacts, spec) = (node.peers.contacts.lock().clone(), running.membership.spec());
     let status = |Incarnation { id, member }: &Incarnation| {
         let (peer, is_local) = (node.peers.member(member), *id == running.id);
@@ -44,10 +79,10 @@ pub(super) fn list(node: &NodeInner, running: &RunningGroups) -> Vec<MemberStatu
 
 /// The round trips that a decision takes in the slowest counter group: to the leader, and from
 /// there to a majority.
-pub(super) fn decision_time(node: &NodeInner, running: &RunningGroups) -> Duration {
+fn decision_time(node: &NodeInner, running: &RunningGroups) -> Duration {
     let (spec, own) = (running.membership.spec(), ping::majority_round_trip(node, running));
-    let time = |group: &Arc<Group>| {
-        let (leader, _) = group.known_leader().filter(|_| group.id() != META_GROUP)?;
+    let time = |group: &Arc<GroupSlot>| {
+        let (leader, _) = group.leader().filter(|_| group.id() != META_GROUP)?;
         if leader == running.id {
             return Some(own);
         }
@@ -56,11 +91,11 @@ pub(super) fn decision_time(node: &NodeInner, running: &RunningGroups) -> Durati
             peer.report().map_or(own, |report| Duration::from_nanos(report.majority_round_trip));
         Some(peer.round_trip()? + commit)
     };
-    running.groups.iter().filter_map(time).max().unwrap_or_default()
+    running.slots.iter().filter_map(time).max().unwrap_or_default()
 }
 
 /// Settings that do not fit the network or the other members.
-pub(super) fn warnings(node: &NodeInner) -> Vec<String> {
+fn network_warnings(node: &NodeInner) -> Vec<String> {
     let (options, mut warnings) = (&node.options, Vec::new());
     let round_trip = node.peers.timing().round_trip();
     if let Some(election) = options.timers.election.filter(|election| *election < round_trip * 2) {

@@ -18,15 +18,19 @@ mod change_tests;
 mod cluster_tests;
 mod conflicts;
 mod data_dir;
+mod division;
 #[cfg(test)]
 pub(crate) mod fixture;
 mod freshness;
+mod group_reports;
 mod groups;
 mod handler;
+mod hosting;
 mod inherited;
 mod init_groups;
 mod inner;
 mod inspect;
+mod leader_choice;
 mod log_positions;
 mod member_status;
 #[cfg(test)]
@@ -34,8 +38,9 @@ mod network_tests;
 mod options;
 mod permissions;
 mod ping;
-mod placement;
 mod readiness;
+mod reads;
+mod rebalance;
 mod reconcile;
 mod record_writes;
 #[cfg(test)]
@@ -43,10 +48,13 @@ mod records_tests;
 mod removal;
 #[cfg(test)]
 mod removal_tests;
+mod replicas;
 #[cfg(test)]
 mod restart_tests;
 mod resume;
+mod settings;
 mod step_down;
+mod store_access;
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -63,10 +71,10 @@ use tokio_util::task::TaskTracker;
 pub use self::admin::{ChangeError, ClusterChange};
 pub use self::admission::Admission;
 pub use self::auto_join::AutoJoin;
+pub use self::backup::Recovery;
 use self::conflicts::IdentityConflicts;
 use self::data_dir::DataDir;
 pub use self::data_dir::DataOptions;
-use self::groups::Freshness;
 use self::handler::NodeHandler;
 use self::inherited::Inheritance;
 #[cfg(test)]
@@ -75,9 +83,9 @@ use self::inner::{NodeInner, NodeState, new_id};
 pub use self::inspect::{InspectHandler, Inspection};
 pub use self::options::{NodeOptions, NodeParts, Random, StartError, system_random};
 pub use self::record_writes::{WriteError, parse_write_reply};
-use crate::durable::Durability;
+pub use self::settings::Settings;
 use crate::events::{self, log};
-use crate::group::{Committed, Group, GroupId, ProposeError};
+use crate::group::{Committed, Group, GroupId, GroupSlot, ProposeError};
 use crate::meta::{ClusterSpec, META_GROUP, MetaState, RecordWrite, Records};
 use crate::network::{Forwarder, PeerPool, SecretInterceptor, serve};
 use crate::runtime::with_seed;
@@ -133,6 +141,7 @@ impl Cluster {
         let (phase, _) = watch::channel(Phase::Waiting { missing: missing.collect() });
         let shutdown = CancellationToken::new();
         let inner = Arc::new(NodeInner {
+            settings: Mutex::new(options.settings.clone()),
             options,
             config,
             clock,
@@ -161,12 +170,17 @@ impl Cluster {
         let identity_loaded = CancellationToken::new();
         let serving = serve(handler, secret, refusals, executor, incoming, shutdown.clone());
         let is_ready = identity_loaded.clone().cancelled_owned();
-        let (until, pings) = (shutdown.clone(), ping::ping_peers(Arc::clone(&inner)));
+        let (until, node) = (shutdown.clone(), Arc::clone(&inner));
         let serving = async move {
             // Do not respond before the previous identity is loaded: peers would bootstrap without
             // its state.
             if until.run_until_cancelled(is_ready).await.is_some() {
-                tokio::join!(serving, until.run_until_cancelled(pings));
+                let always = async {
+                    let (pings, freshness) =
+                        (ping::ping_peers(&node), freshness::freshness_loop(&node));
+                    tokio::join!(pings, freshness, hosting::hosting_loop(&node))
+                };
+                tokio::join!(serving, until.run_until_cancelled(always));
             }
         };
         let lifecycle = bootstrap::run_lifecycle(Arc::clone(&inner), identity_loaded);
@@ -202,10 +216,19 @@ impl Cluster {
         self.inner.running().map(|running| running.membership.spec())
     }
 
-    /// A group, once there is a cluster.
+    /// This node's replica of a group.
     pub fn group(&self, id: GroupId) -> Option<Arc<Group>> {
-        let running = self.inner.running()?;
-        running.group(id).cloned()
+        self.inner.running()?.group(id)
+    }
+
+    /// Sleeps for at most `length`, so that periodic work shares the wake-ups of the heartbeats.
+    pub fn pause(&self, length: Duration) -> tokio::time::Sleep {
+        self.inner.peers.timing().sleep(length)
+    }
+
+    /// A group, once there is a cluster.
+    pub fn slot(&self, id: GroupId) -> Option<Arc<GroupSlot>> {
+        self.inner.running()?.slot(id).cloned()
     }
 
     /// Why this member should get no calls, although other members can decide them.
@@ -258,37 +281,7 @@ impl Cluster {
 
     /// The cluster's status, for operators.
     pub fn status(&self) -> ClusterStatus {
-        let (running, options) = (self.inner.running(), &self.inner.options);
-        let data = options.data.as_ref();
-        let spec = running.as_ref().map(|running| running.membership.spec());
-        let groups = running.iter().flat_map(|running| &running.groups);
-        let contacts = self.inner.peers.contacts.lock().clone();
-        let mut warnings = self.inner.conflicts.recent(self.inner.clock.monotonic());
-        warnings.extend(member_status::warnings(&self.inner));
-        ClusterStatus {
-            name: options.name.clone(),
-            id: self.id(),
-            phase: self.inner.phase.borrow().clone(),
-            cluster: running.as_ref().map(|running| running.cluster),
-            members: running
-                .iter()
-                .flat_map(|running| member_status::list(&self.inner, running))
-                .collect(),
-            unready: self.unready_reason(),
-            election: self.timing().election(),
-            decision_time: running
-                .as_ref()
-                .map(|running| member_status::decision_time(&self.inner, running))
-                .unwrap_or_default(),
-            level: spec.as_ref().map_or(0, |spec| spec.level()),
-            invited: spec.iter().flat_map(|spec| spec.invited()).cloned().collect(),
-            groups: groups.map(|group| group.status()).collect(),
-            contacts,
-            warnings,
-            refusals: self.inner.peers.refusals.totals(),
-            persists_counters: data.is_some_and(|data| data.durability != Durability::Memory),
-            is_leaderless: running.as_ref().is_some_and(|running| running.is_leaderless()),
-        }
+        member_status::status(&self.inner)
     }
 
     /// An injected bug: the node reuses the id and membership of a dead incarnation.
@@ -334,10 +327,8 @@ impl Cluster {
     /// How long ago this node provably had all committed entries of group 0; `None` if never. A few
     /// hundred milliseconds when healthy.
     pub fn meta_age(&self) -> Option<Duration> {
-        let running = self.inner.running()?;
-        let fresh = *running.fresh.lock();
-        let Freshness { requested_at, quorum_age: before } = fresh?;
-        Some(self.inner.clock.monotonic().since(requested_at) + before)
+        let fresh = *self.inner.running()?.heartbeats.fresh.lock();
+        Some(fresh?.age(self.inner.clock.monotonic()))
     }
 
     /// Backs up every group's state into `dir`, which must be empty or absent, for use with
@@ -353,8 +344,8 @@ impl Cluster {
         result.unwrap_or_else(|error| Err(error.to_string()))
     }
 
-    /// Keeps this node's stop from costing the cluster its majority, if removing absent members
-    /// can do that. Call it after the last decision; it takes at most 15 s.
+    /// Keeps this node's stop from costing the cluster its majority, by removing absent members
+    /// or by handing its replicas over. Call it after the last decision.
     pub async fn leave(&self) {
         auto_join::leave(&self.inner).await;
     }

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use openraft::Config;
-use tollgate_core::command::GroupBounds;
 use tollgate_core::time::Clock;
 
 use super::auto_join::AutoJoin;
+use super::backup::Recovery;
 use super::data_dir::DataOptions;
+use super::settings::Settings;
 use crate::group::GroupId;
 use crate::machine::{ApplyWatcher, configure};
 use crate::meta::{GROUPS_MAX, LEVEL_MAX, LEVEL_MIN, MEMBERS_MAX, NAME_BYTES_MAX, is_valid_name};
@@ -40,8 +40,8 @@ pub struct NodeOptions {
     /// Groups of counters of a cluster that this node bootstraps: 1 to [`GROUPS_MAX`]. A cluster
     /// that exists keeps its own.
     pub groups: u32,
-    /// The capacity of each counter group, if this node bootstraps the cluster.
-    pub bounds: GroupBounds,
+    /// The first values of the settings that may change.
+    pub settings: Settings,
     /// How fast a lost leader is noticed.
     pub timers: Timers,
     /// The members that lead the groups while they can; all members if empty.
@@ -51,7 +51,7 @@ pub struct NodeOptions {
     /// The newest feature level that this node agrees to; all that it knows, if absent.
     pub level_max: Option<u32>,
     /// A backup to restore as a new cluster, initially of this node only.
-    pub recover_from: Option<PathBuf>,
+    pub recover_from: Option<Recovery>,
 }
 
 /// A node's injected dependencies: time, randomness and connections, so that a simulation controls

@@ -4,7 +4,7 @@
 //! and who leads, so that a node can route around a link that does not. They decide nothing in
 //! Raft.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use openraft::Instant as _;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tollgate_core::time::saturating_nanos;
 use tollgate_core::traffic::round_trip::is_outlier;
 use tollgate_proto::peer::{GroupLeader, PingRequest, PingResponse};
@@ -20,14 +20,17 @@ use tonic::{Code, Status};
 
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
-use super::{Phase, addresses};
+use super::{Phase, addresses, group_reports};
 use crate::group::Group;
-use crate::meta::{ClusterId, GROUPS_MAX, MEMBERS_MAX};
+use crate::meta::{ClusterId, GROUPS_MAX, Incarnation, MEMBERS_MAX};
 use crate::network::{Connections, NOT_A_MEMBER, Peer, misrouted};
-use crate::types::Instant;
+use crate::types::{Instant, NodeId};
 
 /// The pause between two pings to a peer.
 pub(super) const PING_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The same while no call needs the link.
+const IDLE_PING_INTERVAL: Duration = Duration::from_millis(750);
 
 /// The interval between pings of this node's own address, on which no call depends.
 const SELF_PING_INTERVAL: Duration = Duration::from_secs(2);
@@ -43,24 +46,24 @@ const PING_TIMEOUT: Duration = Duration::from_secs(2);
 const MEMBERS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Bytes of a response, at most: the names and addresses of all members fit several times.
-const RESPONSE_BYTES_MAX: usize = 64 << 10;
+const RESPONSE_BYTES_MAX: usize = 128 << 10;
 
 /// A ping got no response from the expected node.
 pub(super) struct PingError;
 
 /// Pings all known peers, for as long as the node belongs to its cluster.
-pub(super) async fn ping_peers(node: Arc<NodeInner>) {
+pub(super) async fn ping_peers(node: &NodeInner) {
     let (mut names, mut loops) = (BTreeSet::new(), FuturesUnordered::new());
-    while node.options.peers.len() > 1 && !node.is_removed() {
+    while !node.is_single() && !node.is_removed() {
         for (name, peer) in node.known_peers() {
             if names.insert(name.clone()) {
-                loops.push(watch_peer(&node, name, peer));
+                loops.push(watch_peer(node, name, peer));
             }
         }
         tokio::select! {
             biased;
             Some(name) = loops.next() => drop(names.remove(&name)),
-            () = sleep(MEMBERS_INTERVAL) => {}
+            () = node.peers.timing().sleep(MEMBERS_INTERVAL) => {}
         }
     }
 }
@@ -103,7 +106,12 @@ async fn ping_loop(node: &NodeInner, name: &str, peer: &Peer) {
             continue;
         }
         let is_local = name == node.options.name && !peer.is_silent();
-        sleep(if is_local { SELF_PING_INTERVAL } else { PING_INTERVAL }).await;
+        let timing = node.peers.timing();
+        timing.sleep(if is_local { SELF_PING_INTERVAL } else { PING_INTERVAL }).await;
+        // A late heartbeat ends the idle state, and the next ping shows why it was late.
+        while is_connected && timing.is_idle() && sent.elapsed() < IDLE_PING_INTERVAL {
+            timing.next_heartbeat().await;
+        }
     }
 }
 
@@ -127,6 +135,8 @@ pub(super) async fn ping(
     let is_valid = response.name == name
         && clusters.is_none_or(|(theirs, running)| theirs == running.cluster)
         && response.leaders.len() <= 1 + GROUPS_MAX as usize
+        && response.groups.len() <= GROUPS_MAX as usize
+        && response.groups.iter().all(|group| group.limits.len() <= group_reports::LIMITS_MAX)
         && response.addresses.len() <= 2 * MEMBERS_MAX;
     if is_valid { Ok(Some(response)) } else { Err(PingError) }
 }
@@ -139,7 +149,10 @@ fn publish(node: &NodeInner) {
     node.peers.timing().set_round_trip(round_trip.unwrap_or_default());
     let Some(running) = node.running() else { return };
     let reports = member_reports(node, &running);
-    for group in &running.groups {
+    for report in reports.iter().flat_map(|report| &report.groups) {
+        running.slot(report.group).inspect(|slot| slot.set_report(report));
+    }
+    for group in running.slots.iter() {
         let leaders = reports.iter().flat_map(|report| &report.leaders);
         let newest = leaders.filter(|led| led.group == group.id()).max_by_key(|led| led.term);
         group.set_reported_leader(newest.map(|led| (led.leader, led.term)));
@@ -154,6 +167,20 @@ pub(super) fn member_reports(node: &NodeInner, running: &RunningGroups) -> Vec<A
             && ClusterId::from_bytes(&report.cluster) == Some(running.cluster)
     };
     reports.filter(is_peer).collect()
+}
+
+/// The names of the members that respond neither to this node nor to its peers.
+pub(super) fn silent_members(
+    node: &NodeInner,
+    running: &RunningGroups,
+) -> BTreeMap<NodeId, String> {
+    let spec = running.membership.spec();
+    let is_silent = |one: &&Incarnation| {
+        one.id != running.id
+            && node.peers.member(&one.member).is_silent()
+            && member_reports(node, running).iter().all(|it| it.silent.contains(&one.member.name))
+    };
+    spec.members().iter().filter(is_silent).map(|one| (one.id, one.member.name.clone())).collect()
 }
 
 /// Answers a ping that came from `source`.
@@ -174,6 +201,7 @@ pub(super) fn report(node: &NodeInner) -> PingResponse {
     let (options, peers) = (&node.options, node.known_peers());
     let silent = peers.iter().filter(|(name, peer)| **name != options.name && peer.is_silent());
     let id = node.state.lock().id;
+    let settings = node.settings.lock().to_message();
     let report = PingResponse {
         name: options.name.clone(),
         id,
@@ -183,26 +211,29 @@ pub(super) fn report(node: &NodeInner) -> PingResponse {
             .filter_map(|(name, peer)| addresses::to_message(name, peer))
             .collect(),
         preferred_leaders: options.preferred_leaders.clone(),
+        settings: Some(settings),
         ..PingResponse::default()
     };
     let Some(running) = node.running() else { return report };
-    let leader = |group: &Arc<Group>| {
+    let leader = |group: Arc<Group>| {
         let (leader, term) = group.leader().filter(|_| group.has_leader())?;
         Some(GroupLeader { group: group.id(), leader, term })
     };
-    let is_draining = node.is_draining();
+    let (is_draining, acted_on) = (node.is_draining(), *running.acted_on.lock());
     let is_ready =
         *node.phase.borrow() == Phase::Member && running.unready.lock().is_none() && !is_draining;
     PingResponse {
         cluster: running.cluster.to_bytes().to_vec().into(),
-        leaders: running.groups.iter().filter_map(leader).collect(),
+        leaders: running.replicas().filter_map(leader).collect(),
+        groups: group_reports::current(&running),
+        revision: acted_on.unwrap_or(u64::MAX),
         disk_fault: running.disk_fault().unwrap_or_default(),
         is_ready,
         is_draining,
         knows_leaders: running
-            .groups
+            .slots
             .iter()
-            .all(|group| group.has_leader() || group.reported_leader().is_some()),
+            .all(|slot| slot.has_leader() || slot.is_led_elsewhere()),
         majority_round_trip: saturating_nanos(majority_round_trip(node, &running)),
         ..report
     }

@@ -3,14 +3,17 @@
 //! A member is unready only if another one would do better. Without any leader all stay ready, so
 //! that callers get the limits' `on_unavailable` instead of a load balancer's error.
 
+use std::collections::BTreeMap;
+
 use openraft::Instant as _;
 
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
-use super::ping::{PING_INTERVAL, member_reports};
+use super::ping::{PING_INTERVAL, member_reports, silent_members};
 use crate::events::{self, log};
-use crate::group::Group;
-use crate::types::Instant;
+use crate::group::GroupSlot;
+use crate::meta::META_GROUP;
+use crate::types::{Instant, NodeId};
 
 /// Cut timeouts for which a member may lack contact with a leader. Leadership moves away from a
 /// cut link within one of them.
@@ -22,9 +25,10 @@ const LEFT_OUT: &str = "this node cannot reach a cluster leader, although other 
 /// Updates the member's readiness for as long as it is a member.
 pub(super) async fn readiness_loop(node: &NodeInner) {
     let mut connected_at = Instant::now();
-    while let Some(running) = node.running().filter(|_| node.options.peers.len() > 1) {
+    while let Some(running) = node.running().filter(|_| !node.is_single()) {
         running.forwarder.preconnect();
-        let cut_off = running.groups.iter().find_map(|group| lost_contact(&running, group));
+        let dead = silent_members(node, &running);
+        let cut_off = running.slots.iter().find_map(|slot| lost_contact(&running, slot, &dead));
         let reports = member_reports(node, &running);
         let is_left_out = running.is_leaderless() && reports.iter().any(|peer| peer.knows_leaders);
         let cut_off = cut_off.or_else(|| is_left_out.then(|| LEFT_OUT.to_owned()));
@@ -51,15 +55,24 @@ pub(super) async fn readiness_loop(node: &NodeInner) {
         }
         *running.unready.lock() = reason;
         drop(running);
-        tokio::time::sleep(PING_INTERVAL).await;
+        node.peers.timing().sleep(PING_INTERVAL).await;
     }
 }
 
 /// Why this node is out of contact with a leader that is alive.
-fn lost_contact(running: &RunningGroups, group: &Group) -> Option<String> {
-    let is_followed = group.has_leader();
-    let (leader, _) = if is_followed { group.leader() } else { group.reported_leader() }?;
-    if is_followed && (leader == running.id || running.forwarder.can_reach(leader)) {
+fn lost_contact(
+    running: &RunningGroups,
+    group: &GroupSlot,
+    dead: &BTreeMap<NodeId, String>,
+) -> Option<String> {
+    let is_meta = group.id() == META_GROUP;
+    let (is_followed, (leader, _)) = match if is_meta { group.replica() } else { group.voter() } {
+        Some(own) if own.has_leader() => (true, own.leader()?),
+        Some(own) => (false, own.reported_leader()?),
+        None => (true, group.leader().filter(|_| group.has_leader())?),
+    };
+    let is_reached = is_followed && (leader == running.id || running.forwarder.can_reach(leader));
+    if is_reached || dead.contains_key(&leader) {
         return None;
     }
     let spec = running.membership.spec();

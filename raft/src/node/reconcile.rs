@@ -4,21 +4,25 @@
 //! incarnation starts as a learner; once caught up, it replaces its predecessor as a voter in a
 //! single change. So a group never has fewer voters than members, nor two of one name. openraft
 //! makes each change by joint consensus.
+//!
+//! A replica moves in the same way: the old member keeps its vote until the new one has caught up.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use openraft::ChangeMembers;
+use openraft::{ChangeMembers, Instant as _};
+use tollgate_core::time::Monotonic;
 
-use super::placement::{MoveReason, Placement};
+use super::leader_choice::{LeaderChoice, MoveReason};
 use crate::events::{self, log};
 use crate::group::Group;
-use crate::machine::ClusterMembership;
-use crate::meta::{ClusterSpec, Incarnation};
+use crate::heartbeats::Heartbeats;
+use crate::meta::{ClusterSpec, Incarnation, META_GROUP};
 use crate::network::NetworkFactory;
 use crate::progress::GroupProgress;
-use crate::types::NodeId;
+use crate::types::{Instant, NodeId};
 
 /// Interval between checks of a group.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -44,88 +48,138 @@ enum Step {
     RemoveLearners(BTreeSet<NodeId>),
 }
 
-/// Reconciles a group until it stops. Owned with the group's other tasks.
-pub(super) async fn reconcile_loop(
-    group: Arc<Group>,
-    membership: ClusterMembership,
-    placement: Arc<Placement>,
-    factory: NetworkFactory,
-) {
-    let (mut planned, mut waited) = (None, Duration::ZERO);
-    loop {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        group.update_log_progress();
-        let Some(progress) = group.leader_view() else {
-            planned = None;
-            continue;
-        };
-        let spec = membership.spec();
-        let step = next_step(&progress, &spec);
-        let better = placement.survey(group.id(), &progress).better_leader();
-        let better =
-            better.filter(|(_, reason)| *reason != MoveReason::Preference || step == Step::Idle);
-        let reason = better.map(|(_, reason)| reason);
-        waited = if reason == planned { waited + POLL_INTERVAL } else { Duration::ZERO };
-        planned = reason;
-        if let Some((to, reason)) = better {
-            let delay = match reason {
-                MoveReason::DiskFault => POLL_INTERVAL,
-                MoveReason::Unreachable => group.timing.cut_timeout() / 3,
-                MoveReason::CutLink => group.timing.cut_timeout(),
-                MoveReason::Preference => PREFERENCE_DELAY,
-            };
-            if waited >= delay {
+/// The members by their part in one group.
+struct Roles<'a> {
+    local: NodeId,
+    voters: Vec<&'a Incarnation>,
+    /// The members that should not vote.
+    others: Vec<&'a Incarnation>,
+    /// Whether those receive the entries all the same.
+    do_others_learn: bool,
+}
+
+/// Reconciles one group.
+pub(super) struct Reconciler {
+    pub(super) group: Arc<Group>,
+    pub(super) heartbeats: Arc<Heartbeats>,
+    pub(super) leader_choice: Arc<LeaderChoice>,
+    pub(super) factory: NetworkFactory,
+}
+
+impl Reconciler {
+    /// Runs until the group stops. Owned with the group's other tasks.
+    pub(super) async fn run(self) {
+        let Self { group, heartbeats, leader_choice, .. } = &self;
+        let (mut planned, mut leading) = (None, None::<(u64, Monotonic)>);
+        loop {
+            group.timing.sleep(POLL_INTERVAL).await;
+            group.update_log_progress();
+            let Some((term, progress)) = group.is_leader().zip(group.leader_view()) else {
                 planned = None;
-                if group.transfer_to(to, &factory).await.is_ok() {
-                    let to = progress.voters.get(&to);
-                    log!(
-                        events::LEADERSHIP_TRANSFERRED,
-                        group = group.id(),
-                        to,
-                        ?reason,
-                        "transferred the leadership of a Raft group to another member"
-                    );
-                }
-            }
+                group.settled.store(0, Ordering::Relaxed);
+                continue;
+            };
+            leading = leading.filter(|(known, _)| *known == term);
+            let (_, since) = *leading.get_or_insert((term, heartbeats.clock.monotonic()));
+            let is_current = group.id() == META_GROUP || heartbeats.is_fresh_since(since);
+            let spec = heartbeats.membership.spec();
+            let votes =
+                |one: &&Incarnation| leader_choice.votes(&spec, group.id(), &one.member.name);
+            let (voters, others) = spec.members().iter().partition(votes);
+            let (local, do_others_learn) = (self.factory.from, group.id() == META_GROUP);
+            let roles = Roles { local, voters, others, do_others_learn };
+            // By an older layout than its predecessor's, a leader would move replicas back to
+            // members that are about to delete them.
+            let may_change =
+                is_current || spec.layout().is_none() && !leader_choice.expects_layout();
+            let step = if may_change { next_step(&progress, &roles) } else { Step::Wait };
+            let placement = spec.placement(group.id()).filter(|it| {
+                let names = progress.voters.values().cloned().collect();
+                may_change && progress.is_committed && !progress.is_joint && it.target == names
+            });
+            group.settled.store(placement.map_or(0, |it| it.version), Ordering::Relaxed);
+            self.move_leader(&spec, &progress, &step, &mut planned).await;
+            execute(group, step, do_others_learn && !roles.others.is_empty()).await;
         }
-        execute(&group, step).await;
+    }
+
+    /// Transfers the leadership once the reason in `planned` has lasted long enough.
+    async fn move_leader(
+        &self,
+        spec: &ClusterSpec,
+        progress: &GroupProgress,
+        step: &Step,
+        planned: &mut Option<(MoveReason, Instant)>,
+    ) {
+        let group = &self.group;
+        let better = self.leader_choice.survey(spec, group.id(), progress).better_leader();
+        let better = better.filter(|(_, it)| *it != MoveReason::Preference || *step == Step::Idle);
+        *planned = planned.filter(|(reason, _)| better.is_some_and(|(_, now)| now == *reason));
+        let Some((to, reason)) = better else { return };
+        let delay = match reason {
+            MoveReason::Surplus => Duration::ZERO,
+            MoveReason::DiskFault => POLL_INTERVAL / 2,
+            MoveReason::Unreachable => group.timing.cut_timeout() / 3,
+            MoveReason::CutLink => group.timing.cut_timeout(),
+            MoveReason::Preference => PREFERENCE_DELAY,
+        };
+        if planned.get_or_insert((reason, Instant::now())).1.elapsed() < delay {
+            return;
+        }
+        *planned = None;
+        if group.transfer_to(to, &self.factory).await.is_ok() {
+            log!(
+                events::LEADERSHIP_TRANSFERRED,
+                group = group.id(),
+                to = progress.voters.get(&to),
+                ?reason,
+                "transferred the leadership of a Raft group to another member"
+            );
+        }
     }
 }
 
-fn next_step(progress: &GroupProgress, spec: &ClusterSpec) -> Step {
+fn next_step(progress: &GroupProgress, roles: &Roles<'_>) -> Step {
     let voters: BTreeSet<_> = progress.voters.keys().copied().collect();
-    let named: BTreeSet<_> = spec.members().iter().map(|member| member.id).collect();
-    let votes = |member: &Incarnation| {
+    let voter_named = |member: &Incarnation| {
+        progress.voters.iter().find(|(_, name)| **name == member.member.name).map(|(id, _)| *id)
+    };
+    let votes = |member: &&Incarnation| {
         let is_ready =
             progress.learners.contains(&member.id) && progress.caught_up.contains(&member.id);
-        if voters.contains(&member.id) || is_ready {
-            return Some(member.id);
-        }
         // Until then the previous incarnation keeps the vote, dead or alive.
-        let before = progress.voters.iter().find(|(_, name)| **name == member.member.name);
-        before.map(|(id, _)| *id)
+        (voters.contains(&member.id) || is_ready).then_some(member.id).or(voter_named(member))
     };
-    let desired: BTreeSet<_> = spec.members().iter().filter_map(votes).collect();
+    let mut desired: BTreeSet<_> = roles.voters.iter().filter_map(votes).collect();
+    let live = desired.iter().filter(|id| **id == roles.local || progress.caught_up.contains(id));
+    let can_take_over = desired.len() == roles.voters.len() && live.count() > desired.len() / 2;
+    // A leader gives up its vote only after its leadership, which costs no election.
+    let surplus = roles.others.iter().filter_map(|member| voter_named(member));
+    desired.extend(surplus.filter(|id| !can_take_over || *id == roles.local));
     if !desired.is_empty() && (progress.is_joint || desired != voters) {
         return Step::SetVoters(desired);
     }
-    let is_new = |member: &&Incarnation| {
-        !voters.contains(&member.id) && !progress.learners.contains(&member.id)
-    };
-    if let Some(new) = spec.members().iter().find(is_new) {
-        return Step::AddLearner(new.clone());
+    let learning = roles.others.iter().filter(|_| roles.do_others_learn);
+    let named: Vec<_> = roles.voters.iter().chain(learning).collect();
+    let is_known = |id: &NodeId| voters.contains(id) || progress.learners.contains(id);
+    if let Some(new) = named.iter().find(|member| !is_known(&member.id)) {
+        return Step::AddLearner((**new).clone());
     }
-    let stale: BTreeSet<_> = progress.learners.difference(&named).copied().collect();
+    let is_stale = |id: &&NodeId| named.iter().all(|member| member.id != **id);
+    let stale: BTreeSet<_> = progress.learners.iter().filter(is_stale).copied().collect();
     match stale.is_empty() {
         false => Step::RemoveLearners(stale),
-        true if voters == named => Step::Idle,
+        true if voters == roles.voters.iter().map(|member| member.id).collect() => Step::Idle,
         true => Step::Wait,
     }
 }
 
 /// Executes a step. The next check retries failures: a leader change, or another change in
 /// progress.
-async fn execute(group: &Group, step: Step) {
+async fn execute(group: &Group, step: Step, keeps_as_learners: bool) {
+    if matches!(step, Step::Idle | Step::Wait) {
+        return;
+    }
     let raft = group.raft();
     let change = async {
         match step {
@@ -133,7 +187,7 @@ async fn execute(group: &Group, step: Step) {
             Step::AddLearner(Incarnation { id, member }) => {
                 raft.add_learner(id, member, false).await
             }
-            Step::SetVoters(ids) => raft.change_membership(ids, false).await,
+            Step::SetVoters(ids) => raft.change_membership(ids, keeps_as_learners).await,
             Step::RemoveLearners(ids) => {
                 raft.change_membership(ChangeMembers::RemoveNodes(ids), false).await
             }
@@ -165,7 +219,35 @@ mod tests {
             learners: learners.iter().copied().collect(),
             caught_up: caught_up.iter().copied().collect(),
             is_joint: false,
+            is_committed: true,
         }
+    }
+
+    /// The next step of the leader 1, if the members in `surplus` should not vote.
+    fn step_without(progress: &GroupProgress, spec: &ClusterSpec, surplus: &str) -> Step {
+        let (others, voters) =
+            spec.members().iter().partition(|it| surplus.contains(&it.member.name));
+        super::next_step(progress, &Roles { local: 1, voters, others, do_others_learn: false })
+    }
+
+    fn next_step(progress: &GroupProgress, spec: &ClusterSpec) -> Step {
+        step_without(progress, spec, "")
+    }
+
+    #[test]
+    fn replica_moves_only_to_a_live_majority() {
+        let spec = three_members(1).with_invitation("d").unwrap();
+        let spec = spec.with_member(incarnation(4, "d"), 0).unwrap();
+        let before = [(1, "a"), (2, "b"), (3, "c")];
+        let step = |learners, caught_up, surplus| {
+            step_without(&progress(&before, learners, caught_up), &spec, surplus)
+        };
+        assert_eq!(step(&[], &[2, 3], "c"), Step::AddLearner(incarnation(4, "d")));
+        assert_eq!(step(&[4], &[2, 3], "c"), Step::Wait);
+        assert_eq!(step(&[4], &[2, 3, 4], "c"), Step::SetVoters(BTreeSet::from([1, 2, 4])));
+        // The leader keeps its vote until another member leads.
+        assert_eq!(step(&[4], &[2, 3, 4], "a"), Step::SetVoters(BTreeSet::from([1, 2, 3, 4])));
+        assert_eq!(step(&[], &[3], "cd"), Step::Wait, "`b` is down, and `a` alone is no majority");
     }
 
     #[test]

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::freshness::wait_applied;
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
 use crate::group::{Committed, ProposeError};
@@ -86,7 +85,7 @@ pub(super) async fn write(node: &NodeInner, writes: Vec<RecordWrite>) -> Result<
     if running.membership.spec().level() < LEVEL_OF_RECORDS {
         return Err(WriteError::LevelTooLow);
     }
-    let meta = running.groups.first().ok_or(WriteError::NoResponse)?;
+    let meta = &running.meta;
     if meta.disk.fault().is_some() {
         return Err(WriteError::DiskFault);
     }
@@ -102,7 +101,7 @@ pub(super) async fn write(node: &NodeInner, writes: Vec<RecordWrite>) -> Result<
     // Read your writes: the caller sees its write, or the record it conflicted with.
     let mut is_applied = false;
     for _ in 0..APPLY_WAITS {
-        is_applied = is_applied || wait_applied(meta, index).await;
+        is_applied = is_applied || meta.wait_applied(index).await;
     }
     let revision = parse_write_reply(&reply)?;
     is_applied.then_some(revision).ok_or_else(in_doubt)
@@ -122,7 +121,7 @@ pub fn parse_write_reply(reply: &[u8]) -> Result<u64, WriteError> {
 
 /// Commits an entry through the leader; `None` if the outcome is unknown.
 async fn commit(running: &RunningGroups, entry: Bytes) -> Option<Committed> {
-    let meta = running.groups.first()?;
+    let meta = &running.meta;
     loop {
         let committed = match meta.known_leader() {
             Some((leader, term)) if leader == running.id => meta.propose(term, entry.clone()).await,
@@ -149,7 +148,7 @@ pub(super) async fn handle_forwarded(
 ) -> Result<Committed, ProposeError> {
     let not_leader = ProposeError::NotLeader(None);
     let running = node.running().ok_or(not_leader)?;
-    let meta = running.groups.first().ok_or(not_leader)?;
+    let meta = &running.meta;
     let term =
         meta.is_leader().filter(|_| MetaState::is_write_entry(entry.clone())).ok_or(not_leader)?;
     meta.propose(term, entry).await

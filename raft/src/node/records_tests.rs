@@ -96,7 +96,8 @@ fn every_node_reads_its_own_writes() {
         // Writes continue after the leader is lost.
         let (leader, _) = nodes.leader(&NAMES, 0).unwrap();
         nodes.crash(leader);
-        advance(Duration::from_millis(1)).await;
+        // A write that is sent before the connection's end arrives has an unknown outcome.
+        advance(Duration::from_millis(3)).await;
         let [one, other] = others(leader);
         assert_eq!(put(&nodes, one, "k3").await, 4);
         wait_until("the other has it", || keys(&nodes, other).len() == 4).await;

@@ -56,7 +56,7 @@ impl NodeInner {
 /// Waits until this node is a member no more.
 pub(super) async fn wait_removed(node: &NodeInner) {
     while !node.is_removed() {
-        tokio::time::sleep(POLL_INTERVAL).await;
+        node.peers.timing().sleep(POLL_INTERVAL).await;
         let Some(running) = node.running() else { continue };
         let spec = running.membership.spec();
         if spec.cluster() == running.cluster && spec.member(running.id).is_none() {
@@ -75,10 +75,10 @@ pub(super) async fn retire(node: &NodeInner) {
     }
     node.phase.send_replace(Phase::Removed(reason));
     let Some(running) = node.running() else { return };
-    for group in &running.groups {
+    for group in running.replicas() {
         group.retire();
     }
-    while running.groups.iter().any(|group| group.is_leader().is_some()) {
+    while running.replicas().any(|group| group.is_leader().is_some()) {
         transfer_all(&running).await;
         tokio::time::sleep(POLL_INTERVAL).await;
     }

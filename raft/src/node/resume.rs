@@ -1,6 +1,7 @@
 //! Resumes a node under the identity stored in its data directory.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,14 +13,14 @@ use super::auto_join::is_left_behind;
 use super::backup::close_storage;
 use super::bootstrap::{HELLO_INTERVAL, set_phase};
 use super::data_dir::{DataDir, PreviousRun};
-use super::groups::RunningGroups;
+use super::groups::{RunningGroups, StoredGroups};
 use super::init_groups::{init_counter_groups, is_cluster_gone};
 use super::inner::NodeInner;
 use crate::bootstrap::{self, LocalNode, PeerInfo, recover_time};
 use crate::durable::{Durability, GroupStorage, NodeIdentity, OpenError, RecoveryError};
 use crate::events::{self, log};
 use crate::group::GroupId;
-use crate::meta::{ClusterSpec, META_GROUP};
+use crate::meta::{ClusterSpec, META_GROUP, Placement};
 #[cfg(test)]
 use crate::sim::bugs::{self, InjectedBug};
 use crate::types::NodeId;
@@ -40,7 +41,7 @@ const JUMP_WARN_MIN: Duration = Duration::from_secs(2);
 struct ResumableState {
     identity: NodeIdentity,
     spec: ClusterSpec,
-    opened: Vec<GroupStorage>,
+    opened: StoredGroups,
 }
 
 impl NodeInner {
@@ -56,11 +57,11 @@ impl NodeInner {
             PreviousRun::Unusable(None) => return Ok(None),
             PreviousRun::Unusable(Some(why)) => Err(why),
             PreviousRun::Resumable(identity) => {
-                let mut opened = Vec::new();
+                let mut opened = StoredGroups::default();
                 let spec = self.open_all(files, &identity, &mut opened).await?;
                 if spec.is_err() {
                     // Group 0 is read again, for another bootstrap.
-                    for group in opened.drain(..) {
+                    while let Some((_, group)) = opened.replicas.pop_first() {
                         close_storage(group).await?;
                     }
                 }
@@ -104,51 +105,63 @@ impl NodeInner {
         &self,
         files: &DataDir,
         identity: &NodeIdentity,
-        opened: &mut Vec<GroupStorage>,
+        opened: &mut StoredGroups,
     ) -> Result<Result<ClusterSpec, String>, String> {
-        if !files.has_groups(META_GROUP) {
+        if !files.has_group(META_GROUP) {
             return Ok(Err("the data directory contains no Raft logs".into()));
         }
-        let mut spec: Option<ClusterSpec> = None;
-        while spec.as_ref().is_none_or(|spec| opened.len() <= spec.groups() as usize) {
-            let group = u32::try_from(opened.len()).unwrap_or(u32::MAX);
-            let next = match self.open_group(identity.cluster, group).await {
-                Ok(next) => next,
-                Err(
-                    error @ OpenError {
-                        reason: RecoveryError::Io(_) | RecoveryError::InUse, ..
-                    },
-                ) => {
-                    return Err(error.to_string());
+        let meta = match self.open_stored(identity, META_GROUP).await? {
+            Ok(meta) => opened.replicas.entry(META_GROUP).or_insert(meta),
+            Err(reason) => return Ok(Err(reason)),
+        };
+        let Some(spec) = stored_spec(meta).filter(|it| it.member(identity.node).is_some()) else {
+            return Ok(Err("the node stopped before it had joined the cluster".into()));
+        };
+        if spec.level() > self.options.level() {
+            return Err(format!(
+                "the stored data requires feature level {}, but this node supports at most {}; \
+                 upgrade this node, or raise `cluster.max_feature_level`",
+                spec.level(),
+                self.options.level()
+            ));
+        }
+        // The stored layout may be older than the directories, so those decide what is opened.
+        for group in 1..=spec.groups() {
+            match files.tombstone(group) {
+                Ok(found) => opened.tombstones.extend(found.map(|found| (group, found))),
+                Err(error) if error.kind() == ErrorKind::InvalidData => {
+                    return Ok(Err(error.to_string()));
                 }
-                Err(error) => return Ok(Err(error.to_string())),
-            };
-            if group == META_GROUP {
-                let stored = stored_spec(&next);
-                opened.push(next);
-                let stored = stored.filter(|stored| stored.member(identity.node).is_some());
-                let Some(stored) = stored else {
-                    return Ok(Err("the node stopped before it had joined the cluster".into()));
-                };
-                if stored.level() > self.options.level() {
-                    return Err(format!(
-                        "the stored data requires feature level {}, but this node supports at \
-                         most {}; upgrade this node, or raise `cluster.max_feature_level`",
-                        stored.level(),
-                        self.options.level()
-                    ));
+                Err(error) => return Err(format!("cannot read the data directory: {error}")),
+            }
+            if files.has_group(group) {
+                match self.open_stored(identity, group).await? {
+                    Ok(replica) => drop(opened.replicas.insert(group, replica)),
+                    Err(reason) => return Ok(Err(reason)),
                 }
-                if !files.has_groups(stored.groups()) {
-                    return Ok(Err(
-                        "the log of a Raft group is missing from the data directory".into()
-                    ));
-                }
-                spec = Some(ClusterSpec::clone(&stored));
-            } else {
-                opened.push(next);
+            } else if spec.is_holder(&identity.name, group)
+                && !opened.tombstones.contains_key(&group)
+            {
+                return Ok(
+                    Err("the log of a Raft group is missing from the data directory".into()),
+                );
             }
         }
-        Ok(Ok(spec.ok_or("the data directory contains no cluster metadata (Raft group 0)")?))
+        Ok(Ok(ClusterSpec::clone(&spec)))
+    }
+
+    /// Opens a stored group, or says how it is damaged.
+    async fn open_stored(
+        &self,
+        identity: &NodeIdentity,
+        group: GroupId,
+    ) -> Result<Result<GroupStorage, String>, String> {
+        match self.open_group(identity.cluster, group).await {
+            Err(error @ OpenError { reason: RecoveryError::Io(_) | RecoveryError::InUse, .. }) => {
+                Err(error.to_string())
+            }
+            opened => Ok(opened.map_err(|error| error.to_string())),
+        }
     }
 }
 
@@ -245,7 +258,7 @@ fn newest_members(running: &RunningGroups, peers: &[&PeerInfo]) -> BTreeSet<Node
 async fn wait_for_leaders(node: &NodeInner, running: &RunningGroups) -> bool {
     let mut polls = 0;
     // The stored vote names a leader too, but that one may be long gone.
-    while !running.groups.iter().all(|group| group.is_caught_up()) {
+    while !running.is_caught_up(node) {
         tokio::time::sleep(POLL_INTERVAL).await;
         polls += 1;
         if polls % HELLO_POLLS == 0 {
@@ -279,8 +292,8 @@ fn is_stale_copy(running: &RunningGroups, members: &[&PeerInfo]) -> bool {
     if bugs::is_active(InjectedBug::IgnoredIdentity) {
         return false;
     }
-    running.groups.iter().any(|group| {
-        let last = group.log().stats().last;
+    running.slots.iter().any(|group| {
+        let last = running.last_acked(group.id());
         let observed = members
             .iter()
             .filter_map(|member| Some((member, *member.observed_logs.get(&group.id())?)));
@@ -312,23 +325,32 @@ async fn is_failed_bootstrap(
     local: &LocalNode,
     responses: &BTreeMap<String, PeerInfo>,
 ) -> bool {
-    for group in running.groups.iter().filter(|group| group.id() != META_GROUP) {
+    for group in running.counter_replicas() {
         if !matches!(group.is_initialized().await, Ok(false)) {
             return false;
         }
     }
-    is_cluster_gone(running, local, responses)
+    running.membership.spec().layout().is_none() && is_cluster_gone(running, local, responses)
 }
 
 /// Sets every group's time from the members' reports. False without a majority.
 fn restore_time(running: &RunningGroups, members: &[&PeerInfo], count: usize) -> bool {
     let mut jumped = Duration::ZERO;
-    for group in running.groups.iter().filter(|group| group.id() != META_GROUP) {
+    for group in running.counter_replicas() {
         let reports: Vec<_> = members
             .iter()
             .map(|member| (member.wall, member.times.get(&group.id()).copied()))
             .collect();
         let last = group.log().last_stamp().at;
+        // Only the group's own members can tell that it has been down.
+        let absent = |name: &&String| members.iter().all(|member| member.name != **name);
+        if let Some(Placement { settled, .. }) = running.membership.spec().placement(group.id())
+            && reports.iter().all(|(_, observed)| observed.is_none())
+            && settled.iter().filter(absent).count() * 2 >= settled.len()
+            && members.len() < count
+        {
+            return false;
+        }
         let Some(recovered) = recover_time(last, &reports, count) else { return false };
         // A log without a stamp begins at its first leader's clock.
         if last != Now::default() {

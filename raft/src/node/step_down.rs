@@ -14,7 +14,8 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Transfers each group that this node leads to a caught-up member, and waits for it to take over.
 pub(super) async fn transfer_all(running: &RunningGroups) {
-    let transfers = join_all(running.groups.iter().map(|group| transfer_one(group, running)));
+    let groups: Vec<_> = running.replicas().collect();
+    let transfers = join_all(groups.iter().map(|group| transfer_one(group, running)));
     let timeout = running.factory.peers.timing().timeout(TRANSFER_TIMEOUT);
     if tokio::time::timeout(timeout, transfers).await.is_err() {
         log!(
@@ -27,7 +28,10 @@ pub(super) async fn transfer_all(running: &RunningGroups) {
 async fn transfer_one(group: &Group, running: &RunningGroups) {
     for attempt in 0.. {
         let Some(progress) = group.leader_view() else { return };
-        let successors = running.placement.survey(group.id(), &progress).successors();
+        let successors = running
+            .leader_choice
+            .survey(&running.membership.spec(), group.id(), &progress)
+            .successors();
         // A failed target is retried after all others.
         let Some(to) = successors.iter().cycle().nth(attempt) else { return };
         if group.transfer_to(*to, &running.factory).await != Err(TransferError::TimedOut) {

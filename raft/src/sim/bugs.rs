@@ -50,6 +50,10 @@ pub(crate) enum InjectedBug {
     SkippedGroups,
     /// The ledger charges a settlement whose admission has already ended.
     DoubleSettlement,
+    /// A member deletes its replica when a move begins, not when it has ended.
+    EarlyDeletion,
+    /// A member that gets a group back forgets how its deleted replica has voted.
+    ForgottenTombstones,
 }
 
 thread_local! {

@@ -71,7 +71,7 @@ impl Disk {
                     let groups = fs::read_dir(data.join("groups")).into_iter().flatten();
                     let groups = groups.map(|group| group.unwrap().path());
                     // Group 0 is synced whatever counters are.
-                    let counters = groups.filter(|group| !group.ends_with("0"));
+                    let counters = groups.filter(|group| group.is_dir() && !group.ends_with("0"));
                     counters.for_each(|group| lose_unsynced(&group).unwrap());
                 }
             }

@@ -12,6 +12,9 @@ use crate::durable::full_disk::FullDisk;
 /// The time in which faults happen.
 pub(super) const FAULT_PHASE: Duration = Duration::from_secs(6);
 
+/// The numbers from which a fault is drawn, and the first that ends no process.
+const KINDS: u64 = 108;
+const TRANSIENT_KINDS_FROM: u64 = 29;
 /// The length of a global pause.
 const PAUSE: Duration = Duration::from_secs(3_600);
 
@@ -26,7 +29,8 @@ pub(super) async fn inject_faults(harness: &Harness, rng: &mut SimRng) {
     let started = turmoil::sim_elapsed().unwrap();
     while turmoil::sim_elapsed().unwrap() - started < FAULT_PHASE {
         sleep_random(rng, 50, 700).await;
-        inject_one(harness, rng).await;
+        let kind = rng.below(KINDS);
+        inject_one(harness, kind, rng).await;
     }
     heal(harness);
 }
@@ -41,14 +45,20 @@ pub(super) fn heal(harness: &Harness) {
     harness.event("healed".to_owned());
 }
 
-async fn inject_one(harness: &Harness, rng: &mut SimRng) {
+/// Injects one fault that ends no process.
+pub(super) async fn inject_transient(harness: &Harness, rng: &mut SimRng) {
+    let kind = rng.between(TRANSIENT_KINDS_FROM, KINDS - 1);
+    inject_one(harness, kind, rng).await;
+}
+
+async fn inject_one(harness: &Harness, kind: u64, rng: &mut SimRng) {
     let (host, other) = two_hosts(harness.hosts.len(), rng);
-    match rng.below(108) {
+    match kind {
         0..8 => restarts::lose_node(harness, host, rng).await,
         8..18 => restarts::restart(harness, false, rng).await,
         18..24 => restarts::lose_all(harness, host, rng).await,
-        24..29 => restarts::remove_member(harness, host, rng).await,
-        29..41 => isolate(harness, host, rng).await,
+        24..TRANSIENT_KINDS_FROM => restarts::remove_member(harness, host, rng).await,
+        TRANSIENT_KINDS_FROM..41 => isolate(harness, host, rng).await,
         41..48 => {
             harness.event(format!("{} is not heard by {}", host_name(host), host_name(other)));
             turmoil::partition_oneway(host_name(host), host_name(other));
@@ -105,7 +115,7 @@ async fn fill_disk(harness: &Harness, host: usize, rng: &mut SimRng) {
 }
 
 /// Partitions one node from all others.
-async fn isolate(harness: &Harness, host: usize, rng: &mut SimRng) {
+pub(super) async fn isolate(harness: &Harness, host: usize, rng: &mut SimRng) {
     harness.event(format!("{} is cut off", host_name(host)));
     let others = || (0..harness.hosts.len()).filter(|other| *other != host);
     others().for_each(|other| turmoil::partition(host_name(host), host_name(other)));
@@ -144,7 +154,8 @@ async fn transfer(harness: &Harness, host: usize, rng: &mut SimRng) {
     };
     let leader = group.leader().and_then(|(leader, _)| harness.host_of(leader));
     let Some(leader) = leader.filter(|leader| *leader != host) else { return };
-    let Some(to) = harness.cluster(host).map(|cluster| cluster.id()) else { return };
+    let to = harness.cluster(host).map(|cluster| cluster.id());
+    let Some(to) = to.filter(|_| group.is_voter()) else { return };
     let leader_group = harness.cluster(leader).and_then(|cluster| cluster.group(group.id()));
     if let Some(leader_group) = leader_group {
         let (from, to_name) = (host_name(leader), host_name(host));

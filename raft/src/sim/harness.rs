@@ -15,6 +15,7 @@ use super::disk::{Disk, Survives};
 use super::history::{SharedHistory, host_name};
 use super::invariants;
 use super::keys::{SimLimit, limits};
+use super::moves::{REPLACE_AFTER, Shape};
 use super::network::Network;
 use super::recording::{LossyForward, Recorder, RecordingGroup};
 use super::rng::SimRng;
@@ -26,16 +27,16 @@ use crate::gateway::group_handle::RaftGroupHandle;
 use crate::gateway::{self, DENIALS_MAX, DenialCache, Gateway};
 use crate::network::{Accepted, ClusterSecret};
 use crate::node::fixture::{PORT, listen};
-use crate::node::{Cluster, NodeOptions, NodeParts, Phase, Random, Timers};
+use crate::node::{AutoJoin, Cluster, NodeOptions, NodeParts, Phase, Random, Settings, Timers};
 use crate::snapshot::BlockingExecutor;
 use crate::types::NodeId;
 
 /// Groups of counters.
 pub(super) const GROUPS: u32 = 2;
 
-/// Group capacity: more than any run needs, because an evicted bucket could admit hits again.
+/// The store's capacity: more than any run needs, because an evicted bucket could admit hits again.
 const BOUNDS: GroupBounds =
-    GroupBounds { keys_max: 32_768, bytes_max: 16 << 20, reservations_max: 1_000 };
+    GroupBounds { keys_max: 65_536, bytes_max: 32 << 20, reservations_max: 2_000 };
 
 /// An action on hosts, executed by the simulation loop.
 #[derive(Clone, Copy, Debug)]
@@ -79,6 +80,8 @@ pub(super) struct Harness {
     /// Whether nodes lose some responses to their batches.
     pub(super) loses_responses: Arc<AtomicBool>,
     pub(super) durability: Durability,
+    /// Set in a run with moves.
+    pub(super) shape: Option<Shape>,
     /// Held while processes are being stopped.
     pub(super) crash_lock: tokio::sync::Mutex<()>,
     limits: Arc<Vec<SimLimit>>,
@@ -87,7 +90,7 @@ pub(super) struct Harness {
 }
 
 impl Harness {
-    pub(super) fn new(nodes: usize, rng: &mut SimRng) -> Arc<Self> {
+    pub(super) fn new(nodes: usize, shape: Option<Shape>, rng: &mut SimRng) -> Arc<Self> {
         let durability = *rng.pick(&[Durability::Memory, Durability::Os, Durability::Disk]);
         let host = |_| Host {
             clock: Arc::new(NodeClock::new(rng)),
@@ -104,6 +107,7 @@ impl Harness {
             is_calling: AtomicBool::new(true),
             loses_responses: Arc::new(AtomicBool::new(true)),
             durability,
+            shape,
             crash_lock: tokio::sync::Mutex::default(),
             limits: Arc::new(limits(rng, u16::try_from(GROUPS).unwrap())),
             workload: Arc::default(),
@@ -162,7 +166,8 @@ impl Harness {
         }
         drop(state);
         history.event(format!("{} ends, and leaves: {survives:?}", host_name(host)));
-        if self.members().len() <= self.hosts.len() / 2 {
+        let replicas = self.shape.map_or(self.hosts.len(), |shape| shape.replicas as usize);
+        if self.hosts.len() - self.members().len() > replicas / 2 {
             history.stops.push(self.true_time.now());
         }
         drop(history);
@@ -217,6 +222,7 @@ impl Harness {
             clock: Arc::clone(&self.hosts[host].clock),
             true_time: self.true_time.clone(),
             round_trip: self.network.round_trip(),
+            pause_factor: self.shape.map_or(1, |shape| shape.hosts as u64 / 2),
             history: Arc::clone(&self.history),
             limits: Arc::clone(&self.limits),
             workload: Arc::clone(&self.workload),
@@ -244,13 +250,20 @@ impl Harness {
 
     fn options(&self, host: usize) -> NodeOptions {
         let address = |host| (host_name(host).to_owned(), format!("{}:{PORT}", host_name(host)));
+        let listed = self.shape.map_or(self.hosts.len(), |shape| shape.listed);
+        let auto_join = AutoJoin { is_listed: host < listed, remove_after: REPLACE_AFTER * 2 };
         NodeOptions {
             name: host_name(host).into(),
-            peers: (0..self.hosts.len()).map(address).collect(),
-            auto_join: None,
+            peers: (0..listed).chain([host]).map(address).collect(),
+            auto_join: (listed < self.hosts.len()).then_some(auto_join),
             secret: ClusterSecret::new(vec![1; 16]).unwrap(),
             groups: GROUPS,
-            bounds: BOUNDS,
+            settings: Settings {
+                zone: self.shape.map(|shape| (host % shape.zones).to_string()).unwrap_or_default(),
+                replicas: self.shape.map(|shape| shape.replicas),
+                replace_after: REPLACE_AFTER,
+                bounds: BOUNDS,
+            },
             timers: Timers { heartbeat: Duration::from_millis(50), election: None },
             preferred_leaders: Vec::new(),
             data: Some(self.hosts[host].disk.data()),
@@ -299,7 +312,7 @@ impl Harness {
     ) -> (Arc<Gateway>, gateway::GatewayTasks) {
         let recording = |group| {
             Arc::new(RecordingGroup {
-                group: Arc::new(RaftGroupHandle(cluster.group(group).unwrap())),
+                group: Arc::new(RaftGroupHandle(cluster.slot(group).unwrap())),
                 host,
                 history: Arc::clone(&self.history),
                 true_time: self.true_time.clone(),
@@ -320,8 +333,7 @@ impl Harness {
             forward: Arc::new(forward),
             clock: Arc::clone(&self.hosts[host].clock) as Arc<_>,
             timing: cluster.timing(),
-            bounds: BOUNDS,
-            level: Arc::new(|| crate::meta::LEVEL_MAX),
+            capacity: cluster.capacity().unwrap(),
             secret: KeySecret::new([7; 16]),
             denials,
         };

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use siphasher::sip::SipHasher13;
 use tollgate_core::command::Call;
 
+use super::replicas::ReplicaHistory;
 use crate::gateway::{CallError, CallResponse};
 use crate::group::GroupId;
 use crate::meta::ClusterId;
@@ -80,6 +81,7 @@ pub(super) struct History {
     cluster: Option<ClusterId>,
     /// Each incarnation's last vote, by group.
     votes: BTreeMap<(NodeId, GroupId), RaftVote>,
+    pub(super) replicas: ReplicaHistory,
     /// Statistics of earlier clusters.
     past: [usize; 3],
     /// Violations detected during the run.
@@ -205,5 +207,5 @@ impl History {
 
 /// The name of a node.
 pub(super) fn host_name(host: usize) -> &'static str {
-    ["a", "b", "c", "d", "e"][host]
+    ["a", "b", "c", "d", "e", "f", "g", "h", "i"][host]
 }

@@ -105,6 +105,10 @@ impl GroupHandle for RecordingGroup {
         self.group.leader_changed()
     }
 
+    fn is_local(&self) -> bool {
+        self.group.is_local()
+    }
+
     fn summary(&self) -> GroupSummary {
         self.group.summary()
     }

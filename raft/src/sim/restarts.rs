@@ -34,7 +34,7 @@ pub(super) async fn lose_node(harness: &Harness, host: usize, rng: &mut SimRng) 
 }
 
 /// Chooses which data of a lost node survives.
-fn loss_kind(harness: &Harness, rng: &mut SimRng) -> Survives {
+pub(super) fn loss_kind(harness: &Harness, rng: &mut SimRng) -> Survives {
     match harness.durability {
         Durability::Memory => Survives::Written,
         Durability::Os if rng.percent(50) || bugs::is_active(InjectedBug::IgnoredIdentity) => {

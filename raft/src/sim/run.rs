@@ -14,6 +14,7 @@ use super::faults::{self, LATENCY_MAX};
 use super::harness::{GROUPS, Harness, HostCommand};
 use super::history::{Violation, host_name};
 use super::invariants;
+use super::moves::{Shape, disturb_moves, finish_moves};
 use super::rng::SimRng;
 use super::workload::Caller;
 use crate::durable::kill::kill;
@@ -45,12 +46,21 @@ pub(super) struct Report {
     pub(super) stats: [usize; 3],
 }
 
+/// The seeds with moves are the multiples of this.
+pub(super) const MOVES_EVERY: u64 = 4;
+
+/// Whether a seed's cluster has a layout, and moves replicas.
+pub(super) const fn has_moves(seed: u64) -> bool {
+    seed.is_multiple_of(MOVES_EVERY)
+}
+
 /// Runs a seed, with a defect or without.
 pub(super) fn run(seed: u64, bug: Option<InjectedBug>) -> Report {
     bugs::inject(bug);
     let mut rng = SimRng::new(seed);
-    let nodes = if rng.percent(15) { 5 } else { 3 };
-    let harness = Harness::new(nodes, &mut rng);
+    let shape = has_moves(seed).then(|| Shape::draw(&mut rng));
+    let nodes = shape.map_or_else(|| if rng.percent(15) { 5 } else { 3 }, |shape| shape.hosts);
+    let harness = Harness::new(nodes, shape, &mut rng);
     run_loop(&harness, &mut rng);
     let mut history = harness.history.lock();
     let mut violations = history.violations.clone();
@@ -63,7 +73,7 @@ pub(super) fn run(seed: u64, bug: Option<InjectedBug>) -> Report {
 
 fn run_loop(harness: &Arc<Harness>, rng: &mut SimRng) {
     let mut sim = turmoil::Builder::new()
-        .simulation_duration(RUN_MAX)
+        .simulation_duration(if harness.shape.is_some() { RUN_MAX * 3 } else { RUN_MAX })
         .tick_duration(Duration::from_millis(1))
         .tcp_capacity(SEGMENTS_MAX)
         .rng_seed(rng.next_u64())
@@ -110,9 +120,10 @@ fn run_loop(harness: &Arc<Harness>, rng: &mut SimRng) {
 }
 
 async fn drive(harness: Arc<Harness>, mut rng: SimRng) {
-    harness.event(format!("{:?}", harness.network));
+    harness.event(format!("{:?} {:?} {:?}", harness.network, harness.shape, harness.durability));
     let all: Vec<_> = (0..harness.hosts.len()).collect();
-    let is_bootstrapped = || all.iter().all(|host| harness.caller(*host).is_some());
+    let listed = harness.shape.map_or(all.len(), |shape| shape.listed);
+    let is_bootstrapped = || (0..listed).all(|host| harness.caller(host).is_some());
     if !wait_until(BOOTSTRAP_MAX, is_bootstrapped).await {
         return harness
             .history
@@ -120,24 +131,16 @@ async fn drive(harness: Arc<Harness>, mut rng: SimRng) {
             .record_violation("progress", "no cluster is born".to_owned());
     }
     advance(Duration::from_millis(rng.between(0, 1_000))).await;
-    if rng.percent(50) {
-        expect_decisions(&harness, progress_max(&harness), &mut rng).await;
-        // A lost response would be a second fault, and adds its own retry to the recovery time.
-        harness.loses_responses.store(false, Ordering::Relaxed);
-        survive_one_fault(&harness, &mut rng).await;
-        harness.loses_responses.store(true, Ordering::Relaxed);
-    }
-    let mut second = rng.fork();
-    if rng.percent(40) {
-        tokio::join!(
-            faults::inject_faults(&harness, &mut rng),
-            faults::inject_faults(&harness, &mut second)
-        );
-    } else {
-        faults::inject_faults(&harness, &mut rng).await;
+    match harness.shape {
+        Some(_) => disturb_moves(&harness, &mut rng).await,
+        None => disturb(&harness, &mut rng).await,
     }
     harness.is_calling.store(false, Ordering::Relaxed);
-    if !wait_members(&harness).await {
+    let is_whole = match harness.shape {
+        Some(shape) => finish_moves(&harness, shape).await,
+        None => wait_members(&harness).await,
+    };
+    if !is_whole {
         let phase = |host: &usize| Some(harness.cluster(*host)?.phase().borrow().clone());
         let phases: Vec<_> = all.iter().map(phase).collect();
         let detail = format!("not all are members again: {phases:?}");
@@ -153,11 +156,32 @@ async fn drive(harness: Arc<Harness>, mut rng: SimRng) {
     converge(&harness).await;
 }
 
+/// Injects the faults of a run without moves.
+async fn disturb(harness: &Harness, rng: &mut SimRng) {
+    if rng.percent(50) {
+        expect_decisions(harness, progress_max(harness), rng).await;
+        // A lost response would be a second fault, and adds its own retry to the recovery time.
+        harness.loses_responses.store(false, Ordering::Relaxed);
+        survive_one_fault(harness, rng).await;
+        harness.loses_responses.store(true, Ordering::Relaxed);
+    }
+    let mut second = rng.fork();
+    if rng.percent(40) {
+        tokio::join!(
+            faults::inject_faults(harness, rng),
+            faults::inject_faults(harness, &mut second)
+        );
+    } else {
+        faults::inject_faults(harness, rng).await;
+    }
+}
+
 /// Skips a term, after which the leaders must sweep what dead holders have left.
 async fn outlast_holds(harness: &Harness) {
     let replica = |group| {
-        let cluster = harness.cluster(*harness.members().first()?)?;
-        let (_, StateView::Counters(view)) = cluster.group(group)?.machine().view_at() else {
+        let voter = |host| harness.cluster(host)?.slot(group)?.voter();
+        let voter = harness.members().into_iter().find_map(voter)?;
+        let (_, StateView::Counters(view)) = voter.machine().view_at() else {
             return None;
         };
         Some(view)
@@ -200,9 +224,8 @@ async fn converge(harness: &Harness) {
     };
     let have_converged = || {
         (1..=GROUPS).all(|group| {
-            let applied =
-                |cluster: &crate::node::Cluster| cluster.group(group)?.machine().applied();
-            let mut applied = groups().iter().map(applied).collect::<Vec<_>>();
+            let replicas = groups().into_iter().filter_map(|cluster| cluster.group(group));
+            let mut applied: Vec<_> = replicas.map(|it| it.machine().applied()).collect();
             applied.dedup();
             applied.len() == 1 && applied[0].is_some()
         })
@@ -235,6 +258,11 @@ fn check_live(harness: &Harness) {
         }
         for group in (0..=GROUPS).filter_map(|group| cluster.group(group)) {
             history.record_vote(host, id, group.id(), group.vote());
+        }
+        for group in (1..=GROUPS).filter(|_| harness.shape.is_some()) {
+            if let Some((invariant, detail)) = history.replicas.observe(&cluster, group) {
+                history.record_violation(invariant, format!("{}: {detail}", host_name(host)));
+            }
         }
     }
 }

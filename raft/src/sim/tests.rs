@@ -1,13 +1,14 @@
 //! Runs seeds, with and without injected bugs.
 
 use super::bugs::InjectedBug;
-use super::run::{Report, run};
+use super::moves::STEPS;
+use super::run::{MOVES_EVERY, Report, has_moves, run};
 
 /// The default number of seeds.
 const SEEDS_DEFAULT: u64 = 4;
 
 /// Seeds within which an injected bug must be caught.
-const SEEDS_PER_BUG: u64 = 60;
+const SEEDS_PER_BUG: u64 = 80;
 
 /// Maximum events printed for a failed run, unless all are requested.
 const PRINTED_MAX: usize = 200;
@@ -38,7 +39,8 @@ fn seeds_break_nothing() {
     let count = env_number("TOLLGATE_SIM_SEEDS").unwrap_or(SEEDS_DEFAULT);
     let mut failed = Vec::new();
     let mut stats = [0; 3];
-    for seed in first..first + count {
+    let only_moves = env_number("TOLLGATE_SIM_MOVES").is_some();
+    for seed in (first..first + count).map(|it| if only_moves { it * MOVES_EVERY } else { it }) {
         // Printed first, so the seed is known if the process dies.
         println!("seed {seed}");
         let report = run(seed, None);
@@ -82,7 +84,9 @@ fn assert_caught(bug: InjectedBug, by: &[&str]) {
         InjectedBug::IgnoredIdentity => 17,
         _ => 1,
     };
-    let found = (first..=SEEDS_PER_BUG).chain(1..first).find(finds);
+    let is_in_moves = matches!(bug, InjectedBug::EarlyDeletion | InjectedBug::ForgottenTombstones);
+    let seeds = (first..=SEEDS_PER_BUG).chain(1..first);
+    let found = seeds.filter(|seed| has_moves(*seed) == is_in_moves).find(finds);
     println!("{bug:?} is found by seed {found:?}");
     assert!(found.is_some(), "{bug:?} is not found by {by:?}");
 }
@@ -145,4 +149,28 @@ fn skipped_group_bug_is_caught() {
 #[test]
 fn double_settlement_bug_is_caught() {
     assert_caught(InjectedBug::DoubleSettlement, &["budgets"]);
+}
+
+#[test]
+fn early_deletion_bug_is_caught() {
+    assert_caught(InjectedBug::EarlyDeletion, &["replicas"]);
+}
+
+#[test]
+fn forgotten_tombstone_bug_is_caught() {
+    assert_caught(InjectedBug::ForgottenTombstones, &["forgotten logs", "one vote"]);
+}
+
+#[test]
+fn faults_interrupt_every_step_of_a_move() {
+    let mut missing = Vec::from(STEPS.map(|step| format!("is {step:?}, and")));
+    for seed in (1..=SEEDS_PER_BUG).filter(|seed| has_moves(*seed)) {
+        let report = run(seed, None);
+        assert_eq!(report.violations, [], "seed {seed}");
+        missing.retain(|step| !report.events.iter().any(|(_, event)| event.contains(step)));
+        if missing.is_empty() {
+            return;
+        }
+    }
+    panic!("no fault at {missing:?}");
 }

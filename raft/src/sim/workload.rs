@@ -50,6 +50,8 @@ pub(super) struct Caller {
     pub(super) true_time: TrueTime,
     /// The longest round trip of the run.
     pub(super) round_trip: Duration,
+    /// Lengthens the pauses, so that many nodes together send as much as a few.
+    pub(super) pause_factor: u64,
     pub(super) history: SharedHistory,
     pub(super) limits: Arc<Vec<SimLimit>>,
     pub(super) workload: Arc<Mutex<WorkloadState>>,
@@ -59,7 +61,8 @@ impl Caller {
     /// Sends calls for as long as it is polled.
     pub(super) async fn run(self, mut rng: SimRng) {
         loop {
-            advance(Duration::from_millis(rng.between(1, PAUSE_MILLIS_MAX))).await;
+            advance(Duration::from_millis(rng.between(1, PAUSE_MILLIS_MAX * self.pause_factor)))
+                .await;
             if rng.percent(6) {
                 drop(tokio::spawn(self.clone().exhaust_and_refund(rng.fork())));
             }

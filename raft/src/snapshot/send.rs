@@ -76,7 +76,7 @@ pub fn send(
     meta: &SnapshotMeta,
     data: SnapshotData,
     executor: BlockingExecutor,
-) -> impl Stream<Item = Bytes> + Send + Unpin + 'static {
+) -> impl Stream<Item = Bytes> + Send + Unpin + use<> {
     let mut encoder = SnapshotEncoder::new(owner, meta, data.into_view());
     let (frames, receiver) = mpsc::channel(FRAMES_AHEAD);
     let inline = match executor {

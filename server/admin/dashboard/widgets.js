@@ -19,6 +19,7 @@ const TONES = {
     "warn",
     "candidate",
     "draining",
+    "leaving",
     "close",
     "starting",
   ],

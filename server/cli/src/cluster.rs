@@ -1,20 +1,29 @@
 //! `tollgate cluster`: cluster status, membership and backups.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use http::StatusCode;
 use serde_json::{Value, json};
 use tollgate_admin_api::view::{ClusterChanged, ClusterView};
+use tollgate_core::text::counted;
 
 use super::client::{AdminClient, Watch};
 use super::cluster_status::{is_degraded, text};
 use super::confirm::{ConfirmArgs, RunMode};
 use super::error::{CliError, CliResult, next};
 use super::exit::{Cause, Exit};
-use super::output::{Style, sanitize};
+use super::output::{JsonOutput, Style, print_err, sanitize};
 
 const TARGET: &str = "/v1/cluster";
 const TARGET_HASHED: &str = "/v1/cluster?hashes=true";
+
+/// The interval between checks of a removal.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Checks within which the node must know that a member is leaving.
+const LEAVING_POLLS_MAX: u32 = 50;
 
 const AFTER_HELP: &str = "\
 The default subcommand is `status`. During a leader election, `add`, `remove`
@@ -29,8 +38,9 @@ Examples:
 
 const ADD_HELP: &str = "\
 After this command, start the node with a configuration whose `cluster.members`
-lists it and the other members. A file lists three or five members, so to grow
-to five, list both new members, then add and start each.
+lists it and the other members. Without `cluster.replicas`, a file lists three
+or five members, so to grow to five, list both new members, then add and start
+each.
 
 A member that restarts or moves to another machine rejoins under its name
 without this command. A removed member needs this command and a restart. With
@@ -45,6 +55,10 @@ The command fails if no quorum would remain. The removed process returns 503
 (`removed`) for counted requests regardless of `on_unavailable`. It also rejects
 API keys, JWTs and admin tokens, and fails its readiness checks. To restore it,
 run `tollgate cluster add` and restart it.
+
+With `cluster.replicas`, the command first waits until the member's replicas
+have moved to others. The move goes on if you interrupt the command, and
+`tollgate cluster add` cancels it.
 
 If two members remain with `cluster.durability: memory`, restarting either one
 stops the cluster. Add a third member first.
@@ -65,8 +79,8 @@ Examples:
 
 const SNAPSHOT_HELP: &str = "\
 The snapshot has the counters, API keys, revocations, admin tokens and rollouts
-of this node, including the end of its log. The command needs the admin socket.
-It also works after the loss of quorum.
+of the cluster, including the end of this node's log. The command needs the
+admin socket. It also works after the loss of quorum.
 
 Examples:
   tollgate cluster snapshot /backup/today
@@ -165,20 +179,25 @@ impl ClusterArgs {
                 return Ok(if fails { Exit::Unhealthy } else { Exit::Success });
             }
             ClusterCommand::Add { name, dry_run } => {
-                let what = format!("{name} to join the cluster");
-                self.change(&json!({ "add": name }), *dry_run, ["Invited", "Would invite"], &what)?;
+                let view: ClusterView = self.reach.get(TARGET)?.read()?;
+                let (verbs, what) = match view.members.iter().any(|it| it.name == *name) {
+                    true => {
+                        (["Cancelled", "Would cancel"], format!("the removal of member {name}"))
+                    }
+                    false => (["Invited", "Would invite"], format!("{name} to join the cluster")),
+                };
+                self.change(&json!({ "add": name }), *dry_run, verbs, &what)?;
             }
             ClusterCommand::Remove { name, consent } => {
                 let change = format!("remove member `{name}` from the cluster");
                 let command_line = format!("tollgate cluster remove {}", sanitize(name));
                 let dry_run = consent.confirm(&change, name, &command_line)? == RunMode::DryRun;
                 let what = format!("member {name}");
-                self.change(
-                    &json!({ "remove": name }),
-                    dry_run,
-                    ["Removed", "Would remove"],
-                    &what,
-                )?;
+                let changed = self.post(&json!({ "remove": name }), dry_run)?;
+                if !dry_run {
+                    self.wait_until_removed(name)?;
+                }
+                self.confirm(&changed, if dry_run { "Would remove" } else { "Removed" }, &what)?;
             }
             ClusterCommand::Transfer { group, name, dry_run } => {
                 let change = json!({ "transfer": { "group": group, "to": name } });
@@ -212,12 +231,57 @@ impl ClusterArgs {
         verbs: [&str; 2],
         what: &str,
     ) -> Result<(), CliError> {
-        let target = format!("{TARGET}?dry_run={dry_run}");
-        let changed = self.reach.post(&target, &change.to_string())?;
         let [done, would] = verbs;
-        let summary = format!("{} {what}", if dry_run { would } else { done });
+        self.confirm(&self.post(change, dry_run)?, if dry_run { would } else { done }, what)
+    }
+
+    fn post(&self, change: &Value, dry_run: bool) -> Result<JsonOutput, CliError> {
+        self.reach.post(&format!("{TARGET}?dry_run={dry_run}"), &change.to_string())
+    }
+
+    /// Waits while a member hands its replicas over, because its process must not stop before.
+    fn wait_until_removed(&self, name: &str) -> Result<(), CliError> {
+        let (mut session, mut shown, mut was_leaving) = (self.reach.session()?, None, false);
+        let mut told = BTreeSet::new();
+        // The node may learn of the removal a moment after its leader.
+        for polls in 0.. {
+            let view: ClusterView = self.reach.get(TARGET)?.read()?;
+            let member = view.members.iter().find(|member| member.name == name);
+            let is_gone =
+                view.node == name && view.troubles.iter().any(|it| it.contains("was removed"));
+            let Some(member) = member.filter(|_| view.layout.is_some() && !is_gone) else { break };
+            if !member.leaving && (was_leaving || polls > LEAVING_POLLS_MAX) {
+                let message = format!("the removal of member `{}` was cancelled", sanitize(name));
+                return Err(CliError::new(
+                    Cause::HttpStatus(StatusCode::CONFLICT),
+                    message,
+                    next::STATUS,
+                ));
+            }
+            was_leaving = member.leaving;
+            let left =
+                view.groups.iter().skip(1).filter(|it| it.replicas.contains(&member.name)).count();
+            if shown.replace(left) != Some(left) && left > 0 {
+                print_err(&format!(
+                    "Moving {} from member {}",
+                    counted(left, "replica"),
+                    sanitize(name)
+                ));
+            }
+            // A problem of the cluster may be why nothing moves.
+            let troubles = view.troubles.iter().filter(|_| polls > LEAVING_POLLS_MAX);
+            for trouble in troubles.filter(|it| told.insert((*it).clone())) {
+                print_err(&format!("warning: {}", sanitize(trouble)));
+            }
+            session.pause(POLL_INTERVAL)?;
+        }
+        Ok(())
+    }
+
+    fn confirm(&self, changed: &JsonOutput, verb: &str, what: &str) -> Result<(), CliError> {
+        let summary = format!("{verb} {what}");
         let text = |changed: &ClusterChanged, _: &Style| changed_text(&summary, changed);
-        self.reach.print(&changed, |one: &ClusterChanged| vec![one.name.clone()], text)
+        self.reach.print(changed, |one: &ClusterChanged| vec![one.name.clone()], text)
     }
 }
 

@@ -1,6 +1,6 @@
 //! The text of `tollgate cluster status`.
 
-use tollgate_admin_api::view::{ClusterHealth, ClusterView, GroupView, MemberView};
+use tollgate_admin_api::view::{ClusterHealth, ClusterView, GroupView, LayoutView, MemberView};
 use tollgate_core::text::counted;
 
 use super::output::{Style, Table, Tone, cell, human_count, human_size, sanitize};
@@ -19,14 +19,17 @@ pub(super) fn text(view: &ClusterView, style: &Style) -> String {
     let mut text = format!("Cluster {state}. This node: {}\n", sanitize(node));
     text.extend(problems);
     text.push('\n');
-    text.push_str(&members_table(members, style));
+    text.push_str(&members_table(members, view.layout.is_some(), style));
     if !invited.is_empty() {
         text.push_str(&format!("Invited to join: {}\n", sanitize(&invited.join(", "))));
     }
     if !groups.is_empty() {
-        text.push_str(&format!("\n{}", groups_table(groups, style)));
+        text.push_str(&format!("\n{}", groups_table(groups, view.layout.is_some(), style)));
     }
     text.push_str(&format!("\ncluster ID  {}\n", sanitize(cluster.as_deref().unwrap_or("-"))));
+    if let Some(layout) = view.layout {
+        text.push_str(&format!("replicas    {}\n", layout_text(layout)));
+    }
     if let Some(health) = view.health.filter(|_| view.is_whole) {
         let [decision, election] =
             [health.decision_seconds, health.election_seconds].map(milliseconds);
@@ -69,13 +72,27 @@ fn summary(view: &ClusterView, style: &Style) -> String {
     format!("{}{colon}{details}", style.tone(tone, state))
 }
 
+pub(super) fn layout_text(layout: LayoutView) -> String {
+    let state = match layout.moving + layout.moves_left {
+        0 => "balanced".to_owned(),
+        moves => format!("rebalancing, {} left", counted(moves, "move")),
+    };
+    let zones = if layout.survives_zone_loss { "; survives the loss of a zone" } else { "" };
+    format!("{} of each counter; {state}{zones}", layout.replicas)
+}
+
 pub(super) fn milliseconds(seconds: f64) -> String {
     format!("{:.1}ms", seconds * 1_000.0)
 }
 
-fn members_table(members: &[MemberView], style: &Style) -> String {
-    let mut table = Table::new(&["=MEMBER", "ADDRESS", "LEADER OF", "ID", "STATE", ">ROUND TRIP"]);
-    for MemberView { name, id, address, leads, state, round_trip_seconds } in members {
+fn members_table(members: &[MemberView], has_layout: bool, style: &Style) -> String {
+    let zone = if has_layout { "ZONE" } else { "+ZONE" };
+    let mut table =
+        Table::new(&["=MEMBER", "ADDRESS", "LEADER OF", "ID", "STATE", ">ROUND TRIP", zone]);
+    for MemberView { name, id, address, leads, state, round_trip_seconds, zone, leaving } in members
+    {
+        let state =
+            state.as_ref().map(|it| if *leaving { format!("{it}, leaving") } else { it.clone() });
         let leads: Vec<_> = leads.iter().map(u32::to_string).collect();
         let leads = (!leads.is_empty()).then(|| leads.join(", "));
         table.row([
@@ -83,14 +100,15 @@ fn members_table(members: &[MemberView], style: &Style) -> String {
             address.clone(),
             cell(leads),
             cell(id.clone()),
-            cell(state.clone()),
+            cell(state),
             cell(round_trip_seconds.map(milliseconds)),
+            cell(zone.clone()),
         ]);
     }
     table.text(style, "No members")
 }
 
-fn groups_table(groups: &[GroupView], style: &Style) -> String {
+fn groups_table(groups: &[GroupView], has_layout: bool, style: &Style) -> String {
     // Hashes compare only at the same applied index.
     let has_hashes = groups.iter().any(|group| group.state_hash.is_some());
     let mut table = Table::new(&[
@@ -109,6 +127,8 @@ fn groups_table(groups: &[GroupView], style: &Style) -> String {
         "+>SESSIONS",
         "+>RESERVATIONS",
         if has_hashes { "=STATE HASH" } else { "+STATE HASH" },
+        if has_layout { ">TOLERATES" } else { "+>TOLERATES" },
+        if has_layout { "REPLICAS" } else { "+REPLICAS" },
     ]);
     for group in groups {
         let behind = group.committed_index.saturating_sub(group.applied_index);
@@ -128,6 +148,11 @@ fn groups_table(groups: &[GroupView], style: &Style) -> String {
             group.sessions.to_string(),
             group.reservations.to_string(),
             cell(group.state_hash.clone()),
+            cell(group.failures_tolerated.map(|count| count.to_string())),
+            match group.moving_to.is_empty() {
+                true => group.replicas.join(", "),
+                false => format!("{} -> {}", group.replicas.join(", "), group.moving_to.join(", ")),
+            },
         ]);
     }
     table.text(style, "No Raft groups")
@@ -148,13 +173,11 @@ mod tests {
             last_index: 12,
             committed_index: 11,
             applied_index: 9,
-            snapshot_index: 0,
             log_bytes: 100,
             keys: 7,
             bytes: 900,
             sessions: 3,
-            reservations: 0,
-            state_hash: None,
+            ..GroupView::default()
         };
         let member = |name: &str, leads| MemberView {
             name: name.to_owned(),
@@ -163,6 +186,7 @@ mod tests {
             leads,
             state: Some("up".to_owned()),
             round_trip_seconds: Some(0.035),
+            ..MemberView::default()
         };
         ClusterView {
             node: "a".to_owned(),
@@ -175,6 +199,7 @@ mod tests {
             feature_level: 2,
             invited: vec!["d".to_owned()],
             groups: vec![group(0), group(1)],
+            layout: None,
             gateway: GatewayView::default(),
         }
     }
@@ -190,6 +215,23 @@ mod tests {
         let row = text.lines().find(|line| line.starts_with("1 ")).unwrap();
         let cells: Vec<_> = row.split_whitespace().collect();
         assert_eq!(cells, ["1", "b", "follower", "4", "11", "2", "7"]);
+    }
+
+    #[test]
+    fn layout_shows_zones_moves_and_the_margin_of_each_group() {
+        let mut view = view(Some("b"));
+        view.layout =
+            Some(LayoutView { replicas: 3, moving: 1, moves_left: 4, ..Default::default() });
+        (view.members[0].zone, view.members[0].leaving) = (Some("east".to_owned()), true);
+        let group = &mut view.groups[1];
+        (group.replicas, group.moving_to) = (vec!["a".to_owned()], vec!["b".to_owned()]);
+        group.failures_tolerated = Some(1);
+        let text = text(&view, &Style::default());
+        for part in
+            ["up, leaving", "east", "1  a -> b", "3 of each counter; rebalancing, 5 moves left"]
+        {
+            assert!(text.contains(part), "{part} in {text}");
+        }
     }
 
     #[test]

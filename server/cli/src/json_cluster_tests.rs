@@ -1,6 +1,8 @@
 //! The JSON fields of `tollgate cluster status`, which scripts rely on.
 
-use tollgate_admin_api::view::{ClusterHealth, ClusterView, GatewayView, GroupView, MemberView};
+use tollgate_admin_api::view::{
+    ClusterHealth, ClusterView, GatewayView, GroupView, LayoutView, MemberView,
+};
 
 use super::{fields, some, text};
 
@@ -13,11 +15,16 @@ fn the_cluster_has_its_fields() {
         leads: vec![1],
         state: some(),
         round_trip_seconds: Some(1.0),
+        zone: some(),
+        leaving: true,
     };
     let group = GroupView {
         group: 1,
         leader: some(),
         state: text(),
+        replicas: vec![text()],
+        moving_to: vec![text()],
+        failures_tolerated: Some(1),
         term: 1,
         last_index: 1,
         committed_index: 1,
@@ -41,16 +48,20 @@ fn the_cluster_has_its_fields() {
         invited: vec![text()],
         members: vec![member],
         groups: vec![group],
+        layout: Some(LayoutView::default()),
         gateway: GatewayView::default(),
     };
     let expected = "asked asked.batches asked.calls asked.denied_from_memory asked.resent \
                     asked.unanswered cluster feature_level groups groups[].applied_index groups[].bytes \
-                    groups[].committed_index groups[].group groups[].keys groups[].last_index \
-                    groups[].leader groups[].log_bytes groups[].reservations groups[].sessions \
+                    groups[].committed_index groups[].failures_tolerated groups[].group \
+                    groups[].keys groups[].last_index groups[].leader groups[].log_bytes \
+                    groups[].moving_to groups[].replicas groups[].reservations groups[].sessions \
                     groups[].snapshot_index groups[].state groups[].state_hash groups[].term \
                     health health.decision_seconds health.election_seconds \
                     health.failures_tolerated health.links_cut health.members_up id \
-                    invited is_whole members members[].address members[].id members[].leads \
-                    members[].name members[].round_trip_seconds members[].state node troubles";
+                    invited is_whole layout layout.moves_left layout.moving layout.replicas \
+                    layout.survives_zone_loss members members[].address members[].id \
+                    members[].leads members[].leaving members[].name \
+                    members[].round_trip_seconds members[].state members[].zone node troubles";
     assert_eq!(fields(&view), expected);
 }

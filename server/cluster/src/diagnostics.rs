@@ -87,8 +87,41 @@ pub(super) fn problems(status: &ClusterStatus) -> Vec<String> {
     messages.extend(elsewhere.map(|[one, other]| {
         format!("the network link between members `{one}` and `{other}` is down")
     }));
+    messages.extend(lost_groups(status));
+    messages.extend(too_few_members(status));
     messages.extend(complaints.iter().cloned());
     messages
+}
+
+fn too_few_members(status: &ClusterStatus) -> Option<String> {
+    let layout = status.layout.as_ref()?;
+    let staying = status.members.iter().filter(|it| !layout.leaving.contains(&it.name)).count();
+    (staying < layout.replicas as usize).then(|| {
+        format!(
+            "each counter has only {staying} of {} replicas, because the cluster has too few members; \
+             add members, or lower `cluster.replicas`",
+            layout.replicas
+        )
+    })
+}
+
+/// Advice for the groups that have lost their quorum, although the cluster may have its own.
+fn lost_groups(status: &ClusterStatus) -> impl Iterator<Item = String> {
+    let is_up = |name: &&String| {
+        status.members.iter().any(|it| it.name == **name && it.state != MemberState::Down)
+    };
+    let groups = status.groups.iter().filter(|it| it.leader.is_none() && status.layout.is_some());
+    groups.filter_map(move |group| {
+        let gone: Vec<_> = group.voters.iter().filter(|it| !is_up(it)).map(String::as_str).collect();
+        (!gone.is_empty() && gone.len() * 2 >= group.voters.len()).then(|| {
+            format!(
+                "Raft group {} has lost its quorum with the replicas on {}; start those members, or \
+                 if their data is lost, save the counters with {RECOVERY_COMMAND}",
+                group.id,
+                gone.join(", ")
+            )
+        })
+    })
 }
 
 /// The ends of each link that fails between members that respond to this node.
@@ -193,6 +226,7 @@ mod tests {
             id: 3,
             phase,
             cluster: None,
+            layout: None,
             members: [(1, "a"), (2, "b"), (3, "c")].map(member).into(),
             unready: None,
             election: Duration::ZERO,

@@ -5,6 +5,9 @@ pub(crate) use tollgate_runtime::log;
 
 tollgate_runtime::declare_events! {
     Cluster {
+        /// No member with a replica of a group sent the counters that a query needs. Action: Check
+        /// the members in `tollgate cluster status`.
+        pub(crate) GROUP_NOT_READ = WARN "group_not_read" [error],
         /// The kernel's boot ID is unreadable, so with `durability: os` the node discards its
         /// counters after a crash. Action: Make `/proc/sys/kernel/random/boot_id` readable; under
         /// systemd, remove `ProcSubset=pid`.

@@ -11,15 +11,15 @@ use tollgate_admin_api::view::ClusterView;
 use tollgate_core::command::{Call, Command, HashSlot, Reply};
 use tollgate_core::key::{KeySecret, ReservationId};
 use tollgate_core::lease::Grant;
-use tollgate_core::replica::{self, Replica};
+use tollgate_core::replica::{self, Replica, Selection};
 use tollgate_core::time::{Monotonic, Now};
 use tollgate_raft::gateway::{self, CallError, Gateway};
-use tollgate_raft::group::{Group, GroupId, GroupStatus};
+use tollgate_raft::group::{Group, GroupId, GroupSlot, GroupStatus};
 use tollgate_raft::machine::StateView;
 use tollgate_raft::meta::{LEVEL_MAX, LEVEL_OF_LEASES, META_GROUP};
-use tollgate_raft::node::{ChangeError, Cluster, ClusterChange, Inspection};
+use tollgate_raft::node::{ChangeError, Cluster, ClusterChange, Inspection, Settings};
 use tollgate_raft::status::ClusterStatus;
-use tollgate_service::ledger::{LedgerError, LedgerReply, ReplicatedStore};
+use tollgate_service::ledger::{Groups, LedgerError, LedgerReply, ReplicatedStore};
 use tollgate_telemetry::statistics::Totals;
 
 use super::diagnostics::quorum_loss;
@@ -33,7 +33,9 @@ pub struct ReplicatedLedger {
     gateway: Arc<Gateway>,
     secret: KeySecret,
     /// The counter groups, from 1 on.
-    groups: Vec<Arc<Group>>,
+    groups: Vec<Arc<GroupSlot>>,
+    /// For each of them, the last entry that a reader has waited for.
+    barriers: Vec<AtomicU64>,
     /// The cluster's feature level, as it was a second ago.
     level: AtomicU32,
     /// Seconds for which this node has reached no majority of the members.
@@ -53,10 +55,12 @@ impl ReplicatedLedger {
     /// `None` until this node is a member.
     pub(super) fn new(cluster: Cluster, gateway: Arc<Gateway>) -> Option<Self> {
         let spec = cluster.spec()?;
-        let groups = (1..=spec.groups()).map(|id| cluster.group(id)).collect::<Option<_>>()?;
+        let groups: Vec<_> =
+            (1..=spec.groups()).map(|id| cluster.slot(id)).collect::<Option<_>>()?;
+        let barriers = groups.iter().map(|_| AtomicU64::new(0)).collect();
         let level = AtomicU32::new(spec.level());
         let (secret, no_quorum_secs, led) = (spec.key_secret(), 0.into(), 0.into());
-        Some(Self { cluster, gateway, secret, groups, level, no_quorum_secs, led })
+        Some(Self { cluster, gateway, secret, groups, barriers, level, no_quorum_secs, led })
     }
 
     /// Refreshes the cluster's metrics and feature level. Called once a second.
@@ -140,11 +144,20 @@ impl ReplicatedLedger {
         self.cluster.status()
     }
 
-    /// The totals of this node's replica of a group.
+    /// The totals of a group.
     pub(super) fn totals_of(&self, id: GroupId) -> replica::Totals {
-        let at = usize::try_from(id).ok().and_then(|id| id.checked_sub(1));
-        let group = at.and_then(|at| self.groups.get(at));
-        group.and_then(|group| with_replica(group, Replica::totals)).unwrap_or_default()
+        self.cluster.slot(id).map(|group| group.totals()).unwrap_or_default()
+    }
+
+    /// This node's replicas of these groups.
+    fn replicas(&self, groups: Groups) -> impl Iterator<Item = Arc<Group>> {
+        let slots = self.groups.iter().enumerate().filter(move |(at, _)| groups.contains(*at));
+        slots.filter_map(|(_, slot)| slot.replica())
+    }
+
+    /// Passes on the settings that a running cluster can adopt.
+    pub(super) fn set_settings(&self, settings: Settings) {
+        self.cluster.set_settings(settings);
     }
 
     /// A group's last applied index and its state hash.
@@ -161,6 +174,10 @@ fn with_replica<T>(group: &Group, with_replica: impl FnOnce(&Replica) -> T) -> O
 impl ClusterAdmin for ReplicatedLedger {
     fn refresh_metrics(&self) {
         telemetry::refresh(self);
+    }
+
+    fn store_bounds(&self) -> Option<(usize, usize)> {
+        self.cluster.store_bounds()
     }
 
     fn view(&self, with_hashes: bool) -> ClusterView {
@@ -238,7 +255,7 @@ impl ReplicatedStore for ReplicatedLedger {
     }
 
     fn now(&self) -> Now {
-        let latest = self.groups.iter().map(|group| group.machine().latest());
+        let latest = self.groups.iter().map(|group| group.latest());
         latest
             .reduce(|a, b| Now { log: a.log.max(b.log), epoch: a.epoch.max(b.epoch) })
             .unwrap_or_default()
@@ -247,17 +264,55 @@ impl ReplicatedStore for ReplicatedLedger {
     fn totals(&self) -> Totals {
         let mut all = Totals::default();
         for group in &self.groups {
-            all += with_replica(group, Replica::totals).unwrap_or_default();
+            all += group.totals();
         }
         all
     }
 
-    fn any_replica(&self, test: &mut dyn FnMut(&Replica) -> bool) -> bool {
-        self.groups.iter().any(|group| with_replica(group, &mut *test) == Some(true))
+    fn remote_groups(&self) -> Groups {
+        let slots = self.groups.iter().enumerate();
+        slots.filter(|(_, slot)| slot.voter().is_none()).map(|(at, _)| at).collect()
     }
 
-    fn visit_copies(&self, visit: &mut dyn FnMut(&Replica)) {
-        for group in &self.groups {
+    fn group_of(&self, slot: HashSlot) -> usize {
+        self.cluster.spec().map_or(0, |spec| spec.group(slot) as usize - 1)
+    }
+
+    fn member(&self) -> u64 {
+        self.cluster.id()
+    }
+
+    fn leader_of(&self, slot: HashSlot) -> Option<u64> {
+        let group = self.groups.get(usize::from(slot.0) % self.groups.len())?;
+        group.leader().map(|(leader, _)| leader)
+    }
+
+    fn read_remote(
+        &self,
+        group: usize,
+        selection: Selection,
+    ) -> BoxFuture<'_, Result<Replica, LedgerError>> {
+        Box::pin(async move {
+            let (slot, barrier) = self.groups.get(group).zip(self.barriers.get(group)).unzip();
+            let id = slot.ok_or(LedgerError::NoLeader)?.id();
+            let index = barrier.map_or(0, |barrier| barrier.load(Ordering::Relaxed));
+            match self.cluster.read_remote(id, index, selection).await {
+                Ok(StateView::Counters(view)) => Ok(Replica::from_view(*view)),
+                Ok(StateView::Meta(_)) => Err(LedgerError::NoLeader),
+                Err(error) => {
+                    log!(events::GROUP_NOT_READ, error, "cannot read counters from another member");
+                    Err(LedgerError::NoLeader)
+                }
+            }
+        })
+    }
+
+    fn any_replica(&self, groups: Groups, test: &mut dyn FnMut(&Replica) -> bool) -> bool {
+        self.replicas(groups).any(|group| with_replica(&group, &mut *test) == Some(true))
+    }
+
+    fn visit_copies(&self, groups: Groups, visit: &mut dyn FnMut(&Replica)) {
+        for group in self.replicas(groups) {
             if let StateView::Counters(view) = group.machine().view() {
                 visit(&Replica::from_view(*view));
             }
@@ -267,10 +322,15 @@ impl ReplicatedStore for ReplicatedLedger {
     fn catch_up(&self) -> BoxFuture<'_, Result<(), LedgerError>> {
         Box::pin(async {
             let indexes = self.gateway.barrier().await.map_err(map_unavailable)?;
-            let applied = |group: &Group| group.machine().applied().map_or(0, |id| id.index);
+            for (barrier, index) in self.barriers.iter().zip(&indexes) {
+                barrier.fetch_max(*index, Ordering::Relaxed);
+            }
+            let is_behind = |(slot, index): (&Arc<GroupSlot>, &u64)| {
+                slot.voter()
+                    .is_some_and(|it| it.machine().applied().map_or(0, |id| id.index) < *index)
+            };
             let catching_up = async {
-                while self.groups.iter().zip(&indexes).any(|(group, index)| applied(group) < *index)
-                {
+                while self.groups.iter().zip(&indexes).any(is_behind) {
                     tokio::time::sleep(CATCH_UP_POLL).await;
                 }
             };

@@ -1,7 +1,7 @@
 //! This node's cluster membership: joined before any listener opens, left after the last call
 //! completes.
 //!
-//! All of it runs on one thread with a runtime of its own; callers reach it through the gateway's
+//! All of it runs on a runtime of its own; callers reach it through the gateway's
 //! queues.
 
 mod diagnostics;
@@ -20,12 +20,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use tollgate_config::{Cluster, Config, cluster};
+use tollgate_config::{Cluster, Config, Ledger, cluster};
 use tollgate_core::command::GroupBounds;
 use tollgate_core::key::KeySecret;
 use tollgate_core::time::Clock;
 use tollgate_raft::network::ClusterSecret;
-use tollgate_raft::node::{AutoJoin, DataOptions, NodeOptions};
+use tollgate_raft::node::{AutoJoin, DataOptions, NodeOptions, Recovery, Settings};
 use tollgate_registry::Registry;
 
 pub use self::diagnostics::JoinProgress;
@@ -52,6 +52,8 @@ pub(crate) enum JoinError {
 pub struct ClusterHandle {
     thread: ClusterThread,
     ledger: Arc<ReplicatedLedger>,
+    name: String,
+    reservations_max: usize,
 }
 
 impl ClusterHandle {
@@ -78,6 +80,7 @@ impl ClusterHandle {
         let address = listener.local_addr()?;
         log!(events::LISTENING, listener = LISTENER, %address, "listening for connections");
         telemetry::describe();
+        let recover_from = recover_from.map(|dir| recovery(dir, cluster, config));
         let options = NodeOptions { recover_from, ..options(cluster, name, &own, config)? };
         let peers = PeerTransport::new(listener, cluster, clock)?;
         let (thread, ledger) = ClusterThread::start(
@@ -86,8 +89,10 @@ impl ClusterHandle {
             Arc::clone(clock),
             Arc::clone(registry),
             progress,
+            config.node.worker_count(),
         )?;
-        Ok(Some(Self { thread, ledger }))
+        let reservations_max = config.ledger.reservations_max;
+        Ok(Some(Self { thread, ledger, name: name.to_owned(), reservations_max }))
     }
 
     /// The secret that the cluster's keys are hashed with.
@@ -100,10 +105,43 @@ impl ClusterHandle {
         Arc::clone(&self.ledger)
     }
 
+    /// A callback that passes a reloaded configuration on to the cluster.
+    pub fn follow_reloads(&self) -> impl Fn(&Config) + use<> {
+        let (ledger, name, reservations_max) =
+            (self.ledger(), self.name.clone(), self.reservations_max);
+        move |config| {
+            let Some(cluster) = &config.cluster else { return };
+            let mut settings = settings(cluster, &name, config);
+            // The node's bounds for anonymous callers follow from it, and need a restart.
+            settings.bounds.reservations_max = reservations_max;
+            ledger.set_settings(settings);
+        }
+    }
+
     /// Leaves its peers and ends its thread.
     pub fn shutdown(self) {
         self.thread.stop();
     }
+}
+
+/// The settings of the member `name` that a reload may change.
+fn settings(cluster: &Cluster, name: &str, config: &Config) -> Settings {
+    let Ledger { keys_max, bytes_max, reservations_max, .. } = config.ledger;
+    Settings {
+        zone: cluster.zone_of(name).to_owned(),
+        replicas: cluster.layout.replicas,
+        replace_after: cluster.layout.replace_after,
+        bounds: GroupBounds { keys_max, bytes_max, reservations_max },
+    }
+}
+
+fn recovery(dir: PathBuf, cluster: &Cluster, config: &Config) -> Recovery {
+    // Rules that cannot be read now may share counters.
+    let has_shared_counters = config.uses_xds
+        || config
+            .domains()
+            .map_or(true, |all| all.iter().any(|(_, rules, _)| rules.has_shared_counters()));
+    Recovery { dir, groups: cluster.groups, has_shared_counters }
 }
 
 fn options(
@@ -116,9 +154,6 @@ fn options(
         ClusterSecret::new(cluster.secret.as_bytes().to_vec()).context("cluster.secret")?;
     let address =
         |(name, member): (&String, &cluster::Member)| (name.clone(), member.address.clone());
-    // Each group starts with an equal part of the node's capacity; its leader resizes it.
-    let groups = usize::try_from(cluster.groups)?;
-    let each = |whole: usize| whole.div_ceil(groups);
     Ok(NodeOptions {
         name: name.to_owned(),
         peers: cluster.members.iter().chain([(&name.to_owned(), own)]).map(address).collect(),
@@ -127,12 +162,8 @@ fn options(
             remove_after: auto_join.remove_after,
         }),
         secret,
-        groups: cluster.groups,
-        bounds: GroupBounds {
-            keys_max: each(config.ledger.keys_max),
-            bytes_max: each(config.ledger.bytes_max),
-            reservations_max: each(config.ledger.reservations_max),
-        },
+        groups: cluster.group_count(),
+        settings: settings(cluster, name, config),
         timers: cluster.timers,
         preferred_leaders: cluster.preferred_leaders.clone(),
         data: cluster.data.as_ref().map(|data| DataOptions { dir: data.dir.join(name), ..*data }),

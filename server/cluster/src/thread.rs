@@ -1,10 +1,12 @@
-//! The thread that runs a node's Raft groups.
+//! The threads that run a node's Raft groups.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use tokio::runtime::Builder;
 use tokio_util::sync::CancellationToken;
 use tollgate_core::time::Clock;
 use tollgate_raft::durable::{Durability, boot_id};
@@ -27,7 +29,8 @@ use crate::events::{self, log};
 /// How often a node logs that it waits for peers.
 const WAIT_LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A thread with its own runtime, running until stopped.
+/// A thread with its own runtime, running until stopped. With several cores, the runtime spreads the
+/// groups' tasks over further threads.
 pub(super) struct ClusterThread {
     shutdown: CancellationToken,
     thread: JoinHandle<()>,
@@ -43,10 +46,21 @@ impl ClusterThread {
         clock: Arc<dyn Clock>,
         registry: Arc<Registry>,
         progress: JoinProgress,
+        threads: usize,
     ) -> anyhow::Result<(Self, Arc<ReplicatedLedger>)> {
         let shutdown = CancellationToken::new();
         let (sender, started) = mpsc::channel();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        // More threads than groups would only wake each other.
+        let mut runtime = match threads.min(options.groups as usize) {
+            1 => Builder::new_current_thread(),
+            threads => {
+                let (mut builder, next) = (Builder::new_multi_thread(), AtomicUsize::new(0));
+                let name = move || format!("cluster-{}", next.fetch_add(1, Ordering::Relaxed));
+                builder.worker_threads(threads).thread_name_fn(name);
+                builder
+            }
+        };
+        let runtime = runtime.enable_all().build()?;
         let until = shutdown.clone();
         let body = move || {
             runtime.block_on(run(options, peers, clock, registry, sender, progress, until));
@@ -79,10 +93,7 @@ async fn run(
     progress: JoinProgress,
     shutdown: CancellationToken,
 ) {
-    let denials = Arc::new(DenialCache::new(
-        usize::try_from(options.groups).unwrap_or_default(),
-        gateway::DENIALS_MAX,
-    ));
+    let denials = Arc::new(DenialCache::new(gateway::GROUPS_MAX, gateway::DENIALS_MAX));
     let watcher = watchers(&denials, &registry);
     let started = start(options, peers, Arc::clone(&clock), watcher);
     let cluster = match started {

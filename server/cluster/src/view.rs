@@ -1,7 +1,12 @@
 //! Builds the admin API's view of the cluster.
 
-use tollgate_admin_api::view::{ClusterHealth, ClusterView, GatewayView, GroupView, MemberView};
+use std::collections::BTreeSet;
+
+use tollgate_admin_api::view::{
+    ClusterHealth, ClusterView, GatewayView, GroupView, LayoutView, MemberView,
+};
 use tollgate_raft::group::GroupStatus;
+use tollgate_raft::meta::Layout;
 use tollgate_raft::status::{ClusterStatus, MemberState, MemberStatus};
 
 use super::ReplicatedLedger;
@@ -10,7 +15,7 @@ use super::diagnostics::{cut_links, deadline_warning, problems};
 /// The cluster as this node sees it now; with hashes of its state, which cost what a snapshot does.
 pub(super) fn cluster(ledger: &ReplicatedLedger, with_hashes: bool) -> ClusterView {
     let status = ledger.status();
-    let groups = status.groups.iter().map(|status| group(ledger, status, with_hashes));
+    let groups = status.groups.iter().map(|it| group(ledger, &status, it, with_hashes));
     let groups: Vec<_> = groups.collect();
     let stats = ledger.gateway().stats();
     let mut troubles = problems(&status);
@@ -18,6 +23,11 @@ pub(super) fn cluster(ledger: &ReplicatedLedger, with_hashes: bool) -> ClusterVi
         ledger.gateway().missed_deadline().and_then(|missed| deadline_warning(&status, missed)),
     );
     let up = status.members.iter().filter(|member| member.state == MemberState::Up).count();
+    let weakest = groups.iter().filter_map(|group| group.failures_tolerated).min();
+    let tolerated = match status.layout {
+        Some(_) => weakest.unwrap_or(0),
+        None => up.saturating_sub(status.members.len() / 2 + 1),
+    };
     let links_cut = cut_links(&status).len();
     ClusterView {
         node: status.name.clone(),
@@ -27,7 +37,7 @@ pub(super) fn cluster(ledger: &ReplicatedLedger, with_hashes: bool) -> ClusterVi
         health: Some(ClusterHealth {
             members_up: up,
             links_cut,
-            failures_tolerated: up.saturating_sub(status.members.len() / 2 + 1 + links_cut),
+            failures_tolerated: tolerated.saturating_sub(links_cut),
             election_seconds: status.election.as_secs_f64(),
             decision_seconds: status.decision_time.as_secs_f64(),
         }),
@@ -35,6 +45,7 @@ pub(super) fn cluster(ledger: &ReplicatedLedger, with_hashes: bool) -> ClusterVi
         members: members(&status, &groups),
         feature_level: status.level,
         invited: status.invited.clone(),
+        layout: status.layout.as_ref().map(|it| layout(it, &status)),
         groups,
         gateway: GatewayView {
             calls: stats.calls.total(),
@@ -43,6 +54,27 @@ pub(super) fn cluster(ledger: &ReplicatedLedger, with_hashes: bool) -> ClusterVi
             denied_from_memory: stats.denied_locally.total(),
             unanswered: stats.unavailable(),
         },
+    }
+}
+
+fn layout(layout: &Layout, status: &ClusterStatus) -> LayoutView {
+    let is_down = |name: &String| {
+        status.members.iter().all(|it| it.name != *name || it.state == MemberState::Down)
+    };
+    // A member that is down gets no replicas.
+    let names = status.members.iter().map(|member| member.name.clone());
+    let names = names.filter(|name| !is_down(name) || layout.is_holder(name)).collect();
+    let survives = |group: &GroupStatus| {
+        let zone = |name| layout.zones.get(name).unwrap_or(name);
+        let lost_with =
+            |name| group.voters.iter().filter(|it| zone(it) == zone(name) || is_down(it)).count();
+        group.voters.iter().map(lost_with).max().is_some_and(|lost| lost * 2 < group.voters.len())
+    };
+    LayoutView {
+        replicas: layout.replicas,
+        moving: layout.groups.iter().filter(|group| group.is_moving).count(),
+        moves_left: layout.remaining_moves(&names),
+        survives_zone_loss: !layout.zones.is_empty() && status.groups.iter().all(survives),
     }
 }
 
@@ -62,19 +94,36 @@ fn members(status: &ClusterStatus, groups: &[GroupView]) -> Vec<MemberView> {
             address: member.address.clone(),
             state: Some(state.to_owned()),
             round_trip_seconds: member.round_trip.map(|time| time.as_secs_f64()),
+            zone: status.layout.as_ref().and_then(|layout| layout.zones.get(&name).cloned()),
+            leaving: status.layout.as_ref().is_some_and(|layout| layout.leaving.contains(&name)),
             name,
         }
     };
     status.members.iter().map(member).collect()
 }
 
-fn group(ledger: &ReplicatedLedger, status: &GroupStatus, with_hashes: bool) -> GroupView {
+fn group(
+    ledger: &ReplicatedLedger,
+    cluster: &ClusterStatus,
+    status: &GroupStatus,
+    with_hashes: bool,
+) -> GroupView {
+    let is_up =
+        |it: &&MemberStatus| it.state == MemberState::Up && status.voters.contains(&it.name);
+    let up = cluster.members.iter().filter(is_up).count();
+    let placement = cluster.layout.as_ref().and_then(|layout| layout.placement(status.id));
+    let replicas: BTreeSet<_> = status.voters.iter().cloned().collect();
+    let moving = placement.filter(|it| it.is_moving && it.target != replicas);
+    let moving_to = moving.into_iter().flat_map(|it| &it.target);
     let totals = ledger.totals_of(status.id);
     let hash = if with_hashes { ledger.hash_of(status.id) } else { None };
     GroupView {
         group: status.id,
         leader: status.leader.clone(),
         state: status.state.to_owned(),
+        failures_tolerated: Some(up.saturating_sub(replicas.len() / 2 + 1)),
+        replicas: replicas.into_iter().collect(),
+        moving_to: moving_to.cloned().collect(),
         term: status.term,
         last_index: status.last.unwrap_or_default(),
         committed_index: status.committed.unwrap_or_default(),

@@ -18,7 +18,7 @@ use super::exposure::is_local;
 pub struct Cluster {
     /// The node's member name, if the file sets one.
     pub node: Option<String>,
-    /// Three or five, by name.
+    /// By name.
     pub members: BTreeMap<String, Member>,
     /// How other nodes join; `None` if only an operator changes the members.
     pub auto_join: Option<AutoJoin>,
@@ -28,8 +28,10 @@ pub struct Cluster {
     pub tls: Option<Tls>,
     /// Where the node listens for its peers; otherwise where its member's address says.
     pub listen: Option<SocketAddr>,
-    /// The number of counter groups created at bootstrap; not zero.
-    pub groups: u32,
+    /// The number of counter groups, if the file sets it; not zero.
+    pub groups: Option<u32>,
+    /// How the replicas are spread.
+    pub layout: Layout,
     /// Durable storage, one directory per member; `None` keeps everything in memory.
     pub data: Option<DataOptions>,
     /// The newest feature level that the node agrees to; all that it knows, if absent.
@@ -38,6 +40,19 @@ pub struct Cluster {
     pub timers: Timers,
     /// The members that lead while they can, sorted; all members if empty.
     pub preferred_leaders: Vec<String>,
+}
+
+/// The settings for spreading replicas, which a reload may change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Layout {
+    /// The members that store each counter; `None` leaves the cluster as it is.
+    pub replicas: Option<u32>,
+    /// The zone of this node, unless `zones` has one; may be empty.
+    pub zone: String,
+    /// The zones of the listed members that have one.
+    pub zones: BTreeMap<String, String>,
+    /// How long a member may be unreachable before its replicas are rebuilt.
+    pub replace_after: Duration,
 }
 
 /// The settings for members that the file does not list.
@@ -147,6 +162,17 @@ impl Cluster {
             return Err(MemberError::Invalid(name.escape_debug().to_string()));
         }
         Ok((name, Member { address, listeners: MemberListeners::default() }))
+    }
+
+    /// The counter groups of a new cluster. Three groups have a replica for each of nine members. Six
+    /// also spread evenly over six members, but their smaller batches cost more.
+    pub fn group_count(&self) -> u32 {
+        self.groups.unwrap_or(if self.layout.replicas.is_some() { 6 } else { 3 })
+    }
+
+    /// The zone of this node, as the member `name`; empty if it has none.
+    pub fn zone_of(&self, name: &str) -> &str {
+        self.layout.zones.get(name).unwrap_or(&self.layout.zone)
     }
 
     /// Where `member` listens for its peers.

@@ -134,6 +134,15 @@ pub struct Node {
     pub data: Option<PathBuf>,
 }
 
+impl Node {
+    /// The number of workers: as configured, else one per core of the machine.
+    pub fn worker_count(&self) -> usize {
+        self.workers
+            .or_else(|| std::thread::available_parallelism().ok())
+            .map_or(1, NonZeroUsize::get)
+    }
+}
+
 /// Request size limits; none is zero.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SizeLimits {

@@ -24,6 +24,7 @@ use tollgate_service::authorize::{
     AuthzService, DELAY_METADATA, EDGE_KEY, FIRST_KEY, HOLD_METADATA, IDENTITY_KEY,
     LIMITS_METADATA, QUOTAS_METADATA, ROUTE_HASH_KEY,
 };
+use tollgate_service::edge_checks::CheckStreams;
 use tollgate_service::holds::{Hold, Holder, Ticket};
 use tollgate_telemetry::metrics;
 
@@ -48,6 +49,7 @@ pub(super) struct RemoteDecider {
     local: AuthzService,
     holder: Arc<Holder>,
     caller: GrpcClient,
+    streams: CheckStreams,
     clock: Arc<dyn Clock>,
     /// The name that nodes report for this edge.
     name: Arc<str>,
@@ -61,12 +63,14 @@ impl RemoteDecider {
         clock: Arc<dyn Clock>,
         name: Arc<str>,
     ) -> Self {
-        Self { local, holder, caller: GrpcClient::new(Arc::clone(&clock)), clock, name }
+        let (caller, streams) =
+            (GrpcClient::new(Arc::clone(&clock)), CheckStreams::new(Arc::clone(&clock)));
+        Self { local, holder, caller, streams, clock, name }
     }
 
     async fn check(
         &self,
-        service: &Service,
+        service: &Arc<Service>,
         request: &DecisionRequest<'_>,
     ) -> Result<CheckResponse, GrpcError> {
         if request.holds()
@@ -79,11 +83,17 @@ impl RemoteDecider {
         let is_failure = |response: &CheckResponse| {
             metadata_text(response, "reason").is_some_and(|reason| NODE_FAILURES.contains(&reason))
         };
-        for _ in 0..Service::DECISION_ATTEMPTS {
+        for attempt in 0..Service::DECISION_ATTEMPTS {
             // Cancels what a node may have held, if the client leaves or the node fails.
             let expected = request.holds().then(|| self.holder.expect(request.client));
             let message = check_request(request, &self.name, expected.as_ref()).encode_to_vec();
-            match self.caller.call(service, PATH, &metadata, &message, decode, is_failure).await {
+            let single = self.caller.call(service, PATH, &metadata, &message, decode, is_failure);
+            // A stream has no metadata, and cannot tell a node that the client has left.
+            let result = match attempt == 0 && metadata.is_empty() && expected.is_none() {
+                true => self.streams.call(service, &message, decode, is_failure, single).await,
+                false => single.await,
+            };
+            match result {
                 Err(GrpcError::Unavailable) => {}
                 Ok(response) if !is_failure(&response) => {
                     expected.into_iter().for_each(Hold::answered);

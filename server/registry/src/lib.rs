@@ -235,7 +235,10 @@ impl Registry {
         loop {
             self.update_age();
             self.publish_rollouts();
-            tokio::time::sleep(POLL_INTERVAL).await;
+            match self.store.get() {
+                Some(store) => store.pause(POLL_INTERVAL).await,
+                None => tokio::time::sleep(POLL_INTERVAL).await,
+            }
         }
     }
 

@@ -20,7 +20,7 @@ use tollgate_raft::machine::{ApplyWatcher, NoopWatcher};
 use tollgate_raft::meta::META_GROUP;
 use tollgate_raft::network::{Accepted, BoxIo, ClusterSecret, Dial, Target};
 use tollgate_raft::node::{
-    Cluster, DataOptions, NodeOptions, NodeParts, Phase, Timers, system_random,
+    Cluster, DataOptions, NodeOptions, NodeParts, Phase, Settings, Timers, system_random,
 };
 use tollgate_raft::snapshot::BlockingExecutor;
 
@@ -130,7 +130,12 @@ async fn start(
         secret: ClusterSecret::new(secret.to_vec())
             .context("the generated secret for the API key store is invalid")?,
         groups: 1,
-        bounds: GroupBounds { keys_max: 1, bytes_max: 1, reservations_max: 0 },
+        settings: Settings {
+            zone: String::new(),
+            replicas: None,
+            replace_after: Duration::MAX,
+            bounds: GroupBounds { keys_max: 1, bytes_max: 1, reservations_max: 0 },
+        },
         timers: TIMERS,
         preferred_leaders: Vec::new(),
         data: dir.map(|dir| DataOptions { dir, durability: Durability::Disk }),

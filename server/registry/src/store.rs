@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
+use tokio::time::Sleep;
 use tollgate_core::command::GroupBounds;
 use tollgate_raft::machine::ApplyWatcher;
 use tollgate_raft::meta::{
@@ -42,11 +43,20 @@ pub trait RecordStore: Send + Sync {
         None
     }
 
+    /// Sleeps for at most `length`.
+    fn pause(&self, length: Duration) -> Sleep {
+        tokio::time::sleep(length)
+    }
+
     /// Makes all of these writes, or none.
     fn write(&self, writes: Vec<RecordWrite>) -> BoxFuture<'_, Result<u64, WriteError>>;
 }
 
 impl RecordStore for Cluster {
+    fn pause(&self, length: Duration) -> Sleep {
+        Cluster::pause(self, length)
+    }
+
     fn records(&self) -> Records {
         Self::records(self).unwrap_or_default()
     }

@@ -132,6 +132,13 @@ impl Reload {
         Ok(Self { status, reload_loop, client })
     }
 
+    /// Passes each configuration that a reload applies to `callback`, which must not block.
+    pub fn on_applied(&mut self, callback: impl Fn(&Config) + Send + 'static) {
+        if let Some(reload_loop) = &mut self.reload_loop {
+            reload_loop.worker.reloader.on_applied = Box::new(callback);
+        }
+    }
+
     /// The shared configuration status.
     pub fn status(&self) -> ConfigStatus {
         self.status.clone()

@@ -1,8 +1,11 @@
 //! Keeps a configuration from cutting off balances and usage history by accident.
 
+use std::pin::pin;
+
+use futures_util::FutureExt as _;
 use tollgate_config::{Authorization, Issue, Report};
 use tollgate_core::text::counted;
-use tollgate_service::decide::Decider;
+use tollgate_service::decide::{DecideError, Decider};
 
 /// Refuses a reload that removes a credit or metered limit, or changes which counters it uses.
 pub(super) fn refuse(decider: &Decider, next: &Authorization, file: &str) -> Result<(), Report> {
@@ -18,7 +21,11 @@ pub(super) fn refuse(decider: &Decider, next: &Authorization, file: &str) -> Res
     if changed.is_empty() {
         return Ok(());
     }
-    let orphans = decider.orphans(&next.named, |name| changed.iter().any(|old| *old.name == *name));
+    let is_changed = |name: &str| changed.iter().any(|old| *old.name == *name);
+    let orphans = block_on(decider.orphans(&next.named, is_changed, true)).map_err(|error| {
+        let message = format!("cannot check whether this change orphans counters: {error}");
+        Issue::with_file(file, message)
+    })?;
     let Some((name, count)) = orphans.into_iter().next() else { return Ok(()) };
     let confirm = match is_left(&name) {
         true => "reload without it in `retired_limits`, and list it again with this change".into(),
@@ -42,11 +49,18 @@ pub(super) fn warnings(decider: &Decider, config: &Authorization) -> Vec<String>
             counted(count, "counter")
         )
     };
-    decider
-        .orphans(&config.named, |name| !is_retired(config, name))
-        .into_iter()
-        .map(warning)
-        .collect()
+    // Each member looks at its own replicas, so nothing waits.
+    let orphans = decider.orphans(&config.named, |name| !is_retired(config, name), false);
+    block_on(orphans).into_iter().flatten().map(warning).collect()
+}
+
+/// Runs a read that waits only for the cluster's runtime.
+fn block_on<T>(read: impl Future<Output = Result<T, DecideError>>) -> Result<T, DecideError> {
+    let mut read = pin!(read);
+    (&mut read).now_or_never().unwrap_or_else(|| {
+        let runtime = tokio::runtime::Builder::new_current_thread().build();
+        runtime.map_err(|_| DecideError::Internal)?.block_on(read)
+    })
 }
 
 fn is_retired(config: &Authorization, name: &str) -> bool {

@@ -71,6 +71,8 @@ pub(super) struct Reloader {
     /// The keys last logged as needing a restart.
     warned: Vec<&'static str>,
     unstable_reads: u32,
+    /// Gets each configuration that a reload has applied.
+    pub(super) on_applied: Box<dyn Fn(&Config) + Send>,
 }
 
 /// The running node's state that a reload needs.
@@ -109,6 +111,7 @@ impl Reloader {
             node,
             warned: Vec::new(),
             unstable_reads: 0,
+            on_applied: Box::new(|_| {}),
         }
     }
 
@@ -170,6 +173,7 @@ impl Reloader {
             self.node.sources.wait_blocking();
             self.node.publisher.publish(update);
             self.node.access.replace_roles(&config.listeners.admin_roles);
+            (self.on_applied)(&config);
             self.refused = None;
             let mut warnings = self.node.process.log_warnings(&config, &warnings);
             warnings.extend(self.warn_of_restart(&config));

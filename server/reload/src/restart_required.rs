@@ -11,7 +11,7 @@ macro_rules! differing {
 
 /// The restart-only keys that differ between the startup configuration and a new one.
 pub(super) fn keys(started: &Config, new: &Config) -> Vec<&'static str> {
-    let new = &without_added_members(started, new);
+    let new = &without_cluster_changes(started, new);
     let values = differing!(
         started, new,
         "node.workers": node.workers,
@@ -75,11 +75,14 @@ pub(super) fn keys(started: &Config, new: &Config) -> Vec<&'static str> {
     keys
 }
 
-/// Running members learn of a new one when it joins, and need no restart for it.
-fn without_added_members(started: &Config, new: &Config) -> Config {
+/// Running members learn of a new one when it joins, and agree on the layout and on the capacity.
+fn without_cluster_changes(started: &Config, new: &Config) -> Config {
     let mut new = new.clone();
-    if let (Some(started), Some(cluster)) = (&started.cluster, &mut new.cluster) {
-        cluster.members.retain(|name, _| started.members.contains_key(name));
+    if let (Some(old), Some(cluster)) = (&started.cluster, &mut new.cluster) {
+        cluster.members.retain(|name, _| old.members.contains_key(name));
+        cluster.layout = old.layout.clone();
+        (new.ledger.keys_max, new.ledger.bytes_max) =
+            (started.ledger.keys_max, started.ledger.bytes_max);
     }
     new
 }

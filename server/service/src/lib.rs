@@ -3,9 +3,11 @@
 pub mod agent;
 pub mod authorize;
 mod call_info;
+mod call_stream;
 pub mod codes;
 pub mod decide;
 pub mod decision_api;
+pub mod edge_checks;
 pub mod edge_control;
 pub mod error;
 pub mod events;

@@ -1,7 +1,6 @@
 //! The cores behind each listener, and what they serve.
 
 use std::net::SocketAddr;
-use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -130,7 +129,7 @@ impl Listeners {
         let handler = decide_http(config, &decider, http_api, state, Arc::clone(&registry));
         let services =
             DecideServices { health, decision_api: decision_api.clone(), edges, budget, registry };
-        let decide = decide(config, &decider, &access, services, decide_tls, callers.clone());
+        let decide = decide(config, &decider, services, decide_tls, callers.clone());
         let bounds = Http1Bounds { body_bytes_max, ..Http1Bounds::default() };
         let http = HttpServer {
             handler,
@@ -147,7 +146,7 @@ impl Listeners {
         let page_address = page.as_ref().map(|(address, _)| *address);
         register(&api, addresses, socket.as_ref(), page_address, shares, &renewals);
         let socket = socket.map(|socket| SocketServer::start(socket, admin.clone(), admin_socket));
-        let limits = options("core", workers(config), shares.decide);
+        let limits = options("core", config.node.worker_count(), shares.decide);
         let decide = addresses.decide.is_some().then(|| Cores::start(limits, decide));
         let http = addresses
             .http
@@ -276,7 +275,7 @@ fn start_edge(
     let server = tollgate_edge_host::EdgeServer::start(
         edges,
         &config.listeners.edge_connection,
-        options("edge", workers(config), parts.shares.edge),
+        options("edge", config.node.worker_count(), parts.shares.edge),
         &parts.decider,
         parts.decided_by,
         &parts.callers,
@@ -308,12 +307,6 @@ const fn admin_options(shares: FdShares) -> Options {
 
 /// How many runtimes a node with this configuration has.
 pub(super) fn runtimes(config: &Config) -> usize {
-    let edge = config.listeners.edge.map_or(0, |_| workers(config));
-    workers(config) + edge + EXTRA_RUNTIMES
-}
-
-/// Threads that decide: as configured, else one a core of the machine.
-fn workers(config: &Config) -> usize {
-    let machine = || std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
-    config.node.workers.map_or_else(machine, NonZeroUsize::get)
+    let edge = config.listeners.edge.map_or(0, |_| config.node.worker_count());
+    config.node.worker_count() + edge + EXTRA_RUNTIMES
 }

@@ -113,10 +113,11 @@ pub(crate) fn run(
     let access = open_access(&config, &decider, joined.as_ref(), &registry, &runtime)?;
     let sockets = bind_sockets(&config, role, admin, admin_socket, inherited.as_mut(), &runtime)?;
     let page = telemetry::bind(&config)?;
-    let reload = {
+    let mut reload = {
         let (_entered, sources) = (runtime.enter(), Arc::clone(&sources));
         Reload::prepare(origin, &file, process, &publisher, &access, sources, &decider)?
     };
+    joined.iter().for_each(|joined| reload.on_applied(joined.follow_reloads()));
     let start = Startup {
         certificate: acme_certificate(&file, role, &decider, &registry)?,
         name,

@@ -10,7 +10,6 @@ use tollgate_registry::Registry;
 use tollgate_registry::access::AccessControl;
 use tollgate_runtime::cores::BoxServe;
 use tollgate_runtime::drain::DrainSignal;
-use tollgate_service::agent::AgentService;
 use tollgate_service::authorize::{AuthzService, HttpAuthz};
 use tollgate_service::decide::Decider;
 use tollgate_service::decision_api::{self, DecisionApi, LeaseService};
@@ -27,16 +26,9 @@ pub(super) fn decision_api(
     decider: &Arc<Decider>,
     access: &Arc<AccessControl>,
 ) -> DecisionApi {
-    DecisionApi::new(shared(config, decider, access), config.listeners.decide_access())
-}
-
-fn shared(
-    config: &Config,
-    decider: &Arc<Decider>,
-    access: &Arc<AccessControl>,
-) -> decision_api::Shared {
     let (decider, access) = (Arc::clone(decider), Arc::clone(access));
-    decision_api::Shared { decider, access, bounds: config.bounds.request_bounds() }
+    let shared = decision_api::Shared { decider, access, bounds: config.bounds.request_bounds() };
+    DecisionApi::new(shared, config.listeners.decide_access())
 }
 
 /// The http listener's handler.
@@ -77,7 +69,6 @@ pub(super) struct DecideServices {
 pub(super) fn decide(
     config: &Config,
     decider: &Arc<Decider>,
-    access: &Arc<AccessControl>,
     DecideServices { health, decision_api, edges, budget, registry }: DecideServices,
     acceptor: TlsAcceptor,
     draining: DrainSignal,
@@ -88,10 +79,8 @@ pub(super) fn decide(
     let authorization = ExtAuthz::new(authorization.with_registry(Arc::clone(&registry)));
     let leases =
         LeaseService::new(decision_api.clone(), config.listeners.lease_from.clone().into());
-    let listener = config.listeners.decide_access();
-    let agents = AgentService::new(shared(config, decider, access), registry, listener);
     let services =
-        Services { rate_limit, authorization, decision_api, leases, agents, edges, health };
+        Services { rate_limit, authorization, decision_api, leases, registry, edges, health };
     let (statistics, clock) = (Arc::clone(decider.statistics()), Arc::clone(decider.clock()));
     move |_| {
         let stopwatches = Stopwatches {

@@ -19,7 +19,9 @@ mod partitions;
 pub(crate) mod rejoin;
 mod reloads;
 mod removed;
+mod scaling;
 mod soak;
+mod streams;
 pub(crate) mod tls;
 
 /// A year: a window that rolls over in the middle of a run admits twice.

@@ -26,7 +26,7 @@ const CONFIG: &str = r#"{
 }"#;
 
 /// Arguments of `--set`, each on top of [`CONFIG`].
-const VARIANTS: [&str; 5] = [
+const VARIANTS: [&str; 6] = [
     "replicas=3",
     "replicas=5,edge.enabled=true,edge.autoscaling.enabled=true,edge.service.type=LoadBalancer,\
      agent.namespaces={a,b},metrics.dashboards.enabled=true,commonLabels.team=api",
@@ -36,6 +36,7 @@ const VARIANTS: [&str; 5] = [
     "spread=preferred,persistence.enabled=false,secret.pepper=false,networkPolicy.enabled=false,\
      nodeSelector.pool=api,imagePullSecrets[0].name=registry,priorityClassName=high,\
      omitUserIds=true,recoverFrom=/backup",
+    "replicas=9,config.cluster.replicas=3,failureDomain=zone,edge.enabled=true",
 ];
 
 struct Chart {
@@ -112,7 +113,7 @@ fn expect_valid(config: &str, mounted: &[&str]) -> anyhow::Result<()> {
         |text: &str, dir: &str| text.replace(dir, &format!("{}{dir}", root.path().display()));
     let file = root.path().join("tollgate.yaml");
     fs::write(&file, within(&within(config, "/run/secrets"), "/var/lib/tollgate"))?;
-    let output = binary::command()?.arg("check").arg(file).output()?;
+    let output = binary::command()?.env("TOLLGATE_ZONE", "a").arg("check").arg(file).output()?;
     let notes = String::from_utf8_lossy(&output.stderr);
     let is_clean = !notes.contains(OPEN_LISTENER) && !notes.contains("would fail");
     ensure!(output.status.success() && is_clean, "{config}\n{notes}");
@@ -196,6 +197,8 @@ fn only_restart_settings_replace_pods() -> anyhow::Result<()> {
     };
     let before = templates("replicas=3")?;
     ensure!(templates("replicas=5,config.limits.plan.limit=7")? == before);
+    let spread = "replicas=9,config.cluster.replicas=3,config.counter_store.max_counters=5000000";
+    ensure!(templates(spread)?[1] == before[1], "spreading the counters replaces the members");
     let after = templates("config.telemetry.log_level=debug")?;
     ensure!(before.len() == 2 && before.iter().zip(&after).all(|(old, new)| old != new));
     Ok(())
@@ -226,6 +229,8 @@ fn ineffective_values_are_rejected() -> anyhow::Result<()> {
     for (values, expected) in [
         ("replicas=1", "mode: single"),
         ("replicas=7", "found 7"),
+        ("replicas=16,config.cluster.replicas=3", "found 16"),
+        ("replicas=4,config.cluster.replicas=5", "`replicas` is 4"),
         ("mode=single,replicas=5", "mode: cluster"),
         ("replicaCount=5", "replicaCount"),
         ("edge.enable=true", "enable"),
@@ -248,6 +253,7 @@ fn notes_warn_of_values_without_effect() -> anyhow::Result<()> {
         ("config.node.shutdown_delay=15s", None),
         ("config.node.shutdown_delay=1m30s", Some("at least 120")),
         ("edge.service.type=LoadBalancer", Some("edge.enabled")),
+        ("failureDomain=zone", Some("config.cluster.replicas")),
         ("config.agent.max_staleness=1m", Some("agent.namespaces")),
         ("persistence.enabled=false,persistence.storageClass=a", Some("persistence.enabled")),
     ] {

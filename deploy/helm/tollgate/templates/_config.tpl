@@ -1,8 +1,15 @@
 {{/* Fails on values that would have no effect, or would break the chart's wiring. */}}
 {{- define "tollgate.validate" -}}
 {{- $replicas := int .Values.replicas -}}
-{{- if and (eq .Values.mode "cluster") (not (has $replicas (list 3 4 5))) -}}
-{{- fail (printf "`replicas` must be 3, 4 or 5, found %d; for one node, install with `mode: single`" $replicas) -}}
+{{- $copies := int (dig "cluster" "replicas" 0 .Values.config) -}}
+{{- if and (eq .Values.mode "cluster") (or (lt $replicas 3) (gt $replicas 15)) -}}
+{{- fail (printf "`replicas` must be 3 to 15, found %d; for one node, install with `mode: single`" $replicas) -}}
+{{- end -}}
+{{- if and (eq .Values.mode "cluster") (gt $replicas 5) (not $copies) -}}
+{{- fail (printf "`replicas` must be at most 5 while every member stores every counter, found %d; to spread the counters, set `config.cluster.replicas: 3`" $replicas) -}}
+{{- end -}}
+{{- if and (eq .Values.mode "cluster") (lt $replicas $copies) -}}
+{{- fail (printf "`config.cluster.replicas: %d` needs as many members, but `replicas` is %d" $copies $replicas) -}}
 {{- end -}}
 {{- if eq .Values.mode "single" -}}
 {{- if not (has $replicas (list 1 3)) -}}
@@ -21,7 +28,7 @@
 {{- if hasKey .Values.files "tollgate.yaml" -}}
 {{- fail "`files` cannot have tollgate.yaml; put its content into `config`" -}}
 {{- end -}}
-{{- $owned := list "node.data_dir" "cluster.node" "cluster.members" "cluster.auto_join.address" "cluster.secret" "cluster.listen" "cluster.data_dir" "listeners.grpc.address" "listeners.grpc.socket" "listeners.http.address" "listeners.admin.address" "listeners.edge.address" "listeners.edge.decision_service" "upstreams.tollgate-nodes" "agent.nodes" "agent.admin.address" -}}
+{{- $owned := list "node.data_dir" "cluster.node" "cluster.members" "cluster.auto_join.address" "cluster.secret" "cluster.listen" "cluster.data_dir" "cluster.zone" "listeners.grpc.address" "listeners.grpc.socket" "listeners.http.address" "listeners.admin.address" "listeners.edge.address" "listeners.edge.decision_service" "upstreams.tollgate-nodes" "agent.nodes" "agent.admin.address" -}}
 {{- range $path := $owned -}}
 {{- $value := $.Values.config -}}
 {{- range splitList "." $path -}}
@@ -45,6 +52,9 @@ the values under `edge` have no effect without `edge.enabled: true`
 {{- end }}
 {{- if and .Values.persistence.storageClass (not .Values.persistence.enabled) }}
 `persistence.storageClass` has no effect without `persistence.enabled: true`
+{{- end }}
+{{- if and (ne .Values.failureDomain "machine") (not (dig "cluster" "replicas" 0 .Values.config)) }}
+`failureDomain` has no effect without `config.cluster.replicas`
 {{- end }}
 {{- $node := .Values.config.node | default dict }}
 {{- $delay := $node.shutdown_delay | default $node.drain_notice | default "5s" | toString }}
@@ -112,6 +122,9 @@ cluster:
   secret: "${file:/run/secrets/tollgate/cluster.secret}"
   durability: os
   data_dir: /var/lib/tollgate
+  {{- if dig "cluster" "replicas" 0 .Values.config }}
+  zone: "${env:TOLLGATE_ZONE}"
+  {{- end }}
   {{- if .Values.tls.peerSecretName }}
   tls: {cert: /run/secrets/peer-tls/tls.crt, key: /run/secrets/peer-tls/tls.key, ca: /run/secrets/peer-tls/ca.crt}
   {{- end }}
@@ -208,6 +221,10 @@ tollgate.yaml: |
 {{- if (index . 0).Values.restartOnChange -}}
 {{- $config := index . 1 -}}
 {{- $settings := pick $config "node" "listeners" "bounds" "cluster" "counter_store" "telemetry" -}}
+{{- if $settings.cluster -}}
+{{- $_ := set $settings "cluster" (omit $settings.cluster "replicas" "zone" "replace_after") -}}
+{{- $_ = set $settings "counter_store" (omit ($settings.counter_store | default dict) "max_counters" "max_size") -}}
+{{- end -}}
 {{- $_ := set $settings "xds" (dig "ratelimit" "xds" false $config) -}}
 {{- $_ := set $annotations "checksum/settings" (toJson $settings | sha256sum) -}}
 {{- end -}}

@@ -164,3 +164,13 @@ edge-tls: {secretName: {{ quote . }}}
 {{ toYaml . }}
 {{- end }}
 {{- end -}}
+
+{{/* The variable that `cluster.zone` refers to. */}}
+{{- define "tollgate.zone" -}}
+- name: TOLLGATE_ZONE
+  {{- if eq .Values.failureDomain "zone" }}
+  valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+  {{- else }}
+  valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+  {{- end }}
+{{- end -}}

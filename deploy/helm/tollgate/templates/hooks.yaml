@@ -104,10 +104,11 @@ spec:
         - name: check
           {{- include "tollgate.container" $ | nindent 10 }}
           args: [check, /etc/tollgate/tollgate.yaml]
-          {{- with $.Values.extraEnv }}
           env:
+            {{- include "tollgate.zone" $ | nindent 12 }}
+            {{- with $.Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
-          {{- end }}
+            {{- end }}
           resources:
             {{- include "tollgate.jobResources" $ | nindent 12 }}
           volumeMounts:

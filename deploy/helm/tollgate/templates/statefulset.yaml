@@ -7,7 +7,8 @@ metadata:
 spec:
   serviceName: {{ include "tollgate.fullname" . }}-peers
   {{- if $isCluster }}
-  # From 3 to 5. Members join and leave by themselves. Do not use an autoscaler.
+  # From 3 to 5, or to 15 with `cluster.replicas`. Members join and leave by themselves. Do not
+  # use an autoscaler.
   {{- end }}
   replicas: {{ if .Values.recoverFrom }}1{{ else }}{{ include "tollgate.replicas" . }}{{ end }}
   # A new cluster forms only when three members are running, so the pods must start in parallel.
@@ -64,6 +65,7 @@ spec:
             {{- if $isCluster }}
             - name: TOLLGATE_NODE
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            {{- include "tollgate.zone" . | nindent 12 }}
             {{- end }}
             - {name: TOLLGATE_ADMIN_SOCKET, value: /run/tollgate/admin.sock}
             {{- with .Values.extraEnv }}

@@ -1,7 +1,7 @@
 //! Divides the store's capacity among the groups, by what they hold.
 //!
-//! A replica may depend only on its own log. So each leader looks at its node's replicas of all
-//! groups, and writes its own group's bounds and its limits' weights to the log. The leaders do not
+//! A replica may depend only on its own log. So each leader looks at its node's replicas and at
+//! the other leaders' reports, and writes its own group's bounds and its limits' weights to the log. The leaders do not
 //! coordinate; any excess is trimmed later.
 
 mod resource;
@@ -17,7 +17,7 @@ use tollgate_core::store::Weights;
 
 use self::resource::{Resource, Spread};
 use super::GatewayParts;
-use super::traits::{GroupHandle, GroupId, GroupSummary, ReadLevel};
+use super::traits::{GroupHandle, GroupId, GroupSummary, ReadCapacity};
 use crate::meta::{LEVEL_OF_RESIZING, LEVEL_OF_WEIGHTS};
 
 /// The bytes of a typical key.
@@ -33,21 +33,25 @@ const CHECK_BYTES_MIN: usize = 2_048;
 
 /// The capacity of the whole store.
 pub(super) struct Capacity {
-    /// A group's equal part.
-    pub(super) part: GroupBounds,
     groups: Vec<Arc<dyn GroupHandle>>,
-    level: ReadLevel,
+    read: ReadCapacity,
 }
 
 impl Capacity {
     pub(super) fn new(parts: &GatewayParts) -> Self {
-        Self { part: parts.bounds, groups: parts.groups.clone(), level: Arc::clone(&parts.level) }
+        Self { groups: parts.groups.clone(), read: Arc::clone(&parts.capacity) }
+    }
+
+    /// A group's equal part.
+    pub(super) fn part(&self) -> GroupBounds {
+        (self.read)().0
     }
 
     /// Bytes of batches after which a leader checks its bounds without waiting for the next tick.
     /// A charge takes over 40 bytes, so they add a few percent to the group's keys at most.
     pub(super) fn check_bytes(&self) -> usize {
-        self.part.keys_max.min(self.part.bytes_max / KEY_BYTES).max(CHECK_BYTES_MIN)
+        let part = self.part();
+        part.keys_max.min(part.bytes_max / KEY_BYTES).max(CHECK_BYTES_MIN)
     }
 
     /// The command that updates a group's bounds, if they are out of date or a trim is due.
@@ -56,7 +60,8 @@ impl Capacity {
         groups.sort_by_key(|group| group.id() != id);
         let summaries: Vec<_> = groups.iter().map(|group| group.summary()).collect();
         let by_limit = || groups.iter().map(|group| group.usage_by_limit()).collect();
-        resize(self.part, (self.level)(), &summaries, by_limit, is_trim_due)
+        let (part, level) = (self.read)();
+        resize(part, level, &summaries, by_limit, is_trim_due)
     }
 }
 

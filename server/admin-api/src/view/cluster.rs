@@ -31,6 +31,9 @@ pub struct ClusterView {
     /// The Raft groups, sorted by number. Group 0 stores the membership, and the others store
     /// counters.
     pub groups: Vec<GroupView>,
+    /// How the replicas are spread. Absent if every member has every group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub layout: Option<LayoutView>,
     /// Statistics of this node's requests to the Raft groups.
     #[serde(rename = "asked")]
     pub gateway: GatewayView,
@@ -44,12 +47,26 @@ pub struct ClusterHealth {
     pub members_up: usize,
     /// The number of links that fail between members that respond to this node.
     pub links_cut: usize,
-    /// How many more members can fail before quorum is lost. A cut link counts as a failure.
+    /// How many more members can fail before some group loses its quorum. A cut link counts as a failure.
     pub failures_tolerated: usize,
     /// The election timeout: `cluster.election_timeout`, or the value derived from the round trips.
     pub election_seconds: f64,
     /// The time that an exact decision at this node spends on the network, in the slowest group.
     pub decision_seconds: f64,
+}
+
+/// The state of a cluster that has `cluster.replicas`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct LayoutView {
+    /// The number of replicas that each counter group should have.
+    pub replicas: u32,
+    /// The number of groups whose replicas are changing now.
+    pub moving: usize,
+    /// The number of further moves until the members are balanced, if all are up.
+    pub moves_left: usize,
+    /// Whether every group has a quorum after the loss of any one zone.
+    pub survives_zone_loss: bool,
 }
 
 /// The response of `POST /v1/cluster`.
@@ -65,7 +82,7 @@ pub struct ClusterChanged {
 }
 
 /// A cluster member.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MemberView {
     /// The member's name.
@@ -82,18 +99,35 @@ pub struct MemberView {
     /// The round trip from this node. Absent for this node and for a member that is down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub round_trip_seconds: Option<f64>,
+    /// The member's zone. Only with `layout`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+    /// Whether the member is removed once its replicas have moved.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub leaving: bool,
 }
 
 /// This node's view of a Raft group.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct GroupView {
     /// The group's number.
     pub group: u32,
     /// The leader's name. Null if there is no leader or this node cannot reach a quorum.
     pub leader: Option<String>,
-    /// This node's Raft state: `leader`, `follower`, `candidate` or `learner`.
+    /// This node's Raft state: `leader`, `follower`, `candidate`, `learner`, or `remote` if it has
+    /// no replica.
     pub state: String,
+    /// The members that vote in the group. Absent from older nodes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replicas: Vec<String>,
+    /// The members that the replicas are moving to. Absent if they are not moving.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub moving_to: Vec<String>,
+    /// How many more of `replicas` can fail before the group loses its quorum. Absent from older
+    /// nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failures_tolerated: Option<usize>,
     /// The current Raft term.
     pub term: u64,
     /// The index of the last entry in this node's log.

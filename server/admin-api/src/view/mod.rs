@@ -33,7 +33,7 @@ pub use self::clients::{
     UsageTotal,
 };
 pub use self::cluster::{
-    ClusterChanged, ClusterHealth, ClusterView, GatewayView, GroupView, MemberView,
+    ClusterChanged, ClusterHealth, ClusterView, GatewayView, GroupView, LayoutView, MemberView,
 };
 pub use self::counters::{CounterRow, Counters, LeaseRow, Reset};
 pub use self::keys::{

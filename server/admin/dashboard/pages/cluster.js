@@ -3,7 +3,7 @@
 import { call } from "../api.js";
 import { confirm } from "../dialog.js";
 import { el } from "../dom.js";
-import { NONE, bytes, duration, number } from "../format.js";
+import { NONE, bytes, duration, number, plural } from "../format.js";
 import { table } from "../table.js";
 import { badge, button, code, eventLog, meter, roleHint } from "../widgets.js";
 
@@ -39,8 +39,13 @@ export default function cluster(context) {
 }
 
 function nodeTable(nodes, isCluster) {
-  const state = ({ error, status }) =>
-    error ? "unreachable" : status.draining ? "draining" : status.ready ? "ready" : "starting";
+  const members = nodes.find((node) => node.cluster)?.cluster.members ?? [];
+  const zones = new Map(members.filter((one) => one.zone).map((one) => [one.name, one.zone]));
+  const state = ({ name, error, status }) => {
+    if (error) return "unreachable";
+    if (members.some((one) => one.name === name && one.leaving)) return "leaving";
+    return status.draining ? "draining" : status.ready ? "ready" : "starting";
+  };
   const ofStatus = (title, cell, kind) => ({
     title,
     kind,
@@ -61,6 +66,7 @@ function nodeTable(nodes, isCluster) {
     columns: [
       { title: "Node", cell: (node) => node.name },
       { title: "State", cell: (node) => badge(state(node)) },
+      zones.size > 0 && { title: "Zone", cell: (node) => zones.get(node.name) ?? NONE },
       ofStatus("Version", (status) => status.version),
       ofStatus("Configuration", (status) => code(status.config.hash.slice(0, 8))),
       ofStatus("Counters", (status) => fill(status.ledger)),
@@ -81,7 +87,7 @@ function groupTable(members, mayTransfer) {
     title: `Node ${node.name}`,
     cell({ group }) {
       const own = node.cluster.groups.find((other) => other.group === group);
-      if (!own) return NONE;
+      if (!own || own.state === "remote") return NONE;
       const lag = Math.max(0, own.committed_index - own.applied_index);
       const canLead = mayTransfer && own.state === "follower";
       return [
@@ -94,18 +100,33 @@ function groupTable(members, mayTransfer) {
       ];
     },
   });
+  const { layout, groups } = members[0].cluster;
+  const replicas = (row) => [
+    row.replicas?.join(", "),
+    row.moving_to && el("small", { class: "line" }, `moving to ${row.moving_to.join(", ")}`),
+  ];
   return table({
     title: "Raft groups",
-    note: "Group 0 stores membership, API keys and other records. The rest store counters.",
+    note:
+      "Group 0 stores membership, API keys and other records. The rest store counters." +
+      (layout ? ` ${progress(layout)}` : ""),
     columns: [
       { title: "Group", cell: (row) => String(row.group) },
       { title: "Counters", cell: (row) => number(row.keys) },
+      { title: "Failures tolerated", cell: (row) => number(row.failures_tolerated) },
+      layout && { title: "Replicas", cell: replicas },
       ...members.map(member),
     ],
-    rows: members[0].cluster.groups,
+    rows: groups,
     key: (row) => row.group,
     empty: "The cluster has not formed yet.",
   });
+}
+
+function progress({ replicas, moving, moves_left }) {
+  const moves = moving + moves_left;
+  const state = moves > 0 ? `Rebalancing: ${plural(moves, "move")} left.` : "They are balanced.";
+  return `Each has ${replicas} replicas. ${state}`;
 }
 
 function transfer(group, to) {

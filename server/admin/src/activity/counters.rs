@@ -3,6 +3,10 @@
 //! Samples only say which counters to look at. Their figures are the ledger's, so a reset shows at
 //! once. A denial keeps a counter on the list for some seconds, whatever it has left.
 
+use std::pin::pin;
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
 use tollgate_admin_api::view::{EntryView, HoldState, NearCounter};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::Key;
@@ -10,7 +14,7 @@ use tollgate_core::limit::Quota;
 use tollgate_core::plan::Label;
 use tollgate_core::time::Wall;
 use tollgate_service::decide::Decider;
-use tollgate_service::ledger::CounterName;
+use tollgate_service::ledger::{CounterName, LedgerView};
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::activity::{Collected, Watched};
 use tollgate_telemetry::time_format;
@@ -19,14 +23,35 @@ use super::query::ActivityQuery;
 use crate::counters::{format_key, label_contains};
 use crate::limits;
 
+/// How long the dashboard waits for counters on other members.
+const READ_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// The ledger with the watched counters; `None` if another member does not send its part in time.
+pub(super) async fn read_watched(decider: &Decider) -> Option<LedgerView<'_>> {
+    let mut keys = Vec::new();
+    decider.activity().read(decider.clock().monotonic(), |collected| {
+        collected.watchlist.retain(|key, _| {
+            keys.push(key);
+            true
+        });
+    });
+    let mut read = pin!(decider.ledger().read_keys(keys));
+    // A node that has all counters needs no timer.
+    match (&mut read).now_or_never() {
+        Some(ledger) => ledger.ok(),
+        None => tokio::time::timeout(READ_TIMEOUT, read).await.ok()?.ok(),
+    }
+}
+
 /// The watched counters that are still near their limit, or were denied in the last seconds. It
 /// stops watching the others.
 pub(super) fn near(
     decider: &Decider,
+    ledger: &LedgerView<'_>,
     collected: &mut Collected,
     query: &ActivityQuery,
 ) -> Vec<NearCounter> {
-    let (active, ledger, now) = (decider.active(), decider.ledger(), decider.now());
+    let (active, now) = (decider.active(), decider.now());
     let (mut rows, monotonic) = (Vec::new(), decider.clock().monotonic());
     // An agent's ledger is always empty.
     let has_buckets = decider.nodes().is_none();

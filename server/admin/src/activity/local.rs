@@ -26,7 +26,11 @@ const EDGE_SILENCE_MAX: Duration = Duration::from_millis(2_500);
 const ROUTES_MAX: usize = 1_000;
 
 /// This node's answer, before [`merge::finish`].
-pub(super) fn activity(node: &LocalNode, query: &ActivityQuery) -> Activity {
+pub(super) async fn activity(node: &LocalNode, query: &ActivityQuery) -> Activity {
+    let ledger = match query.shows(Topic::Counters) {
+        true => counters::read_watched(&node.decider).await,
+        false => None,
+    };
     let (recent, now) = (node.decider.activity(), node.decider.clock().monotonic());
     let mut all = Activity::default();
     let mut row = node_row(node, query);
@@ -44,9 +48,10 @@ pub(super) fn activity(node: &LocalNode, query: &ActivityQuery) -> Activity {
                     all.limits = limits(collected, query, node.decider.active().responses.modes);
                 }
                 Topic::Counters => {
-                    all.counters = counters::near(&node.decider, collected, query);
-                    all.cut
-                        .extend(collected.watchlist.is_incomplete(now).then(|| "counters".into()));
+                    let near = |it| counters::near(&node.decider, it, collected, query);
+                    all.counters = ledger.as_ref().map(near).unwrap_or_default();
+                    let is_cut = ledger.is_none() || collected.watchlist.is_incomplete(now);
+                    all.cut.extend(is_cut.then(|| "counters".into()));
                 }
                 Topic::Decisions => decisions::add_decisions(&mut all, node, collected, query),
                 Topic::Events => all.events = decisions::events(node, collected, query),

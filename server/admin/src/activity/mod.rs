@@ -13,9 +13,12 @@ mod query;
 #[cfg(test)]
 mod tests;
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::FutureExt as _;
+use tokio::runtime::Handle;
 use tollgate_admin_api::view::{Activity, NodeRow};
 use tollgate_raft::node::Inspection;
 
@@ -34,7 +37,11 @@ pub(crate) fn serve_peers(node: &Arc<LocalNode>) {
     cluster.serve_inspections(Arc::new(move |query| {
         let node = node.upgrade().ok_or("the node is shutting down")?;
         let query = ActivityQuery::parse(query).map_err(|error| error.message)?;
-        let json = serde_json::to_vec(&local::activity(&node, &query));
+        let mut activity = pin!(local::activity(&node, &query));
+        // This thread may block, which only a member that lacks some counters needs.
+        let activity =
+            (&mut activity).now_or_never().unwrap_or_else(|| Handle::current().block_on(activity));
+        let json = serde_json::to_vec(&activity);
         json.map(Bytes::from).map_err(|error| error.to_string())
     }));
 }
@@ -51,7 +58,7 @@ async fn add_up(node: &LocalNode, query: &ActivityQuery) -> Activity {
         Some(cluster) => cluster.inspect_peers(query.to_text()).await,
         None => Vec::new(),
     };
-    let mut all = local::activity(node, query);
+    let mut all = local::activity(node, query).await;
     answers.into_iter().for_each(|answer| merge::add(&mut all, decode(answer)));
     all
 }

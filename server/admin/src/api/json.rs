@@ -4,7 +4,7 @@ use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderValue, StatusCode};
 use serde::Serialize;
 use tollgate_admin_api::usage_csv;
-use tollgate_admin_api::view::{Counters, ReservationsReleased, Reset};
+use tollgate_admin_api::view::{CounterRow, Counters, ReservationsReleased, Reset};
 use tollgate_core::escape;
 use tollgate_registry::access::Caller;
 use tollgate_service::http::FullResponse;
@@ -84,15 +84,12 @@ impl Call<'_> {
         let (revocations, blocks, write) = (api.revocations(), api.blocks(), || self.write());
         Ok(match op {
             Op::ListLimits => json(&limits::find(&decider.active(), query)?),
-            Op::FindCounters => json(&api.find_counters(Search::parse(query)?).await),
-            Op::TopCounters => json(&self.top_counters()?),
-            Op::ShowCounter => {
-                let (counters, key) = (api.counters(), parse_counter_key(id)?);
-                json(&counters.show(key).ok_or_else(|| counters.not_found(key, id))?)
-            }
+            Op::FindCounters => json(&api.find_counters(Search::parse(query)?).await?),
+            Op::TopCounters => json(&self.top_counters().await?),
+            Op::ShowCounter => json(&self.show_counter().await?),
             Op::ResetCounter => json(&self.reset_counter().await?),
             Op::Usage => json(&usage::page(api.counters(), query, usage::PAGE_ROWS).await?),
-            Op::ListReservations => json(&reservations::list(decider, query)?),
+            Op::ListReservations => json(&reservations::list(decider, query).await?),
             Op::Release => {
                 let request = parse_body(body, RELEASE)?;
                 json(&reservations::release(decider, write()?, request).await?)
@@ -187,7 +184,15 @@ impl Call<'_> {
         Ok(Write { actor: &self.caller.actor, dry_run })
     }
 
-    fn top_counters(&self) -> ApiResult<Counters> {
+    async fn show_counter(&self) -> ApiResult<CounterRow> {
+        let (counters, key) = (self.api.counters(), parse_counter_key(self.id)?);
+        let Some(row) = counters.show(key).await? else {
+            return Err(counters.not_found(key, self.id).await);
+        };
+        Ok(row)
+    }
+
+    async fn top_counters(&self) -> ApiResult<Counters> {
         let query = Query::parse(self.query, &["by", "n"])?;
         let by = match query.text("by") {
             None | Some("hits") => SortBy::Hits,
@@ -198,7 +203,7 @@ impl Call<'_> {
                 )));
             }
         };
-        Ok(self.api.counters().top(by, query.count("n", TOP_ROWS_DEFAULT, ROWS_MAX)?))
+        Ok(self.api.counters().top(by, query.count("n", TOP_ROWS_DEFAULT, ROWS_MAX)?).await?)
     }
 
     async fn reset_counter(&self) -> ApiResult<Reset> {
@@ -206,8 +211,9 @@ impl Call<'_> {
         let query = Query::parse(self.query, &["dry_run", "release"])?;
         let (dry_run, release) = (query.flag("dry_run")?, query.flag("release")?);
         let write = Write { actor: &self.caller.actor, dry_run };
-        let reset = counters.reset(write, key).await?;
-        let reset = reset.ok_or_else(|| counters.not_found(key, self.id))?;
+        let Some(reset) = counters.reset(write, key).await? else {
+            return Err(counters.not_found(key, self.id).await);
+        };
         let ReservationsReleased { released, more, .. } = match release {
             true => reservations::release_counter(counters.decider, write, self.id).await?,
             false => ReservationsReleased::default(),

@@ -51,7 +51,7 @@ fn activity(fixture: &Fixture, query: &str) -> Activity {
 
 fn over(fixture: &Fixture) -> Vec<CounterRow> {
     let search = Search { over: true, limit: 9, ..Search::default() };
-    fixture.api.find_counters(search).block_on().counters
+    fixture.api.find_counters(search).block_on().unwrap().counters
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn denial_on_other_member_is_listed() {
     hit(&b, "greedy", 3);
     hit(&a, "greedy", 1);
     let search = Search { over: true, limit: 9, ..Search::default() };
-    let page = a.api.find_counters(search).block_on();
+    let page = a.api.find_counters(search).block_on().unwrap();
     assert!(page.counters.len() == 1 && page.counters[0].denied_recently, "{page:?}");
     let warnings = page.warnings.concat();
     assert!(warnings.contains("`c`") && warnings.contains("ECONNREFUSED"), "{page:?}");
@@ -110,7 +110,7 @@ fn cut_lists_say_so() {
     let cut = |bounds| activity(&fixture, &format!("show=top,counters,decisions&{bounds}")).cut;
     assert_eq!(Vec::from_iter(cut("rows=1&keys=1")), ["counters", "decisions", "keys"]);
     assert!(cut("rows=8&keys=2").is_empty());
-    let top = |rows| fixture.api.counters().top(SortBy::Hits, rows);
+    let top = |rows| fixture.api.counters().top(SortBy::Hits, rows).block_on().unwrap();
     assert_eq!([top(1).more, top(2).more], [true, false]);
 }
 

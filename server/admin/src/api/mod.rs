@@ -17,6 +17,7 @@ use tollgate_proto::ratelimit;
 use tollgate_registry::Registry;
 use tollgate_registry::access::AccessControl;
 use tollgate_reload::ConfigStatus;
+use tollgate_service::decide::DecideError;
 use tollgate_service::decide::Decider;
 use tollgate_service::edge_control::AttachedEdges;
 
@@ -143,13 +144,13 @@ impl Api {
 
     /// One page of matching counters. A search with `over` waits for the other members, because
     /// only the member that denied a request knows of it.
-    pub(crate) async fn find_counters(&self, mut search: Search) -> Counters {
+    pub(crate) async fn find_counters(&self, mut search: Search) -> Result<Counters, DecideError> {
         let warn = |domain| warnings::domain(&self.node.decider.active(), domain);
         let mut warnings = Vec::from_iter(search.domain.as_deref().and_then(warn));
         if search.over {
             search.add_denials(&activity::watched_counters(&self.node).await, &mut warnings);
         }
-        Counters { warnings, ..self.counters().find(&search) }
+        Ok(Counters { warnings, ..self.counters().find(&search).await? })
     }
 
     /// Refuses a call that an agent would apply to its empty ledger or its cache: a reset or a

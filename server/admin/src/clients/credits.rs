@@ -66,7 +66,7 @@ impl ClientHandler<'_> {
                  by `client`, `user`, `key` or a claim"
             )));
         };
-        operation.quota = self.owner_quota(&active, &operation);
+        operation.quota = self.owner_quota(&active, &operation).await?;
         // An unlimited tier has no balance, so show the one that the client has without it.
         if let Some(default) = named.quota.filter(|_| operation.quota.is_unlimited()) {
             operation.quota = operation.quota.with_numbers_of(default);
@@ -101,13 +101,18 @@ impl ClientHandler<'_> {
     }
 
     /// The credits that the counter's owner starts with, which a key's tier may set.
-    fn owner_quota(&self, active: &ActiveConfig, operation: &Operation<'_>) -> Quota {
+    async fn owner_quota(
+        &self,
+        active: &ActiveConfig,
+        operation: &Operation<'_>,
+    ) -> Result<Quota, DecideError> {
+        let ledger = self.decider.ledger().read_operations(std::slice::from_ref(operation)).await?;
         let (label, now) = (operation.label.to_text(), self.decider.clock().wall());
         let candidates =
             quotas::candidates(active, self.registry, now, None, [&*label].into_iter()).concat();
-        let last = self.decider.ledger().bucket(operation.key).and_then(|it| it.account()?.limit);
+        let last = ledger.bucket(operation.key).and_then(|it| it.account()?.limit);
         let likeliest = candidates.iter().find(|it| Some(it.limit) == last).or(candidates.first());
-        likeliest.map_or(operation.quota, |quota| operation.quota.with_numbers_of(*quota))
+        Ok(likeliest.map_or(operation.quota, |quota| operation.quota.with_numbers_of(*quota)))
     }
 
     async fn apply_top_up(
@@ -165,9 +170,9 @@ impl ClientHandler<'_> {
         };
         let (ledger, mut updates, mut page) = (self.decider.ledger(), Vec::new(), Vec::new());
         ledger.catch_up().await.map_err(DecideError::from)?;
-        let mut cursor = Some(AccountCursor::default());
+        let (mut accounts, mut cursor) = (ledger.accounts(), Some(AccountCursor::default()));
         while let Some(from) = cursor {
-            cursor = ledger.read_accounts(from, is_wanted, &mut page);
+            cursor = accounts.read(from, is_wanted, &mut page).await.map_err(DecideError::from)?;
             updates.extend(
                 page.drain(..).map(|(key, _)| AccountUpdate { key, action: AccountAction::Delete }),
             );

@@ -109,9 +109,11 @@ impl ClientHandler<'_> {
         let now = self.decider.now().epoch;
         let mut export =
             Export { query, active: &active, now, totals: Vec::new(), cut: BTreeSet::new() };
-        let (mut cursor, mut page) = (Some(query.after), Vec::new());
+        let (mut accounts, mut cursor, mut page) =
+            (ledger.accounts(), Some(query.after), Vec::new());
         while let Some(from) = cursor.filter(|_| export.totals.len() < query.rows) {
-            cursor = ledger.read_accounts(from, |counter| query.is_wanted(counter), &mut page);
+            let read = accounts.read(from, |counter| query.is_wanted(counter), &mut page);
+            cursor = read.await.map_err(DecideError::from)?;
             for (key, counter) in page.drain(..) {
                 export.add(&counter);
                 // On a machine with few cores, a worker may be waiting for this one.

@@ -36,6 +36,7 @@ impl ClusterAdmin for FakeCluster {
             feature_level: 0,
             invited: Vec::new(),
             groups: Vec::new(),
+            layout: None,
             gateway: GatewayView::default(),
         }
     }

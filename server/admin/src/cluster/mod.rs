@@ -24,6 +24,11 @@ pub trait ClusterAdmin: Send + Sync {
     /// This node's current view, optionally with a hash of each group's state.
     fn view(&self, with_hashes: bool) -> ClusterView;
 
+    /// The most counters and bytes of the store, which a reload may change.
+    fn store_bounds(&self) -> Option<(usize, usize)> {
+        None
+    }
+
     /// Updates the cluster's gauges in `/metrics`.
     fn refresh_metrics(&self);
 
@@ -39,7 +44,7 @@ pub trait ClusterAdmin: Send + Sync {
     /// Sends a query about their activity to all other members.
     fn inspect_peers(&self, query: String) -> BoxFuture<'static, Vec<Inspection>>;
 
-    /// Has `answer` answer their queries, on a thread where it delays nothing.
+    /// Has `answer` answer their queries, on a runtime's blocking thread.
     fn serve_inspections(&self, answer: InspectFn);
 }
 
@@ -51,9 +56,10 @@ pub type InspectFn = Arc<dyn Fn(&str) -> Result<Bytes, String> + Send + Sync>;
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ClusterChange"))]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(crate) enum ClusterRequest {
-    /// Allows the node with this name to join as a new member.
+    /// Allows the node with this name to join as a new member, or cancels its removal.
     Add(String),
-    /// Removes the member with this name, or withdraws its invitation.
+    /// Removes the member with this name, or withdraws its invitation. With `cluster.replicas`,
+    /// the member stays in `members` until its replicas have moved.
     Remove(String),
     /// Transfers the leadership of a Raft group to a member.
     Transfer {
@@ -85,7 +91,13 @@ pub(crate) async fn change(
             (ClusterChange::Invite(name.clone()), name, "is invited to join the cluster".to_owned())
         }
         ClusterRequest::Remove(name) => {
-            (ClusterChange::Remove(name.clone()), name, "is removed from the cluster".to_owned())
+            let view = cluster.view(false);
+            let after = match view.layout.is_some() && !view.invited.contains(&name) {
+                true => "is removed from the cluster once its replicas have moved",
+                false => "is removed from the cluster",
+            };
+            let after = format!("{after}{}", lost_replicas(&view, &name).unwrap_or_default());
+            (ClusterChange::Remove(name.clone()), name, after)
         }
         ClusterRequest::Transfer { group, to } => {
             let after = format!("is the leader of Raft group {group}");
@@ -105,6 +117,17 @@ pub(crate) async fn change(
         audit_change(audit::write, write.actor, &resource, &after);
     }
     Ok(ClusterChanged { name: resource, now: after, dry_run: write.dry_run })
+}
+
+/// Advice for a removal that leaves fewer members than replicas. The CLI prints it.
+fn lost_replicas(view: &ClusterView, name: &str) -> Option<String> {
+    let staying = view.members.iter().filter(|it| !it.leaving && it.name != name).count();
+    let replicas = view.layout?.replicas as usize;
+    (staying < replicas).then(|| {
+        format!(
+            ". Each counter then has only {staying} of {replicas} replicas, until you add a member"
+        )
+    })
 }
 
 async fn snapshot(

@@ -23,6 +23,7 @@ use tollgate_core::store::{FULL, Slot};
 use tollgate_registry::Registry;
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
 use tollgate_service::decide::{CallOptions, DecideError, Decider};
+use tollgate_service::ledger::LedgerView;
 use tollgate_telemetry::activity::Collected;
 
 use self::scan::Holders;
@@ -40,6 +41,8 @@ const HOLDERS_MAX: usize = 10;
 /// and is then dropped; after this many scans the page is returned short.
 const SCANS_MAX: usize = 8;
 
+type LabelFilter<'a> = dyn Fn(&str) -> bool + Sync + 'a;
+
 /// Reads and resets counters. The registry has the API keys, which select their quotas.
 #[derive(Clone, Copy)]
 pub(crate) struct CounterHandler<'a> {
@@ -49,19 +52,24 @@ pub(crate) struct CounterHandler<'a> {
 
 impl CounterHandler<'_> {
     /// One page of matching counters, in the order of their keys.
-    pub(crate) fn find(self, search: &Search) -> Counters {
-        self.find_where(search, &|_| true)
+    pub(crate) async fn find(self, search: &Search) -> Result<Counters, DecideError> {
+        self.find_where(search, &|_| true).await
     }
 
     /// The same among the counters whose label `is_wanted` accepts. It runs under a shard's lock.
-    fn find_where(self, search: &Search, is_wanted: &dyn Fn(&str) -> bool) -> Counters {
+    async fn find_where(
+        self,
+        search: &Search,
+        is_wanted: &LabelFilter<'_>,
+    ) -> Result<Counters, DecideError> {
         let mut page = Counters::default();
         let mut after = search.after;
         for _ in 0..SCANS_MAX {
             let needed = search.limit.saturating_sub(page.counters.len());
-            let (found, has_more) = first_keys(self.decider, search, is_wanted, after, needed);
+            let (found, has_more) =
+                first_keys(self.decider, search, is_wanted, after, needed).await?;
             after = found.last().map(|copy| copy.key);
-            let rows = self.rows(search.tier.as_deref(), &found);
+            let rows = self.read_rows(search.tier.as_deref(), &found).await?;
             let rows = rows.into_iter().zip(&found).map(|(row, copy)| CounterRow {
                 denied_recently: search.denied.contains_key(&copy.key),
                 ..row
@@ -72,14 +80,14 @@ impl CounterHandler<'_> {
                 break;
             }
         }
-        page
+        Ok(page)
     }
 
     /// The `count` counters with the most of `by`, the greatest first.
-    pub(crate) fn top(self, by: SortBy, count: usize) -> Counters {
+    pub(crate) async fn top(self, by: SortBy, count: usize) -> Result<Counters, DecideError> {
         let active = self.decider.active();
         let mut best = TopK::new(count);
-        scan::visit(self.decider, None, |slot, holders, now| {
+        scan::visit_all(self.decider, |slot, holders, now| {
             if holders.is_none() && slot.bucket.is_expired(now) {
                 return;
             }
@@ -89,21 +97,26 @@ impl CounterHandler<'_> {
                 SortBy::Fill => holders.map_or(slot.fill, |it| it.fill(slot.bucket, now)).into(),
             };
             best.offer((u64::MAX - measure, slot.key), || Some(SlotCopy::new(slot, holders, now)));
-        });
+        })
+        .await?;
         let (copies, more) = best.finish();
-        Counters { counters: self.rows(None, &copies), more, ..Counters::default() }
+        Ok(Counters { counters: self.read_rows(None, &copies).await?, more, ..Counters::default() })
     }
 
     /// One counter.
-    pub(crate) fn show(self, key: Key) -> Option<CounterRow> {
-        if self.decider.ledger().held(key, self.decider.now()) == 0 {
-            self.decider.ledger().bucket(key)?;
+    pub(crate) async fn show(self, key: Key) -> Result<Option<CounterRow>, DecideError> {
+        Ok(self.show_in(&self.decider.ledger().read_keys([key]).await?, key))
+    }
+
+    fn show_in(self, ledger: &LedgerView<'_>, key: Key) -> Option<CounterRow> {
+        if ledger.held(key, self.decider.now()) == 0 {
+            ledger.bucket(key)?;
         }
         let mut found = None;
-        scan::visit(self.decider, Some(key), |slot, holders, now| {
+        scan::visit(ledger, self.decider.now(), Some(key), |slot, holders, now| {
             found = Some(SlotCopy::new(slot, holders, now));
         });
-        self.rows(None, &[found?]).pop()
+        self.rows(ledger, None, &[found?]).pop()
     }
 
     /// Resets one counter and returns it as it was.
@@ -112,7 +125,8 @@ impl CounterHandler<'_> {
         Write { actor, dry_run }: Write<'_>,
         key: Key,
     ) -> Result<Option<CounterRow>, DecideError> {
-        let row = self.decider.ledger().bucket(key).and_then(|_| self.show(key));
+        let ledger = self.decider.ledger().read_keys([key]).await?;
+        let row = ledger.bucket(key).and_then(|_| self.show_in(&ledger, key));
         let Some(row) = row else { return Ok(None) };
         if dry_run {
             return Ok(Some(row));
@@ -136,9 +150,13 @@ impl CounterHandler<'_> {
     }
 
     /// A reservation charges nothing, so what it holds may be all that there is of a counter.
-    pub(crate) fn not_found(self, key: Key, text: &str) -> ApiError {
-        let limit = self.show(key).and_then(|row| row.limit);
-        let message = match self.decider.ledger().held(key, self.decider.now()) {
+    pub(crate) async fn not_found(self, key: Key, text: &str) -> ApiError {
+        let ledger = match self.decider.ledger().read_keys([key]).await {
+            Ok(ledger) => ledger,
+            Err(error) => return DecideError::from(error).into(),
+        };
+        let limit = self.show_in(&ledger, key).and_then(|row| row.limit);
+        let message = match ledger.held(key, self.decider.now()) {
             0 => format!("counter `{text}` not found; it may have expired or been reset"),
             held if limit.is_some_and(|limit| limit.is_concurrent()) => format!(
                 "counter `{text}` of a concurrency limit has no hits to reset, but {held} in \
@@ -152,19 +170,33 @@ impl CounterHandler<'_> {
         ApiError::new(codes::NO_COUNTER, message)
     }
 
+    async fn read_rows(
+        self,
+        tier: Option<&str>,
+        copies: &[SlotCopy],
+    ) -> Result<Vec<CounterRow>, DecideError> {
+        let keys: Vec<_> = copies.iter().map(|copy| copy.key).collect();
+        Ok(self.rows(&self.decider.ledger().read_keys(keys).await?, tier, copies))
+    }
+
     /// Builds the rows of slot copies, each with its effective quota.
-    fn rows(self, tier: Option<&str>, copies: &[SlotCopy]) -> Vec<CounterRow> {
+    fn rows(
+        self,
+        ledger: &LedgerView<'_>,
+        tier: Option<&str>,
+        copies: &[SlotCopy],
+    ) -> Vec<CounterRow> {
         let (active, now) = (self.decider.active(), self.decider.clock().wall());
         let labels = copies.iter().map(|copy| &*copy.text);
         let numbers = quotas::candidates(&active, self.registry, now, tier, labels);
         let keys: BTreeSet<_> = copies.iter().map(|copy| copy.key).collect();
         let mut leased = BTreeMap::new();
-        self.decider.ledger().visit_leases(self.decider.now(), &mut |leases, _| {
+        ledger.visit_leases(self.decider.now(), &mut |leases, _| {
             let shown = leases.by_key.iter().filter(|(key, _)| keys.contains(key));
             leased.extend(shown.map(|(key, bucket)| (*key, bucket.clone())));
         });
         let row = |(copy, numbers): (&SlotCopy, Vec<_>)| {
-            let (ledger, now) = (self.decider.ledger(), copy.now);
+            let now = copy.now;
             let held = ledger.held(copy.key, now);
             let chosen = copy.holders.and_then(|holders| holders.choose(&numbers));
             let numbers = chosen.map_or(numbers, |quota| vec![quota]);
@@ -188,13 +220,13 @@ impl CounterHandler<'_> {
 }
 
 /// The first `count` candidate slots after `after`, in key order, and whether there are more.
-fn first_keys(
+async fn first_keys(
     decider: &Decider,
     search: &Search,
-    is_wanted: &dyn Fn(&str) -> bool,
+    is_wanted: &LabelFilter<'_>,
     after: Option<Key>,
     count: usize,
-) -> (Vec<SlotCopy>, bool) {
+) -> Result<(Vec<SlotCopy>, bool), DecideError> {
     let (mut best, now) = (TopK::new(count), decider.now());
     let mut unseen = search.denied.clone();
     let mut offer = |slot: &Slot<'_>, holders: Option<Holders>, is_denied: bool, now| {
@@ -212,9 +244,10 @@ fn first_keys(
         };
         best.offer(slot.key, || is_candidate().then(|| SlotCopy::new(slot, holders, now)));
     };
-    scan::visit(decider, None, |slot, holders, now| {
+    scan::visit_all(decider, |slot, holders, now| {
         offer(slot, holders, unseen.remove(&slot.key).is_some(), now);
-    });
+    })
+    .await?;
     // The counter of a short window is freed within seconds of a denial.
     let active = decider.active();
     for (key, label) in unseen {
@@ -222,7 +255,7 @@ fn first_keys(
             offer(&copy.slot(), None, true, now);
         }
     }
-    best.finish()
+    Ok(best.finish())
 }
 
 /// Whether the displayed label contains `part`, without rendering it.

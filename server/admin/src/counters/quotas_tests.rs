@@ -63,7 +63,7 @@ fn charge(fixture: &Fixture, limit: &RouteLimit, client: &str, tier: Option<&str
 
 /// The number and what is left of it, by label.
 fn found(fixture: &Fixture, search: Search) -> Vec<(String, u64, u64)> {
-    let rows = fixture.api.counters().find(&Search { limit: 9, ..search });
+    let rows = fixture.api.counters().find(&Search { limit: 9, ..search }).block_on().unwrap();
     let row =
         |row: CounterRow| (row.label, row.limit.unwrap().limit.unwrap(), row.remaining.unwrap());
     let mut rows: Vec<_> = rows.counters.into_iter().map(row).collect();
@@ -199,6 +199,6 @@ fn running_penalty_delays_the_reset() {
         usage::page(fixture.api.counters(), "client=ann", usage::PAGE_ROWS).block_on().unwrap();
     assert!(usage.limits[0].reset_after_seconds > 8.0, "{usage:?}");
     let search = Search { limit: 1, ..Search::default() };
-    let found = fixture.api.counters().find(&search);
+    let found = fixture.api.counters().find(&search).block_on().unwrap();
     assert!(found.counters[0].reset_after_seconds > Some(8.0), "{found:?}");
 }

@@ -12,7 +12,8 @@ use tollgate_core::limit::Quota;
 use tollgate_core::reservation::ReservationKind;
 use tollgate_core::store::{FULL, Slot};
 use tollgate_core::time::Now;
-use tollgate_service::decide::Decider;
+use tollgate_service::decide::{DecideError, Decider};
+use tollgate_service::ledger::LedgerView;
 
 /// The slots or estimates that are held of one counter.
 #[derive(Clone, Copy)]
@@ -39,15 +40,24 @@ impl Holders {
     }
 }
 
-/// Visits every counter, or `only` one, with its holders and its time.
-pub(super) fn visit(
+/// Visits every counter of the cluster, with its holders and its time.
+pub(super) async fn visit_all(
     decider: &Decider,
+    mut each: impl FnMut(&Slot<'_>, Option<Holders>, Now),
+) -> Result<(), DecideError> {
+    Ok(decider.ledger().scan(|ledger| visit(ledger, decider.now(), None, &mut each)).await?)
+}
+
+/// The same for a part of the ledger, or `only` one counter. `now` is the time of a single node.
+pub(super) fn visit(
+    ledger: &LedgerView<'_>,
+    now: Now,
     only: Option<Key>,
     mut visit: impl FnMut(&Slot<'_>, Option<Holders>, Now),
 ) {
     let is_wanted = |key| only.is_none_or(|only| only == key);
     let mut held = BTreeMap::new();
-    decider.ledger().visit_reservations(|one| {
+    ledger.visit_reservations(|one| {
         let is_request = one.reservation.kind != ReservationKind::Api;
         for (part, hits) in one.holds() {
             if is_wanted(part.key) && (is_request || part.quota.is_concurrent()) {
@@ -60,7 +70,7 @@ pub(super) fn visit(
             }
         }
     });
-    decider.ledger().visit(decider.now(), |slot, now| {
+    ledger.visit(now, |slot, now| {
         if is_wanted(slot.key) {
             visit(slot, held.remove(&slot.key).map(|(holders, ..)| holders), now);
         }

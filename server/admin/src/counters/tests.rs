@@ -53,15 +53,15 @@ fn hit(decider: &Decider, domain: &str, user: &str, hits: u64) {
 
 /// Here nobody has an API key.
 fn find(decider: &Decider, search: &Search) -> Counters {
-    CounterHandler { decider, registry: &Registry::none() }.find(search)
+    CounterHandler { decider, registry: &Registry::none() }.find(search).block_on().unwrap()
 }
 
 fn top(decider: &Decider, by: SortBy, count: usize) -> Counters {
-    CounterHandler { decider, registry: &Registry::none() }.top(by, count)
+    CounterHandler { decider, registry: &Registry::none() }.top(by, count).block_on().unwrap()
 }
 
 fn show(decider: &Decider, key: Key) -> Option<CounterRow> {
-    CounterHandler { decider, registry: &Registry::none() }.show(key)
+    CounterHandler { decider, registry: &Registry::none() }.show(key).block_on().unwrap()
 }
 
 fn reset(decider: &Decider, key: Key) -> Option<CounterRow> {

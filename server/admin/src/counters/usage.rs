@@ -1,7 +1,7 @@
 //! The spent and remaining quota of a client or a user.
 
 use std::borrow::Cow;
-use std::cell::Cell;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tollgate_admin_api::view::{CounterRow, Usage, UsageRow};
@@ -10,7 +10,9 @@ use tollgate_core::descriptor::{Charge, Descriptor, Entry, Request};
 use tollgate_core::key::Key;
 use tollgate_core::limit::{NAMED_DOMAIN, NAMED_KEY};
 use tollgate_core::plan::{LABEL_BYTES_MAX, Label};
-use tollgate_service::decide::{CallOptions, Decider};
+use tollgate_core::time::Now;
+use tollgate_service::decide::{CallOptions, DecideError};
+use tollgate_service::ledger::LedgerView;
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format::seconds;
 
@@ -89,7 +91,7 @@ pub(crate) async fn page(
             if is_single { &mut always } else { &mut if_live }.push(one);
         }
     }
-    let mut usage = live_usage(counters, &if_live, tier, after, rows);
+    let mut usage = live_usage(counters, &if_live, tier, after, rows).await?;
     if after.is_none() {
         usage.limits.splice(0..0, single_usage(counters, &always, &identity, tier).await?);
     }
@@ -138,17 +140,18 @@ async fn single_usage(
             .decider
             .preview(&active, &request, CallOptions { is_route: true, ..CallOptions::default() })
             .await?;
+        let ledger = counters.decider.ledger().read_operations(&previewed.plan.operations).await;
+        let ledger = ledger.map_err(DecideError::from)?;
         // An unlimited limit has no operation.
         for (operation, found) in previewed.plan.operations.iter().zip(&previewed.current) {
-            let quota =
-                with_credits(operation.quota, || counters.decider.ledger().bucket(operation.key));
+            let quota = with_credits(operation.quota, || ledger.bucket(operation.key));
             let is_shadow = operation.limit.is_some_and(|it| it.shadow);
             // A live counter may reveal another quota: that of a JWT's tier, or of an older key.
-            let live = tier.is_none().then(|| counters.show(operation.key));
+            let live = tier.is_none().then(|| counters.show_in(&ledger, operation.key));
             let live = live.flatten().and_then(|row| selection.row(&row));
             let live =
                 live.filter(|row| (row.number, row.burst) != (quota.limit, Some(quota.burst())));
-            let held = held(counters.decider, operation.key);
+            let held = held(&ledger, operation.key, counters.decider.now());
             let Reading { hits, reset_after_seconds, state } =
                 Reading::new(&active, operation.limit, &quota, found, held);
             let window_nanos = if state.concurrent { 0 } else { quota.window.nanos() };
@@ -175,8 +178,7 @@ async fn single_usage(
 }
 
 /// Hits of a counter that reservations and leases hold.
-fn held(decider: &Decider, key: Key) -> u64 {
-    let (ledger, now) = (decider.ledger(), decider.now());
+fn held(ledger: &LedgerView<'_>, key: Key, now: Now) -> u64 {
     let mut held = ledger.held(key, now);
     ledger.visit_leases(now, &mut |leases, now| {
         held += leases.by_key.get(&key).map_or(0, |bucket| bucket.held(now));
@@ -185,40 +187,40 @@ fn held(decider: &Decider, key: Key) -> u64 {
 }
 
 /// One page of the selected counters that exist; as if in this tier, if one is named.
-fn live_usage(
+async fn live_usage(
     counters: CounterHandler<'_>,
     selections: &[Selection<'_>],
     tier: Option<&str>,
     after: Option<Key>,
     rows: usize,
-) -> Usage {
+) -> Result<Usage, DecideError> {
     let mut usage = Usage { is_cut: Some(false), ..Usage::default() };
     if selections.is_empty() {
-        return usage;
+        return Ok(usage);
     }
-    let has_truncated = Cell::new(false);
+    let has_truncated = AtomicBool::new(false);
     let is_wanted = |label: &str| {
         let Some((_, entries)) = Label::parse(label) else {
             let start = |one: &Selection<'_>| format!("{NAMED_KEY}={} ", one.limit.name);
             let is_selected = |one| label_contains(label, &start(one));
-            has_truncated.set(has_truncated.get() || selections.iter().any(is_selected));
+            has_truncated.fetch_or(selections.iter().any(is_selected), Ordering::Relaxed);
             return false;
         };
         selections.iter().any(|one| one.matches(&entries))
     };
     let (domain, tier) = (Some(NAMED_DOMAIN.to_owned()), tier.map(str::to_owned));
     let search = Search { domain, after, limit: rows, tier, ..Search::default() };
-    let page = counters.find_where(&search, &is_wanted);
+    let page = counters.find_where(&search, &is_wanted).await?;
     for selection in selections {
         usage.limits.extend(page.counters.iter().filter_map(|row| selection.row(row)));
     }
-    usage.warnings.extend(has_truncated.get().then(|| {
+    usage.warnings.extend(has_truncated.into_inner().then(|| {
         format!(
             "counters whose labels exceed {LABEL_BYTES_MAX} bytes are not listed; `tollgate \
                  counters find --domain {NAMED_DOMAIN}` shows them"
         )
     }));
-    Usage { is_cut: Some(page.next.is_some()), next: page.next, ..usage }
+    Ok(Usage { is_cut: Some(page.next.is_some()), next: page.next, ..usage })
 }
 
 impl<'a> Selection<'a> {

@@ -11,6 +11,7 @@ use tollgate_core::plan::{Item, Operation};
 use tollgate_proto::json;
 use tollgate_proto::ratelimit::{self, RequestBounds};
 use tollgate_service::decide::{CallOptions, DecideError, Decider};
+use tollgate_service::ledger::LedgerView;
 use tollgate_telemetry::time_format;
 
 use crate::counters::format_key;
@@ -39,6 +40,8 @@ pub(crate) async fn explain(
     let options = CallOptions { may_overdraw: true, ..CallOptions::default() };
     let previewed = decider.preview(&active, &request, options).await?;
     let plan = &previewed.plan;
+    let ledger =
+        decider.ledger().read_operations(&plan.operations).await.map_err(DecideError::from)?;
     let items = plan.items.iter().zip(&previewed.decision.statuses);
     let explained = descriptors.iter().zip(items).map(|(descriptor, (item, status))| {
         let range = match item {
@@ -53,7 +56,7 @@ pub(crate) async fn explain(
             counters: operations
                 .iter()
                 .zip(found)
-                .map(|(o, f)| counter(decider, plan.domain, o, f))
+                .map(|(o, f)| counter(decider, &ledger, plan.domain, o, f))
                 .collect(),
             ..explain_descriptor(descriptor, item, status, trace)
         }
@@ -153,13 +156,14 @@ fn step(node: &Node, entry: Entry<'_>) -> Step {
 
 fn counter(
     decider: &Decider,
+    ledger: &LedgerView<'_>,
     domain: Option<&Domain>,
     operation: &Operation<'_>,
     found: &Outcome,
 ) -> ExplainedCounter {
     let domain = domain.map_or("", |domain| domain.name());
-    let held = decider.ledger().held(operation.key, decider.now());
-    let quota = limits::with_credits(operation.quota, || decider.ledger().bucket(operation.key));
+    let held = ledger.held(operation.key, decider.now());
+    let quota = limits::with_credits(operation.quota, || ledger.bucket(operation.key));
     let Reading { hits, reset_after_seconds, state } =
         Reading::new(&decider.active(), operation.limit, &quota, found, held);
     ExplainedCounter {

@@ -18,7 +18,8 @@ use tollgate_edge::{BodyValues, Route};
 use tollgate_service::authorize::{
     LimitPreview, LimitReport, MAY_WAIT_KEY, PreviewedCounter, preview_limits,
 };
-use tollgate_service::decide::Decider;
+use tollgate_service::decide::{DecideError, Decider};
+use tollgate_service::ledger::LedgerView;
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format;
 
@@ -91,7 +92,9 @@ pub(crate) async fn explain(decider: &Decider, body: &[u8]) -> ApiResult<Explain
         omissions,
         ..explain_verdict(&auth, &verdict, providers)
     };
-    Ok(apply_limits(decider, explained, limits))
+    let keys: Vec<_> = limits.counters.iter().map(|counter| counter.key).collect();
+    let ledger = decider.ledger().read_keys(keys).await.map_err(DecideError::from)?;
+    Ok(apply_limits(decider, &ledger, explained, limits))
 }
 
 /// Notes on an identity that the operator describes.
@@ -145,10 +148,11 @@ fn parse_client_ip(text: &str) -> ApiResult<IpAddr> {
 /// Adds the counters, and replaces the verdict if limits deny the request.
 fn apply_limits(
     decider: &Decider,
+    ledger: &LedgerView<'_>,
     explained: ExplainedRequest,
     limits: LimitPreview,
 ) -> ExplainedRequest {
-    let counter = |counter| met_counter(decider, counter, &limits.reports);
+    let counter = |counter| met_counter(decider, ledger, counter, &limits.reports);
     let counters = limits.counters.into_iter().map(counter).collect();
     let explained = ExplainedRequest {
         counters,
@@ -171,13 +175,14 @@ fn apply_limits(
 
 fn met_counter(
     decider: &Decider,
+    ledger: &LedgerView<'_>,
     counter: PreviewedCounter,
     reports: &[LimitReport],
 ) -> MetCounter {
     let PreviewedCounter { limit: name, key, quota, found, remaining, is_over, is_shadow } =
         counter;
-    let (active, held) = (decider.active(), decider.ledger().held(key, decider.now()));
-    let quota = with_credits(quota, || decider.ledger().bucket(key));
+    let (active, held) = (decider.active(), ledger.held(key, decider.now()));
+    let quota = with_credits(quota, || ledger.bucket(key));
     let named = active.limits.limits().filter(|(domain, _)| **domain.name() == *NAMED_DOMAIN);
     let limit = named.map(|(_, limit)| limit).find(|it| it.name.as_deref() == Some(&*name));
     let Reading { hits, reset_after_seconds, state } =

@@ -27,10 +27,10 @@ pub(super) async fn list(
     let limit = count(page_size, ROWS_DEFAULT, "page_size")?;
     let (domain, contains) = (non_empty(domain), non_empty(contains));
     let search = Search { domain, contains, over, after, limit, ..Search::default() };
-    Ok(page(api.find_counters(search).await))
+    Ok(page(api.find_counters(search).await?))
 }
 
-pub(super) fn top(api: &Api, message: TopCountersRequest) -> RpcResult<ListCountersResponse> {
+pub(super) async fn top(api: &Api, message: TopCountersRequest) -> RpcResult<ListCountersResponse> {
     use top_counters_request::By as WireBy;
     let by = match WireBy::try_from(message.by) {
         Ok(WireBy::Unspecified | WireBy::Hits) => SortBy::Hits,
@@ -38,11 +38,11 @@ pub(super) fn top(api: &Api, message: TopCountersRequest) -> RpcResult<ListCount
         Err(_) => return Err(FieldErrorKind::UnknownOrder(message.by).at("by").into()),
     };
     let count = count(message.count, TOP_ROWS_DEFAULT, "count")?;
-    Ok(page(api.counters().top(by, count)))
+    Ok(page(api.counters().top(by, count).await?))
 }
 
-pub(super) fn show(api: &Api, message: GetCounterRequest) -> RpcResult<Counter> {
-    let row = api.counters().show(key(&message.key, "key")?);
+pub(super) async fn show(api: &Api, message: GetCounterRequest) -> RpcResult<Counter> {
+    let row = api.counters().show(key(&message.key, "key")?).await?;
     row.map(counter).ok_or(DecisionApiError::NoCounter(message.key))
 }
 

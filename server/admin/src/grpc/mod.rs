@@ -47,11 +47,11 @@ impl Admin for GrpcService {
         &self,
         request: Request<TopCountersRequest>,
     ) -> Reply<ListCountersResponse> {
-        handle(async { counters::top(&self.0, request.into_inner()) }).await
+        handle(counters::top(&self.0, request.into_inner())).await
     }
 
     async fn get_counter(&self, request: Request<GetCounterRequest>) -> Reply<Counter> {
-        handle(async { counters::show(&self.0, request.into_inner()) }).await
+        handle(counters::show(&self.0, request.into_inner())).await
     }
 
     async fn reset_counter(&self, request: Request<ResetCounterRequest>) -> Reply<Counter> {
@@ -62,7 +62,7 @@ impl Admin for GrpcService {
         &self,
         request: Request<ListReservationsRequest>,
     ) -> Reply<ListReservationsResponse> {
-        handle(async { reservations::list(&self.0, request.into_inner()) }).await
+        handle(reservations::list(&self.0, request.into_inner())).await
     }
 
     async fn release_reservations(

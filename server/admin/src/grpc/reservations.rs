@@ -14,7 +14,7 @@ use crate::api::Api;
 use crate::request::{ROWS_DEFAULT, Write, non_empty};
 use crate::reservations::{self, ReleaseRequest, Search};
 
-pub(super) fn list(
+pub(super) async fn list(
     api: &Api,
     message: ListReservationsRequest,
 ) -> RpcResult<ListReservationsResponse> {
@@ -22,7 +22,8 @@ pub(super) fn list(
     let after = non_empty(message.page_token.as_str()).map(reservations::parse_id).transpose()?;
     let filter = request(message.filter, Vec::new());
     let search = Search { after, limit: count, ..filter.search()? };
-    let Reservations { reservations, next } = reservations::find(&api.node.decider, &search);
+    let Reservations { reservations, next } =
+        reservations::find(&api.node.decider, &search).await?;
     Ok(ListReservationsResponse {
         reservations: reservations.into_iter().map(reservation).collect(),
         next_page_token: next.unwrap_or_default(),

@@ -1,7 +1,7 @@
 //! Lists and releases open reservations.
 //!
-//! A search keeps a bounded number of IDs, and copies only what it shows. In a cluster it sees what
-//! this node knows of all groups; a release goes to the groups that the reservation's ID names.
+//! A search keeps a bounded number of IDs, and copies only what it shows. In a cluster it reads
+//! all groups; a release goes to the groups that the reservation's ID names.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -12,11 +12,12 @@ use serde::Deserialize;
 use tollgate_admin_api::view::{HoldRow, ReservationRow, Reservations, ReservationsReleased};
 use tollgate_core::key::{Key, ReservationId};
 use tollgate_core::plan::Label;
+use tollgate_core::replica::Selection;
 use tollgate_core::reservation::{Reservation, ReservationKind};
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent};
 use tollgate_service::decide::{CallOptions, DecideError, Decider, Origin, SettleError};
-use tollgate_service::ledger::OpenReservation;
+use tollgate_service::ledger::{LedgerView, OpenReservation};
 use tollgate_telemetry::time_format;
 
 use crate::codes;
@@ -83,9 +84,10 @@ impl Search {
 }
 
 /// One page of matching reservations, by ID.
-pub(crate) fn find(decider: &Decider, search: &Search) -> Reservations {
+pub(crate) async fn find(decider: &Decider, search: &Search) -> Result<Reservations, DecideError> {
+    let ledger = decider.ledger().read(Selection::Reservations).await?;
     let mut first = TopK::new(search.limit);
-    decider.ledger().visit_reservations(|one| {
+    ledger.visit_reservations(|one| {
         let id = listed_id(decider, one.reservation);
         if search.after.is_none_or(|after| id > after) {
             first.offer(id, || search.matches(decider, one).then_some(id));
@@ -93,7 +95,7 @@ pub(crate) fn find(decider: &Decider, search: &Search) -> Reservations {
     });
     let (ids, has_more) = first.finish();
     let next = ids.last().filter(|_| has_more).map(ToString::to_string);
-    Reservations { reservations: rows(decider, &ids.into_iter().collect()), next }
+    Ok(Reservations { reservations: rows(decider, &ledger, &ids.into_iter().collect()), next })
 }
 
 /// The ID that operators see. That of an admission is the permission to settle it, so it gets an
@@ -116,7 +118,7 @@ async fn release_rows(
 ) -> Result<Vec<ReservationRow>, DecideError> {
     let listed = rows.iter().filter_map(|row| row.id.parse().ok());
     let mut ids: BTreeMap<ReservationId, _> = listed.map(|id| (id, id)).collect();
-    decider.ledger().visit_reservations(|one| {
+    decider.ledger().read(Selection::Reservations).await?.visit_reservations(|one| {
         ids.entry(listed_id(decider, one.reservation)).and_modify(|id| *id = one.reservation.id);
     });
     let mut released = Vec::with_capacity(rows.len());
@@ -156,7 +158,7 @@ async fn release_one(
 }
 
 /// A page of open reservations.
-pub(crate) fn list(decider: &Decider, query: &str) -> ApiResult<Reservations> {
+pub(crate) async fn list(decider: &Decider, query: &str) -> ApiResult<Reservations> {
     let allowed = ["contains", "key", "address", "lasts_seconds", "limit", "after"];
     let query = Query::parse(query, &allowed)?;
     let search = Search {
@@ -168,7 +170,7 @@ pub(crate) fn list(decider: &Decider, query: &str) -> ApiResult<Reservations> {
         after: query.text("after").map(parse_id).transpose()?,
         limit: query.page_size()?,
     };
-    Ok(find(decider, &search))
+    Ok(find(decider, &search).await?)
 }
 
 /// Releases reservations, or previews that.
@@ -178,14 +180,16 @@ pub(crate) async fn release(
     request: ReleaseRequest,
 ) -> ApiResult<ReservationsReleased> {
     let found = match (&request.ids[..], request.has_filter()) {
-        ([], true) => find(decider, &request.search()?),
+        ([], true) => find(decider, &request.search()?).await?,
         // An empty filter must not release everything.
         ([], false) => {
             let message = "no reservations selected: set `ids`, `contains`, `key`, `address` or \
                 `lasts_seconds`";
             return Err(ApiError::bad_request(message));
         }
-        (ids, false) => Reservations { reservations: open_reservations(decider, ids)?, next: None },
+        (ids, false) => {
+            Reservations { reservations: open_reservations(decider, ids).await?, next: None }
+        }
         (_, true) => {
             let message = "`ids` cannot be combined with `contains`, `key`, `address` or \
                 `lasts_seconds`";
@@ -221,13 +225,14 @@ pub(crate) async fn release_counter(
 }
 
 /// All that are named; nothing is released if one of them is not open.
-fn open_reservations(decider: &Decider, ids: &[String]) -> ApiResult<Vec<ReservationRow>> {
+async fn open_reservations(decider: &Decider, ids: &[String]) -> ApiResult<Vec<ReservationRow>> {
     if ids.len() > ROWS_MAX {
         let message = format!("`ids` must have at most {ROWS_MAX} entries, found {}", ids.len());
         return Err(ApiError::bad_request(message));
     }
     let ids = ids.iter().map(|text| parse_id(text)).collect::<Result<BTreeSet<_>, _>>()?;
-    let rows = rows(decider, &ids);
+    let ledger = decider.ledger().read(Selection::Reservations).await.map_err(DecideError::from)?;
+    let rows = rows(decider, &ledger, &ids);
     let open: BTreeSet<_> = rows.iter().map(|row| row.id.as_str()).collect();
     if let Some(missing) = ids.iter().find(|id| !open.contains(&*id.to_string())) {
         let message = format!(
@@ -286,9 +291,13 @@ fn parse_origin(text: &str) -> ApiResult<Origin> {
 }
 
 /// The rows of those that are open, with the holds of all groups merged.
-fn rows(decider: &Decider, ids: &BTreeSet<ReservationId>) -> Vec<ReservationRow> {
+fn rows(
+    decider: &Decider,
+    ledger: &LedgerView<'_>,
+    ids: &BTreeSet<ReservationId>,
+) -> Vec<ReservationRow> {
     let mut rows: BTreeMap<ReservationId, ReservationRow> = BTreeMap::new();
-    decider.ledger().visit_reservations(|one| {
+    ledger.visit_reservations(|one| {
         let (reservation, now) = (one.reservation, one.now);
         let id = listed_id(decider, reservation);
         if !ids.contains(&id) {

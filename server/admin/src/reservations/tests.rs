@@ -57,6 +57,10 @@ fn passes(decider: &Decider, user: &str) -> bool {
     })
 }
 
+fn find(decider: &Decider, search: &Search) -> Reservations {
+    super::find(decider, search).block_on().unwrap()
+}
+
 fn all() -> Search {
     Search { limit: ROWS_MAX, ..Search::default() }
 }

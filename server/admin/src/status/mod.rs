@@ -52,6 +52,8 @@ impl LocalNode {
         let uptime = self.decider.clock().monotonic().since(self.started);
         let mismatches = &self.decider.statistics().route_mismatches;
         let mismatches = mismatches.recent(self.decider.clock().wall());
+        let bounds = self.cluster.as_ref().and_then(|cluster| cluster.store_bounds());
+        let (keys_max, bytes_max) = bounds.unwrap_or((self.ledger.keys_max, self.ledger.bytes_max));
         Status {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             pid: std::process::id(),
@@ -88,9 +90,9 @@ impl LocalNode {
             nodes: nodes::views(&self.decider),
             ledger: LedgerView {
                 keys: totals.keys,
-                keys_max: self.ledger.keys_max,
+                keys_max,
                 bytes: totals.bytes,
-                bytes_max: self.ledger.bytes_max,
+                bytes_max,
                 expired: totals.stats.expired,
                 evicted: totals.stats.evicted_live,
                 evicted_over_limit: totals.stats.evicted_over_limit,

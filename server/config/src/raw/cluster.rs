@@ -12,6 +12,8 @@ use super::{Range, range};
 use crate::quantity::HumanDuration;
 
 pub(crate) const GROUPS: Range = range(1, GROUPS_MAX as u64);
+/// Odd for a clear majority, and no more than a decision needs.
+pub(crate) const REPLICAS: [usize; 2] = [3, 5];
 pub(crate) const FEATURE_LEVEL: Range = range(0, LEVEL_MAX as u64);
 /// Bytes of the peers' secret.
 pub(crate) const SECRET_BYTES: Range = range(SECRET_BYTES_MIN as u64, SECRET_BYTES_MAX as u64);
@@ -29,7 +31,7 @@ pub(crate) const REMOVE_AFTER: RangeInclusive<Duration> =
 pub(crate) struct RawCluster {
     /// This node's member name. `--node` and `TOLLGATE_NODE` override it. Default: none.
     pub(crate) node: String,
-    /// Cluster members, by name. Default: none. Range: 3 or 5 entries.
+    /// Cluster members, by name. Default: none. Range: 3 or 5 entries; with `replicas`, 3 to 15.
     ///
     /// A name has 1 to 64 characters from `a`-`z`, `0`-`9`, `_`, `-` and `.`.
     pub(crate) members: BTreeMap<String, RawMember>,
@@ -56,10 +58,30 @@ pub(crate) struct RawCluster {
     ///
     /// If the member's `address` has a host name, the default is `[::]` with that port.
     pub(crate) listen: String,
-    /// Number of Raft groups that share the counters, each with its own leader. Fixed when the
-    /// cluster bootstraps. Default: 3. Range: 1 to 8.
-    #[cfg_attr(test, schemars(range(min = GROUPS.min, max = GROUPS.max)))]
-    pub(crate) groups: u64,
+    /// Number of Raft groups that share the counters, each with its own leader. Default: 3, or 6
+    /// with `replicas`. Range: 1 to 32.
+    ///
+    /// It takes effect when the cluster bootstraps, or restores a snapshot. See
+    /// `docs/scaling.md#add-groups`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "u64", range(min = GROUPS.min, max = GROUPS.max)))]
+    pub(crate) groups: Option<u64>,
+    /// Number of members that store each counter: 3 or 5. Default: all members.
+    ///
+    /// A reload applies it once all members have the same value. Removing the key keeps the last
+    /// value. See `docs/scaling.md`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "u64", extend("enum" = REPLICAS)))]
+    pub(crate) replicas: Option<u64>,
+    /// This node's failure domain, unless its entry in `members` has one. Needs `replicas`. Default:
+    /// none.
+    ///
+    /// The replicas of a counter are spread over as many zones as possible. A zone has 1 to 64
+    /// letters, digits, `-`, `_` and `.`. `${env:NAME}` and `${file:PATH}` read it from there.
+    pub(crate) zone: String,
+    /// How long a member may be unreachable before its replicas are rebuilt on other members. Needs
+    /// `replicas`. Default: 1m. Range: 1s to 1d.
+    pub(crate) replace_after: HumanDuration,
     /// Where counters are stored: `memory`, `os` or `disk`. The last two need `data_dir`. Default:
     /// `memory`.
     ///
@@ -71,12 +93,14 @@ pub(crate) struct RawCluster {
     /// See `docs/cluster.md#durability`.
     pub(crate) data_dir: String,
     /// Highest feature level that this node accepts. 0 accepts all levels that it supports.
-    /// Default: 0. Range: 0 to 11.
+    /// Default: 0. Range: 0 to 12.
     ///
     /// See `docs/operations.md#upgrade`.
     #[cfg_attr(test, schemars(range(min = FEATURE_LEVEL.min, max = FEATURE_LEVEL.max)))]
     pub(crate) max_feature_level: u64,
     /// Interval between a leader's heartbeats. Default: 30ms. Range: 10ms to 5s.
+    ///
+    /// An idle member sends only every third heartbeat.
     pub(crate) heartbeat_interval: HumanDuration,
     /// Election timeout. Followers elect a new leader after three to four times this long without a
     /// heartbeat. Default: 100ms plus two round trips to the farthest member. Range: 50ms to 60s.
@@ -101,7 +125,10 @@ impl Default for RawCluster {
             secret: String::new(),
             tls: RawClusterTls::default(),
             listen: String::new(),
-            groups: 3,
+            groups: None,
+            replicas: None,
+            zone: String::new(),
+            replace_after: HumanDuration(Duration::from_secs(60)),
             max_feature_level: 0,
             durability: RawDurability::Memory,
             data_dir: String::new(),
@@ -168,6 +195,9 @@ pub(crate) struct RawClusterTls {
 pub(crate) struct RawMember {
     /// Address at which peers reach this member, as `HOST:PORT`. Required.
     pub(crate) address: String,
+    /// This member's failure domain. Default: `cluster.zone`.
+    #[serde(default)]
+    pub(crate) zone: String,
     /// Listener addresses of this member, for members that share a machine.
     #[serde(default)]
     pub(crate) listeners: RawMemberListeners,

@@ -48,7 +48,7 @@ pub(super) use self::authorization::{
     RawRevocation, RawRevokedKey, RawRouteMismatch, STALENESS_MAX, WRONG_KEYS_WINDOW,
 };
 pub(super) use self::cluster::{
-    ELECTION, FEATURE_LEVEL, GROUPS, HEARTBEAT, REMOVE_AFTER, RawAutoJoin, RawCluster,
+    ELECTION, FEATURE_LEVEL, GROUPS, HEARTBEAT, REMOVE_AFTER, REPLICAS, RawAutoJoin, RawCluster,
     RawClusterTls, RawDurability, RawMember, SECRET_BYTES,
 };
 pub(super) use self::compose::{
@@ -168,12 +168,13 @@ pub(super) struct RawConfig {
     /// a file. An agent needs the same limits, providers, routes and peppers as the nodes. Changes
     /// in this section need a restart.
     pub(super) agent: RawAgent,
-    /// Capacity of the counter store.
+    /// Capacity of the counter store. In a cluster, of all members together, counting each counter
+    /// once.
     ///
     /// See `docs/limits.md#a-full-counter-store`.
     ///
-    /// Changes in this section need a restart. A cluster keeps the capacity that it was
-    /// bootstrapped with.
+    /// Changes in this section need a restart, except those of `max_counters` and `max_size` in a
+    /// cluster. A cluster adopts new values once all members have the same.
     pub(super) counter_store: RawLedger,
     /// Rate-limit files in the format of envoyproxy/ratelimit, or directories of them, relative to
     /// this file. Default: none. Range: at most 10000 entries.
@@ -264,6 +265,8 @@ impl RawConfig {
 #[serde(default, deny_unknown_fields)]
 pub(super) struct RawNode {
     /// Number of threads that serve requests. 0 starts one per core. Default: 0. Range: 0 to 1024.
+    ///
+    /// A cluster member starts as many again for its Raft groups, at most one per group.
     #[cfg_attr(test, schemars(range(min = WORKERS.min, max = WORKERS.max)))]
     pub(super) workers: u64,
     /// Time for which the node keeps serving after SIGTERM while its health checks fail, so that
@@ -353,8 +356,7 @@ pub(super) struct RawLedger {
     /// Maximum number of calendar, credit and metered counters, which are never evicted. Further ones
     /// are rejected. Default: 1000000. Range: 1 to 100000000.
     ///
-    /// They count against neither `max_counters` nor `max_size`. Unlike those, a cluster takes a new
-    /// value when its members restart.
+    /// They count against neither `max_counters` nor `max_size`.
     #[cfg_attr(test, schemars(range(min = DURABLE_KEYS.min, max = DURABLE_KEYS.max)))]
     pub(super) max_durable_counters: u64,
     /// Maximum number of open reservations, at an average of four limits each. Further ones are

@@ -115,6 +115,8 @@ fn example_lists_every_property_with_default() {
             ".webhooks.*.",
             ".limits.*.week_start",
             ".cluster.election",
+            ".cluster.groups",
+            ".cluster.replicas",
             ".agent.tls",
             ".route_defaults.cors.",
             ".route_defaults.error_format.",

@@ -6,20 +6,17 @@ use std::path::Path;
 
 use tollgate_listen::tls::{ClientAuth, ClientCertPolicy, KeyPairFiles, Protocol, Tls};
 use tollgate_raft::durable::Durability;
-use tollgate_raft::meta::NAME_BYTES_MAX;
+use tollgate_raft::meta::{MEMBERS_MAX, NAME_BYTES_MAX, is_valid_name};
 use tollgate_raft::node::{DataOptions, HEARTBEATS_MIN, Timers};
 
 use super::listeners::key_of;
 use super::{Field, secret};
 use crate::cluster::{
-    AutoJoin, Cluster, Member, MemberListeners, PeerSecret, is_host_port, is_member_name,
+    AutoJoin, Cluster, Layout, Member, MemberListeners, PeerSecret, is_host_port, is_member_name,
 };
 use crate::quantity::HumanDuration;
 use crate::raw;
 use crate::report::excerpt;
-
-/// Allowed cluster sizes: odd for a clear majority, and no larger than a decision needs.
-const CLUSTER_SIZES: [usize; 2] = [3, 5];
 
 pub(super) fn validate(
     root: &Field<'_>,
@@ -27,12 +24,13 @@ pub(super) fn validate(
     base_dir: &Path,
 ) -> Option<Cluster> {
     let section = root.key("cluster");
-    let groups = section.key("groups").integer(raw.groups, raw::GROUPS);
+    let groups = raw.groups.map(|groups| section.key("groups").integer(groups, raw::GROUPS) as u32);
+    let layout = layout(&section, raw, base_dir);
     let level = &section.key("max_feature_level");
     level.integer(raw.max_feature_level, raw::FEATURE_LEVEL);
     let timers = timers(&section, raw);
     let preferred_leaders = preferred_leaders(&section, raw);
-    let members = members(&section.key("members"), &raw.members);
+    let members = members(&section.key("members"), &raw.members, raw.replicas.is_some());
     let auto_join = auto_join(&section.key("auto_join"), &raw.auto_join);
     let listen = ip_address(&section.key("listen"), &raw.listen);
     let tls = cluster_tls(&section.key("tls"), &raw.tls, base_dir);
@@ -50,7 +48,6 @@ pub(super) fn validate(
     }
     let secret = peer_secret(&section.key("secret"), &raw.secret, base_dir)?;
     let node = (!raw.node.is_empty()).then(|| raw.node.clone());
-    let groups = u32::try_from(groups).unwrap_or(1);
     let data = data_options(&section, raw, base_dir);
     Some(Cluster {
         node,
@@ -60,11 +57,65 @@ pub(super) fn validate(
         tls,
         listen,
         groups,
+        layout,
         data,
         feature_level_max: level_max(raw),
         timers,
         preferred_leaders,
     })
+}
+
+fn layout(section: &Field<'_>, raw: &raw::RawCluster, base_dir: &Path) -> Layout {
+    let field = section.key("replicas");
+    match raw.replicas.map(|replicas| replicas as usize) {
+        Some(found) if !raw::REPLICAS.contains(&found) => {
+            field.error(format!("`replicas` must be 3 or 5, found {found}"));
+        }
+        Some(_) if raw.members.is_empty() && !section.key("members").is_reported() => {
+            field.requires("cluster.members");
+        }
+        Some(found) if (1..found).contains(&raw.members.len()) => field.warn(
+            format!("`replicas` is {found}, but `members` lists only {}", raw.members.len()),
+            "list more members, or the cluster survives fewer failures than its replicas would",
+        ),
+        _ => {}
+    }
+    let is_set = raw.replicas.is_some() || field.is_reported();
+    let check_zone = |field: &Field<'_>, zone: &String| match zone.is_empty() {
+        false if !is_set => field.requires("cluster.replicas"),
+        false if !is_valid_name(zone) => field.reject(
+            format!("invalid zone `{}`", excerpt(zone)),
+            format!("use 1 to {NAME_BYTES_MAX} letters, digits, `.`, `_` and `-`"),
+        ),
+        _ => {}
+    };
+    let zone = own_zone(&section.key("zone"), &raw.zone, base_dir);
+    check_zone(&section.key("zone"), &zone);
+    let mut zones = BTreeMap::new();
+    for (name, member) in raw.members.iter().filter(|(_, member)| !member.zone.is_empty()) {
+        check_zone(&section.key("members").key(name).key("zone"), &member.zone);
+        zones.insert(name.clone(), member.zone.clone());
+    }
+    let field = section.key("replace_after");
+    if !is_set && raw.replace_after.0 != raw::RawCluster::default().replace_after.0 {
+        field.requires("cluster.replicas");
+    }
+    let replace_after = field.duration_in(raw.replace_after, raw::REMOVE_AFTER);
+    let replicas = raw.replicas.and_then(|replicas| u32::try_from(replicas).ok());
+    Layout { replicas, zone, zones, replace_after }
+}
+
+/// Nodes that share a file get their zones from their surroundings.
+fn own_zone(field: &Field<'_>, text: &str, base_dir: &Path) -> String {
+    if secret::parse_reference(text).is_none() {
+        return text.to_owned();
+    }
+    match secret::resolve_secret(text, base_dir) {
+        Ok(bytes) if !bytes.is_empty() => return String::from_utf8_lossy(&bytes).into_owned(),
+        Ok(_) => field.error(format!("the zone in `{}` is empty", excerpt(text))),
+        Err(message) => field.error(message),
+    }
+    String::new()
 }
 
 fn auto_join(section: &Field<'_>, raw: &raw::RawAutoJoin) -> Option<AutoJoin> {
@@ -190,10 +241,16 @@ fn cluster_tls(section: &Field<'_>, raw: &raw::RawClusterTls, base_dir: &Path) -
 fn members(
     section: &Field<'_>,
     raw: &BTreeMap<String, raw::RawMember>,
+    has_replicas: bool,
 ) -> BTreeMap<String, Member> {
     // One that could not be decoded is a member, too.
-    if !raw.is_empty() && !CLUSTER_SIZES.contains(&raw.len()) && !section.is_reported() {
-        section.error(format!("a cluster must have 3 or 5 members, found {}", raw.len()));
+    let (found, is_large) = (raw.len(), (3..=MEMBERS_MAX).contains(&raw.len()));
+    let is_valid = raw::REPLICAS.contains(&found) || has_replicas && is_large;
+    if !raw.is_empty() && !is_valid && !section.is_reported() {
+        let sizes = if has_replicas { format!("3 to {MEMBERS_MAX}") } else { "3 or 5".to_owned() };
+        let help = is_large.then_some("to spread the counters over the members, set `replicas: 3`");
+        section
+            .error_with_help(format!("a cluster must have {sizes} members, found {found}"), help);
         return BTreeMap::new();
     }
     let mut addresses = BTreeSet::new();

@@ -39,7 +39,7 @@ fn members_and_local_member_are_parsed() {
     let config = read(&text).unwrap();
     let cluster = config.cluster.as_ref().unwrap();
     assert_eq!(cluster.secret.as_bytes(), b"0123456789abcdef");
-    assert_eq!((cluster.groups, cluster.listen), (3, None));
+    assert_eq!((cluster.groups, cluster.listen), (None, None));
     assert_eq!(
         (cluster.timers.heartbeat, cluster.timers.election),
         (Duration::from_millis(30), None)
@@ -97,6 +97,40 @@ fn member_errors_name_the_member() {
             "cluster.node: `d`",
         ],
     );
+}
+
+/// A section with `count` members.
+fn with_members(count: usize, more: &str) -> String {
+    let members = (0..count).map(|n| format!("m{n}: {{address: '10.0.0.{n}:7600'}}"));
+    format!(
+        "members: {{{}}}, secret: '${{file:secret}}', {more}",
+        members.collect::<Vec<_>>().join(", ")
+    )
+}
+
+#[test]
+fn replicas_allow_up_to_fifteen_members() {
+    for count in [3, 4, 9, 15] {
+        let text =
+            with_members(count, "replicas: 3, zone: east").replace("m1: {", "m1: {zone: west, ");
+        let cluster = read(&format!("cluster: {{{text}}}")).unwrap().cluster.unwrap();
+        assert_eq!((cluster.members.len(), cluster.layout.replicas), (count, Some(3)));
+        assert_eq!((cluster.zone_of("m0"), cluster.zone_of("m1")), ("east", "west"));
+    }
+    let text = with_members(3, "replicas: 3, zone: '${file:short}'");
+    let cluster = read(&format!("cluster: {{{text}}}")).unwrap().cluster.unwrap();
+    assert_eq!(cluster.zone_of("m0"), "0123456789abcde");
+    for (count, more, expected) in [
+        (7, "groups: 6", "cluster.members: 3, 5, 7"),
+        (16, "replicas: 3", "cluster.members: 3, 15, 16"),
+        (3, "replicas: 2", "cluster.replicas: 3, 5, 2"),
+        (3, "zone: east", "cluster.zone: `cluster.replicas`"),
+        (3, "replace_after: 5m", "cluster.replace_after: `cluster.replicas`"),
+        (3, "replicas: 3, zone: '${file:nothing}'", "cluster.zone: nothing"),
+        (3, "replicas: 3, zone: 'a b'", "cluster.zone: `a b`"),
+    ] {
+        assert_issues(&errors(&with_members(count, more)), &[expected]);
+    }
 }
 
 #[test]

@@ -7,4 +7,4 @@ mod records;
 mod server;
 
 pub use self::records::RecordFollower;
-pub use self::server::AgentService;
+pub(crate) use self::server::AgentService;

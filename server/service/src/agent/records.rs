@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use tokio::time::sleep;
 use tollgate_proto::agent::{RECORDS_MAX, ReadRecordsRequest, ReadRecordsResponse};
 use tollgate_registry::Registry;
@@ -89,7 +90,7 @@ impl RecordFollower {
                 pause.await;
             }
         };
-        tokio::join!(polls, follow_best_node(nodes));
+        tokio::join!(polls, follow_best_node(nodes), follow_members(nodes));
     }
 
     async fn refresh(&self, nodes: &NodeClient, connection: &NodeConnection) -> Result<(), Status> {
@@ -115,6 +116,22 @@ impl RecordFollower {
         }
         self.registry.set_synced(sent_at, age);
         Ok(())
+    }
+}
+
+/// Keeps a busy agent connected to the nearest members that answer polls, so that decisions can go
+/// to their leaders. Never returns.
+async fn follow_members(nodes: &NodeClient) {
+    loop {
+        sleep(NodeClient::POLL_INTERVAL).await;
+        let poll = async |connection: Arc<NodeConnection>| {
+            let timeout = connection.node.health().call_timeout(POLL_TIMEOUT);
+            let status = nodes.read_status(&connection, timeout).await.ok()?;
+            checked_age(&status, &connection).ok()?;
+            (status.member != 0).then_some((status.member, connection))
+        };
+        let members = join_all(nodes.leader_candidates().into_iter().map(poll)).await;
+        nodes.leaders.set_members(members.into_iter().flatten().collect());
     }
 }
 

@@ -5,9 +5,12 @@ use std::time::Duration;
 
 use http::HeaderValue;
 use http::header::AUTHORIZATION;
-use tollgate_admin_api::role::{ListenerPermissions, Permission};
+use prost::Message as _;
+use tollgate_admin_api::role::Permission;
 use tollgate_core::descriptor::{Descriptor, Entry, INLINE_DOMAIN, Request as CoreRequest};
+use tollgate_core::plan::Plan;
 use tollgate_listen::call_peer;
+use tollgate_proto::RequestBounds;
 use tollgate_proto::agent::agents_server::Agents;
 use tollgate_proto::agent::{
     self, DecideRequest, DecideResponse, RECORDS_MAX, ReadBlocksRequest, ReadBlocksResponse,
@@ -20,49 +23,47 @@ use tollgate_runtime::stream::Peer;
 use tollgate_runtime::time_slice;
 use tollgate_telemetry::activity::Api;
 use tollgate_telemetry::catch_panic::catch_panic_async;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response, Status, Streaming};
 
+use crate::call_stream::StreamCall;
 use crate::decide::{CallOptions, CallSource, Credential, DecideError, HoldRequest};
-use crate::decision_api::{DecisionApiError, Shared};
+use crate::decision_api::{self, DecisionApi, DecisionApiError, ResponseStream, StreamCheck};
 use crate::ledger::leases::LeaseRequest;
 use crate::snapshot::RecordUse;
 
 /// Serves agents.
 #[derive(Clone)]
-pub struct AgentService {
-    shared: Shared,
-    pub(crate) registry: Arc<Registry>,
-    listener: ListenerPermissions,
+pub(crate) struct AgentService {
+    decisions: decision_api::Service,
+    registry: Arc<Registry>,
 }
 
 impl AgentService {
-    /// The service of one listener.
-    pub const fn new(
-        shared: Shared,
-        registry: Arc<Registry>,
-        listener: ListenerPermissions,
-    ) -> Self {
-        Self { shared, registry, listener }
+    /// The service of the listener that serves `decisions`.
+    pub(crate) const fn new(decisions: decision_api::Service, registry: Arc<Registry>) -> Self {
+        Self { decisions, registry }
     }
 
     fn authorize<M>(&self, request: &Request<M>) -> Result<(), DecisionApiError> {
-        let credential = request.metadata().as_ref().get(AUTHORIZATION);
-        self.shared.access.authorize(Permission::Agent, credential, self.listener)?;
-        Ok(())
+        authorize(self.decisions.api(), request.metadata().as_ref().get(AUTHORIZATION))
     }
+}
 
-    /// The entries of each descriptor; `None` beyond this node's bounds.
-    fn entries<'m>(
-        &self,
-        domain: &str,
-        descriptors: &'m [agent::Descriptor],
-    ) -> Option<Vec<Vec<Entry<'m>>>> {
-        let bounds = &self.shared.bounds;
-        let is_valid = domain != INLINE_DOMAIN
-            && domain.len() <= bounds.domain_bytes_max
-            && descriptors.len() <= bounds.descriptors_max;
-        descriptors.iter().map(|one| one.read_entries(bounds).filter(|_| is_valid)).collect()
-    }
+fn authorize(api: &DecisionApi, credential: Option<&HeaderValue>) -> Result<(), DecisionApiError> {
+    api.shared.access.authorize(Permission::Agent, credential, api.listener)?;
+    Ok(())
+}
+
+/// The entries of each descriptor; `None` beyond this node's bounds.
+fn entries<'m>(
+    bounds: &RequestBounds,
+    domain: &str,
+    descriptors: &'m [agent::Descriptor],
+) -> Option<Vec<Vec<Entry<'m>>>> {
+    let is_valid = domain != INLINE_DOMAIN
+        && domain.len() <= bounds.domain_bytes_max
+        && descriptors.len() <= bounds.descriptors_max;
+    descriptors.iter().map(|one| one.read_entries(bounds).filter(|_| is_valid)).collect()
 }
 
 fn descriptors<'e>(
@@ -90,6 +91,103 @@ fn malformed() -> Status {
     Status::invalid_argument("the request is malformed or exceeds a size limit of this node")
 }
 
+fn error_response(error: DecideError) -> DecideResponse {
+    DecideResponse {
+        error: error.reason().to_owned(),
+        permission: missing_permission(error).map_or("", Permission::name).to_owned(),
+        ..Default::default()
+    }
+}
+
+/// Decides a request of an agent that has the credential `own`.
+async fn decide(
+    api: &DecisionApi,
+    own: Option<&HeaderValue>,
+    message: &DecideRequest,
+) -> Result<DecideResponse, Status> {
+    let (shared, decider) = (&api.shared, &api.shared.decider);
+    let entries =
+        entries(&shared.bounds, &message.domain, &message.descriptors).ok_or_else(malformed)?;
+    let descriptors = &descriptors(&message.descriptors, &entries).ok_or_else(malformed)?;
+    let request = CoreRequest {
+        domain: &message.domain,
+        descriptors,
+        hits_addend: message.hits_addend.into(),
+    };
+    let deadline = Some(decider.clock().monotonic().plus(Duration::from_nanos(message.timeout)));
+    let source = Some(CallSource { api: Api::Decision, parent: None });
+    let authorization = match message.caller_authorization.as_deref() {
+        None => own.cloned(),
+        Some([]) => None,
+        Some(header) => Some(HeaderValue::from_bytes(header).map_err(|_| malformed())?),
+    };
+    let credential = request.has_refund_or_override().then(|| {
+        let access = Arc::clone(&shared.access);
+        Box::new(Credential { access, listener: api.listener, authorization })
+    });
+    let (active, is_route) = (decider.active(), message.is_route);
+    let (idempotency_key, wait_max) = (None, Duration::from_nanos(message.max_wait));
+    let options = CallOptions {
+        deadline,
+        idempotency_key,
+        source,
+        is_route,
+        credential,
+        wait_max,
+        may_overdraw: message.may_overdraw,
+    };
+    let hold =
+        HoldRequest { id: message.hold.map(Into::into), descriptors: message.held_descriptors };
+    let decide = async {
+        let (checked, id) = if hold.descriptors == 0 || request.has_refund_or_override() {
+            (decider.check(&active, &request, options).await?, None)
+        } else {
+            decider.admit(&active, &request, hold, options).await?
+        };
+        Ok(DecideResponse {
+            hold: id.map(Into::into),
+            ..DecideResponse::new(&checked.decision, checked.now)
+        })
+    };
+    // A broken call would look like a lost node, and `on_unavailable` would apply.
+    let response = catch_panic_async(decide, || Err(DecideError::Internal)).await;
+    // A plan without records has the same counters. Only a stream numbers its requests.
+    let first = || Plan::new(&active.limits, &request).operations.into_iter().next();
+    let leader = (message.id != 0).then(|| decider.ledger().leader_of(first)).flatten();
+    Ok(response
+        .map_or_else(error_response, |it| DecideResponse { leader: leader.unwrap_or(0), ..it }))
+}
+
+impl StreamCheck for DecideRequest {
+    type Response = DecideResponse;
+
+    // The requests are of different callers, so one slow group must not delay all.
+    const IS_ORDERED: bool = false;
+
+    const IN_FLIGHT_MAX: usize = <Self as StreamCall>::IN_FLIGHT_MAX;
+
+    fn decision_count(&self) -> usize {
+        self.descriptors.len()
+    }
+
+    fn bytes(&self) -> usize {
+        self.encoded_len()
+    }
+
+    fn fail(&self, _: &DecisionApiError) -> DecideResponse {
+        DecideResponse { id: self.id, ..error_response(DecideError::Internal) }
+    }
+
+    async fn answer(&self, api: &DecisionApi, own: Option<&HeaderValue>) -> DecideResponse {
+        // The errors are those that an agent derives from the status of a single call.
+        let response = match authorize(api, own) {
+            Ok(()) => decide(api, own, self).await.map_err(|_| DecideError::Internal),
+            Err(_) => Err(DecideError::NoNode),
+        };
+        DecideResponse { id: self.id, ..response.unwrap_or_else(error_response) }
+    }
+}
+
 #[tonic::async_trait]
 impl Agents for AgentService {
     async fn decide(
@@ -97,60 +195,19 @@ impl Agents for AgentService {
         request: Request<DecideRequest>,
     ) -> Result<Response<DecideResponse>, Status> {
         self.authorize(&request)?;
+        time_slice::wait_if_large(request.get_ref().descriptors.len()).await;
         let own = request.metadata().as_ref().get(AUTHORIZATION);
-        let (message, decider) = (request.get_ref(), &self.shared.decider);
-        time_slice::wait_if_large(message.descriptors.len()).await;
-        let entries = self.entries(&message.domain, &message.descriptors).ok_or_else(malformed)?;
-        let descriptors = &descriptors(&message.descriptors, &entries).ok_or_else(malformed)?;
-        let request = CoreRequest {
-            domain: &message.domain,
-            descriptors,
-            hits_addend: message.hits_addend.into(),
-        };
-        let deadline =
-            Some(decider.clock().monotonic().plus(Duration::from_nanos(message.timeout)));
-        let source = Some(CallSource { api: Api::Decision, parent: None });
-        let authorization = match message.caller_authorization.as_deref() {
-            None => own.cloned(),
-            Some([]) => None,
-            Some(header) => Some(HeaderValue::from_bytes(header).map_err(|_| malformed())?),
-        };
-        let credential = request.has_refund_or_override().then(|| {
-            let access = Arc::clone(&self.shared.access);
-            Box::new(Credential { access, listener: self.listener, authorization })
-        });
-        let (active, is_route) = (decider.active(), message.is_route);
-        let (idempotency_key, wait_max) = (None, Duration::from_nanos(message.max_wait));
-        let options = CallOptions {
-            deadline,
-            idempotency_key,
-            source,
-            is_route,
-            credential,
-            wait_max,
-            may_overdraw: message.may_overdraw,
-        };
-        let hold =
-            HoldRequest { id: message.hold.map(Into::into), descriptors: message.held_descriptors };
-        let decide = async {
-            let (checked, id) = if hold.descriptors == 0 || request.has_refund_or_override() {
-                (decider.check(&active, &request, options).await?, None)
-            } else {
-                decider.admit(&active, &request, hold, options).await?
-            };
-            Ok(DecideResponse {
-                hold: id.map(Into::into),
-                ..DecideResponse::new(&checked.decision, checked.now)
-            })
-        };
-        // A broken call would look like a lost node, and `on_unavailable` would apply.
-        let response = catch_panic_async(decide, || Err(DecideError::Internal)).await;
-        let failed = |error: DecideError| DecideResponse {
-            error: error.reason().to_owned(),
-            permission: missing_permission(error).map_or("", Permission::name).to_owned(),
-            ..Default::default()
-        };
-        Ok(Response::new(response.unwrap_or_else(failed)))
+        decide(self.decisions.api(), own, request.get_ref()).await.map(Response::new)
+    }
+
+    type DecideStreamStream = ResponseStream<Streaming<DecideRequest>, DecideRequest>;
+
+    async fn decide_stream(
+        &self,
+        request: Request<Streaming<DecideRequest>>,
+    ) -> Result<Response<Self::DecideStreamStream>, Status> {
+        self.authorize(&request)?;
+        Ok(self.decisions.stream(request))
     }
 
     async fn renew(
@@ -158,29 +215,33 @@ impl Agents for AgentService {
         request: Request<RenewRequest>,
     ) -> Result<Response<RenewResponse>, Status> {
         self.authorize(&request)?;
-        let RenewRequest { holder, leases } = request.get_ref();
+        let (RenewRequest { holder, leases }, shared) =
+            (request.get_ref(), &self.decisions.api().shared);
         if leases.len() > RENEWALS_MAX {
             return Err(malformed());
         }
         // An invalid descriptor reads as none, and so gets no lease.
         let wire: Vec<_> = leases.iter().map(|lease| lease.descriptor.as_slice()).collect();
-        let entries = leases.iter().zip(&wire).map(|(lease, one)| self.entries(&lease.domain, one));
+        let entries = leases
+            .iter()
+            .zip(&wire)
+            .map(|(lease, one)| entries(&shared.bounds, &lease.domain, one));
         let entries: Vec<_> = entries.map(Option::unwrap_or_default).collect();
         let read = wire.iter().zip(&entries).map(|(one, entries)| descriptors(one, entries));
         let read: Vec<_> = read.map(Option::unwrap_or_default).collect();
-        let active = self.shared.decider.snapshot();
+        let active = shared.decider.snapshot();
         let requests = leases.iter().zip(&read).map(|(lease, descriptors)| {
             let request = CoreRequest { domain: &lease.domain, descriptors, hits_addend: 1 };
             // A quota from the agent is that of an identity, which may have an API key's own.
             let has_quota = descriptors.iter().any(|it| it.limit_override.is_some());
             let record_use = if has_quota { RecordUse::BillingDay } else { RecordUse::All };
-            let plan = self.shared.decider.plan(&active, &request, record_use);
+            let plan = shared.decider.plan(&active, &request, record_use);
             let index =
                 (plan.operations.len() == lease.count as usize).then_some(lease.index as usize);
             LeaseRequest { request, plan, index, renewal: lease.renewal.unwrap_or_default().into() }
         });
         let mut requests: Vec<_> = requests.collect();
-        let grants = self.shared.decider.leases().grant(holder, &mut requests).await;
+        let grants = shared.decider.leases().grant(holder, &mut requests).await;
         let results = grants.into_iter().zip(&requests).map(|(grant, request)| RenewResult {
             grant: grant.map(Into::into),
             quota: request.operation().map(|operation| (&operation.quota).into()),
@@ -200,7 +261,9 @@ impl Agents for AgentService {
             Some(Peer::Address(address)) => address.ip().to_canonical().to_string(),
             _ => "Unix socket".to_owned(),
         });
-        self.registry.read_records(request.get_ref()).map(Response::new).ok_or_else(cut_off)
+        let records = self.registry.read_records(request.get_ref()).ok_or_else(cut_off)?;
+        let member = self.decisions.api().shared.decider.ledger().member();
+        Ok(Response::new(ReadRecordsResponse { member, ..records }))
     }
 
     async fn read_blocks(

@@ -13,6 +13,7 @@ use tollgate_core::time::{Monotonic, NANOS_PER_SECOND, Wall};
 use tollgate_telemetry::time_format::rfc3339;
 
 use crate::decide::{CallOptions, DecideError, Decider};
+use crate::ledger::LedgerView;
 use crate::snapshot::ActiveConfig;
 
 /// Limits in one response, which travels in a gRPC message to standalone edges.
@@ -77,9 +78,12 @@ pub(super) async fn read(
             .await
             .map(|it| (it.plan, it.decision, it.current))?
     };
+    let metered: Vec<_> =
+        plan.operations.iter().filter(|it| it.quota.is_metered).copied().collect();
+    let ledger = decider.ledger().read_operations(&metered).await?;
     let all = limits.iter().zip(&plan.operations).zip(&decision.statuses).enumerate();
     let resources = all.map(|(at, (((limit, _), operation), status))| {
-        (&*limit.name, resource(decider, operation, status, outcomes.get(at), input.now))
+        (&*limit.name, resource(&ledger, operation, status, outcomes.get(at), input.now))
     });
     let (client, tier) = (input.identity.client.as_deref(), input.identity.tier.as_deref());
     let json = serde_json::to_string(&OwnQuotas { client, tier, resources: resources.collect() });
@@ -87,7 +91,7 @@ pub(super) async fn read(
 }
 
 fn resource(
-    decider: &Decider,
+    ledger: &LedgerView<'_>,
     operation: &Operation<'_>,
     status: &Status<'_>,
     outcome: Option<&Outcome>,
@@ -96,7 +100,7 @@ fn resource(
     let (quota, limit) = (&operation.quota, status.current.map(|current| current.quota.burst()));
     let reset_after = outcome.map(|it| it.reset_after).or(status.current.map(|it| it.reset_after));
     let reset = reset_after.filter(|_| quota.length().is_some()).map(|after| now.plus(after));
-    let bucket = quota.is_metered.then(|| decider.ledger().bucket(operation.key)).flatten();
+    let bucket = quota.is_metered.then(|| ledger.bucket(operation.key)).flatten();
     let windows = bucket.and_then(|it| Some(it.account()?.history().windows)).unwrap_or_default();
     let total =
         |it: WindowTotal| Total { start: rfc3339(it.starts), end: rfc3339(it.ends), used: it.hits };

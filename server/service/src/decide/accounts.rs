@@ -67,12 +67,12 @@ impl Decider {
     /// [`DecideError`]; `Conflict` if the ID was used for another amount.
     pub async fn preview_top_up(
         &self,
-        Operation { key, quota, .. }: &Operation<'_>,
+        operation @ Operation { key, quota, .. }: &Operation<'_>,
         id: &str,
         hits: i64,
     ) -> Result<Balance, DecideError> {
         self.ledger.catch_up().await?;
-        let bucket = self.ledger.bucket(*key);
+        let bucket = self.ledger.read_operations(&[*operation]).await?.bucket(*key);
         let mut account = bucket.and_then(|it| it.account().cloned()).unwrap_or_default();
         let applied = account.top_up(quota, self.hash_top_up_id(id), hits, self.now());
         let is_new = applied.map_err(|TopUpConflict| DecideError::Conflict)?;

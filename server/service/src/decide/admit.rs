@@ -62,7 +62,9 @@ impl Decider {
             None => match self.execute_admission(&plan, active, hold, options.deadline).await {
                 Ok(LedgerReply { reply: Reply::Held { id, outcomes, is_held }, at, .. }) => {
                     let mut outcomes = in_plan_order(&plan, hold, outcomes)?;
-                    add_slices_to_remaining(&plan, &mut outcomes, |key| self.ledger.held(key, at));
+                    add_slices_to_remaining(&plan, &mut outcomes, |key| {
+                        self.ledger.own().held(key, at)
+                    });
                     (ChargeResult::new(&plan, active, outcomes, at), is_held.then_some(id))
                 }
                 Ok(_) => return Err(DecideError::Internal),

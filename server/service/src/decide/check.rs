@@ -143,7 +143,7 @@ impl Decider {
         let is_durable = || plan.operations.iter().any(|operation| operation.quota.is_durable());
         let charge = || local.charge_all(&plan.operations, plan.is_atomic(), now, passes);
         let mut outcomes = local.journaled(is_durable, charge)??;
-        add_slices_to_remaining(plan, &mut outcomes, |key| self.ledger.held(key, now));
+        add_slices_to_remaining(plan, &mut outcomes, |key| self.ledger.own().held(key, now));
         Ok(ChargeResult::new(plan, active, outcomes, now))
     }
 
@@ -160,7 +160,7 @@ impl Decider {
             Err(error) => return self.fall_back(plan, active, error.into()),
         };
         let mut outcomes = outcomes_of(reply, plan)?;
-        add_slices_to_remaining(plan, &mut outcomes, |key| self.ledger.held(key, at));
+        add_slices_to_remaining(plan, &mut outcomes, |key| self.ledger.own().held(key, at));
         Ok(ChargeResult { is_replay, ..ChargeResult::new(plan, active, outcomes, at) })
     }
 
@@ -192,8 +192,9 @@ impl Decider {
             may_overdraw: options.may_overdraw,
             hold: hold.and_then(|hold| hold.id).map(Into::into),
             held_descriptors: hold.map_or(0, |hold| hold.descriptors),
+            id: 0,
         };
-        match nodes.decide(message, timeout).await {
+        match nodes.decide(message, plan.operations.first().map(|it| it.key), timeout).await {
             Ok(response) => {
                 let names = || plan.operations.iter().filter_map(|one| one.limit?.name.as_ref());
                 let read = response.read(|name| names().find(|own| ***own == *name));

@@ -63,7 +63,7 @@ impl DurableRoom {
         let take = |room: &AtomicIsize| room.load(Relaxed) > 0 && room.fetch_sub(1, Relaxed) > 0;
         let may_create =
             operation.quota.is_durable() && matches!(operation.charge, Charge::Hits(1..));
-        let exists = || ledger.bucket(operation.key).is_some_and(|it| it.account().is_some());
+        let exists = || ledger.own().bucket(operation.key).is_some_and(|it| it.account().is_some());
         if may_create && !take(&self.unchecked) && (exists() || !take(&self.checked)) {
             operation.quota.storage = Storage::DurableIfPresent;
         }

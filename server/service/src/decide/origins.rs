@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use tollgate_config::OriginBounds;
 use tollgate_core::descriptor::Request;
 use tollgate_core::key::ReservationId;
+use tollgate_core::replica::Selection;
 use tollgate_core::reservation::PARTS_MEAN_MAX;
 use tollgate_core::time::Monotonic;
 use tollgate_runtime::log_throttle::LogThrottle;
@@ -90,7 +91,7 @@ impl OriginLimiter {
         if self.max == 0 {
             return reserve(hold_for).await;
         }
-        let number = self.admit(ledger, origin, None, request.descriptors.len(), hold_for)?;
+        let number = self.admit(ledger, origin, None, request.descriptors.len(), hold_for).await?;
         // If the caller stops waiting, it counts until expiry, because it may still be made.
         let reserved = reserve(hold_for).await;
         match &reserved {
@@ -102,7 +103,7 @@ impl OriginLimiter {
     }
 
     /// Counts a reservation for longer, and returns the time that it may be extended by.
-    pub(super) fn extend(
+    pub(super) async fn extend(
         &self,
         ledger: &Ledger,
         origin: Origin,
@@ -112,13 +113,12 @@ impl OriginLimiter {
     ) -> Result<Duration, ReserveError> {
         let hold_for = hold_for.min(self.bounds.hold_max);
         if self.max > 0 {
-            self.admit(ledger, origin, Some(id), descriptors_max, hold_for)?;
+            self.admit(ledger, origin, Some(id), descriptors_max, hold_for).await?;
         }
         Ok(hold_for)
     }
 
-    /// A reservation that is counted already keeps its address and its number of descriptors.
-    fn admit(
+    async fn admit(
         &self,
         ledger: &Ledger,
         origin: Origin,
@@ -127,6 +127,36 @@ impl OriginLimiter {
         hold_for: Duration,
     ) -> Result<u64, ReserveError> {
         let now = ledger.clock.monotonic();
+        let mut admitted = self.try_admit(now, origin, id, descriptors, hold_for);
+        // On a local ledger, settled reservations are removed immediately.
+        let is_due = || ledger.is_replicated() && self.admissions.lock().is_reconcile_due(now);
+        if admitted.is_err()
+            && is_due()
+            && let Ok(view) = Box::pin(ledger.read(Selection::Reservations)).await
+        {
+            let mut open = Vec::new();
+            view.visit_reservations(|one| open.push(one.reservation.id));
+            open.sort_unstable();
+            self.admissions.lock().retain(&open, now);
+            admitted = self.try_admit(now, origin, id, descriptors, hold_for);
+        }
+        admitted.map_err(|(origin, error)| {
+            if let Some(number) = self.refusal_log.count() {
+                log!(events::ANONYMOUS_RESERVATION_REFUSED, %origin, number, "{error}");
+            }
+            error
+        })
+    }
+
+    /// A reservation that is counted already keeps its address and its number of descriptors.
+    fn try_admit(
+        &self,
+        now: Monotonic,
+        origin: Origin,
+        id: Option<ReservationId>,
+        descriptors: usize,
+        hold_for: Duration,
+    ) -> Result<u64, (Origin, ReserveError)> {
         let mut admissions = self.admissions.lock();
         admissions.sweep(now);
         let known = id.and_then(|id| admissions.find(id));
@@ -134,25 +164,7 @@ impl OriginLimiter {
             known.map_or((origin, descriptors), |known| (known.origin, known.descriptors));
         let (weight, expires_at) = (weight(descriptors, hold_for), now.plus(hold_for));
         let admission = Admission { origin, descriptors, weight, at: now, expires_at, id };
-        let mut capacity = self.check_capacity(&admissions, &admission);
-        // On a local ledger, settled reservations are removed immediately.
-        if capacity.is_err() && ledger.is_replicated() && admissions.is_reconcile_due(now) {
-            // Others reserve meanwhile.
-            drop(admissions);
-            let mut open = Vec::new();
-            ledger.visit_reservations(|one| open.push(one.reservation.id));
-            open.sort_unstable();
-            admissions = self.admissions.lock();
-            admissions.retain(&open, now);
-            capacity = self.check_capacity(&admissions, &admission);
-        }
-        if let Err(error) = capacity {
-            drop(admissions);
-            if let Some(number) = self.refusal_log.count() {
-                log!(events::ANONYMOUS_RESERVATION_REFUSED, %origin, number, "{error}");
-            }
-            return Err(error);
-        }
+        self.check_capacity(&admissions, &admission).map_err(|error| (origin, error))?;
         Ok(admissions.insert(admission))
     }
 

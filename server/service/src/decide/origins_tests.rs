@@ -108,7 +108,7 @@ fn extend(
     id: ReservationId,
     hold_for: Duration,
 ) -> Result<Duration, ReserveError> {
-    let granted = decider.admit_extension(origin, id, 8, hold_for)?;
+    let granted = decider.admit_extension(origin, id, 8, hold_for).block_on()?;
     decider.extend(id, granted, CallOptions::default()).block_on().unwrap();
     Ok(granted)
 }

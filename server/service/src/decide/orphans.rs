@@ -7,22 +7,28 @@ use tollgate_core::descriptor::Entry;
 use tollgate_core::limit::{NAMED_DOMAIN, NAMED_KEY};
 use tollgate_core::store::DurableCounter;
 
-use super::Decider;
+use super::{DecideError, Decider};
 use crate::ledger::{AccountCursor, CounterName};
 
 impl Decider {
     /// The number of such counters under the limits `named`, for each limit that `is_examined`
-    /// accepts. This reads every durable counter: call it on a thread that may block.
-    pub fn orphans(
+    /// accepts. This reads every durable counter, or unless `is_everywhere` those on this node: call
+    /// it on a thread that may block.
+    ///
+    /// # Errors
+    /// [`DecideError`] if a group on other members cannot be read.
+    pub async fn orphans(
         &self,
         named: &[RouteLimit],
         is_examined: impl Fn(&str) -> bool,
-    ) -> BTreeMap<String, usize> {
+        is_everywhere: bool,
+    ) -> Result<BTreeMap<String, usize>, DecideError> {
         let has_records = |it: &DurableCounter| it.account().is_some_and(|it| it.has_records());
         let (mut orphans, mut page) = (BTreeMap::new(), Vec::new());
-        let mut cursor = Some(AccountCursor::default());
+        let (mut accounts, mut cursor) = (self.ledger.accounts(), Some(AccountCursor::default()));
         while let Some(from) = cursor {
-            cursor = self.ledger.read_accounts(from, has_records, &mut page);
+            let from = if is_everywhere { from } else { accounts.skip_remote(from) };
+            cursor = accounts.read(from, has_records, &mut page).await?;
             for (key, counter) in page.drain(..) {
                 let name = CounterName::parse(&counter.text).filter(|it| is_examined(it.limit));
                 let Some(CounterName { limit, values, is_truncated }) = name else { continue };
@@ -42,6 +48,6 @@ impl Decider {
                 }
             }
         }
-        orphans
+        Ok(orphans)
     }
 }

@@ -44,7 +44,9 @@ impl Decider {
             }
             _ => return Err(DecideError::Internal),
         };
-        add_slices_to_remaining(&plan, &mut outcomes, |key| self.ledger.held(key, self.now()));
+        add_slices_to_remaining(&plan, &mut outcomes, |key| {
+            self.ledger.own().held(key, self.now())
+        });
         let decision = Decision::new(&plan, &outcomes, active.responses.modes);
         Ok(PreviewResult { plan, current, decision })
     }

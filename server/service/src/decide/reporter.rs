@@ -99,7 +99,7 @@ impl Reporter {
             return *pause -= 1;
         }
         let (mut by_tag, mut count) = (BTreeMap::<(DomainTag, bool), f64>::new(), 0);
-        self.ledger.visit_reservations(|one| {
+        self.ledger.own().visit_reservations(|one| {
             for (part, hits) in one.holds() {
                 *by_tag.entry((part.domain, part.quota.is_concurrent())).or_default() +=
                     hits as f64;

@@ -119,14 +119,14 @@ impl Decider {
     /// Counts an extension by a caller without credentials, and returns the time to pass to
     /// [`Decider::extend`]. A reservation that this node has not counted yet has an unknown size,
     /// so it counts as one of `descriptors_max` descriptors.
-    pub(crate) fn admit_extension(
+    pub(crate) async fn admit_extension(
         &self,
         origin: Origin,
         id: ReservationId,
         descriptors_max: usize,
         hold_for: Duration,
     ) -> Result<Duration, ReserveError> {
-        self.origins.extend(&self.ledger, origin, id, descriptors_max, hold_for)
+        self.origins.extend(&self.ledger, origin, id, descriptors_max, hold_for).await
     }
 
     /// The address whose caller without credentials made a reservation on this node.

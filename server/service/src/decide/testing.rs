@@ -16,6 +16,7 @@ use tollgate_core::time::{Clock, LogClock, Monotonic, Now};
 use tollgate_testing::block_on::BlockOn as _;
 
 use super::*;
+use crate::ledger::Groups;
 
 /// The group bits of a reservation id.
 const ALL_GROUPS: u8 = 0b111;
@@ -190,11 +191,11 @@ impl ReplicatedStore for FakeLedger {
         totals
     }
 
-    fn any_replica(&self, test: &mut dyn FnMut(&Replica) -> bool) -> bool {
-        test(&self.replica.lock())
+    fn any_replica(&self, groups: Groups, test: &mut dyn FnMut(&Replica) -> bool) -> bool {
+        groups.contains(0) && test(&self.replica.lock())
     }
 
-    fn visit_copies(&self, visit: &mut dyn FnMut(&Replica)) {
+    fn visit_copies(&self, _groups: Groups, visit: &mut dyn FnMut(&Replica)) {
         visit(&self.replica.lock());
     }
 

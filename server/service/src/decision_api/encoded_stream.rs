@@ -45,7 +45,10 @@ impl EncodedCheckStream {
     {
         let Self { service, message_bytes_max } = self;
         let codec = PassThroughCodec(service.api().shared.bounds);
-        let respond = tower::service_fn(|checks| std::future::ready(Ok(service.stream(checks))));
+        let respond =
+            tower::service_fn(|checks: tonic::Request<tonic::Streaming<EncodedCheck>>| {
+                std::future::ready(Ok(service.stream(checks)))
+            });
         Grpc::new(codec)
             .max_decoding_message_size(message_bytes_max)
             .streaming(respond, request)

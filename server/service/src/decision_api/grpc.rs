@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::time::Duration;
 
+use futures_util::Stream;
 use http::HeaderValue;
 use http::header::AUTHORIZATION;
 use tollgate_proto::v1::decisions_server::Decisions;
@@ -40,15 +41,15 @@ impl Service {
         Self { api, draining }
     }
 
-    pub(super) const fn api(&self) -> &DecisionApi {
+    pub(crate) const fn api(&self) -> &DecisionApi {
         &self.api
     }
 
     /// Answers a stream of checks.
-    pub(super) fn stream<C: StreamCheck>(
+    pub(crate) fn stream<C: StreamCheck, S: Stream<Item = Result<C, Status>>>(
         &self,
-        request: Request<Streaming<C>>,
-    ) -> Response<ResponseStream<Streaming<C>, C>> {
+        request: Request<S>,
+    ) -> Response<ResponseStream<S, C>> {
         let authorization = authorization(&request);
         let (api, draining) = (self.api.clone(), self.draining.clone());
         let checks = request.into_inner();

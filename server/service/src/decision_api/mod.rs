@@ -40,6 +40,7 @@ pub(crate) use self::grpc::STREAM_IDLE_MAX;
 pub use self::grpc::Service;
 use self::idempotency::ShardedCache;
 pub use self::leases::LeaseService;
+pub(crate) use self::stream::{ResponseStream, StreamCheck};
 use crate::call_info::Deadline;
 use crate::decide::{CallOptions, CallSource, DecideError, Decider};
 use crate::error::CallError;

@@ -94,7 +94,7 @@ impl DecisionApi {
             self.check_deadline(call)?;
             if let Some(origin) = self.anonymous_origin(call) {
                 let descriptors_max = self.shared.bounds.descriptors_max;
-                hold_for = decider.admit_extension(origin, id, descriptors_max, hold_for)?;
+                hold_for = decider.admit_extension(origin, id, descriptors_max, hold_for).await?;
             }
             decider.extend(id, hold_for, call.options()).await?;
             Ok(ExtendResponse { ends_after: Some(v1::to_duration(hold_for)) })

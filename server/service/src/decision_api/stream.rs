@@ -1,4 +1,4 @@
-//! `CheckStream`: checks are decided as they come, and answered in their order.
+//! Streams of checks, which are decided as they come. `CheckStream` answers them in their order.
 //!
 //! On a local ledger one check runs at a time: the next is read once the transport has taken the
 //! last response. On a replicated one checks wait concurrently, within bounds. Either way a caller
@@ -13,7 +13,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use futures_util::stream::FuturesOrdered;
+use futures_util::stream::{FuturesOrdered, FuturesUnordered};
 use futures_util::{FutureExt as _, Stream, StreamExt as _};
 use http::HeaderValue;
 use prost::Message as _;
@@ -33,15 +33,21 @@ const SLICE_DECISIONS: usize = time_slice::SLICE_DECISIONS;
 /// Checks that are still answered once the drain has started: those that were on their way.
 const DRAIN_CHECKS: u32 = 1_000;
 
-/// Maximum checks in flight: enough that the ledger's round trip does not limit a caller.
-const IN_FLIGHT_MAX: usize = 256;
-
 /// Stop reading at this many bytes in flight, so that a stream holds few large messages.
 const IN_FLIGHT_BYTES_MAX: usize = 1_024 * 1_024;
 
 /// A check as a stream carries it.
 pub trait StreamCheck: Send + Sync + Unpin + 'static {
     type Response: Send + Unpin;
+
+    /// Whether the responses keep the order of the checks.
+    const IS_ORDERED: bool = true;
+
+    /// Whether a check may wait even with a local ledger.
+    const MAY_WAIT: bool = false;
+
+    /// Maximum checks in flight: enough that the ledger's round trip does not limit a caller.
+    const IN_FLIGHT_MAX: usize = 256;
 
     fn decision_count(&self) -> usize;
 
@@ -66,8 +72,9 @@ type Pending<R> = BoxFuture<'static, (usize, R)>;
 pub struct ResponseStream<S, C: StreamCheck> {
     api: Arc<DecisionApi>,
     checks: S,
-    /// In the order of the checks; empty where none has to wait.
-    pending: FuturesOrdered<Pending<C::Response>>,
+    /// The checks that wait, in one of the two as [`StreamCheck::IS_ORDERED`] says.
+    ordered: FuturesOrdered<Pending<C::Response>>,
+    unordered: FuturesUnordered<Pending<C::Response>>,
     pending_bytes: usize,
     authorization: Option<HeaderValue>,
     idle_max: Duration,
@@ -107,7 +114,8 @@ impl<S, C: StreamCheck> ResponseStream<S, C> {
         Self {
             api: Arc::new(api),
             checks,
-            pending: FuturesOrdered::new(),
+            ordered: FuturesOrdered::new(),
+            unordered: FuturesUnordered::new(),
             pending_bytes: 0,
             authorization,
             idle_max,
@@ -124,7 +132,7 @@ impl<S, C: StreamCheck> ResponseStream<S, C> {
 
     /// Starts a check and returns its response if that is ready immediately.
     fn start_check(&mut self, check: C) -> Option<C::Response> {
-        if !self.api.may_wait() {
+        if !C::MAY_WAIT && !self.api.may_wait() {
             let response = check.answer(&self.api, self.authorization.as_ref()).now_or_never();
             return Some(response.unwrap_or_else(|| check.fail(&DecisionApiError::Internal)));
         }
@@ -132,17 +140,24 @@ impl<S, C: StreamCheck> ResponseStream<S, C> {
         let (api, authorization) = (Arc::clone(&self.api), self.authorization.clone());
         let reply = || async move { (bytes, check.answer(&api, authorization.as_ref()).await) };
         self.pending_bytes += bytes;
-        self.pending.push_back(pin_in_place(reply));
+        match C::IS_ORDERED {
+            true => self.ordered.push_back(pin_in_place(reply)),
+            false => self.unordered.push(pin_in_place(reply)),
+        }
         None
     }
 
     fn has_capacity(&self) -> bool {
-        self.pending.len() < IN_FLIGHT_MAX && self.pending_bytes < IN_FLIGHT_BYTES_MAX
+        self.ordered.len() + self.unordered.len() < C::IN_FLIGHT_MAX
+            && self.pending_bytes < IN_FLIGHT_BYTES_MAX
     }
 
     /// The next answer of those in flight.
     fn poll_pending(&mut self, cx: &mut Context<'_>) -> Poll<Option<C::Response>> {
-        let reply = ready!(self.pending.poll_next_unpin(cx));
+        let reply = ready!(match C::IS_ORDERED {
+            true => self.ordered.poll_next_unpin(cx),
+            false => self.unordered.poll_next_unpin(cx),
+        });
         Poll::Ready(reply.map(|(bytes, response)| {
             self.pending_bytes = self.pending_bytes.saturating_sub(bytes);
             response

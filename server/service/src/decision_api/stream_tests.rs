@@ -119,13 +119,16 @@ fn pending_checks_are_bounded_and_ordered() {
     let results: Vec<_> = run(async {
         let mut results = Vec::new();
         while let Some(response) = open.next().await {
-            max = max.max(open.pending.len());
+            max = max.max(open.ordered.len());
             results.push(response.unwrap().id);
         }
         results
     });
     assert_eq!(results, (0..2_000).collect::<Vec<_>>());
-    assert!((SLICE_DECISIONS..=IN_FLIGHT_MAX).contains(&max), "{max} in flight");
+    assert!(
+        (SLICE_DECISIONS..=CheckStreamRequest::IN_FLIGHT_MAX).contains(&max),
+        "{max} in flight"
+    );
     assert_eq!(open.pending_bytes, 0);
 }
 
@@ -141,7 +144,7 @@ fn bytes_in_flight_are_bounded() {
     let mut cx = Context::from_waker(std::task::Waker::noop());
     // Its key is too long, so it fails immediately.
     assert!(Pin::new(&mut open).poll_next(&mut cx).is_ready());
-    assert!(open.pending.len() < 4, "{} in flight", open.pending.len());
+    assert!(open.ordered.len() < 4, "{} in flight", open.ordered.len());
     assert_eq!(run(open.count()), 9);
 }
 

@@ -33,7 +33,13 @@ const FREE_CALLS: u32 = 2;
 const WATCH: &str = "/grpc.health.v1.Health/Watch";
 
 /// Streams responses for as long as the caller sends requests.
-const CHECK_STREAM: &str = "/tollgate.v1.Decisions/CheckStream";
+pub(super) const CHECK_STREAM: &str = "/tollgate.v1.Decisions/CheckStream";
+
+/// The same for agents.
+pub(super) const DECIDE_STREAM: &str = "/tollgate.agent.v1.Agents/DecideStream";
+
+/// The same for standalone edges.
+pub(super) const EXCHANGE: &str = "/tollgate.edge.v1.Checks/Exchange";
 
 /// An edge has one as long as it runs.
 const ATTACH: &str = "/tollgate.edge.v1.Edges/Attach";
@@ -75,7 +81,7 @@ pub(super) enum CallTimeout {
 impl CallTimeout {
     pub(super) fn for_path(path: &str) -> Self {
         match path {
-            CHECK_STREAM | ATTACH => Self::Idle(STREAM_STUCK_MAX),
+            CHECK_STREAM | DECIDE_STREAM | EXCHANGE | ATTACH => Self::Idle(STREAM_STUCK_MAX),
             WATCH => Self::Never,
             _ => Self::Fixed,
         }

@@ -23,7 +23,6 @@ use tollgate_runtime::stream::{Peer, Stream};
 use tollgate_telemetry::activity::Api;
 
 use super::*;
-use crate::agent::AgentService;
 use crate::authorize::AuthzService;
 use crate::decide::Decider;
 use crate::decision_api::{DecisionApi, LeaseService, Shared};
@@ -66,11 +65,11 @@ pub(super) async fn router(decider: Arc<Decider>, clock: Arc<dyn Clock>) -> Rout
         draining: draining.clone(),
     });
     let shared = Shared { decider, access, bounds: BOUNDS };
-    let agents = AgentService::new(shared.clone(), Registry::none(), listener);
+    let registry = Registry::none();
     let decision_api = DecisionApi::new(shared, listener);
     let leases = LeaseService::new(decision_api.clone(), Arc::default());
     let services =
-        Services { rate_limit, authorization, decision_api, leases, agents, edges, health };
+        Services { rate_limit, authorization, decision_api, leases, registry, edges, health };
     Router::new(services, MESSAGE_BYTES_MAX, draining, stopwatches)
 }
 

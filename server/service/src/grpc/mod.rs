@@ -2,6 +2,7 @@
 
 mod authorization;
 mod calls;
+mod check_exchange;
 mod connection;
 mod cork;
 mod deadline;

@@ -32,18 +32,21 @@ use tonic_health::server::HealthService;
 use tonic_prost::ProstCodec;
 use tower::Service;
 
+use super::check_exchange::CheckExchange;
 use super::drain_body::DrainBody;
+use super::executor::{CHECK_STREAM, DECIDE_STREAM, EXCHANGE};
 use super::fail_closed::{AUTHORIZATION, deny_on_error};
 use super::timeout_body::TimeoutBody;
 use super::unary::{SHOULD_RATE_LIMIT, UnaryServices};
 use super::{ExtAuthz, RateLimit, deadline};
 use crate::agent::AgentService;
 use crate::call_info::Deadline;
+use crate::call_stream::StreamCall as _;
 use crate::decision_api::{self, DecisionApi, LeaseService};
 use crate::edge_control;
 use crate::holds::HoldService;
-
-const CHECK_STREAM: &str = "/tollgate.v1.Decisions/CheckStream";
+use tollgate_proto::edge::Check;
+use tollgate_proto::edge::checks_server::ChecksServer;
 
 /// Maximum size of an edge's report: a hundred rollouts, or a batch of settlements.
 const EDGE_MESSAGE_BYTES_MAX: usize = 128 << 10;
@@ -82,8 +85,8 @@ pub struct Services {
     pub decision_api: DecisionApi,
     /// Leases for clients.
     pub leases: LeaseService,
-    /// Decisions, leases and records for agents.
-    pub agents: AgentService,
+    /// The records that agents read.
+    pub registry: Arc<Registry>,
     /// The control channel of standalone edges.
     pub edges: edge_control::ControlService,
     /// The standard health service.
@@ -115,18 +118,24 @@ impl Router {
             Route::new(CHECK_STREAM, move |call| Box::pin(stream.clone().call(call).map(Ok)))
                 .streaming()
         });
-        let registry = Arc::clone(&services.agents.registry);
+        let checks =
+            CheckExchange { streams: decisions.clone(), services: Arc::new(unary.clone()) };
+        let checks = ChecksServer::new(checks).max_decoding_message_size(2 * Check::BYTES_MAX);
+        let registry = services.registry;
+        let agents = AgentService::new(decisions.clone(), Arc::clone(&registry));
         let decisions = DecisionsServer::new(decisions).max_decoding_message_size(bytes_max);
         let leases = LeasesServer::new(services.leases).max_decoding_message_size(bytes_max);
-        let agents = AgentsServer::new(services.agents).max_decoding_message_size(bytes_max);
+        let agents = AgentsServer::new(agents).max_decoding_message_size(bytes_max);
         let edges =
             EdgesServer::new(services.edges).max_decoding_message_size(EDGE_MESSAGE_BYTES_MAX);
         let routes = [
             generated(CHECK_STREAM, decisions.clone()).streaming(),
             generated("/tollgate.v1.Decisions/", decisions).timed(stopwatches.decision_api),
             generated("/tollgate.v1.Leases/", leases),
+            generated(DECIDE_STREAM, agents.clone()).streaming(),
             generated("/tollgate.agent.v1.Agents/", agents),
             generated("/tollgate.edge.v1.Edges/", edges).streaming(),
+            generated(EXCHANGE, checks).streaming(),
             generated("/tollgate.edge.v1.Holds/", holds),
             rate_limit_route(services.rate_limit, bytes_max).timed(stopwatches.rls),
             authorization_route(services.authorization, bytes_max).timed(stopwatches.authorization),

@@ -131,3 +131,30 @@ async fn unknown_paths_are_unimplemented() {
         assert_eq!(code, Code::Unimplemented, "{known}");
     }
 }
+
+#[tokio::test]
+async fn exchange_answers_like_single_calls_and_declines_the_rest() {
+    let (_, router) = node().await;
+    let call = async |path: &str, body: Vec<u8>| {
+        let head = Request::post(path).header("content-type", "application/grpc");
+        let response = router.call(head.body(Full::from(body)).unwrap()).await.unwrap();
+        http_body_util::BodyExt::collect(response.into_body()).await.unwrap().to_bytes()
+    };
+    let check = |path: String| {
+        let http = HttpAttributes { method: "GET".to_owned(), path, ..HttpAttributes::default() };
+        let request = Some(attribute_context::Request { time: None, http: Some(http) });
+        let attributes = Some(AttributeContext { request, ..AttributeContext::default() });
+        authorization::CheckRequest { attributes }.encode_to_vec()
+    };
+    let frame = |id, message| fixture::frame(&Check { id, message }.encode_to_vec());
+    let (valid, large) = (check("/".to_owned()), check("/".repeat(2_000)));
+    let requests = [frame(8, large), frame(9, vec![0xff]), frame(7, valid.clone())].concat();
+    let (declined, responses) =
+        ([frame(8, Vec::new()), frame(9, Vec::new())].concat(), call(EXCHANGE, requests).await);
+    let answer = Check::decode(&responses.strip_prefix(&*declined).unwrap()[5..]).unwrap();
+    let single = call(crate::grpc::unary::CHECK, fixture::frame(&valid).into()).await;
+    let http =
+        |message: &[u8]| authorization::CheckResponse::decode(message).unwrap().http_response;
+    assert!(http(&single[5..]).is_some());
+    assert_eq!((answer.id, http(&answer.message)), (7, http(&single[5..])));
+}

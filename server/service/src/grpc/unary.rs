@@ -95,15 +95,19 @@ impl UnaryServices {
         headers: &HeaderMap,
         body: &[u8],
     ) -> Option<Result<Bytes, Status>> {
-        let message = self.message(body)?;
+        self.check_message(headers, self.message(body)?).await.map(Ok)
+    }
+
+    /// Answers a `CheckRequest` of an allowed size with a frame; `None`, at once, declines it.
+    pub(super) async fn check_message(&self, headers: &HeaderMap, message: &[u8]) -> Option<Bytes> {
         let (timer, call) =
             start(&self.authorization_stopwatch, self.authorization.tracer(), headers);
         let answer = async {
             let mut frame = FrameBuffer::with_capacity(AUTHORIZATION_BYTES);
             self.authorization.answer_encoded(message, call, frame.buffer()).await?;
-            Some(Ok(frame.finish()))
+            Some(frame.finish())
         };
-        let panicked = || Some(Ok(denial_frame(&PANIC_DENIAL)));
+        let panicked = || Some(denial_frame(&PANIC_DENIAL));
         finish(timer, catch_panic_async(answer, panicked).await)
     }
 

@@ -7,12 +7,15 @@ use tollgate_core::descriptor::Entry;
 use tollgate_core::key::Key;
 use tollgate_core::limit::{NAMED_DOMAIN, NAMED_KEY};
 use tollgate_core::plan::Label;
+use tollgate_core::replica::{Replica, Selection};
 use tollgate_core::store::{Accounts, DurableCounter};
 
-use super::{Backend, Ledger, LedgerError};
+use super::{Backend, Groups, Ledger, LedgerError};
 
 /// Counters that are copied under one lock.
 const PAGE: usize = 256;
+/// Shards that are copied from another member at once.
+const SHARDS_PER_COPY: usize = 32;
 
 /// A position among the durable counters. All members of a cluster have the same order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -52,29 +55,18 @@ impl<'a> CounterName<'a> {
     }
 }
 
-impl Ledger {
-    /// Appends the next few durable counters that `is_wanted` accepts, and returns the position
-    /// after them; `None` at the end.
-    pub fn read_accounts(
-        &self,
-        from: AccountCursor,
-        is_wanted: impl Fn(&DurableCounter) -> bool,
-        found: &mut Vec<(Key, DurableCounter)>,
-    ) -> Option<AccountCursor> {
-        self.read_page(from, &mut |accounts| {
-            copy(accounts.iter_after(from.after), &is_wanted, found)
-        })
-    }
+/// Reads durable counters, on this node and on others.
+pub struct AccountReader<'a> {
+    ledger: &'a Ledger,
+    remote: Groups,
+    /// The last copy from another member, with its group and what was selected of it.
+    copy: Option<(usize, Selection, Replica)>,
+}
 
-    /// Like [`Self::read_accounts`], for the counters that have notices.
-    pub(crate) fn read_notifying(
-        &self,
-        from: AccountCursor,
-        found: &mut Vec<(Key, DurableCounter)>,
-    ) -> Option<AccountCursor> {
-        self.read_page(from, &mut |accounts| {
-            copy(accounts.notifying_after(from.after), |_| true, found)
-        })
+impl Ledger {
+    /// A reader of all durable counters.
+    pub fn accounts(&self) -> AccountReader<'_> {
+        AccountReader { ledger: self, remote: self.remote_groups(), copy: None }
     }
 
     /// Waits until this node has every hit that any member has acknowledged.
@@ -98,6 +90,57 @@ impl Ledger {
             Backend::Agent(_) => false,
         }
     }
+}
+
+impl AccountReader<'_> {
+    /// Appends the next few durable counters that `is_wanted` accepts, and returns the position
+    /// after them; `None` at the end.
+    ///
+    /// # Errors
+    /// [`LedgerError`] if no replica of the group at `from` responds.
+    pub async fn read(
+        &mut self,
+        from: AccountCursor,
+        is_wanted: impl Fn(&DurableCounter) -> bool,
+        found: &mut Vec<(Key, DurableCounter)>,
+    ) -> Result<Option<AccountCursor>, LedgerError> {
+        let first = from.shard - from.shard % SHARDS_PER_COPY;
+        self.fetch(from.group, Selection::Accounts(first..first + SHARDS_PER_COPY)).await?;
+        Ok(self.read_page(from, &mut |it| copy(it.iter_after(from.after), &is_wanted, found)))
+    }
+
+    /// Like [`Self::read`], for the counters that have notices. A group that cannot be read is left
+    /// to the next pass.
+    pub(crate) async fn read_notifying(
+        &mut self,
+        from: AccountCursor,
+        found: &mut Vec<(Key, DurableCounter)>,
+    ) -> Option<AccountCursor> {
+        if self.fetch(from.group, Selection::Notifying).await.is_err() {
+            return Some(from.next_group());
+        }
+        self.read_page(from, &mut |it| copy(it.notifying_after(from.after), |_| true, found))
+    }
+
+    /// The position `from`, or else the next one on this node.
+    pub(crate) fn skip_remote(&self, mut from: AccountCursor) -> AccountCursor {
+        while self.remote.contains(from.group) {
+            from = from.next_group();
+        }
+        from
+    }
+
+    async fn fetch(&mut self, group: usize, selection: Selection) -> Result<(), LedgerError> {
+        let is_there = self.copy.as_ref().is_some_and(|it| (it.0, &it.1) == (group, &selection));
+        if let Backend::Replicated(store) = &self.ledger.backend
+            && self.remote.contains(group)
+            && !is_there
+        {
+            let copy = store.read_remote(group, selection.clone()).await?;
+            self.copy = Some((group, selection, copy));
+        }
+        Ok(())
+    }
 
     /// `read` returns the last key that it saw, unless it reached the shard's end.
     fn read_page(
@@ -110,22 +153,21 @@ impl Ledger {
             after,
             ..from
         };
-        match &self.backend {
+        match &self.ledger.backend {
             Backend::Local(local) => {
                 Some(next(read(local.shards.get(from.shard)?.lock().accounts())))
             }
             Backend::Replicated(store) => {
-                let (mut groups, mut cursor) = (0.., None);
-                store.any_replica(&mut |replica| {
-                    if groups.next() == Some(from.group) {
-                        let in_shard =
-                            replica.shard(from.shard).map(|it| next(read(it.accounts())));
-                        let next_group =
-                            AccountCursor { group: from.group + 1, shard: 0, after: None };
-                        cursor = in_shard.or(Some(next_group));
-                    }
-                    cursor.is_some()
-                });
+                let mut cursor = None;
+                let mut in_group = |replica: &Replica| {
+                    let in_shard = replica.shard(from.shard).map(|it| next(read(it.accounts())));
+                    cursor = in_shard.or(Some(from.next_group()));
+                    true
+                };
+                match self.copy.as_ref().filter(|(group, ..)| *group == from.group) {
+                    Some((.., copy)) => in_group(copy),
+                    None => store.any_replica([from.group].into_iter().collect(), &mut in_group),
+                };
                 cursor
             }
             Backend::Agent(_) => None,
@@ -157,6 +199,10 @@ impl AccountCursor {
             key => Some(parse_key(key)?),
         };
         Some(Self { group, shard, after })
+    }
+
+    const fn next_group(self) -> Self {
+        Self { group: self.group + 1, shard: 0, after: None }
     }
 
     /// The position after a counter of the page that began here.

@@ -4,12 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
-use futures_util::TryFutureExt as _;
-use http::{HeaderValue, Uri};
-use hyper_util::rt::TokioIo;
+use http::HeaderValue;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
-use tollgate_admin_api::role::Permission;
 use tollgate_config::{Agent, BearerToken};
 use tollgate_core::command::{HoldUpdate, UpdateResult};
 use tollgate_core::lease::Grant;
@@ -23,11 +20,14 @@ use tollgate_proto::agent::{
 };
 use tollgate_proto::edge::HoldUpdates;
 use tollgate_proto::edge::holds_client::HoldsClient;
-use tollgate_registry::access::{AccessError, AuthnError, ForbiddenError};
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
 use super::DecideError;
+use super::agent_errors::{cause, is_unprocessed, node_error, transport_error};
+use super::leader_hints::LeaderHints;
+use crate::call_stream::{CallStreams, StreamCall, channel_to};
+use tollgate_core::key::Key;
 
 /// How long a call waits on a fast network: longer than a node waits for its cluster.
 const CALL_TIMEOUT: Duration = Duration::from_millis(1_250);
@@ -54,6 +54,7 @@ pub struct NodeClient {
     clock: Arc<dyn Clock>,
     /// `None` only without any node.
     current: ArcSwapOption<NodeConnection>,
+    pub(crate) leaders: LeaderHints<NodeConnection>,
     problem: Mutex<Option<String>>,
     /// When a caller's deadline was last shorter than the round trip, and that deadline.
     short_deadline: Mutex<Option<(Monotonic, Duration)>>,
@@ -63,6 +64,7 @@ pub struct NodeClient {
 pub(crate) struct NodeConnection {
     pub(crate) node: Node,
     channel: Channel,
+    decisions: CallStreams<DecideRequest>,
 }
 
 impl NodeClient {
@@ -79,6 +81,7 @@ impl NodeClient {
             runtime,
             clock,
             current: ArcSwapOption::empty(),
+            leaders: LeaderHints::default(),
             problem: Mutex::default(),
             short_deadline: Mutex::default(),
         };
@@ -170,11 +173,22 @@ impl NodeClient {
     }
 
     fn connect(&self, node: Node) -> Arc<NodeConnection> {
-        let (target, _entered) = (node.clone(), self.runtime.enter());
-        let dial = tower::service_fn(move |_: Uri| target.clone().dial().map_ok(TokioIo::new));
-        // The name means nothing: `dial` knows where to go.
-        let channel = Endpoint::from_static("http://nodes").connect_with_connector_lazy(dial);
-        Arc::new(NodeConnection { node, channel })
+        let _entered = self.runtime.enter();
+        let (channel, decisions) =
+            (channel_to(node.clone()), CallStreams::new(self.runtime.clone()));
+        Arc::new(NodeConnection { node, channel, decisions })
+    }
+
+    /// Connections to the nodes that are as good as the current one, if decisions have named leaders
+    /// since the last call.
+    pub(crate) fn leader_candidates(&self) -> Vec<Arc<NodeConnection>> {
+        let Some(mut known) = self.leaders.take_demand() else { return Vec::new() };
+        known.splice(..0, self.connection().ok());
+        let connect = |node: Node| match known.iter().find(|it| it.node == node) {
+            Some(connection) => Arc::clone(connection),
+            None => self.connect(node),
+        };
+        self.nodes.nodes().into_iter().filter(Node::is_preferred).map(connect).collect()
     }
 
     /// Makes one call with these credentials. It is resent only if it cannot have counted.
@@ -185,27 +199,33 @@ impl NodeClient {
         timeout: Duration,
         send: impl Fn(Channel, tonic::Request<M>) -> F,
     ) -> Result<R, Status> {
-        let attempts = async move {
-            let mut refused = Vec::new();
-            let mut resends = 0..RESENDS_MAX;
-            loop {
-                let connection = self.connection()?;
-                let sent = send(connection.channel.clone(), request(message, authorization));
-                let status = match sent.await {
-                    Err(status) if is_unprocessed(&status) && resends.next().is_some() => status,
-                    result => return result,
-                };
-                // A node that only closes a connection may take a new one.
-                if cause::<tonic::ConnectError>(&status).is_some() {
-                    self.leave(&connection);
-                    refused.push(connection.node.clone());
-                    if self.node().is_none_or(|next| refused.contains(&next)) {
-                        return Err(status);
-                    }
+        within(timeout, self.attempts(message, authorization, send)).await
+    }
+
+    async fn attempts<M: Clone, R, F: Future<Output = Result<Response<R>, Status>>>(
+        &self,
+        message: &M,
+        authorization: Option<&HeaderValue>,
+        send: impl Fn(Channel, tonic::Request<M>) -> F,
+    ) -> Result<Response<R>, Status> {
+        let mut refused = Vec::new();
+        let mut resends = 0..RESENDS_MAX;
+        loop {
+            let connection = self.connection()?;
+            let sent = send(connection.channel.clone(), request(message.clone(), authorization));
+            let status = match sent.await {
+                Err(status) if is_unprocessed(&status) && resends.next().is_some() => status,
+                result => return result,
+            };
+            // A node that only closes a connection may take a new one.
+            if cause::<tonic::ConnectError>(&status).is_some() {
+                self.leave(&connection);
+                refused.push(connection.node.clone());
+                if self.node().is_none_or(|next| refused.contains(&next)) {
+                    return Err(status);
                 }
             }
-        };
-        within(timeout, attempts).await
+        }
     }
 
     /// Awaits a call, and records its time if the node has decided it.
@@ -222,17 +242,41 @@ impl NodeClient {
         Ok(response)
     }
 
-    /// Has a node decide a request.
+    /// Has a node decide a request whose first counter has this key: its leader, if that is known.
     pub(crate) async fn decide(
         &self,
         message: DecideRequest,
+        key: Option<Key>,
         timeout: Duration,
     ) -> Result<DecideResponse, DecideError> {
         let send = async |channel, request| AgentsClient::new(channel).decide(request).await;
-        let response = self.call(&message, self.token.as_ref(), timeout, send);
-        let response = self.measure(response, |it| it.error.is_empty()).await;
-        let response = response.map_err(|status| transport_error(&status))?;
-        if response.error.is_empty() { Ok(response) } else { Err(node_error(&response)) }
+        let leader = key.and_then(|key| self.leaders.of(key));
+        let response = async {
+            let connection = leader.clone().map_or_else(|| self.connection(), Ok)?;
+            let _call = connection.decisions.enter(|requests| {
+                let mut client = AgentsClient::new(connection.channel.clone());
+                let request = request(requests, self.token.as_ref());
+                async move { client.decide_stream(request).await }
+            });
+            match connection.decisions.call(&message).await {
+                Some(result) => result.map(Response::new),
+                None => self.attempts(&message, self.token.as_ref(), send).await,
+            }
+        };
+        let response = self.measure(within(timeout, response), |it| it.error.is_empty()).await;
+        let result = match response {
+            Ok(response) if response.error.is_empty() => Ok(response),
+            Ok(response) => Err(node_error(&response)),
+            Err(status) => Err(transport_error(&status)),
+        };
+        match (&result, key, leader) {
+            (Ok(response), Some(key), _) => self.leaders.learn(key, response.leader),
+            (Err(error), _, Some(_)) if error.is_unavailable() => {
+                self.leaders.set_members(Vec::new());
+            }
+            _ => {}
+        }
+        result
     }
 
     /// Renews leases; empty if no node answered.
@@ -293,13 +337,30 @@ impl NodeClient {
         connection: &NodeConnection,
         timeout: Duration,
     ) -> Result<ReadRecordsResponse, Status> {
-        let request = request(&ReadRecordsRequest::new(Vec::new()), self.token.as_ref());
+        let request = request(ReadRecordsRequest::new(Vec::new()), self.token.as_ref());
         within(timeout, AgentsClient::new(connection.channel.clone()).read_records(request)).await
     }
 }
 
-fn request<M: Clone>(message: &M, authorization: Option<&HeaderValue>) -> tonic::Request<M> {
-    let mut request = tonic::Request::new(message.clone());
+impl StreamCall for DecideRequest {
+    type Response = DecideResponse;
+
+    const IN_FLIGHT_MAX: usize = 1_024;
+
+    // The least `max_message_size`, less the number.
+    const BYTES_MAX: usize = 1_024 - 16;
+
+    fn with_id(self, id: u64) -> Self {
+        Self { id, ..self }
+    }
+
+    fn id_of(response: &DecideResponse) -> u64 {
+        response.id
+    }
+}
+
+fn request<M>(message: M, authorization: Option<&HeaderValue>) -> tonic::Request<M> {
+    let mut request = tonic::Request::new(message);
     if let Some(value) = authorization {
         request.metadata_mut().as_mut().insert(http::header::AUTHORIZATION, value.clone());
     }
@@ -313,63 +374,5 @@ async fn within<R>(
     match tokio::time::timeout(timeout, call).await {
         Ok(response) => response.map(Response::into_inner),
         Err(_) => Err(Status::deadline_exceeded("the request to the node timed out")),
-    }
-}
-
-fn cause<E: std::error::Error + 'static>(status: &Status) -> Option<&E> {
-    let mut causes = std::iter::successors(std::error::Error::source(status), |it| it.source());
-    causes.find_map(|cause| cause.downcast_ref())
-}
-
-/// Whether a call never left, or HTTP/2 reports it as unprocessed (RFC 9113 §8.7).
-fn is_unprocessed(status: &Status) -> bool {
-    // GOAWAY is the error only of the streams above its last one.
-    let is_refused = |error: &h2::Error| {
-        error.is_remote()
-            && (error.is_go_away() || error.reason() == Some(h2::Reason::REFUSED_STREAM))
-    };
-    cause::<tonic::ConnectError>(status).is_some()
-        || cause(status).is_some_and(hyper::Error::is_canceled)
-        || cause(status).is_some_and(is_refused)
-}
-
-/// Why a call got no response from a node's decider.
-pub(crate) fn transport_error(status: &Status) -> DecideError {
-    match status.code() {
-        _ if is_unprocessed(status) => DecideError::NoNode,
-        Code::Unauthenticated | Code::PermissionDenied | Code::Unimplemented => DecideError::NoNode,
-        // Never `on_unavailable`: a caller could bring it about.
-        Code::InvalidArgument | Code::OutOfRange => DecideError::Internal,
-        _ => DecideError::TimedOut,
-    }
-}
-
-/// The error in a node's response.
-fn node_error(DecideResponse { error: reason, permission, .. }: &DecideResponse) -> DecideError {
-    use DecideError::{DiskFault, FeatureLevel, NeedsReservation, ReservationsFull};
-    use DecideError::{LedgerFull, NoLeader, NotLoaded, NotSent, Overloaded, Removed, TimedOut};
-    let known = [
-        DiskFault,
-        FeatureLevel,
-        NeedsReservation,
-        ReservationsFull,
-        LedgerFull,
-        NotLoaded,
-        Overloaded,
-        NoLeader,
-        NotSent,
-        Removed,
-        TimedOut,
-    ];
-    let permission = Permission::ALL.into_iter().find(|one| one.name() == permission);
-    let access = permission.into_iter().flat_map(|permission| -> [AccessError; 3] {
-        let (missing, stale) = (AuthnError::MissingFor(permission), AuthnError::Stale);
-        [missing.into(), stale.into(), ForbiddenError::Permission(permission).into()]
-    });
-    let access = access.map(DecideError::Access);
-    match known.into_iter().chain(access).find(|error| error.reason() == reason) {
-        // The cluster goes on without that node.
-        Some(Removed) => DecideError::NoNode,
-        error => error.unwrap_or(DecideError::Internal),
     }
 }

@@ -5,8 +5,10 @@
 
 mod accounts;
 mod agent;
+mod agent_errors;
 mod error;
 mod fallback;
+mod leader_hints;
 pub(crate) mod leases;
 mod local;
 mod queries;
@@ -21,16 +23,17 @@ use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{Clock, LogClock, Monotonic, Now};
 use tollgate_telemetry::metrics;
 
-pub use self::accounts::{AccountCursor, CounterName};
+pub use self::accounts::{AccountCursor, AccountReader, CounterName};
 pub use self::agent::NodeClient;
-pub(crate) use self::agent::{NodeConnection, transport_error};
+pub(crate) use self::agent::NodeConnection;
+pub(crate) use self::agent_errors::transport_error;
 pub use self::error::DecideError;
 use self::fallback::Fallback;
 pub(crate) use self::fallback::uncounted;
 pub use self::leases::{LeaseBroker, is_silent};
 pub use self::local::{LocalLedger, RESERVATIONS_MAX};
-pub use self::queries::OpenReservation;
-pub use self::replicated::{LedgerError, LedgerReply, ReplicatedStore};
+pub use self::queries::{LedgerView, OpenReservation};
+pub use self::replicated::{Groups, LedgerError, LedgerReply, ReplicatedStore};
 pub use self::stored::{CounterFiles, StoredCounters};
 
 /// A process's access to its counters and their time.

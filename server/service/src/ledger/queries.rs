@@ -1,13 +1,19 @@
-//! Reads a ledger's state on this node, without waiting. An agent has none.
+//! Reads a ledger's state: on this node, and in copies from the members that have the other groups.
+//! An agent has none.
 
+use std::collections::BTreeSet;
+
+use futures_util::future::try_join_all;
 use tollgate_core::bucket::Bucket;
 use tollgate_core::key::{HoldKey, Key, ReservationId};
+use tollgate_core::plan::Operation;
+use tollgate_core::replica::{Replica, Selection};
 use tollgate_core::reservation::Reservation;
 use tollgate_core::store::{Leases, Part, Slot};
 use tollgate_core::time::Now;
 use tollgate_telemetry::statistics::Totals;
 
-use super::{Backend, Ledger};
+use super::{Backend, Groups, Ledger, LedgerError, ReplicatedStore};
 
 /// An open reservation, or the part of it that one group holds.
 pub struct OpenReservation<'a> {
@@ -29,15 +35,128 @@ impl OpenReservation<'_> {
     }
 }
 
+/// Some or all of a ledger's counters.
+pub struct LedgerView<'a> {
+    ledger: &'a Ledger,
+    /// The groups that are read on this node.
+    own: Groups,
+    /// The selected parts of other groups.
+    copies: Vec<Replica>,
+}
+
 impl Ledger {
+    /// The counters on this node, without waiting. In a cluster, those may be only some.
+    #[inline]
+    pub fn own(&self) -> LedgerView<'_> {
+        LedgerView { ledger: self, own: self.remote_groups().complement(), copies: Vec::new() }
+    }
+
+    /// The counters on this node, and the selected part of all others.
+    ///
+    /// # Errors
+    /// [`LedgerError`] if no replica of some group responds.
+    pub async fn read(&self, selection: Selection) -> Result<LedgerView<'_>, LedgerError> {
+        self.read_groups(selection, |_| true).await
+    }
+
+    /// The counters on this node, and those of these keys.
+    ///
+    /// # Errors
+    /// As for [`Self::read`].
+    pub async fn read_keys(
+        &self,
+        keys: impl IntoIterator<Item = Key>,
+    ) -> Result<LedgerView<'_>, LedgerError> {
+        let keys: BTreeSet<_> = keys.into_iter().collect();
+        let is_needed = !keys.is_empty();
+        self.read_groups(Selection::Keys(keys), |_| is_needed).await
+    }
+
+    /// Like [`Self::read_keys`], but asks only the groups that the operations belong to.
+    ///
+    /// # Errors
+    /// As for [`Self::read`].
+    pub async fn read_operations(
+        &self,
+        operations: &[Operation<'_>],
+    ) -> Result<LedgerView<'_>, LedgerError> {
+        let Backend::Replicated(store) = &self.backend else { return Ok(self.own()) };
+        let groups: Groups =
+            operations.iter().map(|it| store.group_of(it.slot(&self.secret))).collect();
+        let keys = operations.iter().map(|operation| operation.key).collect();
+        self.read_groups(Selection::Keys(keys), |group| groups.contains(group)).await
+    }
+
+    /// Visits all counters: those on this node, and then one other group at a time, because all of
+    /// them may not fit into this node's memory.
+    ///
+    /// # Errors
+    /// As for [`Self::read`].
+    pub async fn scan(&self, mut visit: impl FnMut(&LedgerView<'_>)) -> Result<(), LedgerError> {
+        let own = self.own();
+        visit(&own);
+        let Backend::Replicated(store) = &self.backend else { return Ok(()) };
+        for group in own.own.complement().iter() {
+            let copies = vec![store.read_remote(group, Selection::All).await?];
+            visit(&LedgerView { ledger: self, own: Groups::NONE, copies });
+        }
+        Ok(())
+    }
+
+    /// This node's ID in its cluster; 0 without one.
+    pub(crate) fn member(&self) -> u64 {
+        let Backend::Replicated(store) = &self.backend else { return 0 };
+        store.member()
+    }
+
+    /// The member that leads the group of the operation that `first` finds, in a cluster.
+    pub(crate) fn leader_of<'a>(
+        &self,
+        first: impl FnOnce() -> Option<Operation<'a>>,
+    ) -> Option<u64> {
+        let Backend::Replicated(store) = &self.backend else { return None };
+        store.leader_of(first()?.slot(&self.secret))
+    }
+
+    async fn read_groups(
+        &self,
+        selection: Selection,
+        is_needed: impl Fn(usize) -> bool,
+    ) -> Result<LedgerView<'_>, LedgerError> {
+        let view = self.own();
+        let Backend::Replicated(store) = &self.backend else { return Ok(view) };
+        let groups = view.own.complement().iter().filter(|group| is_needed(*group));
+        let reads: Vec<_> = groups.map(|it| store.read_remote(it, selection.clone())).collect();
+        Ok(LedgerView { copies: try_join_all(reads).await?, ..view })
+    }
+
+    #[inline]
+    pub(super) fn remote_groups(&self) -> Groups {
+        match &self.backend {
+            Backend::Replicated(store) => store.remote_groups(),
+            Backend::Local(_) | Backend::Agent(_) => Groups::NONE,
+        }
+    }
+
+    /// Current gauges and counters.
+    pub fn totals(&self) -> Totals {
+        match &self.backend {
+            Backend::Local(local) => local.totals(),
+            Backend::Replicated(store) => store.totals(),
+            Backend::Agent(_) => Totals::default(),
+        }
+    }
+}
+
+impl LedgerView<'_> {
     /// Visits every slot with its current time, one shard at a time in a fixed order. A local
     /// ledger uses the given time; each replica has a clock of its own.
     pub fn visit(&self, local_now: Now, mut visit: impl FnMut(&Slot<'_>, Now)) {
-        match &self.backend {
+        match &self.ledger.backend {
             Backend::Local(local) => {
                 local.visit_shards(|shard| shard.slots().for_each(|slot| visit(&slot, local_now)));
             }
-            Backend::Replicated(store) => store.visit_copies(&mut |replica| {
+            Backend::Replicated(store) => self.visit_copies(&**store, &mut |replica| {
                 replica.slots().for_each(|slot| visit(&slot, replica.latest()));
             }),
             Backend::Agent(_) => {}
@@ -46,10 +165,10 @@ impl Ledger {
 
     /// Visits the leases of each shard, with its time as in [`Self::visit`].
     pub fn visit_leases(&self, local_now: Now, visit: &mut dyn FnMut(&Leases, Now)) {
-        match &self.backend {
+        match &self.ledger.backend {
             Backend::Local(local) => local.visit_shards(|shard| visit(shard.leases(), local_now)),
             Backend::Replicated(store) => {
-                store.any_replica(&mut |replica| {
+                self.any_replica(&**store, &mut |replica| {
                     replica.leases().for_each(|leases| visit(leases, replica.latest()));
                     false
                 });
@@ -61,12 +180,12 @@ impl Ledger {
     /// Visits every open reservation, once per group that holds a part of it. `visit` must not
     /// access reservations.
     pub fn visit_reservations(&self, mut visit: impl FnMut(&OpenReservation<'_>)) {
-        match &self.backend {
-            Backend::Local(local) => local.visit_reservations(self.local_now(), visit),
+        match &self.ledger.backend {
+            Backend::Local(local) => local.visit_reservations(self.ledger.local_now(), visit),
             // Copies make the next writes slower.
             Backend::Replicated(store)
-                if !store.any_replica(&mut |it| it.reservations().next().is_some()) => {}
-            Backend::Replicated(store) => store.visit_copies(&mut |replica| {
+                if !self.any_replica(&**store, &mut |it| it.reservations().next().is_some()) => {}
+            Backend::Replicated(store) => self.visit_copies(&**store, &mut |replica| {
                 for reservation in replica.reservations() {
                     let held = |key| replica.held_by(key, reservation.hold_key());
                     visit(&OpenReservation { reservation, now: replica.latest(), held: &held });
@@ -78,20 +197,20 @@ impl Ledger {
 
     /// A copy of a bucket.
     pub fn bucket(&self, key: Key) -> Option<Bucket> {
-        match &self.backend {
+        match &self.ledger.backend {
             Backend::Local(local) => local.read(key, |it| Some(it.slot(key)?.bucket.clone()))?,
-            Backend::Replicated(store) => store.find(|replica| replica.bucket(key)),
+            Backend::Replicated(store) => self.find(&**store, |replica| replica.bucket(key)),
             Backend::Agent(_) => None,
         }
     }
 
     /// Hits that reservations hold of a key.
     pub fn held(&self, key: Key, local_now: Now) -> u64 {
-        let held = match &self.backend {
+        let held = match &self.ledger.backend {
             Backend::Local(local) => local.read(key, |shard| shard.held(key, local_now).reserved()),
-            Backend::Replicated(store) => {
-                store.find(|replica| Some(replica.held(key).reserved()).filter(|held| *held > 0))
-            }
+            Backend::Replicated(store) => self.find(&**store, |replica| {
+                Some(replica.held(key).reserved()).filter(|held| *held > 0)
+            }),
             Backend::Agent(_) => None,
         };
         held.unwrap_or(0)
@@ -101,12 +220,12 @@ impl Ledger {
     /// last, are left out: their IDs are secret.
     pub fn holders(&self, key: Key, max: usize, local_now: Now) -> Vec<ReservationId> {
         let admission = |id: &ReservationId| HoldKey { end: HoldKey::OPEN_END, id: *id };
-        let holders = match &self.backend {
+        let holders = match &self.ledger.backend {
             Backend::Local(local) => local.read(key, |shard| {
                 let ids = shard.holders(key, local_now).take(max);
                 ids.filter(|id| shard.held_by(key, admission(id), local_now) == 0).collect()
             }),
-            Backend::Replicated(store) => store.find(|replica| {
+            Backend::Replicated(store) => self.find(&**store, |replica| {
                 let ids = replica.holders(key).take(max);
                 let ids = ids.filter(|id| replica.held_by(key, admission(id)) == 0);
                 Some(Vec::from_iter(ids)).filter(|ids| !ids.is_empty())
@@ -116,12 +235,30 @@ impl Ledger {
         holders.unwrap_or_default()
     }
 
-    /// Current gauges and counters.
-    pub fn totals(&self) -> Totals {
-        match &self.backend {
-            Backend::Local(local) => local.totals(),
-            Backend::Replicated(store) => store.totals(),
-            Backend::Agent(_) => Totals::default(),
-        }
+    fn any_replica(
+        &self,
+        store: &dyn ReplicatedStore,
+        test: &mut dyn FnMut(&Replica) -> bool,
+    ) -> bool {
+        store.any_replica(self.own, test) || self.copies.iter().any(test)
+    }
+
+    fn visit_copies(&self, store: &dyn ReplicatedStore, visit: &mut dyn FnMut(&Replica)) {
+        store.visit_copies(self.own, visit);
+        self.copies.iter().for_each(visit);
+    }
+
+    /// The first result from any replica.
+    fn find<T>(
+        &self,
+        store: &dyn ReplicatedStore,
+        read: impl Fn(&Replica) -> Option<T>,
+    ) -> Option<T> {
+        let mut found = None;
+        self.any_replica(store, &mut |replica| {
+            found = read(replica);
+            found.is_some()
+        });
+        found
     }
 }

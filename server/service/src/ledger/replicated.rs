@@ -1,12 +1,12 @@
 //! The interface between a decider and a replicated ledger.
 //!
-//! Only calls wait; queries use this node's state. The ledger returns outcomes, never decisions:
+//! Queries use this node's replicas, or copies from other members. The ledger returns outcomes, never decisions:
 //! the decider makes those with the same code as on a single node.
 
 use futures_util::future::BoxFuture;
 use tollgate_core::command::{Call, CommandError, HashSlot, Reply};
 use tollgate_core::key::ReservationId;
-use tollgate_core::replica::Replica;
+use tollgate_core::replica::{Replica, Selection};
 use tollgate_core::time::{Monotonic, Now};
 use tollgate_telemetry::statistics::Totals;
 
@@ -29,15 +29,44 @@ pub trait ReplicatedStore: Send + Sync {
     /// The ledger's time, as far as this node knows it.
     fn now(&self) -> Now;
 
-    /// Totals of this node's replicas.
+    /// Totals of all groups. Those of a group without a replica here are up to a second old.
     fn totals(&self) -> Totals;
 
-    /// Reads this node's replicas until `test` returns true. Each is locked meanwhile, so `test`
-    /// must be quick.
-    fn any_replica(&self, test: &mut dyn FnMut(&Replica) -> bool) -> bool;
+    /// The groups of which this node has no replica.
+    fn remote_groups(&self) -> Groups {
+        Groups::NONE
+    }
 
-    /// Visits a copy of each replica on this node, in a fixed order, without blocking new entries.
-    fn visit_copies(&self, visit: &mut dyn FnMut(&Replica));
+    /// The group of a slot.
+    fn group_of(&self, _slot: HashSlot) -> usize {
+        0
+    }
+
+    /// The ID of this member; never 0 in a cluster.
+    fn member(&self) -> u64 {
+        0
+    }
+
+    /// The member that leads the group of a slot, as far as this node knows.
+    fn leader_of(&self, _slot: HashSlot) -> Option<u64> {
+        None
+    }
+
+    /// Reads this node's replicas of `groups` until `test` returns true. Each is locked meanwhile,
+    /// so `test` must be quick.
+    fn any_replica(&self, groups: Groups, test: &mut dyn FnMut(&Replica) -> bool) -> bool;
+
+    /// Visits a copy of this node's replica of each of `groups`, without blocking new entries.
+    fn visit_copies(&self, groups: Groups, visit: &mut dyn FnMut(&Replica));
+
+    /// Copies a part of a remote group from a member that has it.
+    fn read_remote(
+        &self,
+        _group: usize,
+        _selection: Selection,
+    ) -> BoxFuture<'_, Result<Replica, LedgerError>> {
+        Box::pin(std::future::ready(Err(LedgerError::NoLeader)))
+    }
 
     /// Waits until this node's replicas have every call that was answered before.
     fn catch_up(&self) -> BoxFuture<'_, Result<(), LedgerError>>;
@@ -46,15 +75,33 @@ pub trait ReplicatedStore: Send + Sync {
     fn is_coordinator(&self) -> bool;
 }
 
-impl dyn ReplicatedStore {
-    /// The first result from any replica.
-    pub(super) fn find<T>(&self, read: impl Fn(&Replica) -> Option<T>) -> Option<T> {
-        let mut found = None;
-        self.any_replica(&mut |replica| {
-            found = read(replica);
-            found.is_some()
-        });
-        found
+/// A set of counter groups, which are numbered from 0 here.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Groups(u64);
+
+impl Groups {
+    /// No group.
+    pub const NONE: Self = Self(0);
+
+    /// Whether the set has this group.
+    pub const fn contains(self, group: usize) -> bool {
+        group < u64::BITS as usize && self.0 >> group & 1 == 1
+    }
+
+    pub(super) fn iter(self) -> impl Iterator<Item = usize> {
+        (0..u64::BITS as usize).filter(move |group| self.contains(*group))
+    }
+
+    /// All other groups.
+    pub(super) const fn complement(self) -> Self {
+        Self(!self.0)
+    }
+}
+
+impl FromIterator<usize> for Groups {
+    fn from_iter<I: IntoIterator<Item = usize>>(groups: I) -> Self {
+        let bit = |group| u32::try_from(group).ok().and_then(|group| 1_u64.checked_shl(group));
+        Self(groups.into_iter().filter_map(bit).fold(0, |all, bit| all | bit))
     }
 }
 

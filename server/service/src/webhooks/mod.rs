@@ -85,16 +85,22 @@ impl Outbox<'_> {
         let rollouts =
             self.registry.ended_rollouts().into_iter().map(Box::new).map(Source::Rollout);
         let first = (self.decider.totals().notifying > 0).then(AccountCursor::default);
-        let counters = stream::unfold(first, async |mut cursor| {
-            cursor?;
-            let mut found = Vec::new();
-            while let Some(from) = cursor.filter(|_| found.len() < COUNTERS_PER_STEP) {
-                cursor = self.decider.ledger().read_notifying(from, &mut found);
-            }
-            // A long backlog must leave this thread time to accept connections.
-            sleep(Duration::from_millis(1)).await;
-            Some((found.into_iter().map(|(key, it)| Source::Counter(key, it)).collect(), cursor))
-        });
+        let counters = stream::unfold(
+            (first, self.decider.ledger().accounts()),
+            async |(mut cursor, mut accounts)| {
+                cursor?;
+                let mut found = Vec::new();
+                while let Some(from) = cursor.filter(|_| found.len() < COUNTERS_PER_STEP) {
+                    cursor = accounts.read_notifying(from, &mut found).await;
+                }
+                // A long backlog must leave this thread time to accept connections.
+                sleep(Duration::from_millis(1)).await;
+                Some((
+                    found.into_iter().map(|(key, it)| Source::Counter(key, it)).collect(),
+                    (cursor, accounts),
+                ))
+            },
+        );
         stream::iter([rollouts.collect()]).chain(counters)
     }
 

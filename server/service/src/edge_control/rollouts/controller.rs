@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join3;
-use tokio::time::{sleep, timeout};
+use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tollgate_core::text::counted;
 use tollgate_core::time::Monotonic;
 use tollgate_core::traffic::{CanaryVerdict, Concern, IntervalStats, Phase, Rollout};
@@ -111,17 +111,25 @@ impl RolloutController {
     pub async fn run(mut self) {
         let (registry, decider) = (Arc::clone(&self.registry), Arc::clone(&self.decider));
         let (node, mut follower) = (Arc::clone(&self.node), std::mem::take(&mut self.follower));
-        // Separate loops, so a write waiting for a majority does not delay following.
+        // Separate loops, so a write waiting for a majority does not delay following. Their ticks
+        // coincide, so an idle node wakes up once for both.
+        let [mut follow_at, mut reconcile_at] = [(); 2].map(|()| {
+            let mut ticks = interval(POLL_INTERVAL);
+            ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+            ticks
+        });
         let following = async {
             loop {
+                follow_at.tick().await;
                 follower.follow_registry(&registry, &decider);
-                sleep(POLL_INTERVAL).await;
             }
         };
         let reconciling = async {
             loop {
-                let result = reconcile(&registry, &decider, &node).await;
-                sleep(if result.is_ok() { POLL_INTERVAL } else { RECONCILE_TIMEOUT }).await;
+                reconcile_at.tick().await;
+                if reconcile(&registry, &decider, &node).await.is_err() {
+                    sleep(RECONCILE_TIMEOUT).await;
+                }
             }
         };
         let evaluating = async {

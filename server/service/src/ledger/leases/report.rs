@@ -24,7 +24,7 @@ impl LeaseBroker {
             holder.measure();
         }
         let mut by_limit = BTreeMap::<DomainTag, LimitLeases>::new();
-        self.ledger.visit_leases(self.ledger.local_now(), &mut |leases, now| {
+        self.ledger.own().visit_leases(self.ledger.local_now(), &mut |leases, now| {
             for (tag, totals) in &leases.totals {
                 by_limit.entry(*tag).or_default().totals += *totals;
             }

@@ -1,28 +1,26 @@
-//! Chooses which member should lead a group.
+//! Chooses which members should vote in a group, and which of them should lead it.
 //!
-//! A working disk comes first, then the number of working links, then readiness, then the
-//! operator's preference. Only the current leader acts on the choice, by a transfer. Elections
+//! A working disk comes first, then keeping its vote, then the number of working links, then
+//! readiness, then the operator's preference. Only the current leader acts on the choice, by a transfer. Elections
 //! ignore it.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
 
 use super::inner::NodeInner;
-use crate::disk_health::DiskHealth;
-use crate::group::{Group, GroupId};
-use crate::machine::ClusterMembership;
-use crate::meta::Incarnation;
+use super::options::NodeOptions;
+use crate::group::{GroupId, GroupSlot};
+use crate::meta::{ClusterSpec, Incarnation};
 use crate::network::PeerPool;
 use crate::progress::GroupProgress;
 use crate::types::NodeId;
 
 /// Collects the inputs for choosing a group's leader.
-pub(super) struct Placement {
+pub(super) struct LeaderChoice {
     local: NodeId,
-    preferred: Vec<String>,
+    options: NodeOptions,
     peers: Arc<PeerPool>,
-    membership: ClusterMembership,
-    disks: Vec<Arc<DiskHealth>>,
+    slots: Arc<[Arc<GroupSlot>]>,
 }
 
 /// The members of a group at one moment, as its leader sees them.
@@ -39,6 +37,8 @@ struct Candidate {
     /// The members that it does not reach; `None` if it does not say.
     silent: Option<Vec<String>>,
     has_disk_fault: bool,
+    /// Whether the member is about to lose its vote.
+    is_surplus: bool,
     /// Whether another member reports itself unready, as one does that is about to stop.
     is_unready: bool,
     /// Whether the member is a voter that could take over now.
@@ -51,39 +51,61 @@ struct Candidate {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum MoveReason {
     DiskFault,
+    /// The leader's replica moves to another member.
+    Surplus,
     /// No member reaches the leader, so none can relay.
     Unreachable,
     CutLink,
     Preference,
 }
 
-impl Placement {
-    pub(super) fn new(
-        node: &NodeInner,
-        local: NodeId,
-        membership: ClusterMembership,
-        groups: &[Arc<Group>],
-    ) -> Self {
-        let disks = groups.iter().map(|group| Arc::clone(&group.disk)).collect();
-        let preferred = node.options.preferred_leaders.clone();
-        Self { local, preferred, peers: Arc::clone(&node.peers), membership, disks }
+impl LeaderChoice {
+    pub(super) fn new(node: &NodeInner, local: NodeId, slots: Arc<[Arc<GroupSlot>]>) -> Self {
+        Self { local, options: node.options.clone(), peers: Arc::clone(&node.peers), slots }
     }
 
-    pub(super) fn survey(&self, group: GroupId, progress: &GroupProgress) -> Survey {
-        let spec = self.membership.spec();
+    /// Whether a member should vote in a group. With a layout, the unlisted members may be the
+    /// majority, and so they only follow group 0: see `auto_join.rs`.
+    pub(super) fn votes(&self, spec: &ClusterSpec, group: GroupId, name: &str) -> bool {
+        let are_all_unlisted =
+            || spec.members().iter().all(|one| self.options.is_unlisted(&one.member.name));
+        match (spec.placement(group), spec.layout()) {
+            (Some(placement), _) => placement.target.contains(name),
+            (None, None) => true,
+            // Its process may be stopped as soon as it is removed, so its vote must be gone by then.
+            (None, Some(layout)) if spec.is_leaving(name) && !layout.is_holder(name) => false,
+            (None, Some(_)) => !self.options.is_unlisted(name) || are_all_unlisted(),
+        }
+    }
+
+    /// Whether this node's file asks for a layout.
+    pub(super) const fn expects_layout(&self) -> bool {
+        self.options.settings.replicas.is_some()
+    }
+
+    pub(super) fn survey(
+        &self,
+        spec: &ClusterSpec,
+        group: GroupId,
+        progress: &GroupProgress,
+    ) -> Survey {
+        let preferred = &self.options.preferred_leaders;
         let members = spec.members();
         let candidate = |Incarnation { id, member }: &Incarnation| {
             let (id, name) = (*id, member.name.clone());
+            let is_surplus = !self.votes(spec, group, &name);
             if id == self.local {
                 let silent =
                     members.iter().filter(|other| self.peers.member(&other.member).is_silent());
                 let silent = Some(silent.map(|other| other.member.name.clone()).collect());
-                let has_disk_fault = self.disks.iter().any(|disk| disk.fault().is_some());
+                let mut replicas = self.slots.iter().filter_map(|slot| slot.replica());
+                let has_disk_fault = replicas.any(|group| group.disk.fault().is_some());
                 return Candidate {
                     id,
                     name,
                     silent,
                     has_disk_fault,
+                    is_surplus,
                     is_unready: false,
                     can_lead: true,
                     agrees: true,
@@ -96,14 +118,14 @@ impl Placement {
                 name,
                 silent: report.map(|report| report.silent.clone()),
                 has_disk_fault: report.is_some_and(|report| !report.disk_fault.is_empty()),
+                is_surplus,
                 is_unready: report.is_some_and(|report| !report.is_ready),
                 can_lead: progress.caught_up.contains(&id) && progress.voters.contains_key(&id),
-                agrees: report.map_or(&[][..], |report| &report.preferred_leaders)
-                    == self.preferred,
+                agrees: report.map_or(&[][..], |report| &report.preferred_leaders) == *preferred,
             }
         };
         let candidates = members.iter().map(candidate).collect();
-        Survey { leader: self.local, candidates, homes: homes(group, members, &self.preferred) }
+        Survey { leader: self.local, candidates, homes: homes(spec, group, preferred) }
     }
 }
 
@@ -114,6 +136,8 @@ impl Survey {
         let best = *self.ranked().first()?;
         let reason = if leader.has_disk_fault && !best.has_disk_fault {
             MoveReason::DiskFault
+        } else if leader.is_surplus && !best.is_surplus {
+            MoveReason::Surplus
         } else if self.links(best) > self.links(leader) {
             if self.links(leader) == 0 { MoveReason::Unreachable } else { MoveReason::CutLink }
         } else {
@@ -135,6 +159,7 @@ impl Survey {
             let links = Reverse(self.links(candidate));
             (
                 candidate.has_disk_fault,
+                candidate.is_surplus,
                 links,
                 candidate.is_unready,
                 home.unwrap_or(usize::MAX),
@@ -162,10 +187,14 @@ impl Survey {
 
 /// Spreads the groups over the preferred members. Without a preference, a group's one home is the
 /// member that initialized it.
-fn homes(group: GroupId, members: &[Incarnation], preferred: &[String]) -> Vec<NodeId> {
+fn homes(spec: &ClusterSpec, group: GroupId, preferred: &[String]) -> Vec<NodeId> {
+    if let Some(home) = spec.layout().and_then(|layout| layout.home(group, preferred)) {
+        let names = std::iter::once(home).chain(preferred);
+        return names.filter_map(|name| Some(spec.by_name(name)?.id)).collect();
+    }
     let is_home =
         |member: &&Incarnation| preferred.is_empty() || preferred.contains(&member.member.name);
-    let homes = members.iter().filter(is_home).map(|member| member.id).cycle();
+    let homes = spec.members().iter().filter(is_home).map(|member| member.id).cycle();
     homes.skip(group.saturating_sub(1) as usize).take(preferred.len().max(1)).collect()
 }
 
@@ -182,6 +211,7 @@ mod tests {
                 name: name.to_owned(),
                 silent: (silent != "?").then(|| silent.chars().map(String::from).collect()),
                 has_disk_fault: false,
+                is_surplus: false,
                 is_unready: false,
                 can_lead: true,
                 agrees: true,
@@ -222,10 +252,17 @@ mod tests {
     }
 
     #[test]
+    fn leader_that_loses_its_vote_hands_over_even_to_a_worse_member() {
+        let mut survey = survey(["", "c", "b"], 1);
+        survey.candidates[0].is_surplus = true;
+        assert_eq!(survey.better_leader(), Some((2, MoveReason::Surplus)));
+    }
+
+    #[test]
     fn groups_are_spread_over_homes() {
         let spec = three_members(1);
         let all = |preferred: &[String]| {
-            (0..=4).map(|group| homes(group, spec.members(), preferred)).collect::<Vec<_>>()
+            (0..=4).map(|group| homes(&spec, group, preferred)).collect::<Vec<_>>()
         };
         assert_eq!(all(&[]), [[1], [1], [2], [3], [1]]);
         assert_eq!(all(&["c".into(), "b".into()]), [[2, 3], [2, 3], [3, 2], [2, 3], [3, 2]]);

@@ -1,0 +1,73 @@
+//! The node's side of `tollgate.edge.v1.Checks`: ext_authz calls over a stream.
+
+use std::sync::Arc;
+
+use futures_util::stream::BoxStream;
+use futures_util::{StreamExt as _, TryStreamExt as _};
+use http::{HeaderMap, HeaderValue};
+use tollgate_proto::edge::Check;
+use tollgate_proto::edge::checks_server::Checks;
+use tonic::{Request, Response, Status, Streaming};
+
+use super::frame;
+use super::unary::UnaryServices;
+use crate::call_stream::StreamCall;
+use crate::decision_api::{self, DecisionApi, DecisionApiError, ResponseStream, StreamCheck};
+
+/// Serves one core's streams.
+#[derive(Clone)]
+pub(super) struct CheckExchange {
+    pub(super) streams: decision_api::Service,
+    pub(super) services: Arc<UnaryServices>,
+}
+
+/// A check, and what answers it.
+pub(super) struct EdgeCheck(Check, Arc<UnaryServices>);
+
+#[tonic::async_trait]
+impl Checks for CheckExchange {
+    type ExchangeStream = ResponseStream<BoxStream<'static, Result<EdgeCheck, Status>>, EdgeCheck>;
+
+    async fn exchange(
+        &self,
+        request: Request<Streaming<Check>>,
+    ) -> Result<Response<Self::ExchangeStream>, Status> {
+        let services = Arc::clone(&self.services);
+        let pair = move |check| EdgeCheck(check, Arc::clone(&services));
+        Ok(self.streams.stream(request.map(|checks| checks.map_ok(pair).boxed())))
+    }
+}
+
+impl StreamCheck for EdgeCheck {
+    type Response = Check;
+
+    const IS_ORDERED: bool = false;
+
+    // For a provider's keys.
+    const MAY_WAIT: bool = true;
+
+    const IN_FLIGHT_MAX: usize = <Check as StreamCall>::IN_FLIGHT_MAX;
+
+    // About the time of an authorization.
+    fn decision_count(&self) -> usize {
+        4
+    }
+
+    fn bytes(&self) -> usize {
+        self.0.message.len()
+    }
+
+    fn fail(&self, _: &DecisionApiError) -> Check {
+        Check { id: self.0.id, ..Check::default() }
+    }
+
+    async fn answer(&self, _: &DecisionApi, _: Option<&HeaderValue>) -> Check {
+        let Self(Check { id, message }, services) = self;
+        let frame = match message.len() <= services.message_bytes_max {
+            true => services.check_message(&HeaderMap::new(), message).await,
+            false => None,
+        };
+        let message = frame.as_deref().and_then(frame::single_message).unwrap_or_default();
+        Check { id: *id, message: message.to_vec() }
+    }
+}
