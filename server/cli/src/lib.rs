@@ -90,6 +90,8 @@ enum Command {
         #[arg(short, long, value_name = "FILE")]
         config: Option<PathBuf>,
         /// This node's member name, as in `cluster.members` [env: `TOLLGATE_NODE`]
+        ///
+        /// With `cluster.replicas`, `TOLLGATE_ZONE` names its zone, unless the file does.
         #[arg(long, value_name = "NAME", requires = "config")]
         node: Option<String>,
         /// Bootstrap a new cluster from a snapshot or from this node's data directory

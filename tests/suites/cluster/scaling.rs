@@ -230,6 +230,26 @@ async fn lost_group_stops_only_itself_and_status_says_so() -> anyhow::Result<()>
     Ok(())
 }
 
+#[test]
+fn zone_from_the_environment_is_validated() -> anyhow::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let members = NAMES.map(|name| format!("{name}: {{address: '{name}.internal:1'}}")).join(", ");
+    let file = dir.path().join("tollgate.yaml");
+    let secret = "secret: '${env:SECRET}'";
+    std::fs::write(&file, format!("cluster: {{{secret}, replicas: 3, members: {{{members}}}}}"))?;
+    for (zone, error) in [("east", None), ("", Some("is empty")), ("a b", Some("`a b`"))] {
+        let mut check = tollgate_tests::binary::command()?;
+        check.env("SECRET", tollgate_tests::cluster::SECRET).env("TOLLGATE_ZONE", zone);
+        let output = check.arg("check").arg(&file).output()?;
+        let is_named = |error| String::from_utf8_lossy(&output.stderr).contains(error);
+        ensure!(
+            output.status.success() == error.is_none() && error.is_none_or(is_named),
+            "{output:?}"
+        );
+    }
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn snapshot_of_a_spread_cluster_restores_into_more_groups() -> anyhow::Result<()> {
     let mut cluster = start("", "").await?;

@@ -113,7 +113,7 @@ fn expect_valid(config: &str, mounted: &[&str]) -> anyhow::Result<()> {
         |text: &str, dir: &str| text.replace(dir, &format!("{}{dir}", root.path().display()));
     let file = root.path().join("tollgate.yaml");
     fs::write(&file, within(&within(config, "/run/secrets"), "/var/lib/tollgate"))?;
-    let output = binary::command()?.env("TOLLGATE_ZONE", "a").arg("check").arg(file).output()?;
+    let output = binary::command()?.arg("check").arg(file).output()?;
     let notes = String::from_utf8_lossy(&output.stderr);
     let is_clean = !notes.contains(OPEN_LISTENER) && !notes.contains("would fail");
     ensure!(output.status.success() && is_clean, "{config}\n{notes}");

@@ -122,9 +122,6 @@ cluster:
   secret: "${file:/run/secrets/tollgate/cluster.secret}"
   durability: os
   data_dir: /var/lib/tollgate
-  {{- if dig "cluster" "replicas" 0 .Values.config }}
-  zone: "${env:TOLLGATE_ZONE}"
-  {{- end }}
   {{- if .Values.tls.peerSecretName }}
   tls: {cert: /run/secrets/peer-tls/tls.crt, key: /run/secrets/peer-tls/tls.key, ca: /run/secrets/peer-tls/ca.crt}
   {{- end }}
@@ -222,7 +219,7 @@ tollgate.yaml: |
 {{- $config := index . 1 -}}
 {{- $settings := pick $config "node" "listeners" "bounds" "cluster" "counter_store" "telemetry" -}}
 {{- if $settings.cluster -}}
-{{- $_ := set $settings "cluster" (omit $settings.cluster "replicas" "zone" "replace_after") -}}
+{{- $_ := set $settings "cluster" (omit $settings.cluster "replicas" "replace_after") -}}
 {{- $_ = set $settings "counter_store" (omit ($settings.counter_store | default dict) "max_counters" "max_size") -}}
 {{- end -}}
 {{- $_ := set $settings "xds" (dig "ratelimit" "xds" false $config) -}}

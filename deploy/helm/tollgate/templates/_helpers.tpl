@@ -165,7 +165,7 @@ edge-tls: {secretName: {{ quote . }}}
 {{- end }}
 {{- end -}}
 
-{{/* The variable that `cluster.zone` refers to. */}}
+{{/* A member's zone, which applies with `cluster.replicas`. */}}
 {{- define "tollgate.zone" -}}
 - name: TOLLGATE_ZONE
   {{- if eq .Values.failureDomain "zone" }}

@@ -114,7 +114,7 @@ function groupTable(members, mayTransfer) {
       { title: "Group", cell: (row) => String(row.group) },
       { title: "Counters", cell: (row) => number(row.keys) },
       { title: "Failures tolerated", cell: (row) => number(row.failures_tolerated) },
-      layout && { title: "Replicas", cell: replicas },
+      Boolean(layout) && { title: "Replicas", cell: replicas },
       ...members.map(member),
     ],
     rows: groups,

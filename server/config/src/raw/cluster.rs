@@ -77,7 +77,7 @@ pub(crate) struct RawCluster {
     /// none.
     ///
     /// The replicas of a counter are spread over as many zones as possible. A zone has 1 to 64
-    /// letters, digits, `-`, `_` and `.`. `${env:NAME}` and `${file:PATH}` read it from there.
+    /// letters, digits, `-`, `_` and `.`. Without this key, `TOLLGATE_ZONE` applies.
     pub(crate) zone: String,
     /// How long a member may be unreachable before its replicas are rebuilt on other members. Needs
     /// `replicas`. Default: 1m. Range: 1s to 1d.

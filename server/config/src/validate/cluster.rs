@@ -25,7 +25,7 @@ pub(super) fn validate(
 ) -> Option<Cluster> {
     let section = root.key("cluster");
     let groups = raw.groups.map(|groups| section.key("groups").integer(groups, raw::GROUPS) as u32);
-    let layout = layout(&section, raw, base_dir);
+    let layout = layout(&section, raw);
     let level = &section.key("max_feature_level");
     level.integer(raw.max_feature_level, raw::FEATURE_LEVEL);
     let timers = timers(&section, raw);
@@ -65,7 +65,7 @@ pub(super) fn validate(
     })
 }
 
-fn layout(section: &Field<'_>, raw: &raw::RawCluster, base_dir: &Path) -> Layout {
+fn layout(section: &Field<'_>, raw: &raw::RawCluster) -> Layout {
     let field = section.key("replicas");
     match raw.replicas.map(|replicas| replicas as usize) {
         Some(found) if !raw::REPLICAS.contains(&found) => {
@@ -89,7 +89,7 @@ fn layout(section: &Field<'_>, raw: &raw::RawCluster, base_dir: &Path) -> Layout
         ),
         _ => {}
     };
-    let zone = own_zone(&section.key("zone"), &raw.zone, base_dir);
+    let zone = own_zone(&section.key("zone"), raw);
     check_zone(&section.key("zone"), &zone);
     let mut zones = BTreeMap::new();
     for (name, member) in raw.members.iter().filter(|(_, member)| !member.zone.is_empty()) {
@@ -105,17 +105,16 @@ fn layout(section: &Field<'_>, raw: &raw::RawCluster, base_dir: &Path) -> Layout
     Layout { replicas, zone, zones, replace_after }
 }
 
-/// Nodes that share a file get their zones from their surroundings.
-fn own_zone(field: &Field<'_>, text: &str, base_dir: &Path) -> String {
-    if secret::parse_reference(text).is_none() {
-        return text.to_owned();
+/// Nodes that share a file get their zones from the environment.
+fn own_zone(field: &Field<'_>, raw: &raw::RawCluster) -> String {
+    let variable = std::env::var_os("TOLLGATE_ZONE");
+    let Some(zone) = variable.filter(|_| raw.zone.is_empty() && raw.replicas.is_some()) else {
+        return raw.zone.clone();
+    };
+    if zone.is_empty() {
+        field.error("`TOLLGATE_ZONE` is empty; set it to this node's zone, or unset it".to_owned());
     }
-    match secret::resolve_secret(text, base_dir) {
-        Ok(bytes) if !bytes.is_empty() => return String::from_utf8_lossy(&bytes).into_owned(),
-        Ok(_) => field.error(format!("the zone in `{}` is empty", excerpt(text))),
-        Err(message) => field.error(message),
-    }
-    String::new()
+    zone.to_string_lossy().into_owned()
 }
 
 fn auto_join(section: &Field<'_>, raw: &raw::RawAutoJoin) -> Option<AutoJoin> {

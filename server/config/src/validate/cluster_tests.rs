@@ -117,16 +117,12 @@ fn replicas_allow_up_to_fifteen_members() {
         assert_eq!((cluster.members.len(), cluster.layout.replicas), (count, Some(3)));
         assert_eq!((cluster.zone_of("m0"), cluster.zone_of("m1")), ("east", "west"));
     }
-    let text = with_members(3, "replicas: 3, zone: '${file:short}'");
-    let cluster = read(&format!("cluster: {{{text}}}")).unwrap().cluster.unwrap();
-    assert_eq!(cluster.zone_of("m0"), "0123456789abcde");
     for (count, more, expected) in [
         (7, "groups: 6", "cluster.members: 3, 5, 7"),
         (16, "replicas: 3", "cluster.members: 3, 15, 16"),
         (3, "replicas: 2", "cluster.replicas: 3, 5, 2"),
         (3, "zone: east", "cluster.zone: `cluster.replicas`"),
         (3, "replace_after: 5m", "cluster.replace_after: `cluster.replicas`"),
-        (3, "replicas: 3, zone: '${file:nothing}'", "cluster.zone: nothing"),
         (3, "replicas: 3, zone: 'a b'", "cluster.zone: `a b`"),
     ] {
         assert_issues(&errors(&with_members(count, more)), &[expected]);
