@@ -13,6 +13,9 @@ use tollgate_raft::node::{DataOptions, Timers};
 use super::Listeners;
 use super::exposure::is_local;
 
+/// The counter groups of a new cluster without `replicas`.
+pub(crate) const GROUPS_DEFAULT: u32 = 3;
+
 /// The cluster that a node belongs to, as its configuration says.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cluster {
@@ -167,7 +170,11 @@ impl Cluster {
     /// The counter groups of a new cluster. Three groups have a replica for each of nine members. Six
     /// also spread evenly over six members, but their smaller batches cost more.
     pub fn group_count(&self) -> u32 {
-        self.groups.unwrap_or(if self.layout.replicas.is_some() { 6 } else { 3 })
+        self.groups.unwrap_or(if self.layout.replicas.is_some() {
+            2 * GROUPS_DEFAULT
+        } else {
+            GROUPS_DEFAULT
+        })
     }
 
     /// The zone of this node, as the member `name`; empty if it has none.

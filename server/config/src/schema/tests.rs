@@ -115,7 +115,6 @@ fn example_lists_every_property_with_default() {
             ".webhooks.*.",
             ".limits.*.week_start",
             ".cluster.election",
-            ".cluster.groups",
             ".cluster.replicas",
             ".agent.tls",
             ".route_defaults.cors.",
@@ -142,6 +141,8 @@ fn example_lists_every_property_with_default() {
     {
         defaults[section] = example[section].clone();
     }
+    // The default depends on `replicas`, so it applies after parsing.
+    defaults["cluster"]["groups"] = crate::cluster::GROUPS_DEFAULT.into();
     assert_eq!(example, defaults);
 }
 
