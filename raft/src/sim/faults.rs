@@ -8,6 +8,7 @@ use super::history::host_name;
 use super::restarts;
 use super::rng::SimRng;
 use crate::durable::full_disk::FullDisk;
+use crate::progress::GroupProgress;
 
 /// The time in which faults happen.
 pub(super) const FAULT_PHASE: Duration = Duration::from_secs(6);
@@ -157,7 +158,9 @@ async fn transfer(harness: &Harness, host: usize, rng: &mut SimRng) {
     let to = harness.cluster(host).map(|cluster| cluster.id());
     let Some(to) = to.filter(|_| group.is_voter()) else { return };
     let leader_group = harness.cluster(leader).and_then(|cluster| cluster.group(group.id()));
-    if let Some(leader_group) = leader_group {
+    // A member does not learn that its vote has moved away.
+    let still_votes = |view: GroupProgress| view.voters.contains_key(&to);
+    if let Some(leader_group) = leader_group.filter(|it| it.leader_view().is_none_or(still_votes)) {
         let (from, to_name) = (host_name(leader), host_name(host));
         harness.event(format!("{from} hands group {} to {to_name}", group.id()));
         drop(leader_group.raft().trigger().transfer_leader(to).await);
