@@ -335,7 +335,7 @@ impl Group {
         metrics.committed_membership_config.voter_ids().any(|voter| voter == id)
     }
 
-    /// The same for any incarnation of a member, in the committed or a later membership.
+    /// Whether any incarnation of a member votes in the committed or a later membership.
     pub(crate) fn has_voter_named(&self, name: &str) -> bool {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();

@@ -55,7 +55,7 @@ pub(super) struct RunningGroups {
     pub(super) shutdown: CancellationToken,
 }
 
-/// What a member starts with.
+/// The stored replicas and tombstones that a member starts with.
 #[derive(Default)]
 pub(super) struct StoredGroups {
     pub(super) replicas: BTreeMap<GroupId, GroupStorage>,

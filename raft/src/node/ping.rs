@@ -29,7 +29,7 @@ use crate::types::{Instant, NodeId};
 /// The pause between two pings to a peer.
 pub(super) const PING_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The same while no call needs the link.
+/// The pause between two pings while this node is idle.
 const IDLE_PING_INTERVAL: Duration = Duration::from_millis(750);
 
 /// The interval between pings of this node's own address, on which no call depends.

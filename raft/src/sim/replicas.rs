@@ -8,7 +8,7 @@ use crate::group::GroupId;
 use crate::node::Cluster;
 use crate::types::{LogId, Membership, NodeId};
 
-/// What the invariants remember.
+/// The memberships and applied entries that the invariants of moves compare.
 #[derive(Debug, Default)]
 pub(super) struct ReplicaHistory {
     /// Each group's latest membership that any node knows to be committed.

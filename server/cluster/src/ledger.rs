@@ -283,7 +283,7 @@ impl ReplicatedStore for ReplicatedLedger {
     }
 
     fn leader_of(&self, slot: HashSlot) -> Option<u64> {
-        let group = self.groups.get(usize::from(slot.0) % self.groups.len())?;
+        let group = self.groups.get(self.group_of(slot))?;
         group.leader().map(|(leader, _)| leader)
     }
 

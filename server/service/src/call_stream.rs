@@ -33,7 +33,7 @@ const LINGER: Duration = Duration::from_secs(30);
 
 /// A request that a stream can carry.
 pub(crate) trait StreamCall: prost::Message + Clone + 'static {
-    /// Its response.
+    /// The response to this request.
     type Response: Send + 'static;
 
     /// Calls in flight on one stream. A node reads as many, so none waits unread past its deadline.

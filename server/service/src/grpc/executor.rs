@@ -35,10 +35,10 @@ const WATCH: &str = "/grpc.health.v1.Health/Watch";
 /// Streams responses for as long as the caller sends requests.
 pub(super) const CHECK_STREAM: &str = "/tollgate.v1.Decisions/CheckStream";
 
-/// The same for agents.
+/// An agent's stream of decisions.
 pub(super) const DECIDE_STREAM: &str = "/tollgate.agent.v1.Agents/DecideStream";
 
-/// The same for standalone edges.
+/// A standalone edge's stream of ext_authz checks.
 pub(super) const EXCHANGE: &str = "/tollgate.edge.v1.Checks/Exchange";
 
 /// An edge has one as long as it runs.
