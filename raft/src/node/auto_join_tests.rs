@@ -12,23 +12,27 @@ use super::restart_tests::durable_options;
 use super::{AutoJoin, ClusterChange, NodeOptions, Phase};
 use crate::meta::META_GROUP;
 
-const FIVE: [&str; 5] = ["a", "b", "c", "d", "e"];
+pub(super) const FIVE: [&str; 5] = ["a", "b", "c", "d", "e"];
 const REMOVE_AFTER: Duration = Duration::from_secs(20);
 
-/// Runs `test` on durable members, of which `a`, `b` and `c` are listed. All five start at once.
+/// Durable members, of which `a`, `b` and `c` are listed.
+pub(super) fn joining_options(dir: &Rc<TempDir>) -> impl Fn(&str) -> NodeOptions + 'static {
+    let durable = durable_options(dir);
+    move |name| {
+        let auto_join = AutoJoin { is_listed: NAMES.contains(&name), remove_after: REMOVE_AFTER };
+        let mut options = NodeOptions { auto_join: Some(auto_join), ..durable(name) };
+        options.peers.insert(name.to_owned(), format!("{name}:{PORT}"));
+        options
+    }
+}
+
+/// Runs `test` on five such members, which all start at once.
 fn with_five<F>(seed: u64, test: impl FnOnce(Nodes, Rc<TempDir>) -> F + 'static)
 where
     F: Future<Output = ()> + 'static,
 {
     let dir = Rc::new(tempfile::tempdir().unwrap());
-    let durable = durable_options(&dir);
-    let options = move |name: &str| {
-        let auto_join = AutoJoin { is_listed: NAMES.contains(&name), remove_after: REMOVE_AFTER };
-        let mut options = NodeOptions { auto_join: Some(auto_join), ..durable(name) };
-        options.peers.insert(name.to_owned(), format!("{name}:{PORT}"));
-        options
-    };
-    simulate(seed, options, |nodes| async move {
+    simulate(seed, joining_options(&dir), |nodes| async move {
         start(&nodes, &["d", "e"], &FIVE).await;
         test(nodes, dir).await;
     });

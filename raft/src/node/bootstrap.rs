@@ -16,7 +16,6 @@ use super::inner::{InitialState, NodeInner};
 use super::log_positions::track_log_positions;
 use super::options::StartError;
 use super::readiness::readiness_loop;
-use super::rebalance::rebalance_loop;
 use super::removal::{retire, wait_removed};
 use super::resume::rejoin;
 use crate::bootstrap::{
@@ -108,7 +107,6 @@ async fn run_member(node: &NodeInner) {
     let background = async {
         tokio::join!(
             level_loop(node),
-            rebalance_loop(node),
             count_loop(node),
             track_log_positions(node),
             readiness_loop(node),

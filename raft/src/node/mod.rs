@@ -34,6 +34,8 @@ mod leader_choice;
 mod log_positions;
 mod member_status;
 #[cfg(test)]
+mod move_tests;
+#[cfg(test)]
 mod network_tests;
 mod options;
 mod permissions;
@@ -178,7 +180,8 @@ impl Cluster {
                 let always = async {
                     let (pings, freshness) =
                         (ping::ping_peers(&node), freshness::freshness_loop(&node));
-                    tokio::join!(pings, freshness, hosting::hosting_loop(&node))
+                    let moves = rebalance::rebalance_loop(&node);
+                    tokio::join!(pings, freshness, moves, hosting::hosting_loop(&node))
                 };
                 tokio::join!(serving, until.run_until_cancelled(always));
             }

@@ -21,12 +21,15 @@ use crate::types::Instant;
 /// Interval between plans.
 const PLAN_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Plans for as long as this node is a member.
+/// Plans from the time that this node can be elected. It cannot wait until it is ready, because
+/// that may need a move to settle.
 pub(super) async fn rebalance_loop(node: &NodeInner) {
     // Followers count too, so that a new leader does not start over.
     let mut silent_since = BTreeMap::<String, Instant>::new();
     let mut unchanged = None;
-    while let Some(running) = node.running().filter(|_| !node.is_single()) {
+    while !node.is_single() && !node.is_removed() {
+        node.peers.timing().sleep(PLAN_INTERVAL).await;
+        let Some(running) = node.running().filter(|running| running.is_open()) else { continue };
         let spec = running.membership.spec();
         if spec.layout().is_some() {
             let silent = silent_members(node, &running).into_values();
@@ -47,8 +50,6 @@ pub(super) async fn rebalance_loop(node: &NodeInner) {
             let change = commit(node, &running, term, &spec, layout, &poll);
             drop(timeout(node.peers.timing().timeout(PROPOSE_TIMEOUT), change).await);
         }
-        drop(running);
-        node.peers.timing().sleep(PLAN_INTERVAL).await;
     }
 }
 

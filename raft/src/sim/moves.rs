@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use openraft_rt::WatchReceiver as _;
 
 use super::clock::advance;
 use super::disk::Survives;
@@ -89,13 +90,25 @@ pub(super) async fn finish_moves(harness: &Harness, shape: Shape) -> bool {
     };
     while !newest_spec(harness).is_some_and(|spec| is_finished(&spec)) {
         if harness.true_time.now() > deadline {
-            harness.event(format!("{:?}", newest_spec(harness)));
+            describe_replicas(harness);
             return false;
         }
         bring_back(harness, true);
         advance(Duration::from_millis(200)).await;
     }
     true
+}
+
+/// Records the layout and the state of every replica, which show why a move does not end.
+fn describe_replicas(harness: &Harness) {
+    harness.event(format!("{:?}", newest_spec(harness)));
+    for (group, host) in (0..=GROUPS).flat_map(|it| (0..harness.hosts.len()).map(move |h| (it, h)))
+    {
+        let Some(replica) = harness.cluster(host).and_then(|it| it.group(group)) else { continue };
+        let (name, metrics) = (host_name(host), replica.raft().metrics());
+        let metrics = metrics.borrow_watched();
+        harness.event(format!("{name} in {group}: {}, {:?}", *metrics, replica.last_acked()));
+    }
 }
 
 /// The time within which a move should reach any step.
