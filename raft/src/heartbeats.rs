@@ -18,7 +18,7 @@ use tollgate_proto::peer::{self as message, Follows, Heartbeat, HeartbeatId};
 
 use crate::codec;
 use crate::election::is_quorum;
-use crate::group::{Group, GroupId, GroupSlot, Lead};
+use crate::group::{Group, GroupId, GroupSlot, Lead, REFRESH_INTERVAL};
 use crate::machine::ClusterMembership;
 use crate::meta::{Incarnation, LEVEL_OF_REPLICAS, META_GROUP};
 use crate::network::NetworkFactory;
@@ -26,9 +26,6 @@ use crate::progress::{Freshness, LeaderCommit};
 use crate::task::spawn_until;
 use crate::timing::HEARTBEATS_MIN;
 use crate::types::NodeId;
-
-/// The interval of openraft's heartbeats in any case, which keeps its own leases from expiring.
-const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long a node's groups must stay as they are until it is idle.
 const IDLE_AFTER: Duration = Duration::from_secs(1);

@@ -19,6 +19,10 @@ use crate::types::{Instant, NodeId, RaftVote, TypeConfig};
 /// travels with the follower's own heartbeat, which an idle one sends at every third interval.
 const ACK_INTERVALS: u32 = HEARTBEATS_MIN + 2;
 
+/// The interval of openraft's heartbeats in any case. They keep its own leases from expiring, and
+/// show that the group's task still works.
+pub(crate) const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
+
 /// The acknowledgements of shared heartbeats, each as a time at which the member followed.
 #[derive(Default)]
 pub(super) struct Acks {
@@ -52,13 +56,15 @@ impl Group {
         let written = metrics.replication.as_ref().and_then(|all| *all.get(&metrics.id)?);
         // A task that waits for the disk reports no metrics, but its entry is in memory by then.
         let is_idle = committed == written && committed == self.log.stats().last;
-        let is_working = metrics
-            .last_quorum_acked
-            .is_some_and(|at| at.elapsed() < self.intervals(HEARTBEATS_MIN));
+        let silence_max = match is_idle {
+            true => REFRESH_INTERVAL * 2,
+            false => self.intervals(HEARTBEATS_MIN),
+        };
+        let is_working = metrics.last_quorum_acked.is_some_and(|at| at.elapsed() < silence_max);
         let members = metrics.membership_config.membership().nodes().map(|(id, _)| *id);
         Some(Lead {
             term,
-            committed: committed.filter(|_| is_idle || is_working).map(|last| last.index),
+            committed: committed.filter(|_| is_working).map(|last| last.index),
             followers: members.filter(|id| *id != metrics.id).collect(),
         })
     }

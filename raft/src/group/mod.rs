@@ -21,7 +21,7 @@ use tokio::sync::{RwLock, Semaphore, watch};
 use tollgate_core::time::{Monotonic, Now};
 
 use self::heartbeat::Acks;
-pub(crate) use self::heartbeat::Lead;
+pub(crate) use self::heartbeat::{Lead, REFRESH_INTERVAL};
 use self::leadership::Contact;
 pub use self::slot::GroupSlot;
 use self::voting::Candidacy;

@@ -301,3 +301,20 @@ fn hasty_rolling_restart_keeps_majority() {
         assert_eq!(nodes.node("c").spec().unwrap().cluster(), cluster);
     });
 }
+
+#[test]
+fn shared_heartbeats_do_not_keep_a_stuck_leader() {
+    simulate(77, options, |nodes| async move {
+        nodes.wait_members(&NAMES).await;
+        let (leader, term) = nodes.leader(&NAMES, 1).unwrap();
+        let rest = others(leader);
+        let gone = nodes.node(rest[0]).id();
+        nodes.crash(rest[0]);
+        advance(Duration::from_millis(5)).await;
+        // From now on, openraft neither takes entries nor sends heartbeats.
+        nodes.group(leader, 1).raft().trigger().transfer_leader(gone).await.unwrap();
+        let up = [leader, rest[1]];
+        wait_until("an election", || nodes.leader(&up, 1).is_some_and(|(_, now)| now > term)).await;
+        write(&nodes, &up, 1, 5).await;
+    });
+}

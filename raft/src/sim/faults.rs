@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
+
 use super::clock::advance;
 use super::harness::{GROUPS, Harness, HostCommand};
 use super::history::host_name;
 use super::restarts;
 use super::rng::SimRng;
 use crate::durable::full_disk::FullDisk;
-use crate::progress::GroupProgress;
+use crate::node::ClusterChange;
 
 /// The time in which faults happen.
 pub(super) const FAULT_PHASE: Duration = Duration::from_secs(6);
@@ -97,7 +99,7 @@ async fn inject_one(harness: &Harness, kind: u64, rng: &mut SimRng) {
             harness.hosts[host].clock.step_wall(seconds * 1_000_000_000);
         }
         77..81 => pause_all(harness, rng),
-        81..90 => transfer(harness, host, rng).await,
+        81..90 => transfer(harness, host, rng),
         90..100 => force_snapshot(harness, host, rng).await,
         _ => fill_disk(harness, host, rng).await,
     }
@@ -147,24 +149,13 @@ fn pause_all(harness: &Harness, rng: &mut SimRng) {
     }
 }
 
-/// Transfers a group's leadership.
-async fn transfer(harness: &Harness, host: usize, rng: &mut SimRng) {
+/// Requests that a node lead a group, whether it can or not.
+fn transfer(harness: &Harness, host: usize, rng: &mut SimRng) {
     let group = u32::try_from(rng.between(0, u64::from(GROUPS))).unwrap();
-    let Some(group) = harness.cluster(host).and_then(|cluster| cluster.group(group)) else {
-        return;
-    };
-    let leader = group.leader().and_then(|(leader, _)| harness.host_of(leader));
-    let Some(leader) = leader.filter(|leader| *leader != host) else { return };
-    let to = harness.cluster(host).map(|cluster| cluster.id());
-    let Some(to) = to.filter(|_| group.is_voter()) else { return };
-    let leader_group = harness.cluster(leader).and_then(|cluster| cluster.group(group.id()));
-    // A member does not learn that its vote has moved away.
-    let still_votes = |view: GroupProgress| view.voters.contains_key(&to);
-    if let Some(leader_group) = leader_group.filter(|it| it.leader_view().is_none_or(still_votes)) {
-        let (from, to_name) = (host_name(leader), host_name(host));
-        harness.event(format!("{from} hands group {} to {to_name}", group.id()));
-        drop(leader_group.raft().trigger().transfer_leader(to).await);
-    }
+    let Some(cluster) = harness.cluster(host) else { return };
+    let name = host_name(host).to_owned();
+    harness.event(format!("an operator hands group {group} to {name}"));
+    drop(cluster.change(ClusterChange::Lead { group, name }).now_or_never());
 }
 
 /// Partitions a node until the others have purged the entries it needs.
