@@ -17,6 +17,7 @@ use crate::group::GroupId;
 use crate::machine::SharedState;
 use crate::meta::META_GROUP;
 use crate::snapshot::BlockingExecutor;
+use crate::timing::Timing;
 
 /// Interval for syncing a [`Durability::Os`] log and for checking snapshot thresholds.
 const PERIOD: Duration = Duration::from_secs(1);
@@ -105,12 +106,17 @@ impl Maintenance {
     /// Syncs the log and writes snapshots until the group shuts down. Groups that share
     /// `snapshot_lock` snapshot one at a time, because a view being written retains overwritten
     /// data.
-    pub async fn run(&self, limits: SnapshotThresholds, snapshot_lock: &Mutex<()>) {
+    pub async fn run(
+        &self,
+        limits: SnapshotThresholds,
+        snapshot_lock: &Mutex<()>,
+        timing: &Timing,
+    ) {
         let Some(inner) = &self.0 else { return };
         tokio::select! {
             () = inner.wait_closed() => {}
-            () = inner.sync_loop() => {}
-            () = inner.snapshot_loop(limits, snapshot_lock) => {}
+            () = inner.sync_loop(timing) => {}
+            () = inner.snapshot_loop(limits, snapshot_lock, timing) => {}
         }
     }
 
@@ -166,22 +172,30 @@ impl Inner {
         let _ = self.closed.clone().wait_for(Option::is_some).await;
     }
 
-    async fn sync_loop(&self) {
+    async fn sync_loop(&self, timing: &Timing) {
         if self.durability == Durability::Disk {
             return std::future::pending().await;
         }
         loop {
-            tokio::time::sleep(PERIOD).await;
+            timing.sleep(PERIOD).await;
+            if !self.segments.is_dirty() {
+                continue;
+            }
             let segments = Arc::clone(&self.segments);
             // The group's `DiskHealth` has the result.
             let _ = self.executor.run(move || segments.sync()).await;
         }
     }
 
-    async fn snapshot_loop(&self, limits: SnapshotThresholds, snapshot_lock: &Mutex<()>) {
+    async fn snapshot_loop(
+        &self,
+        limits: SnapshotThresholds,
+        snapshot_lock: &Mutex<()>,
+        timing: &Timing,
+    ) {
         let mut since = self.clock.monotonic();
         loop {
-            tokio::time::sleep(PERIOD).await;
+            timing.sleep(PERIOD).await;
             if !self.is_due(limits, since) {
                 continue;
             }
@@ -258,13 +272,14 @@ mod tests {
             SnapshotThresholds { log_bytes: 20_000, ..SnapshotThresholds::default() },
             Mutex::default(),
         );
+        let timing = Timing::default();
         let is_short = async {
             while !dir.names().iter().any(|name| name.ends_with(".snapshot")) {
                 tokio::time::sleep(PERIOD).await; // tidy: virtual time
             }
         };
         tokio::select! {
-            () = storage.maintenance.run(limits, &snapshot_lock) => panic!("the group goes on"),
+            () = storage.maintenance.run(limits, &snapshot_lock, &timing) => panic!("the group goes on"),
             () = is_short => {}
         }
         assert!(bytes(&dir) < long / 2, "{} of {long}", bytes(&dir));

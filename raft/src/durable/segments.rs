@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
@@ -31,6 +31,8 @@ pub(super) struct Segments {
     pub(super) health: Arc<DiskHealth>,
     /// The last segment whose write or sync failed; zero if none did.
     last_failed: AtomicU64,
+    /// Whether anything was written that no sync covers.
+    is_dirty: AtomicBool,
 }
 
 impl Segments {
@@ -39,11 +41,13 @@ impl Segments {
         segments: VecDeque<Segment>,
         health: Arc<DiskHealth>,
     ) -> Self {
-        Self { folder: dir, list: Mutex::new(segments), health, last_failed: AtomicU64::new(0) }
+        let (last_failed, is_dirty) = Default::default();
+        Self { folder: dir, list: Mutex::new(segments), health, last_failed, is_dirty }
     }
 
     pub(super) fn add(&self, segment: Segment) {
         self.list.lock().push_back(segment);
+        self.is_dirty.store(true, Ordering::Release);
     }
 
     /// Updates the last segment's length.
@@ -51,6 +55,12 @@ impl Segments {
         if let Some(last) = self.list.lock().back_mut() {
             last.bytes = bytes;
         }
+        self.is_dirty.store(true, Ordering::Release);
+    }
+
+    /// Whether a sync would have anything to do.
+    pub(super) fn is_dirty(&self) -> bool {
+        self.is_dirty.load(Ordering::Acquire)
     }
 
     /// The number of segments, and their size in bytes.
@@ -77,6 +87,7 @@ impl Segments {
 
     /// Returns when all that was written before is on the disk.
     pub(super) fn sync(&self) -> io::Result<()> {
+        self.is_dirty.swap(false, Ordering::AcqRel);
         // Both under one lock: a segment added in between would count as synced.
         let (unsynced, last): (Vec<_>, _) = {
             let list = self.list.lock();
@@ -99,6 +110,7 @@ impl Segments {
     /// lets replay detect such a loss, and a snapshot replaces the failed ones.
     pub(super) fn mark_failed(&self, number: u64) {
         self.last_failed.fetch_max(number, Ordering::Relaxed);
+        self.is_dirty.store(true, Ordering::Release);
     }
 
     pub(super) fn is_failed(&self, number: u64) -> bool {

@@ -57,7 +57,7 @@ pub(super) async fn switch_address(node: &NodeInner, name: &str, peer: &Peer) {
     let configured = node.options.peers.get(name).map(|address| Target::new(address));
     let mut intervals = 0_u32;
     let found = loop {
-        sleep(SEARCH_INTERVAL).await;
+        node.peers.timing().sleep(SEARCH_INTERVAL).await;
         intervals = intervals.wrapping_add(1);
         if peer.is_silent() {
             let mut targets = candidates(node, name, peer);

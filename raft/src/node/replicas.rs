@@ -83,9 +83,9 @@ pub(super) async fn start_replica(
     spawn_until(&node.tasks, shutdown.clone(), Box::pin(compaction));
     let maintenance = Arc::new(maintenance);
     if let Some(files) = node.data_dir.clone() {
-        let task = Arc::clone(&maintenance);
+        let (task, timing) = (Arc::clone(&maintenance), Arc::clone(&timing));
         let task = async move {
-            task.run(SnapshotThresholds::for_group(group), &files.snapshot_lock).await;
+            task.run(SnapshotThresholds::for_group(group), &files.snapshot_lock, &timing).await;
         };
         spawn_until(&node.tasks, shutdown.clone(), Box::pin(task));
     }

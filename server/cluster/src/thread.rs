@@ -63,7 +63,11 @@ impl ClusterThread {
         let runtime = runtime.enable_all().build()?;
         let until = shutdown.clone();
         let body = move || {
-            runtime.block_on(run(options, peers, clock, registry, sender, progress, until));
+            // As a task, because every timer of a future outside the workers wakes two threads.
+            let task = runtime.spawn(run(options, peers, clock, registry, sender, progress, until));
+            if let Err(Ok(panic)) = runtime.block_on(task).map_err(|it| it.try_into_panic()) {
+                std::panic::resume_unwind(panic);
+            }
         };
         let thread = std::thread::Builder::new().name("cluster".to_owned()).spawn(body)?;
         match started.recv().unwrap_or_else(|_| Err(JoinError::Stopped.into())) {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join3;
-use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{self, MissedTickBehavior, interval, sleep, timeout};
 use tollgate_core::text::counted;
 use tollgate_core::time::Monotonic;
 use tollgate_core::traffic::{CanaryVerdict, Concern, IntervalStats, Phase, Rollout};
@@ -120,13 +120,13 @@ impl RolloutController {
         });
         let following = async {
             loop {
-                follow_at.tick().await;
+                next_poll(&mut follow_at, &registry, &decider).await;
                 follower.follow_registry(&registry, &decider);
             }
         };
         let reconciling = async {
             loop {
-                reconcile_at.tick().await;
+                next_poll(&mut reconcile_at, &registry, &decider).await;
                 if reconcile(&registry, &decider, &node).await.is_err() {
                     sleep(RECONCILE_TIMEOUT).await;
                 }
@@ -286,6 +286,16 @@ impl RolloutController {
             audit_change(audit::write, &actor, Some(rollout), &next);
         }
         is_written
+    }
+}
+
+/// Waits for the next tick. A node without any rollout waits longer, or until its first record.
+async fn next_poll(ticks: &mut time::Interval, registry: &Registry, decider: &Decider) {
+    let mut records = registry.watch_rollouts();
+    if registry.rollouts_count() == 0 && decider.snapshot().authorization.rollouts.is_empty() {
+        drop(timeout(REPORT_PERIOD.1, records.changed()).await);
+    } else {
+        ticks.tick().await;
     }
 }
 
