@@ -60,12 +60,12 @@ pub(crate) fn channel_to(node: Node) -> Channel {
 /// Dropped, it means that the request was not executed.
 type Reply<M> = oneshot::Sender<Result<<M as StreamCall>::Response, Status>>;
 
-/// The streams to one node, of which one at a time takes calls.
+/// One core's streams to one node, of which one at a time takes calls. Their tasks run on that core,
+/// so that all calls of one turn leave in one write, and no call wakes another thread.
 pub(crate) struct CallStreams<M: StreamCall> {
     state: Arc<Mutex<State<M>>>,
     /// Calls in flight, over a stream or not.
     calls: AtomicUsize,
-    runtime: Handle,
 }
 
 enum State<M: StreamCall> {
@@ -94,9 +94,8 @@ impl Drop for InFlight<'_> {
 }
 
 impl<M: StreamCall> CallStreams<M> {
-    /// Streams whose tasks run on `runtime`.
-    pub(crate) fn new(runtime: Handle) -> Self {
-        Self { state: Arc::new(Mutex::new(State::Closed)), calls: AtomicUsize::new(0), runtime }
+    pub(crate) fn new() -> Self {
+        Self { state: Arc::new(Mutex::new(State::Closed)), calls: AtomicUsize::new(0) }
     }
 
     /// Starts a call. If it overlaps with another one, `open` starts a stream for later calls.
@@ -114,7 +113,7 @@ impl<M: StreamCall> CallStreams<M> {
             let sent = Arc::new(Sent { replies, count: AtomicUsize::new(0) });
             let opened = open(Requests { queue, sent: Arc::clone(&sent), last_id: 0 });
             // The task ends by itself, within its timeouts.
-            self.runtime.spawn(run(Arc::clone(&self.state), opened, sender, sent));
+            Handle::current().spawn(run(Arc::clone(&self.state), opened, sender, sent));
         }
         InFlight(&self.calls)
     }

@@ -39,7 +39,7 @@ async fn open(streams: &Streams, refusal: Option<Status>) -> Option<NodeEnd> {
 }
 
 async fn opened() -> (Streams, NodeEnd) {
-    let streams = Streams::new(Handle::current());
+    let streams = Streams::new();
     let end = open(&streams, None).await.unwrap();
     (streams, end)
 }
@@ -90,7 +90,7 @@ async fn old_stream_answers_its_calls_and_takes_no_more() {
 
 #[tokio::test(start_paused = true)]
 async fn refused_stream_is_not_retried_at_once() {
-    let streams = Streams::new(Handle::current());
+    let streams = Streams::new();
     assert!(open(&streams, Some(Status::unimplemented(""))).await.is_some());
     assert_eq!(call(&streams, "a").await, None);
     assert!(open(&streams, None).await.is_none());

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::runtime::Handle;
 use tollgate_core::time::{Clock, Monotonic};
 use tollgate_edge::{GrpcError, Node, Service};
 use tollgate_proto::edge::Check;
@@ -98,8 +97,7 @@ impl CheckStreams {
             let node =
                 service.ranked_nodes(seed).into_iter().find(|it| it.is_preferred_in(service));
             *current = node.map(|node| {
-                let (channel, streams) =
-                    (channel_to(node.clone()), CallStreams::new(Handle::current()));
+                let (channel, streams) = (channel_to(node.clone()), CallStreams::new());
                 Arc::new(Target { node, channel, streams, since: now })
             });
         }

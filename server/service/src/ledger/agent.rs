@@ -6,6 +6,7 @@ use std::time::Duration;
 use arc_swap::ArcSwapOption;
 use http::HeaderValue;
 use parking_lot::Mutex;
+use thread_local::ThreadLocal;
 use tokio::runtime::Handle;
 use tollgate_config::{Agent, BearerToken};
 use tollgate_core::command::{HoldUpdate, UpdateResult};
@@ -64,7 +65,8 @@ pub struct NodeClient {
 pub(crate) struct NodeConnection {
     pub(crate) node: Node,
     channel: Channel,
-    decisions: CallStreams<DecideRequest>,
+    /// Each core has a further channel for its streams.
+    decisions: ThreadLocal<(Channel, CallStreams<DecideRequest>)>,
 }
 
 impl NodeClient {
@@ -174,8 +176,7 @@ impl NodeClient {
 
     fn connect(&self, node: Node) -> Arc<NodeConnection> {
         let _entered = self.runtime.enter();
-        let (channel, decisions) =
-            (channel_to(node.clone()), CallStreams::new(self.runtime.clone()));
+        let (channel, decisions) = (channel_to(node.clone()), ThreadLocal::new());
         Arc::new(NodeConnection { node, channel, decisions })
     }
 
@@ -253,12 +254,14 @@ impl NodeClient {
         let leader = key.and_then(|key| self.leaders.of(key));
         let response = async {
             let connection = leader.clone().map_or_else(|| self.connection(), Ok)?;
-            let _call = connection.decisions.enter(|requests| {
-                let mut client = AgentsClient::new(connection.channel.clone());
+            let open = || (channel_to(connection.node.clone()), CallStreams::new());
+            let (channel, streams) = connection.decisions.get_or(open);
+            let _call = streams.enter(|requests| {
+                let mut client = AgentsClient::new(channel.clone());
                 let request = request(requests, self.token.as_ref());
                 async move { client.decide_stream(request).await }
             });
-            match connection.decisions.call(&message).await {
+            match streams.call(&message).await {
                 Some(result) => result.map(Response::new),
                 None => self.attempts(&message, self.token.as_ref(), send).await,
             }

@@ -1,7 +1,7 @@
 //! The interface between a decider and a replicated ledger.
 //!
-//! Queries use this node's replicas, or copies from other members. The ledger returns outcomes, never decisions:
-//! the decider makes those with the same code as on a single node.
+//! Queries use this node's replicas, or copies from other members. The ledger returns outcomes,
+//! never decisions: the decider makes those with the same code as on a single node.
 
 use futures_util::future::BoxFuture;
 use tollgate_core::command::{Call, CommandError, HashSlot, Reply};
