@@ -95,6 +95,7 @@ Fuzzing and fault injection
                      and callers of one seed, checked against the invariants in raft/src/sim. A failing
                      seed prints the end of its trace.
   sim --moves        only the seeds in which replicas move among up to nine members: every fourth
+  sim --release      optimized, for thousands of seeds
   sim --leases       the lease protocol instead, with each algorithm for each seed; the other
                      options apply. A hundred seeds take about a second.
   sim --seed S       replays one seed, and prints the whole trace if it fails.

@@ -1,7 +1,7 @@
 //! Builds the workspace's binaries and test programs.
 //!
-//! Every build selects the whole workspace, so that dependencies have one set of features and are
-//! compiled once.
+//! Every debug build selects the whole workspace, so that dependencies have one set of features and
+//! are compiled once.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -48,9 +48,18 @@ impl Program {
 
 /// Builds these targets, and returns the test programs among them.
 pub(crate) fn build(targets: &[&str]) -> Result<Vec<Program>> {
-    let mut build = cargo();
-    build.args(["build", "--workspace", "--locked", "--message-format=json-render-diagnostics"]);
-    let messages = process::output(build.args(targets).stderr(Stdio::inherit()))?;
+    run_build(cargo().args(["build", "--workspace"]).args(targets))
+}
+
+/// Builds the optimized unit tests of one package.
+pub(crate) fn build_optimized(package: &str) -> Result<Program> {
+    let built = run_build(cargo().args(["test", "--no-run", "--release", "--lib", "-p", package]))?;
+    built.into_iter().next().with_context(|| format!("cargo built no tests of {package}"))
+}
+
+fn run_build(build: &mut Command) -> Result<Vec<Program>> {
+    build.args(["--locked", "--message-format=json-render-diagnostics"]);
+    let messages = process::output(build.stderr(Stdio::inherit()))?;
     Ok(messages.lines().filter_map(Program::from_message).collect())
 }
 

@@ -1,5 +1,5 @@
-//! `cargo xtask sim [--seeds N] [--from F] [--seed S] [--moves] [--leases]`: the cluster, or the
-//! lease protocol, in simulation, seed after seed.
+//! `cargo xtask sim [--seeds N] [--from F] [--seed S] [--moves] [--leases] [--release]`: the
+//! cluster, or the lease protocol, in simulation, seed after seed.
 //!
 //! Each simulation is a test of its crate, so that it reaches inside of it; this builds it once
 //! and runs it in two processes at a time. A broken seed prints what happened and how to run it
@@ -40,6 +40,8 @@ struct Options {
     is_leases: bool,
     /// Counts only the seeds in which replicas move.
     is_moves: bool,
+    /// Builds with optimizations and without debug assertions.
+    is_release: bool,
 }
 
 /// Runs the seeds that `args` name.
@@ -56,10 +58,11 @@ pub(crate) fn run_ci(workspace: &Workspace) -> Result<()> {
 }
 
 fn run_seeds(workspace: &Workspace, options: &Options) -> Result<()> {
-    let program = programs::build_one(
-        &["--tests"],
-        if options.is_leases { "tollgate_core" } else { "tollgate_raft" },
-    )?;
+    let package = if options.is_leases { "tollgate-core" } else { "tollgate-raft" };
+    let program = match options.is_release {
+        true => programs::build_optimized(package)?,
+        false => programs::build_one(&["--tests"], &package.replace('-', "_"))?,
+    };
     let watch = Stopwatch::start();
     let mut running = Vec::new();
     for (from, seeds) in shares(options) {
@@ -111,25 +114,19 @@ fn parse_args(args: &[String]) -> Result<Options, String> {
     let mut options = Options { from: 1, seeds: SEEDS, ..Options::default() };
     let mut args = args.iter();
     while let Some(arg) = args.next() {
-        let number = || {
-            let value = args.clone().next().ok_or(format!("{arg} needs a number"))?;
+        let mut number = || {
+            let value = args.next().ok_or(format!("{arg} needs a number"))?;
             value.parse::<u64>().map_err(|_| format!("{arg} needs a number, found `{value}`"))
         };
         match arg.as_str() {
             "--seeds" => options.seeds = number()?,
             "--from" => options.from = number()?,
             "--seed" => options = Options { from: number()?, seeds: 1, is_single: true, ..options },
-            "--moves" => {
-                options.is_moves = true;
-                continue;
-            }
-            "--leases" => {
-                options.is_leases = true;
-                continue;
-            }
+            "--moves" => options.is_moves = true,
+            "--leases" => options.is_leases = true,
+            "--release" => options.is_release = true,
             other => return Err(format!("`sim` does not take `{other}`")),
         }
-        args.next();
     }
     if !(1..=SEEDS_MAX).contains(&options.seeds) || options.from > u64::MAX - options.seeds {
         return Err(format!("--seeds is a number from 1 to {SEEDS_MAX}, beginning at --from"));

@@ -26,3 +26,7 @@ mod run;
 mod sockets;
 mod tests;
 mod workload;
+
+/// The product's allocator. With the system's, a run takes a tenth longer.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -188,18 +188,30 @@ async fn outlast_holds(harness: &Harness) {
     };
     let due = |group| Some((group, replica(group)?.latest().log.plus(HOLD_TERM)));
     let due: Vec<_> = (1..=GROUPS).filter_map(due).collect();
-    harness.event("a term passes".to_owned());
-    harness.true_time.pause_all(HOLD_TERM);
-    harness.hosts.iter().for_each(|host| host.clock.jump(HOLD_TERM));
     let is_swept = |(group, due): &(_, _)| {
         replica(*group).is_some_and(|view| {
             let mut all = (0..RESERVATION_PARTS).flat_map(|part| view.reservation_part(part));
             all.all(|reservation| reservation.expiry > *due)
         })
     };
-    if !wait_until(SWEEP_MAX, || due.iter().all(is_swept)).await {
-        harness.history.lock().record_violation("holds end", "a hold outlasts its term".to_owned());
+    let terms = || {
+        let term = |host, group| Some(harness.cluster(host)?.group(group)?.vote().leader_id.term);
+        let latest = |group| (0..harness.hosts.len()).filter_map(|host| term(host, group)).max();
+        (1..=GROUPS).map(latest).collect::<Vec<_>>()
+    };
+    // An entry in flight hides the skip from a leader that takes over before the next entry.
+    for _ in 0..2 {
+        let before = terms();
+        harness.event("a term passes".to_owned());
+        harness.true_time.pause_all(HOLD_TERM);
+        harness.hosts.iter().for_each(|host| host.clock.jump(HOLD_TERM));
+        if wait_until(SWEEP_MAX, || due.iter().all(is_swept)).await {
+            return;
+        } else if terms() == before {
+            break;
+        }
     }
+    harness.history.lock().record_violation("holds end", "a hold outlasts its term".to_owned());
 }
 
 /// [`PROGRESS_MAX`], and the round trips of new connections and two elections.
