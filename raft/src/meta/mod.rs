@@ -1,6 +1,6 @@
 //! Group 0, the cluster's metadata. Its first entry is the bootstrap [`ClusterSpec`]; later ones
-//! replace a member's incarnation, invite a name, remove a member or move replicas. It also stores [`Records`] for
-//! other components, which a successor cluster inherits.
+//! replace a member's incarnation, invite a name, remove a member or move replicas. It also stores
+//! [`Records`] for other components, which a successor cluster inherits.
 //!
 //! Pure, like the counters' machine: the same entries in the same order make the same state.
 

@@ -1,8 +1,8 @@
 //! Chooses which members should vote in a group, and which of them should lead it.
 //!
 //! A working disk comes first, then keeping its vote, then the number of working links, then
-//! readiness, then the operator's preference. Only the current leader acts on the choice, by a transfer. Elections
-//! ignore it.
+//! readiness, then the operator's preference. Only the current leader acts on the choice, by a
+//! transfer. Elections ignore it.
 
 use std::cmp::Reverse;
 use std::sync::Arc;

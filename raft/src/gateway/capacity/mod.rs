@@ -1,8 +1,8 @@
 //! Divides the store's capacity among the groups, by what they hold.
 //!
 //! A replica may depend only on its own log. So each leader looks at its node's replicas and at
-//! the other leaders' reports, and writes its own group's bounds and its limits' weights to the log. The leaders do not
-//! coordinate; any excess is trimmed later.
+//! the other leaders' reports, and writes its own group's bounds and its limits' weights to the
+//! log. The leaders do not coordinate; any excess is trimmed later.
 
 mod resource;
 
