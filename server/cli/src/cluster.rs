@@ -24,6 +24,8 @@ const TARGET_HASHED: &str = "/v1/cluster?hashes=true";
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Checks within which the node must know that a member is leaving.
 const LEAVING_POLLS_MAX: u32 = 50;
+/// Checks in a row after which a group without a leader is not just holding an election.
+const LEADERLESS_POLLS_MAX: u32 = 75;
 
 const AFTER_HELP: &str = "\
 The default subcommand is `status`. During a leader election, `add`, `remove`
@@ -57,7 +59,8 @@ API keys, JWTs and admin tokens, and fails its readiness checks. To restore it,
 run `tollgate cluster add` and restart it.
 
 With `cluster.replicas`, the command first waits until the member's replicas
-have moved to others. The move goes on if you interrupt the command, and
+have moved to others. It fails if one of their groups has no leader for 15 s.
+The move goes on if the command fails or is interrupted, and
 `tollgate cluster add` cancels it.
 
 If two members remain with `cluster.durability: memory`, restarting either one
@@ -242,7 +245,7 @@ impl ClusterArgs {
     /// Waits while a member hands its replicas over, because its process must not stop before.
     fn wait_until_removed(&self, name: &str) -> Result<(), CliError> {
         let (mut session, mut shown, mut was_leaving) = (self.reach.session()?, None, false);
-        let mut told = BTreeSet::new();
+        let (mut told, mut leaderless_polls) = (BTreeSet::new(), 0);
         // The node may learn of the removal a moment after its leader.
         for polls in 0.. {
             let view: ClusterView = self.reach.get(TARGET)?.read()?;
@@ -259,8 +262,15 @@ impl ClusterArgs {
                 ));
             }
             was_leaving = member.leaving;
-            let left =
-                view.groups.iter().skip(1).filter(|it| it.replicas.contains(&member.name)).count();
+            let held = view.groups.iter().filter(|it| it.replicas.contains(&member.name));
+            match held.clone().find(|it| it.leader.is_none()) {
+                Some(group) if leaderless_polls >= LEADERLESS_POLLS_MAX => {
+                    return Err(stalled_removal(name, group.group));
+                }
+                Some(_) => leaderless_polls += 1,
+                None => leaderless_polls = 0,
+            }
+            let left = held.filter(|it| it.group != 0).count();
             if shown.replace(left) != Some(left) && left > 0 {
                 print_err(&format!(
                     "Moving {} from member {}",
@@ -283,6 +293,15 @@ impl ClusterArgs {
         let text = |changed: &ClusterChanged, _: &Style| changed_text(&summary, changed);
         self.reach.print(changed, |one: &ClusterChanged| vec![one.name.clone()], text)
     }
+}
+
+fn stalled_removal(name: &str, group: u32) -> CliError {
+    let name = sanitize(name);
+    let message = format!(
+        "member `{name}` is still leaving: Raft group {group} has no leader; the removal goes on \
+         when it has one, and `tollgate cluster add {name}` cancels it"
+    );
+    CliError::new(Cause::HttpStatus(StatusCode::SERVICE_UNAVAILABLE), message, next::CLUSTER)
 }
 
 /// The node's first sentence repeats the summary. Any others are advice, such as how to recover.

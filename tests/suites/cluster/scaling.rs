@@ -216,14 +216,16 @@ async fn lost_group_stops_only_itself_and_status_says_so() -> anyhow::Result<()>
     let lost: Vec<_> = replicas.filter(|name| *name != "c").take(2).collect();
     lost.iter().try_for_each(|name| cluster.kill(name))?;
 
+    // The leader of group 0 may not know yet. The command must not wait for ever then.
     let node = &*cluster.node("c")?;
+    let remove = || format!("{:?}", node.run_json(&["cluster", "remove", lost[0], "--yes"]));
+    let early = remove();
+    ensure!(early.contains("has no leader"), "{early}");
     wait_for(node, &["cluster", "status"], &["Raft group 1 has lost its quorum"]).await?;
     ensure!(node.status()?["layout"]["survives_zone_loss"] == false, "{}", node.status()?);
-    wait::until("a refused removal", TIMEOUT, async || {
-        match node.run_json(&["cluster", "remove", lost[0], "--yes"]) {
-            Err(error) if format!("{error:#}").contains("has no leader") => Probe::Ready(()),
-            other => Probe::NotYet(format!("{other:?}")),
-        }
+    wait::until("a refused removal", TIMEOUT, async || match remove() {
+        refusal if refusal.contains("its replica cannot move") => Probe::Ready(()),
+        other => Probe::NotYet(other),
     })
     .await?;
     ensure!(node.run_json(&["status"])?["ready"] == true, "{}", node.process().log_tail());
