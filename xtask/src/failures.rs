@@ -12,8 +12,8 @@ const TAIL_LINES: usize = 20;
 /// Failed tests whose lines are repeated, at most.
 const TESTS_MAX: usize = 20;
 
-/// The sections `---- NAME stdout ----` of this output, shortened and indented; empty if no test
-/// failed.
+/// The sections `---- NAME stdout ----` of this output, shortened and indented, and the tests that
+/// never ended; empty if no test failed.
 pub(crate) fn summarize(output: &str) -> String {
     let mut sections: Vec<(&str, Vec<&str>)> = Vec::new();
     let mut is_inside = false;
@@ -29,7 +29,15 @@ pub(crate) fn summarize(output: &str) -> String {
             lines.push(line);
         }
     }
+    sections.extend(unfinished(output).map(|name| (name, vec!["the test did not end"])));
     sections.iter().take(TESTS_MAX).map(|(name, lines)| section(name, lines)).collect()
+}
+
+/// The tests that were reported as slow, and have no result.
+fn unfinished(output: &str) -> impl Iterator<Item = &str> {
+    let tests = output.lines().filter_map(|line| line.strip_prefix("test "));
+    let slow = tests.filter_map(|line| Some(line.split_once(" has been running for over")?.0));
+    slow.filter(move |name| !output.contains(&format!("test {name} ... ")))
 }
 
 fn section(name: &str, lines: &[&str]) -> String {
@@ -61,6 +69,13 @@ fn without_backtraces<'a>(lines: &[&'a str]) -> Vec<&'a str> {
 #[cfg(test)]
 mod tests {
     use super::{TAIL_LINES, summarize};
+
+    #[test]
+    fn test_that_never_ended_is_named() {
+        let slow = "has been running for over 60 seconds";
+        let output = format!("test a {slow}\ntest b {slow}\ntest a ... ok\n");
+        assert_eq!(summarize(&output), "\n  b\n    the test did not end");
+    }
 
     #[test]
     fn failed_tests_are_quoted_in_short() {

@@ -5,8 +5,11 @@
 use std::ffi::OsStr;
 use std::io::{Read as _, Write as _};
 use std::process::{Command, ExitStatus, Stdio};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, anyhow, bail};
 
 /// Bytes of output that are passed on at a time.
 const BUFFER_BYTES: usize = 16 << 10;
@@ -29,28 +32,43 @@ pub(crate) fn run(command: &mut Command) -> Result<()> {
     check_status(status, &display)
 }
 
-/// The same, and returns what went to stdout beside the outcome.
+/// The same, and returns what went to stdout beside the outcome. A program that prints nothing for
+/// `silence_max` is killed.
 ///
 /// # Errors
 /// When it cannot be started, or its output cannot be passed on.
-pub(crate) fn run_tee(command: &mut Command) -> Result<(Result<()>, String)> {
+pub(crate) fn run_tee(
+    command: &mut Command,
+    silence_max: Duration,
+) -> Result<(Result<()>, String)> {
     let display = command_line(command);
     eprintln!("xtask:   $ {display}");
     let start = command.stdout(Stdio::piped()).spawn();
     let mut child = start.with_context(|| format!("cannot start `{display}`"))?;
-    let (mut copy, mut buffer) = (Vec::new(), [0; BUFFER_BYTES]);
-    if let Some(mut printed) = child.stdout.take() {
-        loop {
-            let read = printed.read(&mut buffer)?;
-            if read == 0 {
-                break;
+    let mut stdout = child.stdout.take().context("the program has no stdout")?;
+    let (sender, printed) = mpsc::channel();
+    thread::spawn(move || {
+        let mut buffer = [0; BUFFER_BYTES];
+        while let Ok(read @ 1..) = stdout.read(&mut buffer)
+            && sender.send(buffer[..read].to_vec()).is_ok()
+        {}
+    });
+    let mut copy = Vec::new();
+    let outcome = loop {
+        match printed.recv_timeout(silence_max) {
+            Ok(bytes) => {
+                std::io::stdout().write_all(&bytes)?;
+                std::io::stdout().flush()?;
+                copy.extend(bytes);
             }
-            std::io::stdout().write_all(&buffer[..read])?;
-            std::io::stdout().flush()?;
-            copy.extend_from_slice(&buffer[..read]);
+            Err(RecvTimeoutError::Disconnected) => break check_status(child.wait()?, &display),
+            Err(RecvTimeoutError::Timeout) => {
+                child.kill()?;
+                child.wait()?;
+                break Err(anyhow!("`{display}` printed nothing for {silence_max:?}"));
+            }
         }
-    }
-    let outcome = check_status(child.wait()?, &display);
+    };
     Ok((outcome, String::from_utf8_lossy(&copy).into_owned()))
 }
 
@@ -98,8 +116,16 @@ fn quoted(word: &OsStr) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{command_line, output};
+    use super::{command_line, output, run_tee};
     use std::process::Command;
+    use std::time::Duration;
+
+    #[test]
+    fn silent_program_is_killed() {
+        let mut silent = Command::new("tail");
+        let (outcome, _) = run_tee(silent.args(["-f", "/dev/null"]), Duration::ZERO).unwrap();
+        assert!(outcome.unwrap_err().to_string().contains("printed nothing"));
+    }
 
     #[test]
     fn command_line_is_quoted() {

@@ -10,6 +10,7 @@ use std::panic::resume_unwind;
 use std::process::Command;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 use std::{iter, thread};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
@@ -22,6 +23,9 @@ use crate::{failures, skips, test_tools};
 
 /// The variable from which property tests take their seed.
 const SEED: &str = "PROPTEST_RNG_SEED";
+
+/// If no test of the suites ends for this long, one of them hangs.
+const SILENCE_MAX: Duration = Duration::from_secs(300);
 
 /// The tests of one run, and the results of its build stages.
 pub(crate) struct Tests<'a> {
@@ -79,7 +83,8 @@ impl<'a> Tests<'a> {
     }
 
     pub(crate) fn run_suites(&self) -> Result<Option<String>> {
-        run_quoting_failures(self.with_tools(self.suites()?.command(self.workspace))).map(|()| None)
+        let suites = self.with_tools(self.suites()?.command(self.workspace));
+        run_quoting_failures(suites, SILENCE_MAX).map(|()| None)
     }
 
     pub(crate) fn build_units(&self) -> Result<Option<String>> {
@@ -116,7 +121,8 @@ impl<'a> Tests<'a> {
         if std::io::stdout().is_terminal() {
             process::run(&mut tests)
         } else {
-            run_quoting_failures(tests)
+            // Cargo prints nothing to stdout while it builds.
+            run_quoting_failures(tests, Duration::MAX)
         }
     }
 
@@ -152,8 +158,8 @@ impl<'a> Tests<'a> {
 }
 
 /// The error repeats the output of the failed tests, which later output may have buried.
-fn run_quoting_failures(mut tests: Command) -> Result<()> {
-    let (outcome, output) = process::run_tee(&mut tests)?;
+fn run_quoting_failures(mut tests: Command, silence_max: Duration) -> Result<()> {
+    let (outcome, output) = process::run_tee(&mut tests, silence_max)?;
     outcome.map_err(|error| anyhow!("{error:#}{}", failures::summarize(&output)))
 }
 
