@@ -1,10 +1,10 @@
-//! Serializes a state into chunks of about 1 MiB, and reassembles it.
+//! Serializes a state into chunks.
 
 use std::hash::Hasher as _;
 
 use bytes::Bytes;
 use siphasher::sip::SipHasher13;
-use tollgate_proto::log::{Chunks, chunks};
+use tollgate_proto::log::{CHUNK_BYTES, Chunks, chunks};
 
 use super::StateView;
 use crate::meta;
@@ -17,17 +17,19 @@ pub(crate) enum StateChunks {
 }
 
 impl StateView {
-    pub(crate) fn into_chunks(self) -> StateChunks {
+    /// Counters come in chunks of about `bytes`.
+    pub(crate) fn into_chunks(self, bytes: usize) -> StateChunks {
         match self {
             Self::Meta(meta) => StateChunks::Meta(Box::new(meta::MetaChunks::new(&meta))),
-            Self::Counters(view) => StateChunks::Counters(Box::new(chunks(*view))),
+            Self::Counters(view) => StateChunks::Counters(Box::new(chunks(*view).with_size(bytes))),
         }
     }
 
     /// A hash of the state. As expensive as a snapshot.
     pub fn digest(self) -> u64 {
         let mut hasher = SipHasher13::new();
-        for chunk in self.into_chunks() {
+        // The hash covers the chunks' lengths, so all versions must use one size.
+        for chunk in self.into_chunks(CHUNK_BYTES) {
             hasher.write_usize(chunk.len());
             hasher.write(&chunk);
         }

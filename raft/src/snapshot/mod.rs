@@ -3,7 +3,7 @@
 //! ```text
 //! frame   := kind u8 · crc32 of kind and payload u32 · payload      (little endian)
 //! header  := magic · version u16 · Header                           what it is, and up to where
-//! chunk   := number u64 · part of the state                         about 1 MiB
+//! chunk   := number u64 · part of the state                         up to about 1 MiB
 //! trailer := chunks u64 · bytes of them u64 · hash of all frames before u128
 //! ```
 //!

@@ -10,7 +10,11 @@ use crate::machine::{StateChunks, StateView};
 use crate::types::SnapshotMeta;
 
 /// Frames that are written ahead of the one that is being sent.
-const FRAMES_AHEAD: usize = 2;
+const FRAMES_AHEAD: usize = 8;
+
+/// Bytes of counters in a frame. Encoding or decoding them takes a fraction of a millisecond, and a
+/// call may wait that long for a busy core at each of its steps.
+const FRAME_BYTES: usize = 16 << 10;
 
 /// The frames of a snapshot.
 pub struct SnapshotEncoder {
@@ -31,7 +35,8 @@ impl SnapshotEncoder {
     /// Encodes this state, whose position is in `meta`.
     pub fn new(owner: GroupRef, meta: &SnapshotMeta, view: StateView) -> Self {
         let next = Next::Header(header::encode(owner, meta));
-        Self { next, parts: view.into_chunks(), hash: StreamHash::new(), chunks: 0, bytes: 0 }
+        let parts = view.into_chunks(FRAME_BYTES);
+        Self { next, parts, hash: StreamHash::new(), chunks: 0, bytes: 0 }
     }
 
     fn chunk(&mut self, part: &Bytes) -> Bytes {
@@ -51,6 +56,9 @@ impl Iterator for SnapshotEncoder {
     type Item = Bytes;
 
     fn next(&mut self) -> Option<Bytes> {
+        // Otherwise threads with calls wait for the rest of a time slice, even if this one has a
+        // low priority. A low priority would also starve the snapshot on a busy machine.
+        std::thread::yield_now();
         let frame = match std::mem::replace(&mut self.next, Next::Chunk) {
             Next::Header(header) => header,
             Next::Chunk => match self.parts.next() {

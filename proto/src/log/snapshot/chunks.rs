@@ -22,6 +22,8 @@ pub struct Chunks {
     view: View,
     next: Step,
     buffer: BytesMut,
+    /// Bytes after which a chunk is full.
+    chunk_bytes: usize,
     /// Full ones; a step may fill several.
     ready: VecDeque<Bytes>,
     counted: wire::Tail,
@@ -43,7 +45,7 @@ enum Step {
 pub fn chunks(view: View) -> Chunks {
     let counted = wire::Tail::default();
     let (buffer, ready) = (BytesMut::new(), VecDeque::new());
-    Chunks { view, next: Step::Head, buffer, ready, counted }
+    Chunks { view, next: Step::Head, buffer, chunk_bytes: CHUNK_BYTES, ready, counted }
 }
 
 impl Iterator for Chunks {
@@ -62,6 +64,12 @@ impl Iterator for Chunks {
 }
 
 impl Chunks {
+    /// Ends each chunk after `bytes`, if that is less than [`CHUNK_BYTES`].
+    #[must_use]
+    pub fn with_size(self, bytes: usize) -> Self {
+        Self { chunk_bytes: bytes.min(CHUNK_BYTES), ..self }
+    }
+
     /// Writes the records of `step` and returns the next step.
     fn write(&mut self, step: Step) -> Step {
         // Cheap: counts of what it holds.
@@ -164,7 +172,7 @@ impl Chunks {
             Kind::Head(_) | Kind::Shard(_) | Kind::Tail(_) => {}
         }
         message::encode(RECORDS, &wire::Record { record: Some(record) }, &mut self.buffer);
-        if self.buffer.len() >= CHUNK_BYTES {
+        if self.buffer.len() >= self.chunk_bytes {
             self.ready.push_back(self.buffer.split().freeze());
         }
     }

@@ -1,8 +1,8 @@
 //! Encodes a replica as a stream of chunks, and rebuilds it from one.
 //!
-//! A chunk is self-contained and about [`CHUNK_BYTES`] long. Besides the replica, each side holds
-//! one chunk, one shard and one other part at a time. The transport does framing and checksums;
-//! this module checks record counts against the declared ones.
+//! A chunk is self-contained and at most about [`CHUNK_BYTES`] long. Besides the replica, each
+//! side holds one chunk, one shard and one other part at a time. The transport does framing and
+//! checksums; this module checks record counts against the declared ones.
 
 mod builder;
 mod chunks;

@@ -126,6 +126,10 @@ fn chunks_are_bounded_and_self_contained() {
     let restored = decode(chunks.clone()).unwrap();
     assert_eq!(restored.totals(), replica.totals());
     assert_eq!(encode(&restored), chunks);
+
+    let small: Vec<_> = super::chunks(replica.view()).with_size(1_000).collect();
+    assert!(small.iter().all(|chunk| chunk.len() < 1_200));
+    assert_eq!(encode(&decode(small).unwrap()), chunks);
 }
 
 #[test]
