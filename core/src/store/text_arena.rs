@@ -8,8 +8,8 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct TextOffset(u32);
 
-/// Bytes of a block.
-const BLOCK: usize = 4_096;
+/// Bytes of a block. Each of thousands of shards has one that is half empty.
+const BLOCK: usize = 2_048;
 
 /// Bytes before each text that hold its length.
 pub(super) const PREFIX: usize = 2;
@@ -18,7 +18,7 @@ pub(super) const PREFIX: usize = 2;
 pub(super) const TEXT_MAX: usize = 1_024;
 
 /// Hole bytes below which compaction is not worthwhile.
-const HOLES_MIN: usize = 2 * BLOCK;
+const HOLES_MIN: usize = 4 * BLOCK;
 
 /// The texts of a shard.
 #[derive(Debug, Default)]

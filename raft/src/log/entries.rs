@@ -28,12 +28,21 @@ pub struct Retention {
     pub bytes_max: usize,
 }
 
+impl Retention {
+    /// The bounds while a follower lacks old entries. Without them it would need a snapshot, or
+    /// another one after the snapshot that it is receiving.
+    #[must_use]
+    pub const fn for_lagging_follower(self) -> Self {
+        Self { bytes_min: self.bytes_max, ..self }
+    }
+}
+
 impl Default for Retention {
     fn default() -> Self {
         Self {
             age_min: Duration::from_secs(5),
             age_max: Duration::from_secs(60),
-            bytes_min: 32 << 20,
+            bytes_min: 4 << 20,
             bytes_max: 64 << 20,
         }
     }

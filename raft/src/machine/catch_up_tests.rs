@@ -64,6 +64,31 @@ async fn distant_follower_catches_up_by_snapshot() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn leader_keeps_more_entries_only_while_a_follower_lags() {
+    let retention = Retention { bytes_min: 4 * ENTRY_BYTES, ..RETENTION };
+    let fixture = Fixture::start(META_GROUP, meta, retention).await;
+    fixture.write(filler()).await;
+    let leader = fixture.leader().await.id;
+    let follower = fixture.nodes.keys().copied().find(|&id| id != leader).expect("a follower");
+    fixture.links.cut(follower);
+    let mut last = 0;
+    for _ in 0..40 {
+        last = fixture.write(filler()).await;
+    }
+    fixture.clock.advance(Duration::from_secs(1));
+    tokio::time::sleep(2 * super::COMPACTION_INTERVAL).await; // tidy: virtual time
+    fixture.links.heal(follower);
+    fixture.all_applied(last).await;
+    assert_eq!(fixture.links.snapshots(), 0);
+
+    tokio::time::sleep(2 * super::COMPACTION_INTERVAL).await; // tidy: virtual time
+    for (id, node) in &fixture.nodes {
+        let stats = node.log.stats();
+        assert!(stats.bytes <= 2 * retention.bytes_min, "node {id} keeps {stats:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn lagging_follower_catches_up_by_entries() {
     let fixture = Fixture::start(META_GROUP, meta, Retention::default()).await;
     fixture.write(filler()).await;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::{Config, Raft, SnapshotPolicy};
+use openraft_rt::WatchReceiver as _;
 
 use super::StateMachine;
 use crate::log::{MemoryLog, Purgeable, Retention};
@@ -14,7 +15,7 @@ use crate::types::TypeConfig;
 pub const COMPACTION_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Purging less than this fraction of the minimum retained size is skipped, unless overdue.
-const PURGE_MIN_DIVISOR: usize = 8;
+const PURGE_MIN_DIVISOR: usize = 2;
 
 /// Timeout for openraft to record the snapshot; the next check retries.
 const BUILD_TIMEOUT: Duration = Duration::from_secs(1);
@@ -41,7 +42,13 @@ pub async fn run_compaction(
 ) {
     loop {
         timing.sleep(COMPACTION_INTERVAL).await;
-        let Some(purgeable) = log.purgeable(&retention) else { continue };
+        let purgeable = match log.purgeable(&retention) {
+            Some(purgeable) if has_follower_before(&raft, purgeable.upto) => {
+                log.purgeable(&retention.for_lagging_follower())
+            }
+            purgeable => purgeable,
+        };
+        let Some(purgeable) = purgeable else { continue };
         let is_little = purgeable.bytes < retention.bytes_min / PURGE_MIN_DIVISOR;
         if is_little && !purgeable.is_overdue {
             continue;
@@ -50,6 +57,14 @@ pub async fn run_compaction(
             return;
         }
     }
+}
+
+/// Whether this node leads the group, and a follower lacks the entry `index`.
+fn has_follower_before(raft: &Raft<TypeConfig, StateMachine>, index: u64) -> bool {
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let mut matching = metrics.replication.iter().flat_map(|all| all.values());
+    matching.any(|last| last.is_none_or(|last| last.index < index))
 }
 
 /// Fails when the group has ended.

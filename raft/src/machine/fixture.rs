@@ -87,6 +87,8 @@ impl Links {
 pub(super) struct Fixture {
     pub(super) nodes: BTreeMap<NodeId, Node>,
     pub(super) links: Links,
+    /// Ages the entries of the logs.
+    pub(super) clock: Arc<ManualClock>,
 }
 
 impl Fixture {
@@ -108,9 +110,9 @@ impl Fixture {
         configure(&mut config);
         let config = Arc::new(config.validate().expect("a valid configuration"));
         let mut nodes = BTreeMap::new();
+        let clock = Arc::new(ManualClock::starting_at(Wall::default()));
         for id in 1..=3 {
-            let clock = Arc::new(ManualClock::starting_at(Wall::default()));
-            let log = MemoryLog::new(clock, |_| None);
+            let log = MemoryLog::new(Arc::<ManualClock>::clone(&clock), |_| None);
             let machine = SharedState::new(machine());
             let store = StateMachine::new(
                 machine.clone(),
@@ -129,7 +131,7 @@ impl Fixture {
         let members: BTreeMap<NodeId, Member> =
             nodes.keys().map(|&id| (id, Member::default())).collect();
         nodes[&1].raft.initialize(members).await.expect("founded");
-        Self { nodes, links }
+        Self { nodes, links, clock }
     }
 
     /// Waits for a leader that is not partitioned.
