@@ -9,7 +9,6 @@ use std::num::{NonZeroU32, NonZeroUsize};
 use std::time::Duration;
 
 use clap::Parser;
-use futures_util::FutureExt as _;
 
 use crate::cluster::nodes::Nodes;
 use crate::load::node::{Binary, NodeSpec};
@@ -42,12 +41,6 @@ pub(crate) async fn measure(arguments: &Arguments, report: &mut Report) -> anyho
     report.note(format!("{rounds} rounds of {length:?}"));
     let binary = &arguments.binary.path;
     let nodes = Nodes::start(binary, NonZeroUsize::MIN, LIMITS).await?;
-    let pids: Vec<_> = nodes.cluster.iter().map(ServerProcess::pid).collect();
-    for _ in runner::rounds("idle cluster", rounds) {
-        let ((), cpu) = usage::cpu_during(&pids, tokio::time::sleep(length).map(Ok)).await?;
-        let cores = cpu.iter().sum::<f64>() / length.as_secs_f64();
-        report.row("idle cluster", &[]).range("CPU ms/s", cores * 1e3);
-    }
     let addresses: Vec<_> = nodes.cluster.iter().map(ServerProcess::address).collect();
     in_process::measure(&addresses, rounds, length, report).await?;
     let listed: Vec<_> = addresses.iter().map(ToString::to_string).collect();
