@@ -194,6 +194,30 @@ class Disruptions:
             )
             self.release.wait_members(3)
 
+    def spread(self) -> None:
+        """Runs last on its release, because a cluster keeps `cluster.replicas`."""
+
+        def wait_spread(count: int) -> None:
+            def is_spread() -> bool:
+                status = json.loads(self.release.tollgate("cluster", "status", "-ojson"))
+                layout = status.get("layout") or {}
+                holders = {name for group in status["groups"][1:] for name in group["replicas"]}
+                is_balanced = layout.get("moving") == layout.get("moves_left") == 0
+                return is_balanced and len(holders) == count and layout["survives_zone_loss"]
+
+            self.release.wait_members(count)
+            wait_until(f"replicas on {count} members", WAIT_SECONDS, is_spread)
+
+        with self.event("3 → 6 with `cluster.replicas`"):
+            self.release.upgrade("--set", "replicas=6,config.cluster.replicas=3")
+            wait_spread(6)
+        with self.event("a rolling restart of those six"):
+            self.release.kubectl("rollout", "restart", "statefulset/tollgate")
+            wait_spread(6)
+        with self.event("6 → 3"):
+            self.release.upgrade("--set", "replicas=3")
+            wait_spread(3)
+
     def delete_all(self) -> None:
         with self.event("all members deleted", may_fail=True):
             self.release.kubectl("delete", "pods", "-l", "app.kubernetes.io/name=tollgate")

@@ -273,6 +273,7 @@ def main() -> None:
             "evict": lambda: loaded().evict_while_scaling(),
             "delete": lambda: loaded().delete_all(),
             "reinstall": lambda: loaded().reinstall(args.image),
+            "spread": lambda: loaded().spread(),
         }
         run_steps(steps, args.only)
 
