@@ -22,14 +22,7 @@ impl BlockingExecutor {
                 task::yield_now().await;
                 work()
             }
-            Self::ThreadPool => match task::spawn_blocking(work).await {
-                Ok(done) => done,
-                Err(failed) => match failed.try_into_panic() {
-                    Ok(panicked) => panic::resume_unwind(panicked),
-                    // The runtime ends, and this task with it at this await.
-                    Err(_) => std::future::pending().await,
-                },
-            },
+            Self::ThreadPool => join(task::spawn_blocking(work)).await,
         }
     }
 
@@ -41,5 +34,15 @@ impl BlockingExecutor {
                 task::spawn_blocking(move || drop(value));
             }
         }
+    }
+}
+
+/// Waits for blocking work, and passes on its panic.
+pub(crate) async fn join<T>(work: task::JoinHandle<T>) -> T {
+    match work.await.map_err(task::JoinError::try_into_panic) {
+        Ok(done) => done,
+        Err(Ok(panicked)) => panic::resume_unwind(panicked),
+        // The runtime ends, and this task with it at this await.
+        Err(Err(_)) => std::future::pending().await,
     }
 }

@@ -12,6 +12,7 @@
 
 mod frame;
 mod header;
+mod priority;
 mod receive;
 mod send;
 

@@ -4,6 +4,7 @@ use bytes::{Buf as _, Bytes};
 use tollgate_proto::log::Builder;
 
 use super::frame::{FrameKind, StreamHash, decode_frame};
+use super::priority::FrameExecutor;
 use super::{BlockingExecutor, GroupRef, SnapshotData, SnapshotError, header};
 use crate::machine::StateView;
 use crate::meta;
@@ -95,23 +96,23 @@ impl SnapshotDecoder {
     }
 }
 
-/// An [`SnapshotDecoder`] that decodes off the async threads.
+/// A [`SnapshotDecoder`] that decodes off the async threads.
 pub struct SnapshotReceiver {
     decoder: Option<SnapshotDecoder>,
-    executor: BlockingExecutor,
+    frames: FrameExecutor,
 }
 
 impl SnapshotReceiver {
     /// Takes a snapshot of this group and no other.
     pub fn new(expected: GroupRef, executor: BlockingExecutor) -> Self {
-        Self { decoder: Some(SnapshotDecoder::new(expected)), executor }
+        Self { decoder: Some(SnapshotDecoder::new(expected)), frames: FrameExecutor::new(executor) }
     }
 
     /// Takes the next frame. After an error, or if it was dropped half-way, nothing more is taken.
     pub async fn push(&mut self, frame: Bytes) -> Result<(), SnapshotError> {
         let mut decoder = self.decoder.take().ok_or(SnapshotError::Truncated)?;
         let pushed = move || decoder.push(&frame).map(|()| decoder);
-        self.decoder = Some(self.executor.run(pushed).await?);
+        self.decoder = Some(self.frames.run(pushed).await?);
         Ok(())
     }
 

@@ -1,16 +1,14 @@
-//! Encodes a view as frames, a few ahead of the sender.
+//! Encodes a view as frames.
 
 use bytes::Bytes;
 use futures_util::{Stream, stream};
-use tokio::sync::mpsc;
+use tokio::runtime::Handle;
 
 use super::frame::{FrameKind, StreamHash, encode_frame};
+use super::priority::FrameExecutor;
 use super::{BlockingExecutor, GroupRef, SnapshotData, header};
 use crate::machine::{StateChunks, StateView};
 use crate::types::SnapshotMeta;
-
-/// Frames that are written ahead of the one that is being sent.
-const FRAMES_AHEAD: usize = 8;
 
 /// Bytes of counters in a frame. Encoding or decoding them takes a fraction of a millisecond, and a
 /// call may wait that long for a busy core at each of its steps.
@@ -57,7 +55,7 @@ impl Iterator for SnapshotEncoder {
 
     fn next(&mut self) -> Option<Bytes> {
         // Otherwise threads with calls wait for the rest of a time slice, even if this one has a
-        // low priority. A low priority would also starve the snapshot on a busy machine.
+        // low priority.
         std::thread::yield_now();
         let frame = match std::mem::replace(&mut self.next, Next::Chunk) {
             Next::Header(header) => header,
@@ -85,25 +83,27 @@ pub fn send(
     data: SnapshotData,
     executor: BlockingExecutor,
 ) -> impl Stream<Item = Bytes> + Send + Unpin + use<> {
-    let mut encoder = SnapshotEncoder::new(owner, meta, data.into_view());
-    let (frames, receiver) = mpsc::channel(FRAMES_AHEAD);
-    let inline = match executor {
-        BlockingExecutor::Inline => Some(encoder),
-        BlockingExecutor::ThreadPool => {
-            tokio::task::spawn_blocking(move || {
-                encoder.try_for_each(|frame| frames.blocking_send(frame))
-            });
-            None
-        }
-    };
-    Box::pin(stream::unfold((inline, receiver), |(mut inline, mut receiver)| async move {
-        let frame = match &mut inline {
-            Some(encoder) => {
-                tokio::task::yield_now().await;
-                encoder.next()
-            }
-            None => receiver.recv().await,
-        };
-        frame.map(|frame| (frame, (inline, receiver)))
+    let encoder = Some(SnapshotEncoder::new(owner, meta, data.into_view()));
+    let transfer = Transfer { encoder, frames: FrameExecutor::new(executor) };
+    Box::pin(stream::unfold(transfer, |mut transfer| async move {
+        let mut encoder = transfer.encoder.take()?;
+        let next = move || encoder.next().map(|frame| (frame, encoder));
+        let (frame, encoder) = transfer.frames.run(next).await?;
+        transfer.encoder = Some(encoder);
+        Some((frame, transfer))
     }))
+}
+
+struct Transfer {
+    encoder: Option<SnapshotEncoder>,
+    frames: FrameExecutor,
+}
+
+/// An unfinished view may hold the only reference to many shards.
+impl Drop for Transfer {
+    fn drop(&mut self) {
+        if let Some(encoder) = self.encoder.take().filter(|_| Handle::try_current().is_ok()) {
+            self.frames.executor.dispose(encoder);
+        }
+    }
 }

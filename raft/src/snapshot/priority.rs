@@ -1,0 +1,78 @@
+//! Lowers the priority of a large snapshot transfer, so that calls do not wait for a core.
+
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use openraft::Instant as _;
+use tokio::runtime::{Builder, Runtime};
+
+use crate::executor::{BlockingExecutor, join};
+use crate::types::Instant;
+
+/// Frames that keep the normal priority. A small snapshot delays few calls.
+const FIRST_FRAMES: u64 = 64;
+
+/// Time after which a transfer has the normal priority again. On a machine without idle time, it
+/// would otherwise outlast the log entries that follow the snapshot.
+const LOW_PRIORITY_MAX: Duration = Duration::from_secs(20);
+
+/// What is added to the nice value. It leaves a tenth of a normal thread's share.
+const NICENESS: i32 = 10;
+
+/// Its threads for blocking work are separate, because a thread cannot raise its priority again.
+static LOW_PRIORITY: LazyLock<Option<Runtime>> = LazyLock::new(|| {
+    let lower = || {
+        // Other systems would lower the whole process.
+        if cfg!(target_os = "linux") {
+            let _ = rustix::process::nice(NICENESS);
+        }
+    };
+    Builder::new_current_thread().thread_name("snapshot").on_thread_start(lower).build().ok()
+});
+
+/// Runs the work on each frame of one transfer.
+pub(super) struct FrameExecutor {
+    pub(super) executor: BlockingExecutor,
+    frames: u64,
+    started: Instant,
+}
+
+impl FrameExecutor {
+    pub(super) fn new(executor: BlockingExecutor) -> Self {
+        Self { executor, frames: 0, started: Instant::now() }
+    }
+
+    /// Does the work of the next frame, and waits for it.
+    pub(super) async fn run<T: Send + 'static>(
+        &mut self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        self.frames += 1;
+        if self.executor == BlockingExecutor::ThreadPool
+            && self.frames > FIRST_FRAMES
+            && self.started.elapsed() < LOW_PRIORITY_MAX
+            && let Some(runtime) = &*LOW_PRIORITY
+        {
+            return join(runtime.spawn_blocking(work)).await;
+        }
+        self.executor.run(work).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test(start_paused = true)]
+    async fn only_the_middle_of_a_long_transfer_has_low_priority() {
+        let niceness = || rustix::process::getpriority_process(None).unwrap();
+        let (normal, mut frames) = (niceness(), FrameExecutor::new(BlockingExecutor::ThreadPool));
+        for _ in 0..FIRST_FRAMES {
+            assert_eq!(frames.run(niceness).await, normal);
+        }
+        assert_eq!(frames.run(niceness).await, (normal + NICENESS).min(19));
+        tokio::time::advance(LOW_PRIORITY_MAX).await;
+        assert_eq!(frames.run(niceness).await, normal);
+    }
+}
