@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use tollgate_tests::cluster::Cluster;
+use tollgate_tests::startup;
+use tollgate_tests::wait::{self, Probe};
 
 use super::members::{Load, stored_keys};
 use super::{Arguments, options, pids};
@@ -19,7 +21,7 @@ const RATE: u64 = 1_000;
 const CALLERS: usize = 256;
 
 /// Longer than a member needs to return.
-const RETURN_MAX: Duration = Duration::from_secs(15);
+const RETURN_MAX: Duration = Duration::from_secs(30);
 
 pub(super) async fn measure(arguments: &Arguments, report: &mut Report) -> anyhow::Result<()> {
     let mut cluster = Cluster::start_with_options(options(2)).await?;
@@ -39,9 +41,13 @@ pub(super) async fn measure(arguments: &Arguments, report: &mut Report) -> anyho
         // Not measured: the election is the subject of `bench failover`.
         tokio::time::sleep(arguments.seconds).await;
         let started = Stopwatch::start();
-        let mut process = cluster.launch("c")?;
-        let ready =
-            async { tollgate_tests::startup::ready(&mut process).await.map(|_| started.elapsed()) };
+        let process = cluster.launch("c")?;
+        let ready = wait::until("a ready member", RETURN_MAX, async || {
+            match startup::events(&process, "ready").is_empty() {
+                true => Probe::NotYet(String::new()),
+                false => Probe::Ready(started.elapsed()),
+            }
+        });
         let (outcome, took) = tokio::try_join!(load.run(CALLERS, pace(length)), ready)?;
         cluster.rejoin("c", process).await?;
         length = took;

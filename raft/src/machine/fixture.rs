@@ -240,7 +240,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
             }
             receiver.push(frame.into()).await.map_err(to_error)?;
         }
-        let (meta, snapshot) = receiver.finish().map_err(to_error)?;
+        let (meta, snapshot) = receiver.finish().await.map_err(to_error)?;
         self.links.0.lock().snapshots += 1;
         let installed =
             to.install_full_snapshot(vote, SnapshotOf::<TypeConfig, _> { meta, snapshot });

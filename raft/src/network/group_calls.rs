@@ -124,7 +124,7 @@ pub(super) async fn receive(
             None => break,
         }
     }
-    let (meta, snapshot) = receiver.finish().map_err(|error| invalid(&error))?;
+    let (meta, snapshot) = receiver.finish().await.map_err(|error| invalid(&error))?;
     Ok(SnapshotOf::<TypeConfig, SnapshotData> { meta, snapshot })
 }
 

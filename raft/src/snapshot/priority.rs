@@ -9,12 +9,15 @@ use tokio::runtime::{Builder, Runtime};
 use crate::executor::{BlockingExecutor, join};
 use crate::types::Instant;
 
-/// Frames that keep the normal priority. A small snapshot delays few calls.
-const FIRST_FRAMES: u64 = 64;
+/// Frames that a thread takes at once. Waking it costs almost as much as one frame.
+pub(super) const BATCH_FRAMES: usize = 8;
+
+/// Batches that keep the normal priority. A small snapshot delays few calls.
+const FIRST_BATCHES: u64 = 8;
 
 /// Time after which a transfer has the normal priority again. On a machine without idle time, it
 /// would otherwise outlast the log entries that follow the snapshot.
-const LOW_PRIORITY_MAX: Duration = Duration::from_secs(20);
+const LOW_PRIORITY_MAX: Duration = Duration::from_secs(30);
 
 /// What is added to the nice value. It leaves a tenth of a normal thread's share.
 const NICENESS: i32 = 10;
@@ -30,26 +33,32 @@ static LOW_PRIORITY: LazyLock<Option<Runtime>> = LazyLock::new(|| {
     Builder::new_current_thread().thread_name("snapshot").on_thread_start(lower).build().ok()
 });
 
-/// Runs the work on each frame of one transfer.
+/// Lets other threads run between two frames. They would otherwise wait for the rest of this
+/// thread's time slice, whatever its priority.
+pub(super) fn yield_to_calls() {
+    std::thread::yield_now();
+}
+
+/// Runs the work on the frames of one transfer.
 pub(super) struct FrameExecutor {
     pub(super) executor: BlockingExecutor,
-    frames: u64,
+    batches: u64,
     started: Instant,
 }
 
 impl FrameExecutor {
     pub(super) fn new(executor: BlockingExecutor) -> Self {
-        Self { executor, frames: 0, started: Instant::now() }
+        Self { executor, batches: 0, started: Instant::now() }
     }
 
-    /// Does the work of the next frame, and waits for it.
+    /// Does the work of the next batch, and waits for it.
     pub(super) async fn run<T: Send + 'static>(
         &mut self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> T {
-        self.frames += 1;
+        self.batches += 1;
         if self.executor == BlockingExecutor::ThreadPool
-            && self.frames > FIRST_FRAMES
+            && self.batches > FIRST_BATCHES
             && self.started.elapsed() < LOW_PRIORITY_MAX
             && let Some(runtime) = &*LOW_PRIORITY
         {
@@ -68,7 +77,7 @@ mod tests {
     async fn only_the_middle_of_a_long_transfer_has_low_priority() {
         let niceness = || rustix::process::getpriority_process(None).unwrap();
         let (normal, mut frames) = (niceness(), FrameExecutor::new(BlockingExecutor::ThreadPool));
-        for _ in 0..FIRST_FRAMES {
+        for _ in 0..FIRST_BATCHES {
             assert_eq!(frames.run(niceness).await, normal);
         }
         assert_eq!(frames.run(niceness).await, (normal + NICENESS).min(19));

@@ -4,7 +4,7 @@ use bytes::{Buf as _, Bytes};
 use tollgate_proto::log::Builder;
 
 use super::frame::{FrameKind, StreamHash, decode_frame};
-use super::priority::FrameExecutor;
+use super::priority::{BATCH_FRAMES, FrameExecutor, yield_to_calls};
 use super::{BlockingExecutor, GroupRef, SnapshotData, SnapshotError, header};
 use crate::machine::StateView;
 use crate::meta;
@@ -99,26 +99,43 @@ impl SnapshotDecoder {
 /// A [`SnapshotDecoder`] that decodes off the async threads.
 pub struct SnapshotReceiver {
     decoder: Option<SnapshotDecoder>,
+    /// Frames that are not decoded yet.
+    batch: Vec<Bytes>,
     frames: FrameExecutor,
 }
 
 impl SnapshotReceiver {
     /// Takes a snapshot of this group and no other.
     pub fn new(expected: GroupRef, executor: BlockingExecutor) -> Self {
-        Self { decoder: Some(SnapshotDecoder::new(expected)), frames: FrameExecutor::new(executor) }
+        let decoder = Some(SnapshotDecoder::new(expected));
+        Self { decoder, batch: Vec::new(), frames: FrameExecutor::new(executor) }
     }
 
-    /// Takes the next frame. After an error, or if it was dropped half-way, nothing more is taken.
+    /// Takes the next frame; a later call may report its error. After an error, or if it was
+    /// dropped half-way, no state results.
     pub async fn push(&mut self, frame: Bytes) -> Result<(), SnapshotError> {
-        let mut decoder = self.decoder.take().ok_or(SnapshotError::Truncated)?;
-        let pushed = move || decoder.push(&frame).map(|()| decoder);
-        self.decoder = Some(self.frames.run(pushed).await?);
-        Ok(())
+        self.batch.push(frame);
+        if self.batch.len() < BATCH_FRAMES { Ok(()) } else { self.decode_batch().await }
     }
 
     /// Returns the decoded state.
-    pub fn finish(self) -> Result<(SnapshotMeta, SnapshotData), SnapshotError> {
+    pub async fn finish(mut self) -> Result<(SnapshotMeta, SnapshotData), SnapshotError> {
+        self.decode_batch().await?;
         self.decoder.ok_or(SnapshotError::Truncated)?.finish()
+    }
+
+    async fn decode_batch(&mut self) -> Result<(), SnapshotError> {
+        let batch = std::mem::take(&mut self.batch);
+        let mut decoder = self.decoder.take().ok_or(SnapshotError::Truncated)?;
+        let decode = move || {
+            for frame in batch {
+                yield_to_calls();
+                decoder.push(&frame)?;
+            }
+            Ok::<_, SnapshotError>(decoder)
+        };
+        self.decoder = Some(self.frames.run(decode).await?);
+        Ok(())
     }
 }
 

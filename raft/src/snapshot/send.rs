@@ -1,11 +1,11 @@
 //! Encodes a view as frames.
 
 use bytes::Bytes;
-use futures_util::{Stream, stream};
+use futures_util::{Stream, StreamExt as _, stream};
 use tokio::runtime::Handle;
 
 use super::frame::{FrameKind, StreamHash, encode_frame};
-use super::priority::FrameExecutor;
+use super::priority::{BATCH_FRAMES, FrameExecutor, yield_to_calls};
 use super::{BlockingExecutor, GroupRef, SnapshotData, header};
 use crate::machine::{StateChunks, StateView};
 use crate::types::SnapshotMeta;
@@ -54,9 +54,7 @@ impl Iterator for SnapshotEncoder {
     type Item = Bytes;
 
     fn next(&mut self) -> Option<Bytes> {
-        // Otherwise threads with calls wait for the rest of a time slice, even if this one has a
-        // low priority.
-        std::thread::yield_now();
+        yield_to_calls();
         let frame = match std::mem::replace(&mut self.next, Next::Chunk) {
             Next::Header(header) => header,
             Next::Chunk => match self.parts.next() {
@@ -85,13 +83,17 @@ pub fn send(
 ) -> impl Stream<Item = Bytes> + Send + Unpin + use<> {
     let encoder = Some(SnapshotEncoder::new(owner, meta, data.into_view()));
     let transfer = Transfer { encoder, frames: FrameExecutor::new(executor) };
-    Box::pin(stream::unfold(transfer, |mut transfer| async move {
+    let batches = stream::unfold(transfer, |mut transfer| async move {
         let mut encoder = transfer.encoder.take()?;
-        let next = move || encoder.next().map(|frame| (frame, encoder));
-        let (frame, encoder) = transfer.frames.run(next).await?;
+        let next = move || {
+            let batch: Vec<_> = encoder.by_ref().take(BATCH_FRAMES).collect();
+            (!batch.is_empty()).then_some((batch, encoder))
+        };
+        let (batch, encoder) = transfer.frames.run(next).await?;
         transfer.encoder = Some(encoder);
-        Some((frame, transfer))
-    }))
+        Some((batch, transfer))
+    });
+    Box::pin(batches.flat_map(stream::iter))
 }
 
 struct Transfer {

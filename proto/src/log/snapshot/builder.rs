@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
-use prost::Message as _;
+use prost::DecodeError;
 use prost::bytes::Bytes;
+use prost::encoding::{DecodeContext, decode_key, message, skip_field};
 use tollgate_core::command::{GroupBounds, Idempotency};
 use tollgate_core::idempotency::Entry;
 use tollgate_core::replica::{CallResult, Replica, ReplicaSnapshot, SessionSnapshot, SnapshotHead};
 use tollgate_core::time::{LogTime, Now};
 
+use super::chunks::RECORDS;
 use super::shard::ShardBuilder;
 use super::{CHUNK_BYTES_MAX, SnapshotError};
 use crate::log::error::MalformedError;
@@ -53,12 +55,13 @@ impl Builder {
     ///
     /// # Errors
     /// [`SnapshotError`]; the builder is then unusable.
-    pub fn push(&mut self, chunk: Bytes) -> Result<(), SnapshotError> {
+    pub fn push(&mut self, mut chunk: Bytes) -> Result<(), SnapshotError> {
         MalformedError::check_max(CHUNK_BYTES_MAX, "snapshot chunk bytes", chunk.len())?;
-        let chunk = wire::Chunk::decode(chunk).map_err(MalformedError::from)?;
-        for record in chunk.records {
+        // One at a time, because a decoded record is several times as large.
+        let mut record = wire::Record::default();
+        while read_record(&mut chunk, &mut record).map_err(MalformedError::from)? {
             // An unknown record kind cannot be skipped: it is part of the state.
-            self.add_record(required("record", record.record)?)?;
+            self.add_record(required("record", record.record.take())?)?;
         }
         Ok(())
     }
@@ -208,6 +211,18 @@ impl Builder {
             Err(SnapshotError::CountMismatch { what, found, expected })
         })
     }
+}
+
+/// Moves the next record of a chunk into an empty `record`; `false` at the chunk's end.
+fn read_record(chunk: &mut Bytes, record: &mut wire::Record) -> Result<bool, DecodeError> {
+    while !chunk.is_empty() {
+        let (field, kind) = decode_key(chunk)?;
+        if field == RECORDS {
+            return message::merge(kind, record, chunk, DecodeContext::default()).map(|()| true);
+        }
+        skip_field(kind, field, chunk, DecodeContext::default())?;
+    }
+    Ok(false)
 }
 
 fn read_head(head: &wire::Head) -> Result<SnapshotHead, MalformedError> {

@@ -174,6 +174,7 @@ impl Chunks {
         message::encode(RECORDS, &wire::Record { record: Some(record) }, &mut self.buffer);
         if self.buffer.len() >= self.chunk_bytes {
             self.ready.push_back(self.buffer.split().freeze());
+            self.buffer.reserve(self.chunk_bytes + self.chunk_bytes / 8);
         }
     }
 }
