@@ -81,6 +81,7 @@ async fn leader_keeps_more_entries_only_while_a_follower_lags() {
     fixture.all_applied(last).await;
     assert_eq!(fixture.links.snapshots(), 0);
 
+    fixture.clock.advance(Duration::from_secs(1));
     tokio::time::sleep(2 * super::COMPACTION_INTERVAL).await; // tidy: virtual time
     for (id, node) in &fixture.nodes {
         let stats = node.log.stats();
