@@ -50,7 +50,7 @@ impl Group {
             metrics.membership_config.membership().get_node(&to).cloned()
         };
         let member = member.ok_or(TransferError::NotLeader)?;
-        let _proposals_paused = self.proposal_lock.write().await;
+        let _proposals_paused = self.proposal_lock.lock().await;
         // Ordered after all earlier proposals.
         let state = self.raft().with_raft_state(|state| {
             let last = state.log_ids.last().or(state.log_ids.purged()).copied();

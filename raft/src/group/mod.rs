@@ -17,7 +17,8 @@ use openraft::impls::OneshotResponder;
 use openraft::{Instant as _, Raft, ServerState};
 use openraft_rt::WatchReceiver as _;
 use parking_lot::Mutex;
-use tokio::sync::{RwLock, Semaphore, watch};
+use tokio::sync::{Semaphore, watch};
+use tokio::task::unconstrained;
 use tollgate_core::time::{Monotonic, Now};
 
 use self::heartbeat::Acks;
@@ -111,8 +112,9 @@ pub struct Group {
     floor: Option<LogId>,
     /// The version of the placement whose target are the committed voters, while this node leads.
     pub(crate) settled: AtomicU64,
-    /// Proposals take the read lock; the write lock pauses them: see [`Group::transfer_to`].
-    pub(crate) proposal_lock: RwLock<()>,
+    /// Proposals queue for it, so that none passes another after a pause: see
+    /// [`Group::transfer_to`].
+    pub(crate) proposal_lock: tokio::sync::Mutex<()>,
     /// Allows one incoming snapshot at a time.
     pub(crate) receiving: Arc<Semaphore>,
 }
@@ -141,7 +143,7 @@ impl Group {
             acks: Mutex::default(),
             floor,
             settled: AtomicU64::new(0),
-            proposal_lock: RwLock::default(),
+            proposal_lock: tokio::sync::Mutex::default(),
             receiving: Arc::new(Semaphore::new(1)),
         }
     }
@@ -160,7 +162,8 @@ impl Group {
     pub async fn propose(&self, term: u64, data: Bytes) -> Result<Committed, ProposeError> {
         let (responder, written) = OneshotResponder::new_pair();
         let sent = {
-            let _guard = self.proposal_lock.read().await;
+            // A task that has used up its budget would not take its place in the queue.
+            let _guard = unconstrained(self.proposal_lock.lock()).await;
             self.raft.write(Data(data)).with_leader(term).responder(responder).await
         };
         // The group's task is gone, and never saw it.

@@ -1,9 +1,13 @@
 //! Distance, cut links, wrong addresses and full disks, on a simulated network.
 
 use std::cell::OnceCell;
+use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use futures_util::FutureExt as _;
+use futures_util::future::join;
 use openraft::raft::AppendEntriesRequest;
 
 use super::cluster_tests::{last_applied, others, write};
@@ -316,5 +320,21 @@ fn shared_heartbeats_do_not_keep_a_stuck_leader() {
         let up = [leader, rest[1]];
         wait_until("an election", || nodes.leader(&up, 1).is_some_and(|(_, now)| now > term)).await;
         write(&nodes, &up, 1, 5).await;
+    });
+}
+
+#[test]
+fn paused_proposal_is_not_passed() {
+    simulate(78, options, |nodes| async move {
+        nodes.wait_members(&NAMES).await;
+        let (leader, term) = nodes.leader(&NAMES, 1).unwrap();
+        let group = nodes.group(leader, 1);
+        let propose = || group.propose(term, Bytes::from_static(&[0]));
+        let pause = group.proposal_lock.lock().await;
+        let mut first = pin!(propose());
+        assert!(first.as_mut().now_or_never().is_none());
+        drop(pause);
+        let (second, first) = join(propose(), first).await;
+        assert!(first.unwrap().index < second.unwrap().index);
     });
 }
