@@ -115,6 +115,13 @@ impl MemoryGroup {
         });
     }
 
+    /// Has no leader `meanwhile`, and then the same one in the same term.
+    pub(crate) async fn lose_quorum(&self, meanwhile: impl Future<Output = ()>) {
+        let leader = self.leader.send_replace(None);
+        meanwhile.await;
+        self.leader.send_replace(leader);
+    }
+
     /// Queues faults for the next proposals, one each.
     pub(crate) fn inject(&self, faults: impl IntoIterator<Item = Fault>) {
         self.state.lock().faults.extend(faults);

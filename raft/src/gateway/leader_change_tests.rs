@@ -30,6 +30,22 @@ async fn silent_leader_change_is_detected() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn time_goes_on_when_a_leader_regains_its_quorum() {
+    let fixture = Fixture::start(1, 1);
+    let group = fixture.cluster.group(1);
+    // A clock that starts from an old timestamp runs behind.
+    tokio::time::sleep(MS * 600_000).await; // tidy: virtual time
+    group.inject([Fault::Stall]);
+    let (node, mut tasks) = (Arc::clone(fixture.node(1)), JoinSet::new());
+    tasks.spawn(async move { node.execute(each(vec![hits(0, per_hour(9), 1)]), None).await });
+    settle().await;
+    group.lose_quorum(settle()).await;
+    fixture.node(1).execute(each(vec![hits(1, per_hour(9), 1)]), None).await.unwrap();
+    let times: Vec<_> = group.log().iter().map(|batch| batch.at.log).collect();
+    assert!(times.len() >= 3 && times.is_sorted(), "{times:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn stalled_batches_do_not_delay_deadlines() {
     let fixture = Fixture::start(1, 1);
     // Stall the bounds entry and the maximum of in-flight batches.

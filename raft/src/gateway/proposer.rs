@@ -81,7 +81,7 @@ type InFlight = FuturesUnordered<BoxFuture<'static, ()>>;
 impl Proposer {
     /// Runs until nobody can propose any more.
     pub(super) async fn run(mut self) {
-        let mut leadership: Option<LeaderTerm> = None;
+        let (mut leadership, mut former) = (None, None);
         let mut in_flight = InFlight::new();
         let mut ticker = tokio::time::interval(TICK_INTERVAL);
         ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -91,7 +91,7 @@ impl Proposer {
         let (mut check_bytes, mut unchecked_bytes) = (self.capacity.check_bytes(), 0);
         let mut linger = pin!(sleep(LINGER));
         loop {
-            self.sync_term(&mut leadership, &in_flight);
+            self.sync_term(&mut leadership, &mut former, &in_flight);
             if std::mem::take(&mut is_due) || in_flight.is_empty() {
                 for proposal in waiting.drain(..) {
                     unchecked_bytes += proposal.raw.len();
@@ -128,8 +128,14 @@ impl Proposer {
         }
     }
 
-    /// Starts or ends the leader term to match the group's state.
-    fn sync_term(&self, leadership: &mut Option<LeaderTerm>, in_flight: &InFlight) {
+    /// Starts or ends the leader term to match the group's state. A leader that regains its quorum
+    /// continues its `former` term, whose last timestamps may not be in the log yet.
+    fn sync_term(
+        &self,
+        leadership: &mut Option<LeaderTerm>,
+        former: &mut Option<LeaderTerm>,
+        in_flight: &InFlight,
+    ) {
         let term = self.group.leader_term();
         if leadership.as_ref().map(|leadership| leadership.term) == term {
             return;
@@ -138,7 +144,11 @@ impl Proposer {
         if term.is_some() && last.is_none() && self.group.id() == FIRST_GROUP {
             self.stats.cold_starts.inc();
         }
-        let start = |term| LeaderTerm::start(term, last, &*self.clock);
+        *former = leadership.take().or(former.take());
+        let start = |term| {
+            let same = former.take().filter(|former| former.term == term);
+            same.unwrap_or_else(|| LeaderTerm::start(term, last, &*self.clock))
+        };
         *leadership = term.map(start);
         if let Some(leadership) = leadership
             && self.group.summary().bounds.is_none()
