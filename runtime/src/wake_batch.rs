@@ -4,12 +4,15 @@
 //! which it answers one call, writes it and sleeps again. Inside [`batched`], each core gets one
 //! message, wakes its tasks, and writes to each connection once. The tasks must wait through
 //! [`batched_wake`]. Neither has an effect for tasks outside a core.
+//!
+//! [`notify_after_turn`] does the same for the work that a core hands to another thread.
 
 use std::cell::RefCell;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
+use tokio::sync::Notify;
 use tokio::sync::mpsc::{self, UnboundedSender, error::SendError};
 
 /// A core's wake-up channel, bounded by the number of tasks to wake.
@@ -36,6 +39,30 @@ pub fn batched<T>(notify: impl FnOnce() -> T) -> T {
     // Deliver even on panic: the notified tasks are waiting.
     let _guard = WakeBatchGuard(PENDING.replace(Some(Vec::new())));
     notify()
+}
+
+/// Notifies a task of another thread once this core has run the tasks that are ready, so that it
+/// finds the work of all of them. Outside a core, notifies it at once.
+pub fn notify_after_turn(notify: &Arc<Notify>) {
+    LOCAL_SENDER.with_borrow(|sender| match sender {
+        Some(sender) => {
+            drop(sender.send(vec![Arc::new(Notification(Arc::clone(notify))).into()]));
+        }
+        None => notify.notify_one(),
+    });
+}
+
+/// Notifies when it is dropped, so that a core that ends does not lose it.
+struct Notification(Arc<Notify>);
+
+impl Wake for Notification {
+    fn wake(self: Arc<Self>) {}
+}
+
+impl Drop for Notification {
+    fn drop(&mut self) {
+        self.0.notify_one();
+    }
 }
 
 /// Wraps `future` so that another thread can batch its wake-up with others.
@@ -115,6 +142,7 @@ impl Wake for BatchWaker {
 
 #[cfg(test)]
 mod tests {
+    use std::pin::pin;
     use std::thread;
 
     use tokio::runtime::{Builder, Handle, LocalOptions};
@@ -158,6 +186,28 @@ mod tests {
         assert_eq!(wake_ups(notify_all), TASKS as u64);
         assert_eq!(wake_ups(|senders| batched(|| notify_all(senders))), 1);
         assert_eq!(wake_ups(|senders| batched(|| batched(|| notify_all(senders)))), 1);
+    }
+
+    #[test]
+    fn notification_waits_for_the_turn_but_not_for_a_core_that_ends() {
+        let notify = Arc::new(Notify::new());
+        let is_notified =
+            || pin!(notify.notified()).poll(&mut Context::from_waker(Waker::noop())).is_ready();
+        notify_after_turn(&notify);
+        assert!(is_notified(), "this thread is no core yet");
+
+        let mut core = Box::pin(serve());
+        let mut turn = || core.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+        assert!(turn().is_pending());
+        notify_after_turn(&notify);
+        assert!(!is_notified());
+        assert!(turn().is_pending() && is_notified());
+
+        notify_after_turn(&notify);
+        drop(core);
+        assert!(is_notified());
+        notify_after_turn(&notify);
+        assert!(is_notified());
     }
 
     #[test]

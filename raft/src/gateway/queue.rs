@@ -7,12 +7,15 @@
 //! Connections are served round-robin, and none may queue more than the remaining capacity, so a
 //! heavy sender cannot delay or starve a light one.
 
+use std::sync::Arc;
+
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 use tollgate_core::replica;
 use tollgate_core::time::Monotonic;
 use tollgate_runtime::fair_queue::FairQueue;
 use tollgate_runtime::time_slice::Owner;
+use tollgate_runtime::wake_batch::notify_after_turn;
 
 use super::CallError;
 use super::batcher::FLUSH_CALLS;
@@ -72,7 +75,7 @@ const INTERNAL_FACTOR: usize = 2;
 pub(super) struct CallQueue {
     state: Mutex<State>,
     bounds: QueueBounds,
-    filled: Notify,
+    filled: Arc<Notify>,
 }
 
 #[derive(Debug, Default)]
@@ -89,7 +92,7 @@ pub(super) struct QueueFull;
 
 impl CallQueue {
     pub(super) fn new(bounds: QueueBounds) -> Self {
-        Self { state: Mutex::default(), bounds, filled: Notify::new() }
+        Self { state: Mutex::default(), bounds, filled: Arc::default() }
     }
 
     /// Adds a call behind those of its connection.
@@ -119,8 +122,11 @@ impl CallQueue {
         let should_flush = state.pending.len() == FLUSH_CALLS;
         drop(state);
         // Other pushes do not change the batcher's schedule.
-        if is_earliest || should_flush {
+        if should_flush {
             self.filled.notify_one();
+        } else if is_earliest {
+            // At once, the batcher would send this call alone, and make the rest of the turn wait.
+            notify_after_turn(&self.filled);
         }
         Ok(())
     }
