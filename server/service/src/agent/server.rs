@@ -1,5 +1,6 @@
 //! The node's side of `tollgate.agent.v1`.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,7 +9,6 @@ use http::header::AUTHORIZATION;
 use prost::Message as _;
 use tollgate_admin_api::role::Permission;
 use tollgate_core::descriptor::{Descriptor, Entry, INLINE_DOMAIN, Request as CoreRequest};
-use tollgate_core::plan::Plan;
 use tollgate_listen::call_peer;
 use tollgate_proto::RequestBounds;
 use tollgate_proto::agent::agents_server::Agents;
@@ -138,24 +138,24 @@ async fn decide(
     };
     let hold =
         HoldRequest { id: message.hold.map(Into::into), descriptors: message.held_descriptors };
-    let decide = async {
+    let decide = pin!(async {
         let (checked, id) = if hold.descriptors == 0 || request.has_refund_or_override() {
             (decider.check(&active, &request, options).await?, None)
         } else {
-            decider.admit(&active, &request, hold, options).await?
+            // Boxed, so that the future of a plain decision stays small.
+            Box::pin(decider.admit(&active, &request, hold, options)).await?
         };
+        // Only a stream numbers its requests.
+        let first = checked.plan.operations.first().filter(|_| message.id != 0);
         Ok(DecideResponse {
+            leader: first.and_then(|first| decider.ledger().leader_of(first)).unwrap_or(0),
             hold: id.map(Into::into),
             ..DecideResponse::new(&checked.decision, checked.now)
         })
-    };
+    });
     // A broken call would look like a lost node, and `on_unavailable` would apply.
     let response = catch_panic_async(decide, || Err(DecideError::Internal)).await;
-    // A plan without records has the same counters. Only a stream numbers its requests.
-    let first = || Plan::new(&active.limits, &request).operations.into_iter().next();
-    let leader = (message.id != 0).then(|| decider.ledger().leader_of(first)).flatten();
-    Ok(response
-        .map_or_else(error_response, |it| DecideResponse { leader: leader.unwrap_or(0), ..it }))
+    Ok(response.unwrap_or_else(error_response))
 }
 
 impl StreamCheck for DecideRequest {

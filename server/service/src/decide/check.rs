@@ -94,8 +94,8 @@ impl Decider {
                 pin_in_place(|| self.charge_replicated(&plan, active, options)).await
             }
             Backend::Agent(nodes) => {
-                let charged = self.charge_at_node(nodes, request, &plan, active, None, options);
-                Box::pin(charged).await.map(|(charged, _)| charged)
+                let charge = || self.charge_at_node(nodes, request, &plan, active, None, options);
+                pin_in_place(charge).await.map(|(charged, _)| charged)
             }
         };
         let charged = match charged {

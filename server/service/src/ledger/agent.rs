@@ -1,5 +1,6 @@
 //! An agent's connection to one node at a time.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -252,7 +253,7 @@ impl NodeClient {
     ) -> Result<DecideResponse, DecideError> {
         let send = async |channel, request| AgentsClient::new(channel).decide(request).await;
         let leader = key.and_then(|key| self.leaders.of(key));
-        let response = async {
+        let response = pin!(async {
             let connection = leader.clone().map_or_else(|| self.connection(), Ok)?;
             let open = || (channel_to(connection.node.clone()), CallStreams::new());
             let (channel, streams) = connection.decisions.get_or(open);
@@ -263,16 +264,17 @@ impl NodeClient {
             });
             match streams.call(&message).await {
                 Some(result) => result.map(Response::new),
-                None => self.attempts(&message, self.token.as_ref(), send).await,
+                // Boxed, so that the future of a call over the stream stays small.
+                None => Box::pin(self.attempts(&message, self.token.as_ref(), send)).await,
             }
-        };
+        });
         let response = self.measure(within(timeout, response), |it| it.error.is_empty()).await;
         let result = match response {
             Ok(response) if response.error.is_empty() => Ok(response),
             Ok(response) => Err(node_error(&response)),
             Err(status) => Err(transport_error(&status)),
         };
-        match (&result, key, leader) {
+        match (&result, key, &leader) {
             (Ok(response), Some(key), _) => self.leaders.learn(key, response.leader),
             (Err(error), _, Some(_)) if error.is_unavailable() => {
                 self.leaders.set_members(Vec::new());

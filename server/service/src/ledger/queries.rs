@@ -109,13 +109,10 @@ impl Ledger {
         store.member()
     }
 
-    /// The member that leads the group of the operation that `first` finds, in a cluster.
-    pub(crate) fn leader_of<'a>(
-        &self,
-        first: impl FnOnce() -> Option<Operation<'a>>,
-    ) -> Option<u64> {
+    /// The member that leads an operation's group, in a cluster.
+    pub(crate) fn leader_of(&self, operation: &Operation<'_>) -> Option<u64> {
         let Backend::Replicated(store) = &self.backend else { return None };
-        store.leader_of(first()?.slot(&self.secret))
+        store.leader_of(operation.slot(&self.secret))
     }
 
     async fn read_groups(
