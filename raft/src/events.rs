@@ -161,6 +161,9 @@ tollgate_runtime::declare_events! {
         /// Writing a Raft snapshot failed. A running node retries. Action: Check the free space and
         /// permissions of the data directory.
         pub(crate) SNAPSHOT_NOT_WRITTEN = ERROR | WARN "snapshot_not_written" [error],
+        /// A large snapshot is transferred at the priority of requests, and may delay them. Action:
+        /// Allow the system call `setpriority`.
+        pub(crate) SNAPSHOT_PRIORITY_UNCHANGED = WARN "snapshot_priority_unchanged" [error],
         /// All nodes were down, and the cluster's time advanced by `seconds` according to a
         /// quorum's wall clocks. Action: If `seconds` does not match the outage, correct the
         /// machines' clocks.

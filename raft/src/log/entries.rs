@@ -29,6 +29,9 @@ pub struct Retention {
 }
 
 impl Retention {
+    /// The default [`Retention::age_max`].
+    pub(crate) const AGE_MAX: Duration = Duration::from_secs(60);
+
     /// The bounds while a follower lacks old entries. Without them it would need a snapshot, or
     /// another one after the snapshot that it is receiving.
     #[must_use]
@@ -41,7 +44,7 @@ impl Default for Retention {
     fn default() -> Self {
         Self {
             age_min: Duration::from_secs(5),
-            age_max: Duration::from_secs(60),
+            age_max: Self::AGE_MAX,
             bytes_min: 4 << 20,
             bytes_max: 64 << 20,
         }

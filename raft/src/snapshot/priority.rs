@@ -6,7 +6,9 @@ use std::time::Duration;
 use openraft::Instant as _;
 use tokio::runtime::{Builder, Runtime};
 
+use crate::events::{self, log};
 use crate::executor::{BlockingExecutor, join};
+use crate::log::Retention;
 use crate::types::Instant;
 
 /// Frames that a thread takes at once. Waking it costs almost as much as one frame.
@@ -17,7 +19,7 @@ const FIRST_BATCHES: u64 = 8;
 
 /// Time after which a transfer has the normal priority again. On a machine without idle time, it
 /// would otherwise outlast the log entries that follow the snapshot.
-const LOW_PRIORITY_MAX: Duration = Duration::from_secs(30);
+const LOW_PRIORITY_MAX: Duration = Duration::from_secs(Retention::AGE_MAX.as_secs() / 2);
 
 /// What is added to the nice value. It leaves a tenth of a normal thread's share.
 const NICENESS: i32 = 10;
@@ -26,8 +28,15 @@ const NICENESS: i32 = 10;
 static LOW_PRIORITY: LazyLock<Option<Runtime>> = LazyLock::new(|| {
     let lower = || {
         // Other systems would lower the whole process.
-        if cfg!(target_os = "linux") {
-            let _ = rustix::process::nice(NICENESS);
+        if cfg!(target_os = "linux")
+            && let Err(error) = rustix::process::nice(NICENESS)
+        {
+            log!(
+                events::SNAPSHOT_PRIORITY_UNCHANGED,
+                %error,
+                "cannot lower the priority of a snapshot transfer, which may delay requests; \
+                 under systemd, add `SystemCallFilter=setpriority`"
+            );
         }
     };
     Builder::new_current_thread().thread_name("snapshot").on_thread_start(lower).build().ok()
