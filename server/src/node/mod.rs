@@ -32,6 +32,7 @@ use tollgate_core::key::KeySecret;
 use tollgate_core::time::Clock;
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::tls::ManagedCert;
+use tollgate_otlp::Exporter;
 use tollgate_registry::{RecordCache, Registry, SingleNode};
 use tollgate_reload::{LoadedConfig, Process, Reload, Role};
 use tollgate_runtime::clock::SystemClock;
@@ -51,6 +52,7 @@ use self::serve::{Startup, serve};
 use self::sockets::Sockets;
 use self::startup_listener::{StartupAdmin, join_cluster, start_single_node};
 use crate::demo::Demo;
+use crate::events::{self, log};
 
 /// How long shutdown waits for a file read.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -142,9 +144,19 @@ pub(crate) fn run(
     // All calls have been answered.
     drop(files);
     joined.into_iter().for_each(ClusterHandle::shutdown);
-    otlp.into_iter().for_each(tollgate_otlp::Exporter::shutdown);
     single_node.into_iter().for_each(SingleNode::shutdown);
-    result
+    finish(result, otlp)
+}
+
+/// Reports the end of a process that has saved or handed over all that it had.
+fn finish(is_removed: anyhow::Result<bool>, otlp: Option<Exporter>) -> anyhow::Result<()> {
+    if is_removed.is_ok() {
+        log!(events::DRAINED, "shutdown complete");
+    }
+    otlp.into_iter().for_each(Exporter::shutdown);
+    // The exit status makes a supervisor start the process again.
+    anyhow::ensure!(!is_removed?, "the cluster has removed this member; start it again to rejoin");
+    Ok(())
 }
 
 /// The certificate of `tls.acme`, and its task. An agent serves no edge.

@@ -72,6 +72,7 @@ pub(super) struct Startup {
     pub(super) is_restored: bool,
 }
 
+/// Serves until the drain ends. True if the cluster has removed this member.
 pub(super) async fn serve(
     config: &Config,
     start: Startup,
@@ -79,7 +80,7 @@ pub(super) async fn serve(
     decider: Arc<Decider>,
     metrics: PrometheusHandle,
     reload: Reload,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<bool> {
     // Before reporting ready, so that an early signal is not lost.
     let mut signals = start.early_exit.listen()?;
     let shutdown = Shutdown::default();
@@ -149,7 +150,8 @@ pub(super) async fn serve(
         result = tls::renew(renewals) => result?,
         result = telemetry.run() => result?,
     }
-    finish(&shutdown, &mut signals, &decider, operators, telemetry).await
+    finish(&shutdown, &mut signals, &decider, operators, telemetry).await?;
+    Ok(shutdown.removed.watch().has_started())
 }
 
 /// Returns the leases, closes the admin listener, which outlasts the others' drain, and then telemetry.
@@ -163,12 +165,7 @@ async fn finish(
     decider.leases().return_all().await;
     shutdown.stop_admin();
     shutdown::join(signals, || operators.join()).await?;
-    shutdown::wait(signals, telemetry.finish()).await?;
-    log!(events::DRAINED, "shutdown complete");
-    // The exit status makes a supervisor start the process again.
-    let is_removed = shutdown.removed.watch().has_started();
-    anyhow::ensure!(!is_removed, "the cluster has removed this member; start it again to rejoin");
-    Ok(())
+    shutdown::wait(signals, telemetry.finish()).await
 }
 
 fn start_telemetry(
