@@ -27,7 +27,6 @@ const ALLOWED_DEPS: &[(&str, Allowed)] = &[
     ("proto", Only(&["core"])),
     ("runtime", Only(&["core"])),
     ("raft", Only(&["core", "proto", "runtime"])),
-    ("base2histogram", Only(&[])),
     ("auth", Only(&["core", "runtime"])),
     ("client", Only(&["core", "proto"])),
     ("json", Only(&["core"])),

@@ -53,7 +53,6 @@ fn time_build(clone: &Path) -> Result<Duration> {
 }
 
 fn empty_own_crates(workspace: &Workspace, clone: &Path) -> Result<()> {
-    // Not `base2histogram`: openraft compiles against it.
     let own = workspace.packages.iter().filter(|package| package.name.starts_with("tollgate-"));
     for target in own.flat_map(|package| &package.targets) {
         let file = clone.join(workspace.relative(&target.file));

@@ -1,7 +1,6 @@
 //! One Raft group on this node: its log, state machine and leader.
 
 mod heartbeat;
-mod install_snapshot;
 mod leadership;
 mod slot;
 mod voting;
@@ -252,7 +251,7 @@ impl Group {
         }
         Some(GroupProgress {
             voters: membership.voter_ids().map(name).collect(),
-            learners: membership.learner_ids().collect(),
+            learners: membership.non_write_voter_ids().collect(),
             caught_up,
             is_joint: membership.get_joint_config().len() > 1,
             is_committed: metrics.membership_config == metrics.committed_membership_config,

@@ -87,12 +87,13 @@ impl Group {
         &self,
         mut request: VoteRequest<TypeConfig>,
     ) -> Result<VoteResponse<TypeConfig>, RaftError<TypeConfig>> {
-        let is_early = !request.leadership_transfer && self.is_lease_valid();
+        let is_early = request.leadership_transfer_from.is_none() && self.is_lease_valid();
         if is_early || request.last_log_id < self.floor {
             return Ok(self.rejection());
         }
-        // The flag's only effect is that openraft skips the same check with its own, fixed lease.
-        request.leadership_transfer = true;
+        // This only makes openraft skip the same check with its own, fixed lease.
+        let own = self.raft.with_raft_state(|state| *state.vote_ref()).await?;
+        request.leadership_transfer_from = Some(own);
         self.raft.vote(request).await
     }
 

@@ -13,7 +13,7 @@ use std::time::Duration;
 use futures_util::TryFutureExt as _;
 use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
 use openraft::errors::RPCError;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use prost::Message as _;
 use tokio::sync::mpsc;
 use tokio::time::Sleep;
@@ -40,7 +40,7 @@ const INITIAL_BYTES_MAX: usize = 64 << 10;
 /// Timeout for a response while requests are in flight, on a fast network.
 pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-type AppendResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+type StreamItem = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 /// Streams `first` and `input` to the peer, and returns the responses.
 pub(super) fn open_append_stream<S>(
@@ -127,7 +127,7 @@ where
         self.timeout.as_mut().reset(tokio::time::sleep(self.response_timeout).deadline());
     }
 
-    fn on_response(&mut self, response: message::AppendResponse) -> AppendResult {
+    fn on_response(&mut self, response: message::AppendResponse) -> StreamItem {
         self.in_flight.pop_front();
         self.reset_timeout();
         let result =
@@ -138,7 +138,7 @@ where
         result
     }
 
-    fn fail(&mut self, reason: &dyn std::fmt::Display) -> Poll<Option<AppendResult>> {
+    fn fail(&mut self, reason: &dyn std::fmt::Display) -> Poll<Option<StreamItem>> {
         self.is_done = true;
         Poll::Ready(Some(Err(unreachable(reason))))
     }
@@ -148,9 +148,9 @@ impl<S> Stream for AppendStream<S>
 where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
 {
-    type Item = AppendResult;
+    type Item = StreamItem;
 
-    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<AppendResult>> {
+    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<StreamItem>> {
         let this = self.get_mut();
         if this.is_done {
             return Poll::Ready(None);

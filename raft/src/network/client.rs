@@ -10,8 +10,8 @@ use openraft::alias::{SnapshotOf, VoteOf};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
-    StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use tokio_util::sync::CancellationToken;
 use tollgate_proto::peer as message;
@@ -129,13 +129,13 @@ impl PeerNetwork {
         &mut self,
         mut input: S,
         option: RPCOption,
-    ) -> Rpc<BoxStream<'static, Rpc<StreamAppendResult<TypeConfig>>>>
+    ) -> Rpc<BoxStream<'static, Rpc<AppendResult<TypeConfig>>>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
         let Some(first) = input.next().await else { return Ok(stream::empty().boxed()) };
         if let Some(query) = self.probe.query(&first)
-            && self.append_entries(query, option).await?.is_success()
+            && self.append_entries(query, option).await?.is_ok()
         {
             self.probe.confirm();
         }
@@ -176,8 +176,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
-        let last = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
+    ) -> Rpc<AppendResult<TypeConfig>> {
         let ResponseKind::Append(response) =
             self.beat(RequestKind::Append(convert::append(&rpc)), &option).await?
         else {
@@ -185,21 +184,14 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
                 "unexpected response type for a Raft append request",
             )));
         };
-        let result =
-            convert::read_append_response(response).map_err(|reason| unreachable(&reason))?;
-        Ok(match result {
-            Ok(matching) if matching == last => AppendEntriesResponse::Success,
-            Ok(matching) => AppendEntriesResponse::PartialSuccess(matching),
-            Err(StreamAppendError::Conflict(_)) => AppendEntriesResponse::Conflict,
-            Err(StreamAppendError::HigherVote(vote)) => AppendEntriesResponse::HigherVote(vote),
-        })
+        convert::read_append_response(response).map_err(|reason| unreachable(&reason))
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Rpc<BoxStream<'s, Rpc<StreamAppendResult<TypeConfig>>>>>
+    ) -> BoxFuture<'s, Rpc<BoxStream<'s, Rpc<AppendResult<TypeConfig>>>>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {

@@ -2,8 +2,8 @@
 //! assumes: a faulty peer must not crash this process.
 
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderError,
-    TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
+    VoteRequest, VoteResponse,
 };
 use openraft::vote::RaftLeaderId as _;
 use tollgate_proto::peer as message;
@@ -49,24 +49,24 @@ pub(super) fn read_append(
     Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
 }
 
-pub(super) fn append_response(result: &StreamAppendResult<TypeConfig>) -> message::AppendResponse {
+pub(super) fn append_response(result: &AppendResult<TypeConfig>) -> message::AppendResponse {
     use message::append_response::Outcome;
     let outcome = match result {
         Ok(id) => Outcome::Matching(message::Matching { id: some_log_id(id.as_ref()) }),
-        Err(StreamAppendError::Conflict(id)) => Outcome::Conflict(log_id(id)),
-        Err(StreamAppendError::HigherVote(higher)) => Outcome::HigherVote(vote(higher)),
+        Err(AppendError::Conflict { log_id: id, hint: _ }) => Outcome::Conflict(log_id(id)),
+        Err(AppendError::HigherVote(higher)) => Outcome::HigherVote(vote(higher)),
     };
     message::AppendResponse { outcome: Some(outcome) }
 }
 
 pub(super) fn read_append_response(
     response: message::AppendResponse,
-) -> Result<StreamAppendResult<TypeConfig>, MalformedError> {
+) -> Result<AppendResult<TypeConfig>, MalformedError> {
     use message::append_response::Outcome;
     Ok(match response.outcome.ok_or(MalformedError("the response has no field `outcome`"))? {
         Outcome::Matching(message::Matching { id }) => Ok(id.map(read_log_id)),
-        Outcome::Conflict(id) => Err(StreamAppendError::Conflict(read_log_id(id))),
-        Outcome::HigherVote(vote) => Err(StreamAppendError::HigherVote(read_vote(Some(vote))?)),
+        Outcome::Conflict(id) => Err(AppendError::Conflict { log_id: read_log_id(id), hint: None }),
+        Outcome::HigherVote(vote) => Err(AppendError::HigherVote(read_vote(Some(vote))?)),
     })
 }
 
@@ -74,7 +74,7 @@ pub(super) fn vote_request(request: &VoteRequest<TypeConfig>) -> message::VoteRe
     message::VoteRequest {
         vote: Some(vote(&request.vote)),
         last: some_log_id(request.last_log_id.as_ref()),
-        is_transfer: request.leadership_transfer,
+        is_transfer: request.leadership_transfer_from.is_some(),
     }
 }
 
@@ -87,7 +87,8 @@ pub(super) fn read_vote_request(
         return Err(MalformedError("the sender of the vote request is not the candidate"));
     }
     let mut read = VoteRequest::new(vote, request.last.map(read_log_id));
-    read.leadership_transfer = request.is_transfer;
+    // The message does not name the leader: `Group::handle_vote` puts it here.
+    read.leadership_transfer_from = request.is_transfer.then_some(vote);
     Ok(read)
 }
 

@@ -31,19 +31,9 @@ pub(super) async fn handle_beat(
         RequestKind::Append(request) => {
             let request = convert::read_append(from, request)?;
             group.record_contact(&request);
-            let (previous, last) = (request.prev_log_id, request.entries.last());
-            let last = last.map(|entry| entry.log_id).or(previous);
             let response = group.raft().append_entries(request).await;
             let response = response.map_err(|fatal| unavailable(&fatal))?;
-            if response.is_conflict() && previous.is_none() {
-                return Err(MalformedError(
-                    "a conflicting Raft append request has no previous log ID",
-                )
-                .into());
-            }
-            ResponseKind::Append(convert::append_response(
-                &response.into_stream_result(previous, last),
-            ))
+            ResponseKind::Append(convert::append_response(&response))
         }
         RequestKind::Vote(request) => {
             let request = convert::read_vote_request(from, request)?;
@@ -77,7 +67,8 @@ pub(super) async fn install_snapshot(
     executor: BlockingExecutor,
 ) -> Result<RaftVote, Status> {
     let snapshot = receive(requests, owner, executor).await?;
-    group.install_snapshot(vote, snapshot).await.map_err(|error| unavailable(&error))
+    let installed = group.raft().install_full_snapshot(vote, snapshot).await;
+    Ok(installed.map_err(|error| unavailable(&error))?.vote)
 }
 
 /// The frames of a part of this node's replica, once that has applied the entry `index`.

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures_util::stream;
 use openraft::errors::RPCError;
-use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tollgate_proto::peer as message;
@@ -24,7 +24,7 @@ use crate::types::TypeConfig;
 
 const ENDED: &str = "the member closed the heartbeat stream";
 
-type HeartbeatResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+type HeartbeatResult = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 /// Sends one heartbeat at a time.
 #[derive(Default)]
@@ -109,7 +109,7 @@ impl OpenStream {
             let response = response.map_err(|status| unreachable(&status))?;
             let response = response.ok_or_else(|| unreachable(&ENDED))?;
             match convert::read_append_response(response).map_err(|it| unreachable(&it))? {
-                Ok(_) | Err(StreamAppendError::Conflict(_)) if earlier > 0 => earlier -= 1,
+                Ok(_) | Err(AppendError::Conflict { .. }) if earlier > 0 => earlier -= 1,
                 result => return Ok(result),
             }
         }

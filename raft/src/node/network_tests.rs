@@ -88,7 +88,7 @@ fn long_log_delays_no_new_leader() {
 }
 
 #[test]
-fn snapshot_within_the_log_only_commits() {
+fn snapshot_within_the_log_keeps_entries() {
     simulate(38, options, |nodes| async move {
         nodes.wait_members(&NAMES).await;
         let (name, _) = nodes.leader(&NAMES, 1).unwrap();
@@ -101,11 +101,15 @@ fn snapshot_within_the_log_only_commits() {
         // The follower gets every entry, but the leader gets no response.
         let entries = leader.log().range(..);
         let append = AppendEntriesRequest { vote, prev_log_id: None, entries, leader_commit: None };
-        assert!(follower.raft().append_entries(append).await.unwrap().is_success());
+        assert!(follower.raft().append_entries(append).await.unwrap().is_ok());
         let last = snapshot.meta.last_log_id;
-        assert_eq!(follower.install_snapshot(vote, snapshot).await.unwrap(), vote);
+        let end = follower.log().stats().last;
+        assert_eq!(follower.raft().install_full_snapshot(vote, snapshot).await.unwrap().vote, vote);
         wait_until("the entries are applied", || follower.machine().applied() == last).await;
-        assert_eq!(follower.machine().installed(), 0);
+        assert_eq!(follower.log().stats().last, end);
+        others(cut_off).into_iter().for_each(|other| turmoil::repair(cut_off, other));
+        write(&nodes, &[name], 1, 3).await;
+        wait_until("the follower goes on", || follower.machine().applied() > end).await;
     });
 }
 

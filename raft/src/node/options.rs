@@ -118,9 +118,6 @@ pub(super) const ADDRESS_BYTES_MAX: usize = 300;
 
 /// Requests that may wait for a group's own task. openraft's 65 536 slots cost 2 MB a group; the
 /// gateway has eight batches of each node in flight.
-///
-/// Keep it below 5 000: after that many notifications in a row, openraft 0.10.0-alpha.37 cuts its
-/// budget for requests, and a budget below 16 never grows again.
 const GROUP_QUEUE_MAX: u64 = 1_024;
 
 /// Entries of one message, at most; its bytes are bounded by the log.
@@ -165,6 +162,7 @@ fn raft_config() -> Config {
     let mut config = Config {
         cluster_name: "tollgate".into(),
         enable_tick: false,
+        enable_elect: false,
         heartbeat_interval: UNUSED_TIMER_MILLIS,
         election_timeout_min: UNUSED_TIMER_MILLIS * 2,
         election_timeout_max: UNUSED_TIMER_MILLIS * 3,

@@ -3,7 +3,7 @@
 //! Every member watches each of its groups and acts where it leads, one step at a time. A new
 //! incarnation starts as a learner; once caught up, it replaces its predecessor as a voter in a
 //! single change. So a group never has fewer voters than members, nor two of one name. openraft
-//! makes each change by joint consensus.
+//! replaces a voter by joint consensus.
 //!
 //! A replica moves in the same way: the old member keeps its vote until the new one has caught up.
 
@@ -174,6 +174,21 @@ fn next_step(progress: &GroupProgress, roles: &Roles<'_>) -> Step {
     }
 }
 
+/// The voters to change to on the way to `desired`. A change that is half done ends first: openraft
+/// would add a third configuration, and the log's format has room for two.
+fn next_voters(
+    configs: &[BTreeSet<NodeId>],
+    desired: BTreeSet<NodeId>,
+    local: NodeId,
+) -> BTreeSet<NodeId> {
+    match configs {
+        [old, new] if !configs.contains(&desired) => {
+            if new.contains(&local) { new } else { old }.clone()
+        }
+        _ => desired,
+    }
+}
+
 /// Executes a step. The next check retries failures: a leader change, or another change in
 /// progress.
 async fn execute(group: &Group, step: Step, keeps_as_learners: bool) {
@@ -187,7 +202,12 @@ async fn execute(group: &Group, step: Step, keeps_as_learners: bool) {
             Step::AddLearner(Incarnation { id, member }) => {
                 raft.add_learner(id, member, false).await
             }
-            Step::SetVoters(ids) => raft.change_membership(ids, keeps_as_learners).await,
+            Step::SetVoters(ids) => {
+                let current =
+                    raft.with_raft_state(|it| Arc::clone(it.membership_state.effective())).await?;
+                let next = next_voters(current.get_joint_config(), ids, *raft.node_id());
+                raft.change_membership(next, keeps_as_learners).await
+            }
             Step::RemoveLearners(ids) => {
                 raft.change_membership(ChangeMembers::RemoveNodes(ids), false).await
             }
@@ -232,6 +252,16 @@ mod tests {
 
     fn next_step(progress: &GroupProgress, spec: &ClusterSpec) -> Step {
         step_without(progress, spec, "")
+    }
+
+    #[test]
+    fn half_done_change_ends_first() {
+        let [old, new, other] = [[1, 2, 3], [1, 2, 4], [1, 2, 5]].map(BTreeSet::from);
+        let joint = [old.clone(), new.clone()];
+        assert_eq!(next_voters(&joint, other.clone(), 1), new);
+        assert_eq!(next_voters(&joint, other.clone(), 3), old);
+        assert_eq!(next_voters(&joint, old.clone(), 1), old);
+        assert_eq!(next_voters(&[old], other.clone(), 1), other);
     }
 
     #[test]

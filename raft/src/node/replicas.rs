@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use openraft::errors::Fatal;
+use openraft::ConfigError;
+use openraft::errors::RaftError;
 use openraft::{Config, Raft};
 use tokio_util::sync::CancellationToken;
 
@@ -103,6 +104,7 @@ fn new_raft(
     factory: ReplicationFactory,
     log: DurableLog,
     store: StateMachine,
-) -> BoxFuture<'static, Result<Raft<TypeConfig, StateMachine>, Fatal<TypeConfig>>> {
+) -> BoxFuture<'static, Result<Raft<TypeConfig, StateMachine>, RaftError<TypeConfig, ConfigError>>>
+{
     Box::pin(Raft::new(id, config, factory, log, store))
 }
