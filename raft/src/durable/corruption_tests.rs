@@ -31,7 +31,7 @@ async fn recovered_state(storage: &GroupStorage) -> RecoveredState {
     }
 }
 
-async fn append(storage: &mut GroupStorage, entries: std::ops::Range<u64>) {
+pub(super) async fn append(storage: &mut GroupStorage, entries: std::ops::Range<u64>) {
     for index in entries {
         let data = Data(Bytes::from(vec![index as u8; 40]));
         let entry = Entry { log_id: log_id(2, index), payload: EntryPayload::Normal(data) };
@@ -40,7 +40,7 @@ async fn append(storage: &mut GroupStorage, entries: std::ops::Range<u64>) {
 }
 
 /// A state up to entry 19, and a log of three segments after it, of which some is committed.
-async fn populated_dir() -> FaultyDir {
+pub(super) async fn populated_dir() -> FaultyDir {
     let dir = FaultyDir::default();
     for first in [0, 20, 50] {
         let mut storage = dir.open(Durability::Disk).expect("whole");
@@ -61,7 +61,11 @@ async fn populated_dir() -> FaultyDir {
 async fn is_detected(corrupted: &FaultyDir, expected: &RecoveredState, case: &str) -> bool {
     match corrupted.open(Durability::Disk) {
         Err(RecoveryError::InUse | RecoveryError::Io(_)) => panic!("{case}: not told as damage"),
-        Err(_) => true,
+        Err(error) => {
+            let (file, _) = case.split_once(',').expect("a name");
+            assert!(error.to_string().contains(file), "{case}: {error}");
+            true
+        }
         Ok(storage) => {
             assert_eq!(&recovered_state(&storage).await, expected, "{case}");
             false
@@ -102,13 +106,15 @@ async fn lost_data_never_changes_recovered_state() {
             let corrupted = dir.deep_clone();
             corrupted.put(name, original[..len].to_vec());
             is_detected(&corrupted, &expected, &format!("{name}, cut at {len}")).await;
+            let zeroed = dir.deep_clone();
+            zeroed.put(name, [&original[..len], &vec![0; original.len() - len]].concat());
+            is_detected(&zeroed, &expected, &format!("{name}, zeros from {len}")).await;
         }
     }
-    // Nothing references the last file, so its loss is undetectable.
-    for name in names.iter().rev().skip(1) {
+    for name in &names {
         let corrupted = dir.deep_clone();
         corrupted.delete(name);
-        is_detected(&corrupted, &expected, &format!("{name} is gone")).await;
+        is_detected(&corrupted, &expected, &format!("{name}, deleted")).await;
     }
 }
 
@@ -165,8 +171,8 @@ async fn snapshot_deletes_covered_segments() {
         storage = dir.open(Durability::Disk).expect("whole");
         assert_eq!(storage.machine.applied(), committed);
         storage.maintenance.write_snapshot().await.expect("written");
-        // One active segment, one snapshot.
-        assert_eq!(dir.names().len(), 2, "{:?}", dir.names());
+        // One active segment, one snapshot, and `end`.
+        assert_eq!(dir.names().len(), 3, "{:?}", dir.names());
     }
     let again = open_in(std::sync::Arc::new(dir), &options(Durability::Disk), SEGMENT);
     assert_eq!(again.expect("whole").machine.applied(), Some(log_id(2, 999)));

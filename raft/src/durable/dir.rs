@@ -36,6 +36,11 @@ pub(super) trait Dir: Send + Sync {
 
     /// Returns when all names are on the disk.
     fn sync(&self) -> io::Result<()>;
+
+    /// The room on the volume, if it is known.
+    fn available_bytes(&self) -> Option<u64> {
+        None
+    }
 }
 
 /// A file that is being written.
@@ -49,19 +54,38 @@ pub(super) trait WritableFile: Send + Sync {
     fn sync(&self) -> io::Result<()>;
 }
 
-/// A real directory, exclusively locked.
+/// A real directory, which no other process writes.
 pub(super) struct DiskDir {
     path: PathBuf,
-    _lock: File,
+    _lock: Option<File>,
 }
 
 impl DiskDir {
     /// Makes the folder if there is none; `None` if another process has it.
     pub(super) fn open(path: &Path) -> io::Result<Option<Self>> {
-        private_fs::create_dir(path)?;
+        create_dir_synced(path)?;
         let lock = private_fs::create(&path.join(LOCK))?;
-        match lock.try_lock() {
-            Ok(()) => Ok(Some(Self { path: path.to_owned(), _lock: lock })),
+        Self::locked(path, lock.try_lock(), lock)
+    }
+
+    /// Opens the folder without changing it; `None` if another process writes it.
+    pub(super) fn open_to_read(path: &Path) -> io::Result<Option<Self>> {
+        match File::open(path.join(LOCK)) {
+            Ok(lock) => Self::locked(path, lock.try_lock_shared(), lock),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                Ok(Some(Self { path: path.to_owned(), _lock: None }))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    fn locked(
+        path: &Path,
+        attempt: Result<(), TryLockError>,
+        lock: File,
+    ) -> io::Result<Option<Self>> {
+        match attempt {
+            Ok(()) => Ok(Some(Self { path: path.to_owned(), _lock: Some(lock) })),
             Err(TryLockError::WouldBlock) => Ok(None),
             Err(TryLockError::Error(error)) => Err(error),
         }
@@ -84,8 +108,24 @@ impl DirLock {
     }
 }
 
+/// Creates a directory and its missing parents, and returns when their names are on the disk.
+///
+/// # Errors
+///
+/// Any I/O error.
+pub fn create_dir_synced(path: &Path) -> io::Result<()> {
+    let path = std::path::absolute(path)?;
+    let missing = path.ancestors().take_while(|dir| !dir.exists()).count();
+    private_fs::create_dir(&path)?;
+    path.ancestors().skip(1).take(missing).try_for_each(|parent| File::open(parent)?.sync_all())
+}
+
 /// Atomically replaces a file and syncs it to disk.
-pub(super) fn write_atomic(dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {
+///
+/// # Errors
+///
+/// Any I/O error.
+pub fn write_atomic(dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {
     let temp = dir.join(format!("{name}{TEMP_SUFFIX}"));
     let mut file = private_fs::create(&temp)?;
     file.write_all(content)?;
@@ -122,6 +162,10 @@ impl Dir for DiskDir {
 
     fn sync(&self) -> io::Result<()> {
         File::open(&self.path)?.sync_all()
+    }
+
+    fn available_bytes(&self) -> Option<u64> {
+        super::available_bytes(&self.path).ok()
     }
 }
 

@@ -86,6 +86,12 @@ pub(super) fn scan(file: &[u8], segment: u64, at: usize) -> FrameScan {
     FrameScan::Corrupt
 }
 
+/// The offsets of all intact frame headers.
+pub(super) fn starts(file: &[u8], segment: u64) -> impl Iterator<Item = usize> {
+    let headers = (0..).step_by(ALIGN).zip(file.as_chunks::<ALIGN>().0);
+    headers.filter(move |(at, header)| is_header(*header, segment, *at)).map(|(at, _)| at)
+}
+
 /// Whether a sector of these bytes was never written. etcd's log detects torn writes the same way.
 fn is_torn(body: &[u8], start: usize) -> bool {
     let first = SECTOR - start % SECTOR;

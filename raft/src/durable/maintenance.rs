@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::sync::Mutex;
@@ -11,7 +12,7 @@ use super::segments::Segments;
 use super::snapshots::SnapshotFiles;
 use super::write_queue::CloseReceiver;
 use super::writer::SEGMENT_BYTES;
-use super::{Durability, StorageOptions};
+use super::{Durability, StorageOptions, log_allowance};
 use crate::events::{self, log};
 use crate::group::GroupId;
 use crate::machine::SharedState;
@@ -19,7 +20,11 @@ use crate::meta::META_GROUP;
 use crate::snapshot::BlockingExecutor;
 use crate::timing::Timing;
 
-/// Interval for syncing a [`Durability::Os`] log and for checking snapshot thresholds.
+/// The pause between syncs of what is acknowledged without one. It leaves the disk a quarter of the
+/// second that a power loss may cost.
+pub const SYNC_INTERVAL: Duration = Duration::from_millis(750);
+
+/// Interval for checking snapshot thresholds.
 const PERIOD: Duration = Duration::from_secs(1);
 
 /// Wait after a snapshot that could not be written.
@@ -28,7 +33,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(10);
 /// How much log may accumulate on disk before a snapshot is written.
 ///
 /// Disk use is thus at most two snapshots, plus log up to the threshold, plus what arrives during a
-/// snapshot.
+/// snapshot. A volume with little room lowers the threshold: see [`log_allowance`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SnapshotThresholds {
     /// Log size that is always allowed: one or two seconds of replay.
@@ -177,13 +182,13 @@ impl Inner {
             return std::future::pending().await;
         }
         loop {
-            timing.sleep(PERIOD).await;
+            timing.sleep(SYNC_INTERVAL).await;
             if !self.segments.is_dirty() {
                 continue;
             }
             let segments = Arc::clone(&self.segments);
             // The group's `DiskHealth` has the result.
-            let _ = self.executor.run(move || segments.sync()).await;
+            let _ = self.executor.run(move || segments.sync_with_end()).await;
         }
     }
 
@@ -194,9 +199,12 @@ impl Inner {
         timing: &Timing,
     ) {
         let mut since = self.clock.monotonic();
+        let mut size = None;
         loop {
             timing.sleep(PERIOD).await;
-            if !self.is_due(limits, since) {
+            let has_grown = size.replace(self.segments.size()) != size;
+            let is_crowded = has_grown && self.fit_to_volume().await;
+            if !is_crowded && !self.is_due(limits, since) {
                 continue;
             }
             let _guard = snapshot_lock.lock().await;
@@ -210,6 +218,19 @@ impl Inner {
                 tokio::time::sleep(RETRY_AFTER).await;
             }
         }
+    }
+
+    /// Sizes the segments by the room on the volume. True if the log has outgrown its share.
+    async fn fit_to_volume(&self) -> bool {
+        let dir = Arc::clone(&self.segments.folder);
+        let Some(available) = self.executor.run(move || dir.available_bytes()).await else {
+            return false;
+        };
+        let state = self.snapshots.latest().map_or(0, |file| file.bytes);
+        let allowance = log_allowance(available, state);
+        // A snapshot frees only closed segments.
+        self.segments.segment_bytes_max.store(allowance / 4, Ordering::Relaxed);
+        self.machine.applied().is_some_and(|last| self.segments.covered_bytes(last) > allowance)
     }
 
     async fn write_snapshot(&self) -> io::Result<()> {

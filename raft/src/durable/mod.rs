@@ -5,6 +5,7 @@
 //! GROUP/0000000000000003.log              changes of the log; the oldest go when a snapshot has them
 //! GROUP/0000000000000004.log
 //! GROUP/00000000000000051234.snapshot     the state up to that entry
+//! GROUP/end                               how far the log reaches
 //! GROUP/lock                              held by the process that writes
 //! ```
 //!
@@ -17,16 +18,20 @@
 //! under its previous id.
 
 mod dir;
+mod end;
 mod frame;
 mod identity;
+mod listing;
 mod log;
 mod maintenance;
 mod record;
 mod replay;
 mod salvage;
+mod scavenge;
 mod segments;
 mod snapshots;
 mod tombstone;
+mod volume;
 mod write_queue;
 mod writer;
 
@@ -38,16 +43,19 @@ use std::sync::Arc;
 use openraft::storage::{RaftLogStorage as _, RaftStateMachine as _};
 use tollgate_core::time::Clock;
 
-pub use self::dir::DirLock;
-use self::dir::{Dir, DiskDir};
+use self::dir::{Dir, DiskDir, TEMP_SUFFIX};
+pub use self::dir::{DirLock, create_dir_synced, write_atomic};
+pub use self::end::{LogEnd, LogPosition};
 pub use self::identity::{FEATURE_LEVEL, IdentityError, NodeIdentity, boot_id};
+use self::listing::Listing;
 pub use self::log::DurableLog;
-pub use self::maintenance::{Maintenance, SnapshotThresholds};
+pub use self::maintenance::{Maintenance, SYNC_INTERVAL, SnapshotThresholds};
 use self::replay::{RecoveredGroup, replay};
-pub use self::salvage::{SalvagedGroup, salvage};
+pub use self::salvage::{SalvagedGroup, Tolerance, salvage};
 use self::segments::Segments;
 pub use self::snapshots::{SnapshotFileError, SnapshotFiles};
 pub(crate) use self::tombstone::Tombstone;
+pub use self::volume::{available_bytes, log_allowance};
 use self::write_queue::WriteQueue;
 use self::writer::{SEGMENT_BYTES, SegmentWriter, WriteOptions};
 use crate::disk_health::DiskHealth;
@@ -156,6 +164,16 @@ pub enum RecoveryError {
         /// Offset of the first unreadable data.
         at: u64,
     },
+    /// The last segment has lost its end.
+    #[error("file {file} ends at byte {at}, but {written} bytes were written")]
+    Short {
+        /// The file's name.
+        file: String,
+        /// The end of its last intact frame.
+        at: u64,
+        /// The end that was recorded.
+        written: u64,
+    },
     /// A required file is missing.
     #[error("file {file} is missing")]
     Missing {
@@ -174,7 +192,7 @@ pub enum RecoveryError {
         /// The group that wrote the file.
         owner: GroupRef,
     },
-    /// No snapshot is usable; this is the newest one's error.
+    /// The newest snapshot is unusable.
     #[error("cannot load snapshot {file}: {reason}")]
     Snapshot {
         /// The file's name.
@@ -248,8 +266,8 @@ fn open_in(
     segment_bytes: u64,
 ) -> Result<GroupStorage, RecoveryError> {
     let StorageOptions { owner, durability, executor, .. } = *options;
-    let replayed = replay(&*dir, options)?;
-    let RecoveredGroup { memory, machine, mut store, tail, snapshot, segments, end } = replayed;
+    let replayed = replay(&Listing::new(&*dir)?, options, Tolerance::None)?;
+    let RecoveredGroup { memory, machine, mut store, tail, snapshot, segments, end, .. } = replayed;
     memory.mark_loaded();
     // A killed process may have left data in the page cache only. Sync it before the log builds on
     // it.
@@ -257,18 +275,20 @@ fn open_in(
         .iter()
         .try_for_each(|segment| dir.sync_file(&segments::segment_name(segment.number)))?;
     dir.sync()?;
+    let newest = snapshot.map(|snapshot| snapshot.last.index);
+    for name in dir.list()? {
+        let is_replaced = snapshots::index(&name).is_some_and(|index| Some(index) < newest);
+        if is_replaced || name.ends_with(TEMP_SUFFIX) {
+            dir.remove(&name)?;
+        }
+    }
     let health = DiskHealth::new(owner, Arc::clone(&options.clock));
-    let segments = Arc::new(Segments::new(dir, segments, Arc::clone(&health)));
+    let found = LogEnd { owner, written: end, synced: end, snapshot: newest };
+    let segments = Arc::new(Segments::new(dir, segments, found, Arc::clone(&health))?);
     let write_options = WriteOptions { is_synced: durability == Durability::Disk, segment_bytes };
-    let (segment, offset) = end;
-    let writer = SegmentWriter::resume_after(
-        segment,
-        offset,
-        Arc::clone(&segments),
-        owner,
-        write_options,
-        tail,
-    )?;
+    let writer =
+        SegmentWriter::resume_after(end, Arc::clone(&segments), owner, write_options, tail)?;
+    segments.sync()?;
     if let Some(snapshot) = snapshot {
         segments.remove_covered(snapshot.last)?;
     }
@@ -294,3 +314,5 @@ pub(crate) mod kill;
 mod killed_tests;
 #[cfg(test)]
 mod model_tests;
+#[cfg(test)]
+mod salvage_tests;

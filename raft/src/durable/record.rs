@@ -4,6 +4,8 @@ use bytes::Bytes;
 use prost::Message;
 use tollgate_proto::peer as message;
 
+use super::RecoveryError;
+use super::segments::segment_name;
 use crate::codec;
 use crate::meta::ClusterId;
 use crate::snapshot::GroupRef;
@@ -36,6 +38,8 @@ pub(super) struct SegmentHeader {
     pub(super) last: Option<LogId>,
     pub(super) vote: Option<RaftVote>,
     pub(super) committed: Option<LogId>,
+    /// Whether the writer kept the file `end`.
+    pub(super) has_end: bool,
 }
 
 /// Entries and votes use the peer wire format.
@@ -75,6 +79,8 @@ pub(super) struct HeaderMessage {
     committed: Option<message::LogId>,
     #[prost(uint64, tag = "7")]
     len: u64,
+    #[prost(bool, tag = "8")]
+    has_end: bool,
 }
 
 impl LogRecord {
@@ -115,11 +121,20 @@ impl LogRecord {
 }
 
 impl SegmentHeader {
+    /// Fails unless `owner` wrote this header, which is that of the segment `number`.
+    pub(super) fn check_owner(&self, number: u64, owner: GroupRef) -> Result<(), RecoveryError> {
+        if self.owner == owner {
+            return Ok(());
+        }
+        Err(RecoveryError::WrongOwner { file: segment_name(number), owner: self.owner })
+    }
+
     pub(super) fn to_message(&self) -> HeaderMessage {
         HeaderMessage {
             cluster: self.owner.cluster.to_bytes().to_vec().into(),
             group: self.owner.group,
             len: self.len,
+            has_end: self.has_end,
             previous_end: self.previous_end,
             last: self.last.as_ref().map(codec::log_id),
             vote: self.vote.as_ref().map(codec::vote),
@@ -128,7 +143,7 @@ impl SegmentHeader {
     }
 
     pub(super) fn decode(body: Bytes) -> Option<Self> {
-        let HeaderMessage { cluster, group, previous_end, last, vote, committed, len } =
+        let HeaderMessage { cluster, group, previous_end, last, vote, committed, len, has_end } =
             HeaderMessage::decode(body).ok()?;
         let vote = match vote {
             vote @ Some(_) => Some(codec::read_vote(vote).ok()?),
@@ -137,6 +152,7 @@ impl SegmentHeader {
         Some(Self {
             owner: GroupRef { cluster: ClusterId::from_bytes(&cluster)?, group },
             len,
+            has_end,
             previous_end,
             last: last.map(codec::read_log_id),
             vote,

@@ -5,18 +5,18 @@
 //! recovery and names the file: a log that lacks acknowledged entries is worse than none.
 
 use std::collections::VecDeque;
-use std::io::Read as _;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::dir::{Dir, TEMP_SUFFIX};
+use super::end::{LogEnd, LogPosition};
 use super::frame::{self, FrameScan};
+use super::listing::Listing;
 use super::record::{LogRecord, SegmentHeader};
-use super::segments::{Segment, segment_name, segment_number};
+use super::segments::{Segment, segment_name};
 use super::snapshots::{self, SnapshotInfo};
-use super::writer::{HEADER_BYTES_MAX, LogTail, SEGMENT_BYTES};
-use super::{RecoveryError, StorageOptions};
+use super::writer::LogTail;
+use super::{RecoveryError, StorageOptions, Tolerance};
 use crate::log::MemoryLog;
 use crate::machine::{GroupState, SharedState, StateMachine};
 use crate::snapshot::GroupRef;
@@ -30,22 +30,25 @@ pub(super) struct RecoveredGroup {
     pub(super) tail: LogTail,
     pub(super) snapshot: Option<SnapshotInfo>,
     pub(super) segments: VecDeque<Segment>,
-    /// The number of the last segment, and where it ended.
-    pub(super) end: (u64, u64),
+    /// The end of the last frame.
+    pub(super) end: LogPosition,
+    /// What ended an unsynced tail early, if that was tolerated.
+    pub(super) lost_tail: Option<RecoveryError>,
 }
 
-/// Reads a group's folder.
+/// Reads a group's folder, and changes nothing in it.
 pub(super) fn replay(
-    dir: &dyn Dir,
+    files: &Listing<'_>,
     options: &StorageOptions,
+    tolerance: Tolerance,
 ) -> Result<RecoveredGroup, RecoveryError> {
-    let names = dir.list()?;
-    for temp in names.iter().filter(|name| name.ends_with(TEMP_SUFFIX)) {
-        dir.remove(temp)?;
-    }
     let StorageOptions { owner, ref clock, ref watcher, executor, .. } = *options;
+    let expected = files.end()?;
+    if let Some(other) = expected.filter(|end| end.owner != owner) {
+        return Err(RecoveryError::WrongOwner { file: LogEnd::FILE.into(), owner: other.owner });
+    }
     let memory = MemoryLog::new(Arc::clone(clock), GroupState::read_stamp(owner.group));
-    let (snapshot, machine) = newest_snapshot(dir, &names, owner)?;
+    let (snapshot, machine) = newest_snapshot(files, owner, expected.and_then(|end| end.snapshot))?;
     memory.on_snapshot_installed(machine.applied(), machine.latest());
     if let Some(applied) = machine.applied() {
         watcher.on_snapshot_installed(applied.index);
@@ -53,124 +56,49 @@ pub(super) fn replay(
         records.iter().for_each(|records| watcher.on_records_restored(records));
     }
     let store = StateMachine::new(machine.clone(), memory.clone(), Arc::clone(watcher), executor);
-    let mut replay = Replay { options, memory, machine, store, tail: LogTail::default() };
-    let (segments, end) = read_segments(dir, &names, owner, &mut replay)?;
-    if snapshot.is_some() && segments.is_empty() {
+    let mut replay = Replay {
+        options,
+        memory,
+        machine,
+        store,
+        tail: LogTail::default(),
+        segments: VecDeque::new(),
+        end: LogPosition::default(),
+    };
+    let read = replay.read_segments(files, expected.map(|end| end.written).unwrap_or_default());
+    let has_synced_part = expected.is_none_or(|expected| expected.synced <= replay.end);
+    let lost_tail = match read {
+        Err(
+            error @ (RecoveryError::Corrupt { .. }
+            | RecoveryError::Missing { .. }
+            | RecoveryError::Short { .. }),
+        ) if tolerance == Tolerance::UnsyncedTail && has_synced_part => Some(error),
+        Err(error) => return Err(error),
+        Ok(()) => None,
+    };
+    if snapshot.is_some() && files.segments.is_empty() {
         return Err(RecoveryError::Missing { file: segment_name(1) });
     }
     replay.finish()?;
-    let Replay { memory, machine, store, tail, .. } = replay;
-    Ok(RecoveredGroup { memory, machine, store, tail, snapshot, segments, end })
+    let Replay { memory, machine, store, tail, segments, end, .. } = replay;
+    Ok(RecoveredGroup { memory, machine, store, tail, snapshot, segments, end, lost_tail })
 }
 
-/// The group and cluster that wrote to `dir`, if any.
-pub(super) fn read_owner(dir: &dyn Dir) -> Result<Option<GroupRef>, RecoveryError> {
-    let first = dir.list()?.iter().filter_map(|name| segment_number(name)).min();
-    first.map(|first| Ok(read_header(dir, first)?.owner)).transpose()
-}
-
-/// Loads the newest valid snapshot. An older one exists only until its successor is durable, so the
-/// log still reaches back to it.
+/// Loads the newest snapshot, which goes at least up to the entry `expected`.
 fn newest_snapshot(
-    dir: &dyn Dir,
-    names: &[String],
+    files: &Listing<'_>,
     owner: GroupRef,
+    expected: Option<u64>,
 ) -> Result<(Option<SnapshotInfo>, SharedState), RecoveryError> {
-    let mut snapshots: Vec<_> =
-        names.iter().filter_map(|name| Some((snapshots::index(name)?, name))).collect();
-    snapshots.sort_unstable();
-    let mut failed = None;
-    for (_, file) in snapshots.into_iter().rev() {
-        match snapshots::read(dir, file, owner) {
-            Ok((info, meta, data)) => {
-                return Ok((Some(info), SharedState::from_snapshot(meta, data)));
-            }
-            Err(error) => {
-                failed =
-                    failed.or(Some(RecoveryError::Snapshot { file: file.clone(), reason: error }));
-            }
-        }
+    let newest = files.snapshots.last().copied();
+    if let Some(index) = expected.filter(|_| newest < expected) {
+        return Err(RecoveryError::Missing { file: snapshots::name(index) });
     }
-    match failed {
-        Some(error) => Err(error),
-        None => Ok((None, SharedState::new(GroupState::for_group(owner.group)))),
-    }
-}
-
-fn read_segments(
-    dir: &dyn Dir,
-    names: &[String],
-    owner: GroupRef,
-    replay: &mut Replay<'_>,
-) -> Result<(VecDeque<Segment>, (u64, u64)), RecoveryError> {
-    let mut numbers: Vec<_> = names.iter().filter_map(|name| segment_number(name)).collect();
-    numbers.sort_unstable();
-    let (mut segments, mut last) = (VecDeque::new(), (0, 0));
-    for (position, &number) in numbers.iter().enumerate() {
-        if position > 0 && number != last.0 + 1 {
-            return Err(RecoveryError::Missing { file: segment_name(last.0 + 1) });
-        }
-        let next = numbers.get(position + 1).map(|&next| read_header(dir, next)).transpose()?;
-        let end = next.map(|next| next.previous_end);
-        let capacity = end.unwrap_or(SEGMENT_BYTES).min(SEGMENT_BYTES);
-        let mut file = Vec::with_capacity(usize::try_from(capacity).unwrap_or_default());
-        dir.read(&segment_name(number))?.take(end.unwrap_or(u64::MAX)).read_to_end(&mut file)?;
-        let (header, end) = read_segment(&file, number, end, owner, replay)?;
-        segments.push_back(Segment { number, last: header.last, bytes: end, unsynced: None });
-        last = (number, end);
-    }
-    Ok((segments, last))
-}
-
-/// Replays a segment up to `end`, which is unknown for the last segment.
-fn read_segment(
-    file: &[u8],
-    number: u64,
-    end: Option<u64>,
-    owner: GroupRef,
-    replay: &mut Replay<'_>,
-) -> Result<(SegmentHeader, u64), RecoveryError> {
-    let corrupt = |at: usize| RecoveryError::Corrupt { file: segment_name(number), at: at as u64 };
-    let (header, mut at) = parse_header(file, number).ok_or_else(|| corrupt(0))?;
-    if header.owner != owner {
-        return Err(RecoveryError::WrongOwner { file: segment_name(number), owner: header.owner });
-    }
-    if end.is_none() && file.len() as u64 != header.len {
-        return Err(corrupt(file.len()));
-    }
-    replay.start_segment(&header)?;
-    loop {
-        if end == Some(at as u64) {
-            return Ok((header, at as u64));
-        }
-        match frame::scan(file, number, at) {
-            FrameScan::Frame(body, next) => {
-                // A copy: entries that stay in memory must not hold the whole segment.
-                let body = Bytes::copy_from_slice(&file[body]);
-                let (change, committed) = LogRecord::decode(body).ok_or_else(|| corrupt(at))?;
-                replay.record(change, committed)?;
-                at = next;
-            }
-            FrameScan::End if end.is_none() => return Ok((header, at as u64)),
-            FrameScan::End | FrameScan::Corrupt => return Err(corrupt(at)),
-        }
-    }
-}
-
-fn read_header(dir: &dyn Dir, number: u64) -> Result<SegmentHeader, RecoveryError> {
-    let mut file = Vec::new();
-    dir.read(&segment_name(number))?.take(HEADER_BYTES_MAX).read_to_end(&mut file)?;
-    let header = parse_header(&file, number).map(|(header, _)| header);
-    header.ok_or_else(|| RecoveryError::Corrupt { file: segment_name(number), at: 0 })
-}
-
-fn parse_header(file: &[u8], number: u64) -> Option<(SegmentHeader, usize)> {
-    match frame::scan(file, number, 0) {
-        FrameScan::Frame(body, next) => {
-            Some((SegmentHeader::decode(Bytes::copy_from_slice(&file[body]))?, next))
-        }
-        FrameScan::End | FrameScan::Corrupt => None,
-    }
+    let Some(index) = newest else {
+        return Ok((None, SharedState::new(GroupState::for_group(owner.group))));
+    };
+    let (info, meta, data) = snapshots::read(files.dir, index, owner)?;
+    Ok((Some(info), SharedState::from_snapshot(meta, data)))
 }
 
 /// A replay in progress.
@@ -180,9 +108,80 @@ struct Replay<'a> {
     machine: SharedState,
     store: StateMachine,
     tail: LogTail,
+    segments: VecDeque<Segment>,
+    /// The end of the last frame that was replayed.
+    end: LogPosition,
 }
 
 impl Replay<'_> {
+    /// Replays all segments, which must reach `written`.
+    fn read_segments(
+        &mut self,
+        files: &Listing<'_>,
+        written: LogPosition,
+    ) -> Result<(), RecoveryError> {
+        let missing = |number| Err(RecoveryError::Missing { file: segment_name(number) });
+        for &number in &files.segments {
+            let is_first = self.segments.is_empty();
+            if !is_first && number != self.end.segment + 1 {
+                return missing(self.end.segment + 1);
+            }
+            let header = files.header(number)?;
+            header.check_owner(number, self.options.owner)?;
+            match self.start_segment(&header) {
+                // Without `end`, a snapshot may be missing instead.
+                Err(_) if is_first && header.has_end => return missing(number.saturating_sub(1)),
+                started => started?,
+            }
+            self.read_segment(files, number, header.len)?;
+            let bytes = self.end.offset;
+            self.segments.push_back(Segment { number, last: header.last, bytes, unsynced: None });
+        }
+        if self.end.segment < written.segment {
+            return missing(written.segment);
+        }
+        if self.end < written {
+            let file = segment_name(written.segment);
+            return Err(RecoveryError::Short {
+                file,
+                at: self.end.offset,
+                written: written.offset,
+            });
+        }
+        Ok(())
+    }
+
+    /// Replays a segment whose file has `len` bytes.
+    fn read_segment(
+        &mut self,
+        files: &Listing<'_>,
+        number: u64,
+        len: u64,
+    ) -> Result<(), RecoveryError> {
+        let corrupt =
+            |at: usize| RecoveryError::Corrupt { file: segment_name(number), at: at as u64 };
+        let end = files.end_of(number);
+        let file = files.read(number, end.unwrap_or(len.saturating_add(1)))?;
+        let mut at = 0;
+        while end != Some(at as u64) {
+            at = match frame::scan(&file, number, at) {
+                // The header.
+                FrameScan::Frame(_, next) if at == 0 => next,
+                FrameScan::Frame(body, next) => {
+                    // A copy: entries that stay in memory must not hold the whole segment.
+                    let body = Bytes::copy_from_slice(&file[body]);
+                    let (change, committed) = LogRecord::decode(body).ok_or_else(|| corrupt(at))?;
+                    self.record(change, committed)?;
+                    next
+                }
+                FrameScan::End if end.is_none() && file.len() as u64 == len => break,
+                FrameScan::End | FrameScan::Corrupt => return Err(corrupt(at)),
+            };
+            self.end = LogPosition { segment: number, offset: at as u64 };
+        }
+        Ok(())
+    }
+
     fn start_segment(&mut self, header: &SegmentHeader) -> Result<(), RecoveryError> {
         self.tail = LogTail { last: header.last, vote: header.vote, committed: header.committed };
         match header.last {

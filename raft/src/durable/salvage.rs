@@ -4,16 +4,28 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use openraft::EntryPayload;
 use tollgate_core::time::Clock;
 
 use super::dir::{Dir, DiskDir};
-use super::replay::{RecoveredGroup, read_owner, replay};
+use super::listing::Listing;
+use super::replay::{RecoveredGroup, replay};
+use super::scavenge::scavenge;
 use super::{Durability, OpenError, RecoveryError, StorageOptions};
 use crate::log::Retention;
-use crate::machine::{NoopWatcher, StateView};
+use crate::machine::{NoopWatcher, SharedState, StateView};
 use crate::snapshot::{BlockingExecutor, GroupRef};
-use crate::types::LogId;
+use crate::types::{LogId, Membership};
+
+/// Which losses a reader of stored files accepts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tolerance {
+    /// None: the files have all that was acknowledged.
+    None,
+    /// What a power loss does after the last sync. The result is a prefix of the log.
+    UnsyncedTail,
+    /// Any. The result has every intact entry, also those after a gap.
+    Damage,
+}
 
 /// A group's state, read from the files that it left.
 #[derive(Debug)]
@@ -25,6 +37,32 @@ pub struct SalvagedGroup {
     /// The state with all log entries applied, since any of the last ones may have been
     /// acknowledged.
     pub view: StateView,
+    /// The term of the stored vote, and at least that of `last`.
+    pub term: u64,
+    /// The latest membership in the log or the snapshot, committed or not.
+    pub membership: Membership,
+    /// The damage that was tolerated. Files are named without their directory.
+    pub losses: Vec<String>,
+}
+
+impl SalvagedGroup {
+    pub(super) fn new(
+        owner: GroupRef,
+        last: LogId,
+        term: u64,
+        machine: &SharedState,
+        losses: Vec<String>,
+    ) -> Self {
+        let snapshot = machine.snapshot();
+        Self {
+            owner,
+            last,
+            view: snapshot.snapshot.into_view(),
+            term: term.max(last.leader_id.term),
+            membership: snapshot.meta.last_membership,
+            losses,
+        }
+    }
 }
 
 /// Reads a group's folder, which no other process may use meanwhile; nothing if nothing was ever
@@ -32,29 +70,32 @@ pub struct SalvagedGroup {
 ///
 /// # Errors
 ///
-/// If something of it is missing or damaged, or it cannot be read.
+/// If it has damage beyond `tolerance`, cannot be read, or no file tells whose it is.
 pub async fn salvage(
     dir: &Path,
     clock: &Arc<dyn Clock>,
     executor: BlockingExecutor,
+    tolerance: Tolerance,
 ) -> Result<Option<SalvagedGroup>, OpenError> {
     if !dir.is_dir() {
         return Ok(None);
     }
     let (path, clock) = (dir.to_owned(), Arc::clone(clock));
-    let read = executor.run(move || match DiskDir::open(&path)? {
-        Some(dir) => read(&dir, clock, executor),
+    let read = executor.run(move || match DiskDir::open_to_read(&path)? {
+        Some(dir) => read(&dir, clock, executor, tolerance),
         None => Err(RecoveryError::InUse),
     });
     read.await.map_err(|error| OpenError { dir: dir.to_owned(), reason: error })
 }
 
-fn read(
+pub(super) fn read(
     dir: &dyn Dir,
     clock: Arc<dyn Clock>,
     executor: BlockingExecutor,
+    tolerance: Tolerance,
 ) -> Result<Option<SalvagedGroup>, RecoveryError> {
-    let Some(owner) = read_owner(dir)? else { return Ok(None) };
+    let files = Listing::new(dir)?;
+    let Some(owner) = files.owner()? else { return Ok(None) };
     let options = StorageOptions {
         owner,
         durability: Durability::Disk,
@@ -63,15 +104,19 @@ fn read(
         watcher: Arc::new(NoopWatcher),
         executor,
     };
-    let RecoveredGroup { memory, machine, mut store, .. } = replay(dir, &options)?;
+    let replayed = match replay(&files, &options, tolerance) {
+        Err(damage) if tolerance == Tolerance::Damage => {
+            return Ok(Some(scavenge(&files, &options, &damage)));
+        }
+        replayed => replayed?,
+    };
+    let RecoveredGroup { memory, machine, mut store, tail, lost_tail, .. } = replayed;
     let next = machine.applied().map_or(0, |applied| applied.index + 1);
     for entry in memory.range(next..) {
-        match entry.payload {
-            // The old membership does not apply to the new identity.
-            EntryPayload::Membership(_) => {}
-            EntryPayload::Blank | EntryPayload::Normal(_) => store.replay(entry),
-        }
+        store.replay(entry);
     }
-    let last = memory.stats().last.or(machine.applied());
-    Ok(last.map(|last| SalvagedGroup { owner, last, view: machine.view() }))
+    let term = tail.vote.map_or(0, |vote| vote.leader_id.term);
+    let losses =
+        Vec::from_iter(lost_tail.map(|cause| format!("unsynced writes are lost: {cause}")));
+    Ok(machine.applied().map(|last| SalvagedGroup::new(owner, last, term, &machine, losses)))
 }

@@ -3,11 +3,12 @@
 use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
-use super::dir::{Dir, WritableFile};
+use super::dir::{Dir, TEMP_SUFFIX, WritableFile};
+use super::end::{LogEnd, LogPosition};
 use crate::disk_health::{DiskHealth, DiskOperation};
 use crate::types::LogId;
 
@@ -31,36 +32,83 @@ pub(super) struct Segments {
     pub(super) health: Arc<DiskHealth>,
     /// The last segment whose write or sync failed; zero if none did.
     last_failed: AtomicU64,
-    /// Whether anything was written that no sync covers.
-    is_dirty: AtomicBool,
+    /// The content of `end_file`, locked while that is written.
+    end: Mutex<LogEnd>,
+    end_file: Arc<dyn WritableFile>,
+    /// Held during a sync: the kernel reports a failure to only one caller.
+    syncing: Mutex<()>,
+    /// The size at which a segment is closed, so that a small volume can get its room back.
+    pub(super) segment_bytes_max: AtomicU64,
 }
 
 impl Segments {
+    /// Takes over segments that are synced up to `end`.
     pub(super) fn new(
         dir: Arc<dyn Dir>,
         segments: VecDeque<Segment>,
+        end: LogEnd,
         health: Arc<DiskHealth>,
-    ) -> Self {
-        let (last_failed, is_dirty) = Default::default();
-        Self { folder: dir, list: Mutex::new(segments), health, last_failed, is_dirty }
+    ) -> io::Result<Self> {
+        let temp = format!("{}{TEMP_SUFFIX}", LogEnd::FILE);
+        let end_file = dir.create(&temp)?;
+        end_file.write_at(&end.encode(), 0)?;
+        end_file.sync()?;
+        dir.rename(&temp, LogEnd::FILE)?;
+        dir.sync()?;
+        Ok(Self {
+            folder: dir,
+            list: Mutex::new(segments),
+            health,
+            last_failed: AtomicU64::new(0),
+            end: Mutex::new(end),
+            end_file,
+            syncing: Mutex::default(),
+            segment_bytes_max: AtomicU64::new(u64::MAX),
+        })
     }
 
     pub(super) fn add(&self, segment: Segment) {
         self.list.lock().push_back(segment);
-        self.is_dirty.store(true, Ordering::Release);
     }
 
-    /// Updates the last segment's length.
-    pub(super) fn set_last_len(&self, bytes: u64) {
+    /// Records the end of the last segment, before what it holds is acknowledged.
+    pub(super) fn set_written(&self, written: LogPosition, is_synced: bool) -> io::Result<()> {
+        self.update_end(|end| {
+            end.written = written;
+            if is_synced {
+                end.synced = written;
+            }
+        })?;
         if let Some(last) = self.list.lock().back_mut() {
-            last.bytes = bytes;
+            last.bytes = written.offset;
         }
-        self.is_dirty.store(true, Ordering::Release);
+        Ok(())
     }
 
-    /// Whether a sync would have anything to do.
+    /// Records a snapshot that is on the disk.
+    pub(super) fn set_snapshot(&self, index: u64) -> io::Result<()> {
+        self.update_end(|end| end.snapshot = Some(index))
+    }
+
+    fn update_end(&self, change: impl FnOnce(&mut LogEnd)) -> io::Result<()> {
+        let mut end = self.end.lock();
+        let mut next = *end;
+        change(&mut next);
+        self.end_file.write_at(&next.encode(), 0)?;
+        *end = next;
+        Ok(())
+    }
+
+    /// Whether a sync may have anything to do. It does not wait for the disk.
     pub(super) fn is_dirty(&self) -> bool {
-        self.is_dirty.load(Ordering::Acquire)
+        self.end.try_lock().is_none_or(|end| end.synced < end.written)
+    }
+
+    /// The bytes that a snapshot up to `upto` would free.
+    pub(super) fn covered_bytes(&self, upto: LogId) -> u64 {
+        let list = self.list.lock();
+        let pairs = list.iter().zip(list.iter().skip(1));
+        pairs.take_while(|(_, next)| starts_within(next, upto)).map(|(it, _)| it.bytes).sum()
     }
 
     /// The number of segments, and their size in bytes.
@@ -72,37 +120,54 @@ impl Segments {
     /// Removes, oldest first, the segments with nothing beyond `upto`, which a durable snapshot
     /// covers.
     pub(super) fn remove_covered(&self, upto: LogId) -> io::Result<()> {
+        // The next segment's header takes over the vote, so it must be on the disk.
+        let synced = self.end.lock().synced.segment;
         loop {
             let first = {
                 let mut list = self.list.lock();
-                if !is_first_covered(&list, upto) {
+                if !is_first_covered(&list, upto) || list[0].number >= synced {
                     return Ok(());
                 }
                 list.pop_front()
             };
             let Some(first) = first else { return Ok(()) };
             self.folder.remove(&segment_name(first.number))?;
+            // Removals in another order would leave a gap.
+            self.folder.sync()?;
         }
     }
 
     /// Returns when all that was written before is on the disk.
     pub(super) fn sync(&self) -> io::Result<()> {
-        self.is_dirty.swap(false, Ordering::AcqRel);
-        // Both under one lock: a segment added in between would count as synced.
+        let _syncing = self.syncing.lock();
+        let end = *self.end.lock();
+        if end.synced == end.written {
+            return Ok(());
+        }
         let (unsynced, last): (Vec<_>, _) = {
             let list = self.list.lock();
             let files = list.iter().filter_map(|segment| segment.unsynced.clone());
             (files.collect(), list.back().map_or(0, |last| last.number))
         };
-        let synced = unsynced.iter().try_for_each(|file| file.sync());
-        let synced = synced.and_then(|()| self.folder.sync());
+        let synced = unsynced.iter().try_for_each(|file| file.sync()).and_then(|()| {
+            if end.synced.segment < end.written.segment {
+                self.folder.sync()?;
+            }
+            self.update_end(|next| next.synced = end.written)
+        });
         let synced = synced.inspect_err(|_| self.mark_failed(last));
         self.health.record(DiskOperation::Sync, &synced);
         synced?;
         let mut list = self.list.lock();
-        let closed = list.iter_mut().filter(|segment| segment.number < last);
+        let closed = list.iter_mut().filter(|segment| segment.number < end.written.segment);
         closed.for_each(|segment| segment.unsynced = None);
         Ok(())
+    }
+
+    /// Syncs the log and then its end, so that damage to it shows after a power loss too.
+    pub(super) fn sync_with_end(&self) -> io::Result<()> {
+        self.sync()?;
+        self.end_file.sync()
     }
 
     /// Stops trusting the segments up to this one. After a failed sync, the kernel may drop data
@@ -110,7 +175,6 @@ impl Segments {
     /// lets replay detect such a loss, and a snapshot replaces the failed ones.
     pub(super) fn mark_failed(&self, number: u64) {
         self.last_failed.fetch_max(number, Ordering::Relaxed);
-        self.is_dirty.store(true, Ordering::Release);
     }
 
     pub(super) fn is_failed(&self, number: u64) -> bool {
@@ -126,7 +190,12 @@ impl Segments {
 }
 
 fn is_first_covered(list: &VecDeque<Segment>, upto: LogId) -> bool {
-    list.get(1).and_then(|next| next.last).is_some_and(|last| last.index <= upto.index)
+    list.get(1).is_some_and(|next| starts_within(next, upto))
+}
+
+/// Whether no entry before `segment` comes after `upto`.
+fn starts_within(segment: &Segment, upto: LogId) -> bool {
+    segment.last.is_none_or(|last| last.index <= upto.index)
 }
 
 /// The name of a segment's file.

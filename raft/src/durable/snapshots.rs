@@ -10,10 +10,12 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 
+use super::RecoveryError;
 use super::dir::{Dir, TEMP_SUFFIX};
 use super::segments::Segments;
 use crate::disk_health::{DiskOperation, RETRY_INTERVAL};
 use crate::machine::SnapshotStore;
+use crate::snapshot::partial::PartialSnapshot;
 use crate::snapshot::{
     BlockingExecutor, FRAME_BYTES_MAX, GroupRef, SnapshotData, SnapshotDecoder, SnapshotEncoder,
     SnapshotError,
@@ -85,10 +87,12 @@ impl SnapshotFiles {
         })?;
         if previous.is_none_or(|previous| previous.last.index < last.index) {
             let dir = &*self.segments.folder;
-            let name = name(last);
+            let name = name(last.index);
             let temp = format!("{name}{TEMP_SUFFIX}");
             let frames = SnapshotEncoder::new(self.owner, meta, data.into_view());
             let written = write_frames(dir, &temp, frames);
+            // A power loss must not leave a snapshot without the votes that came before it.
+            let written = written.and_then(|bytes| self.segments.sync().map(|()| bytes));
             let bytes = written.inspect_err(|_| {
                 // Free the space for the log.
                 let _ = dir.remove(&temp);
@@ -97,8 +101,9 @@ impl SnapshotFiles {
             dir.sync()?;
             *self.latest.lock() = Some(SnapshotInfo { last, bytes });
             if let Some(previous) = previous {
-                dir.remove(&self::name(previous.last))?;
+                dir.remove(&self::name(previous.last.index))?;
             }
+            self.segments.set_snapshot(last.index)?;
         }
         self.segments.remove_covered(last)
     }
@@ -151,8 +156,27 @@ pub enum SnapshotFileError {
     Io(#[from] io::Error),
 }
 
-/// Reads and validates a snapshot file.
+/// Reads and validates the snapshot that goes up to the entry `index`.
 pub(super) fn read(
+    dir: &dyn Dir,
+    index: u64,
+    owner: GroupRef,
+) -> Result<(SnapshotInfo, SnapshotMeta, SnapshotData), RecoveryError> {
+    let file = name(index);
+    match read_file(dir, &file, owner) {
+        Ok(read) if read.0.last.index == index => Ok(read),
+        Ok(_) => Err(RecoveryError::Corrupt { file, at: 0 }),
+        Err(reason) => Err(RecoveryError::Snapshot { file, reason }),
+    }
+}
+
+/// Reads the intact records of a damaged snapshot of group 0.
+pub(super) fn read_records(dir: &dyn Dir, index: u64, owner: GroupRef) -> Option<PartialSnapshot> {
+    let mut file = BufReader::new(dir.read(&name(index)).ok()?);
+    PartialSnapshot::decode(std::iter::from_fn(|| read_frame(&mut file).ok()?), owner)
+}
+
+fn read_file(
     dir: &dyn Dir,
     name: &str,
     owner: GroupRef,
@@ -185,8 +209,8 @@ fn read_frame(file: &mut impl Read) -> Result<Option<Bytes>, SnapshotFileError> 
 }
 
 /// The name of the snapshot that goes up to this entry.
-pub(super) fn name(last: LogId) -> String {
-    format!("{:020}{SUFFIX}", last.index)
+pub(super) fn name(index: u64) -> String {
+    format!("{index:020}{SUFFIX}")
 }
 
 /// The last entry that the snapshot of this name covers.

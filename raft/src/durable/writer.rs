@@ -8,8 +8,10 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use super::dir::{TEMP_SUFFIX, WritableFile};
+use super::end::LogPosition;
 use super::frame;
 use super::record::{LogRecord, SegmentHeader};
 use super::segments::{Segment, Segments, segment_name};
@@ -71,10 +73,9 @@ pub(super) struct SegmentWriter {
 }
 
 impl SegmentWriter {
-    /// Goes on in a new segment after the one of this number, which ended at `end`.
+    /// Goes on in a new segment after the one that ended at `end`.
     pub(super) fn resume_after(
-        number: u64,
-        end: u64,
+        end: LogPosition,
         segments: Arc<Segments>,
         owner: GroupRef,
         options: WriteOptions,
@@ -86,9 +87,9 @@ impl SegmentWriter {
             owner,
             options,
             tail,
-            number,
+            number: end.segment,
             file: None,
-            at: end,
+            at: end.offset,
             len: 0,
             has_records: false,
             frames,
@@ -122,7 +123,7 @@ impl SegmentWriter {
     /// Writes down what is committed, and returns when everything is on the disk.
     pub(super) fn close(mut self, committed: Option<LogId>) -> io::Result<()> {
         self.write(std::iter::once((&LogRecord::Commit, committed)))?;
-        self.segments.sync()
+        self.segments.sync_with_end()
     }
 
     fn write_all<'a>(
@@ -130,7 +131,9 @@ impl SegmentWriter {
         records: impl Iterator<Item = (&'a LogRecord, Option<LogId>)> + Clone,
     ) -> io::Result<()> {
         self.encode(records.clone())?;
-        if self.at + self.frames.len() as u64 > self.len || self.segments.is_failed(self.number) {
+        let is_full = self.at + self.frames.len() as u64 > self.len
+            || self.at > self.segments.segment_bytes_max.load(Ordering::Relaxed);
+        if is_full || self.segments.is_failed(self.number) {
             self.start_segment(self.frames.len() as u64)?;
             // A frame's checksum covers its offset.
             self.encode(records.clone())?;
@@ -141,9 +144,9 @@ impl SegmentWriter {
                 file.sync()?;
             }
         }
+        self.set_written(self.at + self.frames.len() as u64)?;
         self.at += self.frames.len() as u64;
         self.has_records = true;
-        self.segments.set_last_len(self.at);
         self.frames.clear();
         self.frames.shrink_to(BUFFER_BYTES_MAX);
         for (record, committed) in records {
@@ -169,8 +172,11 @@ impl SegmentWriter {
         let Self { owner, at, tail: LogTail { last, vote, committed }, .. } = *self;
         let number = self.number + 1;
         let usual = (self.len * GROWTH).max(FIRST_BYTES).min(self.options.segment_bytes);
+        let allowed = self.segments.segment_bytes_max.load(Ordering::Relaxed);
+        let usual = usual.min(allowed).next_multiple_of(HEADER_BYTES_MAX);
         let len = (HEADER_BYTES_MAX + capacity).next_multiple_of(usual);
-        let header = SegmentHeader { owner, len, previous_end: at, last, vote, committed };
+        let header =
+            SegmentHeader { owner, len, previous_end: at, last, vote, committed, has_end: true };
         let mut frames = Vec::new();
         frame::push(&mut frames, number, 0, 0, &header.to_message())?;
         let dir = &self.segments.folder;
@@ -191,7 +197,12 @@ impl SegmentWriter {
         self.segments.add(Segment { number, last, bytes, unsynced });
         (self.number, self.file, self.at, self.len) = (number, Some(file), bytes, len);
         self.has_records = false;
-        Ok(())
+        self.set_written(bytes)
+    }
+
+    fn set_written(&self, offset: u64) -> io::Result<()> {
+        let written = LogPosition { segment: self.number, offset };
+        self.segments.set_written(written, self.options.is_synced)
     }
 }
 
@@ -233,7 +244,8 @@ mod tests {
         }
         drop(opened.log);
         opened.maintenance.closed().await.expect("closed");
-        dir.names().iter().map(|name| dir.content(name).len() as u64).collect()
+        let segments = dir.names().into_iter().filter(|name| name.ends_with(".log"));
+        segments.map(|name| dir.content(&name).len() as u64).collect()
     }
 
     #[tokio::test]

@@ -68,6 +68,11 @@ impl MetaAssembler {
         }
     }
 
+    /// The state so far, and the number of records that it should have.
+    pub(crate) fn into_parts(self) -> Option<(MetaState, u64)> {
+        self.meta
+    }
+
     pub(crate) fn finish(self) -> Result<MetaState, MetaError> {
         let (meta, expected) =
             self.meta.ok_or(MetaError::Records("the snapshot contains no cluster metadata"))?;

@@ -196,7 +196,8 @@ impl NodeInner {
                 "the snapshot in {at} is incomplete: Raft group {group} is missing"
             ));
         }
-        let salvaged = durable::salvage(&dir, &self.clock, self.executor).await;
+        let salvaged =
+            durable::salvage(&dir, &self.clock, self.executor, durable::Tolerance::None).await;
         let salvaged = salvaged.map_err(|error| error.to_string())?.ok_or_else(|| {
             format!("the snapshot in {at} is incomplete: Raft group {group} is empty")
         })?;

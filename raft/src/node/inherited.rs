@@ -108,7 +108,7 @@ impl NodeInner {
     }
 
     async fn read_inherited(&self, dir: &Path) -> Result<Option<InheritedState>, String> {
-        match durable::salvage(dir, &self.clock, self.executor).await {
+        match durable::salvage(dir, &self.clock, self.executor, durable::Tolerance::None).await {
             Ok(Some(SalvagedGroup { last, view: StateView::Meta(meta), .. })) => {
                 Ok(InheritedState::new(Some(last), meta))
             }

@@ -15,7 +15,7 @@ use super::data_dir::DataDir;
 use super::fixture::{NAMES, Nodes, SimClock, advance, options, simulate};
 use super::records_tests::copy_dir;
 use super::{DataOptions, NodeOptions};
-use crate::durable::{Durability, salvage};
+use crate::durable::{Durability, Tolerance, salvage};
 use crate::snapshot::BlockingExecutor;
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -79,7 +79,9 @@ fn followers_backup_has_unapplied_entries() {
         assert!(last_applied(&nodes, follower, 1) < committed);
         nodes.node(follower).backup(dir.path().into()).await.unwrap();
         let group = dir.path().join(DataDir::relative_group_dir(1));
-        let salvaged = salvage(&group, &(Arc::new(SimClock) as _), BlockingExecutor::Inline).await;
+        let salvaged =
+            salvage(&group, &(Arc::new(SimClock) as _), BlockingExecutor::Inline, Tolerance::None)
+                .await;
         assert_eq!(salvaged.unwrap().unwrap().last.index, committed);
     });
 }

@@ -12,6 +12,7 @@
 
 mod frame;
 mod header;
+pub(crate) mod partial;
 mod priority;
 mod receive;
 mod send;
