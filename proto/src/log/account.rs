@@ -58,6 +58,11 @@ impl JournalRecord {
         Ok(Self { key, counter, is_partial })
     }
 
+    /// The counter without its label and history, if the record leaves those out.
+    pub fn partial(&self) -> Option<&DurableCounter> {
+        self.counter.as_ref().filter(|_| self.is_partial)
+    }
+
     /// The counter after this record. A partial record without a counter before it is one that a
     /// compaction repeats in full.
     pub fn apply(self, before: Option<&DurableCounter>) -> Option<DurableCounter> {

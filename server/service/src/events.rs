@@ -18,8 +18,9 @@ tollgate_runtime::declare_events! {
         /// estimate. Action: Let `cost` cover every model, and test for values that can be absent,
         /// as in `'/cost' in response.body`.
         pub(crate) COST_FAILED = WARN "cost_failed" [limit, number],
-        /// A file of durable counters had damaged records, as after a power failure or a full disk.
-        /// The intact ones were read. Action: Compare the usage with your last export.
+        /// A single node's last run ended before its journal was synced. After a power failure,
+        /// durable counters may lack their last second. Action: Repeat that second's top-ups with
+        /// their IDs.
         pub(crate) COUNTERS_DAMAGED = WARN "counters_damaged" [file, bytes],
         /// Counters that were saved at the last stop start empty. Durable counters are unaffected.
         /// Action: See `error`.

@@ -172,6 +172,7 @@ pub(super) fn start_single_node(
 ) -> anyhow::Result<(SingleNode, Option<StoredCounters>)> {
     let dir = config.node.data.clone();
     let has_data = dir.as_ref().is_some_and(|dir| dir.exists());
+    dir.as_deref().map(StoredCounters::verify).transpose().context("node.data_dir")?;
     let listener = || StartupListener::open(early, config, budget, clock, &JoinProgress::default());
     let listener = has_data.then(listener).transpose()?;
     let node = SingleNode::start(dir.clone(), config.feature_level_max, registry, clock).and_then(

@@ -1,89 +1,98 @@
 //! The journal of a single node's durable counters.
 //!
-//! A record is a counter's whole state, written before the call is answered, so the last one wins
+//! A record is a counter's new state, written before the call is answered, so the last one wins
 //! and `kill -9` loses nothing. A compaction copies every counter to a new file, to which changes
 //! go meanwhile, and then deletes the older files.
 
+use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tollgate_core::store::Accounts;
 use tollgate_proto::log::JournalRecord;
+use tollgate_raft::durable::{LogEnd, available_bytes, log_allowance};
 use tollgate_runtime::private_fs;
 
-use super::{frames, in_file};
+use super::end::{END, END_COPY, FileEnd, JournalEnd, RECORDS_DIR, RecordsEnd, this_boot};
+use super::frames::{self, Extent};
+use super::inventory::{Inventory, journal_path, list_journals};
 use crate::events::{self, log};
 use crate::ledger::LocalLedger;
 
-const PREFIX: &str = "journal-";
+/// A new file, until a start may read it.
+const PARTIAL_NAME: &str = "journal.new";
 
-/// More than a counter with every bound reached.
-const RECORD_BYTES_MAX: usize = 16 << 10;
+/// Bytes that a compaction copies between syncs, for which the changes among them wait.
+const SYNC_EVERY: u64 = 8 << 20;
 
-/// A journal is compacted when it has grown by its compacted size, and at least by this.
+/// A journal is compacted when it has grown by its compacted size, and at least by this, unless its
+/// volume lacks the room.
 const GROWTH_MIN: u64 = 16 << 20;
 
 /// Counters that a compaction copies under one lock.
 const COPIED_PER_LOCK: usize = 128;
 
 /// The files to which a ledger's changes go.
-#[derive(Debug)]
 pub(in crate::ledger) struct Journal {
     dir: PathBuf,
+    records_dir: PathBuf,
     /// Lock it after any shard, never before.
     writer: Mutex<Writer>,
     /// From a failed write until the end of the next compaction.
     has_fault: AtomicBool,
 }
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct Writer {
     /// `None` after a failure, because the file then lacks a change.
     file: Option<Arc<File>>,
-    number: u64,
-    size: u64,
-    synced_size: u64,
-    compact_at: u64,
+    /// The file before it, until that is synced.
+    previous: Option<Arc<File>>,
+    end: JournalEnd,
+    /// The file `end` and its copy; empty while a start would not read `file`.
+    end_files: Arc<[File]>,
+    /// The revision of `end` that is on the disk.
+    synced_revision: u64,
+    /// The file's bytes at the end of its compaction.
+    compacted: u64,
     fault: Option<String>,
     buffer: Vec<u8>,
 }
 
 impl Journal {
-    /// Reads the files in `dir` into `ledger`, and starts a new one.
-    pub(super) fn open(dir: &Path, ledger: &LocalLedger) -> io::Result<Self> {
-        let files = list(dir)?;
-        for (_, path) in &files {
-            let apply = |bytes: &[u8]| {
-                let record = JournalRecord::decode(bytes).map_err(io::Error::other)?;
-                let key = record.key;
-                let Some(mut shard) = ledger.shard(key).map(Mutex::lock) else { return Ok(()) };
-                let counter = record.apply(shard.accounts().get(key));
-                shard.accounts_mut().set(key, counter);
-                Ok(())
-            };
-            let bytes = frames::read(path, RECORD_BYTES_MAX, apply).map_err(in_file(path))?;
-            if bytes > 0 {
-                log!(
-                    events::COUNTERS_DAMAGED,
-                    file = %path.display(),
-                    bytes,
-                    "skipped damaged records; some durable counters may lack their latest hits"
-                );
-            }
-        }
+    /// Continues the journal that `ledger` was read from, in a new file.
+    pub(super) fn start(
+        files: &Inventory,
+        only_file: Option<FileEnd>,
+        ledger: &LocalLedger,
+    ) -> Self {
         ledger.shards.iter().for_each(|shard| shard.lock().accounts_mut().track_changes());
-        let writer =
-            Mutex::new(Writer { number: files.last().map_or(0, |it| it.0), ..Writer::default() });
-        let journal = Self { dir: dir.to_owned(), writer, has_fault: AtomicBool::new(false) };
+        let end = JournalEnd {
+            secret: files.secret.unwrap_or_default(),
+            revision: files.end.map_or(0, |end| end.revision),
+            boot: this_boot(),
+            current: only_file.unwrap_or_default(),
+            ..JournalEnd::default()
+        };
+        let journal = Self {
+            dir: files.dir.clone(),
+            records_dir: files.data_dir.join(RECORDS_DIR),
+            writer: Mutex::new(Writer { end, ..Writer::default() }),
+            has_fault: AtomicBool::new(false),
+        };
+        let started = match only_file.filter(|file| file.written.bytes > 0) {
+            Some(file) => journal.continue_after(file.number),
+            None => journal.rewrite(ledger),
+        };
         // A full disk must not keep the other limits from working.
-        if let Err(error) = journal.start_file() {
+        if let Err(error) = started {
             journal.fail(&mut journal.writer.lock(), &error);
         }
-        Ok(journal)
+        journal
     }
 
     /// Whether changes may be in memory alone.
@@ -109,39 +118,114 @@ impl Journal {
 
     /// Flushes the file to the disk, and compacts it if it has grown or failed.
     pub(super) fn maintain(&self, ledger: &LocalLedger) {
-        let is_due = {
-            let writer = self.writer.lock();
-            writer.file.is_none() || writer.size >= writer.compact_at
-        };
-        if let Err(error) = if is_due { self.compact(ledger) } else { self.sync() } {
+        let result = if self.has_fault() { self.rewrite(ledger) } else { self.compact(ledger) };
+        if let Err(error) = result {
             self.fail(&mut self.writer.lock(), &error);
         }
     }
 
-    /// Flushes the file to the disk.
-    pub(super) fn sync(&self) -> io::Result<()> {
-        let mut writer = self.writer.lock();
-        let file = writer
-            .file
-            .clone()
-            .ok_or_else(|| io::Error::other(writer.fault.clone().unwrap_or_default()))?;
-        let size = writer.size;
-        let is_synced = std::mem::replace(&mut writer.synced_size, size) == size;
-        drop(writer);
-        if is_synced { Ok(()) } else { file.sync_data() }
+    /// Records an orderly stop, at which the file `saved` was written.
+    pub(super) fn close(&self, saved: Extent) -> io::Result<()> {
+        self.writer.lock().update_end(|end| end.saved = saved)?;
+        self.sync()
     }
 
-    fn compact(&self, ledger: &LocalLedger) -> io::Result<()> {
-        // A failed attempt leaves an empty file, of which there must not be one for each second.
-        for (_, path) in list(&self.dir)? {
-            if self.has_fault() && fs::metadata(&path)?.len() <= frames::MAGIC.len() as u64 {
-                fs::remove_file(path)?;
-            }
+    /// Flushes the files to the disk, and then their end.
+    pub(super) fn sync(&self) -> io::Result<()> {
+        self.follow_records()?;
+        let mut writer = self.writer.lock();
+        let file = writer.file.clone();
+        let file =
+            file.ok_or_else(|| io::Error::other(writer.fault.clone().unwrap_or_default()))?;
+        if writer.synced_revision == writer.end.revision {
+            return Ok(());
         }
-        // The file that `open` started has no copies yet, so it serves.
-        if self.has_fault() || self.writer.lock().compact_at > 0 {
+        let previous = writer.previous.take();
+        let written = writer.end.current.written;
+        MutexGuard::unlocked(&mut writer, || {
+            previous.iter().chain([&file]).try_for_each(|file| file.sync_data())
+        })?;
+        writer.update_end(|end| {
+            end.previous.synced = end.previous.written;
+            end.current.synced = written;
+        })?;
+        let end = writer.end;
+        if end.current.written == written {
+            writer.synced_revision = end.revision;
+        }
+        let end_files = Arc::clone(&writer.end_files);
+        drop(writer);
+        // In this order, no power loss leaves the copy ahead.
+        end_files.first().map_or(Ok(()), File::sync_data)?;
+        end_files.get(1).map_or(Ok(()), |copy| end.write(copy))
+    }
+
+    /// Notes how far the records' log reaches.
+    fn follow_records(&self) -> io::Result<()> {
+        // A read can meet a write; the next one then succeeds.
+        let Ok(log) = LogEnd::read(&self.records_dir) else { return Ok(()) };
+        let records = RecordsEnd { cluster: log.owner.cluster.0, position: log.synced };
+        if records == self.writer.lock().end.records {
+            return Ok(());
+        }
+        // Otherwise a power loss could make that log look older than the counters.
+        File::open(self.records_dir.join(LogEnd::FILE))?.sync_data()?;
+        self.writer.lock().update_end(|end| end.records = records)
+    }
+
+    /// Builds on a file that a killed process may have left unsynced.
+    fn continue_after(&self, number: u64) -> io::Result<()> {
+        File::open(journal_path(&self.dir, number))?.sync_data()?;
+        self.publish_end()?;
+        self.start_file()
+    }
+
+    /// Syncs the journal, and compacts it if that is due, while calls change counters.
+    fn compact(&self, ledger: &LocalLedger) -> io::Result<()> {
+        self.sync()?;
+        let Writer { end, compacted, .. } = *self.writer.lock();
+        // The file that a start began has no copies yet, so it serves.
+        if end.previous.number == 0 {
+            let allowance =
+                log_allowance(available_bytes(&self.dir).unwrap_or(u64::MAX), compacted);
+            if end.current.written.bytes < compacted + compacted.max(GROWTH_MIN).min(allowance) {
+                return Ok(());
+            }
             self.start_file()?;
         }
+        self.copy_counters(ledger)?;
+        self.writer.lock().update_end(|end| end.previous = FileEnd::default())?;
+        self.sync()?;
+        self.remove_older_files()
+    }
+
+    /// Replaces all files while no change is acknowledged. A failed attempt leaves nothing behind.
+    fn rewrite(&self, ledger: &LocalLedger) -> io::Result<()> {
+        let (file, current) = self.create_partial()?;
+        let mut writer = self.writer.lock();
+        writer.file = Some(file);
+        writer.previous = None;
+        writer.end_files = Arc::default();
+        writer.end.previous = FileEnd::default();
+        writer.end.current = current;
+        drop(writer);
+        if let Err(error) = self.copy_counters(ledger) {
+            let _ = fs::remove_file(self.dir.join(PARTIAL_NAME));
+            return Err(error);
+        }
+        self.publish_partial(current.number)?;
+        self.remove_older_files()?;
+        self.publish_end()?;
+        let mut writer = self.writer.lock();
+        if writer.file.is_some() && writer.fault.take().is_some() {
+            self.has_fault.store(false, Ordering::Relaxed);
+            log!(events::JOURNAL_RECOVERED, "the durable counters can be written again");
+        }
+        Ok(())
+    }
+
+    /// Appends every counter, and syncs them.
+    fn copy_counters(&self, ledger: &LocalLedger) -> io::Result<()> {
         for shard in &ledger.shards {
             let (mut after, mut is_copied) = (None, false);
             while !is_copied {
@@ -156,40 +240,63 @@ impl Journal {
                 });
                 is_copied = count < COPIED_PER_LOCK;
             }
+            let FileEnd { written, synced, .. } = self.writer.lock().end.current;
+            if written.bytes - synced.bytes >= SYNC_EVERY {
+                self.sync()?;
+            }
         }
         self.sync()?;
-        let number = self.writer.lock().number;
-        list(&self.dir)?
-            .iter()
-            .filter(|it| it.0 < number)
-            .try_for_each(|it| fs::remove_file(&it.1))?;
         let mut writer = self.writer.lock();
-        writer.compact_at = writer.size + writer.size.max(GROWTH_MIN);
-        if writer.file.is_some() && writer.fault.take().is_some() {
-            self.has_fault.store(false, Ordering::Relaxed);
-            log!(events::JOURNAL_RECOVERED, "the durable counters can be written again");
-        }
+        writer.compacted = writer.end.current.written.bytes;
         Ok(())
     }
 
+    /// Sends the changes to a new file, which builds on the current one.
     fn start_file(&self) -> io::Result<()> {
-        let number = self.writer.lock().number + 1;
-        let mut file = private_fs::create(&self.dir.join(format!("{PREFIX}{number}")))?;
-        file.write_all(&frames::MAGIC)?;
-        File::open(&self.dir)?.sync_all()?;
+        let (file, next) = self.create_partial()?;
+        self.publish_partial(next.number)?;
         let mut writer = self.writer.lock();
-        (writer.file, writer.number) = (Some(Arc::new(file)), number);
-        (writer.size, writer.synced_size) = (0, u64::MAX);
+        writer.previous = writer.file.replace(file);
+        writer.update_end(|end| end.previous = std::mem::replace(&mut end.current, next))?;
+        drop(writer);
+        self.sync()
+    }
+
+    fn create_partial(&self) -> io::Result<(Arc<File>, FileEnd)> {
+        let number = list_journals(&self.dir)?.last().map_or(1, |last| last + 1);
+        let mut file = private_fs::create(&self.dir.join(PARTIAL_NAME))?;
+        file.write_all(&frames::MAGIC)?;
+        file.sync_data()?;
+        Ok((Arc::new(file), FileEnd { number, ..FileEnd::default() }))
+    }
+
+    fn publish_partial(&self, number: u64) -> io::Result<()> {
+        fs::rename(self.dir.join(PARTIAL_NAME), journal_path(&self.dir, number))?;
+        File::open(&self.dir)?.sync_all()
+    }
+
+    fn publish_end(&self) -> io::Result<()> {
+        self.follow_records()?;
+        let end = self.writer.lock().end;
+        let mut files = vec![end.create(&self.dir, END)?];
+        if self.records_dir.exists() {
+            files.push(end.create(&self.records_dir, END_COPY)?);
+        }
+        self.writer.lock().end_files = files.into();
         Ok(())
+    }
+
+    fn remove_older_files(&self) -> io::Result<()> {
+        let current = self.writer.lock().end.current.number;
+        let mut older = list_journals(&self.dir)?.into_iter().filter(|number| *number < current);
+        older.try_for_each(|number| fs::remove_file(journal_path(&self.dir, number)))
     }
 
     fn append(&self, write: impl FnOnce(&mut Vec<u8>)) {
         let writer = &mut *self.writer.lock();
         writer.buffer.clear();
         write(&mut writer.buffer);
-        writer.size += writer.buffer.len() as u64;
-        if let Some(Err(error)) = writer.file.as_deref().map(|mut it| it.write_all(&writer.buffer))
-        {
+        if let Err(error) = writer.write_buffer() {
             self.fail(writer, &error);
         }
     }
@@ -210,15 +317,27 @@ impl Journal {
     }
 }
 
-/// The journal's files with their numbers, oldest first.
-fn list(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
-    let mut files = Vec::new();
-    for entry in fs::read_dir(dir)? {
-        let path = entry?.path();
-        let number =
-            path.file_name().and_then(|name| name.to_str()?.strip_prefix(PREFIX)?.parse().ok());
-        files.extend(number.map(|number| (number, path)));
+/// Leaves out the secret.
+impl fmt::Debug for Journal {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Journal").field("dir", &self.dir).finish_non_exhaustive()
     }
-    files.sort_unstable();
-    Ok(files)
+}
+
+impl Writer {
+    fn write_buffer(&mut self) -> io::Result<()> {
+        let Some(mut file) = self.file.as_deref().filter(|_| !self.buffer.is_empty()) else {
+            return Ok(());
+        };
+        file.write_all(&self.buffer)?;
+        let mut written = self.end.current.written;
+        written.extend(&self.buffer);
+        self.update_end(|end| end.current.written = written)
+    }
+
+    fn update_end(&mut self, change: impl FnOnce(&mut JournalEnd)) -> io::Result<()> {
+        change(&mut self.end);
+        self.end.revision += 1;
+        self.end_files.first().map_or(Ok(()), |file| self.end.write(file))
+    }
 }

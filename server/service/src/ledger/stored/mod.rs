@@ -4,16 +4,22 @@
 //! counters/secret      the secret of the keys' hash
 //! counters/journal-N   every change of a durable counter
 //! counters/saved       all other counters, between an orderly stop and the next start
+//! counters/end         what those files hold at least
+//! groups/0/counters-end  a recent copy of it
 //! ```
 
+#[cfg(test)]
+mod damage_tests;
+mod end;
 mod frames;
+mod inventory;
 mod journal;
+mod replay;
 mod saved;
 #[cfg(test)]
 mod tests;
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, mpsc};
@@ -23,14 +29,13 @@ use std::time::Duration;
 use tollgate_core::key::KeySecret;
 use tollgate_core::store::{DurableCounter, Shard, ShardBounds};
 use tollgate_core::time::{Clock, LogClock, Wall};
-use tollgate_runtime::private_fs;
+use tollgate_raft::durable::{DirLock, SYNC_INTERVAL, Tolerance, create_dir_synced, write_atomic};
 
+use self::inventory::{Inventory, SECRET};
 pub(super) use self::journal::Journal;
+use self::replay::{Replayed, replay};
 use super::{Backend, Fallback, Ledger, LocalLedger};
 use crate::events::{self, log};
-
-/// The hits that a power failure can lose.
-const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A ledger that was read from a data directory.
 pub struct StoredCounters {
@@ -38,6 +43,8 @@ pub struct StoredCounters {
     dir: PathBuf,
     /// Whether it has all counters of the last run.
     pub is_restored: bool,
+    /// The damage that [`Tolerance::Damage`] accepted.
+    pub losses: Vec<String>,
 }
 
 /// The thread that flushes and compacts a ledger's files. Dropping it saves all counters, so no
@@ -51,16 +58,82 @@ impl StoredCounters {
     /// The directory of the counters in a data directory.
     pub const DIR: &str = "counters";
 
-    /// Reads the counters in `data_dir`, which this process must have locked.
+    /// Checks that the records and the counters in `data_dir` are both there, and of the same run.
+    /// Call it before the records are opened, which creates and changes their files.
     ///
     /// # Errors
-    /// A file cannot be read. The message names it.
+    /// A file is missing or damaged. The message names it, and the ways back.
+    pub fn verify(data_dir: &Path) -> io::Result<()> {
+        // Opening the records reports a directory that is unusable or in use.
+        let Ok(Some(_lock)) = DirLock::try_acquire(data_dir) else { return Ok(()) };
+        let mut files = Inventory::read(data_dir)?;
+        files.check_records()?;
+        files.require_intact()
+    }
+
+    /// Reads the counters in `data_dir`, which this process must have locked, and continues their
+    /// journal.
+    ///
+    /// # Errors
+    /// A file is missing, damaged or unreadable. The message names it, and no file is changed.
     pub fn open(data_dir: &Path, bounds: ShardBounds, clock: Arc<dyn Clock>) -> io::Result<Self> {
-        let dir = data_dir.join(Self::DIR);
-        private_fs::create_dir(&dir).map_err(in_file(&dir))?;
-        let secret = read_secret(&dir).map_err(in_file(&dir.join("secret")))?;
+        let mut files = Inventory::read(data_dir)?;
+        if files.is_new() {
+            create(&files.dir).map_err(in_file(&files.dir))?;
+            files = Inventory::read(data_dir)?;
+        }
+        let wall = clock.wall();
+        Self::load(files, bounds, clock, |files, replayed, local| {
+            files.require_intact()?;
+            warn_of_lost_tails(files, replayed);
+            warn_of_future_windows(local, wall);
+            saved::remove(&files.dir)?;
+            Ok(Some(Journal::start(files, replayed.only_file, local)))
+        })
+    }
+
+    /// Reads the counters of a stopped node, and changes nothing; `None` if it never had any. Every
+    /// tolerance accepts the unsynced tail of a power loss, as a start does.
+    ///
+    /// # Errors
+    /// A file is unreadable, or has damage beyond `tolerance`.
+    pub fn read(
+        data_dir: &Path,
+        bounds: ShardBounds,
+        clock: Arc<dyn Clock>,
+        tolerance: Tolerance,
+    ) -> io::Result<Option<Self>> {
+        let mut files = Inventory::read(data_dir)?;
+        if files.is_new() {
+            return Ok(None);
+        }
+        files.check_records()?;
+        if files.secret.is_none() {
+            files.secret = Some(new_secret()?);
+            files.report(
+                &files.dir.clone(),
+                "has no secret: exports list its counters, but requests start new ones",
+            );
+        }
+        let read = Self::load(files, bounds, clock, |files, replayed, _| {
+            if tolerance != Tolerance::Damage {
+                files.require_intact()?;
+            }
+            warn_of_lost_tails(files, replayed);
+            Ok(None)
+        });
+        read.map(Some)
+    }
+
+    /// Reads all files. `accept` judges the result, and returns the ledger's journal.
+    fn load(
+        mut files: Inventory,
+        bounds: ShardBounds,
+        clock: Arc<dyn Clock>,
+        accept: impl FnOnce(&Inventory, &Replayed, &LocalLedger) -> io::Result<Option<Journal>>,
+    ) -> io::Result<Self> {
         let (monotonic, wall) = (clock.monotonic(), clock.wall());
-        let saved = saved::take(&dir, bounds, wall)?;
+        let saved = saved::load(&files, bounds, wall);
         let is_restored = saved.is_some();
         let (mut local, time) = match saved {
             Some((local, now)) => (local, LogClock::resume(now, Duration::ZERO, monotonic)),
@@ -69,15 +142,17 @@ impl StoredCounters {
                 (LocalLedger::new(bounds, time.now(monotonic)), time)
             }
         };
-        local.journal = Some(Journal::open(&dir, &local)?);
-        warn_of_future_windows(&local, wall);
+        let replayed = replay(&mut files, &local)?;
+        local.journal = accept(&files, &replayed, &local)?;
         // The secret stays, so the numbers of reservations must not repeat.
         local.next_id = AtomicU64::new(time.now(monotonic).log.as_nanos());
+        let secret = KeySecret::new(files.secret.unwrap_or_default());
         let (backend, fallback) = (Backend::Local(local), Fallback::new(bounds));
         Ok(Self {
             ledger: Arc::new(Ledger { backend, secret, clock, time, fallback }),
-            dir,
+            dir: files.dir,
             is_restored,
+            losses: files.losses,
         })
     }
 
@@ -102,7 +177,8 @@ impl StoredCounters {
             if journal.has_fault() {
                 journal.maintain(local);
             }
-            if let Err(error) = journal.sync().and(saved::write(&dir, local, ledger.local_now())) {
+            let saved = journal.sync().and_then(|()| saved::write(&dir, local, ledger.local_now()));
+            if let Err(error) = saved.and_then(|saved| journal.close(saved)) {
                 log!(events::COUNTERS_NOT_SAVED, folder = %dir.display(), %error, "cannot save the counters");
             }
         };
@@ -153,20 +229,37 @@ fn warn_of_future_windows(ledger: &LocalLedger, wall: Wall) {
     }
 }
 
-/// The stored secret, or a new one in an empty directory.
-fn read_secret(dir: &Path) -> io::Result<KeySecret> {
-    let (path, partial) = (dir.join("secret"), dir.join("secret.new"));
-    let is_other = |entry: io::Result<fs::DirEntry>| entry.is_ok_and(|it| it.path() != partial);
-    if !fs::read_dir(dir)?.any(is_other) {
-        let (mut file, mut secret) = (private_fs::create(&partial)?, [0; 16]);
-        getrandom::fill(&mut secret).map_err(io::Error::other)?;
-        file.write_all(&secret)?;
-        file.sync_all()?;
-        fs::rename(&partial, &path)?;
-        File::open(dir)?.sync_all()?;
+fn warn_of_lost_tails(files: &Inventory, replayed: &Replayed) {
+    let warn = |path: &Path, bytes: u64| {
+        log!(
+            events::COUNTERS_DAMAGED,
+            file = %path.display(),
+            bytes,
+            "the last run ended before its journal was synced; after a power loss, durable \
+             counters may lack the changes of its last second"
+        );
+    };
+    for (path, bytes) in &replayed.tails {
+        warn(path, *bytes);
     }
-    let damaged = |_| io::Error::other("the file is damaged; restore the directory from a backup");
-    Ok(KeySecret::new(fs::read(path)?.try_into().map_err(damaged)?))
+    // A tail that never reached the disk leaves no trace.
+    let has_lost_power = files.end.is_some_and(|end| end.saved.bytes == 0 && !end.is_same_boot());
+    if has_lost_power && replayed.tails.is_empty() && !files.is_outrun() {
+        warn(&files.dir, 0);
+    }
+}
+
+/// Writes the files of a first start. The secret is the last, so one without a journal is damage.
+fn create(dir: &Path) -> io::Result<()> {
+    create_dir_synced(dir)?;
+    write_atomic(dir, "journal-0", &frames::MAGIC)?;
+    write_atomic(dir, SECRET, &new_secret()?)
+}
+
+fn new_secret() -> io::Result<[u8; 16]> {
+    let mut secret = [0; 16];
+    getrandom::fill(&mut secret).map_err(io::Error::other)?;
+    Ok(secret)
 }
 
 fn in_file(path: &Path) -> impl Fn(io::Error) -> io::Error + use<'_> {

@@ -14,7 +14,9 @@ use tollgate_core::time::{LogTime, Now, Wall};
 use tollgate_proto::log::SavedPart;
 use tollgate_runtime::private_fs;
 
-use super::{frames, in_file};
+use super::frames::{self, Extent, Reader};
+use super::in_file;
+use super::inventory::Inventory;
 use crate::events::{self, log};
 use crate::ledger::{LocalLedger, RESERVATIONS_MAX};
 
@@ -31,12 +33,14 @@ const RESERVATIONS_PER_PART: usize = 1_024;
 pub(super) const CLOCK_BACK_MAX: Duration = Duration::from_secs(3_600);
 
 /// Writes the file: the time of the stop and of the ledger's start, the shards, and the reservations.
-pub(super) fn write(dir: &Path, ledger: &LocalLedger, now: Now) -> io::Result<()> {
+pub(super) fn write(dir: &Path, ledger: &LocalLedger, now: Now) -> io::Result<Extent> {
     let mut file = BufWriter::new(private_fs::create(&dir.join(PARTIAL_NAME))?);
     file.write_all(&frames::MAGIC)?;
+    let mut written = Extent::default();
     let mut push = |write: &mut dyn FnMut(&mut Vec<u8>)| {
         let mut buffer = Vec::new();
         frames::push(&mut buffer, write);
+        written.extend(&buffer);
         file.write_all(&buffer)
     };
     let started = ledger.shards.first().map_or(now, |shard| shard.lock().started_at());
@@ -55,20 +59,22 @@ pub(super) fn write(dir: &Path, ledger: &LocalLedger, now: Now) -> io::Result<()
     }
     file.into_inner()?.sync_all()?;
     fs::rename(dir.join(PARTIAL_NAME), dir.join(NAME))?;
-    File::open(dir)?.sync_all()
+    File::open(dir)?.sync_all()?;
+    Ok(written)
 }
 
 /// The saved ledger, and the time that it has reached at `wall`. `None` if there is no usable file.
-pub(super) fn take(
-    dir: &Path,
+pub(super) fn load(
+    files: &Inventory,
     bounds: ShardBounds,
     wall: Wall,
-) -> io::Result<Option<(LocalLedger, Now)>> {
-    let path = dir.join(NAME);
-    if !path.exists() {
-        return Ok(None);
+) -> Option<(LocalLedger, Now)> {
+    let path = files.dir.join(NAME);
+    let expected = files.end.filter(|_| !files.is_outrun()).map(|end| end.saved);
+    if !path.exists() && expected.is_none_or(|expected| expected.bytes == 0) {
+        return None;
     }
-    let restored = read(&path, bounds, wall).inspect_err(|error| {
+    let restored = read(&path, expected, bounds, wall).inspect_err(|error| {
         log!(
             events::COUNTERS_NOT_RESTORED,
             file = %path.display(),
@@ -76,30 +82,43 @@ pub(super) fn take(
             "cannot restore the counters of the last run; only durable counters keep their hits"
         );
     });
-    fs::remove_file(&path).and_then(|()| File::open(dir)?.sync_all()).map_err(in_file(&path))?;
-    Ok(restored.ok())
+    restored.ok()
 }
 
-fn read(path: &Path, bounds: ShardBounds, wall: Wall) -> io::Result<(LocalLedger, Now)> {
-    let damaged = || io::Error::other("the file is damaged");
-    let (mut restored, mut reservations, mut refused) = (None, Vec::new(), 0);
-    let skipped = frames::read(path, PART_BYTES_MAX, |bytes| {
-        let Some((ledger, now)) = &mut restored else {
-            let [stopped, started] = read_times(bytes).ok_or_else(damaged)?;
-            if stopped.epoch.since(wall) > CLOCK_BACK_MAX {
-                return Err(io::Error::other("the clock went back by more than an hour"));
-            }
-            let passed = wall.since(stopped.epoch);
-            let now = Now { log: stopped.log.plus(passed), epoch: stopped.epoch.plus(passed) };
-            restored = Some((LocalLedger::new(bounds, started), now));
-            return Ok(());
-        };
+pub(super) fn remove(dir: &Path) -> io::Result<()> {
+    let path = dir.join(NAME);
+    if !path.exists() {
+        return Ok(());
+    }
+    fs::remove_file(&path).and_then(|()| File::open(dir)?.sync_all()).map_err(in_file(&path))
+}
+
+fn read(
+    path: &Path,
+    expected: Option<Extent>,
+    bounds: ShardBounds,
+    wall: Wall,
+) -> io::Result<(LocalLedger, Now)> {
+    let damaged = || io::Error::other("the file is damaged, or not from the last run");
+    let mut reader = Reader::open(path, PART_BYTES_MAX)?;
+    let [stopped, started] = reader.next_record()?.and_then(read_times).ok_or_else(damaged)?;
+    if stopped.epoch.since(wall) > CLOCK_BACK_MAX {
+        return Err(io::Error::other("the clock went back by more than an hour"));
+    }
+    let passed = wall.since(stopped.epoch);
+    let now = Now { log: stopped.log.plus(passed), epoch: stopped.epoch.plus(passed) };
+    let mut ledger = LocalLedger::new(bounds, started);
+    let mut reservations = Vec::new();
+    let mut refused = 0;
+    while let Some(bytes) = reader.next_record()? {
         let part = SavedPart::decode(bytes).map_err(io::Error::other)?;
         reservations.extend(part.reservations);
-        refused += part.shard.map_or(0, |shard| store::adopt(ledger, &shard, *now));
-        Ok(())
-    })?;
-    let (ledger, now) = restored.filter(|_| skipped == 0).ok_or_else(damaged)?;
+        refused += part.shard.map_or(0, |shard| store::adopt(&mut ledger, &shard, now));
+    }
+    // An older file would bring back reservations that have been billed since.
+    if !reader.is_at_end()? || expected.is_some_and(|expected| expected != reader.intact) {
+        return Err(damaged());
+    }
     if refused > 0 {
         let error = format!("{refused} counters do not fit; raise `counter_store.max_counters`");
         log!(events::COUNTERS_NOT_RESTORED, file = %path.display(), error, "cannot restore all counters of the last run");

@@ -1,4 +1,6 @@
-//! Tests of a single node's files: crashes, damage, compaction and orderly restarts.
+//! Tests of a single node's files: crashes, compaction and orderly restarts.
+
+use std::fs;
 
 use tempfile::TempDir;
 use tollgate_config::ResponseOptions;
@@ -16,18 +18,21 @@ limits:
   monthly: {by: [client], limit: 100, window: month, metered: true}
   hourly: {by: [client], limit: 100, window: 1h, algorithm: sliding_window}";
 
-const START: Wall = Wall::from_nanos(1_799_000_000_000_000_000);
+pub(super) const START: Wall = Wall::from_nanos(1_799_000_000_000_000_000);
 
-struct Node {
-    stored: StoredCounters,
+pub(super) struct Node {
+    pub(super) stored: StoredCounters,
     decider: Decider,
 }
 
 impl Node {
-    fn start(dir: &TempDir, wall: Wall, keys_max: usize) -> Self {
+    pub(super) fn start(dir: &TempDir, wall: Wall, keys_max: usize) -> Self {
         let (bounds, clock) =
             (ShardBounds { keys_max, bytes_max: 1 << 30 }, ManualClock::starting_at(wall));
-        let stored = StoredCounters::open(dir.path(), bounds, Arc::new(clock)).unwrap();
+        Self::new(StoredCounters::open(dir.path(), bounds, Arc::new(clock)).unwrap())
+    }
+
+    pub(super) fn new(stored: StoredCounters) -> Self {
         let domains =
             tollgate_config::Config::parse("t.yaml", FILE, Path::new("")).unwrap().domains();
         let active =
@@ -36,7 +41,7 @@ impl Node {
     }
 
     /// Spends one hit, and returns the rest.
-    fn hit(&self, limit: &str, client: &str) -> u64 {
+    pub(super) fn hit(&self, limit: &str, client: &str) -> u64 {
         let entries =
             [(NAMED_KEY, limit), ("client", client)].map(|(key, value)| Entry { key, value });
         let descriptors = [Descriptor { entries: &entries, limit_override: None, charge: None }];
@@ -47,12 +52,12 @@ impl Node {
         .remaining
     }
 
-    fn stop(self) {
+    pub(super) fn stop(self) {
         drop(self.stored.maintain().unwrap());
     }
 }
 
-fn journals(dir: &TempDir) -> Vec<PathBuf> {
+pub(super) fn journals(dir: &TempDir) -> Vec<PathBuf> {
     let files =
         fs::read_dir(dir.path().join(StoredCounters::DIR)).unwrap().map(|it| it.unwrap().path());
     files.filter(|path| path.to_string_lossy().contains("journal-")).collect()
@@ -80,40 +85,4 @@ fn orderly_stop_keeps_all_counters_once() {
     }
     drop(Node::start(&dir, START, 1_000));
     assert!(!Node::start(&dir, START, 1_000).stored.is_restored);
-}
-
-#[test]
-fn damage_costs_only_the_damaged_records() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = Node::start(&dir, START, 1_000);
-    ["a", "b", "c"].into_iter().for_each(|client| _ = node.hit("monthly", client));
-    let path = &journals(&dir)[0];
-    let whole = fs::read(path).unwrap();
-    for at in frames::MAGIC.len()..whole.len() {
-        let mut flipped = whole.clone();
-        flipped[at] ^= 0x10;
-        let record = (at - frames::MAGIC.len()) * 3 / (whole.len() - frames::MAGIC.len());
-        for (bytes, intact) in [(&flipped[..], 2), (&whole[..at], record)] {
-            fs::write(path, bytes).unwrap();
-            let mut count = 0;
-            frames::read(path, 1 << 14, |_| {
-                count += 1;
-                Ok(())
-            })
-            .unwrap();
-            assert_eq!(count, intact, "at {at} of {}", bytes.len());
-        }
-    }
-    assert_eq!(Node::start(&dir, START, 1_000).decider.totals().durable, 2);
-}
-
-#[test]
-fn lost_secret_prevents_the_start() {
-    let dir = tempfile::tempdir().unwrap();
-    Node::start(&dir, START, 1_000).hit("monthly", "a");
-    fs::remove_file(dir.path().join("counters/secret")).unwrap();
-    let (bounds, clock) =
-        (ShardBounds { keys_max: 1, bytes_max: 1 }, Arc::new(ManualClock::default()));
-    let error = StoredCounters::open(dir.path(), bounds, clock).err().unwrap();
-    assert!(error.to_string().contains("counters/secret"), "{error}");
 }
