@@ -22,6 +22,9 @@ tollgate_runtime::declare_events! {
         /// Monthly counters are in memory alone, or a cluster ignores those of a single node. Action:
         /// See the message.
         pub(crate) COUNTERS_NOT_KEPT = WARN "counters_not_kept" [],
+        /// The data directory's volume has fewer bytes available than a compaction may need.
+        /// Action: Enlarge the volume.
+        pub(crate) DISK_SPACE_LOW = WARN "disk_space_low" [folder, available, needed],
         /// Shutdown is complete.
         pub(crate) DRAINED = INFO "drained" [],
         /// Shutdown has begun. Health checks fail, while the listeners keep serving for

@@ -5,6 +5,7 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -22,8 +23,14 @@ struct faults {
 static struct faults none;
 static struct faults *faults = &none;
 
+/* The node kills itself before its write or sync of this number, unless that is zero. */
+static long killed_at;
+static _Atomic long operations;
+
 __attribute__((constructor)) static void open_faults(void)
 {
+    const char *number = getenv("NODE_KILLED_AT");
+    killed_at = number ? atol(number) : 0;
     const char *path = getenv("NODE_FAULTS");
     int file = path ? open(path, O_RDONLY) : -1;
     if (file < 0)
@@ -37,7 +44,11 @@ __attribute__((constructor)) static void open_faults(void)
 static int fails(int file, int how, int error)
 {
     struct stat found;
-    if (!how || fstat(file, &found) != 0 || !(S_ISREG(found.st_mode) || S_ISDIR(found.st_mode)))
+    if (!(how || killed_at) || fstat(file, &found) != 0 || !(S_ISREG(found.st_mode) || S_ISDIR(found.st_mode)))
+        return 0;
+    if (++operations == killed_at)
+        raise(SIGKILL);
+    if (!how)
         return 0;
     errno = error;
     return 1;

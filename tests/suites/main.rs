@@ -18,5 +18,6 @@ mod listeners;
 mod manual;
 mod ratelimit;
 mod released;
+mod storage;
 mod telemetry;
 mod yaml;

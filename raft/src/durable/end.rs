@@ -54,6 +54,14 @@ impl LogEnd {
         Self::decode(File::open(dir.join(Self::FILE))?)
     }
 
+    /// Pretends that nothing in the last segment of the log in `dir` was synced or recorded.
+    #[cfg(test)]
+    pub(crate) fn rewind(dir: &Path) -> std::io::Result<()> {
+        let Ok(end) = Self::read(dir) else { return Ok(()) };
+        let start = end.synced.min(LogPosition { offset: 0, ..end.written });
+        std::fs::write(dir.join(Self::FILE), Self { written: start, synced: start, ..end }.encode())
+    }
+
     pub(super) fn decode(file: impl Read) -> Result<Self, RecoveryError> {
         let corrupt = || RecoveryError::Corrupt { file: Self::FILE.into(), at: 0 };
         let mut bytes = Vec::new();

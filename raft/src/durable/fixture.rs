@@ -46,6 +46,8 @@ struct Disk {
     files: Vec<Content>,
     /// Calls that still succeed.
     calls_left: Option<u64>,
+    /// The size of the volume, if it tells.
+    capacity: Option<u64>,
     /// Draws what a loss of power leaves behind.
     rng: u64,
 }
@@ -71,6 +73,10 @@ impl FaultyDir {
     /// Crashes after this many more calls. The failing call may still take effect.
     pub(super) fn fail_after(&self, calls: u64) {
         self.0.lock().calls_left = Some(calls);
+    }
+
+    pub(super) fn set_capacity(&self, bytes: u64) {
+        self.0.lock().capacity = Some(bytes);
     }
 
     pub(super) fn is_dead(&self) -> bool {
@@ -192,6 +198,12 @@ impl DirOp {
 }
 
 impl Dir for FaultyDir {
+    fn available_bytes(&self) -> Option<u64> {
+        let disk = self.0.lock();
+        let used: usize = disk.names.values().map(|&file| disk.files[file].current.len()).sum();
+        Some(disk.capacity?.saturating_sub(used as u64))
+    }
+
     fn list(&self) -> io::Result<Vec<String>> {
         Ok(Self::names(self))
     }

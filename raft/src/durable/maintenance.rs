@@ -262,7 +262,8 @@ mod tests {
     use openraft::EntryPayload;
     use openraft::storage::{RaftLogStorage as _, RaftLogStorageExt as _};
 
-    use super::super::fixture::FaultyDir;
+    use super::super::fixture::{FaultyDir, options};
+    use super::super::open_in;
     use super::*;
     use crate::types::{Data, Entry, log_id};
 
@@ -307,6 +308,29 @@ mod tests {
         drop(storage);
         let storage = dir.open(Durability::Disk).expect("whole");
         assert_eq!(storage.machine.applied(), Some(log_id(1, 99)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn log_stays_within_a_small_volume() {
+        let dir = FaultyDir::default();
+        dir.set_capacity(4 << 20);
+        let mut storage =
+            open_in(Arc::new(dir.clone()), &options(Durability::Os), 16 << 20).unwrap();
+        let write = async {
+            for index in 0..100 {
+                let payload = EntryPayload::Normal(Data(Bytes::from(vec![7; 100_000])));
+                let entry = Entry { log_id: log_id(1, index), payload };
+                storage.log.blocking_append([entry.clone()]).await.expect("appended");
+                storage.store.replay(entry);
+                assert!(bytes(&dir) < 2 << 20, "{} bytes at entry {index}", bytes(&dir));
+                tokio::time::sleep(PERIOD / 2).await; // tidy: virtual time
+            }
+        };
+        let (limits, lock, timing) = Default::default();
+        tokio::select! {
+            () = storage.maintenance.run(limits, &lock, &timing) => panic!("the group goes on"),
+            () = write => {}
+        }
     }
 
     #[test]

@@ -85,6 +85,7 @@ fn lose_unsynced(group: &Path) -> io::Result<()> {
         fs::read_dir(group)?.map(|file| Ok(file?.path())).collect::<io::Result<Vec<_>>>()?;
     let logs = files.into_iter().filter(|file| file.extension().is_some_and(|of| of == "log"));
     let Some(last) = logs.max() else { return Ok(()) };
+    crate::durable::LogEnd::rewind(group)?;
     let written = fs::read(&last)?;
     let end = written.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
     let intact = (end / 2).next_multiple_of(SECTOR);

@@ -5,6 +5,7 @@ mod access;
 mod banner;
 mod cold_start;
 mod decider;
+mod disk_space;
 mod early_exit;
 mod fd_limits;
 mod hot_restart;

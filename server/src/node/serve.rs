@@ -38,7 +38,7 @@ use super::shutdown::{self, Shutdown};
 use super::sockets::{Addresses, Sockets};
 use super::telemetry::{Telemetry, TelemetryDeps};
 use super::tick::Ticker;
-use super::{Greeting, banner};
+use super::{Greeting, banner, disk_space};
 use crate::demo::{Demo, DemoKeys, customers};
 use crate::events::{self, log};
 
@@ -92,7 +92,7 @@ pub(super) async fn serve(
     let telemetry =
         start_telemetry(config, start.page, budget, &decider, &metrics, &reload, &shutdown)?;
     let parts = ListenerDeps {
-        name: start.name,
+        name: start.name.clone(),
         decider: Arc::clone(&decider),
         health: health.clone(),
         metrics,
@@ -139,6 +139,7 @@ pub(super) async fn serve(
         () = ticker.run(may_start_cold, &shutdown.removed) => {}
         // In the ticker's task, so that a hung ledger stops it too.
         () = systemd::feed_watchdog() => {}
+        () = disk_space::watch(disk_space::data_dir(config, start.role, &start.name)) => {}
         () = reload.run() => {}
         served = serve_demo(demo, &addresses, &api) => served?,
         () = rollouts => {}

@@ -40,7 +40,7 @@ pub use self::holds::{HeldLimit, HoldGauges, count_debt, count_lost_hold, count_
 pub use self::leases::{
     LimitLeases, count_renewals, set_agent_connected, set_limit_leases, set_slices,
 };
-pub use self::node::{count_exports, set_dropped, set_ledger_info, set_time};
+pub use self::node::{count_exports, set_disk_space, set_dropped, set_ledger_info, set_time};
 pub(crate) use self::process::process;
 pub use self::tls::{
     AcmeGauges, handshake_failures, set_acme, tls_loaded, tls_recovered, tls_rejected,

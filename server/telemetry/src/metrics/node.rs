@@ -12,6 +12,10 @@ declare_metrics! {
     KEYS_MAX: Gauge = "tollgate_ledger_keys_max";
     /// The value of `counter_store.max_size`.
     BYTES_MAX: Gauge = "tollgate_ledger_bytes_max";
+    /// Free space on the data directory's volume.
+    DISK_AVAILABLE: Gauge = "tollgate_disk_available_bytes";
+    /// The free space that a compaction may need. Alert if less is available.
+    DISK_NEEDED: Gauge = "tollgate_disk_needed_bytes";
     /// The node's wall clock, in seconds since the UNIX epoch.
     TIME: Gauge = "tollgate_time_seconds";
     /// Dashboard samples dropped because their queue was full, and spans or data points that the
@@ -31,6 +35,12 @@ pub fn set_ledger_info(is_replicated: bool, keys_max: usize, bytes_max: usize) {
     gauge!(LEDGER_INFO, "kind" => if is_replicated { "replicated" } else { "local" }).set(1.0);
     gauge!(KEYS_MAX).set(keys_max as f64);
     gauge!(BYTES_MAX).set(bytes_max as f64);
+}
+
+/// Shows the bytes that the data directory's volume has free, and those that it should have.
+pub fn set_disk_space(available: u64, needed: u64) {
+    gauge!(DISK_AVAILABLE).set(available as f64);
+    gauge!(DISK_NEEDED).set(needed as f64);
 }
 
 /// Shows the wall clock; call it just before rendering.

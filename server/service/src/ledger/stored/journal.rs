@@ -134,9 +134,7 @@ impl Journal {
     pub(super) fn sync(&self) -> io::Result<()> {
         self.follow_records()?;
         let mut writer = self.writer.lock();
-        let file = writer.file.clone();
-        let file =
-            file.ok_or_else(|| io::Error::other(writer.fault.clone().unwrap_or_default()))?;
+        let file = writer.file()?;
         if writer.synced_revision == writer.end.revision {
             return Ok(());
         }
@@ -175,7 +173,9 @@ impl Journal {
 
     /// Builds on a file that a killed process may have left unsynced.
     fn continue_after(&self, number: u64) -> io::Result<()> {
-        File::open(journal_path(&self.dir, number))?.sync_data()?;
+        let file = File::open(journal_path(&self.dir, number))?;
+        file.sync_data()?;
+        self.writer.lock().file = Some(Arc::new(file));
         self.publish_end()?;
         self.start_file()
     }
@@ -256,7 +256,8 @@ impl Journal {
         let (file, next) = self.create_partial()?;
         self.publish_partial(next.number)?;
         let mut writer = self.writer.lock();
-        writer.previous = writer.file.replace(file);
+        writer.previous = Some(writer.file()?);
+        writer.file = Some(file);
         writer.update_end(|end| end.previous = std::mem::replace(&mut end.current, next))?;
         drop(writer);
         self.sync()
@@ -325,6 +326,10 @@ impl fmt::Debug for Journal {
 }
 
 impl Writer {
+    fn file(&self) -> io::Result<Arc<File>> {
+        self.file.clone().ok_or_else(|| io::Error::other(self.fault.clone().unwrap_or_default()))
+    }
+
     fn write_buffer(&mut self) -> io::Result<()> {
         let Some(mut file) = self.file.as_deref().filter(|_| !self.buffer.is_empty()) else {
             return Ok(());

@@ -1,0 +1,35 @@
+//! A released version and this one take turns on a single node's directory, after stops and kills.
+
+use std::fs;
+
+use tollgate_tests::process::Process;
+use tollgate_tests::released;
+
+use super::site::{Site, stop};
+
+#[tokio::test]
+#[ignore = "`cargo xtask released` runs it"]
+async fn single_node_survives_upgrades_and_rollbacks() -> anyhow::Result<()> {
+    for version in released::versions()? {
+        if !version.text("openapi.yaml")?.contains("/v1/credits") {
+            continue;
+        }
+        let site = Site::new(None)?;
+        let node = &site.nodes[0];
+        fs::write(
+            &node.config,
+            fs::read_to_string(&node.config)? + "cluster: {max_feature_level: 12}",
+        )?;
+        let binary = version.binary();
+        for sales in 0..7 {
+            let binary = (sales % 2 == 0).then_some(binary.as_path());
+            let process = Process::start("node", &mut node.serve(binary)?)?;
+            node.expect_sales(sales).await?;
+            node.sell(sales + 1).await?;
+            if sales < 3 {
+                stop(vec![process]).await?;
+            }
+        }
+    }
+    Ok(())
+}
