@@ -78,7 +78,7 @@ pub(crate) fn read_entry(entry: message::Entry) -> Result<Entry, MalformedError>
     Ok(Entry { log_id, payload })
 }
 
-fn membership(membership: &Membership<NodeId, Member>) -> message::Membership {
+pub(crate) fn membership(membership: &Membership<NodeId, Member>) -> message::Membership {
     let voters = |ids: &BTreeSet<NodeId>| message::Voters { ids: ids.iter().copied().collect() };
     let member = |(id, member): (&NodeId, &Member)| {
         let Member { name, address } = member.clone();
@@ -90,7 +90,7 @@ fn membership(membership: &Membership<NodeId, Member>) -> message::Membership {
     }
 }
 
-fn read_membership(
+pub(crate) fn read_membership(
     membership: message::Membership,
 ) -> Result<Membership<NodeId, Member>, MalformedError> {
     let is_bounded = (1..=2).contains(&membership.configs.len())

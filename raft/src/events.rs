@@ -67,6 +67,9 @@ tollgate_runtime::declare_events! {
         /// The node did not record a clean shutdown. Action: Check the disk. The next start
         /// recovers as after a crash.
         pub(crate) DATA_NOT_CLOSED = WARN "data_not_closed" [error],
+        /// The node cannot move the logs of its earlier runs from `previous` to `lost`. Action: Check
+        /// the disk.
+        pub(crate) DATA_NOT_MOVED = WARN "data_not_moved" [error],
         /// The node cannot resume from its data directory and starts as a new member. The level is
         /// `info` with `durability: memory`. Action: None at the first start. Otherwise check
         /// `why`.
@@ -85,11 +88,19 @@ tollgate_runtime::declare_events! {
         /// The Raft groups did not stop in time. Action: None. If it recurs, check the disk's
         /// latency.
         pub(crate) GROUPS_NOT_STOPPED = WARN "groups_not_stopped" [],
+        /// A Raft group does not serve, because most of its replicas are damaged or missing. Action:
+        /// Restore a backup, or run `tollgate salvage` on the stopped members' directories.
+        pub(crate) GROUP_LOST = ERROR "group_lost" [group],
+        /// The node has a Raft group's best log, but cannot continue from it. It retries. Action:
+        /// If this repeats, check `error`.
+        pub(crate) GROUP_NOT_RECOVERED = WARN "group_not_recovered" [group, error],
+        /// A Raft group had lost its majority, and continues from this node's log. Action: None if
+        /// `is_complete`. Otherwise repeat the last second's top-ups with their IDs.
+        pub(crate) GROUP_RECOVERED = WARN "group_recovered" [group, is_complete],
         /// The node found records of an earlier cluster, such as API keys, in its data directory.
         pub(crate) INHERITED_STATE_FOUND = INFO "inherited_state_found" [origin, last, records],
-        /// The records of an earlier cluster are corrupt. The node treats them as lost. Action:
-        /// Check the disk, and verify with `tollgate keys list` that the other members have the
-        /// records.
+        /// The stored records are damaged. The node takes them from the other members. Action: Check
+        /// the disk.
         pub(crate) INHERITED_STATE_UNREADABLE = ERROR "inherited_state_unreadable" [error],
         /// The node did not transfer all of its leaderships in time. Action: None. The other
         /// members hold a leader election.

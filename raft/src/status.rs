@@ -43,8 +43,8 @@ pub struct ClusterStatus {
     pub warnings: Vec<String>,
     /// How often this node and its peers refused each other, since its start.
     pub refusals: Vec<(Refusal, u64)>,
-    /// Whether its counters survive a restart.
-    pub persists_counters: bool,
+    /// The groups that do not serve because of damaged files, each with its remedy.
+    pub losses: Vec<String>,
 }
 
 /// A member, as this node sees it.
@@ -92,8 +92,11 @@ pub enum Phase {
         cluster: ClusterId,
         /// The name of a member that reported the cluster.
         reported_by: String,
-        /// The survivors, if that cluster lost its majority; otherwise empty.
-        survivors: Vec<String>,
+    },
+    /// No member can resume under its id, so the cluster continues from the best of all their logs.
+    Recovering {
+        /// The names of the awaited peers.
+        missing: Vec<String>,
     },
     /// The node was a member before its restart, and resumes under the same id once a majority is
     /// up.

@@ -6,8 +6,11 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
+#include <stdarg.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <time.h>
@@ -55,6 +58,22 @@ static int fails(int file, int how, int error)
 }
 
 #define REAL(name) ((__typeof__(&name))dlsym(RTLD_NEXT, #name))
+
+/* After a reboot, the boot ID is in a file beside that of the faults. */
+int open64(const char *path, int flags, ...)
+{
+    char boot[4096];
+    va_list rest;
+    va_start(rest, flags);
+    int mode = va_arg(rest, int);
+    va_end(rest);
+    if (faults != &none && strcmp(path, "/proc/sys/kernel/random/boot_id") == 0) {
+        snprintf(boot, sizeof boot, "%s.boot", getenv("NODE_FAULTS"));
+        if (access(boot, R_OK) == 0)
+            path = boot;
+    }
+    return REAL(open64)(path, flags, mode);
+}
 
 ssize_t write(int file, const void *bytes, size_t count)
 {

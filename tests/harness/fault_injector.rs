@@ -98,6 +98,16 @@ impl FaultInjector {
         Ok(file.write_all_at(&encode(faults), 0)?)
     }
 
+    /// Gives a stopped node's machine a new boot ID.
+    ///
+    /// # Errors
+    /// When its file cannot be written.
+    pub fn reboot(&self, name: &str) -> anyhow::Result<()> {
+        let file = self.file(&format!("{name}.boot"));
+        let id = fs::read_to_string(&file).unwrap_or_default() + "1";
+        Ok(fs::write(file, id)?)
+    }
+
     fn file(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
     }

@@ -343,7 +343,7 @@ pub struct HelloResponse {
     /// The commit position of group 0, if this node is its leader.
     #[prost(message, optional, tag = "13")]
     pub leader_commit: ::core::option::Option<LeaderCommit>,
-    /// Lower bounds of this node's log positions, for the groups that it led.
+    /// Lower bounds of this node's log positions.
     #[prost(message, repeated, tag = "14")]
     pub own_logs: ::prost::alloc::vec::Vec<LogPosition>,
     /// Configured nodes that did not respond to this node's last probe.
@@ -352,6 +352,60 @@ pub struct HelloResponse {
     /// Whether this node is a member and knows no leader for at least one group.
     #[prost(bool, tag = "16")]
     pub is_leaderless: bool,
+    /// Set while this node belongs to no cluster, or knows no leader for some group.
+    #[prost(message, optional, tag = "20")]
+    pub stored: ::core::option::Option<StoredLogs>,
+}
+/// The Raft logs on a node, from which a group without a majority is recovered.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StoredLogs {
+    #[prost(message, repeated, tag = "1")]
+    pub logs: ::prost::alloc::vec::Vec<StoredLog>,
+    #[prost(message, repeated, tag = "2")]
+    pub damage: ::prost::alloc::vec::Vec<Damage>,
+    /// Whether the node keeps counters on disk.
+    #[prost(bool, tag = "3")]
+    pub is_durable: bool,
+    /// Whether the node is about to recover groups, so that no other may.
+    #[prost(bool, tag = "4")]
+    pub is_recovering: bool,
+    /// Whether the node's cluster has stored counters, on this node or on others.
+    #[prost(bool, tag = "5")]
+    pub has_counters: bool,
+}
+/// The readable log of a running replica, or of an earlier incarnation.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StoredLog {
+    /// The cluster ID: 16 bytes.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub cluster: ::prost::bytes::Bytes,
+    #[prost(uint32, tag = "2")]
+    pub group: u32,
+    /// The node ID whose acknowledged entries are in this log, if that is certain.
+    #[prost(fixed64, optional, tag = "3")]
+    pub complete_for: ::core::option::Option<u64>,
+    /// Whether a power loss may have cut off the last second.
+    #[prost(bool, tag = "4")]
+    pub is_unsynced: bool,
+    #[prost(bool, tag = "5")]
+    pub is_running: bool,
+    #[prost(message, optional, tag = "6")]
+    pub last: ::core::option::Option<LogId>,
+    /// The term of the latest vote.
+    #[prost(uint64, tag = "7")]
+    pub term: u64,
+    /// The latest membership, committed or not.
+    #[prost(message, optional, tag = "8")]
+    pub members: ::core::option::Option<Membership>,
+}
+/// A damaged or missing file of a Raft group.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Damage {
+    #[prost(uint32, tag = "1")]
+    pub group: u32,
+    /// A human-readable description that names the file.
+    #[prost(string, tag = "2")]
+    pub reason: ::prost::alloc::string::String,
 }
 /// A node that does not respond.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -5,10 +5,12 @@
 //! if *every* listed node responds and none belongs to a cluster: a majority of empty nodes is not
 //! enough, because the missing one may be a survivor that holds counters. The bootstrapper is the
 //! node with the latest group 0 of an earlier cluster on disk ([`InheritedPosition`]), and it
-//! starts from that state; the smallest name breaks ties. This file is the pure decision logic.
+//! starts from that state; the smallest name breaks ties. Stored counters and damaged files forbid a
+//! bootstrap. This file is the pure decision logic.
 
 mod position;
 mod rpc;
+mod stored_logs;
 mod time_recovery;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,6 +20,7 @@ pub(crate) use self::rpc::{
     BootstrapOutcome, JoinOutcome, hello_all, hello_one, relay_join, request_bootstrap,
     request_change, request_join,
 };
+pub(crate) use self::stored_logs::{StoredLog, StoredLogs};
 pub(crate) use self::time_recovery::{ObservedTime, recover_time};
 use tollgate_core::time::Wall;
 
@@ -58,7 +61,7 @@ pub(crate) struct PeerInfo {
     pub(crate) inherited: Option<InheritedPosition>,
     /// The caller's log positions, as this node observed them.
     pub(crate) observed_logs: BTreeMap<GroupId, LogId>,
-    /// The peer's own confirmed log positions, in groups it has led.
+    /// The peer's own confirmed log positions.
     pub(crate) own_logs: BTreeMap<GroupId, LogId>,
     /// Group 0's commit position, if the peer is the leader.
     pub(crate) leader_commit: Option<LeaderCommit>,
@@ -66,6 +69,8 @@ pub(crate) struct PeerInfo {
     pub(crate) unreachable: BTreeMap<String, String>,
     /// The peer is a member, and some group has no leader that it knows of.
     pub(crate) is_leaderless: bool,
+    /// The peer's logs, unless it knows a leader of every group.
+    pub(crate) stored: Option<StoredLogs>,
 }
 
 impl PeerInfo {
@@ -80,6 +85,8 @@ impl PeerInfo {
 pub(crate) enum BootstrapAction {
     /// Some nodes did not respond.
     Wait { missing: Vec<String> },
+    /// The nodes store a cluster, which `recovery` continues once these respond too.
+    Recover { missing: Vec<String> },
     /// Another node bootstraps.
     Await { bootstrapper: String },
     /// This node bootstraps with these members.
@@ -127,13 +134,24 @@ pub(crate) fn next_action(
     }
     let missing = local.peers.keys().filter(|name| !responses.contains_key(*name));
     let missing: Vec<_> = missing.cloned().collect();
+    let must_recover = responses
+        .values()
+        .filter_map(|peer| peer.stored.as_ref())
+        .any(StoredLogs::forbids_bootstrap);
     if !missing.is_empty() {
-        return BootstrapAction::Wait { missing };
+        return if must_recover {
+            BootstrapAction::Recover { missing }
+        } else {
+            BootstrapAction::Wait { missing }
+        };
     }
     let bootstrapper = match choose_bootstrapper(responses) {
         Ok(bootstrapper) => bootstrapper,
         Err(reason) => return BootstrapAction::Refused(reason),
     };
+    if must_recover {
+        return BootstrapAction::Recover { missing };
+    }
     if bootstrapper != local.name {
         return BootstrapAction::Await { bootstrapper };
     }
@@ -182,23 +200,6 @@ fn choose_bootstrapper(responses: &BTreeMap<String, PeerInfo>) -> Result<String,
         )),
         None => Ok(bootstrapper.clone()),
     }
-}
-
-/// Returns the survivors of a cluster that lost its majority; empty while it may be alive. It is
-/// lost if every listed node responds, most of its members are not among them, and no survivor has
-/// a leader.
-pub(crate) fn survivors_of(
-    cluster: ClusterId,
-    local: &LocalNode,
-    responses: &BTreeMap<String, PeerInfo>,
-) -> Vec<String> {
-    let survivors = || responses.iter().filter(|(_, peer)| peer.cluster == Some(cluster));
-    let newest = survivors().map(|(_, peer)| peer).max_by_key(|peer| peer.revision);
-    let members = newest.map_or(0, |newest| newest.members.len());
-    let is_lost = responses.len() == local.peers.len()
-        && survivors().count() <= members / 2
-        && survivors().all(|(_, peer)| peer.is_leaderless);
-    if is_lost { survivors().map(|(name, _)| name.clone()).collect() } else { Vec::new() }
 }
 
 fn first_mismatch(local: &LocalNode, responses: &BTreeMap<String, PeerInfo>) -> Option<String> {

@@ -141,6 +141,10 @@ fn parse_hello(response: message::HelloResponse) -> Option<PeerInfo> {
         none if none.is_empty() => None,
         some => Some(ClusterId::from_bytes(some)?),
     };
+    let stored = match response.stored {
+        Some(stored) => Some(super::StoredLogs::from_message(stored)?),
+        None => None,
+    };
     is_bounded.then(|| PeerInfo {
         name: response.name,
         id: response.id,
@@ -158,6 +162,7 @@ fn parse_hello(response: message::HelloResponse) -> Option<PeerInfo> {
         leader_commit: response.leader_commit.and_then(parse_leader_commit),
         unreachable: response.unreachable.into_iter().filter_map(parse_unreachable).collect(),
         is_leaderless: response.is_leaderless,
+        stored,
     })
 }
 

@@ -27,6 +27,7 @@ fn all() -> BTreeMap<String, PeerInfo> {
         leader_commit: None,
         unreachable: BTreeMap::new(),
         is_leaderless: false,
+        stored: None,
     };
     ["a", "b", "c"].map(|name| (name.to_owned(), peer(name))).into()
 }
@@ -128,24 +129,17 @@ fn restarted_node_joins_the_survivors() {
 }
 
 #[test]
-fn cluster_loss_requires_confirmed_majority_loss() {
-    let mut responses = all();
-    update(&mut responses, "c", |c| {
-        c.cluster = Some(ClusterId(7));
-        c.members = BTreeSet::from([1, 2, 99]);
-        c.is_leaderless = true;
-    });
-    let survivors = |responses: &BTreeMap<_, _>| survivors_of(ClusterId(7), &local("a"), responses);
-    assert_eq!(survivors(&responses), ["c"]);
-    let mut with_leader = responses.clone();
-    update(&mut with_leader, "c", |c| c.is_leaderless = false);
-    assert_eq!(survivors(&with_leader), [""; 0]);
-    let mut whole = responses.clone();
-    let b = PeerInfo { name: "b".into(), id: 2, ..responses["c"].clone() };
-    whole.insert("b".into(), b);
-    assert_eq!(survivors(&whole), [""; 0]);
-    responses.remove("b");
-    assert_eq!(survivors(&responses), [""; 0], "b may be a member");
+fn stored_counters_forbid_a_bootstrap() {
+    let counters = StoredLogs { has_counters: true, ..StoredLogs::default() };
+    let damaged = StoredLogs { damage: [(0, "a file".into())].into(), ..StoredLogs::default() };
+    for stored in [counters, damaged] {
+        let mut responses = all();
+        update(&mut responses, "c", |c| c.stored = Some(stored.clone()));
+        assert_eq!(
+            next_action(&local("a"), &responses),
+            BootstrapAction::Recover { missing: Vec::new() }
+        );
+    }
 }
 
 #[test]

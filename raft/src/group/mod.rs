@@ -2,6 +2,7 @@
 
 mod heartbeat;
 mod leadership;
+mod log_end;
 mod slot;
 mod voting;
 
@@ -258,13 +259,18 @@ impl Group {
         })
     }
 
-    /// Records the log positions of this leader and its followers.
+    /// Records the log positions of this node and, if it leads, of its followers.
     pub(crate) fn update_log_progress(&self) {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         let mut progress = self.log_progress.lock();
         for (id, matching) in metrics.replication.iter().flatten() {
             matching.iter().for_each(|matching| progress.record(*id, *matching));
+        }
+        // A committed entry that is on this node's disk stays in its log.
+        let flushed = self.raft.watch_log_progress().get().and_then(|it| it.last_log_id);
+        if let Some(own) = flushed.min(metrics.local_committed) {
+            progress.record(metrics.id, own);
         }
         let membership = metrics.membership_config.membership();
         progress.retain(|id| membership.get_node(&id).is_some());

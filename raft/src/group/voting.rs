@@ -5,6 +5,7 @@
 //! that lacks what the replica had acknowledged.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use openraft::Instant as _;
 use openraft::errors::RaftError;
@@ -52,9 +53,15 @@ impl Group {
         // A voter whose removal is not committed may be the only one that can win.
         let is_voter = self.has_voter(id) || latest.voter_ids().any(|voter| voter == id);
         let mut candidacy = self.candidacy.lock();
-        let is_able = self.disk.fault().is_none() && !self.is_below_floor();
+        let is_able =
+            self.disk.fault().is_none() && !self.is_below_floor() && !self.log.is_time_unknown();
         candidacy.is_campaigning = is_voter && !candidacy.is_retired && is_able;
         candidacy.is_campaigning.then(|| CampaignGuard(self))
+    }
+
+    /// Lets another member stand for election first.
+    pub(crate) fn defer_campaign(&self, delay: Duration) {
+        self.candidacy.lock().yielded_at = Some(Instant::now() + delay);
     }
 
     /// Stops this node from standing for election.

@@ -86,6 +86,11 @@ impl MemoryLog {
         Some(stamp).filter(|stamp| is_known && stamp.at != Now::default())
     }
 
+    /// Whether the newest stamp comes from the disk, and the time since has not been recovered.
+    pub(crate) fn is_time_unknown(&self) -> bool {
+        self.last_stamp().at != Now::default() && self.observed_stamp().is_none()
+    }
+
     /// Marks all current entries as loaded from disk.
     pub(crate) fn mark_loaded(&self) {
         self.shared.state.lock().loaded_at = Some(self.shared.clock.monotonic());

@@ -158,6 +158,12 @@ impl SharedState {
         self.state.lock().applied
     }
 
+    /// The last entry that was applied, and the membership as of it.
+    pub(crate) fn position(&self) -> (Option<LogId>, Membership) {
+        let state = self.state.lock();
+        (state.applied, state.membership.clone())
+    }
+
     /// Snapshots installed since the node started.
     pub fn installed(&self) -> u64 {
         self.state.lock().installed
@@ -206,6 +212,11 @@ impl GroupState {
             Self::Meta(meta) => Some(meta),
             Self::Counters(_) => None,
         }
+    }
+
+    /// Applies an entry's data to a copy that nobody watches.
+    pub(crate) fn replay(&mut self, data: &Bytes) {
+        self.apply(data, false, &mut Effects::default());
     }
 
     /// Applies an entry's data and records its `effects`. Responds only if awaited; malformed data

@@ -96,6 +96,11 @@ impl MetaState {
         Self { spec: Some(Arc::new(spec.clone())), initial_members, applied: 0, origin, records }
     }
 
+    /// Replaces the spec outside of the log, in a snapshot that recovers group 0.
+    pub(crate) fn set_spec(&mut self, spec: ClusterSpec) {
+        self.spec = Some(Arc::new(spec));
+    }
+
     /// The first cluster of this one's lineage; itself, if it has no predecessor.
     pub fn origin(&self) -> Option<ClusterId> {
         self.origin.or(self.spec.as_ref().map(|spec| spec.cluster()))

@@ -123,6 +123,21 @@ impl ClusterSpec {
         spec.next_revision()
     }
 
+    /// The spec in which these have their names' places. It is newer than the revision `after`.
+    pub(crate) fn with_incarnations(
+        &self,
+        all: impl Iterator<Item = Incarnation>,
+        after: u64,
+    ) -> Option<Self> {
+        let mut spec = Self { revision: self.revision.max(after), ..self.clone() };
+        for one in all {
+            spec.invited.remove(&one.member.name);
+            spec.members.retain(|old| old.member.name != one.member.name);
+            spec.members.push(one);
+        }
+        spec.next_revision()
+    }
+
     /// The spec in which this name may join; nothing if it is a member's, or there is no room.
     pub(crate) fn with_invitation(&self, name: &str) -> Option<Self> {
         let mut spec = self.clone();

@@ -112,6 +112,10 @@ async fn assign_slot(
 ) -> Result<Result<Arc<ClusterSpec>, String>, Status> {
     let not_leader = || misrouted("the receiving node is not the cluster leader");
     let meta = &running.meta;
+    // A recovered group 0 lists its voters before it has a leader, and needs them to elect one.
+    if running.is_listed(joiner.id) && meta.has_voter(joiner.id) {
+        return Ok(Ok(running.membership.spec()));
+    }
     let term = meta.is_leader().ok_or_else(not_leader)?;
     // Relays repeat a request, and each decision must see the previous one's result.
     let _guard = node.membership_lock.lock().await;

@@ -129,8 +129,9 @@ impl NodeInner {
         let address = self.options.peers.get(&self.options.name).cloned().unwrap_or_default();
         let local = Incarnation { id, member: Member { name: self.options.name.clone(), address } };
         let (spec, states) = self.read_backup(recovery, identity.cluster, cluster, &local).await?;
-        self.load_inherited().await?;
-        self.prepare_data_dir(cluster, id).await?;
+        self.load_previous().await?;
+        self.set_aside().await?;
+        self.write_identity(cluster, id).await?;
         let mut storage = StoredGroups::default();
         for (group, (last, view)) in (META_GROUP..).zip(states) {
             let mut next =

@@ -13,14 +13,14 @@ use super::group_reports::count_loop;
 use super::groups::RunningGroups;
 use super::init_groups::{finish_bootstrap, finish_join, init_counter_groups};
 use super::inner::{InitialState, NodeInner};
-use super::log_positions::track_log_positions;
+use super::log_positions::{save_log_positions, track_log_positions};
 use super::options::StartError;
 use super::readiness::readiness_loop;
 use super::removal::{retire, wait_removed};
 use super::resume::rejoin;
 use crate::bootstrap::{
     self, BootstrapAction, BootstrapOutcome, JoinOutcome, LocalNode, PeerInfo, next_action,
-    next_unlisted_action, survivors_of,
+    next_unlisted_action,
 };
 use crate::events::{self, log};
 use crate::meta::{ClusterId, ClusterSpec, Incarnation, LEVEL_MIN, MetaState};
@@ -62,11 +62,7 @@ pub(super) async fn run_lifecycle(node: Arc<NodeInner>, identity_loaded: Cancell
         Some(from) => node.recover(from).await.map(Some),
         None => node.resume().await,
     };
-    let resumed = match resumed {
-        // The next bootstrapper must learn of the inherited state.
-        Ok(None) => node.load_inherited().await.map(|()| None),
-        resumed => resumed,
-    };
+
     if resumed.is_ok() {
         identity_loaded.cancel();
     }
@@ -102,13 +98,14 @@ pub(super) async fn run_lifecycle(node: Arc<NodeInner>, identity_loaded: Cancell
 /// Runs a member's background work until it is removed.
 async fn run_member(node: &NodeInner) {
     // A majority now has the inherited state. Millions of records are slow to free.
-    let inheritance = std::mem::take(&mut node.state.lock().inheritance);
-    node.executor.dispose(inheritance);
+    let inherited = node.state.lock().inherited.take();
+    node.executor.dispose(inherited);
     let background = async {
         tokio::join!(
             level_loop(node),
             count_loop(node),
             track_log_positions(node),
+            save_log_positions(node),
             readiness_loop(node),
             remove_absent_loop(node)
         );
@@ -185,9 +182,13 @@ async fn discover(node: &Arc<NodeInner>) -> (Arc<RunningGroups>, StartRole) {
         let responses = bootstrap::hello_all(&node.peers, &local).await;
         #[cfg(test)]
         let (local, responses) = bugs::restrict_to_responders(local, responses);
-        // A peer may have bootstrapped meanwhile.
+        // A peer may have bootstrapped meanwhile, or this node has recovered group 0.
         if let Some(running) = node.running() {
-            return (running, StartRole::InitialMember);
+            let is_recovered = node.recovery.lock().joined_as == Some(running.id);
+            return (
+                running,
+                if is_recovered { StartRole::Joiner } else { StartRole::InitialMember },
+            );
         }
         let action = match node.options.is_unlisted(&local.name) {
             true => next_unlisted_action(&local, &responses),
@@ -199,6 +200,7 @@ async fn discover(node: &Arc<NodeInner>) -> (Arc<RunningGroups>, StartRole) {
         };
         let phase = match action {
             BootstrapAction::Wait { missing } => Phase::Waiting { missing },
+            BootstrapAction::Recover { missing } => Phase::Recovering { missing },
             BootstrapAction::Await { bootstrapper } => {
                 Phase::Waiting { missing: vec![bootstrapper] }
             }
@@ -211,10 +213,7 @@ async fn discover(node: &Arc<NodeInner>) -> (Arc<RunningGroups>, StartRole) {
                             Err(reason) => Phase::Refused(reason),
                         }
                     }
-                    JoinOutcome::NoLeader => {
-                        let survivors = survivors_of(cluster, &local, &responses);
-                        Phase::Joining { cluster, reported_by, survivors }
-                    }
+                    JoinOutcome::NoLeader => Phase::Joining { cluster, reported_by },
                     JoinOutcome::Refused(reason) => Phase::Refused(reason),
                 }
             }
@@ -242,7 +241,7 @@ async fn bootstrap_cluster(
     ids: BTreeMap<String, NodeId>,
     level: u32,
 ) -> Result<Option<Arc<RunningGroups>>, String> {
-    let inherited = node.state.lock().inheritance.inherited.clone();
+    let inherited = node.state.lock().inherited.clone();
     let after = inherited.map(|inherited| inherited.position);
     let spec = new_spec(node, local, ids).map_err(|error| error.to_string())?;
     let spec = spec
@@ -315,7 +314,12 @@ pub(super) fn set_phase(node: &NodeInner, phase: Phase) {
             told_by = reported_by,
             "node `{name}` is waiting for a quorum of the running cluster to admit it"
         ),
-        Phase::Resuming { missing } if missing.is_empty() => {}
+        Phase::Resuming { missing } | Phase::Recovering { missing } if missing.is_empty() => {}
+        Phase::Recovering { missing } => log!(
+            events::CLUSTER_RESUMING,
+            missing = missing.join(", "),
+            "found stored cluster data that may be incomplete; waiting for all members"
+        ),
         Phase::Resuming { missing } => {
             let missing = missing.join(", ");
             log!(

@@ -5,8 +5,9 @@
 //! DIR/identity   the node that last ran here
 //! DIR/groups/0   each group's storage: see `durable`
 //! DIR/groups/3.deleted  the tombstone of a replica that has moved away
-//! DIR/lost       groups of an earlier incarnation that this node could not resume
-//! DIR/unborn     groups of an abortive incarnation, while `lost` holds a cluster's data
+//! DIR/groups/positions  how far the members' logs had reached: see `log_positions`
+//! DIR/previous/N the groups and the identity of an earlier incarnation, until all are repaired
+//! DIR/lost       what `previous` held at the last repair
 //! ```
 
 use std::fs;
@@ -14,6 +15,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use tokio::sync::Mutex;
+use tollgate_runtime::private_fs;
 
 use super::options::StartError;
 use super::permissions::restrict_permissions;
@@ -28,7 +30,8 @@ use crate::types::NodeId;
 
 pub(super) const GROUPS: &str = "groups";
 pub(super) const LOST: &str = "lost";
-pub(super) const UNBORN: &str = "unborn";
+pub(super) const PREVIOUS: &str = "previous";
+const IDENTITY: &str = "identity";
 /// The directory of a group while it is being deleted.
 const TRASH: &str = "trash";
 
@@ -87,7 +90,11 @@ impl DataDir {
         self.data.dir.join(Self::relative_group_dir(group))
     }
 
-    /// The directory for a group's files that were set aside.
+    pub(super) fn groups_dir(&self) -> PathBuf {
+        self.data.dir.join(GROUPS)
+    }
+
+    /// Where earlier versions set a group's files aside.
     pub(super) fn lost_dir(&self, group: GroupId) -> PathBuf {
         self.data.dir.join(LOST).join(group.to_string())
     }
@@ -153,27 +160,71 @@ impl DataDir {
         identity.write(&self.data.dir)
     }
 
-    /// Moves an earlier incarnation's groups aside, replacing those moved before or, if they must
-    /// be kept, next to them.
-    pub(super) fn set_aside(&self, keep_lost: bool) -> io::Result<()> {
-        let groups = self.data.dir.join(GROUPS);
-        if !groups.exists() {
+    /// Whether an incarnation has left files that are not set aside yet.
+    pub(super) fn has_run(&self) -> bool {
+        self.groups_dir().exists() || self.data.dir.join(IDENTITY).exists()
+    }
+
+    /// The identity that belongs to a directory of groups, or why there is none.
+    pub(super) fn identity_of(&self, groups: &Path) -> Result<NodeIdentity, String> {
+        let is_aside = groups != self.groups_dir() || groups.join(IDENTITY).exists();
+        let dir = if is_aside { groups } else { &self.data.dir };
+        let file = dir.join(IDENTITY);
+        let identity =
+            NodeIdentity::read(dir).map_err(|error| format!("{}: {error}", file.display()))?;
+        identity.ok_or_else(|| format!("file {} is missing", file.display()))
+    }
+
+    /// Whether the machine went down before that incarnation had synced its counters.
+    pub(super) fn is_unsynced(&self, identity: &NodeIdentity) -> bool {
+        !identity.can_resume(true, Durability::Os, self.boot.as_deref())
+    }
+
+    pub(super) fn remove_identity(&self) -> io::Result<()> {
+        fs::remove_file(self.data.dir.join(IDENTITY))
+    }
+
+    /// The groups of earlier incarnations, oldest first.
+    pub(super) fn previous_dirs(&self) -> io::Result<Vec<PathBuf>> {
+        let entries = match fs::read_dir(self.data.dir.join(PREVIOUS)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries?,
+        };
+        let mut dirs = entries.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
+        dirs.retain(|dir| number_of(dir).is_some());
+        dirs.sort();
+        Ok(dirs)
+    }
+
+    /// Moves the last incarnation's files to `previous`, and returns their new directory.
+    pub(super) fn set_aside(&self) -> io::Result<Option<PathBuf>> {
+        if !self.has_run() {
+            return Ok(None);
+        }
+        let (groups, previous) = (self.groups_dir(), self.data.dir.join(PREVIOUS));
+        let last = self.previous_dirs()?.last().and_then(|dir| number_of(dir));
+        let aside = previous.join(format!("{:016x}", last.unwrap_or(0).saturating_add(1)));
+        private_fs::create_dir(&groups)?;
+        private_fs::create_dir(&previous)?;
+        // The identity goes first, so that a crash never leaves one without its groups.
+        if self.data.dir.join(IDENTITY).exists() {
+            fs::rename(self.data.dir.join(IDENTITY), groups.join(IDENTITY))?;
+        }
+        fs::rename(groups, &aside)?;
+        for dir in [&aside, &previous, &self.data.dir] {
+            fs::File::open(dir)?.sync_all()?;
+        }
+        Ok(Some(aside))
+    }
+
+    /// Moves the earlier incarnations' files to `lost`, in the place of those moved before.
+    pub(super) fn release_previous(&self) -> io::Result<()> {
+        let (previous, lost) = (self.data.dir.join(PREVIOUS), self.data.dir.join(LOST));
+        if !previous.exists() {
             return Ok(());
         }
-        let aside = self.data.dir.join(if keep_lost { UNBORN } else { LOST });
-        // If the process ends in between, the groups are still where they were.
-        durable::remove(&aside)?;
-        fs::rename(groups, aside)
-    }
-
-    /// Whether a group has a directory; deleting one by hand loses the node's state.
-    pub(super) fn has_group(&self, group: GroupId) -> bool {
-        is_nonempty(&self.group_dir(group))
-    }
-
-    /// The tombstone of a group's deleted replica.
-    pub(super) fn tombstone(&self, group: GroupId) -> io::Result<Option<Tombstone>> {
-        Tombstone::read(&self.data.dir.join(GROUPS), &tombstone_name(group))
+        durable::remove(&lost)?;
+        fs::rename(previous, lost)
     }
 
     /// Replaces a group's files by its tombstone. A crash leaves all of them or none.
@@ -197,8 +248,29 @@ fn tombstone_name(group: GroupId) -> String {
     format!("{group}.deleted")
 }
 
-fn is_nonempty(dir: &Path) -> bool {
-    fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some())
+fn number_of(previous: &Path) -> Option<u64> {
+    u64::from_str_radix(previous.file_name()?.to_str()?, 16).ok()
+}
+
+/// The tombstone of a deleted replica in a directory of groups.
+pub(super) fn read_tombstone(groups: &Path, group: GroupId) -> io::Result<Option<Tombstone>> {
+    Tombstone::read(groups, &tombstone_name(group))
+}
+
+/// Whether a group's directory has more than what a crash during its creation leaves.
+pub(super) fn has_log(dir: &Path) -> bool {
+    let is_content =
+        |path: PathBuf| !path.ends_with("lock") && path.extension().is_none_or(|it| it != "new");
+    match fs::read_dir(dir) {
+        Ok(mut entries) => entries.any(|entry| entry.map_or(true, |it| is_content(it.path()))),
+        // Opening it reports the error.
+        Err(error) => error.kind() != io::ErrorKind::NotFound,
+    }
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "it is an argument of `map_err`")]
+pub(super) fn write_error(error: io::Error) -> String {
+    format!("cannot write to the data directory: {error}")
 }
 
 #[cfg(test)]
@@ -235,25 +307,20 @@ mod tests {
     }
 
     #[test]
-    fn set_aside_replaces_previous_groups() {
+    fn set_aside_keeps_every_incarnation() {
         let dir = tempfile::tempdir().unwrap();
-        let data_dir = data_dir(dir.path(), Durability::Disk);
-        data_dir.set_aside(false).unwrap();
-        for round in ["first", "second"] {
-            fs::create_dir_all(data_dir.group_dir(0)).unwrap();
-            assert!(!data_dir.has_group(0));
-            fs::write(data_dir.group_dir(0).join(round), "").unwrap();
-            assert!(data_dir.has_group(0) && !data_dir.has_group(1));
-            data_dir.set_aside(false).unwrap();
-            assert!(!data_dir.has_group(0));
+        let files = data_dir(dir.path(), Durability::Disk);
+        assert_eq!(files.set_aside().unwrap(), None);
+        for node in [5, 3] {
+            fs::create_dir_all(files.group_dir(0)).unwrap();
+            fs::write(files.group_dir(0).join("1.log"), "").unwrap();
+            files.write_identity(ClusterId(7), "a", node, true).unwrap();
+            assert!(has_log(&files.set_aside().unwrap().unwrap().join("0")) && !files.has_run());
         }
-        let lost = data_dir.lost_dir(0);
-        assert!(lost.join("second").exists() && !lost.join("first").exists());
-        // A cluster's state survives any later failed bootstraps.
-        for _ in 0..2 {
-            fs::create_dir_all(data_dir.group_dir(0)).unwrap();
-            data_dir.set_aside(true).unwrap();
-        }
-        assert!(lost.join("second").exists() && !data_dir.group_dir(0).exists());
+        let dirs = files.previous_dirs().unwrap();
+        assert!(dirs.iter().map(|dir| files.identity_of(dir).unwrap().node).eq([5, 3]));
+        files.release_previous().unwrap();
+        assert!(files.previous_dirs().unwrap().is_empty());
+        assert_eq!(fs::read_dir(files.data.dir.join(LOST)).unwrap().count(), 2);
     }
 }

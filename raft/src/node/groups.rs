@@ -1,7 +1,7 @@
 //! A member's groups, from startup to shutdown.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -46,6 +46,8 @@ pub(super) struct RunningGroups {
     /// The last entry that group 0 had before this cluster, if it goes on from another one.
     pub(super) starts_after: Option<LogId>,
     pub(super) started_at: Monotonic,
+    /// A group whose log shows that the data directory is an old copy.
+    pub(super) outdated_group: OnceLock<GroupId>,
     /// The revision of the spec whose replicas this node runs, and no others.
     pub(super) acted_on: Mutex<Option<u64>>,
     pub(super) tombstones: Mutex<BTreeMap<GroupId, Tombstone>>,
@@ -110,6 +112,7 @@ impl RunningGroups {
             heartbeats: Arc::clone(&heartbeats),
             starts_after,
             started_at: node.clock.monotonic(),
+            outdated_group: OnceLock::new(),
             unready: Mutex::default(),
             acted_on: Mutex::default(),
             tombstones: Mutex::new(tombstones),
@@ -174,15 +177,28 @@ impl RunningGroups {
         !self.meta.has_leader() || !self.slots.iter().all(|slot| slot.has_leader())
     }
 
+    /// Whether this node has caught up in all groups that can go on, and one of them has counters.
+    pub(super) fn can_serve(&self, node: &NodeInner) -> bool {
+        let is_stalled = |group| node.recovery.lock().is_stalled(group);
+        self.is_caught_up(node, is_stalled)
+            && !self.slots.iter().skip(1).all(|slot| is_stalled(slot.id()))
+    }
+
     /// Whether this node has caught up in group 0, and votes in every group that it holds. Until a
     /// move has ended, its predecessor may still have a vote there.
-    pub(super) fn is_caught_up(&self, node: &NodeInner) -> bool {
+    pub(super) fn is_caught_up(
+        &self,
+        node: &NodeInner,
+        is_skipped: impl Fn(GroupId) -> bool,
+    ) -> bool {
         let (spec, name) = (self.membership.spec(), &node.options.name);
         let is_caught_up = |slot: &Arc<GroupSlot>| match slot.id() {
             META_GROUP if !self.leader_choice.votes(&spec, META_GROUP, name) => {
                 self.meta.is_following()
             }
-            group if !spec.is_holder(name, group) => true,
+            group if !spec.is_holder(name, group) || group != META_GROUP && is_skipped(group) => {
+                true
+            }
             _ => slot.replica().is_some_and(|group| group.is_caught_up()),
         };
         self.slots.iter().all(is_caught_up)

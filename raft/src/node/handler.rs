@@ -52,8 +52,7 @@ impl PeerHandler for NodeHandler {
         let local = self.0.local();
         self.0.conflicts.observe(&local, &request, self.0.clock.monotonic());
         let running = self.0.running();
-        let inheritance =
-            self.0.state.lock().inheritance.inherited.clone().filter(|_| running.is_none());
+        let inheritance = self.0.state.lock().inherited.clone().filter(|_| running.is_none());
         let groups = || running.iter().flat_map(|running| running.replicas());
         let positions = |of: NodeId| {
             let log = move |group: Arc<Group>| {
@@ -71,6 +70,8 @@ impl PeerHandler for NodeHandler {
         // A removed node has nothing that others could join or go on from.
         let member = running.as_ref().filter(|_| !self.0.is_removed());
         let spec = member.map(|running| running.membership.spec());
+        let stored =
+            (running.is_none() || is_leaderless).then(|| self.0.stored_logs().into_message());
         message::HelloResponse {
             name: local.name,
             id: local.id,
@@ -90,6 +91,7 @@ impl PeerHandler for NodeHandler {
             leader_commit: leader_commit.map(commit_message),
             unreachable: unreachable.collect(),
             is_leaderless,
+            stored,
         }
     }
 
@@ -205,6 +207,9 @@ impl NodeInner {
                 spec.level()
             ));
         }
+        if self.stored_logs().forbids_bootstrap() {
+            return Err("the receiving node stores counters or damaged files, which a new cluster would discard; upgrade all members".into());
+        }
         if spec.member(request.from).is_none() {
             return Err("the node that bootstraps the cluster is not in the list of members".into());
         }
@@ -236,7 +241,7 @@ impl NodeInner {
         let members = request.spec.iter().flat_map(|spec| &spec.members);
         let bootstrapper = members.clone().find(|member| member.id == request.from);
         let Some(bootstrapper) = bootstrapper else { return false };
-        let inherited = self.state.lock().inheritance.inherited.clone();
+        let inherited = self.state.lock().inherited.clone();
         let (local, theirs) = (
             inherited.map(|inherited| inherited.position),
             request.inherited.clone().and_then(InheritedPosition::from_message),

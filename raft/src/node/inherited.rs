@@ -1,17 +1,15 @@
 //! Group 0 state inherited from an earlier cluster, which seeds the next one.
 //!
-//! Group 0 is on disk whatever the counters' durability, so even a node that cannot resume has it:
-//! in `groups/0` or, after a failed bootstrap, in `lost/0`. Nodes report it to each other
-//! ([`bootstrap`](crate::bootstrap)), and the latest seeds the next group 0.
+//! Group 0 is on disk whatever the counters' durability, so even a node that cannot resume has it.
+//! Nodes report it to each other ([`bootstrap`](crate::bootstrap)), and the latest seeds the
+//! next group 0.
 
-use std::path::Path;
 use std::sync::Arc;
 
-use openraft::EntryPayload;
-
+use super::data_dir::DataDir;
 use super::inner::NodeInner;
 use crate::bootstrap::InheritedPosition;
-use crate::durable::{self, GroupStorage, OpenError, RecoveryError, SalvagedGroup};
+use crate::durable::{GroupStorage, SalvagedGroup};
 use crate::events::{self, log};
 use crate::group::Group;
 use crate::machine::StateView;
@@ -28,28 +26,21 @@ pub(super) struct InheritedState {
 
 impl InheritedState {
     /// `None` if the group was never bootstrapped.
-    fn new(last: Option<LogId>, meta: MetaState) -> Option<Self> {
+    pub(super) fn new(last: Option<LogId>, meta: MetaState) -> Option<Self> {
         let position =
             InheritedPosition { origin: meta.origin()?, last: last?, level: meta.spec()?.level() };
         Some(Self { position, meta })
     }
 
     /// Captures the state of a group 0 that just stopped.
-    fn from_group(group: &Group) -> Option<Self> {
-        let (applied, view) = group.machine().view_at();
-        let StateView::Meta(mut meta) = view else { return None };
-        for entry in group.log().range(applied.map_or(0, |applied| applied.index + 1)..) {
-            if let EntryPayload::Normal(data) = entry.payload {
-                meta.apply(&data.0);
-            }
-        }
-        Self::new(group.log().stats().last.or(applied), meta)
+    pub(super) fn from_group(group: &Group) -> Option<Self> {
+        Self::new(group.log_end().0, group.state_at_end().meta()?.clone())
     }
 
-    /// Whether this supersedes the other: it has another lineage, or is not older.
-    fn replaces(&self, other: &Self) -> bool {
-        let (local, other) = (self.position, other.position);
-        local.origin != other.origin || local.last >= other.last
+    /// Whether this supersedes an earlier incarnation's: it is of a later cluster, or not older.
+    fn replaces(&self, earlier: &Self) -> bool {
+        let cluster = |state: &Self| state.meta.spec().map(|spec| spec.cluster());
+        cluster(self) != cluster(earlier) || self.position.last >= earlier.position.last
     }
 
     /// Seeds group 0 of a cluster that this node bootstraps.
@@ -70,30 +61,31 @@ impl InheritedState {
     }
 }
 
-/// A node's inherited state and its location.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Inheritance {
-    pub(super) inherited: Option<Arc<InheritedState>>,
-    /// Whether the state is in the files that were set aside, which must then be kept.
-    pub(super) is_aside: bool,
-}
-
 impl NodeInner {
-    /// Loads the inherited state from the data directory, before peers are served.
-    ///
-    /// # Errors
-    ///
-    /// If the folder cannot be read: bootstrapping without it could lose what only this node has.
-    pub(super) async fn load_inherited(&self) -> Result<(), String> {
-        let Some(files) = &self.data_dir else { return Ok(()) };
-        let current = self.read_inherited(&files.group_dir(META_GROUP)).await?;
-        let aside = self.read_inherited(&files.lost_dir(META_GROUP)).await?;
-        let is_aside = match (&current, &aside) {
-            (Some(current), Some(aside)) => !current.replaces(aside),
-            (current, _) => current.is_none(),
-        };
-        let inherited = if is_aside { aside } else { current }.map(Arc::new);
-        if let Some(InheritedState { position, meta }) = inherited.as_deref() {
+    /// Retains an incarnation's group 0, unless an earlier one had more of it.
+    pub(super) fn inherit(&self, found: Option<InheritedState>) {
+        let Some(found) = found else { return };
+        let inherited = &mut self.state.lock().inherited;
+        if inherited.as_ref().is_none_or(|earlier| found.replaces(earlier)) {
+            *inherited = Some(Arc::new(found));
+        }
+    }
+
+    /// Inherits `lost/0`, where earlier versions kept the records during a bootstrap, if this node
+    /// has no others.
+    pub(super) async fn load_lost_records(&self, files: &DataDir) -> Result<(), String> {
+        let is_empty = self.running().is_none() && self.state.lock().inherited.is_none();
+        if is_empty
+            && let Ok(Some(SalvagedGroup { last, view: StateView::Meta(meta), .. })) =
+                self.read_log(&files.lost_dir(META_GROUP), false).await?
+        {
+            self.inherit(InheritedState::new(Some(last), meta));
+        }
+        Ok(())
+    }
+
+    pub(super) fn log_inherited(&self) {
+        if let Some(InheritedState { position, meta }) = self.state.lock().inherited.as_deref() {
             log!(
                 events::INHERITED_STATE_FOUND,
                 origin = %position.origin,
@@ -101,41 +93,6 @@ impl NodeInner {
                 records = meta.records().len(),
                 "found stored records, such as API keys, from a previous run"
             );
-        }
-        let is_aside = is_aside && inherited.is_some();
-        self.state.lock().inheritance = Inheritance { inherited, is_aside };
-        Ok(())
-    }
-
-    async fn read_inherited(&self, dir: &Path) -> Result<Option<InheritedState>, String> {
-        match durable::salvage(dir, &self.clock, self.executor, durable::Tolerance::None).await {
-            Ok(Some(SalvagedGroup { last, view: StateView::Meta(meta), .. })) => {
-                Ok(InheritedState::new(Some(last), meta))
-            }
-            Ok(_) => Ok(None),
-            Err(error @ OpenError { reason: RecoveryError::Io(_) | RecoveryError::InUse, .. }) => {
-                Err(error.to_string())
-            }
-            // Treat it as a lost disk: a majority has everything acknowledged.
-            Err(error) => {
-                log!(
-                    events::INHERITED_STATE_UNREADABLE,
-                    %error,
-                    "ignoring unreadable records, such as API keys, from a previous run; check \
-                     the disk"
-                );
-                Ok(None)
-            }
-        }
-    }
-
-    /// Retains the state of a group 0 that this node abandons.
-    pub(super) fn inherit_from(&self, group: &Group) {
-        let Some(inherited) = InheritedState::from_group(group) else { return };
-        let mut state = self.state.lock();
-        if state.inheritance.inherited.as_ref().is_none_or(|before| inherited.replaces(before)) {
-            state.inheritance =
-                Inheritance { inherited: Some(Arc::new(inherited)), is_aside: false };
         }
     }
 }

@@ -76,7 +76,7 @@ pub(super) async fn finish_bootstrap(
 /// new bootstrap.
 pub(super) async fn finish_join(node: &Arc<NodeInner>, running: &RunningGroups) -> bool {
     let mut polls = 0;
-    while !running.is_caught_up(node) {
+    while !running.can_serve(node) {
         tokio::time::sleep(POLL_INTERVAL).await;
         polls += 1;
         if polls % HELLO_POLLS == 0 {
@@ -136,7 +136,7 @@ pub(super) async fn init_counter_groups(running: &RunningGroups) {
             waiting.push(group);
         }
     }
-    if waiting.is_empty() {
+    if waiting.is_empty() || !running.initial_members().contains_key(&running.id) {
         return;
     }
     let members = running.membership.initial().members();

@@ -14,10 +14,13 @@ use tollgate_core::time::Clock;
 use super::admission::OnAdmitted;
 use super::conflicts::IdentityConflicts;
 use super::data_dir::DataDir;
+use super::data_dir::write_error;
 use super::groups::{RunningGroups, StoredGroups};
-use super::inherited::Inheritance;
+use super::inherited::InheritedState;
 use super::inspect::InspectHandler;
 use super::options::{NodeOptions, Random, StartError};
+use super::previous::PreviousLogs;
+use super::recovery::RecoveryState;
 use super::settings::Settings;
 use super::{ForwardHandler, Phase};
 use crate::bootstrap::LocalNode;
@@ -56,6 +59,9 @@ pub(super) struct NodeInner {
     pub(super) inspect_handler: OnceLock<Arc<dyn InspectHandler>>,
     pub(super) on_admitted: OnceLock<OnAdmitted>,
     pub(super) state: Mutex<NodeState>,
+    /// The logs of earlier incarnations, oldest first.
+    pub(super) previous: Mutex<Vec<PreviousLogs>>,
+    pub(super) recovery: Mutex<RecoveryState>,
     /// Held while the node takes up or abandons a membership, or changes members or replicas.
     pub(super) membership_lock: tokio::sync::Mutex<()>,
     /// The runtime of all this node's tasks.
@@ -66,7 +72,7 @@ pub(super) struct NodeState {
     pub(super) id: NodeId,
     pub(super) running: Option<Arc<RunningGroups>>,
     /// State inherited from an earlier cluster.
-    pub(super) inheritance: Inheritance,
+    pub(super) inherited: Option<Arc<InheritedState>>,
 }
 
 /// The initial state of a member's group 0.
@@ -150,31 +156,26 @@ impl NodeInner {
             None => {}
         }
         let cluster = spec.cluster();
-        let inherited = self
-            .state
-            .lock()
-            .inheritance
-            .inherited
-            .clone()
-            .filter(|_| initial == InitialState::Inherited);
+        let inherited =
+            self.state.lock().inherited.clone().filter(|_| initial == InitialState::Inherited);
         let starts_after = match initial {
             InitialState::Inherited => inherited.as_ref().map(|inherited| inherited.position.last),
             InitialState::FromLeader(last) => last,
         };
-        self.prepare_data_dir(cluster, id).await?;
+        self.set_aside().await?;
         let mut storage = StoredGroups::default();
         for group in
             (META_GROUP..=spec.groups()).filter(|it| spec.is_holder(&self.options.name, *it))
         {
             let next = self.open_group(cluster, group).await;
-            let mut next = next.map_err(|error| error.to_string())?;
-            if let Some(inherited) = inherited.as_ref().filter(|_| group == META_GROUP) {
-                let result = inherited.seed(&spec, &mut next, id).await;
-                result.map_err(|error| {
-                    format!("cannot restore the stored cluster metadata: {error}")
-                })?;
-            }
-            storage.replicas.insert(group, next);
+            storage.replicas.insert(group, next.map_err(|error| error.to_string())?);
+        }
+        // After the logs and before their first entry, so that either without the other is damage.
+        self.write_identity(cluster, id).await?;
+        if let Some((inherited, meta)) = inherited.zip(storage.replicas.get_mut(&META_GROUP)) {
+            let seeded = inherited.seed(&spec, meta, id).await;
+            seeded
+                .map_err(|error| format!("cannot restore the stored cluster metadata: {error}"))?;
         }
         let running = RunningGroups::start(self, id, spec, starts_after, storage).await?;
         running.open();
@@ -183,30 +184,28 @@ impl NodeInner {
         Ok(running)
     }
 
-    /// Sets the old groups aside and writes the new identity.
-    pub(super) async fn prepare_data_dir(
+    /// Records that the incarnation `id` runs in the data directory.
+    pub(super) async fn write_identity(
         &self,
         cluster: ClusterId,
         id: NodeId,
     ) -> Result<(), String> {
-        let Some(data_dir) = self.data_dir.clone() else { return Ok(()) };
+        let Some(files) = self.data_dir.clone() else { return Ok(()) };
         let name = self.options.name.clone();
-        let is_aside = self.state.lock().inheritance.is_aside;
-        let result = self.executor.run(move || {
-            data_dir.set_aside(is_aside)?;
-            data_dir.write_identity(cluster, &name, id, false)
-        });
-        result.await.map_err(|error| format!("cannot write to the data directory: {error}"))?;
-        let inheritance = &mut self.state.lock().inheritance;
-        inheritance.is_aside = inheritance.inherited.is_some();
-        Ok(())
+        self.executor
+            .run(move || files.write_identity(cluster, &name, id, false))
+            .await
+            .map_err(write_error)
     }
 
     /// Stops the groups and records a clean shutdown.
     pub(super) async fn stop(&self) {
         let Some(running) = self.running() else { return };
         let is_clean = running.stop().await;
-        let Some(data_dir) = self.data_dir.clone() else { return };
+        // A stop during `abandon` must not bring the identity back.
+        let is_current =
+            |files: &Arc<DataDir>| files.has_run() && running.outdated_group.get().is_none();
+        let Some(data_dir) = self.data_dir.clone().filter(is_current) else { return };
         if !is_clean {
             log!(
                 events::DATA_NOT_CLOSED,
@@ -230,13 +229,12 @@ impl NodeInner {
 
     /// Abandons a membership that never took effect. This is as safe as a process exit, because the
     /// id is never reused. Its group 0 becomes the node's inherited state.
-    pub(super) async fn abandon(&self, running: &RunningGroups) -> Result<(), StartError> {
+    pub(super) async fn abandon(&self, running: &RunningGroups) -> Result<(), String> {
         let _guard = self.membership_lock.lock().await;
-        let id = new_id(&self.random)?;
-        // Its files are put aside when the node is a member again, or read in vain at the next
-        // start.
+        let id = new_id(&self.random).map_err(|error| error.to_string())?;
         running.stop().await;
-        self.inherit_from(&running.meta);
+        self.inherit(InheritedState::from_group(&running.meta));
+        self.keep_logs(running).await?;
         let mut state = self.state.lock();
         state.running = None;
         state.id = id;

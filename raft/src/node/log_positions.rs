@@ -1,13 +1,22 @@
 //! Tracks other incarnations' confirmed log positions: one that returns with less was started from
 //! a stale copy of its directory.
 //!
-//! A leader learns its followers' positions from replication. It reports its own in hello
-//! responses, because it sends entries before they reach its own disk.
+//! A leader learns its followers' positions from replication. Every member reports its own in
+//! hello responses. A file keeps all of them, for the case that all members restart.
 
+use std::fs;
+use std::io::Read as _;
+use std::io::Write as _;
+use std::path::PathBuf;
 use std::time::Duration;
 
+use tollgate_runtime::private_fs;
+
+use super::data_dir::DataDir;
+use super::groups::RunningGroups;
 use super::inner::NodeInner;
 use crate::bootstrap;
+use crate::types::log_id;
 
 /// Interval between hello rounds.
 const HELLO_INTERVAL: Duration = Duration::from_secs(1);
@@ -15,7 +24,10 @@ const HELLO_INTERVAL: Duration = Duration::from_secs(1);
 /// Rounds that an idle node skips. No log grows meanwhile.
 const IDLE_SKIPS: u32 = 4;
 
-/// Polls the leaders' log positions for as long as this node is a member.
+/// More than the positions of all members in all groups.
+const FILE_BYTES_MAX: u64 = 64 << 10;
+
+/// Polls the members' log positions for as long as this node is a member.
 pub(super) async fn track_log_positions(node: &NodeInner) {
     while let Some(running) = node.running() {
         let timing = node.peers.timing();
@@ -34,4 +46,63 @@ pub(super) async fn track_log_positions(node: &NodeInner) {
             timing.sleep(HELLO_INTERVAL).await;
         }
     }
+}
+
+/// Keeps the file up to date for as long as this node is a member. It is only evidence, so it is not
+/// synced, and a failure to write or read it is no error.
+pub(super) async fn save_log_positions(node: &NodeInner) {
+    let Some(files) = node.data_dir.as_ref().filter(|_| node.is_durable() && !node.is_single())
+    else {
+        return;
+    };
+    let mut saved = Vec::new();
+    while let Some(content) = node.running().map(|running| encode(&running)) {
+        if content != saved {
+            saved.clone_from(&content);
+            let (file, partial) = (path(files), path(files).with_extension("new"));
+            let write = move || {
+                private_fs::create(&partial)?.write_all(&content)?;
+                fs::rename(partial, file)
+            };
+            drop(node.executor.run(write).await);
+        }
+        node.peers.timing().sleep(HELLO_INTERVAL).await;
+    }
+}
+
+/// Recalls the positions that this incarnation knew in its last run.
+pub(super) fn load_log_positions(files: &DataDir, running: &RunningGroups) {
+    let mut content = Vec::new();
+    drop(
+        fs::File::open(path(files))
+            .and_then(|it| it.take(FILE_BYTES_MAX).read_to_end(&mut content)),
+    );
+    let Some((rows, checksum)) = content.split_last_chunk() else { return };
+    if crc32fast::hash(rows) != u32::from_le_bytes(*checksum) {
+        return;
+    }
+    for row in rows.as_chunks::<8>().0.as_chunks::<4>().0 {
+        let [group, id, term, index] = row.map(u64::from_le_bytes);
+        if let Some(group) = group.try_into().ok().and_then(|group| running.group(group)) {
+            group.record_log_progress(id, log_id(term, index));
+        }
+    }
+}
+
+/// Rows of group, incarnation, term and index, and then a CRC-32; all little-endian.
+fn encode(running: &RunningGroups) -> Vec<u8> {
+    let (spec, mut content) = (running.membership.spec(), Vec::new());
+    for group in running.replicas() {
+        for member in spec.members() {
+            let Some(last) = group.last_known_log(member.id) else { continue };
+            let row = [group.id().into(), member.id, last.leader_id.term, last.index];
+            content.extend(row.map(u64::to_le_bytes).as_flattened());
+        }
+    }
+    content.extend(crc32fast::hash(&content).to_le_bytes());
+    content
+}
+
+fn path(files: &DataDir) -> PathBuf {
+    files.groups_dir().join("positions")
 }

@@ -7,7 +7,7 @@ use super::groups::RunningGroups;
 use super::inner::NodeInner;
 use super::ping;
 use super::settings::Poll;
-use crate::durable::Durability;
+
 use crate::group::GroupSlot;
 use crate::meta::{Incarnation, META_GROUP};
 use crate::network::Target;
@@ -25,6 +25,7 @@ pub(super) fn status(node: &NodeInner) -> ClusterStatus {
         warnings.extend(Poll::take(node, spec).warnings(spec));
     }
     let (phase, contacts) = (node.phase.borrow().clone(), node.peers.contacts.lock().clone());
+    let losses = node.recovery.lock().losses().collect();
     ClusterStatus {
         name: options.name.clone(),
         id,
@@ -41,7 +42,7 @@ pub(super) fn status(node: &NodeInner) -> ClusterStatus {
         contacts,
         warnings,
         refusals: node.peers.refusals.totals(),
-        persists_counters: options.data.iter().any(|data| data.durability != Durability::Memory),
+        losses,
         is_leaderless: running.as_ref().is_some_and(|running| running.is_leaderless()),
     }
 }

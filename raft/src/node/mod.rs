@@ -40,6 +40,7 @@ mod network_tests;
 mod options;
 mod permissions;
 mod ping;
+mod previous;
 mod readiness;
 mod reads;
 mod rebalance;
@@ -47,6 +48,7 @@ mod reconcile;
 mod record_writes;
 #[cfg(test)]
 mod records_tests;
+mod recovery;
 mod removal;
 #[cfg(test)]
 mod removal_tests;
@@ -78,7 +80,7 @@ use self::conflicts::IdentityConflicts;
 use self::data_dir::DataDir;
 pub use self::data_dir::DataOptions;
 use self::handler::NodeHandler;
-use self::inherited::Inheritance;
+
 #[cfg(test)]
 use self::inner::InitialState;
 use self::inner::{NodeInner, NodeState, new_id};
@@ -163,7 +165,9 @@ impl Cluster {
             forward_handler: OnceLock::new(),
             inspect_handler: OnceLock::new(),
             on_admitted: OnceLock::new(),
-            state: Mutex::new(NodeState { id, running: None, inheritance: Inheritance::default() }),
+            state: Mutex::new(NodeState { id, running: None, inherited: None }),
+            previous: Mutex::default(),
+            recovery: Mutex::default(),
             membership_lock: tokio::sync::Mutex::default(),
             runtime: tokio::runtime::Handle::current(),
         });
@@ -181,7 +185,8 @@ impl Cluster {
                     let (pings, freshness) =
                         (ping::ping_peers(&node), freshness::freshness_loop(&node));
                     let moves = rebalance::rebalance_loop(&node);
-                    tokio::join!(pings, freshness, moves, hosting::hosting_loop(&node))
+                    let recovery = recovery::recovery_loop(&node);
+                    tokio::join!(pings, freshness, moves, recovery, hosting::hosting_loop(&node))
                 };
                 tokio::join!(serving, until.run_until_cancelled(always));
             }

@@ -10,12 +10,12 @@ use std::path::Path;
 
 use tollgate_runtime::private_fs::{DIR_MODE, OTHER_BITS};
 
-use super::data_dir::{GROUPS, LOST, UNBORN};
+use super::data_dir::{GROUPS, LOST, PREVIOUS};
 use crate::events::{self, log};
 
 /// The entries of a dedicated data directory: the node's and the file system's.
 const OWN_FILES: [&str; 8] =
-    ["counters", "lock", "identity", "identity.new", GROUPS, LOST, UNBORN, "lost+found"];
+    ["counters", "lock", "identity", "identity.new", GROUPS, LOST, PREVIOUS, "lost+found"];
 
 /// Others may write.
 const WRITABLE: u32 = 0o002;
@@ -37,7 +37,7 @@ pub(super) fn restrict_permissions(dir: &Path) {
         );
         return;
     }
-    let are_closed = [GROUPS, LOST, UNBORN].iter().all(|name| make_private(&dir.join(name)));
+    let are_closed = [GROUPS, LOST, PREVIOUS].iter().all(|name| make_private(&dir.join(name)));
     let is_writable = mode & WRITABLE != 0 && mode & STICKY == 0;
     if !are_closed || is_writable {
         let what = if is_writable { "change" } else { "read" };

@@ -6,18 +6,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::EntryPayload;
-use tollgate_core::time::Now;
 
 use super::Phase;
 use super::auto_join::is_left_behind;
 use super::backup::close_storage;
 use super::bootstrap::{HELLO_INTERVAL, set_phase};
-use super::data_dir::{DataDir, PreviousRun};
+use super::data_dir::{DataDir, PreviousRun, has_log, read_tombstone};
 use super::groups::{RunningGroups, StoredGroups};
 use super::init_groups::{init_counter_groups, is_cluster_gone};
 use super::inner::NodeInner;
+use super::log_positions::load_log_positions;
+use super::recovery::REMEDY;
 use crate::bootstrap::{self, LocalNode, PeerInfo, recover_time};
-use crate::durable::{Durability, GroupStorage, NodeIdentity, OpenError, RecoveryError};
+use crate::durable::{GroupStorage, NodeIdentity, OpenError, RecoveryError};
 use crate::events::{self, log};
 use crate::group::GroupId;
 use crate::meta::{ClusterSpec, META_GROUP, Placement};
@@ -37,12 +38,8 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The smallest time jump that is logged.
 const JUMP_WARN_MIN: Duration = Duration::from_secs(2);
 
-/// The complete state of the previous process.
-struct ResumableState {
-    identity: NodeIdentity,
-    spec: ClusterSpec,
-    opened: StoredGroups,
-}
+/// The head start in an election for a member that has a longer log.
+const BETTER_LOG_DELAY: Duration = Duration::from_secs(1);
 
 impl NodeInner {
     /// Starts the stored groups under their previous id. `None` if they are absent or may lack
@@ -53,51 +50,71 @@ impl NodeInner {
     /// If an operator must decide what to do with the directory.
     pub(super) async fn resume(&self) -> Result<Option<Arc<RunningGroups>>, String> {
         let Some(files) = &self.data_dir else { return Ok(None) };
-        let resumable = match files.previous_run(&self.options.name)? {
-            PreviousRun::Unusable(None) => return Ok(None),
-            PreviousRun::Unusable(Some(why)) => Err(why),
-            PreviousRun::Resumable(identity) => {
-                let mut opened = StoredGroups::default();
-                let spec = self.open_all(files, &identity, &mut opened).await?;
-                if spec.is_err() {
-                    // Group 0 is read again, for another bootstrap.
-                    while let Some((_, group)) = opened.replicas.pop_first() {
-                        close_storage(group).await?;
-                    }
-                }
-                spec.map(|spec| ResumableState { identity, spec, opened })
-            }
+        let resumed = self.start_stored(files).await?;
+        self.load_previous().await?;
+        let why = match resumed {
+            Ok(running) => return Ok(Some(running)),
+            Err(why) => why,
         };
-        let ResumableState { identity, spec, opened } = match resumable {
-            Ok(resumable) => resumable,
-            Err(why) if files.durability_of(GroupId::MAX) == Durability::Memory => {
-                log!(
-                    events::DATA_NOT_RESUMED.minor(),
-                    why,
-                    "no counters to restore from the data directory"
-                );
-                return Ok(None);
-            }
+        let damage = self.stored_logs().damage;
+        if self.is_single()
+            && let Some(reason) = damage.values().next()
+        {
+            return Err(format!("{reason}; {REMEDY}"));
+        }
+        if let Some(error) = damage.get(&META_GROUP) {
+            log!(
+                events::INHERITED_STATE_UNREADABLE,
+                error,
+                "this node's records, such as API keys, are damaged; check the disk"
+            );
+        }
+        self.log_inherited();
+        match damage.into_values().next().or(why) {
+            Some(why) if self.is_durable() => log!(
+                events::DATA_NOT_RESUMED,
+                why,
+                "cannot resume from the data directory; starting as a new member, which keeps the \
+                 old files until each Raft group is repaired from its best replica"
+            ),
+            Some(why) => log!(
+                events::DATA_NOT_RESUMED.minor(),
+                why,
+                "no counters to restore from the data directory"
+            ),
+            None => {}
+        }
+        Ok(None)
+    }
+
+    /// Starts the stored groups, or says why they cannot resume, if there are any.
+    async fn start_stored(
+        &self,
+        files: &DataDir,
+    ) -> Result<Result<Arc<RunningGroups>, Option<String>>, String> {
+        let identity = match files.previous_run(&self.options.name)? {
+            PreviousRun::Unusable(why) => return Ok(Err(why)),
+            PreviousRun::Resumable(identity) => identity,
+        };
+        let mut opened = StoredGroups::default();
+        let spec = match self.open_all(files, &identity, &mut opened).await? {
+            Ok(spec) => spec,
             Err(why) => {
-                log!(
-                    events::DATA_NOT_RESUMED,
-                    why,
-                    "cannot resume from the data directory; starting as a new member, which \
-                     copies its counters from the other members"
-                );
-                return Ok(None);
+                // They are read again as an earlier incarnation's.
+                for group in opened.replicas.into_values() {
+                    close_storage(group).await?;
+                }
+                return Ok(Err(Some(why)));
             }
         };
-        let (id, cluster) = (identity.node, identity.cluster);
-        let (data_dir, name) = (Arc::clone(files), identity.name);
-        let written =
-            self.executor.run(move || data_dir.write_identity(cluster, &name, id, false)).await;
-        written.map_err(|error| format!("cannot write to the data directory: {error}"))?;
+        let id = identity.node;
+        self.write_identity(identity.cluster, id).await?;
         let running = RunningGroups::start(self, id, spec, None, opened).await?;
+        load_log_positions(files, &running);
         let mut state = self.state.lock();
         state.id = id;
         state.running = Some(Arc::clone(&running));
-        Ok(Some(running))
+        Ok(Ok(running))
     }
 
     /// Opens everything that the node of `identity` had, or says what is missing.
@@ -107,7 +124,7 @@ impl NodeInner {
         identity: &NodeIdentity,
         opened: &mut StoredGroups,
     ) -> Result<Result<ClusterSpec, String>, String> {
-        if !files.has_group(META_GROUP) {
+        if !has_log(&files.group_dir(META_GROUP)) {
             return Ok(Err("the data directory contains no Raft logs".into()));
         }
         let meta = match self.open_stored(identity, META_GROUP).await? {
@@ -117,24 +134,17 @@ impl NodeInner {
         let Some(spec) = stored_spec(meta).filter(|it| it.member(identity.node).is_some()) else {
             return Ok(Err("the node stopped before it had joined the cluster".into()));
         };
-        if spec.level() > self.options.level() {
-            return Err(format!(
-                "the stored data requires feature level {}, but this node supports at most {}; \
-                 upgrade this node, or raise `cluster.max_feature_level`",
-                spec.level(),
-                self.options.level()
-            ));
-        }
+        self.check_level(&spec)?;
         // The stored layout may be older than the directories, so those decide what is opened.
         for group in 1..=spec.groups() {
-            match files.tombstone(group) {
+            match read_tombstone(&files.groups_dir(), group) {
                 Ok(found) => opened.tombstones.extend(found.map(|found| (group, found))),
                 Err(error) if error.kind() == ErrorKind::InvalidData => {
                     return Ok(Err(error.to_string()));
                 }
                 Err(error) => return Err(format!("cannot read the data directory: {error}")),
             }
-            if files.has_group(group) {
+            if has_log(&files.group_dir(group)) {
                 match self.open_stored(identity, group).await? {
                     Ok(replica) => drop(opened.replicas.insert(group, replica)),
                     Err(reason) => return Ok(Err(reason)),
@@ -148,6 +158,19 @@ impl NodeInner {
             }
         }
         Ok(Ok(ClusterSpec::clone(&spec)))
+    }
+
+    /// Fails if this node cannot read what the cluster writes.
+    pub(super) fn check_level(&self, spec: &ClusterSpec) -> Result<(), String> {
+        if spec.level() > self.options.level() {
+            return Err(format!(
+                "the stored data requires feature level {}, but this node supports at most {}; \
+                 upgrade this node, or raise `cluster.max_feature_level`",
+                spec.level(),
+                self.options.level()
+            ));
+        }
+        Ok(())
     }
 
     /// Opens a stored group, or says how it is damaged.
@@ -221,6 +244,7 @@ pub(super) async fn rejoin(node: &Arc<NodeInner>, running: &RunningGroups) -> Re
             && now.since(*majority_since.get_or_insert(now))
                 >= node.peers.timing().timeout(RETRY_TIMEOUT);
         if (are_all || has_waited) && restore_time(running, &members, newest.len()) {
+            yield_to_better_logs(node, running, &members);
             break;
         }
         let missing = local.peers.into_keys();
@@ -246,6 +270,19 @@ pub(super) async fn rejoin(node: &Arc<NodeInner>, running: &RunningGroups) -> Re
     Ok(is_member)
 }
 
+/// Makes the best log win the first election after an outage. Any log that can win has all committed
+/// entries, unless a voter runs from a copy of its directory that is too recent to be detected.
+fn yield_to_better_logs(node: &NodeInner, running: &RunningGroups, members: &[&PeerInfo]) {
+    for log in members.iter().filter_map(|peer| peer.stored.as_ref()).flat_map(|it| &it.logs) {
+        if let Some(own) = running.group(log.group)
+            && log.is_running
+            && log.last > own.last_acked()
+        {
+            own.defer_campaign(node.peers.timing().timeout(BETTER_LOG_DELAY));
+        }
+    }
+}
+
 /// The members of the newest spec, which may have changed while this node was down.
 fn newest_members(running: &RunningGroups, peers: &[&PeerInfo]) -> BTreeSet<NodeId> {
     let spec = running.membership.spec();
@@ -258,7 +295,7 @@ fn newest_members(running: &RunningGroups, peers: &[&PeerInfo]) -> BTreeSet<Node
 async fn wait_for_leaders(node: &NodeInner, running: &RunningGroups) -> bool {
     let mut polls = 0;
     // The stored vote names a leader too, but that one may be long gone.
-    while !running.is_caught_up(node) {
+    while !running.can_serve(node) {
         tokio::time::sleep(POLL_INTERVAL).await;
         polls += 1;
         if polls % HELLO_POLLS == 0 {
@@ -302,6 +339,7 @@ fn is_stale_copy(running: &RunningGroups, members: &[&PeerInfo]) -> bool {
         };
         let is_old = Some(observed) > last;
         if is_old {
+            running.outdated_group.get_or_init(|| group.id());
             log!(
                 events::DATA_IS_AN_OLD_COPY,
                 group = group.id(),
@@ -333,10 +371,13 @@ async fn is_failed_bootstrap(
     running.membership.spec().layout().is_none() && is_cluster_gone(running, local, responses)
 }
 
-/// Sets every group's time from the members' reports. False without a majority.
-fn restore_time(running: &RunningGroups, members: &[&PeerInfo], count: usize) -> bool {
+/// Sets the time of the groups that lack it from the members' reports. False without a majority.
+pub(super) fn restore_time(running: &RunningGroups, members: &[&PeerInfo], count: usize) -> bool {
+    if members.len() <= count / 2 {
+        return false;
+    }
     let mut jumped = Duration::ZERO;
-    for group in running.counter_replicas() {
+    for group in running.counter_replicas().filter(|group| group.log().is_time_unknown()) {
         let reports: Vec<_> = members
             .iter()
             .map(|member| (member.wall, member.times.get(&group.id()).copied()))
@@ -349,14 +390,12 @@ fn restore_time(running: &RunningGroups, members: &[&PeerInfo], count: usize) ->
             && settled.iter().filter(absent).count() * 2 >= settled.len()
             && members.len() < count
         {
-            return false;
+            // The other groups serve meanwhile, and `recovery` tries again.
+            continue;
         }
         let Some(recovered) = recover_time(last, &reports, count) else { return false };
-        // A log without a stamp begins at its first leader's clock.
-        if last != Now::default() {
-            group.log().set_recovered_time(recovered.now());
-            jumped = jumped.max(recovered.jump());
-        }
+        group.log().set_recovered_time(recovered.now());
+        jumped = jumped.max(recovered.jump());
     }
     if jumped >= JUMP_WARN_MIN {
         log!(

@@ -3,19 +3,16 @@
 use std::fs;
 use std::io;
 use std::os::unix::fs::FileExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use tempfile::TempDir;
 
-use crate::durable::{Durability, remove};
+use crate::durable::{Durability, LogEnd, remove};
 use crate::node::DataOptions;
 
 /// Files in memory, where there are any: runs sync a lot.
 const IN_MEMORY: &str = "/dev/shm";
-
-/// The disk's unit of atomic writes. A segment's first frame is shorter.
-const SECTOR: usize = 512;
 
 /// Which data survives a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,6 +54,16 @@ impl Disk {
         self.boots.fetch_add(1, Ordering::Relaxed);
     }
 
+    /// Overwrites a byte of a group's log; false if there is none.
+    pub(super) fn damage(&self, group: u32) -> bool {
+        let dir = self.data().dir.join(format!("groups/{group}"));
+        let Ok(end) = LogEnd::read(&dir) else { return false };
+        let file = fs::File::options().write(true).open(segment(&dir, end.synced.segment));
+        // The first byte of the frame's format.
+        file.unwrap().write_all_at(b"?", 12).unwrap();
+        true
+    }
+
     /// Applies the data loss of a process exit.
     pub(super) fn on_exit(&self, survives: Survives) {
         let data = self.data().dir;
@@ -79,16 +86,20 @@ impl Disk {
     }
 }
 
-/// Loses the second half of a log's last segment, as if it had come to no disk.
+/// Loses all that a log has not synced.
 fn lose_unsynced(group: &Path) -> io::Result<()> {
-    let files =
-        fs::read_dir(group)?.map(|file| Ok(file?.path())).collect::<io::Result<Vec<_>>>()?;
-    let logs = files.into_iter().filter(|file| file.extension().is_some_and(|of| of == "log"));
-    let Some(last) = logs.max() else { return Ok(()) };
-    crate::durable::LogEnd::rewind(group)?;
-    let written = fs::read(&last)?;
-    let end = written.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
-    let intact = (end / 2).next_multiple_of(SECTOR);
-    let zeros = vec![0; end.saturating_sub(intact)];
-    fs::File::options().write(true).open(last)?.write_all_at(&zeros, intact as u64)
+    let Ok(LogEnd { written, synced, .. }) = LogEnd::read(group) else { return Ok(()) };
+    for number in synced.segment + 1..=written.segment {
+        fs::remove_file(segment(group, number))?;
+    }
+    let last = fs::File::options().write(true).open(segment(group, synced.segment))?;
+    let len = last.metadata()?.len();
+    last.set_len(synced.offset)?;
+    last.set_len(len)?;
+    // Nothing syncs this file, so it may show no loss.
+    LogEnd::rewind(group)
+}
+
+fn segment(group: &Path, number: u64) -> PathBuf {
+    group.join(format!("{number:016}.log"))
 }

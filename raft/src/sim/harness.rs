@@ -183,12 +183,19 @@ impl Harness {
         }
     }
 
-    /// Checks the history up to a total loss, then resets it.
-    pub(super) fn reset(&self) {
+    /// Checks the history up to the loss of a majority.
+    pub(super) fn end_log(&self) {
         let mut history = self.history.lock();
         let violations = invariants::check(&history);
         history.violations.extend(violations);
-        history.reset();
+        history.digests.clear();
+        history.is_log_ended = true;
+    }
+
+    /// Checks the history up to a total loss, then resets it.
+    pub(super) fn reset(&self) {
+        self.end_log();
+        self.history.lock().reset();
         *self.workload.lock() = WorkloadState::default();
     }
 

@@ -77,6 +77,8 @@ pub(super) struct History {
     /// True times at which so many processes stopped that elapsed time may have to come from wall
     /// clocks.
     pub(super) stops: Vec<Duration>,
+    /// Whether a recovery may have rewritten the logs, which were checked up to then.
+    pub(super) is_log_ended: bool,
     /// The cluster that these groups are of.
     cluster: Option<ClusterId>,
     /// Each incarnation's last vote, by group.
@@ -115,6 +117,7 @@ impl History {
         self.event("all is lost".to_owned());
         self.past = self.stats();
         self.cluster = None;
+        self.is_log_ended = false;
         self.ops.clear();
         self.logs.clear();
         self.digests.clear();

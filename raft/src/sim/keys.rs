@@ -11,7 +11,7 @@ use tollgate_core::limit::{Algorithm, Quota, Window};
 use super::rng::SimRng;
 
 /// The window of a budget. No run is long enough to refill one hit of it.
-const YEAR_MILLIS: u64 = 365 * 86_400_000;
+pub(super) const YEAR_MILLIS: u64 = 365 * 86_400_000;
 
 /// The operations that a bucket gets, so that invariants know what to expect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

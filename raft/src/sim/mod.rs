@@ -17,6 +17,7 @@ mod invariants;
 mod keys;
 mod moves;
 mod network;
+mod outages;
 mod probes;
 mod recording;
 mod replicas;

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use tollgate_core::bucket::Outcome;
 use tollgate_core::command::{Atomicity, Call, Command, Reply};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::limit::Algorithm;
@@ -67,11 +68,21 @@ impl Caller {
         charge: Charge,
         rng: &mut SimRng,
     ) -> Option<bool> {
+        Some(self.charge(bucket, charge, rng).await?.over)
+    }
+
+    /// The outcome of one charge; `None` if unknown.
+    pub(super) async fn charge(
+        &self,
+        bucket: &SimLimit,
+        charge: Charge,
+        rng: &mut SimRng,
+    ) -> Option<Outcome> {
         let charges = vec![bucket.charging(charge, "".into())];
         let command = Command::Charge { charges, atomicity: Atomicity::Independent };
         match self.execute(Call { idempotency: None, command }, rng).await {
             Ok(CallResponse { response: Reply::Outcomes(outcomes), .. }) => {
-                outcomes.first().map(|outcome| outcome.over)
+                outcomes.first().copied()
             }
             _ => None,
         }

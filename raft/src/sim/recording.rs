@@ -53,6 +53,9 @@ impl ApplyWatcher for Recorder {
 
     fn on_applied(&self, id: LogId, data: &Bytes, machine: &GroupState) {
         let mut history = self.history.lock();
+        if history.is_log_ended {
+            return;
+        }
         history.record_applied(self.host, self.group, id, data);
         if id.index.is_multiple_of(COMPARED_EVERY) {
             history.record_digest(self.host, self.group, id.index, machine.view().digest());

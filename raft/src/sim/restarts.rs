@@ -93,6 +93,8 @@ pub(super) async fn lose_all(harness: &Harness, last: usize, rng: &mut SimRng) {
     let others = || all.clone().filter(|host| *host != last);
     if rng.percent(60) && harness.members().contains(&last) {
         harness.event(format!("{} is the last that knows anything", host_name(last)));
+        // Another fault may heal the partition, and the survivor then recovers the cluster.
+        harness.end_log();
         others().for_each(|host| turmoil::partition(host_name(last), host_name(host)));
         for host in others() {
             harness.crash(host, loss_kind(harness, rng));
@@ -100,15 +102,18 @@ pub(super) async fn lose_all(harness: &Harness, last: usize, rng: &mut SimRng) {
         advance(Duration::from_millis(2)).await;
         others().for_each(|host| harness.start(host));
         sleep_random(rng, 1_000, 5_000).await;
-        others().for_each(|host| turmoil::repair(host_name(last), host_name(host)));
-        sleep_random(rng, 0, 300).await;
     }
     for host in all.clone() {
-        if !harness.crash(host, loss_kind(harness, rng)) {
+        // `outages` has the power losses that the cluster survives.
+        let is_wiped =
+            harness.durability == Durability::Os && !bugs::is_active(InjectedBug::IgnoredIdentity);
+        if !harness.crash(host, if is_wiped { Survives::Nothing } else { loss_kind(harness, rng) })
+        {
             // A node that was down must not come back with the old cluster either.
             harness.hosts[host].disk.on_exit(Survives::Nothing);
         }
     }
+    others().for_each(|host| turmoil::repair(host_name(last), host_name(host)));
     // With this bug they resume from what is left, and are checked against the whole history.
     if !bugs::is_active(InjectedBug::IgnoredIdentity) {
         harness.commands.lock().push(HostCommand::Reset);

@@ -15,6 +15,7 @@ use super::harness::{GROUPS, Harness, HostCommand};
 use super::history::{Violation, host_name};
 use super::invariants;
 use super::moves::{Shape, disturb_moves, finish_moves};
+use super::outages::cause_outage;
 use super::rng::SimRng;
 use super::workload::Caller;
 use crate::durable::kill::kill;
@@ -28,6 +29,9 @@ const PROGRESS_MAX: Duration = Duration::from_secs(8);
 
 /// With the term, this makes the 30 seconds within which a dead holder's slots are free.
 const SWEEP_MAX: Duration = Duration::from_secs(5);
+
+/// The share of the runs that end with an outage, of those that still have all hosts.
+const OUTAGE_PERCENT: u64 = 40;
 
 /// The longest that a run takes.
 const RUN_MAX: Duration = Duration::from_secs(90);
@@ -121,8 +125,7 @@ fn run_loop(harness: &Arc<Harness>, rng: &mut SimRng) {
 
 async fn drive(harness: Arc<Harness>, mut rng: SimRng) {
     harness.event(format!("{:?} {:?} {:?}", harness.network, harness.shape, harness.durability));
-    let all: Vec<_> = (0..harness.hosts.len()).collect();
-    let listed = harness.shape.map_or(all.len(), |shape| shape.listed);
+    let listed = harness.shape.map_or(harness.hosts.len(), |shape| shape.listed);
     let is_bootstrapped = || (0..listed).all(|host| harness.caller(host).is_some());
     if !wait_until(BOOTSTRAP_MAX, is_bootstrapped).await {
         return harness
@@ -136,15 +139,8 @@ async fn drive(harness: Arc<Harness>, mut rng: SimRng) {
         None => disturb(&harness, &mut rng).await,
     }
     harness.is_calling.store(false, Ordering::Relaxed);
-    let is_whole = match harness.shape {
-        Some(shape) => finish_moves(&harness, shape).await,
-        None => wait_members(&harness).await,
-    };
-    if !is_whole {
-        let phase = |host: &usize| Some(harness.cluster(*host)?.phase().borrow().clone());
-        let phases: Vec<_> = all.iter().map(phase).collect();
-        let detail = format!("not all are members again: {phases:?}");
-        return harness.history.lock().record_violation("progress", detail);
+    if !expect_members(&harness).await {
+        return;
     }
     let callers: Vec<_> =
         harness.alive().into_iter().filter_map(|host| harness.caller(host)).collect();
@@ -154,6 +150,30 @@ async fn drive(harness: Arc<Harness>, mut rng: SimRng) {
     futures_util::future::join_all(probed).await;
     outlast_holds(&harness).await;
     converge(&harness).await;
+    if harness.members().len() == harness.hosts.len() && rng.percent(OUTAGE_PERCENT) {
+        harness.end_log();
+        let books = cause_outage(&harness, &mut rng).await;
+        harness.hosts.iter().for_each(|host| host.state.lock().is_lost = false);
+        if expect_members(&harness).await {
+            books.audit(&harness, &mut rng).await;
+            converge(&harness).await;
+        }
+    }
+}
+
+/// Waits until the faults are repaired; false, with a violation, if they are not.
+async fn expect_members(harness: &Harness) -> bool {
+    let is_whole = match harness.shape {
+        Some(shape) => finish_moves(harness, shape).await,
+        None => wait_members(harness).await,
+    };
+    if !is_whole {
+        let phase = |host| Some(harness.cluster(host)?.phase().borrow().clone());
+        let phases: Vec<_> = (0..harness.hosts.len()).map(phase).collect();
+        let detail = format!("not all are members again: {phases:?}");
+        harness.history.lock().record_violation("progress", detail);
+    }
+    is_whole
 }
 
 /// Injects the faults of a run without moves.
@@ -225,6 +245,8 @@ async fn wait_members(harness: &Harness) -> bool {
     let all: Vec<_> = (0..harness.hosts.len()).collect();
     let (waits, limit) =
         if alive.is_empty() { (all, BOOTSTRAP_MAX) } else { (alive, progress_max(harness)) };
+    // A recovery has an election in group 0, and then one in each other group.
+    let limit = if harness.history.lock().is_log_ended { limit * 2 } else { limit };
     wait_until(limit, || waits.iter().all(|host| harness.caller(*host).is_some())).await
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use tokio_util::sync::CancellationToken;
 use tollgate_raft::node::{Cluster, Phase};
 use tollgate_raft::status::{ClusterStatus, MemberState};
 use tollgate_runtime::log_throttle::LogThrottle;
@@ -14,16 +15,29 @@ use crate::events::{self, log};
 
 /// The progress of a joining node, for status requests meanwhile. Clones share it.
 #[derive(Clone, Default)]
-pub struct JoinProgress(Arc<OnceLock<Cluster>>);
+pub struct JoinProgress {
+    cluster: Arc<OnceLock<Cluster>>,
+    pub(super) cancelled: CancellationToken,
+}
 
 impl JoinProgress {
+    /// Ends the wait for the other members, and closes the data directory.
+    pub fn cancel(&self) {
+        self.cancelled.cancel();
+    }
+
+    /// Whether the start was cancelled.
+    pub fn is_cancelled(&self) -> bool {
+        self.cancelled.is_cancelled()
+    }
+
     pub(super) fn attach(&self, cluster: &Cluster) {
-        drop(self.0.set(cluster.clone()));
+        drop(self.cluster.set(cluster.clone()));
     }
 
     /// The reasons why the node is still waiting.
     pub fn problems(&self) -> Vec<String> {
-        let messages = self.0.get().map(|cluster| problems(&cluster.status()));
+        let messages = self.cluster.get().map(|cluster| problems(&cluster.status()));
         messages
             .filter(|messages| !messages.is_empty())
             .unwrap_or_else(|| vec!["the node is starting".to_owned()])
@@ -31,7 +45,7 @@ impl JoinProgress {
 
     /// Updates the metrics that exist before the node is a member.
     pub fn refresh_metrics(&self) {
-        if let Some(cluster) = self.0.get() {
+        if let Some(cluster) = self.cluster.get() {
             record_refusals(&cluster.status());
         }
     }
@@ -62,7 +76,8 @@ pub(super) fn problems(status: &ClusterStatus) -> Vec<String> {
         // It calls no peers any more, so the rest is out of date.
         return vec![why.clone()];
     }
-    let mut messages: Vec<_> = wait_reason(status).into_iter().chain(quorum_loss(status)).collect();
+    let mut messages = status.losses.clone();
+    messages.extend(wait_reason(status).into_iter().chain(quorum_loss(status)));
     for member in &status.members {
         let is_local = member.id == status.id;
         match &member.state {
@@ -152,13 +167,17 @@ fn wait_reason(status: &ClusterStatus) -> Option<String> {
                 missing.join(", ")
             )
         }
-        Phase::Joining { cluster, survivors: left, .. } if left.is_empty() => {
-            format!("waiting for a quorum of cluster {cluster} to admit this node")
+        Phase::Joining { cluster, .. } => format!(
+            "waiting for cluster {cluster} to admit this node, which needs a quorum of its earlier \
+             processes, or all members running"
+        ),
+        Phase::Recovering { missing } if missing.is_empty() => {
+            "comparing the members' stored logs".to_owned()
         }
-        Phase::Joining { cluster, survivors: left, .. } => format!(
-            "cluster {cluster} has lost quorum and cannot admit this node; to recover its \
-             counters, run {RECOVERY_COMMAND} on a surviving member ({})",
-            left.join(", ")
+        Phase::Recovering { missing } => format!(
+            "the stored data may be incomplete, so the cluster resumes only when all members are \
+             running; waiting for {}; start a member whose disk is lost with an empty directory",
+            missing.join(", ")
         ),
         Phase::Resuming { missing } if missing.is_empty() => {
             "waiting to catch up with the leader of each Raft group".to_owned()
@@ -189,20 +208,10 @@ pub(super) fn quorum_loss(status: &ClusterStatus) -> Option<String> {
         return None;
     }
     let (up, all, gone) = (members.len() - gone.len(), members.len(), gone.join(", "));
-    let advice = if status.persists_counters {
-        format!(
-            "restart the unreachable members, or if they are lost permanently, save this \
-                 node's counters with {RECOVERY_COMMAND}"
-        )
-    } else {
-        format!(
-            "if the unreachable members have stopped, their in-memory counters are lost: save \
-                 this node's counters with {RECOVERY_COMMAND}"
-        )
-    };
     Some(format!(
         "quorum lost: {up} of {all} members up (unreachable: {gone}), so limits now \
-                  follow `on_unavailable`; {advice}"
+                  follow `on_unavailable`; restart the unreachable members, or if they are lost \
+         permanently, save this node's counters with {RECOVERY_COMMAND}"
     ))
 }
 
@@ -238,7 +247,7 @@ mod tests {
             contacts: Contacts::default(),
             warnings: Vec::new(),
             refusals: Vec::new(),
-            persists_counters: false,
+            losses: Vec::new(),
         }
     }
 
@@ -248,16 +257,12 @@ mod tests {
         for part in ["1 of 3", "a, b", "on_unavailable", RECOVERY_COMMAND] {
             assert!(lost.contains(part), "{lost}");
         }
-        let durable =
-            ClusterStatus { persists_counters: true, ..status(Phase::Member, true, &[3]) };
-        let durable = problems(&durable).join("\n");
-        assert!(durable != lost && durable.contains(RECOVERY_COMMAND), "{durable}");
     }
 
     #[test]
     fn healthy_cluster_gets_no_recovery_advice() {
         let (cluster, source) = (ClusterId(7), "a".to_owned());
-        let joining = Phase::Joining { cluster, reported_by: source, survivors: Vec::new() };
+        let joining = Phase::Joining { cluster, reported_by: source };
         for (phase, is_leaderless, reachable) in [
             (Phase::Member, false, &[1, 2, 3][..]),
             // Answers that were lost, and an election.

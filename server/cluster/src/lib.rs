@@ -121,7 +121,7 @@ impl ClusterHandle {
 
     /// Leaves its peers and ends its thread.
     pub fn shutdown(self) {
-        self.thread.stop();
+        drop(self.thread);
     }
 }
 

@@ -33,7 +33,7 @@ const WAIT_LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// groups' tasks over further threads.
 pub(super) struct ClusterThread {
     shutdown: CancellationToken,
-    thread: JoinHandle<()>,
+    thread: Option<JoinHandle<()>>,
 }
 
 type StartResult = anyhow::Result<Arc<ReplicatedLedger>>;
@@ -70,19 +70,16 @@ impl ClusterThread {
             }
         };
         let thread = std::thread::Builder::new().name("cluster".to_owned()).spawn(body)?;
-        match started.recv().unwrap_or_else(|_| Err(JoinError::Stopped.into())) {
-            Ok(ledger) => Ok((Self { shutdown, thread }, ledger)),
-            Err(error) => {
-                shutdown.cancel();
-                drop(thread.join());
-                Err(error)
-            }
-        }
+        let this = Self { shutdown, thread: Some(thread) };
+        Ok((this, started.recv().map_err(|_| JoinError::Stopped)??))
     }
+}
 
-    pub(super) fn stop(self) {
+// A start that fails after the node has joined must close the data directory too.
+impl Drop for ClusterThread {
+    fn drop(&mut self) {
         self.shutdown.cancel();
-        if self.thread.join().is_err() {
+        if self.thread.take().is_some_and(|thread| thread.join().is_err()) {
             log!(events::CLUSTER_PANICKED, "the cluster thread panicked; please report this bug");
         }
     }
@@ -109,7 +106,7 @@ async fn run(
     systemd::ready("waiting for the other cluster members");
     let joined = tokio::select! {
         joined = wait_until_member(&cluster, &progress) => joined,
-        () = shutdown.cancelled() => Err(JoinError::Stopped),
+        () = progress.cancelled.cancelled() => Err(JoinError::Stopped),
     };
     let ledger = joined.map_err(Into::into).and_then(|()| ledger(&cluster, clock, denials));
     match ledger {
@@ -174,8 +171,8 @@ fn start(
     let boot = boot_id();
     let durability = options.data.as_ref().map(|data| data.durability);
     if boot.is_none() && durability == Some(Durability::Os) {
-        let advice = "cannot read /proc/sys/kernel/random/boot_id, so this node will discard its \
-                      stored counters after a crash; under systemd, remove `ProcSubset=pid`";
+        let advice = "cannot read /proc/sys/kernel/random/boot_id, so this node will treat every \
+                      crash as a power loss; under systemd, remove `ProcSubset=pid`";
         log!(events::BOOT_ID_UNKNOWN, "{advice}");
     }
     let parts = NodeParts {
@@ -208,6 +205,7 @@ async fn wait_until_member(cluster: &Cluster, progress: &JoinProgress) -> Result
             Phase::Waiting { .. }
             | Phase::Joining { .. }
             | Phase::Resuming { .. }
+            | Phase::Recovering { .. }
             | Phase::Bootstrapped => {}
         }
         tokio::select! {

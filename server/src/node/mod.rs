@@ -67,7 +67,7 @@ pub(crate) enum Greeting {
 }
 
 /// Serves until SIGINT or SIGTERM, then drains: see `shutdown.rs`. A second signal ends the process
-/// at once, and so does the first one as long as nobody is served.
+/// at once. `early_exit.rs` handles a signal that comes before anybody is served.
 ///
 /// # Errors
 /// If an address cannot be bound or the operating system refuses a thread or a handler.
@@ -76,7 +76,19 @@ pub(crate) fn run(
     greeting: Greeting,
     events: EventQueue,
 ) -> anyhow::Result<()> {
-    let early_exit = EarlyExit::start()?;
+    let early_exit =
+        EarlyExit::start(loaded.role == Role::Node && persists_records(&loaded.config))?;
+    let progress = early_exit.progress.clone();
+    let result = start_and_serve(loaded, greeting, events, early_exit);
+    if progress.is_cancelled() { Ok(()) } else { result }
+}
+
+fn start_and_serve(
+    loaded: LoadedConfig,
+    greeting: Greeting,
+    events: EventQueue,
+    early_exit: EarlyExit,
+) -> anyhow::Result<()> {
     let LoadedConfig { config: file, domains, origin, health, member, recover_from, role } = loaded;
     let member = member.as_deref();
     let config = local_config(&file, member, role);
@@ -95,6 +107,7 @@ pub(crate) fn run(
         socket: admin_socket.as_ref(),
         source: origin.to_string(),
         metrics: metrics.clone(),
+        progress: early_exit.progress.clone(),
     };
     let joined =
         join_cluster(&config, member, recover_from, early.clone(), budget, &any_clock, &registry)?;

@@ -55,6 +55,7 @@ pub(super) struct StartupAdmin<'a> {
     /// Where the configuration comes from.
     pub(super) source: String,
     pub(super) metrics: PrometheusHandle,
+    pub(super) progress: JoinProgress,
 }
 
 /// Serves until it is closed.
@@ -154,7 +155,7 @@ pub(super) fn join_cluster(
         // The sockets close again: callers must be refused meanwhile, not queued.
         drop(sockets::CallerSockets::bind(config)?);
     }
-    let progress = JoinProgress::default();
+    let progress = early.progress.clone();
     let listener = StartupListener::open(early, config, budget, clock, &progress)?;
     let joined = ClusterHandle::join(config, member, recover_from, clock, registry, progress);
     listener.close();

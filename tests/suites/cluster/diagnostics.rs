@@ -170,11 +170,6 @@ async fn lone_survivor_suggests_recovery() -> anyhow::Result<()> {
         http::wait_metric(admin, &line, REPORT_TIMEOUT).await?;
     }
     wait_logged(cluster.node("c")?.process(), "cluster_majority_lost", advice).await?;
-    // New incarnations cannot join, and report where the counters are.
-    let _launched = launch(&cluster, &["a", "b"])?;
-    for name in ["a", "b"] {
-        wait_trouble(&cluster, name, &[advice, "c"]).await?;
-    }
     let dir = cluster.dir().join("copy").display().to_string();
     let copied = cluster.run_json("c", &["cluster", "snapshot", &dir])?;
     let next = format!("--node c --recover-from {dir}");

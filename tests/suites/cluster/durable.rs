@@ -7,10 +7,13 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
 use tollgate_client::Check;
-use tollgate_tests::cluster::{Cluster, NAMES};
+use tollgate_tests::cluster::{Cluster, ClusterOptions, NAMES};
+use tollgate_tests::fault_injector::FaultInjector;
 use tollgate_tests::history::{History, Outcome};
+use tollgate_tests::process::Signal;
 use tollgate_tests::wait::{self, Probe};
 
+use crate::cluster::bootstrap::wait_logged;
 use crate::cluster::callers::Callers;
 use crate::cluster::faults::hits;
 use crate::cluster::rejoin::durability_keys;
@@ -111,7 +114,64 @@ async fn corrupt_node_rejoins_with_new_id() -> anyhow::Result<()> {
     let after = ids(&cluster)?;
     ensure!(after["a"] != before["a"] && after["b"] != before["b"], "{before:?} {after:?}");
     ensure!(after["c"] == before["c"], "{before:?} {after:?}");
-    ensure!(cluster.dir().join("data/b/lost/1").exists(), "what was damaged is gone");
+    let is_kept = |dir| cluster.dir().join(format!("data/b/{dir}/0000000000000001/1")).exists();
+    ensure!(is_kept("previous") || is_kept("lost"), "what was damaged is gone");
+    history.expect_counted(hits(&cluster, "costly")?)
+}
+
+/// A cluster with `os` and some hits, whose machines can reboot.
+async fn start_with_hits(test: &str) -> anyhow::Result<Option<(Cluster, History)>> {
+    let Some(faults) = FaultInjector::or_skip(test)? else { return Ok(None) };
+    let keys = durability_keys("os");
+    let options = ClusterOptions {
+        keys: &keys,
+        limits: LIMITS,
+        sections: SECTIONS,
+        faults: Some(faults),
+        ..ClusterOptions::default()
+    };
+    let cluster = Cluster::start_with_options(options).await?;
+    let history = Callers::new(&cluster, 2)?.run(check, 20).await?;
+    Ok(Some((cluster, history)))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn power_loss_keeps_the_counters() -> anyhow::Result<()> {
+    let Some((mut cluster, history)) = start_with_hits("power_loss_keeps_the_counters").await?
+    else {
+        return Ok(());
+    };
+    for victims in [&NAMES[..], &NAMES[1..]] {
+        let before = ids(&cluster)?;
+        for name in victims {
+            cluster.kill(name)?;
+            cluster.faults()?.reboot(name)?;
+        }
+        cluster.start_all_again(victims).await?;
+        let after = ids(&cluster)?;
+        let has_new_id = |name: &&&str| after[**name] != before[**name];
+        ensure!(NAMES.iter().filter(has_new_id).eq(victims), "{before:?} {after:?}");
+        history.expect_counted(hits(&cluster, "costly")?)?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stop_while_waiting_is_clean() -> anyhow::Result<()> {
+    let Some((mut cluster, history)) = start_with_hits("stop_while_waiting_is_clean").await? else {
+        return Ok(());
+    };
+    let before = ids(&cluster)?;
+    NAMES.into_iter().try_for_each(|name| cluster.kill(name))?;
+    for name in NAMES {
+        let mut process = cluster.launch(name)?;
+        wait_logged(&process, "cluster_resuming", "quorum").await?;
+        process.signal(Signal::Terminate)?;
+        ensure!(process.wait_exit(TIMEOUT).await?.success());
+        cluster.faults()?.reboot(name)?;
+    }
+    cluster.start_all_again(&NAMES).await?;
+    ensure!(ids(&cluster)? == before, "a node came back as another");
     history.expect_counted(hits(&cluster, "costly")?)
 }
 

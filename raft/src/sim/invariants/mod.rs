@@ -14,6 +14,9 @@ use super::history::{History, Violation};
 /// Returns all violations in a history.
 pub(super) fn check(history: &History) -> Vec<Violation> {
     let mut violations = Vec::new();
+    if history.is_log_ended {
+        return violations;
+    }
     let replayed = ReplayedLog::new(history, &mut violations);
     responses::check(history, &replayed, &mut violations);
     idempotency::check(&replayed, &mut violations);

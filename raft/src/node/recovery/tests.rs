@@ -1,0 +1,128 @@
+//! Recoveries of three nodes, and the cases in which they must wait. `sim` has the power losses.
+
+use std::fs;
+use std::path::Path;
+use std::rc::Rc;
+use std::time::Duration;
+
+use crate::meta::{Precondition, RecordWrite};
+use crate::node::Phase;
+use crate::node::cluster_tests::{last_applied, others, write};
+use crate::node::fixture::{NAMES, Nodes, advance, options, simulate, wait_until};
+use crate::node::records_tests::copy_dir;
+use crate::node::restart_tests::durable_options;
+
+const FIRST_LOG: &str = "0000000000000001.log";
+const LONG: Duration = Duration::from_secs(8);
+
+fn damage(dir: &Path, name: &str, group: u32) {
+    fs::write(dir.join(format!("{name}/groups/{group}/{FIRST_LOG}")), "damaged").unwrap();
+}
+
+async fn crash(nodes: &Nodes, names: &[&'static str]) {
+    names.iter().for_each(|name| nodes.crash(name));
+    advance(Duration::from_millis(10)).await;
+}
+
+fn start(nodes: &Nodes, names: &[&'static str]) {
+    names.iter().for_each(|name| nodes.bounce(name));
+}
+
+async fn put(nodes: &Nodes, name: &str) {
+    let write =
+        RecordWrite { key: "k".into(), value: Some("v".into()), precondition: Precondition::Any };
+    nodes.node(name).write(vec![write]).await.unwrap();
+}
+
+async fn all_have_record(nodes: &Nodes) {
+    nodes.wait_members(&NAMES).await;
+    let has_it = |name: &&str| nodes.node(name).records().unwrap().get(b"k").is_some();
+    wait_until("the record", || NAMES.iter().all(has_it)).await;
+}
+
+#[test]
+fn recovery_waits_for_the_best_log() {
+    let dir = Rc::new(tempfile::tempdir().unwrap());
+    simulate(51, durable_options(&dir), |nodes| async move {
+        nodes.wait_members(&NAMES).await;
+        let (leader, _) = nodes.leader(&NAMES, 0).unwrap();
+        let [behind, damaged] = others(leader);
+        let old = NAMES.map(|name| nodes.node(name).id());
+        crash(&nodes, &[behind]).await;
+        put(&nodes, leader).await;
+        crash(&nodes, &[leader, damaged]).await;
+        for (group, name) in (0..).zip([damaged, behind, leader]) {
+            damage(dir.path(), name, group);
+        }
+        start(&nodes, &[behind, damaged]);
+        advance(LONG).await;
+        assert_eq!(nodes.phase(behind), Some(Phase::Recovering { missing: vec![leader.into()] }));
+        start(&nodes, &[leader]);
+        all_have_record(&nodes).await;
+        assert!(NAMES.iter().all(|name| !old.contains(&nodes.node(name).id())));
+        wait_until("the old logs are released", || dir.path().join("a/lost").exists()).await;
+    });
+}
+
+#[test]
+fn survivor_in_memory_keeps_the_records() {
+    simulate(52, options, |nodes| async move {
+        nodes.wait_members(&NAMES).await;
+        put(&nodes, "c").await;
+        write(&nodes, &NAMES, 1, 20).await;
+        let (id, applied) = (nodes.node("c").id(), last_applied(&nodes, "c", 1));
+        crash(&nodes, &["a", "b"]).await;
+        start(&nodes, &["a", "b"]);
+        all_have_record(&nodes).await;
+        assert_eq!(nodes.node("c").id(), id);
+        assert!(last_applied(&nodes, "a", 1) > applied);
+    });
+}
+
+#[test]
+fn damaged_majority_stops_only_its_group() {
+    for (seed, group) in [(53, 0), (54, 1)] {
+        let dir = Rc::new(tempfile::tempdir().unwrap());
+        simulate(seed, durable_options(&dir), move |nodes| async move {
+            nodes.wait_members(&NAMES).await;
+            crash(&nodes, &NAMES).await;
+            damage(dir.path(), "a", group);
+            fs::remove_dir_all(dir.path().join(format!("b/groups/{group}"))).unwrap();
+            // A restart must not take the new, empty logs for the group's.
+            for _ in 0..2 {
+                start(&nodes, &NAMES);
+                advance(LONG).await;
+                for name in NAMES {
+                    let losses = nodes.node(name).status().losses.join("\n");
+                    assert!(losses.contains(FIRST_LOG) && losses.contains("salvage"), "{losses}");
+                    assert_eq!(nodes.phase(name) == Some(Phase::Member), group == 1);
+                }
+                if group == 1 {
+                    write(&nodes, &NAMES, 2, 1).await;
+                }
+                crash(&nodes, &NAMES).await;
+            }
+        });
+    }
+}
+
+#[test]
+fn old_copy_is_found_after_outage() {
+    let dir = Rc::new(tempfile::tempdir().unwrap());
+    simulate(55, durable_options(&dir), |nodes| async move {
+        nodes.wait_members(&NAMES).await;
+        let (leader, _) = nodes.leader(&NAMES, 0).unwrap();
+        let [old, other] = others(leader);
+        let (id, image) = (nodes.node(old).id(), dir.path().join("image"));
+        copy_dir(&dir.path().join(old), &image);
+        put(&nodes, leader).await;
+        advance(LONG).await;
+        crash(&nodes, &NAMES).await;
+        copy_dir(&image, &dir.path().join(old));
+        start(&nodes, &[old, other]);
+        advance(LONG).await;
+        assert_ne!(nodes.node(old).id(), id);
+        start(&nodes, &[leader]);
+        all_have_record(&nodes).await;
+    });
+}
