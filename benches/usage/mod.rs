@@ -1,8 +1,9 @@
 //! `bench usage`: a single node with many clients that have a full history.
 //!
 //! It measures the memory of a metered counter, the CPU time of a start, the time of a month's export,
-//! and the latency of a steady caller while exports run without a pause.
+//! and the latency of a steady caller while exports or backups run without a pause.
 
+mod backup;
 mod fill;
 
 use std::process::Stdio;
@@ -60,6 +61,7 @@ pub(crate) async fn measure(arguments: &Arguments, report: &mut Report) -> anyho
         let pid = node.process().pid();
         row.median("start CPU s", usage::cpu_time(pid)?.as_secs_f64());
         export(&node, clients, Duration::from_secs(arguments.seconds), row).await?;
+        backup::measure(&node, Duration::from_secs(arguments.seconds), row).await?;
         row.median("node MiB", usage::resident_mib(&[pid])?);
     }
     Ok(())

@@ -132,6 +132,11 @@ impl KeySecret {
         Self(bytes)
     }
 
+    /// The bytes, for a backup.
+    pub const fn to_bytes(self) -> [u8; 16] {
+        self.0
+    }
+
     /// Starts a key in `domain`.
     pub fn hasher(&self, domain: &str) -> KeyHasher {
         let mut hasher = KeyHasher(SipHasher13::new_with_key(&self.0));

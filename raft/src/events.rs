@@ -15,8 +15,11 @@ tollgate_runtime::declare_events! {
         pub(crate) CLUSTER_JOINED = INFO "cluster_joined" [cluster],
         /// The node found a running cluster and waits for a quorum to admit it.
         pub(crate) CLUSTER_JOINING = INFO "cluster_joining" [cluster, told_by],
-        /// A restored cluster has as many groups as its snapshot, not as `cluster.groups`. Action: To
-        /// get more groups, restore again with a multiple of `stored`.
+        /// The restored data lacks something, or may be stale. Action: Compare the balances with your
+        /// payments, and repeat recent revocations.
+        pub(crate) RESTORED_WITH_LOSS = WARN "restored_with_loss" [loss],
+        /// A restored cluster keeps the groups of its backup, because a counter's new group is
+        /// unknown. Action: To get more groups, purge that counter, and restore a new backup.
         pub(crate) GROUPS_NOT_DIVIDED = WARN "groups_not_divided" [stored, wanted],
         /// An unlisted member has finished its requests, and exits once its replicas have moved.
         pub(crate) HANDING_OVER = INFO "handing_over" [],
@@ -35,7 +38,7 @@ tollgate_runtime::declare_events! {
         pub(crate) STORE_RESIZED = INFO "store_resized" [counters],
         /// The cluster's tasks did not end in time at shutdown. Action: None.
         pub(crate) CLUSTER_NOT_STOPPED = WARN "cluster_not_stopped" [],
-        /// The node bootstrapped a new cluster from the data in `--recover-from`. Action: Start the
+        /// The node restored the data in `--recover-from`. Action: Start the
         /// other members with empty data directories. Omit the flag at the next start.
         pub(crate) CLUSTER_RECOVERED = WARN "cluster_recovered" [cluster, from],
         /// The node cannot bootstrap or join its cluster, for example because another process has

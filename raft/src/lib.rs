@@ -1,5 +1,6 @@
 //! The replicated ledger: counters that every node of a cluster agrees on.
 
+pub mod backup;
 mod bootstrap;
 mod codec;
 mod disk_health;

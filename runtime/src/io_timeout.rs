@@ -27,6 +27,7 @@ pub struct TimeoutStream<S> {
     stream: S,
     read: IdleTimer,
     write: IdleTimer,
+    is_download_allowed: bool,
 }
 
 /// Times one direction. Progress only sets a flag; when the timer fires, it restarts if the flag is
@@ -41,7 +42,18 @@ struct IdleTimer {
 impl<S> TimeoutStream<S> {
     /// Watches both directions of `stream`.
     pub fn new(stream: S, timeouts: IoTimeouts) -> Self {
-        Self { stream, read: IdleTimer::new(timeouts.read), write: IdleTimer::new(timeouts.write) }
+        Self {
+            stream,
+            read: IdleTimer::new(timeouts.read),
+            write: IdleTimer::new(timeouts.write),
+            is_download_allowed: false,
+        }
+    }
+
+    /// Lets a peer stay silent for as long as it keeps reading.
+    #[must_use]
+    pub fn allowing_downloads(self) -> Self {
+        Self { is_download_allowed: true, ..self }
     }
 
     /// The stream, for a look that is not timed.
@@ -94,6 +106,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TimeoutStream<S> {
     ) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         let poll = Pin::new(&mut this.stream).poll_write(cx, bytes);
+        this.read.progressed |= this.is_download_allowed && poll.is_ready();
         this.write.check(poll, cx)
     }
 
@@ -104,6 +117,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TimeoutStream<S> {
     ) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         let poll = Pin::new(&mut this.stream).poll_write_vectored(cx, parts);
+        this.read.progressed |= this.is_download_allowed && poll.is_ready();
         this.write.check(poll, cx)
     }
 

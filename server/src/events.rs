@@ -19,8 +19,10 @@ tollgate_runtime::declare_events! {
         /// The counter store started empty. `limits_spent` counts the limits that start exhausted
         /// because of their `initial_state`.
         pub(crate) COLD_START = INFO "cold_start" [limits_spent],
-        /// Monthly counters are in memory alone, or a cluster ignores those of a single node. Action:
-        /// See the message.
+        /// The node ignores a repeated `--recover-from`, or another kind of node's data beside its
+        /// own. Action: See the message.
+        pub(crate) DATA_NOT_RESTORED = WARN "data_not_restored" [],
+        /// Monthly counters are in memory alone. Action: See the message.
         pub(crate) COUNTERS_NOT_KEPT = WARN "counters_not_kept" [],
         /// The data directory's volume has fewer bytes available than a compaction may need.
         /// Action: Enlarge the volume.

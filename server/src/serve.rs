@@ -13,6 +13,7 @@ use tollgate_config::{Config, LogFormat, Report, read_tree};
 use tollgate_listen::tls::PemError;
 use tollgate_registry::access::TokensFileError;
 use tollgate_reload::LoadedConfig;
+use tollgate_service::ledger::StoredCounters;
 
 use crate::demo::Demo;
 use crate::events::{self, log};
@@ -28,6 +29,7 @@ pub fn launch(command: Launch) -> CliResult {
         Launch::Demo(addresses) => run_demo(&addresses),
         Launch::Serve { config, node, recover_from } => serve(&config, node, recover_from),
         Launch::ServeWithoutFile { is_ratelimit } => serve_without_file(is_ratelimit),
+        Launch::Salvage(salvage) => salvage.run(StoredCounters::export),
         Launch::Edge { config, take_over } => edge(&config, take_over),
         Launch::Agent { config } => agent(&config),
     }
@@ -62,7 +64,7 @@ fn run_demo(addresses: &AddressArgs) -> CliResult {
 /// The command suggested when a node cannot tell which member it is.
 const SERVE_NEXT: &str = "tollgate serve --config FILE --node NAME";
 
-fn serve(file: &Path, node: Option<String>, recover_from: Option<PathBuf>) -> CliResult {
+fn serve(file: &Path, node: Option<String>, recover_from: Vec<PathBuf>) -> CliResult {
     let (loaded, check_command) = load(file)?;
     let node = node.or_else(|| env_flags::text("TOLLGATE_NODE", |name| std::env::var_os(name)));
     let loaded = match loaded.as_member(node) {
@@ -175,7 +177,7 @@ fn serve_without_file(is_reference: bool) -> CliResult {
         environment::usage_reason(|name| std::env::var_os(name).is_some(), Path::exists)
     };
     if has_file && skip_reason.is_none() {
-        return serve(path, None, None);
+        return serve(path, None, Vec::new());
     }
     let Settings { config, health, xds } = match environment::read(value) {
         Ok(settings) => settings,

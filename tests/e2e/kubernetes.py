@@ -208,8 +208,11 @@ def authenticate_pods(image: str) -> None:
 
 
 def restore_snapshot(image: str) -> None:
-    *_, backup, restore = console_blocks(ROOT / "docs/kubernetes.md")
-    with namespace("tollgate") as release:
+    with namespace("tollgate") as release, tempfile.TemporaryDirectory() as folder:
+        *_, backup, restore = (
+            [command.replace(" ./", f" {folder}/") for command in block]
+            for block in console_blocks(ROOT / "docs/backup.md")
+        )
         release.helm("install", f"-f{HERE}/load-values.yaml", *image_values(image))
         release.wait_members(3)
         start_client(release)

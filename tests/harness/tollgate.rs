@@ -51,7 +51,7 @@ impl Builder {
         }
         let any = SocketAddr::from(([127, 0, 0, 1], 0));
         let requested = Addresses { decide: any, http: any, admin: any };
-        let (process, addresses) = launch(dir.path(), &self.settings, requested).await?;
+        let (process, addresses) = launch(dir.path(), &self.settings, requested, &[]).await?;
         Ok(Tollgate { process, addresses, settings: self.settings, held: Vec::new(), dir })
     }
 }
@@ -217,7 +217,15 @@ impl Tollgate {
     /// # Errors
     /// When it is not ready in time.
     pub async fn start_again(&mut self) -> anyhow::Result<()> {
-        let launched = launch(self.dir.path(), &self.settings, self.addresses).await?;
+        self.start_recovered(&[]).await
+    }
+
+    /// The same with `--recover-from` for each of `sources`.
+    ///
+    /// # Errors
+    /// When it is not ready in time.
+    pub async fn start_recovered(&mut self, sources: &[PathBuf]) -> anyhow::Result<()> {
+        let launched = launch(self.dir.path(), &self.settings, self.addresses, sources).await?;
         (self.process, self.addresses) = launched;
         self.held.clear();
         Ok(())
@@ -278,6 +286,7 @@ async fn launch(
     dir: &Path,
     settings: &NodeConfig,
     requested: Addresses,
+    sources: &[PathBuf],
 ) -> anyhow::Result<(Process, Addresses)> {
     let config = dir.join(CONFIG_FILE);
     fs::write(&config, settings.render(requested))?;
@@ -286,7 +295,11 @@ async fn launch(
         Some(most) => binary::command_with_open_files(most)?,
     };
     command.env(ADMIN_SOCKET_VARIABLE, dir.join("admin.sock")).envs(settings.variables.clone());
-    let mut process = Process::start("tollgate", command.arg("serve").arg("-c").arg(&config))?;
+    command.arg("serve").arg("-c").arg(&config);
+    for source in sources {
+        command.arg("--recover-from").arg(source);
+    }
+    let mut process = Process::start("tollgate", &mut command)?;
     let addresses = startup::ready_on(&mut process, Some(requested)).await?;
     Ok((process, addresses))
 }

@@ -41,7 +41,7 @@ const ALLOWED_DEPS: &[(&str, Allowed)] = &[
         "admin-api", "auth", "core", "edge", "json", "listen", "proto", "raft", "runtime", "telemetry",
         "testing",
     ])),
-    ("cli", Only(&["admin-api", "config", "core", "listen", "runtime", "testing"])),
+    ("cli", Only(&["admin-api", "config", "core", "listen", "raft", "runtime", "testing"])),
     ("registry", Only(&[
         "admin-api", "auth", "config", "core", "listen", "proto", "raft", "runtime", "telemetry",
         "testing",

@@ -83,11 +83,16 @@ impl Operation<'_> {
     }
 }
 
-/// The hash slot of the counter with this label; `None` if the label is cut short. It is wrong for
-/// a counter that several values of the first entry share.
+/// The hash slot of the counter with this label; `None` if the label is cut within its first value.
+/// It is wrong for a counter that several values of the first entry share.
 pub fn slot_of_label(text: &str, secret: &KeySecret) -> Option<HashSlot> {
-    let (domain, entries) = Label::parse(text)?;
+    let whole = Label::parse(text);
+    let is_cut = whole.is_none();
+    let (domain, entries) = whole.or_else(|| Label::parse_start(text))?;
     let is_named = domain == NAMED_DOMAIN && entries.first().is_some_and(|it| it.key == NAMED_KEY);
+    if is_cut && entries.len() <= usize::from(is_named) {
+        return None;
+    }
     Some(match is_named {
         true => named_slot(entries.into_iter(), secret),
         false => secret.hash_slot(domain, entries.first().copied()),

@@ -75,6 +75,13 @@ impl<'a> Label<'a> {
         Some((domain, parts.map(entry).collect::<Option<Vec<_>>>()?))
     }
 
+    /// Parses the entries that precede the cut of a label that was too long.
+    pub(crate) fn parse_start(text: &'a str) -> Option<(&'a str, Vec<Entry<'a>>)> {
+        // A shorter one is marked because a value contains separators.
+        let is_cut = text.len() + size_of::<char>() > LABEL_BYTES_MAX;
+        Self::parse(text.rsplit_once(ENTRY).filter(|_| is_cut)?.0)
+    }
+
     /// The domain and the first entry, also of an incomplete label.
     pub fn first_entry(text: &'a str) -> Option<(&'a str, Entry<'a>)> {
         let mut parts = text.split([ENTRY, TRUNCATED]);

@@ -12,6 +12,7 @@
 
 mod call_result;
 mod idempotency_cache;
+mod restore;
 mod selection;
 mod sessions;
 mod shards;

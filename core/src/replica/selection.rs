@@ -1,5 +1,4 @@
-//! Copies of a part of a replica: for a member that has none, and for the groups that a restored
-//! one is divided into.
+//! Copies of a part of a replica, for a member that has none.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -8,7 +7,6 @@ use std::sync::Arc;
 use super::state::State;
 use super::{Replica, View};
 use crate::key::Key;
-use crate::ledger;
 use crate::reservation::{Reservation, Reservations};
 use crate::store::{Shard, ShardBounds};
 
@@ -67,18 +65,6 @@ impl View {
             .map(|at, shard| select(at, shard).map_or_else(|| Arc::clone(&empty), Arc::new));
         let state = State { latest: source.latest, bounds: source.bounds, shards, open };
         Self(Replica { state, ..Replica::default() })
-    }
-
-    /// A copy with the counters whose labels `keep` accepts. Its reservations have expired, because
-    /// their IDs name the groups that they were made in.
-    #[must_use]
-    pub fn divide(&self, keep: impl Fn(&str) -> bool) -> Self {
-        let mut part = self.0.clone();
-        let open: Vec<_> = part.state.open.iter_after(None).map(|it| it.id).collect();
-        open.into_iter().for_each(|id| ledger::expire(&mut part.state, id));
-        part.state.shards =
-            part.state.shards.map(|_, shard| Arc::new(shard.filtered(|_, label| keep(label))));
-        Self(part)
     }
 }
 

@@ -39,7 +39,13 @@ fn selected_reservations_know_what_they_hold() {
 #[test]
 fn division_keeps_each_counter_in_one_part_and_ends_reservations() {
     let whole = filled();
-    let parts = [true, false].map(|side| whole.view().divide(|label| label.contains('1') == side));
+    let parts = [true, false].map(|side| {
+        let mut part = bounded();
+        for shard in whole.view().without_reservations().shards() {
+            part.merge(shard, &|label| label.contains('1') == side, whole.latest());
+        }
+        part
+    });
     for limit in 0..LIMITS {
         let found: Vec<_> = parts.iter().filter_map(|part| part.bucket(key(limit))).collect();
         assert_eq!(found, Vec::from_iter(whole.bucket(key(limit))), "limit {limit}");

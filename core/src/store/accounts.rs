@@ -42,6 +42,16 @@ pub struct Accounts {
     bytes: usize,
     /// For a journal: each counter that has changed, as it was before.
     changes: Option<Vec<(Key, Option<DurableCounter>)>>,
+    export: Option<Box<Export>>,
+}
+
+/// The progress of a reader that gets the counters as they were when it began.
+#[derive(Clone, Debug, Default)]
+struct Export {
+    /// The last key that it has read.
+    after: Option<Key>,
+    /// The first state of each later counter that has changed since.
+    originals: BTreeMap<Key, Option<DurableCounter>>,
 }
 
 impl Accounts {
@@ -113,6 +123,35 @@ impl Accounts {
         }
     }
 
+    /// Fixes the state that [`Self::next_exported`] returns. False if an export is running.
+    pub fn begin_export(&mut self) -> bool {
+        let is_free = self.export.is_none();
+        self.export.get_or_insert_default();
+        is_free
+    }
+
+    /// The next counter as it was when the export began.
+    pub fn next_exported(&mut self) -> Option<(Key, DurableCounter)> {
+        let export = self.export.as_mut()?;
+        loop {
+            let start = export.after.map_or(Bound::Unbounded, Bound::Excluded);
+            let live = self.by_key.range((start, Bound::Unbounded)).next();
+            let (key, counter) = match export.originals.first_entry() {
+                Some(it) if live.is_none_or(|(key, _)| it.key() <= key) => it.remove_entry(),
+                _ => live.map(|(key, counter)| (*key, Some(counter.clone())))?,
+            };
+            export.after = Some(key);
+            if let Some(counter) = counter {
+                return Some((key, counter));
+            }
+        }
+    }
+
+    /// Stops keeping the earlier states of counters.
+    pub fn end_export(&mut self) {
+        self.export = None;
+    }
+
     /// Replaces or removes the counter of `key`. A blank one is not stored.
     pub fn set(&mut self, key: Key, counter: Option<DurableCounter>) {
         let counter = counter.filter(|it| it.account().is_some_and(|it| !it.is_blank()));
@@ -134,6 +173,9 @@ impl Accounts {
             self.notifying.remove(&key);
         }
         self.bytes = self.bytes - before.bytes + after.bytes;
+        if let Some(export) = self.export.as_mut().filter(|it| it.after < Some(key)) {
+            export.originals.entry(key).or_insert_with(|| previous.clone());
+        }
         if let Some(changes) = &mut self.changes
             && changes.iter().all(|(changed, _)| *changed != key)
         {
@@ -205,5 +247,36 @@ impl Footprint {
         };
         let bytes = OVERHEAD_BYTES + counter.text.len() + counter.bucket.heap_bytes();
         Self { due_at: account.due_at(), has_notices: !account.notices.is_empty(), bytes }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn export_ignores_later_changes(
+            changes in prop::collection::vec((0..12_u64, 0..3_u64, any::<bool>()), 40),
+        ) {
+            let mut accounts = Accounts::default();
+            let (mut expected, mut exported) = (Vec::new(), Vec::new());
+            for (step, (key, hits, reads)) in changes.into_iter().enumerate() {
+                if step == 15 {
+                    expected.extend(accounts.by_key.clone());
+                    prop_assert!(accounts.begin_export() && !accounts.begin_export());
+                }
+                let bucket = Bucket::Account(Box::new(Account { hits, ..Account::default() }));
+                let counter = DurableCounter { bucket, text: "".into(), domain: DomainTag(0) };
+                accounts.set(Key::from_halves(key, 0), Some(counter));
+                if reads {
+                    exported.extend(accounts.next_exported());
+                }
+            }
+            exported.extend(std::iter::from_fn(|| accounts.next_exported()));
+            prop_assert_eq!(exported, expected);
+        }
     }
 }

@@ -61,7 +61,7 @@ impl LeasedBucket {
     }
 
     /// The bucket's count towards [`LEASES_MAX`].
-    fn count(&self) -> usize {
+    pub(super) fn count(&self) -> usize {
         self.book.leases().len().max(1)
     }
 
@@ -100,7 +100,7 @@ impl Leases {
         held.with_leased(leased.held(now), now.log.plus(counts_for))
     }
 
-    fn count(&self) -> usize {
+    pub(super) fn count(&self) -> usize {
         self.by_key.values().map(LeasedBucket::count).sum()
     }
 

@@ -41,7 +41,7 @@ pub(crate) use durable::TopUpError;
 pub use holds::HeldHits;
 pub use leases::{LEASE_TOTALS_MAX, LEASES_MAX, LeasedBucket, Leases};
 pub use preview::{Preview, preview};
-pub use restart::adopt;
+pub use restart::{adopt, merge};
 pub use savepoint::Savepoint;
 pub(crate) use settle::extend;
 pub use settle::{Cost, Part, SettleError, SettleOutcome, release, settle};

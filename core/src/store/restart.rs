@@ -1,8 +1,10 @@
-//! Moves a saved shard into a restarted ledger, which may have other bounds and so other shards.
+//! Moves a saved shard into a restarted or restored ledger, which may have other shards.
 
+use super::accounts::DurableCounter;
 use super::atomic::Shards;
 use super::charge_request::{ChargeRequest, KeyText};
 use super::eviction::Demand;
+use super::leases::LEASES_MAX;
 use super::shard::{OVERHEAD_BYTES, Shard};
 use crate::descriptor::Charge;
 use crate::key::HoldKey;
@@ -12,21 +14,7 @@ use crate::time::Now;
 /// Copies the evictable counters, holds and leases of `saved` into `shards`. A smaller ledger evicts
 /// as usual. Returns the number of counters for which it had no room even then.
 pub fn adopt(shards: &mut impl Shards, saved: &Shard, now: Now) -> usize {
-    let (quota, mut refused) = (&Quota::per_unit(0, Unit::Second), 0);
-    for slot in saved.slots.iter().filter(|slot| !slot.is_expired(&saved.cold_start, now)) {
-        let Some(shard) = shards.shard(slot.key).filter(|it| it.slot(slot.key).is_none()) else {
-            continue;
-        };
-        let (text, domain) = (saved.texts.at(slot.text), saved.domains.tag(slot.domain));
-        let (key, charge) = (slot.key, Charge::Hits(0));
-        let request = ChargeRequest { key, quota, charge, domain, text: KeyText::Rendered(text) };
-        let bytes = OVERHEAD_BYTES + text.len() + slot.bucket.heap_bytes();
-        shard.extend_cold_start(Some(saved.cold_start.counts_until));
-        let stored = shard.make_room(&Demand::new(&request, 1, bytes, &[]), now).and_then(|()| {
-            shard.insert(&request, slot.bucket.clone(), text, slot.fill, slot.origin)
-        });
-        refused += usize::from(stored.is_err());
-    }
+    let refused = copy_slots(shards, saved, &|_| true, now);
     for (key, end, id, hits) in saved.holds.iter() {
         if let Some(shard) = shards.shard(key) {
             shard.holds.add(key, HoldKey { end, id }, hits);
@@ -36,6 +24,64 @@ pub fn adopt(shards: &mut impl Shards, saved: &Shard, now: Now) -> usize {
         if let Some(shard) = shards.shard(*key) {
             shard.leases.by_key.insert(*key, leased.clone());
         }
+    }
+    refused
+}
+
+/// Copies all counters and leases of `from` whose labels `keep` accepts, but no holds. Of two copies
+/// of a counter, the one with more hits stays. Returns how many evictable ones found no room.
+pub fn merge(
+    shards: &mut impl Shards,
+    from: &Shard,
+    keep: &dyn Fn(&str) -> bool,
+    now: Now,
+) -> usize {
+    let mut refused = copy_slots(shards, from, keep, now);
+    let rank =
+        |it: &DurableCounter| it.account().map(|it| (it.has_records(), it.window.ends, it.hits));
+    for (key, counter) in from.accounts.iter_after(None).filter(|(_, it)| keep(&it.text)) {
+        let Some(shard) = shards.shard(key) else { continue };
+        if let Some(at) = shard.find(key) {
+            shard.remove(at);
+        }
+        if shard.accounts.get(key).is_none_or(|own| rank(own) < rank(counter)) {
+            shard.accounts.set(key, Some(counter.clone()));
+        }
+    }
+    for (key, leased) in from.leases.by_key.iter().filter(|(_, it)| keep(&it.text)) {
+        match shards.shard(*key).filter(|it| it.leases.count() + leased.count() <= LEASES_MAX) {
+            Some(shard) => drop(shard.leases.by_key.insert(*key, leased.clone())),
+            None => refused += 1,
+        }
+    }
+    refused
+}
+
+fn copy_slots(
+    shards: &mut impl Shards,
+    saved: &Shard,
+    keep: &dyn Fn(&str) -> bool,
+    now: Now,
+) -> usize {
+    let (quota, mut refused) = (&Quota::per_unit(0, Unit::Second), 0);
+    for slot in saved.slots.iter().filter(|slot| !slot.is_expired(&saved.cold_start, now)) {
+        let (text, domain) = (saved.texts.at(slot.text), saved.domains.tag(slot.domain));
+        let is_new = |it: &&mut Shard| it.slot(slot.key).is_none_or(|own| own.fill < slot.fill);
+        let Some(shard) = shards.shard(slot.key).filter(is_new) else { continue };
+        if !keep(text) || shard.accounts.get(slot.key).is_some() {
+            continue;
+        }
+        if let Some(at) = shard.find(slot.key) {
+            shard.remove(at);
+        }
+        let (key, charge) = (slot.key, Charge::Hits(0));
+        let request = ChargeRequest { key, quota, charge, domain, text: KeyText::Rendered(text) };
+        let bytes = OVERHEAD_BYTES + text.len() + slot.bucket.heap_bytes();
+        shard.extend_cold_start(Some(saved.cold_start.counts_until));
+        let stored = shard.make_room(&Demand::new(&request, 1, bytes, &[]), now).and_then(|()| {
+            shard.insert(&request, slot.bucket.clone(), text, slot.fill, slot.origin)
+        });
+        refused += usize::from(stored.is_err());
     }
     refused
 }

@@ -261,7 +261,7 @@ impl Shard {
     }
 
     /// The latest time that the shard has seen.
-    pub(super) fn latest(&self) -> Now {
+    pub fn latest(&self) -> Now {
         self.latest
     }
 

@@ -111,6 +111,12 @@ pub enum InvalidShardError {
 impl Shard {
     /// Captures the complete state.
     pub fn snapshot(&self) -> ShardSnapshot {
+        let accounts = self.accounts.iter_after(None).map(|(key, it)| (key, it.clone())).collect();
+        ShardSnapshot { accounts, ..self.snapshot_without_accounts() }
+    }
+
+    /// Captures all but the durable counters.
+    pub fn snapshot_without_accounts(&self) -> ShardSnapshot {
         let slot = |slot: &Slot| SlotSnapshot {
             key: slot.key,
             bucket: slot.bucket.snapshot(),
@@ -132,7 +138,7 @@ impl Shard {
             free: self.slots.free(),
             holds: self.holds.iter().map(hold).collect(),
             leases: self.leases.clone(),
-            accounts: self.accounts.iter_after(None).map(|(key, it)| (key, it.clone())).collect(),
+            accounts: Vec::new(),
         }
     }
 

@@ -44,8 +44,8 @@ persistence:
   # Default: the cluster's default StorageClass. Kubernetes allows no later change of these two.
   storageClass: ""
   size: 10Gi
-# A snapshot's directory in the first pod. Runs only that pod, which restores the snapshot at every
-# start. See docs/kubernetes.md.
+# A backup or a data directory in the first pod. Runs only that pod, which restores it once. See
+# docs/backup.md.
 recoverFrom: ""
 
 # The Service for callers, RELEASE-api.

@@ -955,6 +955,9 @@ pub struct ReadRequest {
     /// The recipient first applies this entry.
     #[prost(uint64, tag = "2")]
     pub index: u64,
+    /// Includes the entries that are not applied, and needs no quorum. Group 0 can be read too.
+    #[prost(bool, tag = "7")]
+    pub at_log_end: bool,
     /// Everything if it is absent.
     #[prost(oneof = "read_request::Selection", tags = "3, 4, 5, 6")]
     pub selection: ::core::option::Option<read_request::Selection>,

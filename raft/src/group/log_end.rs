@@ -1,11 +1,15 @@
 //! A replica as of the last entry of its log. Any entry there may have been acknowledged, although
 //! this node has not learned of its commit.
 
+use std::sync::Arc;
+
 use openraft::EntryPayload;
+use openraft::alias::SnapshotOf;
 
 use super::Group;
 use crate::machine::GroupState;
-use crate::types::{Entry, LogId, Membership};
+use crate::snapshot::{BlockingExecutor, SnapshotData};
+use crate::types::{Entry, LogId, Membership, SnapshotMeta, TypeConfig};
 
 impl Group {
     /// The last entry, and the membership as of it.
@@ -35,6 +39,19 @@ impl Group {
             }
         }
         state
+    }
+
+    /// Both together, for a copy that needs no quorum. On a busy replica, the state may be a little
+    /// ahead of its position.
+    pub(crate) async fn at_log_end(
+        self: &Arc<Self>,
+        executor: BlockingExecutor,
+    ) -> SnapshotOf<TypeConfig, SnapshotData> {
+        let (last_log_id, last_membership) = self.log_end();
+        let group = Arc::clone(self);
+        let view = executor.run(move || group.state_at_end().view()).await;
+        let meta = SnapshotMeta { last_log_id, last_membership };
+        SnapshotOf::<TypeConfig, SnapshotData> { meta, snapshot: SnapshotData::new(view) }
     }
 
     /// Read before the state: compaction may purge what a later state covers.

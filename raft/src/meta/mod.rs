@@ -101,6 +101,11 @@ impl MetaState {
         self.spec = Some(Arc::new(spec));
     }
 
+    /// The same for a restored cluster. It begins a lineage, so that no older log outranks its own.
+    pub(crate) fn restored(&self, spec: &ClusterSpec) -> Self {
+        Self { origin: None, ..self.inherited(spec) }
+    }
+
     /// The first cluster of this one's lineage; itself, if it has no predecessor.
     pub fn origin(&self) -> Option<ClusterId> {
         self.origin.or(self.spec.as_ref().map(|spec| spec.cluster()))

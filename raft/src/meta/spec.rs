@@ -155,25 +155,10 @@ impl ClusterSpec {
         if was_there { spec.next_revision() } else { None }
     }
 
-    /// The spec of a recovered cluster: it has one member, and all other names are invited.
-    pub(crate) fn recovered(&self, cluster: ClusterId, local: Incarnation) -> Self {
-        let mut spec = self.clone();
-        let names = self.members.iter().map(|member| &member.member.name);
-        spec.invited.extend(names.filter(|name| **name != local.member.name).cloned());
-        spec.invited.remove(&local.member.name);
-        spec.cluster = cluster;
-        spec.members = vec![local];
-        spec.layout = None;
-        spec.revision += 1;
-        spec
-    }
-
-    /// The spec in which each group is divided into this many; nothing if they would be too many.
-    pub(crate) fn divided(&self, parts: u32) -> Option<Self> {
-        let bounds = self.bounds.divided_by(parts as usize);
-        let (groups, epoch) = (self.groups.checked_mul(parts)?, self.epoch + 1);
-        let first_keys_max = self.first_keys_max.or(Some(self.bounds.keys_max));
-        Self { groups, bounds, epoch, first_keys_max, ..self.clone() }.validated()
+    /// The spec of a restored cluster, whose groups may have the shards of the cluster `sized_as`.
+    pub(crate) fn restored(&self, invited: Names, sized_as: Option<&Self>) -> Option<Self> {
+        let Self { bounds, first_keys_max, .. } = *sized_as.unwrap_or(self);
+        Self { invited, bounds, first_keys_max, ..self.clone() }.next_revision()
     }
 
     /// The spec with another layout and other bounds.

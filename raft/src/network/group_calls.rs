@@ -1,5 +1,6 @@
 //! Hands a peer's votes, transfers, snapshots and reads to their group, once the route is checked.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
@@ -15,7 +16,7 @@ use super::convert;
 use crate::codec::MalformedError;
 use crate::group::Group;
 use crate::machine::StateView;
-use crate::meta::ClusterId;
+use crate::meta::{ClusterId, MetaState};
 use crate::snapshot::{self, BlockingExecutor, GroupRef, SnapshotData, SnapshotReceiver};
 use crate::types::{NodeId, RaftVote, TypeConfig};
 
@@ -71,24 +72,30 @@ pub(super) async fn install_snapshot(
     Ok(installed.map_err(|error| unavailable(&error))?.vote)
 }
 
-/// The frames of a part of this node's replica, once that has applied the entry `index`.
+/// The frames of a part of this node's replica, once that has applied the entry `index`, or else
+/// at the end of its log.
 pub(super) async fn read_frames(
-    group: &Group,
+    group: &Arc<Group>,
     route: &message::Route,
-    index: u64,
+    index: Option<u64>,
     selection: Selection,
     executor: BlockingExecutor,
 ) -> Result<impl Stream<Item = message::SnapshotRequest> + use<>, Status> {
     let cluster =
         ClusterId::from_bytes(&route.cluster).ok_or(MalformedError("invalid cluster ID"))?;
-    if !group.has_voter(route.to) || !group.wait_applied(index).await {
-        return Err(Status::unavailable("the member's replica is not up to date"));
-    }
-    let SnapshotOf::<TypeConfig, SnapshotData> { meta, snapshot } = group.machine().snapshot();
-    let StateView::Counters(view) = snapshot.into_view() else {
-        return Err(MalformedError("only a counter group can be read").into());
+    let SnapshotOf::<TypeConfig, SnapshotData> { meta, snapshot } = match index {
+        None => group.at_log_end(executor).await,
+        Some(index) if group.has_voter(route.to) && group.wait_applied(index).await => {
+            group.machine().snapshot()
+        }
+        Some(_) => return Err(Status::unavailable("the member's replica is not up to date")),
     };
-    let part = executor.run(move || StateView::Counters(Box::new(view.select(&selection)))).await;
+    let select = move || match snapshot.into_view() {
+        StateView::Counters(view) => StateView::Counters(Box::new(view.select(&selection))),
+        whole if selection == Selection::All => whole,
+        StateView::Meta(_) => StateView::Meta(MetaState::new()),
+    };
+    let part = executor.run(select).await;
     let owner = GroupRef { cluster, group: route.group };
     let frames = snapshot::send(owner, &meta, SnapshotData::new(part), executor);
     Ok(frames.map(|frame| message::SnapshotRequest { part: Some(Part::Frame(frame)) }))

@@ -20,6 +20,11 @@ pub(crate) trait PeerHandler: Send + Sync + 'static {
     /// The group that a message is for, if it is for this node at all.
     fn group(&self, route: &message::Route) -> Result<Arc<Group>, Status>;
 
+    /// The same for a read of its log, which also a node that waits for a quorum allows.
+    fn stored_group(&self, route: &message::Route) -> Result<Arc<Group>, Status> {
+        self.group(route)
+    }
+
     /// Whether a message that is for no single group is for this node.
     fn check_route(&self, route: &message::Route) -> Result<(), Status>;
 

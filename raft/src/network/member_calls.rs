@@ -57,9 +57,28 @@ impl NetworkFactory {
         index: u64,
         selection: &Selection,
     ) -> Result<SnapshotOf<TypeConfig, SnapshotData>, Status> {
+        self.read_at(from, Some(index), selection).await
+    }
+
+    /// The same with all entries of that member's log, committed or not.
+    pub(crate) async fn read_log_end(
+        &self,
+        from: &Incarnation,
+        selection: &Selection,
+    ) -> Result<SnapshotOf<TypeConfig, SnapshotData>, Status> {
+        self.read_at(from, None, selection).await
+    }
+
+    async fn read_at(
+        &self,
+        from: &Incarnation,
+        index: Option<u64>,
+        selection: &Selection,
+    ) -> Result<SnapshotOf<TypeConfig, SnapshotData>, Status> {
+        let (at_log_end, index) = (index.is_none(), index.unwrap_or(0));
         let (route, selection) = (Some(self.route(from.id)), write_selection(selection));
         let mut client = self.peers.member(&from.member).connections().snapshot.clone();
-        let call = client.read(message::ReadRequest { route, index, selection });
+        let call = client.read(message::ReadRequest { route, index, selection, at_log_end });
         let frames = tokio::time::timeout(self.peers.timing().timeout(READ_TIMEOUT), call).await;
         let frames =
             frames.map_err(|_| Status::deadline_exceeded("the member did not respond"))??;

@@ -307,10 +307,13 @@ impl peer_server::Peer for PeerService {
         &self,
         request: Request<message::ReadRequest>,
     ) -> Result<Response<Self::ReadStream>, Status> {
-        let message::ReadRequest { route, index, selection } = request.into_inner();
+        let message::ReadRequest { route, index, selection, at_log_end } = request.into_inner();
         let route = route.ok_or(MalformedError("missing field `route`"))?;
-        self.require_member(&route)?;
-        let (group, selection) = (self.handler.group(&route)?, read_selection(selection)?);
+        let group = match at_log_end && self.handler.is_member(None, route.from) {
+            true => self.handler.stored_group(&route)?,
+            false => self.require_member(&route).and_then(|()| self.handler.group(&route))?,
+        };
+        let (index, selection) = ((!at_log_end).then_some(index), read_selection(selection)?);
         let read = async {
             let permit = Arc::clone(&self.readers).acquire_owned().await;
             let frames = read_frames(&group, &route, index, selection, self.executor).await?;

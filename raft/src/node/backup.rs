@@ -1,233 +1,81 @@
-//! Backup and restore: a backup is taken from a running node, and restored when a cluster has
-//! permanently lost its majority.
-//!
-//! A backup has the layout of a data directory, but cannot be resumed as the node that wrote it.
-//! Restoring creates a new single-node cluster, which the others join as new nodes. It can also
-//! divide each group into several.
+//! The backup of a running cluster. It has everything that was acknowledged before it began, or fails.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
-use openraft::alias::SnapshotOf;
-use openraft::storage::RaftLogStorageExt as _;
-use tollgate_core::replica::Selection;
-use tollgate_core::time::Clock;
+use tollgate_core::replica::{Selection, View};
 
-use super::data_dir::{DataDir, DataOptions};
-use super::division::divide;
-use super::groups::{RunningGroups, StoredGroups};
+use super::Cluster;
 use super::inner::NodeInner;
 use super::reads::read_remote;
-use crate::bootstrap;
-use crate::durable::{self, Durability, GroupStorage, NodeIdentity, SalvagedGroup};
-use crate::events::{self, log};
-use crate::group::{GroupId, GroupSlot};
-use crate::log::Retention;
-use crate::machine::{GroupState, NoopWatcher, StateView};
-use crate::meta::{ClusterId, ClusterSpec, Incarnation, META_GROUP};
-use crate::snapshot::{BlockingExecutor, GroupRef, SnapshotData};
-use crate::types::{LogId, Member, Membership, SnapshotMeta, TypeConfig, log_id};
+use crate::backup::{Counters, Source};
+use crate::durable::GroupStorage;
+use crate::group::GroupId;
+use crate::machine::StateView;
+use crate::meta::{META_GROUP, MetaState};
 
-/// A backup to restore.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Recovery {
-    /// The backup's directory.
-    pub dir: PathBuf,
-    /// The groups of the new cluster, if they may differ from the backup's.
-    pub groups: Option<u32>,
-    /// Whether several values of a descriptor may share a counter, whose label then hides its slot.
-    pub has_shared_counters: bool,
-}
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Writes the state and the unapplied entries of every group into `dir`, which must be empty or not there.
-pub(super) async fn write_backup(node: &NodeInner, dir: PathBuf) -> Result<(), String> {
-    let running = node.running().ok_or("this node has not joined a cluster")?;
-    if dir.read_dir().is_ok_and(|mut files| files.next().is_some()) {
-        return Err(format!(
-            "the snapshot directory {} is not empty; choose a new or empty directory",
-            dir.display()
-        ));
+/// How long group 0's leader has to confirm this node's records.
+const RECORDS_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Attempts to read a group, whose replicas may be moving, and the pause between them.
+const READ_ATTEMPTS: u32 = 4;
+const READ_INTERVAL: Duration = Duration::from_millis(500);
+
+impl Cluster {
+    /// This node's state of group 0, once there is a cluster.
+    pub fn meta(&self) -> Option<MetaState> {
+        self.group(META_GROUP)?.machine().read(|machine| machine.meta().cloned())
     }
-    // This durability prevents resuming from the backup under this node's id.
-    let files = DataDir::open(&DataOptions { dir, durability: Durability::Memory }, None);
-    let files = files.map_err(|error| error.to_string())?;
-    // A follower learns of a commit after the caller does, so the entries that it has not applied
-    // belong to the backup. They are read first: compaction may purge what a snapshot covers.
-    let copy = |slot: &Arc<GroupSlot>| {
-        let is_everywhere = running.membership.spec().placement(slot.id()).is_none();
-        let group = if is_everywhere { slot.replica() } else { slot.voter() }?;
-        let next = group.machine().applied().map_or(0, |applied| applied.index + 1);
-        Some((group.log().range(next..), group.machine().snapshot()))
-    };
-    let mut missing = Vec::new();
-    for (group, copy) in (META_GROUP..).zip(running.slots.iter().map(copy).collect::<Vec<_>>()) {
-        let (mut tail, snapshot) = match copy {
-            Some(copy) => copy,
-            None => {
-                let read = read_remote(node, &running, group, 0, &Selection::All).await;
-                let snapshot = read.unwrap_or_else(|reason| {
-                    missing.push(reason);
-                    empty_snapshot(group)
-                });
-                (Vec::new(), snapshot)
+
+    /// Begins a backup that has each counter group at least up to its entry in `barrier`. It reads
+    /// one group at a time, and must be written outside of a runtime.
+    ///
+    /// # Errors
+    ///
+    /// If this node cannot prove that it has all records.
+    pub async fn begin_backup(&self, barrier: Vec<u64>) -> Result<Source, String> {
+        let running = self.inner.running().ok_or("this node has not joined a cluster")?;
+        let began = self.inner.clock.monotonic();
+        let is_fresh = || running.heartbeats.fresh.lock().is_some_and(|it| it.covers(began));
+        let confirmed = async {
+            while !is_fresh() {
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         };
-        tail.retain(|entry| {
-            Some(entry.log_id.index) > snapshot.meta.last_log_id.map(|id| id.index)
+        let confirmed = tokio::time::timeout(self.timing().timeout(RECORDS_TIMEOUT), confirmed);
+        let meta = confirmed.await.ok().and_then(|()| self.meta());
+        let meta = meta.ok_or("no leader of Raft group 0 has confirmed this node's records")?;
+        let node = Arc::clone(&self.inner);
+        let groups = (1..).zip(barrier).map(move |(group, index)| {
+            let read = read_current(Arc::clone(&node), group, index);
+            let read = node.runtime.block_on(node.tasks.spawn_on(read, &node.runtime));
+            read.unwrap_or_else(|_| Err("the node is shutting down".to_owned()))
         });
-        let owner = GroupRef { cluster: running.cluster, group };
-        let mut storage = open(&files.group_dir(group), owner, &node.clock, node.executor).await?;
-        let seeded = storage.seed(snapshot.meta, snapshot.snapshot, running.id).await;
-        seeded.map_err(|error| error.to_string())?;
-        if !tail.is_empty() {
-            storage.log.blocking_append(tail).await.map_err(|error| error.to_string())?;
-        }
-        close_storage(storage).await?;
+        let secret = running.membership.spec().key_secret();
+        let counters = Counters::Groups(Box::new(groups));
+        Ok(Source { secret, meta, counters, is_single: false, losses: Vec::new() })
     }
-    let name = &node.options.name;
-    files.write_identity(running.cluster, name, running.id, true).map_err(|it| it.to_string())?;
-    if missing.is_empty() {
-        return Ok(());
-    }
-    let missing = missing.join("; ");
-    Err(format!("the snapshot is incomplete, and restores these groups empty: {missing}"))
 }
 
-fn empty_snapshot(group: GroupId) -> SnapshotOf<TypeConfig, SnapshotData> {
-    let meta =
-        SnapshotMeta { last_log_id: Some(log_id(1, 1)), last_membership: Default::default() };
-    let snapshot = SnapshotData::new(GroupState::for_group(group).view());
-    SnapshotOf::<TypeConfig, SnapshotData> { meta, snapshot }
-}
-
-impl NodeInner {
-    /// Bootstraps a single-node cluster from the backup in `from`. The old members' names may join
-    /// it.
-    pub(super) async fn recover(&self, recovery: &Recovery) -> Result<Arc<RunningGroups>, String> {
-        let from = &recovery.dir;
-        let responses = bootstrap::hello_all(&self.peers, &self.local()).await;
-        if let Some(other) = responses.values().find(|peer| peer.cluster.is_some()) {
-            return Err(format!(
-                "cannot use `--recover-from` while node `{}` is still running in a cluster; if \
-                 that cluster has lost quorum permanently, stop the node first",
-                other.name
-            ));
-        }
-        let at = from.display();
-        let identity = NodeIdentity::read(from).map_err(|error| format!("{at}: {error}"))?;
-        let identity = identity.ok_or_else(|| {
-            format!(
-                "no cluster snapshot found in {at}; create one with `tollgate cluster snapshot \
-                 DIR`"
-            )
-        })?;
-        let id = self.state.lock().id;
-        let mut cluster = [0; 16];
-        (self.random)(&mut cluster).map_err(|error| error.to_string())?;
-        let cluster = ClusterId(u128::from_be_bytes(cluster));
-        let address = self.options.peers.get(&self.options.name).cloned().unwrap_or_default();
-        let local = Incarnation { id, member: Member { name: self.options.name.clone(), address } };
-        let (spec, states) = self.read_backup(recovery, identity.cluster, cluster, &local).await?;
-        self.load_previous().await?;
-        self.set_aside().await?;
-        self.write_identity(cluster, id).await?;
-        let mut storage = StoredGroups::default();
-        for (group, (last, view)) in (META_GROUP..).zip(states) {
-            let mut next =
-                self.open_group(cluster, group).await.map_err(|error| error.to_string())?;
-            let members = BTreeMap::from([(id, local.member.clone())]);
-            let last_membership = Membership::new(Some(last), members.into());
-            let meta = SnapshotMeta { last_log_id: Some(last), last_membership };
-            let seeded = next.seed(meta, SnapshotData::new(view), id).await;
-            seeded.map_err(|error| error.to_string())?;
-            storage.replicas.insert(group, next);
-        }
-        let running = RunningGroups::start(self, id, spec, None, storage).await?;
-        self.state.lock().running = Some(Arc::clone(&running));
-        log!(
-            events::CLUSTER_RECOVERED,
-            %cluster,
-            from = %at,
-            "recovered the cluster from a snapshot; start the other members with empty data \
-             directories, and omit `--recover-from` at the next start"
-        );
-        Ok(running)
-    }
-
-    /// The spec and the groups of the new `cluster`, from the backup of the cluster `old`.
-    async fn read_backup(
-        &self,
-        recovery: &Recovery,
-        old: ClusterId,
-        cluster: ClusterId,
-        local: &Incarnation,
-    ) -> Result<(ClusterSpec, Vec<(LogId, StateView)>), String> {
-        let read = |group| self.read_backup_group(&recovery.dir, GroupRef { cluster: old, group });
-        let SalvagedGroup { last, view: StateView::Meta(meta), .. } = read(META_GROUP).await?
-        else {
-            return Err("the snapshot contains no cluster metadata (Raft group 0)".into());
+/// A counter group with at least the entry `index`, from any member.
+async fn read_current(node: Arc<NodeInner>, group: GroupId, index: u64) -> Result<View, String> {
+    let running = node.running().ok_or("this node has not joined a cluster")?;
+    let mut reason = format!("no replica of Raft group {group} is up to date");
+    for _ in 0..READ_ATTEMPTS {
+        let read = match running.slot(group).and_then(|slot| slot.voter()) {
+            Some(own) if own.wait_applied(index).await => Ok(own.machine().snapshot()),
+            _ => read_remote(&node, &running, group, index, &Selection::All).await,
         };
-        let stored = meta.spec().ok_or_else(|| {
-            format!(
-                "the snapshot in {} contains no list of cluster members",
-                recovery.dir.display()
-            )
-        })?;
-        let mut counters = Vec::new();
-        for group in 1..=stored.groups() {
-            counters.push(read(group).await.map(|it| (it.last, it.view))?);
+        match read.map(|read| (read.meta.last_log_id, read.snapshot.into_view())) {
+            Ok((Some(last), StateView::Counters(view))) if last.index >= index => return Ok(*view),
+            Ok(_) => {}
+            Err(error) => reason = error,
         }
-        let (spec, counters) =
-            divide(stored.recovered(cluster, local.clone()), counters, recovery)?;
-        let meta = (last, StateView::Meta(meta.inherited(&spec)));
-        Ok((spec, std::iter::once(meta).chain(counters).collect()))
+        tokio::time::sleep(READ_INTERVAL).await;
     }
-
-    /// Reads the files of the group `owner` from the backup in `from`.
-    async fn read_backup_group(
-        &self,
-        from: &Path,
-        owner: GroupRef,
-    ) -> Result<SalvagedGroup, String> {
-        let (at, group) = (from.display(), owner.group);
-        let dir = from.join(DataDir::relative_group_dir(group));
-        if !dir.exists() {
-            return Err(format!(
-                "the snapshot in {at} is incomplete: Raft group {group} is missing"
-            ));
-        }
-        let salvaged =
-            durable::salvage(&dir, &self.clock, self.executor, durable::Tolerance::None).await;
-        let salvaged = salvaged.map_err(|error| error.to_string())?.ok_or_else(|| {
-            format!("the snapshot in {at} is incomplete: Raft group {group} is empty")
-        })?;
-        if salvaged.owner != owner {
-            return Err(format!(
-                "the snapshot in {at} is inconsistent: the files of Raft group {group} belong to a \
-                 different group or cluster (cluster {})",
-                salvaged.owner.cluster
-            ));
-        }
-        Ok(salvaged)
-    }
-}
-
-async fn open(
-    dir: &Path,
-    owner: GroupRef,
-    clock: &Arc<dyn Clock>,
-    executor: BlockingExecutor,
-) -> Result<GroupStorage, String> {
-    let options = durable::StorageOptions {
-        owner,
-        durability: Durability::Disk,
-        retention: Retention::default(),
-        clock: Arc::clone(clock),
-        watcher: Arc::new(NoopWatcher),
-        executor,
-    };
-    durable::open(dir, options).await.map_err(|error| error.to_string())
+    Err(reason)
 }
 
 /// Closes a group's storage and waits for the final sync.

@@ -1,66 +1,109 @@
-//! Divides the groups of a backup, so that the restored cluster has more.
+//! Divides the counters of a backup among another number of groups.
 //!
-//! A slot's group is the slot modulo the number of groups. So with a multiple of that number, each
-//! new group takes its counters from one old group. A counter does not store its slot, but its label
-//! usually tells it. Any other counter is copied to all parts, and expires where it is not used.
+//! A counter's group is its slot modulo the number of groups. It does not store its slot, but its
+//! label usually tells it. Any other counter is copied to each group that it may belong to, and
+//! expires where it is not used. A billed counter must not be copied.
 
-use tollgate_core::command::slot_of_label;
+use tollgate_core::command::{GroupBounds, slot_of_label};
+use tollgate_core::key::KeySecret;
 use tollgate_core::limit::NAMED_DOMAIN;
 use tollgate_core::plan::Label;
-use tollgate_core::replica::View;
+use tollgate_core::replica::{Replica, View};
+use tollgate_core::store::Shard;
 
-use super::backup::Recovery;
-use crate::events::{self, log};
-use crate::machine::StateView;
-use crate::meta::ClusterSpec;
-use crate::types::LogId;
+use crate::meta::group_of;
 
-type Groups = Vec<(LogId, StateView)>;
-
-/// The spec and the counter groups that `recovery` asks for.
-pub(super) fn divide(
-    spec: ClusterSpec,
-    groups: Groups,
-    recovery: &Recovery,
-) -> Result<(ClusterSpec, Groups), String> {
-    let (stored, wanted) = (spec.groups(), recovery.groups.unwrap_or(spec.groups()));
-    let parts = Some(wanted / stored).filter(|parts| *parts > 1 && wanted.is_multiple_of(stored));
-    let Some(divided) = parts.and_then(|parts| spec.divided(parts)) else {
-        if wanted != stored {
-            log!(
-                events::GROUPS_NOT_DIVIDED,
-                stored,
-                wanted,
-                "the restored cluster keeps the snapshot's {stored} Raft groups, because \
-                 `cluster.groups` is no multiple of that"
-            );
-        }
-        return Ok((spec, groups));
-    };
-    let secret = spec.key_secret();
-    let group_of = |label: &str| {
-        let may_be_shared = recovery.has_shared_counters && Label::domain_of(label) != NAMED_DOMAIN;
-        slot_of_label(label, &secret).filter(|_| !may_be_shared).map(|slot| divided.group(slot))
-    };
-    let mut result = Groups::new();
-    for (group, (last, view)) in (1..=wanted).zip(groups.iter().cycle()) {
-        let StateView::Counters(view) = view else { continue };
-        if let Some(label) = billed_labels(view).find(|label| group_of(label).is_none()) {
-            return Err(format!(
-                "cannot divide the snapshot into {wanted} Raft groups: the usage of `{}` would count \
-                 twice, because its values are too long; set `cluster.groups` to {stored}",
-                Label::printable(label)
-            ));
-        }
-        let part = view.divide(|label| group_of(label).is_none_or(|own| own == group));
-        result.push((*last, StateView::Counters(Box::new(part))));
-    }
-    Ok((divided, result))
+/// A change from `stored` to `wanted` groups.
+pub(super) struct Division {
+    pub(super) stored: u32,
+    pub(super) wanted: u32,
+    pub(super) secret: KeySecret,
+    /// Whether several values of a descriptor may share a counter, whose label then hides its slot.
+    pub(super) has_shared_counters: bool,
 }
 
-/// The labels of the counters that have credits or a usage history.
-fn billed_labels(view: &View) -> impl Iterator<Item = &str> {
-    let billed =
-        view.slots().filter(|slot| slot.bucket.account().is_some_and(|it| it.has_records()));
-    billed.map(|slot| slot.text)
+impl Division {
+    /// The label of a counter with credits or a usage history whose new group is unknown.
+    pub(super) fn obstacle(&self, groups: &[View]) -> Option<String> {
+        (1..).zip(groups).find_map(|(from, view)| {
+            let mut billed =
+                view.slots().filter(|it| it.bucket.account().is_some_and(|it| it.has_records()));
+            let found = billed.find(|slot| self.target(from, slot.text).is_none());
+            found.map(|slot| Label::printable(slot.text))
+        })
+    }
+
+    /// The new groups, and the number of evictable counters that did not fit within `bounds`.
+    pub(super) fn apply(&self, groups: Vec<View>, bounds: GroupBounds) -> (Vec<View>, usize) {
+        let starts = groups.iter().filter_map(|view| view.shard(0)).map(Shard::started_at);
+        let Some(started_at) = starts.max_by_key(|at| at.log) else {
+            return (vec![Replica::new().view(); self.wanted as usize], 0);
+        };
+        let mut parts = vec![Replica::starting_at(started_at, bounds); self.wanted as usize];
+        let mut dropped = 0;
+        for (from, view) in (1..).zip(groups) {
+            let view = view.without_reservations();
+            for (to, part) in (1..).zip(&mut parts).filter(|(to, _)| self.share_slots(from, *to)) {
+                let keep = |label: &str| self.target(from, label).is_none_or(|own| own == to);
+                for shard in view.shards() {
+                    dropped += part.merge(shard, &keep, view.latest());
+                }
+            }
+        }
+        let evicted: u64 = parts.iter().map(|part| part.totals().stats.evicted_live).sum();
+        (parts.iter().map(Replica::view).collect(), dropped + evicted as usize)
+    }
+
+    /// The new group of a counter in the group `from`.
+    fn target(&self, from: u32, label: &str) -> Option<u32> {
+        if self.stored.is_multiple_of(self.wanted) {
+            return Some(1 + (from - 1) % self.wanted);
+        }
+        if self.has_shared_counters && Label::domain_of(label) != NAMED_DOMAIN {
+            return None;
+        }
+        let slot = slot_of_label(label, &self.secret)?;
+        (group_of(slot, self.stored) == from).then(|| group_of(slot, self.wanted))
+    }
+
+    fn share_slots(&self, from: u32, to: u32) -> bool {
+        (0..self.wanted).any(|round| (from - 1 + round * self.stored) % self.wanted == to - 1)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::backup::ample_bounds;
+    use crate::backup::tests::{SECRET, account, group};
+
+    fn division(stored: usize, wanted: u32) -> Division {
+        Division { stored: stored as u32, wanted, secret: SECRET, has_shared_counters: false }
+    }
+
+    #[test]
+    fn counters_follow_their_slots_into_any_number_of_groups() {
+        let long = "x".repeat(300);
+        let all: Vec<_> = (0..60).map(|at| account(at, &at.to_string(), &long[..at * 5])).collect();
+        let mut groups = vec![group(&all)];
+        for wanted in [3, 6, 4, 7, 32, 2, 1] {
+            let division = division(groups.len(), wanted);
+            assert_eq!(division.obstacle(&groups), None);
+            groups = division.apply(groups, ample_bounds(0)).0;
+            assert_eq!(groups.iter().map(|it| it.totals().durable).sum::<usize>(), all.len());
+            for it in &all {
+                let own = &groups[group_of(it.slot, wanted) as usize - 1];
+                assert_eq!(own.bucket(it.key).as_ref(), Some(&it.counter.bucket), "{wanted}");
+            }
+        }
+    }
+
+    #[test]
+    fn billed_counter_without_slot_is_never_copied() {
+        for client in ["x".repeat(300), "a\u{1e}b\u{1f}c".to_owned()] {
+            let groups = [group(&[account(1, &client, "")]), group(&[])];
+            assert!(division(2, 4).obstacle(&groups).is_some());
+            assert!(division(2, 1).obstacle(&groups).is_none());
+        }
+    }
 }

@@ -35,6 +35,14 @@ impl PeerHandler for NodeHandler {
         group.disk.fault().map_or(Ok(group), |fault| Err(Status::unavailable(fault)))
     }
 
+    fn stored_group(&self, route: &message::Route) -> Result<Arc<Group>, Status> {
+        let cluster = ClusterId::from_bytes(&route.cluster);
+        let running =
+            self.0.running().filter(|it| Some(it.cluster) == cluster && it.id == route.to);
+        let group = running.and_then(|running| running.group(route.group));
+        group.ok_or_else(|| misrouted("the receiving node has no replica of the group"))
+    }
+
     fn check_route(&self, route: &message::Route) -> Result<(), Status> {
         self.0.running_for(route).map(drop)
     }

@@ -14,6 +14,7 @@ mod backup;
 mod bootstrap;
 #[cfg(test)]
 mod change_tests;
+mod cluster_snapshot;
 #[cfg(test)]
 mod cluster_tests;
 mod conflicts;
@@ -55,6 +56,7 @@ mod removal_tests;
 mod replicas;
 #[cfg(test)]
 mod restart_tests;
+mod restore;
 mod resume;
 mod settings;
 mod step_down;
@@ -75,7 +77,6 @@ use tokio_util::task::TaskTracker;
 pub use self::admin::{ChangeError, ClusterChange};
 pub use self::admission::Admission;
 pub use self::auto_join::AutoJoin;
-pub use self::backup::Recovery;
 use self::conflicts::IdentityConflicts;
 use self::data_dir::DataDir;
 pub use self::data_dir::DataOptions;
@@ -87,6 +88,7 @@ use self::inner::{NodeInner, NodeState, new_id};
 pub use self::inspect::{InspectHandler, Inspection};
 pub use self::options::{NodeOptions, NodeParts, Random, StartError, system_random};
 pub use self::record_writes::{WriteError, parse_write_reply};
+pub use self::restore::{Recovery, RecoveryTarget};
 pub use self::settings::Settings;
 use crate::events::{self, log};
 use crate::group::{Committed, Group, GroupId, GroupSlot, ProposeError};
@@ -339,15 +341,15 @@ impl Cluster {
         Some(fresh?.age(self.inner.clock.monotonic()))
     }
 
-    /// Backs up every group's state into `dir`, which must be empty or absent, for use with
-    /// `NodeOptions::recover_from`. May be called on any runtime.
+    /// Saves the newest replica of every group into `dir`, which must be empty or absent, and returns
+    /// the groups that may be stale. May be called on any runtime.
     ///
     /// # Errors
     ///
-    /// A message that says why the backup failed.
-    pub async fn backup(&self, dir: PathBuf) -> Result<(), String> {
+    /// A message that says why the snapshot failed.
+    pub async fn snapshot(&self, dir: PathBuf) -> Result<Vec<GroupId>, String> {
         let inner = Arc::clone(&self.inner);
-        let result = async move { backup::write_backup(&inner, dir).await };
+        let result = async move { cluster_snapshot::write_snapshot(&inner, dir).await };
         let result = self.inner.tasks.spawn_on(result, &self.inner.runtime).await;
         result.unwrap_or_else(|error| Err(error.to_string()))
     }

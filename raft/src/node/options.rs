@@ -8,8 +8,8 @@ use openraft::Config;
 use tollgate_core::time::Clock;
 
 use super::auto_join::AutoJoin;
-use super::backup::Recovery;
 use super::data_dir::DataOptions;
+use super::restore::Recovery;
 use super::settings::Settings;
 use crate::group::GroupId;
 use crate::machine::{ApplyWatcher, configure};

@@ -77,7 +77,7 @@ fn followers_backup_has_unapplied_entries() {
         let has_entry = |name: &&str| !nodes.group(name, 1).log().range(committed..).is_empty();
         let follower = others(leader).into_iter().find(has_entry).unwrap();
         assert!(last_applied(&nodes, follower, 1) < committed);
-        nodes.node(follower).backup(dir.path().into()).await.unwrap();
+        nodes.node(follower).snapshot(dir.path().into()).await.unwrap();
         let group = dir.path().join(DataDir::relative_group_dir(1));
         let salvaged =
             salvage(&group, &(Arc::new(SimClock) as _), BlockingExecutor::Inline, Tolerance::None)

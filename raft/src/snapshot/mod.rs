@@ -18,6 +18,7 @@ mod receive;
 mod send;
 
 pub use self::frame::{FRAME_BYTES_MAX, SnapshotError};
+pub use self::priority::lower_priority;
 pub use self::receive::{SnapshotDecoder, SnapshotReceiver};
 pub use self::send::{SnapshotEncoder, send};
 pub use crate::executor::BlockingExecutor;

@@ -26,21 +26,27 @@ const NICENESS: i32 = 10;
 
 /// Its threads for blocking work are separate, because a thread cannot raise its priority again.
 static LOW_PRIORITY: LazyLock<Option<Runtime>> = LazyLock::new(|| {
-    let lower = || {
-        // Other systems would lower the whole process.
-        if cfg!(target_os = "linux")
-            && let Err(error) = rustix::process::nice(NICENESS)
-        {
-            log!(
-                events::SNAPSHOT_PRIORITY_UNCHANGED,
-                %error,
-                "cannot lower the priority of a snapshot transfer, which may delay requests; \
-                 under systemd, add `SystemCallFilter=setpriority`"
-            );
-        }
-    };
-    Builder::new_current_thread().thread_name("snapshot").on_thread_start(lower).build().ok()
+    Builder::new_current_thread()
+        .thread_name("snapshot")
+        .on_thread_start(lower_priority)
+        .build()
+        .ok()
 });
+
+/// Lowers the priority of this thread for good.
+pub fn lower_priority() {
+    // Other systems would lower the whole process.
+    if cfg!(target_os = "linux")
+        && let Err(error) = rustix::process::nice(NICENESS)
+    {
+        log!(
+            events::SNAPSHOT_PRIORITY_UNCHANGED,
+            %error,
+            "cannot lower the priority of a snapshot transfer, which may delay requests; \
+             under systemd, add `SystemCallFilter=setpriority`"
+        );
+    }
+}
 
 /// Lets other threads run between two frames. They would otherwise wait for the rest of this
 /// thread's time slice, whatever its priority.

@@ -7,6 +7,11 @@ pub(crate) use tollgate_runtime::log;
 
 tollgate_runtime::declare_events! {
     Administration {
+        /// A backup ended early, and its caller got no usable file. Action: Fix the `error`, and
+        /// repeat the backup.
+        pub(crate) BACKUP_FAILED = WARN "backup_failed" [error],
+        /// The node sent a complete backup.
+        pub(crate) BACKUP_SENT = INFO "backup_sent" [bytes],
         /// The admin socket stopped accepting connections. Action: Restart the node. Until then,
         /// use `--endpoint`.
         pub(crate) ADMIN_SOCKET_FAILED = ERROR "admin_socket_failed" [error],

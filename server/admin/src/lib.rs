@@ -6,6 +6,7 @@
 
 mod activity;
 mod api;
+mod backup;
 mod blocks;
 mod caller;
 mod clients;
@@ -34,7 +35,7 @@ mod upstreams;
 mod warnings;
 
 pub use api::{Api, ApiParts};
-pub use cluster::{ClusterAdmin, InspectFn};
+pub use cluster::{ClusterAdmin, InspectFn, snapshot_at_startup};
 pub use listener::socket::{
     CONNECTIONS_MAX as SOCKET_CONNECTIONS_MAX, SocketConnections, SocketServer,
 };

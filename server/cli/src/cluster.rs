@@ -36,7 +36,7 @@ Examples:
   tollgate cluster add d                   allow node d to join
   tollgate cluster remove d --dry-run      check whether d can be removed
   tollgate cluster transfer 1 b            make b the leader of group 1
-  tollgate cluster snapshot /backup/today  write a backup to a directory";
+  tollgate cluster snapshot /backup/today  save the surviving replicas";
 
 const ADD_HELP: &str = "\
 After this command, start the node with a configuration whose `cluster.members`
@@ -81,9 +81,10 @@ Examples:
   tollgate cluster transfer 1 b";
 
 const SNAPSHOT_HELP: &str = "\
-The snapshot has the counters, API keys, revocations, admin tokens and rollouts
-of the cluster, including the end of this node's log. The command needs the
-admin socket. It also works after the loss of quorum.
+The snapshot has the newest replica of each group that any running member has.
+The command needs the admin socket. Unlike `tollgate backup`, it works without a
+quorum, also on a member that is still starting. It then warns of each group
+that may be stale.
 
 Examples:
   tollgate cluster snapshot /backup/today
@@ -289,6 +290,7 @@ impl ClusterArgs {
     }
 
     fn confirm(&self, changed: &JsonOutput, verb: &str, what: &str) -> Result<(), CliError> {
+        super::output::print_warnings(&changed.read::<ClusterChanged>()?.warnings);
         let summary = format!("{verb} {what}");
         let text = |changed: &ClusterChanged, _: &Style| changed_text(&summary, changed);
         self.reach.print(changed, |one: &ClusterChanged| vec![one.name.clone()], text)

@@ -43,8 +43,9 @@ envoyproxy/ratelimit instead if any of the following is true:
 The node logs `file_not_read` if it skips an existing file. A binary named
 `ratelimit` runs `tollgate serve` when it has no arguments.
 
-`--recover-from` bootstraps a new cluster from this node after the permanent
-loss of quorum. `docs/cluster.md#recover-from-a-lost-majority` has the
+`--recover-from` replaces the node's data, and keeps the old files. A cluster
+member bootstraps a new cluster, which the others join with empty directories.
+A restart with the same flag does not restore again. `docs/backup.md` has the
 steps.
 
 The node creates its admin socket, with mode 0600, at `$TOLLGATE_ADMIN_SOCKET`,
@@ -63,8 +64,8 @@ Examples:
         use ./tollgate.yaml or the variables of envoyproxy/ratelimit
   tollgate serve --config cluster.yaml --node b
         run as cluster member b
-  tollgate serve --config cluster.yaml --node b --recover-from data/b
-        recover after the loss of quorum";
+  tollgate serve --config cluster.yaml --node b --recover-from monday.backup
+        restore a backup";
 
 pub(super) const EDGE_HELP: &str = "\
 The edge sends each request to a node for a decision. It uses the upstream in

@@ -145,6 +145,7 @@ fn printing_commands_have_output_flags() {
         "tollgate import",
         "tollgate import jwt-authn",
         "tollgate create-secret",
+        "tollgate salvage",
         "tollgate completion",
         "tollgate man",
     ];
@@ -155,7 +156,12 @@ fn printing_commands_have_output_flags() {
         let holder = all().into_iter().find(|(name, _)| *name == above).unwrap().1;
         let has = |name: &str| holder.get_arguments().any(|it| it.get_long() == Some(name));
         let expected = !without.contains(&words.as_str());
-        assert_eq!(has("output"), expected, "`{words}` and --output");
+        // There, `--output` names a file.
+        assert_eq!(
+            has("output"),
+            expected || words == "tollgate salvage",
+            "`{words}` and --output"
+        );
         assert_eq!(has("color"), expected, "`{words}` and --color");
     }
 }

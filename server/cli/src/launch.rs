@@ -16,9 +16,11 @@ pub enum Launch {
         config: PathBuf,
         /// The cluster member to run as.
         node: Option<String>,
-        /// A backup to bootstrap a new cluster from.
-        recover_from: Option<PathBuf>,
+        /// A backup, or directories, to restore.
+        recover_from: Vec<PathBuf>,
     },
+    /// `tollgate salvage`.
+    Salvage(crate::backup::SalvageArgs),
     /// `tollgate serve`, configured by `./tollgate.yaml` or the environment.
     ServeWithoutFile {
         /// The binary was started under the name `ratelimit`.

@@ -3,6 +3,7 @@
 //! the formats, `client/` the admin API client, `confirm.rs` the confirmation of changes.
 
 mod admin;
+mod backup;
 mod blocks;
 mod canary;
 mod check;
@@ -48,6 +49,7 @@ use clap::{Parser, Subcommand};
 use tollgate_admin_api::openapi;
 use tollgate_config::SCHEMA;
 
+pub use self::backup::SalvageArgs;
 pub use self::error::CliError;
 use self::error::CliResult;
 pub use self::exit::Exit;
@@ -94,9 +96,9 @@ enum Command {
         /// With `cluster.replicas`, `TOLLGATE_ZONE` names its zone, unless the file does.
         #[arg(long, value_name = "NAME", requires = "config")]
         node: Option<String>,
-        /// Bootstrap a new cluster from a snapshot or from this node's data directory
-        #[arg(long, value_name = "DIR", requires = "config")]
-        recover_from: Option<PathBuf>,
+        /// Restore a backup, a snapshot or a stopped node's data directory; may be repeated
+        #[arg(long, value_name = "PATH")]
+        recover_from: Vec<PathBuf>,
     },
     /// Run a standalone edge proxy that gets its decisions from the nodes
     #[command(after_help = EDGE_HELP)]
@@ -168,6 +170,10 @@ enum Command {
     Status(status::StatusArgs),
     /// Inspect the cluster, change its members and write snapshots
     Cluster(cluster::ClusterArgs),
+    /// Save all counters and records to a file, or verify one
+    Backup(backup::BackupArgs),
+    /// Save what is intact in damaged data directories, and list the loss
+    Salvage(SalvageArgs),
     /// Manage admin tokens and show your role
     Admin(admin::AdminArgs),
     /// Create a Kubernetes Secret with random values, unless it exists
@@ -185,7 +191,8 @@ impl Cli {
     pub fn from_process() -> Self {
         let args: Vec<_> = std::env::args_os().collect();
         if args.len() < 2 && is_ratelimit_alias(&program_name()) {
-            let command = Some(Command::Serve { config: None, node: None, recover_from: None });
+            let command =
+                Some(Command::Serve { config: None, node: None, recover_from: Vec::new() });
             return Self { command, addresses: AddressArgs::default() };
         }
         let args = invocation::with_default_subcommand(args);
@@ -236,6 +243,9 @@ pub fn run(
         Some(Command::Serve { config: Some(config), node, recover_from }) => {
             launch(Launch::Serve { config, node, recover_from })
         }
+        Some(Command::Serve { config: None, node, recover_from }) if !recover_from.is_empty() => {
+            launch(Launch::Serve { config: "tollgate.yaml".into(), node, recover_from })
+        }
         Some(Command::Serve { config: None, .. }) => {
             launch(Launch::ServeWithoutFile { is_ratelimit: is_ratelimit_alias(&program_name()) })
         }
@@ -262,6 +272,8 @@ pub fn run(
         Some(Command::Import(import)) => import.run(),
         Some(Command::Status(status)) => status.run(),
         Some(Command::Cluster(cluster)) => cluster.run(),
+        Some(Command::Backup(backup)) => backup.run(),
+        Some(Command::Salvage(salvage)) => launch(Launch::Salvage(salvage)),
         Some(Command::Admin(admin)) => admin.run(),
         Some(Command::CreateSecret(secret)) => secret.run(),
         Some(Command::Completion(completion)) => completion.run(),

@@ -35,6 +35,11 @@ impl JoinProgress {
         drop(self.cluster.set(cluster.clone()));
     }
 
+    /// The node, once it has started.
+    pub fn cluster(&self) -> Option<&Cluster> {
+        self.0.get()
+    }
+
     /// The reasons why the node is still waiting.
     pub fn problems(&self) -> Vec<String> {
         let messages = self.cluster.get().map(|cluster| problems(&cluster.status()));

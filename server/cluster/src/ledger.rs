@@ -193,9 +193,15 @@ impl ClusterAdmin for ReplicatedLedger {
         Box::pin(async move { cluster.change(change).await })
     }
 
-    fn backup(&self, dir: PathBuf) -> BoxFuture<'static, Result<(), String>> {
-        let cluster = self.cluster.clone();
-        Box::pin(async move { cluster.backup(dir).await })
+    fn snapshot(&self, dir: PathBuf) -> BoxFuture<'_, Result<Vec<u32>, String>> {
+        Box::pin(self.cluster.snapshot(dir))
+    }
+
+    fn begin_backup(&self) -> BoxFuture<'_, Result<tollgate_raft::backup::Source, String>> {
+        Box::pin(async {
+            let barrier = self.gateway.barrier().await;
+            self.cluster.begin_backup(barrier.map_err(|_| "a Raft group has no quorum")?).await
+        })
     }
 
     fn inspect_peers(&self, query: String) -> BoxFuture<'static, Vec<Inspection>> {

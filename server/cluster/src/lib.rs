@@ -17,7 +17,6 @@ mod telemetry;
 mod thread;
 mod view;
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Context as _;
@@ -66,7 +65,7 @@ impl ClusterHandle {
     pub fn join(
         config: &Config,
         member: Option<&str>,
-        recover_from: Option<PathBuf>,
+        recover_from: Option<Recovery>,
         clock: &Arc<dyn Clock>,
         registry: &Arc<Registry>,
         progress: JoinProgress,
@@ -81,7 +80,6 @@ impl ClusterHandle {
         let address = listener.local_addr()?;
         log!(events::LISTENING, listener = LISTENER, %address, "listening for connections");
         telemetry::describe();
-        let recover_from = recover_from.map(|dir| recovery(dir, cluster, config));
         let options = NodeOptions { recover_from, ..options(cluster, name, &own, config)? };
         let peers = PeerTransport::new(listener, cluster, clock)?;
         let (thread, ledger) = ClusterThread::start(
@@ -134,15 +132,6 @@ fn settings(cluster: &Cluster, name: &str, config: &Config) -> Settings {
         replace_after: cluster.layout.replace_after,
         bounds: GroupBounds { keys_max, bytes_max, reservations_max },
     }
-}
-
-fn recovery(dir: PathBuf, cluster: &Cluster, config: &Config) -> Recovery {
-    // Rules that cannot be read now may share counters.
-    let has_shared_counters = config.uses_xds
-        || config
-            .domains()
-            .map_or(true, |all| all.iter().any(|(_, rules, _)| rules.has_shared_counters()));
-    Recovery { dir, groups: cluster.groups, has_shared_counters }
 }
 
 fn options(

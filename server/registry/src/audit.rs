@@ -62,7 +62,9 @@ declare_actions! {
     TokenCreated = "token_created" "admin token created",
     /// An admin token was revoked.
     TokenRevoked = "token_revoked" "admin token revoked",
-    /// Cluster membership or leadership changed, or a backup was written. If unknown: Run
+    /// A caller began to download a backup. `backup_sent` or `backup_failed` follows.
+    BackupStarted = "backup_started" "backup started",
+    /// Cluster membership or leadership changed, or a snapshot was written. If unknown: Run
     /// `tollgate cluster status`, and look for `members_changed` in the leader's log.
     ClusterChanged = "cluster_changed" "cluster operation completed",
     /// A restarted node replaced its previous process, or an invited node joined. The leader logs

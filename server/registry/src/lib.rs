@@ -259,6 +259,11 @@ impl Registry {
         self.is_older_than(Some(max), self.now())
     }
 
+    /// All of group 0, for a single node's backup.
+    pub fn meta(&self) -> tollgate_raft::meta::MetaState {
+        self.store.get().and_then(|store| store.meta()).unwrap_or_default()
+    }
+
     /// Whether the registry has a store; a standalone edge's records are on its nodes.
     pub fn has_store(&self) -> bool {
         self.store.get().is_some()

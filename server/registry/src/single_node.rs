@@ -15,20 +15,18 @@ use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 use tollgate_core::command::GroupBounds;
 use tollgate_core::time::Clock;
+use tollgate_raft::backup::SINGLE_NODE_NAME as NAME;
 use tollgate_raft::durable::{Durability, boot_id};
 use tollgate_raft::machine::{ApplyWatcher, NoopWatcher};
 use tollgate_raft::meta::META_GROUP;
 use tollgate_raft::network::{Accepted, BoxIo, ClusterSecret, Dial, Target};
 use tollgate_raft::node::{
-    Cluster, DataOptions, NodeOptions, NodeParts, Phase, Settings, Timers, system_random,
+    Cluster, DataOptions, NodeOptions, NodeParts, Phase, Recovery, Settings, Timers, system_random,
 };
 use tollgate_raft::snapshot::BlockingExecutor;
 
 use super::Registry;
 use crate::events::{self, log};
-
-/// A single node's name in its data directory.
-const NAME: &str = "alone";
 
 /// Bytes on their way from the node to itself.
 const PIPE_BYTES: usize = 64 << 10;
@@ -76,13 +74,27 @@ impl SingleNode {
         registry: &Arc<Registry>,
         clock: &Arc<dyn Clock>,
     ) -> anyhow::Result<Self> {
+        Self::start_from(None, dir, level_max, registry, clock)
+    }
+
+    /// The same, after a restore into the directory.
+    ///
+    /// # Errors
+    /// The folder or the backup cannot be used.
+    pub fn start_from(
+        recovery: Option<Recovery>,
+        dir: Option<PathBuf>,
+        level_max: Option<u32>,
+        registry: &Arc<Registry>,
+        clock: &Arc<dyn Clock>,
+    ) -> anyhow::Result<Self> {
         let cancel = CancellationToken::new();
         let (ready, started) = mpsc::channel();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (registry, clock, until) = (Arc::clone(registry), Arc::clone(clock), cancel.clone());
         let run = move || {
             runtime.block_on(async {
-                let cluster = match start(dir, level_max, &registry, clock).await {
+                let cluster = match start(recovery, dir, level_max, &registry, clock).await {
                     Ok(cluster) => cluster,
                     Err(error) => return drop(ready.send(Err(error))),
                 };
@@ -113,11 +125,13 @@ impl SingleNode {
 }
 
 async fn start(
+    recover_from: Option<Recovery>,
     dir: Option<PathBuf>,
     level_max: Option<u32>,
     registry: &Arc<Registry>,
     clock: Arc<dyn Clock>,
 ) -> anyhow::Result<Cluster> {
+    let is_restore = recover_from.is_some();
     let (pipes, queue) = tokio::sync::mpsc::channel(BACKLOG);
     let mut secret = [0; 32];
     getrandom::fill(&mut secret)
@@ -139,7 +153,7 @@ async fn start(
         timers: TIMERS,
         preferred_leaders: Vec::new(),
         data: dir.map(|dir| DataOptions { dir, durability: Durability::Disk }),
-        recover_from: None,
+        recover_from,
         level_max,
     };
     let record_watcher = registry.watcher_factory();
@@ -165,6 +179,7 @@ async fn start(
         },
     )?;
     match wait_until_loaded(&cluster).await? {
+        Phase::Refused(reason) if is_restore => anyhow::bail!(reason),
         Phase::Refused(reason) => {
             anyhow::bail!("cannot load the stored API keys, revocations and rollouts: {reason}")
         }

@@ -20,6 +20,11 @@ pub trait RecordStore: Send + Sync {
     /// The current records.
     fn records(&self) -> Records;
 
+    /// All of group 0, for a backup.
+    fn meta(&self) -> Option<MetaState> {
+        None
+    }
+
     /// Whether this many more would use the capacity reserved for essential writes.
     fn is_full_with(&self, more: usize) -> bool {
         self.records().is_full_with(more)
@@ -59,6 +64,10 @@ impl RecordStore for Cluster {
 
     fn records(&self) -> Records {
         Self::records(self).unwrap_or_default()
+    }
+
+    fn meta(&self) -> Option<MetaState> {
+        Self::meta(self)
     }
 
     fn level(&self) -> u32 {

@@ -22,8 +22,8 @@ pub struct LoadedConfig {
     pub health: HealthPolicy,
     /// The node's cluster member name, if given.
     pub member: Option<String>,
-    /// The backup from which to restore a new cluster.
-    pub recover_from: Option<PathBuf>,
+    /// The backup or the directories to restore.
+    pub recover_from: Vec<PathBuf>,
     /// The process's role.
     pub role: Role,
 }
@@ -171,7 +171,15 @@ impl Origin {
 impl LoadedConfig {
     fn new(config: Config, domains: Domains, origin: Origin) -> Self {
         let health = HealthPolicy::default();
-        Self { config, domains, origin, health, member: None, recover_from: None, role: Role::Node }
+        Self {
+            config,
+            domains,
+            origin,
+            health,
+            member: None,
+            recover_from: Vec::new(),
+            role: Role::Node,
+        }
     }
 
     /// Selects this node's member name: from the command line or environment if given, else from

@@ -10,6 +10,7 @@ mod early_exit;
 mod fd_limits;
 mod hot_restart;
 mod listeners;
+mod restore;
 mod rollouts;
 mod serve;
 mod services;
@@ -92,8 +93,8 @@ fn start_and_serve(
     let LoadedConfig { config: file, domains, origin, health, member, recover_from, role } = loaded;
     let member = member.as_deref();
     let config = local_config(&file, member, role);
-    let warnings =
-        startup_warnings::log(&config, &origin, role, &greeting, recover_from.as_deref());
+    let mut warnings = startup_warnings::log(&config, &origin, role, &greeting);
+    let restore = restore::plan(&config, member, role, recover_from, &mut warnings)?;
     let process = Process { components: role.components(&file, member), warnings };
     let (metrics, clock) = (metrics::install(), Arc::new(SystemClock::start()));
     let budget = MemoryBudget::new(config.bounds.in_flight_bytes_max);
@@ -110,9 +111,9 @@ fn start_and_serve(
         progress: early_exit.progress.clone(),
     };
     let joined =
-        join_cluster(&config, member, recover_from, early.clone(), budget, &any_clock, &registry)?;
+        join_cluster(&config, member, &restore, early.clone(), budget, &any_clock, &registry)?;
     let single_node = joined.is_none() && origin.may_authorize() && role == Role::Node;
-    let start = || start_single_node(&config, early, budget, &any_clock, &registry);
+    let start = || start_single_node(&config, restore, early, budget, &any_clock, &registry);
     let (single_node, stored) = single_node.then(start).transpose()?.unzip();
     let stored = stored.flatten();
     // Dropped at a failed start too, which then saves the counters again.

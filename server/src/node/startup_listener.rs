@@ -3,9 +3,9 @@
 //! restart it.
 //!
 //! No credentials are needed: the status holds only what `/readyz` and `/stats` show to everyone.
+//! The admin socket's user may also save a snapshot.
 
 use std::net::{SocketAddr, TcpListener};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -14,8 +14,8 @@ use anyhow::Context as _;
 use http::request::Parts;
 use http::{Method, StatusCode};
 use metrics_exporter_prometheus::PrometheusHandle;
-use tollgate_admin::codes;
-use tollgate_admin_api::socket::AdminSocket;
+use tollgate_admin::{codes, snapshot_at_startup};
+use tollgate_admin_api::socket::{AdminSocket, admitted_uid};
 use tollgate_admin_api::view::{ConfigView, LedgerView, ListenerView, Status};
 use tollgate_cluster::{ClusterHandle, JoinProgress};
 use tollgate_config::Config;
@@ -24,11 +24,12 @@ use tollgate_core::time::{Clock, Monotonic};
 use tollgate_listen::allow_from::AllowFrom;
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::tls::{Protocol, TlsAcceptor};
+use tollgate_raft::node::Recovery;
 use tollgate_registry::{Registry, SingleNode};
-use tollgate_runtime::connections::EvictionPolicy;
-use tollgate_runtime::cores::{BoxServe, Cores, Options};
+use tollgate_runtime::connections::{Connection, EvictionPolicy};
+use tollgate_runtime::cores::{BoxServe, Cores, Options, Serve};
 use tollgate_runtime::drain::Drain;
-use tollgate_runtime::stream::Listener;
+use tollgate_runtime::stream::{Listener, Peer, Stream};
 use tollgate_runtime::systemd;
 use tollgate_service::http::{Body, FullResponse, Handler, Http1Bounds, HttpServer};
 use tollgate_service::ledger::StoredCounters;
@@ -89,7 +90,9 @@ impl StartupListener {
         let socket = early.socket.map(AdminSocket::try_clone).transpose()?;
         let address = listener.local_addr()?;
         let allowed = AllowFrom::new("admin", &config.listeners.admin_allow_from);
+        let owner = early.socket.map(AdminSocket::user);
         let handler = StartupHandler {
+            uid: None,
             progress: progress.clone(),
             metrics: early.metrics.clone(),
             status: Arc::new(status(early, config, address)),
@@ -99,7 +102,9 @@ impl StartupListener {
         let start = |acceptor| {
             let (handler, bounds) = (handler.clone(), Http1Bounds::default());
             let serve = HttpServer { handler, bounds, budget, acceptor, draining: closing.watch() };
-            Cores::start(OPTIONS, move |_| BoxServe::new(serve.clone()))
+            Cores::start(OPTIONS, move |_| {
+                BoxServe::new(StartupServer { http: serve.clone(), owner })
+            })
         };
         let cores = [start(acceptor)?, start(TlsAcceptor::plaintext())?];
         let [tcp, unix] = cores.each_ref().map(Cores::acceptor);
@@ -141,7 +146,7 @@ impl StartupListener {
 pub(super) fn join_cluster(
     config: &Config,
     member: Option<&str>,
-    recover_from: Option<PathBuf>,
+    restore: &Option<Recovery>,
     early: StartupAdmin<'_>,
     budget: MemoryBudget,
     clock: &Arc<dyn Clock>,
@@ -157,7 +162,7 @@ pub(super) fn join_cluster(
     }
     let progress = early.progress.clone();
     let listener = StartupListener::open(early, config, budget, clock, &progress)?;
-    let joined = ClusterHandle::join(config, member, recover_from, clock, registry, progress);
+    let joined = ClusterHandle::join(config, member, restore.clone(), clock, registry, progress);
     listener.close();
     joined
 }
@@ -166,6 +171,7 @@ pub(super) fn join_cluster(
 /// meanwhile.
 pub(super) fn start_single_node(
     config: &Config,
+    restore: Option<Recovery>,
     early: StartupAdmin<'_>,
     budget: MemoryBudget,
     clock: &Arc<dyn Clock>,
@@ -173,21 +179,24 @@ pub(super) fn start_single_node(
 ) -> anyhow::Result<(SingleNode, Option<StoredCounters>)> {
     let dir = config.node.data.clone();
     let has_data = dir.as_ref().is_some_and(|dir| dir.exists());
-    dir.as_deref().map(StoredCounters::verify).transpose().context("node.data_dir")?;
+    if let (Some(dir), None) = (&dir, &restore) {
+        StoredCounters::verify(dir).context("node.data_dir")?;
+    }
     let listener = || StartupListener::open(early, config, budget, clock, &JoinProgress::default());
     let listener = has_data.then(listener).transpose()?;
-    let node = SingleNode::start(dir.clone(), config.feature_level_max, registry, clock).and_then(
-        |node| {
-            let bounds = ShardBounds {
-                keys_max: config.ledger.keys_max,
-                bytes_max: config.ledger.bytes_max,
-            };
-            Ok((
-                node,
-                dir.map(|dir| StoredCounters::open(&dir, bounds, Arc::clone(clock))).transpose()?,
-            ))
-        },
-    );
+    let node =
+        SingleNode::start_from(restore, dir.clone(), config.feature_level_max, registry, clock)
+            .and_then(|node| {
+                let bounds = ShardBounds {
+                    keys_max: config.ledger.keys_max,
+                    bytes_max: config.ledger.bytes_max,
+                };
+                Ok((
+                    node,
+                    dir.map(|dir| StoredCounters::open(&dir, bounds, Arc::clone(clock)))
+                        .transpose()?,
+                ))
+            });
     let node = node.context("node.data_dir");
     listener.into_iter().for_each(StartupListener::close);
     node
@@ -215,9 +224,33 @@ fn status(early: StartupAdmin<'_>, config: &Config, address: SocketAddr) -> Stat
     }
 }
 
+/// Tells the handler who calls. Any user can connect to an abstract socket.
+struct StartupServer {
+    http: HttpServer<StartupHandler>,
+    /// The user of the admin socket.
+    owner: Option<u32>,
+}
+
+impl Serve for StartupServer {
+    fn connection(
+        &self,
+        stream: Stream,
+        peer: Peer,
+        handle: Connection,
+    ) -> impl Future<Output = ()> + 'static {
+        let mut http = self.http.clone();
+        if let (Stream::Right(socket), Some(owner)) = (&stream, self.owner) {
+            http.handler.uid = admitted_uid(socket, owner);
+        }
+        async move { http.connection(stream, peer, handle).await }
+    }
+}
+
 /// Answers probes and `tollgate status`.
 #[derive(Clone)]
 struct StartupHandler {
+    /// The caller, if it may use the admin socket.
+    uid: Option<u32>,
     progress: JoinProgress,
     metrics: PrometheusHandle,
     /// The constant part of the status.
@@ -227,6 +260,13 @@ struct StartupHandler {
 }
 
 impl StartupHandler {
+    async fn snapshot(&self, head: &Parts, body: Body) -> Option<FullResponse> {
+        let uid =
+            self.uid.filter(|_| head.method == Method::POST && head.uri.path() == "/v1/cluster")?;
+        let query = head.uri.query().unwrap_or_default();
+        snapshot_at_startup(self.progress.cluster()?, uid, query, &body.read().await.ok()?).await
+    }
+
     fn status(&self) -> FullResponse {
         let status = Status {
             uptime_seconds: time_format::seconds(self.clock.monotonic().since(self.since)),
@@ -241,7 +281,10 @@ impl StartupHandler {
 }
 
 impl Handler for StartupHandler {
-    async fn handle(&self, head: Parts, _: Body) -> FullResponse {
+    async fn handle(&self, head: Parts, body: Body) -> FullResponse {
+        if let Some(response) = self.snapshot(&head, body).await {
+            return response;
+        }
         let is_read = matches!(head.method, Method::GET | Method::HEAD);
         match head.uri.path() {
             "/livez" | "/readyz" | "/metrics" | "/v1/status" if !is_read => {

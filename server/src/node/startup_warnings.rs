@@ -1,11 +1,8 @@
 //! Warnings that hold for a process's whole life: exposed listeners, and ignored variables.
 
-use std::path::Path;
-
 use tollgate_cli::environment::value;
 use tollgate_config::{Cluster, Config, Remedy, environment};
 use tollgate_reload::{Origin, Role};
-use tollgate_service::ledger::StoredCounters;
 
 use super::Greeting;
 use crate::events::{self, log};
@@ -17,7 +14,6 @@ pub(super) fn log(
     origin: &Origin,
     role: Role,
     greeting: &Greeting,
-    recover_from: Option<&Path>,
 ) -> Vec<String> {
     let mut warnings = Vec::new();
     if let Some(warning) = config.listeners.warning() {
@@ -37,7 +33,7 @@ pub(super) fn log(
     if role == Role::Node && matches!(greeting, Greeting::Quiet) {
         let is_by_file = origin.may_authorize();
         warnings.extend(if is_by_file { log_overridden(config) } else { log_ignored() });
-        warnings.extend(log_lost_counters(config, is_by_file, recover_from));
+        warnings.extend(log_lost_counters(config, is_by_file));
         let remedy = if is_by_file { Remedy::File } else { Remedy::Environment };
         warnings.extend(log_node_listeners(config, remedy));
     }
@@ -60,24 +56,12 @@ fn log_node_listeners(config: &Config, remedy: Remedy) -> Vec<String> {
     warnings
 }
 
-/// Warns of long-term counters that this node does not keep, or does not read.
-fn log_lost_counters(
-    config: &Config,
-    is_by_file: bool,
-    recover_from: Option<&Path>,
-) -> Option<String> {
-    let left = recover_from.map(|dir| dir.join(StoredCounters::DIR)).filter(|dir| dir.exists());
-    let warning = match left {
-        Some(dir) => format!(
-            "a cluster does not read a single node's counters, balances and history in {}; to export \
-             them, start the single node again",
-            dir.display()
-        ),
-        None if config.responses.calendar_month && !is_by_file => {
-            environment::VOLATILE_MONTHS.to_owned()
-        }
-        None => return None,
-    };
+/// Warns of long-term counters that this node does not keep.
+fn log_lost_counters(config: &Config, is_by_file: bool) -> Option<String> {
+    if is_by_file || !config.responses.calendar_month {
+        return None;
+    }
+    let warning = environment::VOLATILE_MONTHS.to_owned();
     log!(events::COUNTERS_NOT_KEPT, "{warning}");
     Some(warning)
 }

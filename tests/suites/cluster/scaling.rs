@@ -259,6 +259,10 @@ async fn snapshot_of_a_spread_cluster_restores_into_more_groups() -> anyhow::Res
     cluster.grow(&SPARES[..3]).await?;
     let backup = cluster.dir().join("copy");
     cluster.node("e")?.run_json(&["cluster", "snapshot", &backup.display().to_string()])?;
+    let file = cluster.dir().join("backup").display().to_string();
+    let saved = cluster.node("e")?.run_json(&["backup", &file])?;
+    let counters = ["durable_counters", "other_counters"].map(|it| saved[it].as_u64().unwrap_or(0));
+    ensure!(counters[0] + counters[1] == CLIENTS as u64, "{saved}");
     for name in NAMES.iter().chain(&SPARES[..3]) {
         cluster.kill(name)?;
     }

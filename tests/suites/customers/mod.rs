@@ -1,5 +1,6 @@
 //! Clients, calendar quotas, credits, usage history and webhooks.
 
+mod backups;
 mod months;
 mod receiver;
 mod records;

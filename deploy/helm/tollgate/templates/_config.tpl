@@ -15,8 +15,8 @@
 {{- if not (has $replicas (list 1 3)) -}}
 {{- fail (printf "`replicas: %d` needs `mode: cluster`" $replicas) -}}
 {{- end -}}
-{{- if or .Values.tls.peerSecretName .Values.recoverFrom .Values.config.cluster -}}
-{{- fail "`tls.peerSecretName`, `recoverFrom` and `config.cluster` need `mode: cluster`" -}}
+{{- if or .Values.tls.peerSecretName .Values.config.cluster -}}
+{{- fail "`tls.peerSecretName` and `config.cluster` need `mode: cluster`" -}}
 {{- end -}}
 {{- end -}}
 {{- if and (not .Values.edge.enabled) (dig "listeners" "edge" nil .Values.config) -}}

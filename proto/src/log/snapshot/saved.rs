@@ -44,6 +44,7 @@ impl SavedPart {
                 (Kind::Shard(head), None) => builder = Some(ShardBuilder::new(head)?),
                 (Kind::Slot(slot), Some(builder)) => builder.add_slot(slot)?,
                 (Kind::Hold(hold), Some(builder)) => builder.add_hold(hold)?,
+                (Kind::Durable(counter), Some(builder)) => builder.add_durable(counter)?,
                 (Kind::Reservation(found), _) => reservations.push(found.try_into()?),
                 _ => return Err(SnapshotError::OutOfOrder("shard")),
             }

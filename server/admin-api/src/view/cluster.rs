@@ -79,6 +79,9 @@ pub struct ClusterChanged {
     pub now: String,
     /// Whether this was a dry run, which changes nothing.
     pub dry_run: bool,
+    /// Names the groups of a snapshot that may be stale.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// A cluster member.

@@ -103,6 +103,7 @@ impl Call<'_> {
                 json(&api.cluster()?.view(with_hashes))
             }
             Op::ChangeCluster => self.change_cluster().await?,
+            Op::Backup => respond::internal(), // The listener streams it.
             Op::Whoami => json(&tokens::whoami(caller)),
             Op::ListTokens => json(&tokens::list(access)),
             Op::CreateToken => json_no_store(&tokens::create(access, write()?, body).await?),

@@ -10,6 +10,7 @@ mod lists_tests;
 
 use std::sync::Arc;
 
+use tokio::sync::Semaphore;
 use tollgate_admin_api::role::Role;
 use tollgate_admin_api::view::Counters;
 use tollgate_listen::state::HealthState;
@@ -62,6 +63,8 @@ pub struct ApiParts {
 pub struct Api {
     pub(crate) node: Arc<LocalNode>,
     pub(crate) feed: Arc<Feed>,
+    /// The permit of the one backup that may run.
+    pub(crate) backup_turn: Arc<Semaphore>,
     access: Arc<AccessControl>,
     bounds: ratelimit::RequestBounds,
 }
@@ -84,7 +87,8 @@ impl Api {
             listeners: ListenerRegistry::default(),
         });
         let feed = Arc::new(Feed::new(Arc::clone(&node)));
-        Self { node, feed, access: parts.access, bounds: parts.bounds }
+        let backup_turn = Arc::new(Semaphore::new(1));
+        Self { node, feed, backup_turn, access: parts.access, bounds: parts.bounds }
     }
 
     /// The listeners that the status reports.
@@ -137,7 +141,7 @@ impl Api {
     fn cluster(&self) -> ApiResult<&dyn ClusterAdmin> {
         self.node.cluster.as_deref().ok_or_else(|| {
             let message = "this is a single node, not a cluster member: `cluster.members` is not \
-                set";
+                set; to save its data, run `tollgate backup FILE`";
             ApiError::new(codes::NO_CLUSTER, message)
         })
     }

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tollgate_admin_api::view::{ClusterView, GatewayView};
+use tollgate_raft::backup::Source;
 use tollgate_raft::node::{ChangeError, ClusterChange, Inspection};
 
 use super::{ClusterAdmin, InspectFn};
@@ -56,8 +57,12 @@ impl ClusterAdmin for FakeCluster {
         Box::pin(async move { if times_out { Err(ChangeError::NoResponse) } else { Ok(()) } })
     }
 
-    fn backup(&self, _: PathBuf) -> BoxFuture<'static, Result<(), String>> {
-        Box::pin(async { Ok(()) })
+    fn snapshot(&self, _: PathBuf) -> BoxFuture<'_, Result<Vec<u32>, String>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
+    fn begin_backup(&self) -> BoxFuture<'_, Result<Source, String>> {
+        Box::pin(async { Err("no quorum".to_owned()) })
     }
 
     fn inspect_peers(&self, query: String) -> BoxFuture<'static, Vec<Inspection>> {

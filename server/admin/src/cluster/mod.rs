@@ -3,21 +3,24 @@
 #[cfg(test)]
 pub(crate) mod fake;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use http::StatusCode;
 use serde::Deserialize;
 use tollgate_admin_api::view::{ClusterChanged, ClusterView};
-use tollgate_raft::node::{ChangeError, ClusterChange, Inspection};
+use tollgate_raft::backup::Source;
+use tollgate_raft::node::{ChangeError, Cluster, ClusterChange, Inspection};
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
 use tollgate_service::decision_api::json::Object;
+use tollgate_service::respond::{self, FullResponse};
 
 use crate::codes;
 use crate::error::{ApiError, ApiResult};
-use crate::request::Write;
+use crate::request::{Query, Write};
 
 /// The cluster operations behind the admin API.
 pub trait ClusterAdmin: Send + Sync {
@@ -38,8 +41,11 @@ pub trait ClusterAdmin: Send + Sync {
     /// Changes membership or leadership.
     fn change(&self, change: ClusterChange) -> BoxFuture<'static, Result<(), ChangeError>>;
 
-    /// Writes a backup of all counters to a directory.
-    fn backup(&self, dir: PathBuf) -> BoxFuture<'static, Result<(), String>>;
+    /// Writes the newest replicas to a directory, and returns the groups that may be stale.
+    fn snapshot(&self, dir: PathBuf) -> BoxFuture<'_, Result<Vec<u32>, String>>;
+
+    /// Begins a backup of all that was acknowledged so far.
+    fn begin_backup(&self) -> BoxFuture<'_, Result<Source, String>>;
 
     /// Sends a query about their activity to all other members.
     fn inspect_peers(&self, query: String) -> BoxFuture<'static, Vec<Inspection>>;
@@ -103,7 +109,10 @@ pub(crate) async fn change(
             let after = format!("is the leader of Raft group {group}");
             (ClusterChange::Lead { group, name: to.clone() }, to, after)
         }
-        ClusterRequest::Snapshot(dir) => return snapshot(cluster, write, dir).await,
+        ClusterRequest::Snapshot(dir) => {
+            let node = cluster.view(false).node;
+            return snapshot(cluster.snapshot(dir.clone()), &node, write, &dir).await;
+        }
     };
     cluster.check(&change).map_err(ApiError::conflict)?;
     if !write.dry_run {
@@ -116,7 +125,7 @@ pub(crate) async fn change(
         })?;
         audit_change(audit::write, write.actor, &resource, &after);
     }
-    Ok(ClusterChanged { name: resource, now: after, dry_run: write.dry_run })
+    Ok(ClusterChanged { name: resource, now: after, dry_run: write.dry_run, warnings: Vec::new() })
 }
 
 /// Advice for a removal that leaves fewer members than replicas. The CLI prints it.
@@ -130,10 +139,34 @@ fn lost_replicas(view: &ClusterView, name: &str) -> Option<String> {
     })
 }
 
+/// Answers `POST /v1/cluster` from the admin socket's user `uid`, on a member that still waits for a
+/// quorum. `None` unless it asks for a snapshot.
+pub async fn snapshot_at_startup(
+    cluster: &Cluster,
+    uid: u32,
+    query: &str,
+    body: &[u8],
+) -> Option<FullResponse> {
+    let Ok(ClusterRequest::Snapshot(dir)) = serde_json::from_slice(body) else { return None };
+    let result = async {
+        let dry_run = Query::parse(query, &["dry_run"])?.flag("dry_run")?;
+        let write = Write { actor: &Actor::Socket { uid }, dry_run };
+        let copy = Box::pin(cluster.snapshot(dir.clone()));
+        let saved = snapshot(copy, &cluster.status().name, write, &dir).await?;
+        serde_json::to_vec(&saved).map_err(|error| ApiError::internal(error.to_string()))
+    };
+    Some(match result.await {
+        Ok(body) => respond::json(StatusCode::OK, body),
+        Err(error) => error.to_response(),
+    })
+}
+
+/// Checks the request, and then awaits `copy`.
 async fn snapshot(
-    cluster: &dyn ClusterAdmin,
+    copy: BoxFuture<'_, Result<Vec<u32>, String>>,
+    node: &str,
     Write { actor, dry_run }: Write<'_>,
-    dir: PathBuf,
+    dir: &Path,
 ) -> ApiResult<ClusterChanged> {
     if !matches!(actor, Actor::Socket { .. }) {
         let message = "a snapshot requires the admin socket; run `tollgate cluster snapshot` on \
@@ -147,22 +180,25 @@ async fn snapshot(
     }
     let resource = dir.display().to_string();
     let mut now = "contains a snapshot of all counters".to_owned();
+    let mut stale = Vec::new();
     if !dry_run {
         let unknown = || audit_change(audit::write_unknown, actor, &resource, &now);
-        let copied = audit::track(cluster.backup(dir), |_| false, unknown).await;
-        copied.map_err(ApiError::conflict)?;
+        let copied = audit::track(copy, |_| false, unknown).await;
+        stale = copied.map_err(ApiError::conflict)?;
         audit_change(audit::write, actor, &resource, &now);
     }
-    let ClusterView { node, is_whole, .. } = cluster.view(false);
-    if !is_whole && !dry_run {
+    if !stale.is_empty() {
         // The CLI prints what follows the first sentence.
         now.push_str(&format!(
-            ". If the other members are lost permanently, stop this node and start it once with \
+            ". If the other members are lost permanently, stop all, and start this node once with \
              `tollgate serve --config FILE --node {node} --recover-from {resource}`. The other \
-             members rejoin when they start"
+             members then join with empty data directories"
         ));
     }
-    Ok(ClusterChanged { name: resource, now, dry_run })
+    let warn = |group| {
+        format!("Raft group {group} may be stale: no majority of its replicas has confirmed it")
+    };
+    Ok(ClusterChanged { name: resource, now, dry_run, warnings: stale.iter().map(warn).collect() })
 }
 
 fn audit_change(write: fn(&AuditEvent<'_>), actor: &Actor, resource: &str, after: &str) {

@@ -43,6 +43,7 @@ const TABLE: &[(AdminOp, [u16; 9])] = &[
     (AdminOp::Status, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
     (AdminOp::Cluster, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
     (AdminOp::ChangeCluster, [401, 401, 401, 401, 403, 403, 200, 403, 200]),
+    (AdminOp::Backup, [401, 401, 401, 401, 403, 403, 200, 403, 200]),
     (AdminOp::Whoami, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
     (AdminOp::ListTokens, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
     (AdminOp::CreateToken, [401, 401, 401, 401, 403, 403, 200, 403, 200]),
@@ -118,7 +119,7 @@ fn refused_call_changes_nothing() {
 }
 
 fn is_write(endpoint: &Endpoint) -> bool {
-    endpoint.role > Role::Viewer
+    endpoint.role > Role::Viewer && endpoint.op != AdminOp::Backup
 }
 
 /// All that a write may change.
@@ -238,7 +239,7 @@ fn only_writes_emit_one_audit_event() {
     let fixture = Fixture::with_credits();
     let actor = Actor::Token { id: "0123456789".into(), name: "ops".into() };
     let by_token = Caller { actor, ..Caller::owner(0) };
-    for endpoint in ENDPOINTS {
+    for endpoint in ENDPOINTS.iter().filter(|it| it.op != AdminOp::Backup) {
         let needs_socket = endpoint.op == AdminOp::CreateDashboardLink;
         let caller = if needs_socket { Caller::owner(0) } else { by_token.clone() };
         for (query, is_dry) in [("", false), ("dry_run=true", true)] {

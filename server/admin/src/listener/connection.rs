@@ -116,7 +116,7 @@ impl AdminConnections {
         let http2 = Http2Bounds { streams_max: STREAMS_MAX, ..Http2Bounds::default() };
         let builder = builder(self.http1, http2, self.budget);
         let stream = DetectTimeout::new(
-            TimeoutStream::new(stream, http2.io_timeouts),
+            TimeoutStream::new(stream, http2.io_timeouts).allowing_downloads(),
             self.http1.head_timeout,
         );
         let stream = TokioIo::new(stream);

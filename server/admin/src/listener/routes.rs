@@ -26,7 +26,7 @@ use super::refusal::refuse;
 use crate::api::{Api, json};
 use crate::endpoints::{self, AdminOp, Endpoint, EndpointMatch, MatchError};
 use crate::listener::grpc;
-use crate::{activity, codes, limits};
+use crate::{activity, backup, codes, limits};
 
 const PATHS: &str = "/dashboard/, /livez, /readyz, /metrics, /stats, /rlconfig, /openapi.yaml and \
     /v1/ (requires a credential)";
@@ -255,6 +255,13 @@ impl Admin {
         let body = limits.read(&head, incoming).await?;
         // The caller may have lost its role while the body came.
         let caller = auth.caller_as(role, &head.headers).map_err(|refused| refuse(&refused))?;
+        if route.endpoint.op == AdminOp::Backup {
+            self.api.refuse_at_agent(AdminOp::Backup).map_err(|error| error.to_response())?;
+            let query = head.uri.query().unwrap_or_default();
+            let stream =
+                backup::stream(&self.api.node, &self.api.backup_turn, &caller.actor, query);
+            return stream.await.map_err(|error| error.to_response().into());
+        }
         Ok(self.run(route, &head, body, caller).await.map(tonic::body::Body::new))
     }
 

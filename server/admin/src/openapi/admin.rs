@@ -84,6 +84,7 @@ impl OperationBuilder<'_> {
             | AdminOp::ImportBlocks
             | AdminOp::DeleteBlock
             | AdminOp::DeleteBlocks => blocks::operation(self),
+            AdminOp::Backup => backup(self),
             AdminOp::Usage => usage(self),
             _ if clients::PATHS.iter().any(|it| self.verb.path.starts_with(it)) => {
                 clients::operation(self)
@@ -128,6 +129,18 @@ impl OperationBuilder<'_> {
             .error(500, "`internal`: an internal error.")
             .error(503, STALE_TOKENS)
     }
+}
+
+fn backup(builder: OperationBuilder<'_>) -> Operation {
+    let mut operation = builder
+        .returning::<view::Status>("backup", "Streams a backup of all counters and records.")
+        .error(409, "`conflict`: the node is already sending a backup.")
+        .error(503, "`no_leader`: a Raft group has no quorum.");
+    operation.responses["200"] = json!({
+        "description": "The file. It may still end early, so run `tollgate backup --verify`.",
+        "content": { "application/octet-stream": {} },
+    });
+    operation
 }
 
 /// Counters, but for [`find_counters`].

@@ -1,6 +1,7 @@
 //! The admin API client: sends requests to a node and maps failures to CLI errors.
 
 mod connection;
+mod download;
 mod endpoint;
 mod list;
 mod token;

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{AUTHORIZATION, HOST};
-use http::{Method, Request, StatusCode};
+use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use tokio::net::UnixStream;
@@ -66,6 +67,19 @@ pub(super) async fn exchange(
     };
     let response = tokio::time::timeout(EXCHANGE_MAX, whole).await;
     response.map_err(|_| TransportError::Timeout(EXCHANGE_MAX))?
+}
+
+/// Sends one request, and leaves the response's body unread. The connection ends with the runtime.
+pub(super) async fn open(
+    config: &ConnectionConfig,
+    call: AdminRequest,
+) -> Result<Response<Incoming>, TransportError> {
+    let stream = tokio::time::timeout(CONNECT_MAX, connect(config)).await;
+    let stream = stream.map_err(|_| TransportError::Timeout(CONNECT_MAX))??;
+    let handshake = http1::handshake(TokioIo::new(stream)).await;
+    let (mut sender, connection) = handshake.map_err(|error| classify(&error))?;
+    tokio::spawn(connection);
+    sender.send_request(request(config, call)?).await.map_err(|error| classify(&error))
 }
 
 async fn connect(config: &ConnectionConfig) -> Result<BoxIo, TransportError> {
@@ -150,7 +164,7 @@ async fn send(
 
 /// Classifies an error by its chain: with TLS 1.3, a refused certificate shows only when the
 /// response is read.
-fn classify(error: &(dyn Error + 'static)) -> TransportError {
+pub(super) fn classify(error: &(dyn Error + 'static)) -> TransportError {
     match tls::find_tls_error(error) {
         Some(error) => match tls::certificate_alert(error) {
             Some(alert) => TransportError::NotAdmitted(format!("{alert:?}")),

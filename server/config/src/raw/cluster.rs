@@ -61,7 +61,7 @@ pub(crate) struct RawCluster {
     /// Number of Raft groups that share the counters, each with its own leader. Default: 3, or 6
     /// with `replicas`. Range: 1 to 32.
     ///
-    /// It takes effect when the cluster bootstraps, or restores a snapshot. See
+    /// It takes effect when the cluster bootstraps, or restores a backup. See
     /// `docs/scaling.md#add-groups`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "u64", range(min = GROUPS.min, max = GROUPS.max)))]

@@ -181,6 +181,11 @@ impl Decider {
         &self.ledger
     }
 
+    /// The same, for another thread.
+    pub fn shared_ledger(&self) -> Arc<Ledger> {
+        Arc::clone(&self.ledger)
+    }
+
     /// The leases that this process holds and grants.
     pub fn leases(&self) -> &LeaseBroker {
         &self.leases

@@ -8,6 +8,7 @@
 //! groups/0/counters-end  a recent copy of it
 //! ```
 
+mod backup;
 #[cfg(test)]
 mod damage_tests;
 mod end;

@@ -20,7 +20,7 @@ use super::inventory::Inventory;
 use crate::events::{self, log};
 use crate::ledger::{LocalLedger, RESERVATIONS_MAX};
 
-const NAME: &str = "saved";
+pub(super) const NAME: &str = "saved";
 const PARTIAL_NAME: &str = "saved.new";
 
 /// More than a shard of sliding windows at their largest.

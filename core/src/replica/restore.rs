@@ -1,0 +1,41 @@
+//! Builds a replica from the counters of other ledgers, for a restore into another number of groups.
+
+use super::{Replica, View};
+use crate::command::{Call, Command, GroupBounds};
+use crate::ledger;
+use crate::store::{self, Shard};
+use crate::time::Now;
+
+impl Replica {
+    /// An empty replica that continues a ledger with this start time.
+    pub fn starting_at(started_at: Now, bounds: GroupBounds) -> Self {
+        let mut replica = Self::new();
+        let call = Call { idempotency: None, command: Command::SetBounds(bounds) };
+        replica.apply_call(&call, started_at);
+        replica
+    }
+
+    /// Copies the counters of a shard of the time `at`, as [`store::merge`] does.
+    pub fn merge(&mut self, from: &Shard, keep: &dyn Fn(&str) -> bool, at: Now) -> usize {
+        let now = self.state.advance_clock(at);
+        store::merge(&mut &mut self.state.shards, from, keep, now)
+    }
+
+    /// The shards, in order.
+    pub fn shards(&self) -> impl Iterator<Item = &Shard> {
+        self.state.shards.iter()
+    }
+}
+
+impl View {
+    /// Lets all reservations expire. Their IDs name the groups that they were made in, so they
+    /// cannot move.
+    #[must_use]
+    pub fn without_reservations(mut self) -> Self {
+        let open: Vec<_> = self.0.state.open.iter_after(None).map(|it| it.id).collect();
+        for id in open {
+            ledger::expire(&mut self.0.state, id);
+        }
+        self
+    }
+}

@@ -1,0 +1,128 @@
+//! Decides at a start whether `--recover-from` applies, and whether data would be ignored without it.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, bail, ensure};
+use tollgate_config::Config;
+use tollgate_raft::backup::{RESTORED, RESTORING, SINGLE_NODE_NAME, is_restored_from};
+use tollgate_raft::durable::{DirLock, NodeIdentity};
+use tollgate_raft::node::{Recovery, RecoveryTarget};
+use tollgate_reload::Role;
+use tollgate_service::ledger::StoredCounters;
+
+use crate::events::{self, log};
+
+/// Entries of a directory among which other nodes' data is looked for.
+const ENTRIES_MAX: usize = 1_000;
+
+/// The Helm chart keeps a single node's data under this name, beside that of a member.
+const CHART_DIR: &str = "single";
+
+/// The restore that this start makes, if any. Adds to the process's `warnings`.
+pub(super) fn plan(
+    config: &Config,
+    member: Option<&str>,
+    role: Role,
+    sources: Vec<PathBuf>,
+    warnings: &mut Vec<String>,
+) -> anyhow::Result<Option<Recovery>> {
+    let dir = match &config.cluster {
+        _ if role != Role::Node => None,
+        Some(cluster) => {
+            let (name, _) = cluster.local_member(member)?;
+            cluster.data.as_ref().map(|data| data.dir.join(name))
+        }
+        None => config.node.data.clone(),
+    };
+    let warning = match dir {
+        None if sources.is_empty() => None,
+        None if config.cluster.is_none() => {
+            bail!("`--recover-from` needs a data directory; add `node: {{data_dir: data}}`")
+        }
+        Some(dir) if sources.is_empty() => {
+            forget_restore(&dir)?;
+            check_other_data(config, &dir)?
+        }
+        Some(dir) if is_restored_from(&dir, &sources).with_context(|| cannot_use(&dir))? => {
+            Some(format!(
+                "ignoring `--recover-from`, because an earlier start has restored from the same \
+                 path; omit the flag, or delete {} to restore again",
+                dir.join(RESTORED).display()
+            ))
+        }
+        _ => {
+            let read_node = StoredCounters::export;
+            return Ok(Some(Recovery { sources, read_node, target: target(config) }));
+        }
+    };
+    if let Some(warning) = warning {
+        log!(events::DATA_NOT_RESTORED, "{warning}");
+        warnings.push(warning);
+    }
+    Ok(None)
+}
+
+fn target(config: &Config) -> RecoveryTarget {
+    let Some(cluster) = &config.cluster else {
+        return RecoveryTarget::Node(StoredCounters::import);
+    };
+    // Rules that cannot be read now may share counters.
+    let has_shared_counters = config.uses_xds
+        || config
+            .domains()
+            .map_or(true, |all| all.iter().any(|(_, rules, _)| rules.has_shared_counters()));
+    RecoveryTarget::Cluster { is_group_count_set: cluster.groups.is_some(), has_shared_counters }
+}
+
+/// After a start without the flag, giving it again is deliberate.
+fn forget_restore(dir: &Path) -> anyhow::Result<()> {
+    ensure!(
+        !dir.join(RESTORING).exists(),
+        "a restore into {} has not finished; repeat it with `tollgate serve --recover-from PATH`, \
+         where that directory as PATH brings back the data from before",
+        dir.display()
+    );
+    // A process that runs there may still have the flag.
+    if dir.join(RESTORED).exists()
+        && let Ok(Some(_lock)) = DirLock::try_acquire(dir)
+    {
+        fs::remove_file(dir.join(RESTORED)).with_context(|| cannot_use(dir))?;
+    }
+    Ok(())
+}
+
+/// Refuses to start a new cluster beside a single node's data, or the reverse. If both kinds have
+/// data, it returns a warning.
+fn check_other_data(config: &Config, dir: &Path) -> anyhow::Result<Option<String>> {
+    let is_member = config.cluster.is_some();
+    let root = dir.parent().filter(|_| is_member || dir.ends_with(CHART_DIR)).unwrap_or(dir);
+    let entries = fs::read_dir(root).into_iter().flatten().flatten().take(ENTRIES_MAX);
+    let mut entries = entries.map(|entry| entry.path());
+    let member = entries.find(|it| owner(it).is_some_and(|name| it.ends_with(name)));
+    let is_single = |it: &PathBuf| {
+        it.join(StoredCounters::DIR).join("secret").exists()
+            || owner(it).is_some_and(|name| name == SINGLE_NODE_NAME)
+    };
+    let single = [root.to_owned(), root.join(CHART_DIR)].into_iter().find(is_single);
+    let (own, other, kind) = match is_member {
+        true => (member, single, "a single node"),
+        false => (single, member, "a cluster member"),
+    };
+    let Some(other) = other else { return Ok(None) };
+    let at = other.display();
+    let found = format!("{at} has the data of {kind}, which this node does not use");
+    ensure!(
+        own.is_some() || dir.join("groups").exists() || dir.join("previous").exists(),
+        "{found}; take it over with `tollgate serve --recover-from {at}`, or move it away"
+    );
+    Ok(Some(format!("{found}; if it has been restored, move it away")))
+}
+
+fn owner(dir: &Path) -> Option<String> {
+    Some(NodeIdentity::read(dir).ok()??.name)
+}
+
+fn cannot_use(dir: &Path) -> String {
+    format!("cannot use the data directory {}", dir.display())
+}
