@@ -73,8 +73,7 @@ pub struct ClusterOptions<'a> {
     pub faults: Option<FaultInjector>,
     /// The CA for peer TLS, if any: see [`Cluster::install_cert`].
     pub ca: Option<&'a TestCa>,
-    /// The binary that the nodes run until [`Cluster::upgrade`], if that is not the binary under
-    /// test.
+    /// The binary that the nodes run until [`Cluster::set_binary`], if not the one under test.
     pub binary: Option<&'a Path>,
 }
 
@@ -243,9 +242,9 @@ impl Cluster {
         run_json(&socket(self.dir.path(), name), arguments, self.binary.as_deref())
     }
 
-    /// Has every node that is started from now on run the binary under test.
-    pub fn upgrade(&mut self) {
-        self.binary = None;
+    /// Has every node that is started from now on run this binary, or else the one under test.
+    pub fn set_binary(&mut self, binary: Option<&Path>) {
+        self.binary = binary.map(Path::to_owned);
     }
 
     async fn add(&mut self, name: &'static str, process: Process) -> anyhow::Result<()> {

@@ -7,7 +7,7 @@ use std::process::Command;
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
 use tollgate_tests::binary;
-use tollgate_tests::released::{Version, versions};
+use tollgate_tests::released::{Version, releases, versions};
 
 use crate::yaml;
 
@@ -31,7 +31,7 @@ fn expect_success(version: &Version, check: &mut Command) -> anyhow::Result<()> 
 #[test]
 #[ignore = "`cargo xtask released` runs it"]
 fn stored_data_opens_whole() -> anyhow::Result<()> {
-    for version in versions()? {
+    for version in releases()? {
         let tested = binary::command()?;
         let mut verify = Command::new(version.file("verify-data"));
         expect_success(&version, verify.arg(tested.get_program()))?;
@@ -44,7 +44,7 @@ fn stored_data_opens_whole() -> anyhow::Result<()> {
 fn old_client_program_still_passes() -> anyhow::Result<()> {
     // Kept, so that another run compiles only what has changed.
     let target = binary::profile_dir()?.join("../released");
-    for version in versions()? {
+    for version in releases()? {
         let tested = binary::command()?;
         let mut run = Command::new(version.file("client/run"));
         run.arg(tested.get_program()).arg(repository()).env("PROGRAM_TARGET", &target);

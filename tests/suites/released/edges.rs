@@ -10,7 +10,7 @@ use anyhow::{Context as _, ensure};
 use tempfile::TempDir;
 use tollgate_tests::cluster::{Cluster, ClusterOptions};
 use tollgate_tests::process::Process;
-use tollgate_tests::released::versions;
+use tollgate_tests::released::{Version, versions};
 use tollgate_tests::tollgate::{ADMIN_SOCKET_VARIABLE, Tollgate};
 use tollgate_tests::upstream::Upstream;
 use tollgate_tests::wait::{self, Probe};
@@ -22,6 +22,9 @@ use crate::edge::standalone::StandaloneEdge;
 
 /// Requests that the limit admits.
 const LIMIT: usize = 5;
+
+/// Agents of this feature level enforce blocks and the records of clients.
+const LEVEL_OF_CLIENTS: u64 = 11;
 
 /// Configuration shared by edge and nodes, valid in every version.
 fn sections(upstream: SocketAddr) -> String {
@@ -147,7 +150,16 @@ async fn old_edge_enforces_blocks_and_refuses_body_limits() -> anyhow::Result<()
 #[tokio::test]
 #[ignore = "`cargo xtask released` runs it"]
 async fn status_names_an_old_agent() -> anyhow::Result<()> {
-    let Some(version) = versions()?.pop() else { return Ok(()) };
+    for version in versions()? {
+        let has_agent = version.text("command-line.txt")?.contains("tollgate agent |");
+        if has_agent && version.feature_level()? < LEVEL_OF_CLIENTS {
+            expect_agent_named(&version).await.with_context(|| version.name)?;
+        }
+    }
+    Ok(())
+}
+
+async fn expect_agent_named(version: &Version) -> anyhow::Result<()> {
     let node = Tollgate::builder().decide("permissions: [agent, lease]").start().await?;
     let config = format!(
         "agent: {{nodes: ['{}'], address: '127.0.0.1:0', admin: {{address: '127.0.0.1:0'}}}}",

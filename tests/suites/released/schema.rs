@@ -106,6 +106,9 @@ fn sample_values(document: &Value, schema: &Value, depth: u32) -> Vec<Value> {
                 let pattern = schema["pattern"].as_str().unwrap_or_default();
                 let words = pattern.split(|c: char| !c.is_ascii_lowercase() && c != '_');
                 values.extend(words.filter(|word| word.len() > 1).map(Value::from));
+                // Or it may count characters, as in `[0-9a-f]{64}`.
+                let lengths = pattern.split(['{', ',', '}']).filter_map(|part| part.parse().ok());
+                values.extend(lengths.map(|length| Value::from("1".repeat(length))));
             }
             "array" => {
                 values.push(json!([]));
@@ -214,6 +217,14 @@ mod tests {
         let old = list("allow|deny|ext_authz");
         assert_eq!(count(&old, &list("allow|deny|ext_authz|error")), 0);
         assert_eq!(count(&old, &list("allow|deny")), 1);
+    }
+
+    #[test]
+    fn lengths_in_a_pattern_are_sampled() {
+        let hex =
+            |length: &str| json!({"type": "string", "pattern": format!("^[0-9a-f]{{{length}}}$")});
+        assert_eq!(count(&hex("64"), &hex("32,64")), 0);
+        assert_eq!(count(&hex("32,64"), &hex("32")), 1);
     }
 
     #[test]

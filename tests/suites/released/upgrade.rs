@@ -1,5 +1,6 @@
-//! A rolling upgrade from an earlier version to this build, under load.
+//! The manual's steps for an upgrade to this build and for a rollback, with data.
 
+use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,13 +9,16 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use tollgate_client::{Check, Client};
 use tollgate_tests::cluster::{Cluster, ClusterOptions, NAMES};
-use tollgate_tests::held_port::HeldPort;
 use tollgate_tests::history::Outcome;
-use tollgate_tests::released::versions;
+use tollgate_tests::process::{Process, Signal};
+use tollgate_tests::released::{Version, versions};
+use tollgate_tests::tollgate::ADMIN_SOCKET_VARIABLE;
+use tollgate_tests::wait::{self, Probe};
+use tollgate_tests::{binary, http, startup};
 
 use super::records::{summary, wait_everywhere};
 use crate::cluster::LIMITS;
-use crate::cluster::callers::{Callers, TIMEOUT};
+use crate::cluster::callers::{BackgroundLoad, Callers, TIMEOUT};
 use crate::cluster::faults::hits;
 use crate::cluster::rejoin::durability_keys;
 
@@ -36,8 +40,33 @@ const CALLS: usize = 200;
 /// counted twice.
 const CALLS_PER_TIMEOUT: usize = 100;
 
-/// The address that a node's file has when it may be any.
-const ANY_DECIDE: &str = "decide: {address: \"127.0.0.1:0\"}";
+/// Far longer than a node takes to stop, or a cluster to raise its level.
+const STEP_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// From this feature level on, a single node stores counters.
+const LEVEL_OF_DURABLE_COUNTERS: u64 = 11;
+
+const SINGLE_NODE: &str = "
+node: {data_dir: data, drain_notice: 0s, workers: 1}
+listeners:
+  decide: {address: '127.0.0.1:0'}
+  http: {address: '127.0.0.1:0'}
+  admin: {address: '127.0.0.1:0', tokens_file: tokens.json}
+telemetry: {log_format: json}
+providers: {keys: {api_key: {}}}
+";
+
+const METERED: &str = "limits: {total: {by: [client], limit: 99, window: never, metered: true}}\n";
+
+/// The line of `cluster` that keeps a rollback possible, with the key that the manual names.
+fn pin(version: &Version) -> anyhow::Result<String> {
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operations.md");
+    let page = fs::read_to_string(page)?;
+    let (_, steps) = page.split_once("## Upgrade\n").context("no section on upgrades")?;
+    let (_, step) = steps.split_once(". Set `cluster.").context("no step sets a key")?;
+    let (key, _) = step.split_once('`').context("no key")?;
+    Ok(format!("  {key}: {}\n", version.feature_level()?))
+}
 
 /// A retrying client for all nodes; each call has its own idempotency key.
 fn client(cluster: &Cluster) -> anyhow::Result<Client> {
@@ -56,22 +85,45 @@ fn check(limit: &'static str) -> impl Fn() -> Check + Clone + Send + Sync + 'sta
     }
 }
 
-/// Restarts a node on the same address.
-async fn replace(cluster: &mut Cluster, name: &'static str) -> anyhow::Result<()> {
-    let address = cluster.node(name)?.addresses().decide;
-    cluster.stop(name).await?;
-    let _held = HeldPort::hold(address)?;
-    cluster.edit_config(name, ANY_DECIDE, &format!("decide: {{address: \"{address}\"}}"))?;
-    cluster.start_again(name).await
+/// Restarts one node after another with a binary.
+async fn roll(
+    cluster: &mut Cluster,
+    binary: Option<&Path>,
+    load: &BackgroundLoad,
+) -> anyhow::Result<()> {
+    cluster.set_binary(binary);
+    for name in NAMES {
+        load.wait_calls(CALLS).await?;
+        cluster.stop(name).await?;
+        cluster.start_again(name).await?;
+    }
+    Ok(())
 }
 
-async fn upgrade(binary: &Path) -> anyhow::Result<()> {
+/// A member that does not resume from its files gets a new ID.
+fn member_ids(cluster: &Cluster) -> anyhow::Result<Vec<String>> {
+    cluster.nodes().iter().map(|node| Ok(node.status()?["id"].to_string())).collect()
+}
+
+async fn wait_level(cluster: &Cluster, level: u64) -> anyhow::Result<()> {
+    wait::until(&format!("feature level {level}"), STEP_TIMEOUT, async || {
+        match cluster.nodes()[0].status() {
+            Ok(status) if status["feature_level"] == level => Probe::Ready(()),
+            other => Probe::NotYet(format!("{other:?}")),
+        }
+    })
+    .await
+}
+
+async fn upgrade_cluster(version: &Version, newest_level: u64) -> anyhow::Result<()> {
+    let old = version.binary();
     let keys = durability_keys("disk");
     let plan = ClusterOptions {
         keys: &keys,
         limits: LIMITS,
         sections: SECTIONS,
-        binary: Some(binary),
+        binary: Some(&old),
+        has_fixed_decide: true,
         ..ClusterOptions::default()
     };
     let mut cluster = Cluster::start_with_options(plan).await?;
@@ -88,11 +140,21 @@ async fn upgrade(binary: &Path) -> anyhow::Result<()> {
     let records = [summary(&key["issued"]), summary(&revocation["revocation"])];
     let orders = Callers::with_client(client(&cluster)?, CALLERS).in_background(check("orders"));
     let slide = Callers::with_client(client(&cluster)?, CALLERS).in_background(check("slide"));
-    cluster.upgrade();
+    let pin = pin(version)?;
     for name in NAMES {
-        orders.wait_calls(CALLS).await?;
-        replace(&mut cluster, name).await?;
+        cluster.edit_config(name, "  members:\n", &format!("{pin}  members:\n"))?;
     }
+    roll(&mut cluster, None, &orders).await.context("the upgrade")?;
+    wait_level(&cluster, version.feature_level()?).await?;
+    let ids = member_ids(&cluster)?;
+    roll(&mut cluster, Some(&old), &orders).await.context("the rollback")?;
+    ensure!(member_ids(&cluster)? == ids, "the old version has discarded a data directory");
+    wait_everywhere(&cluster, &records).await?;
+    for name in NAMES {
+        cluster.edit_config(name, &pin, "")?;
+    }
+    roll(&mut cluster, None, &orders).await.context("the final upgrade")?;
+    wait_level(&cluster, newest_level).await?;
     orders.wait_calls(CALLS).await?;
     let (orders, slide) = (orders.stop().await?, slide.stop().await?);
     orders.expect_counted(hits(&cluster, "orders")?)?;
@@ -111,9 +173,59 @@ async fn upgrade(binary: &Path) -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "`cargo xtask released` runs it"]
-async fn rolling_upgrade_counts_hits_exactly() -> anyhow::Result<()> {
+async fn upgrade_and_rollback_count_hits_exactly() -> anyhow::Result<()> {
+    let versions = versions()?;
+    let newest_level = versions.last().context("no version")?.feature_level()?;
+    for version in versions {
+        upgrade_cluster(&version, newest_level).await.with_context(|| version.name)?;
+    }
+    Ok(())
+}
+
+/// Each run adds a key, an admin token and a hit, and must find those of all earlier runs.
+async fn upgrade_single_node(version: &Version) -> anyhow::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let file = dir.path().join("tollgate.yaml");
+    let has_counters = version.feature_level()? >= LEVEL_OF_DURABLE_COUNTERS;
+    let plain = format!("{SINGLE_NODE}{}", if has_counters { METERED } else { "" });
+    let pinned = format!("{plain}cluster:\n{}", pin(version)?);
+    let old = version.binary();
+    let runs = [(Some(&*old), &plain), (None, &pinned), (Some(&*old), &pinned), (None, &plain)];
+    for (run, (program, config)) in (1_usize..).zip(runs) {
+        fs::write(&file, config)?;
+        let command = || {
+            let mut command = binary::command_for(program)?;
+            command.env(ADMIN_SOCKET_VARIABLE, dir.path().join("admin.sock"));
+            anyhow::Ok(command)
+        };
+        let admin = |words: &[&str]| binary::run_json(&mut command()?, words);
+        let mut node = Process::start("node", command()?.args(["serve", "--config"]).arg(&file))?;
+        let addresses = startup::ready(&mut node).await.with_context(|| format!("run {run}"))?;
+        admin(&["keys", "create", "--client", "acme"])?;
+        admin(&["admin", "token", "create", "--name", "ci", "--role", "viewer"])?;
+        let keys = admin(&["keys", "list"])?;
+        let tokens = admin(&["admin", "token", "list"])?;
+        for list in [&keys["keys"], &tokens["tokens"]] {
+            ensure!(list.as_array().map(Vec::len) == Some(run), "run {run}: {list}");
+        }
+        if has_counters {
+            let check =
+                r#"{"subject": {"limit": {"name": "total", "values": {"client": "acme"}}}}"#;
+            http::post(addresses.http, "/v1/check", &[], check).await?;
+            let found = admin(&["counters", "find", "total"])?;
+            ensure!(found["counters"][0]["hits"] == run, "run {run}: {found}");
+        }
+        node.signal(Signal::Terminate)?;
+        ensure!(node.wait_exit(STEP_TIMEOUT).await?.success(), "{}", node.log_tail());
+    }
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "`cargo xtask released` runs it"]
+async fn single_node_keeps_data_through_a_rollback() -> anyhow::Result<()> {
     for version in versions()? {
-        upgrade(&version.binary()).await.with_context(|| version.name)?;
+        upgrade_single_node(&version).await.with_context(|| version.name)?;
     }
     Ok(())
 }
