@@ -28,6 +28,8 @@ checkJob: true
 secret:
   # A Secret with the keys `cluster.secret` and `pepper`. Default: a Job generates one.
   existingSecret: ""
+  # The Secret's key with the cluster's secret, or two keys during a rotation. See docs/kubernetes.md.
+  clusterKeys: [cluster.secret]
   # Hashes API keys with the Secret's `pepper`.
   pepper: true
 

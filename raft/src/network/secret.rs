@@ -25,17 +25,29 @@ const NAME_METADATA: &str = "tollgate-peer-name";
 
 /// The cluster's secret. It is never printed.
 #[derive(Clone)]
-pub struct ClusterSecret(Vec<u8>);
+pub struct ClusterSecret {
+    presented: Vec<u8>,
+    /// Also accepted, during a rotation. It is never sent.
+    second: Option<Vec<u8>>,
+}
 
 impl ClusterSecret {
     /// A secret of [`SECRET_BYTES_MIN`] to [`SECRET_BYTES_MAX`] bytes; nothing if there are fewer
     /// or more.
     pub fn new(bytes: Vec<u8>) -> Option<Self> {
-        (SECRET_BYTES_MIN..=SECRET_BYTES_MAX).contains(&bytes.len()).then_some(Self(bytes))
+        (SECRET_BYTES_MIN..=SECRET_BYTES_MAX)
+            .contains(&bytes.len())
+            .then_some(Self { presented: bytes, second: None })
+    }
+
+    /// The same secret, for a node that accepts `second` from its peers too.
+    #[must_use]
+    pub fn also_accepting(self, second: Option<Self>) -> Self {
+        Self { second: second.map(|second| second.presented), ..self }
     }
 
     fn attach(&self, metadata: &mut MetadataMap) {
-        let mut value = BinaryMetadataValue::from_bytes(&self.0);
+        let mut value = BinaryMetadataValue::from_bytes(&self.presented);
         value.set_sensitive(true);
         metadata.insert_bin(METADATA, value);
     }
@@ -43,7 +55,9 @@ impl ClusterSecret {
     /// Compares in constant time.
     pub(super) fn verify(&self, metadata: &MetadataMap) -> bool {
         let presented = metadata.get_bin(METADATA).and_then(|value| value.to_bytes().ok());
-        presented.is_some_and(|presented| verify_slices_are_equal(&presented, &self.0).is_ok())
+        let Some(presented) = presented else { return false };
+        let mut accepted = std::iter::once(&self.presented).chain(&self.second);
+        accepted.any(|secret| verify_slices_are_equal(&presented, secret).is_ok())
     }
 }
 
@@ -122,6 +136,8 @@ mod tests {
         secret(1).attach(&mut metadata);
         assert!(secret(1).verify(&metadata));
         assert!(!secret(2).verify(&metadata));
+        assert!(secret(2).also_accepting(Some(secret(1))).verify(&metadata));
+        assert!(!secret(2).also_accepting(Some(secret(3))).verify(&metadata));
         assert!(!format!("{metadata:?} {:?}", secret(1)).contains('1'));
         assert!(ClusterSecret::new(vec![1; SECRET_BYTES_MIN - 1]).is_none());
     }

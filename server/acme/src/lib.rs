@@ -40,8 +40,8 @@ pub struct Certificates {
 struct Context {
     decider: Arc<Decider>,
     registry: Arc<Registry>,
-    /// Seals keys if the configuration has no `sealing_keys`.
-    default_key: Option<PeerSecret>,
+    /// The first seals keys if the configuration has no `sealing_keys`.
+    default_keys: Vec<PeerSecret>,
 }
 
 impl Certificates {
@@ -57,18 +57,18 @@ impl Certificates {
         managed: &ManagedCert,
     ) -> anyhow::Result<Option<Self>> {
         let Some(acme) = &file.authorization.acme else { return Ok(None) };
-        let default_key = match (&file.cluster, &file.node.data) {
-            (Some(cluster), _) => Some(cluster.secret.clone()),
-            (None, Some(dir)) if is_node => Some(sealing::key_file(dir)?),
-            (None, _) => None,
+        let default_keys = match (&file.cluster, &file.node.data) {
+            (Some(cluster), _) => cluster.secrets(),
+            (None, Some(dir)) if is_node => vec![sealing::key_file(dir)?],
+            (None, _) => Vec::new(),
         };
         anyhow::ensure!(
-            default_key.is_some() || !acme.sealing_keys.is_empty(),
+            !default_keys.is_empty() || !acme.sealing_keys.is_empty(),
             "a standalone edge cannot unseal the certificate's private key; set the same \
              `tls.acme.sealing_keys` on the edge and its nodes"
         );
         let (decider, registry) = (Arc::clone(decider), Arc::clone(registry));
-        let context = Context { decider, registry, default_key };
+        let context = Context { decider, registry, default_keys };
         Ok(Some(Self { context, installer: Installer::new(managed.clone()) }))
     }
 
@@ -90,7 +90,7 @@ impl Context {
     /// The active settings; `None` if a reload has removed them.
     fn settings(&self) -> Option<(Arc<tollgate_config::Acme>, Sealer)> {
         let acme = self.decider.active().authorization.acme.clone()?;
-        let sealer = Sealer::new(acme.sealing_keys.iter().chain(&self.default_key));
+        let sealer = Sealer::new(acme.sealing_keys.iter().chain(&self.default_keys));
         Some((acme, sealer))
     }
 

@@ -28,16 +28,16 @@ const TLS_ALERT: u8 = 21;
 
 const ADVICE: &str = "the TLS handshake with a member failed; set `cluster.tls` on all members or \
                       on none, with certificates from the same CA that match the members' \
-                      addresses";
+                      addresses; for a running cluster, see docs/cluster.md#turn-tls-on";
 
-/// Connects to peers, over TLS if the peer listener uses it.
+/// Connects to peers, in plaintext or over TLS.
 pub(super) struct PeerDialer {
     acceptor: TlsAcceptor,
     failures: Arc<HandshakeFailures>,
 }
 
 impl PeerDialer {
-    /// `acceptor` is the peer listener's.
+    /// Uses TLS with the current certificate of `acceptor`, if that has one.
     pub(super) fn new(acceptor: TlsAcceptor) -> Self {
         let count = metrics::handshake_failures(LISTENER);
         Self {
@@ -105,8 +105,9 @@ impl PeerStream {
         let Some((address, failures)) = self.pending.take() else { return read };
         match (read, first) {
             (Ok(()), Some(TLS_ALERT)) => {
-                let error =
-                    io::Error::other("the member uses TLS, but this node has no `cluster.tls`");
+                let error = io::Error::other(
+                    "the member requires TLS, but this node has no `cluster.tls`, or has `plaintext: send`",
+                );
                 Err(failures.report(&address, error))
             }
             (Ok(()), Some(_)) => {

@@ -140,8 +140,10 @@ fn options(
     own: &cluster::Member,
     config: &Config,
 ) -> anyhow::Result<NodeOptions> {
-    let secret =
-        ClusterSecret::new(cluster.secret.as_bytes().to_vec()).context("cluster.secret")?;
+    let mut secrets =
+        cluster.secrets().into_iter().map(|it| ClusterSecret::new(it.as_bytes().to_vec()));
+    let secret = secrets.next().flatten().context("cluster.secret")?;
+    let secret = secret.also_accepting(secrets.next().flatten());
     let address =
         |(name, member): (&String, &cluster::Member)| (name.clone(), member.address.clone());
     Ok(NodeOptions {

@@ -27,8 +27,12 @@ pub struct Cluster {
     pub auto_join: Option<AutoJoin>,
     /// The secret that members present to each other.
     pub secret: PeerSecret,
+    /// Another secret that is accepted, during a rotation.
+    pub second_secret: Option<PeerSecret>,
     /// Mutual TLS between members; plaintext without it.
     pub tls: Option<Tls>,
+    /// The use of plaintext in spite of `tls`.
+    pub plaintext: Plaintext,
     /// Where the node listens for its peers; otherwise where its member's address says.
     pub listen: Option<SocketAddr>,
     /// The number of counter groups, if the file sets it; not zero.
@@ -43,6 +47,17 @@ pub struct Cluster {
     pub timers: Timers,
     /// The members that lead while they can, sorted; all members if empty.
     pub preferred_leaders: Vec<String>,
+}
+
+/// The steps by which a running cluster turns TLS on. Each works with its neighbours.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Plaintext {
+    /// The member connects in plaintext, and accepts TLS too.
+    Send,
+    /// The member connects by TLS, and accepts plaintext too.
+    Accept,
+    /// The member uses only TLS.
+    Refuse,
 }
 
 /// The settings for spreading replicas, which a reload may change.
@@ -175,6 +190,11 @@ impl Cluster {
         } else {
             GROUPS_DEFAULT
         })
+    }
+
+    /// The secrets that are accepted, beginning with the one that is presented.
+    pub fn secrets(&self) -> Vec<PeerSecret> {
+        std::iter::once(&self.secret).chain(&self.second_secret).cloned().collect()
     }
 
     /// The zone of this node, as the member `name`; empty if it has none.

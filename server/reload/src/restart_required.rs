@@ -61,6 +61,7 @@ pub(super) fn keys(started: &Config, new: &Config) -> Vec<&'static str> {
     );
     let values = values.into_iter().chain(cluster_values(started, new));
     let mut keys: Vec<_> = values.filter(|(_, differs)| *differs).map(|(key, _)| key).collect();
+    keys.dedup();
     // The xDS client does not keep its resources, so it cannot merge them again.
     if started.uses_xds && started.merge_domains != new.merge_domains {
         keys.push("ratelimit.merge_domains");
@@ -95,7 +96,9 @@ fn cluster_values(started: &Config, new: &Config) -> impl Iterator<Item = (&'sta
             "cluster.members": members,
             "cluster.auto_join": auto_join,
             "cluster.secret": secret,
+            "cluster.secret": second_secret,
             "cluster.tls": tls,
+            "cluster.tls.plaintext": plaintext,
             "cluster.listen": listen,
             "cluster.heartbeat_interval": timers.heartbeat,
             "cluster.election_timeout": timers.election,

@@ -290,7 +290,7 @@ fn edge_control_service(config: &Config, parts: &ListenerDeps) -> edge_control::
         attached: Arc::clone(&parts.attached),
         access: Arc::clone(&parts.access),
         listener: config.listeners.decide_access(),
-        secret: config.cluster.as_ref().map(|cluster| cluster.secret.clone()),
+        secrets: config.cluster.iter().flat_map(tollgate_config::Cluster::secrets).collect(),
         clock: Arc::clone(parts.decider.clock()),
         draining: parts.callers.clone(),
     })

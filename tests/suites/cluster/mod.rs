@@ -19,6 +19,7 @@ mod partitions;
 pub(crate) mod rejoin;
 mod reloads;
 mod removed;
+mod rotation;
 mod scaling;
 mod soak;
 mod streams;

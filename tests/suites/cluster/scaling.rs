@@ -91,7 +91,7 @@ async fn expect_counters(node: &Node, limit: &str, calls: usize) -> anyhow::Resu
 }
 
 /// Waits until the output of a command has all these parts.
-async fn wait_for(node: &Node, command: &[&str], parts: &[&str]) -> anyhow::Result<()> {
+pub(super) async fn wait_for(node: &Node, command: &[&str], parts: &[&str]) -> anyhow::Result<()> {
     wait::until(&parts.join(", "), TIMEOUT, async || match node.run_json(command) {
         Ok(seen) if parts.iter().all(|it| seen.to_string().contains(it)) => Probe::Ready(()),
         seen => Probe::NotYet(format!("{seen:?}")),

@@ -38,8 +38,7 @@ pub(crate) fn peer_address(node: &Node) -> anyhow::Result<SocketAddr> {
 }
 
 /// Waits until the process logs a failed handshake whose error has one of these values.
-/// Waits until the process logs a failed handshake whose error has one of these values.
-async fn wait_handshake_error(process: &Process, any_of: &[&str]) -> anyhow::Result<()> {
+pub(super) async fn wait_handshake_error(process: &Process, any_of: &[&str]) -> anyhow::Result<()> {
     let logged = wait::until("a failed handshake", TIMEOUT, async || {
         let events = startup::events(process, "peer_handshake_failed");
         let is_why = |event: &serde_json::Value| {
@@ -73,7 +72,7 @@ async fn tls_members_share_one_limit() -> anyhow::Result<()> {
 }
 
 /// Sends a peer Hello with the cluster's secret, in plaintext.
-async fn hello(node: &Node) -> anyhow::Result<RawResponse> {
+pub(super) async fn hello(node: &Node) -> anyhow::Result<RawResponse> {
     let secret = BinaryMetadataValue::from_bytes(SECRET.as_bytes());
     let secret = std::str::from_utf8(secret.as_encoded_bytes())?;
     let mut stranger = RawGrpc::connect(peer_address(node)?).await?;

@@ -26,7 +26,7 @@ const CONFIG: &str = r#"{
 }"#;
 
 /// Arguments of `--set`, each on top of [`CONFIG`].
-const VARIANTS: [&str; 6] = [
+const VARIANTS: [&str; 7] = [
     "replicas=3",
     "replicas=5,edge.enabled=true,edge.autoscaling.enabled=true,edge.service.type=LoadBalancer,\
      agent.namespaces={a,b},metrics.dashboards.enabled=true,commonLabels.team=api",
@@ -37,6 +37,8 @@ const VARIANTS: [&str; 6] = [
      nodeSelector.pool=api,imagePullSecrets[0].name=registry,priorityClassName=high,\
      omitUserIds=true,recoverFrom=/backup",
     "replicas=9,config.cluster.replicas=3,failureDomain=zone,edge.enabled=true",
+    "secret.clusterKeys={next.secret,cluster.secret},edge.enabled=true,tls.peerSecretName=b,\
+     config.cluster.tls.plaintext=send",
 ];
 
 struct Chart {
@@ -104,7 +106,10 @@ fn expect_valid(config: &str, mounted: &[&str]) -> anyhow::Result<()> {
         for (name, text) in
             [("tls.crt", &issued.cert), ("tls.key", &issued.key), ("ca.crt", &ca.pem())]
                 .into_iter()
-                .chain(["cluster.secret", "pepper", "token"].map(|name| (name, &secret)))
+                .chain(
+                    ["cluster.secret", "next.secret", "pepper", "token"]
+                        .map(|name| (name, &secret)),
+                )
         {
             fs::write(dir.join(name), text)?;
         }
@@ -199,8 +204,10 @@ fn only_restart_settings_replace_pods() -> anyhow::Result<()> {
     ensure!(templates("replicas=5,config.limits.plan.limit=7")? == before);
     let spread = "replicas=9,config.cluster.replicas=3,config.counter_store.max_counters=5000000";
     ensure!(templates(spread)?[1] == before[1], "spreading the counters replaces the members");
-    let after = templates("config.telemetry.log_level=debug")?;
-    ensure!(before.len() == 2 && before.iter().zip(&after).all(|(old, new)| old != new));
+    for values in ["config.telemetry.log_level=debug", "secret.clusterKeys={cluster.secret,b}"] {
+        let after = templates(values)?;
+        ensure!(before.len() == 2 && before.iter().zip(&after).all(|(old, new)| old != new));
+    }
     Ok(())
 }
 

@@ -174,6 +174,33 @@ async fn one_order_serves_nodes_and_edges() -> anyhow::Result<()> {
     Ok(())
 }
 
+#[tokio::test]
+async fn certificate_outlasts_the_cluster_secret() -> anyhow::Result<()> {
+    let started = pebble("certificate_outlasts_the_cluster_secret", NINETY_DAYS, json!({}));
+    let Some(pebble) = started.await? else { return Ok(()) };
+    let mut fleet = Fleet::start(&pebble, "").await?;
+    let first = fleet.wait_certificate(&pebble, &[]).await?;
+    fleet.edges.clear();
+    fs::write(fleet.cluster.dir().join("next"), "the next secret of these nodes")?;
+    let names: Vec<_> = fleet.cluster.nodes().iter().map(|node| node.name()).collect();
+    let mut before = "\"${file:cluster.secret}\"";
+    for secret in [
+        "['${file:cluster.secret}', '${file:next}']",
+        "['${file:next}', '${file:cluster.secret}']",
+        "'${file:next}'",
+    ] {
+        for name in &names {
+            fleet.cluster.stop(name).await?;
+            fleet.cluster.edit_config(name, before, secret)?;
+            fleet.cluster.start_again(name).await?;
+        }
+        assert_eq!(fleet.wait_certificate(&pebble, &[]).await?, first);
+        before = secret;
+    }
+    assert_eq!(pebble.counts(), [1, 1]);
+    Ok(())
+}
+
 /// Each time, the CA has done the work and the leader has not seen the response.
 #[tokio::test]
 async fn killed_leaders_get_one_certificate() -> anyhow::Result<()> {

@@ -95,6 +95,15 @@ with a `shutdown_delay` of {{ $delay }}, Kubernetes may kill pods that have requ
 {{- end }}
 {{- end -}}
 
+{{/* The value of `cluster.secret`. Takes the root and a directory below /run/secrets. */}}
+{{- define "tollgate.clusterSecret" -}}
+{{- $files := list -}}
+{{- range include "tollgate.clusterKeys" (index . 0) | fromJsonArray -}}
+{{- $files = append $files (printf "${file:/run/secrets/%s/%s}" (index $ 1) .) -}}
+{{- end -}}
+{{- ternary (first $files) $files (eq (len $files) 1) | toJson -}}
+{{- end -}}
+
 {{- define "tollgate.nodeDefaults" -}}
 listeners:
   admin:
@@ -119,7 +128,7 @@ cluster:
   members:
     {{- include "tollgate.members" . | nindent 4 }}
   auto_join: {address: "{name}:7600"}
-  secret: "${file:/run/secrets/tollgate/cluster.secret}"
+  secret: {{ include "tollgate.clusterSecret" (list . "tollgate") }}
   durability: os
   data_dir: /var/lib/tollgate
   {{- if .Values.tls.peerSecretName }}
@@ -173,7 +182,7 @@ upstreams:
 cluster:
   members:
     {{- include "tollgate.members" . | nindent 4 }}
-  secret: "${file:/run/secrets/cluster/cluster.secret}"
+  secret: {{ include "tollgate.clusterSecret" (list . "cluster") }}
   # An edge stores nothing, but its limits are validated against the cluster's settings.
   durability: os
   data_dir: /var/lib/tollgate

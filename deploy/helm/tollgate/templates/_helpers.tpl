@@ -109,6 +109,11 @@ livenessProbe:
   failureThreshold: 3
 {{- end -}}
 
+{{/* As JSON. `helm upgrade --reuse-values` from an older chart lacks the value. */}}
+{{- define "tollgate.clusterKeys" -}}
+{{- .Values.secret.clusterKeys | default (list "cluster.secret") | toJson -}}
+{{- end -}}
+
 {{/* The Secrets that a node mounts below /run/secrets, by directory. */}}
 {{- define "tollgate.nodeSecrets" -}}
 {{- if or (eq .Values.mode "cluster") .Values.secret.pepper }}
@@ -129,7 +134,10 @@ edge-token: {secretName: {{ quote .Values.edge.tokenSecretName }}}
 {{- else if eq .Values.mode "cluster" }}
 cluster:
   secretName: {{ include "tollgate.secretName" . | quote }}
-  items: [{key: cluster.secret, path: cluster.secret}]
+  items:
+    {{- range include "tollgate.clusterKeys" . | fromJsonArray }}
+    - {key: {{ quote . }}, path: {{ quote . }}}
+    {{- end }}
 {{- end }}
 {{- with .Values.tls.secretName }}
 ca: {secretName: {{ quote . }}, items: [{key: ca.crt, path: ca.crt}]}

@@ -66,7 +66,9 @@ spec:
             - create-secret
             - {{ include "tollgate.secretName" . }}
             - --namespace={{ .Release.Namespace }}
-            - --key=cluster.secret
+            {{- range include "tollgate.clusterKeys" . | fromJsonArray }}
+            - --key={{ . }}
+            {{- end }}
             - --key=pepper
           resources:
             {{- include "tollgate.jobResources" . | nindent 12 }}

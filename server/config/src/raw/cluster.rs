@@ -45,11 +45,15 @@ pub(crate) struct RawCluster {
     ///
     /// The path is relative to this file, and trailing newlines are ignored. A literal secret is
     /// rejected.
-    pub(crate) secret: String,
+    ///
+    /// With a list of two, a process presents the first and accepts both. See
+    /// `docs/operations.md#rotate-the-cluster-secret`.
+    pub(crate) secret: RawSecrets,
     /// Mutual TLS 1.3 between members. Without it, the secret and all counters are sent in
     /// plaintext.
     ///
-    /// Set all three files on every member, or none on any.
+    /// Set all three files on every member. A running cluster also needs `plaintext` to turn TLS
+    /// on.
     ///
     /// Paths are relative to this file. Changed files are reloaded within seconds and apply to new
     /// connections.
@@ -122,7 +126,7 @@ impl Default for RawCluster {
             node: String::new(),
             members: BTreeMap::new(),
             auto_join: RawAutoJoin::default(),
-            secret: String::new(),
+            secret: RawSecrets::One(String::new()),
             tls: RawClusterTls::default(),
             listen: String::new(),
             groups: None,
@@ -135,6 +139,24 @@ impl Default for RawCluster {
             heartbeat_interval: HumanDuration(Duration::from_millis(30)),
             election_timeout: None,
             preferred_leaders: Vec::new(),
+        }
+    }
+}
+
+/// One secret, or two during a rotation.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(untagged, expecting = "expected `${file:PATH}` or `${env:NAME}`, or a list of two")]
+pub(crate) enum RawSecrets {
+    One(String),
+    Several(Vec<String>),
+}
+
+impl RawSecrets {
+    pub(crate) fn as_slice(&self) -> &[String] {
+        match self {
+            Self::One(text) => std::slice::from_ref(text),
+            Self::Several(list) => list,
         }
     }
 }
@@ -186,6 +208,23 @@ pub(crate) struct RawClusterTls {
     ///
     /// See `docs/cluster.md#tls-between-nodes`.
     pub(crate) ca: String,
+    /// Use of plaintext while a running cluster turns TLS on: `send`, `accept` or `refuse`.
+    /// Default: `refuse`.
+    ///
+    /// With `send`, a member connects in plaintext, and with `accept` by TLS. With either, it accepts
+    /// both. See `docs/cluster.md#turn-tls-on`.
+    pub(crate) plaintext: RawPlaintext,
+}
+
+/// What a member with a certificate still does in plaintext.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum RawPlaintext {
+    Send,
+    Accept,
+    #[default]
+    Refuse,
 }
 
 /// A cluster member.

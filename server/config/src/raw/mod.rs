@@ -49,7 +49,7 @@ pub(super) use self::authorization::{
 };
 pub(super) use self::cluster::{
     ELECTION, FEATURE_LEVEL, GROUPS, HEARTBEAT, REMOVE_AFTER, REPLICAS, RawAutoJoin, RawCluster,
-    RawClusterTls, RawDurability, RawMember, SECRET_BYTES,
+    RawClusterTls, RawDurability, RawMember, RawPlaintext, RawSecrets, SECRET_BYTES,
 };
 pub(super) use self::compose::{
     COMPOSE_TIMEOUT, RawBodyEdits, RawCompose, RawConflict, RawErrorFormat, RawLeg, RawNonJson,

@@ -12,7 +12,8 @@ use tollgate_raft::node::{DataOptions, HEARTBEATS_MIN, Timers};
 use super::listeners::key_of;
 use super::{Field, secret};
 use crate::cluster::{
-    AutoJoin, Cluster, Layout, Member, MemberListeners, PeerSecret, is_host_port, is_member_name,
+    AutoJoin, Cluster, Layout, Member, MemberListeners, PeerSecret, Plaintext, is_host_port,
+    is_member_name,
 };
 use crate::quantity::HumanDuration;
 use crate::raw;
@@ -34,6 +35,7 @@ pub(super) fn validate(
     let auto_join = auto_join(&section.key("auto_join"), &raw.auto_join);
     let listen = ip_address(&section.key("listen"), &raw.listen);
     let tls = cluster_tls(&section.key("tls"), &raw.tls, base_dir);
+    let plaintext = plaintext(&section.key("tls").key("plaintext"), &raw.tls);
     if raw.members.is_empty() {
         refuse_without_members(&section, raw);
         return None;
@@ -46,7 +48,7 @@ pub(super) fn validate(
             None => report_unknown_member(&section.key("node"), &raw.node, raw),
         }
     }
-    let secret = peer_secret(&section.key("secret"), &raw.secret, base_dir)?;
+    let (secret, second_secret) = peer_secrets(&section.key("secret"), &raw.secret, base_dir)?;
     let node = (!raw.node.is_empty()).then(|| raw.node.clone());
     let data = data_options(&section, raw, base_dir);
     Some(Cluster {
@@ -54,7 +56,9 @@ pub(super) fn validate(
         members,
         auto_join,
         secret,
+        second_secret,
         tls,
+        plaintext,
         listen,
         groups,
         layout,
@@ -196,7 +200,7 @@ fn refuse_without_members(section: &Field<'_>, raw: &raw::RawCluster) {
     for (key, text) in [
         ("node", &raw.node),
         ("auto_join", &raw.auto_join.address),
-        ("secret", &raw.secret),
+        ("secret", &raw.secret.as_slice().concat()),
         ("tls", &raw.tls.cert),
         ("listen", &raw.listen),
         ("data_dir", &raw.data_dir),
@@ -235,6 +239,23 @@ fn cluster_tls(section: &Field<'_>, raw: &raw::RawClusterTls, base_dir: &Path) -
         section.key(key).error(error);
     }
     Some(tls)
+}
+
+fn plaintext(field: &Field<'_>, raw: &raw::RawClusterTls) -> Plaintext {
+    let (plaintext, verb, next) = match raw.plaintext {
+        raw::RawPlaintext::Refuse => return Plaintext::Refuse,
+        raw::RawPlaintext::Send => (Plaintext::Send, "sends", "set `plaintext: accept`"),
+        raw::RawPlaintext::Accept => (Plaintext::Accept, "accepts", "remove `plaintext`"),
+    };
+    if raw.cert.is_empty() {
+        field.requires("cluster.tls.cert");
+    } else {
+        field.warn(
+            format!("the change to TLS is unfinished: this member still {verb} plaintext"),
+            format!("once all members run with this setting, {next} and restart each"),
+        );
+    }
+    plaintext
 }
 
 fn members(
@@ -296,7 +317,35 @@ fn ip_address(field: &Field<'_>, text: &str) -> Option<SocketAddr> {
     parsed
 }
 
-/// Reads the cluster secret. Errors never include it.
+/// The secret to present, and another one to accept.
+fn peer_secrets(
+    field: &Field<'_>,
+    raw: &raw::RawSecrets,
+    base_dir: &Path,
+) -> Option<(PeerSecret, Option<PeerSecret>)> {
+    match raw.as_slice() {
+        [only] => Some((peer_secret(field, only, base_dir)?, None)),
+        [first, second] => {
+            let first = peer_secret(&field.index(0), first, base_dir);
+            let second = peer_secret(&field.index(1), second, base_dir)?;
+            if first.as_ref() == Some(&second) {
+                field.warn("both cluster secrets are the same", "generate a new secret");
+            } else {
+                field.warn(
+                    "the rotation of the cluster secret is unfinished: two secrets are accepted",
+                    "remove the old secret once all members and edges run with the new one first",
+                );
+            }
+            Some((first?, Some(second)))
+        }
+        list => {
+            field.error(format!("`secret` must list one or two secrets, found {}", list.len()));
+            None
+        }
+    }
+}
+
+/// Reads a cluster secret. Errors never include it.
 fn peer_secret(field: &Field<'_>, text: &str, base_dir: &Path) -> Option<PeerSecret> {
     let read = match text {
         "" => Err("a cluster requires `cluster.secret`".to_owned()),

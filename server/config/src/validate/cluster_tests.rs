@@ -269,3 +269,17 @@ fn auto_join_gives_unlisted_nodes_an_address() {
     let alone = errors("auto_join: {address: '{name}:1'}");
     assert_issues(&alone, &["cluster.auto_join: `cluster.members`"]);
 }
+
+#[test]
+fn settings_of_a_rotation_are_checked() {
+    for (keys, expected) in [
+        ("secret: []", "cluster.secret: 0"),
+        ("secret: [S, S, S]", "cluster.secret: 3"),
+        ("secret: [S, '${file:short}']", "cluster.secret[1]: 15"),
+        ("secret: 1234567890123456", "cluster.secret"),
+        ("secret: S, tls: {plaintext: accept}", "cluster.tls.plaintext: `cluster.tls.cert`"),
+    ] {
+        let keys = keys.replace('S', "'${file:secret}'");
+        assert_issues(&errors(&format!("{MEMBERS}, {keys}")), &[expected]);
+    }
+}

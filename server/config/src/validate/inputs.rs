@@ -129,7 +129,7 @@ impl Inputs {
         self.unresolved.iter().any(|one| one.needed_by == Component::Authorizer)
     }
 
-    /// Watches the file of a secret that a reload applies.
+    /// Watches the file of a secret that a reload applies or reports.
     fn watch_secret(&mut self, text: &str) {
         if let Some(("file", path)) = parse_reference(text) {
             self.files.insert(self.base_dir.join(path));
@@ -158,6 +158,9 @@ impl Inputs {
         }
         for pepper in &raw.authorization.api_keys.peppers {
             self.watch_secret(pepper);
+        }
+        for secret in raw.cluster.secret.as_slice() {
+            self.watch_secret(secret);
         }
     }
 

@@ -59,8 +59,8 @@ pub struct ControlState {
     pub access: Arc<AccessControl>,
     /// The permissions of the listener's anonymous callers.
     pub listener: ListenerPermissions,
-    /// The cluster secret, if there is a cluster.
-    pub secret: Option<PeerSecret>,
+    /// The cluster secrets that admit an edge; none without a cluster.
+    pub secrets: Vec<PeerSecret>,
     /// The node's clock.
     pub clock: Arc<dyn Clock>,
     /// Ends the streams at shutdown.
@@ -113,7 +113,7 @@ impl Edges for ControlService {
         let state = Arc::clone(&self.0);
         let presented = Credential(request.metadata().as_ref().get(AUTHORIZATION).cloned());
         let is_permitted = state.permits(&presented)?;
-        if !is_permitted && state.secret.is_none() {
+        if !is_permitted && state.secrets.is_empty() {
             let message = "a standalone edge requires a token with the permission `edge`";
             return Err(Status::unauthenticated(message));
         }
@@ -182,12 +182,12 @@ impl Session {
                 Stage::Challenged(info, challenge) => {
                     let (info, challenge) = (info.clone(), *challenge);
                     let proof = self.recv_handshake().await?;
-                    let secret = self.state.secret.as_ref().map_or(&[][..], PeerSecret::as_bytes);
-                    let is_proven = matches!(
-                        &proof,
-                        Some(FromEdge::Proof(proof))
-                            if !secret.is_empty() && challenge::verify(secret, &challenge, proof)
-                    );
+                    let is_proven = self.state.secrets.iter().any(|secret| match &proof {
+                        Some(FromEdge::Proof(proof)) => {
+                            challenge::verify(secret.as_bytes(), &challenge, proof)
+                        }
+                        _ => false,
+                    });
                     if !is_proven {
                         let reason = "the edge's `cluster.secret` does not match this node's";
                         let listener = self.state.listener.listener;

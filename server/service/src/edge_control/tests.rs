@@ -36,7 +36,7 @@ struct Node {
 }
 
 impl Node {
-    async fn start(everybody: PermissionSet, secret: Option<&str>) -> Self {
+    async fn start(everybody: PermissionSet, secrets: &[&str]) -> Self {
         let clock = Arc::new(SystemClock::start());
         let registry = Registry::in_memory(Arc::clone(&clock) as _);
         let attached = Arc::<AttachedEdges>::default();
@@ -47,7 +47,7 @@ impl Node {
             attached: Arc::clone(&attached),
             access: Arc::clone(&access),
             listener: ListenerPermissions { listener: "decide", public: everybody },
-            secret: secret.map(|secret| PeerSecret::new(secret.as_bytes())),
+            secrets: secrets.iter().map(|secret| PeerSecret::new(secret.as_bytes())).collect(),
             clock,
             draining: drain.watch(),
         });
@@ -122,7 +122,7 @@ fn weight(decider: &Decider) -> String {
 
 #[tokio::test]
 async fn edge_with_secret_receives_rollouts() {
-    let node = Node::start(PermissionSet::NONE, Some("0123456789abcdef")).await;
+    let node = Node::start(PermissionSet::NONE, &["0123456789abcdef"]).await;
     let (edge, _task) = node.edge(Some("0123456789abcdef"), None);
     wait_until("attached", || node.attached.list().len() == 1).await;
     assert_eq!(node.attached.list()[0].name, "pod-1");
@@ -136,7 +136,7 @@ async fn edge_with_secret_receives_rollouts() {
 
 #[tokio::test]
 async fn token_or_listener_permission_admits_edge() {
-    let node = Node::start(PermissionSet::NONE, None).await;
+    let node = Node::start(PermissionSet::NONE, &[]).await;
     let spec = NewToken {
         name: "edge".into(),
         role: None,
@@ -147,14 +147,14 @@ async fn token_or_listener_permission_admits_edge() {
     let (_edge, _task) = node.edge(None, Some(token.reveal()));
     wait_until("by its token", || node.attached.list().len() == 1).await;
 
-    let node = Node::start([Permission::Edge].into_iter().collect(), None).await;
+    let node = Node::start([Permission::Edge].into_iter().collect(), &[]).await;
     let (_edge, _task) = node.edge(None, None);
     wait_until("as everybody", || node.attached.list().len() == 1).await;
 }
 
 #[tokio::test]
 async fn unauthenticated_edges_receive_nothing() {
-    let node = Node::start(PermissionSet::NONE, Some("0123456789abcdef")).await;
+    let node = Node::start(PermissionSet::NONE, &["0123456789abcdef"]).await;
     let mut edges = Vec::new();
     for (secret, token) in [(Some("another-secret-1"), None), (None, None), (None, Some("wrong"))] {
         edges.push(node.edge(secret, token));
@@ -172,7 +172,7 @@ async fn unauthenticated_edges_receive_nothing() {
 /// An edge without a node stays as it is; it never gives a new version more.
 #[tokio::test]
 async fn an_edge_outlasts_its_node() {
-    let mut node = Node::start(PermissionSet::ALL, None).await;
+    let mut node = Node::start(PermissionSet::ALL, &[]).await;
     let (edge, _task) = node.edge(None, None);
     node.change(&edge, RolloutCommand::Start).await;
     wait_until("the first step", || weight(&edge) == "5%").await;
@@ -191,13 +191,21 @@ async fn weight_at_start(nodes: &[SocketAddr]) -> String {
 
 #[tokio::test]
 async fn starting_edge_skips_bad_first_node() {
-    let node = Node::start(PermissionSet::ALL, None).await;
+    let node = Node::start(PermissionSet::ALL, &[]).await;
     node.change(&Node::edge_config(&[node.address]), RolloutCommand::Start).await;
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let refusing = Node::start(PermissionSet::NONE, None).await;
-    let stale = Node::start(PermissionSet::ALL, None).await;
+    let refusing = Node::start(PermissionSet::NONE, &[]).await;
+    let stale = Node::start(PermissionSet::ALL, &[]).await;
     for first in [silent.local_addr().unwrap(), refusing.address, stale.address] {
         assert_eq!(weight_at_start(&[first, node.address]).await, "5%", "{first}");
     }
     assert_eq!(weight_at_start(&[refusing.address]).await, "0%", "it has tried every node");
+}
+
+#[tokio::test]
+async fn either_secret_of_a_rotation_admits_edge() {
+    let secrets = ["the-new-secret-01", "the-old-secret-01"];
+    let node = Node::start(PermissionSet::NONE, &secrets).await;
+    let _edges = secrets.map(|secret| node.edge(Some(secret), None));
+    wait_until("both edges", || node.attached.list().len() == 2).await;
 }
