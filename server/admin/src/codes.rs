@@ -55,7 +55,7 @@ declare_errors! {
         /// The node is still starting. The message has the cause.
         NOT_READY = 503 "not_ready",
         /// The admin token is revoked on this node, but other members may accept it until they
-        /// receive the revocation.
+        /// receive the revocation. A single node has not stored the revocation yet.
         NOT_SHARED = 503 "not_shared",
         /// The node cannot check whether the admin token was revoked. Call another member, or use
         /// the admin socket.

@@ -95,8 +95,14 @@ pub(crate) async fn create(
     }
     let (token, record) = access.create_token(&spec)?;
     audit_token(actor, Action::TokenCreated, &record, NOTHING, &describe(&record));
-    // The token is valid here already. Without a leader, other members get it later.
-    let _ = access.publish_tokens().await;
+    // A member's token is valid here already. Without a leader, other members get it later.
+    if let Err(error) = access.publish_tokens().await
+        && !access.replicates_tokens()
+    {
+        access.revoke_token(&record.id)?;
+        audit_token(actor, Action::TokenRevoked, &record, &describe(&record), NOTHING);
+        return Err(error.into());
+    }
     let token = Some(token.reveal().to_owned());
     Ok(TokenCreated { made: row(&record, access.now()), token, end_with_node, dry_run })
 }
@@ -113,13 +119,13 @@ pub(crate) async fn revoke(
     let record = access.revoke_token(id)?;
     audit_token(actor, Action::TokenRevoked, &record, &describe(&record), NOTHING);
     access.publish_tokens().await.map_err(|error| {
-        ApiError::new(
-            codes::NOT_SHARED,
-            format!(
-                "admin token `{id}` is revoked on this node, but other members may accept it \
-                 until replication succeeds (retrying): {error}"
-            ),
-        )
+        let risk = match access.replicates_tokens() {
+            true => "other members may accept it until replication succeeds",
+            false => "a restart restores it until the revocation is stored",
+        };
+        let message =
+            format!("admin token `{id}` is revoked on this node, but {risk} (retrying): {error}");
+        ApiError::new(codes::NOT_SHARED, message)
     })?;
     Ok(Revoked { revoked: row(&record, access.now()), dry_run })
 }

@@ -14,7 +14,7 @@ use super::confirm::{ConfirmArgs, RunMode};
 use super::duration;
 use super::error::{CliError, CliResult};
 use super::exit::Exit;
-use super::output::{Cell, Style, Table, Tone, cell, sanitize};
+use super::output::{Cell, Style, Table, Tone, cell, print_err, sanitize};
 
 const AFTER_HELP: &str = "\
 The default subcommand is `whoami`.
@@ -47,8 +47,8 @@ its public ID. The node stores only a SHA-256 hash of the secret.
 
 At most 1000 tokens are stored, including expired ones. To change a token,
 create another and revoke the old one; both may have the same name. Tokens
-survive a restart of all nodes only with `listeners.admin.tokens_file` or
-`cluster.data_dir`.
+survive a restart of all nodes only with `node.data_dir`, `cluster.data_dir` or
+`listeners.admin.tokens_file`.
 
 Examples:
   tollgate admin token create --name grafana --role viewer
@@ -186,7 +186,13 @@ impl AdminArgs {
         match command {
             TokenCommand::List => {
                 let ids = |all: &Tokens| all.tokens.iter().map(|row| row.id.clone()).collect();
-                client.print(&client.get("/v1/tokens")?, ids, list)
+                let body = client.get("/v1/tokens")?;
+                client.print(&body, ids, list)?;
+                if body.read().is_ok_and(|all: Tokens| all.end_with_node && !all.tokens.is_empty())
+                {
+                    print_err(EPHEMERAL_NOTE);
+                }
+                Ok(())
             }
             TokenCommand::Create { name, role, permissions, expires, dry_run } => {
                 let request = json!({
@@ -199,7 +205,11 @@ impl AdminArgs {
                 let body = client.post(&target, &request.to_string())?;
                 // Print the token rather than its name: it cannot be retrieved later.
                 let token = |created: &TokenCreated| created.token.iter().cloned().collect();
-                client.print(&body, token, created_text)
+                client.print(&body, token, created_text)?;
+                if body.read().is_ok_and(|created: TokenCreated| created.end_with_node) {
+                    print_err(EPHEMERAL_NOTE);
+                }
+                Ok(())
             }
             TokenCommand::Revoke { id, consent } => {
                 let change = format!("permanently revoke admin token `{id}`");
@@ -237,15 +247,11 @@ fn list(tokens: &Tokens, style: &Style) -> String {
             row.created_at.clone().into(),
         ]);
     }
-    let mut text = table.text(style, "No admin tokens");
-    if tokens.end_with_node && !tokens.tokens.is_empty() {
-        text.push_str(EPHEMERAL_NOTE);
-    }
-    text
+    table.text(style, "No admin tokens")
 }
 
-const EPHEMERAL_NOTE: &str =
-    "warning: admin tokens are lost on restart; set `listeners.admin.tokens_file` to keep them\n";
+const EPHEMERAL_NOTE: &str = "warning: admin tokens are lost on restart; to keep them, set \
+                              `node.data_dir`, `cluster.data_dir` or `listeners.admin.tokens_file`";
 
 fn created_text(created: &TokenCreated, _: &Style) -> String {
     let verb = if created.dry_run { "Would create" } else { "Created" };
@@ -259,9 +265,6 @@ fn created_text(created: &TokenCreated, _: &Style) -> String {
             );
         }
         None => text.push_str("Dry run: no token was created\n"),
-    }
-    if created.end_with_node {
-        text.push_str(EPHEMERAL_NOTE);
     }
     text
 }
@@ -321,7 +324,7 @@ mod tests {
         let token = Some("tollgate_secret".to_owned());
         let created = TokenCreated { made: row(), token, end_with_node: true, dry_run: false };
         let text = created_text(&created, &Style::default());
-        assert!(text.contains("\ntollgate_secret\n") && text.contains("tokens_file"), "{text}");
+        assert!(text.contains("\ntollgate_secret\n"), "{text}");
         let dry = TokenCreated { token: None, dry_run: true, ..created };
         assert_ne!(created_text(&dry, &Style::default()).lines().next(), text.lines().next());
         assert!(!format!("{dry:?}").contains("secret"));

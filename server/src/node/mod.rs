@@ -127,7 +127,7 @@ fn start_and_serve(
     let decider = Arc::new(decider::build(&config, &name, secret, counters, any_clock)?);
     let publisher = origin.start_publisher(&decider, &config, domains, &sources);
     let otlp = telemetry::start_recording(&config, role, &name, &decider, &metrics, events)?;
-    let access = open_access(&config, &decider, joined.as_ref(), &registry, &runtime)?;
+    let access = open_access(&config, &decider, role, &registry, &runtime)?;
     let sockets = bind_sockets(&config, role, admin, admin_socket, inherited.as_mut(), &runtime)?;
     let page = telemetry::bind(&config)?;
     let mut reload = {

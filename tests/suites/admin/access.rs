@@ -8,6 +8,7 @@ use anyhow::{Context as _, ensure};
 use http::{Method, StatusCode};
 use serde_json::Value;
 use tollgate_tests::certificates::{IssuedCert, SanType, TestCa};
+use tollgate_tests::fault_injector::{Disk, FaultInjector, Faults};
 use tollgate_tests::http::{self as client, HttpResponse};
 use tollgate_tests::printed::has_values;
 use tollgate_tests::tollgate::{Builder, Tollgate};
@@ -80,12 +81,36 @@ async fn tokens_persist_in_private_file() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+async fn data_dir_keeps_every_confirmed_token() -> anyhow::Result<()> {
+    let name = "admin::access::data_dir_keeps_every_confirmed_token";
+    let Some(faults) = FaultInjector::or_skip(name)? else { return Ok(()) };
+    let mut builder = Tollgate::builder().node("data_dir: data");
+    for (variable, path) in faults.variables("node")? {
+        builder = builder.env(variable, &path.display().to_string());
+    }
+    let mut node = builder.start().await?;
+    let (valid, _) = create_token(&node, "viewer")?;
+    let (revoked, id) = create_token(&node, "viewer")?;
+    command(&node, &["admin", "token", "revoke", &id, "--yes"])?;
+    node.kill()?;
+    node.start_again().await?;
+    ensure!(is_accepted(&node, &valid).await? && !is_accepted(&node, &revoked).await?);
+
+    faults.set("node", Faults { disk: Disk::Full, ..Faults::default() })?;
+    ensure!(create_token(&node, "viewer").is_err(), "a token was confirmed, but not stored");
+    ensure!(is_accepted(&node, &valid).await?);
+    Ok(())
+}
+
+#[tokio::test]
 async fn unpersisted_tokens_warn_and_vanish() -> anyhow::Result<()> {
     let mut node = Tollgate::builder().start().await?;
-    let mut create = node.command_line()?;
-    let create = create.args(["admin", "token", "create", "--name", "t", "--role", "viewer"]);
-    let stdout = String::from_utf8(create.output()?.stdout)?;
-    ensure!(has_values(&stdout, &["warning:", "listeners.admin.tokens_file"]), "{stdout}");
+    for format in ["table", "name", "json", "yaml"] {
+        let mut create = node.command_line()?;
+        create.args(["admin", "token", "create", "--name", "t", "--role", "viewer", "-o", format]);
+        let stderr = String::from_utf8(create.output()?.stderr)?;
+        ensure!(has_values(&stderr, &["warning:", "node.data_dir"]), "{format}: {stderr}");
+    }
     let (token, _) = create_token(&node, "viewer")?;
     ensure!(is_accepted(&node, &token).await?);
     node.restart().await?;

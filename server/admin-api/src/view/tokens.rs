@@ -53,7 +53,7 @@ pub struct TokenCreated {
     /// The secret token. It is returned only this once. Null in a dry run.
     pub token: Option<String>,
     /// Whether the token is kept in memory only, and lost on shutdown. Set
-    /// `listeners.admin.tokens_file` to keep tokens.
+    /// a data directory or `listeners.admin.tokens_file` to keep tokens.
     pub end_with_node: bool,
     /// Whether this was a dry run, which changes nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -151,8 +151,8 @@ pub(crate) struct RawAdminListener {
     /// File that stores the digests of admin tokens, relative to this file. Several nodes can share
     /// it. Default: none.
     ///
-    /// Without it, a single node loses its tokens when it stops. A cluster without
-    /// `cluster.data_dir` loses them when its last member stops.
+    /// A node with `node.data_dir` or `cluster.data_dir` stores its tokens there too, and needs no
+    /// file. Without either, tokens are lost when the last node stops.
     ///
     /// The file has mode 0600, and its directory must be writable. The node does not start if the
     /// file is malformed, world-writable, a dangling link, or owned by another user except root.

@@ -1,4 +1,5 @@
-//! Tokens and revocations that all members of a cluster share: records of group 0.
+//! Tokens and revocations that all members of a cluster share: records of group 0. A single node
+//! with a data directory stores its own there too.
 //!
 //! A revoked token is invalid on every member that has applied the entry, whatever its file says. A
 //! member with stale records cannot rule out a revocation and refuses the token.
@@ -23,6 +24,8 @@ pub struct ClusterTokens {
     registry: Arc<Registry>,
     /// From the active configuration; `None` for unbounded.
     staleness_max: Box<dyn Fn() -> Option<Duration> + Send + Sync>,
+    /// Whether no other node reads the records.
+    pub(super) is_single: bool,
 }
 
 /// The record of one token.
@@ -38,7 +41,12 @@ impl ClusterTokens {
         registry: Arc<Registry>,
         staleness_max: impl Fn() -> Option<Duration> + Send + Sync + 'static,
     ) -> Self {
-        Self { registry, staleness_max: Box::new(staleness_max) }
+        Self { registry, staleness_max: Box::new(staleness_max), is_single: false }
+    }
+
+    /// Stores a single node's tokens in `registry`, which is never stale.
+    pub fn single(registry: Arc<Registry>) -> Self {
+        Self { is_single: true, ..Self::new(registry, || None) }
     }
 
     /// Looks up a token's record by ID.

@@ -270,6 +270,11 @@ impl AccessControl {
         self.tokens.is_persistent()
     }
 
+    /// Whether other members get the tokens.
+    pub fn replicates_tokens(&self) -> bool {
+        self.tokens.is_replicated()
+    }
+
     /// A dry run of [`AccessControl::create_token`].
     pub fn plan_token(&self, spec: &TokenSpec) -> Result<TokenRecord, TokenChangeError> {
         Ok(self.tokens.plan(spec, self.now())?.1)

@@ -214,6 +214,11 @@ impl TokenStore {
         Ok(record)
     }
 
+    /// Whether other members get the tokens.
+    pub(super) fn is_replicated(&self) -> bool {
+        self.shared.as_ref().is_some_and(|shared| !shared.is_single)
+    }
+
     /// Whether other processes or members may change the tokens.
     pub(super) const fn is_shared(&self) -> bool {
         self.file.is_some() || self.shared.is_some()
@@ -230,6 +235,8 @@ impl TokenStore {
         let Some(shared) = &self.shared else { return Ok(()) };
         match shared.publish(&self.local.load_full(), now).await {
             Err(WriteError::LevelTooLow) => Ok(()),
+            // The file has the change, and nobody waits for the record.
+            Err(_) if shared.is_single && self.file.is_some() => Ok(()),
             result => result,
         }
     }
