@@ -20,6 +20,9 @@ pub(crate) const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// A write to the log that takes longer counts as a fault.
 const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The same for a periodic sync, which may have much more to write.
+const SYNC_STALL_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// The disk operations that fail and recover independently.
 #[derive(Clone, Copy)]
 pub(crate) enum DiskOperation {
@@ -44,6 +47,8 @@ struct State {
     errors: [Option<String>; 3],
     /// When the write in progress began.
     writing_since: Option<Monotonic>,
+    /// When the sync in progress began.
+    syncing_since: Option<Monotonic>,
     is_retrying: bool,
 }
 
@@ -55,10 +60,20 @@ impl DiskHealth {
     /// Why the group cannot write; `None` if it can.
     pub(crate) fn fault(&self) -> Option<String> {
         let state = self.state.lock();
-        state.errors.iter().flatten().next().cloned().or_else(|| {
-            let is_stalled = self.clock.monotonic().since(state.writing_since?) > STALL_TIMEOUT;
-            is_stalled.then(|| format!("a disk write did not finish within {STALL_TIMEOUT:?}"))
-        })
+        let stall = |since: Option<Monotonic>, limit: Duration| {
+            let since = since?;
+            let is_stalled = self.clock.monotonic().since(since) > limit;
+            is_stalled.then(|| format!("a disk write did not finish within {limit:?}"))
+        };
+        let error = state.errors.iter().flatten().next().cloned();
+        error
+            .or_else(|| stall(state.writing_since, STALL_TIMEOUT))
+            .or_else(|| stall(state.syncing_since, SYNC_STALL_TIMEOUT))
+    }
+
+    /// Notes the start of a sync, which lasts until its result is recorded.
+    pub(crate) fn begin_sync(&self) {
+        self.state.lock().syncing_since = Some(self.clock.monotonic());
     }
 
     /// Whether failed writes are repeated. Before a group starts and while it stops, they fail.
@@ -92,6 +107,9 @@ impl DiskHealth {
     /// Records the result of an attempt, and logs the start and the end of a fault.
     pub(crate) fn record(&self, operation: DiskOperation, result: &io::Result<()>) {
         let (mut state, group) = (self.state.lock(), self.owner.group);
+        if matches!(operation, DiskOperation::Sync) {
+            state.syncing_since = None;
+        }
         let was_healthy = state.errors.iter().all(Option::is_none);
         state.errors[operation as usize] = result.as_ref().err().map(ToString::to_string);
         let is_healthy = state.errors.iter().all(Option::is_none);
@@ -110,5 +128,26 @@ impl DiskHealth {
             }
             _ => {}
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tollgate_core::time::ManualClock;
+
+    use super::*;
+    use crate::meta::ClusterId;
+
+    #[test]
+    fn hanging_sync_is_a_fault() {
+        let clock = Arc::new(ManualClock::default());
+        let owner = GroupRef { cluster: ClusterId::from_bytes(&[1; 16]).unwrap(), group: 1 };
+        let health = DiskHealth::new(owner, Arc::clone(&clock) as _);
+        health.begin_sync();
+        assert_eq!(health.fault(), None);
+        clock.advance(2 * SYNC_STALL_TIMEOUT);
+        assert!(health.fault().is_some());
+        health.record(DiskOperation::Sync, &Ok(()));
+        assert_eq!(health.fault(), None);
     }
 }

@@ -30,6 +30,9 @@ tollgate_runtime::declare_events! {
         /// The node cannot start or delete a replica, so a move waits. Action: Fix the `error`,
         /// usually by freeing space in the data directory.
         pub(crate) REPLICA_NOT_CHANGED = WARN "replica_not_changed" [error],
+        /// A move of a replica made no progress. The cluster tries other members, and this one
+        /// later. Action: Check the log, disk and network of the member `to`.
+        pub(crate) MOVE_STALLED = WARN "move_stalled" [group, to],
         /// A group's replicas are on the members in `to`.
         pub(crate) REPLICAS_MOVED = INFO "replicas_moved" [group, to],
         /// A group's replicas began to move.
@@ -119,7 +122,8 @@ tollgate_runtime::declare_events! {
         pub(crate) LOG_NOT_WRITTEN = ERROR "log_not_written" [group, error],
         /// The member passes its readiness checks again.
         pub(crate) MEMBER_READY = INFO "member_ready" [],
-        /// The leader removed a member that had joined by `cluster.auto_join` and no longer responds.
+        /// The leader removed a member that had joined by `cluster.auto_join` and no longer responds,
+        /// or cannot write.
         pub(crate) MEMBER_REMOVED = INFO "member_removed" [name, silent_seconds],
         /// The leader admitted a restarted node in place of its previous process, or an invited
         /// node.

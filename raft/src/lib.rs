@@ -19,6 +19,7 @@ pub mod node;
 mod progress;
 pub mod runtime;
 pub mod snapshot;
+mod snapshot_progress;
 pub mod status;
 mod task;
 #[cfg(test)]

@@ -21,6 +21,7 @@ struct faults {
     volatile int64_t wall_seconds;
     volatile int32_t is_full;
     volatile int32_t refuses_sync;
+    volatile int32_t hangs;
 };
 
 static struct faults none;
@@ -47,14 +48,16 @@ __attribute__((constructor)) static void open_faults(void)
 static int fails(int file, int how, int error)
 {
     struct stat found;
-    if (!(how || killed_at) || fstat(file, &found) != 0 || !(S_ISREG(found.st_mode) || S_ISDIR(found.st_mode)))
+    if (!(how || killed_at || faults->hangs) || fstat(file, &found) != 0)
+        return 0;
+    if (!(S_ISREG(found.st_mode) || S_ISDIR(found.st_mode)))
         return 0;
     if (++operations == killed_at)
         raise(SIGKILL);
-    if (!how)
-        return 0;
+    while (faults->hangs)
+        usleep(10000);
     errno = error;
-    return 1;
+    return how;
 }
 
 #define REAL(name) ((__typeof__(&name))dlsym(RTLD_NEXT, #name))

@@ -25,6 +25,8 @@ pub enum Disk {
     Full,
     /// Writes succeed, but syncs fail.
     SyncFails,
+    /// Writes and syncs do not return.
+    Hangs,
 }
 
 /// The faults injected into a node's machine.
@@ -115,7 +117,7 @@ impl FaultInjector {
 
 /// Encodes the faults for `fault_injector.c`.
 fn encode(Faults { disk, wall_seconds }: Faults) -> Vec<u8> {
-    let (is_full, refuses_sync) = (disk == Disk::Full, disk == Disk::SyncFails);
-    let switches = [is_full, refuses_sync].map(|switch| i32::from(switch).to_ne_bytes());
+    let switches = [Disk::Full, Disk::SyncFails, Disk::Hangs]
+        .map(|fault| i32::from(disk == fault).to_ne_bytes());
     [wall_seconds.to_ne_bytes().as_slice(), &switches.concat()].concat()
 }

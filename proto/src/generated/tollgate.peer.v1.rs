@@ -887,6 +887,9 @@ pub struct GroupReport {
     pub log: u64,
     #[prost(fixed64, tag = "14")]
     pub epoch: u64,
+    /// The members to which a recent move made no progress.
+    #[prost(string, repeated, tag = "15")]
+    pub stalled: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LimitUsage {

@@ -149,6 +149,7 @@ impl Segments {
             let files = list.iter().filter_map(|segment| segment.unsynced.clone());
             (files.collect(), list.back().map_or(0, |last| last.number))
         };
+        self.health.begin_sync();
         let synced = unsynced.iter().try_for_each(|file| file.sync()).and_then(|()| {
             if end.synced.segment < end.written.segment {
                 self.folder.sync()?;

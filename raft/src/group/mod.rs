@@ -84,6 +84,8 @@ pub struct GroupStatus {
     pub state: &'static str,
     /// Bytes of the entries that this node keeps.
     pub log_bytes: usize,
+    /// The members to which a recent move made no progress.
+    pub stalled: Vec<String>,
 }
 
 /// Entries a node may lag and still count as caught up; it has them a moment later.
@@ -226,6 +228,7 @@ impl Group {
                 (Ok(()), ServerState::Learner) => "learner",
             },
             log_bytes: self.log.stats().bytes,
+            stalled: Vec::new(),
         }
     }
 

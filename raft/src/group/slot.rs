@@ -63,6 +63,11 @@ impl GroupSlot {
         self.report.lock().clone()
     }
 
+    /// The members to which a recent move of this group made no progress.
+    pub(crate) fn stalled(&self) -> Vec<String> {
+        self.report().map(|report| report.stalled.clone()).unwrap_or_default()
+    }
+
     /// The time of the last entry that this node or the leader has applied.
     pub fn latest(&self) -> Now {
         self.voter().map(|voter| voter.machine().latest()).unwrap_or_else(|| {
@@ -164,7 +169,7 @@ impl GroupSlot {
     pub(crate) fn status(&self, spec: &ClusterSpec) -> GroupStatus {
         let is_complete = spec.placement(self.id).is_none();
         if let Some(replica) = if is_complete { self.replica() } else { self.voter() } {
-            return replica.status();
+            return GroupStatus { stalled: self.stalled(), ..replica.status() };
         }
         let leader = self.leader().filter(|_| self.has_leader());
         GroupStatus {
@@ -173,6 +178,7 @@ impl GroupSlot {
             term: leader.map_or(0, |(_, term)| term),
             voters: self.report().map(|report| report.voters.clone()).unwrap_or_default(),
             state: if self.replica().is_some() { "learner" } else { "remote" },
+            stalled: self.stalled(),
             ..GroupStatus::default()
         }
     }

@@ -32,11 +32,18 @@ impl Retention {
     /// The default [`Retention::age_max`].
     pub(crate) const AGE_MAX: Duration = Duration::from_secs(60);
 
-    /// The bounds while a follower lacks old entries. Without them it would need a snapshot, or
-    /// another one after the snapshot that it is receiving.
+    /// The bounds while a follower lacks old entries. Without them it would need a snapshot.
     #[must_use]
     pub const fn for_lagging_follower(self) -> Self {
         Self { bytes_min: self.bytes_max, ..self }
+    }
+
+    /// The bounds while a follower receives a snapshot, which is useless without the entries after
+    /// it. If those grow faster than the snapshot is sent, the follower could never catch up.
+    #[must_use]
+    pub const fn during_snapshot(self, sent_bytes: usize) -> Self {
+        let bytes_max = self.bytes_max.saturating_add(sent_bytes);
+        Self { age_max: Duration::MAX, bytes_min: bytes_max, bytes_max, ..self }
     }
 }
 

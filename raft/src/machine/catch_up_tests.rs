@@ -106,3 +106,23 @@ async fn lagging_follower_catches_up_by_entries() {
     let waited = fixture.nodes[&follower].raft.wait(TIMEOUT);
     waited.applied_index(Some(last), "nothing beyond").await.expect("applied");
 }
+
+#[tokio::test(start_paused = true)]
+async fn entries_stay_while_a_snapshot_makes_progress() {
+    let fixture = Fixture::start(META_GROUP, meta, RETENTION).await;
+    fixture.write(filler()).await;
+    let leader = fixture.leader().await.id;
+    let follower = fixture.nodes.keys().copied().find(|&id| id != leader).expect("a follower");
+    fixture.links.cut(follower);
+    for _ in 0..200 {
+        fixture.progress.record(follower, Some(2 * ENTRY_BYTES));
+        fixture.write(filler()).await;
+    }
+    fixture.clock.advance(2 * RETENTION.age_max);
+    tokio::time::sleep(2 * super::COMPACTION_INTERVAL).await; // tidy: virtual time
+    assert!(fixture.nodes[&leader].log.stats().bytes >= 200 * ENTRY_BYTES);
+
+    fixture.progress.forget(follower);
+    tokio::time::sleep(8 * super::COMPACTION_INTERVAL).await; // tidy: virtual time
+    assert!(fixture.nodes[&leader].log.stats().bytes <= RETENTION.bytes_max);
+}

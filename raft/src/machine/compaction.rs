@@ -8,8 +8,9 @@ use openraft_rt::WatchReceiver as _;
 
 use super::StateMachine;
 use crate::log::{MemoryLog, Purgeable, Retention};
+use crate::snapshot_progress::SnapshotProgress;
 use crate::timing::Timing;
-use crate::types::TypeConfig;
+use crate::types::{NodeId, TypeConfig};
 
 /// Interval between compaction checks.
 pub const COMPACTION_INTERVAL: Duration = Duration::from_millis(250);
@@ -20,33 +21,32 @@ const PURGE_MIN_DIVISOR: usize = 2;
 /// Timeout for openraft to record the snapshot; the next check retries.
 const BUILD_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Milliseconds in which a follower is sent the whole of a snapshot, and installs it.
-const SNAPSHOT_TIMEOUT_MILLIS: u64 = 120_000;
-
 /// Disables count-based snapshots and purges, and leadership restore after a restart, as this store
 /// requires.
 pub fn configure(config: &mut Config) {
     config.snapshot_policy = SnapshotPolicy::Never;
     config.max_in_snapshot_log_to_keep = u64::MAX;
-    config.install_snapshot_timeout = SNAPSHOT_TIMEOUT_MILLIS;
     config.enable_leader_restore = Some(false);
 }
 
 /// Keeps the log of a group within `retention` until the group ends. It has the same owner as the
 /// group's other tasks.
-pub async fn run_compaction(
+pub(crate) async fn run_compaction(
     raft: Raft<TypeConfig, StateMachine>,
     log: MemoryLog,
     retention: Retention,
     timing: Arc<Timing>,
+    snapshots: Arc<SnapshotProgress>,
 ) {
     loop {
         timing.sleep(COMPACTION_INTERVAL).await;
-        let purgeable = match log.purgeable(&retention) {
-            Some(purgeable) if has_follower_before(&raft, purgeable.upto) => {
-                log.purgeable(&retention.for_lagging_follower())
-            }
-            purgeable => purgeable,
+        let Some(purgeable) = log.purgeable(&retention) else { continue };
+        let lagging = followers_before(&raft, purgeable.upto);
+        let sent = lagging.iter().filter_map(|id| snapshots.sent(*id)).map(|sent| sent.bytes);
+        let purgeable = match sent.max() {
+            Some(bytes) => log.purgeable(&retention.during_snapshot(bytes)),
+            None if lagging.is_empty() => Some(purgeable),
+            None => log.purgeable(&retention.for_lagging_follower()),
         };
         let Some(purgeable) = purgeable else { continue };
         let is_little = purgeable.bytes < retention.bytes_min / PURGE_MIN_DIVISOR;
@@ -59,12 +59,15 @@ pub async fn run_compaction(
     }
 }
 
-/// Whether this node leads the group, and a follower lacks the entry `index`.
-fn has_follower_before(raft: &Raft<TypeConfig, StateMachine>, index: u64) -> bool {
+/// The followers that lack the entry `index`, if this node leads the group.
+fn followers_before(raft: &Raft<TypeConfig, StateMachine>, index: u64) -> Vec<NodeId> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
-    let mut matching = metrics.replication.iter().flat_map(|all| all.values());
-    matching.any(|last| last.is_none_or(|last| last.index < index))
+    let matching = metrics.replication.iter().flatten();
+    matching
+        .filter(|(_, last)| last.is_none_or(|last| last.index < index))
+        .map(|(id, _)| *id)
+        .collect()
 }
 
 /// Fails when the group has ended.

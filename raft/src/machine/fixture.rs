@@ -23,6 +23,7 @@ use crate::log::{MemoryLog, Retention};
 use crate::machine::SnapshotData;
 use crate::meta::ClusterId;
 use crate::snapshot::{BlockingExecutor, GroupRef, SnapshotReceiver, send};
+use crate::snapshot_progress::SnapshotProgress;
 use crate::types::{Data, Member, NodeId, RaftVote, TypeConfig};
 
 /// Longest wait for anything.
@@ -87,6 +88,7 @@ impl Links {
 pub(super) struct Fixture {
     pub(super) nodes: BTreeMap<NodeId, Node>,
     pub(super) links: Links,
+    pub(super) progress: Arc<SnapshotProgress>,
     /// Ages the entries of the logs.
     pub(super) clock: Arc<ManualClock>,
 }
@@ -111,6 +113,7 @@ impl Fixture {
         let config = Arc::new(config.validate().expect("a valid configuration"));
         let mut nodes = BTreeMap::new();
         let clock = Arc::new(ManualClock::starting_at(Wall::default()));
+        let progress = Arc::<SnapshotProgress>::default();
         for id in 1..=3 {
             let log = MemoryLog::new(Arc::<ManualClock>::clone(&clock), |_| None);
             let machine = SharedState::new(machine());
@@ -124,14 +127,20 @@ impl Fixture {
             let storage = DurableLog::without_disk(log.clone());
             let raft = Raft::new(id, Arc::clone(&config), network, storage, store);
             let raft = raft.await.expect("a node");
-            tokio::spawn(run_compaction(raft.clone(), log.clone(), retention, Default::default()));
+            tokio::spawn(run_compaction(
+                raft.clone(),
+                log.clone(),
+                retention,
+                Default::default(),
+                Arc::clone(&progress),
+            ));
             links.0.lock().nodes.insert(id, raft.clone());
             nodes.insert(id, Node { id, raft, log, machine });
         }
         let members: BTreeMap<NodeId, Member> =
             nodes.keys().map(|&id| (id, Member::default())).collect();
         nodes[&1].raft.initialize(members).await.expect("founded");
-        Self { nodes, links, clock }
+        Self { nodes, links, progress, clock }
     }
 
     /// Waits for a leader that is not partitioned.

@@ -20,7 +20,8 @@ use tollgate_core::replica::{self, Replica};
 use tollgate_core::time::Now;
 
 pub(crate) use self::chunks::StateChunks;
-pub use self::compaction::{COMPACTION_INTERVAL, configure, run_compaction};
+pub(crate) use self::compaction::run_compaction;
+pub use self::compaction::{COMPACTION_INTERVAL, configure};
 #[cfg(test)]
 pub(crate) use self::counters::collect_invalidated;
 pub use self::membership::ClusterMembership;

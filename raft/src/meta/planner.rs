@@ -16,7 +16,7 @@ pub(crate) enum Health {
     Ready,
     /// The member is starting, stopping or briefly silent.
     Unready,
-    /// The member has been silent for so long that it is replaced.
+    /// The member has been silent, or unable to write, for so long that it is replaced.
     Dead,
 }
 
@@ -27,6 +27,8 @@ pub(crate) struct Observed {
     pub(crate) members: BTreeMap<String, Health>,
     /// For each group that has a leader, the version of its placement that it has confirmed.
     pub(crate) settled: BTreeMap<u32, u64>,
+    /// For each group, the members to which a recent move of it made no progress.
+    pub(crate) stalled: BTreeMap<u32, Names>,
 }
 
 /// How far a layout is from the best one, most important first.
@@ -91,14 +93,15 @@ impl Planner<'_> {
         settled
     }
 
-    /// Reverts each move to a member that is lost, and each that would give up a sound replica
-    /// while it keeps a dead one.
+    /// Reverts each move that has stalled or goes to a lost member, and each that would give up a
+    /// sound replica while it keeps a dead one.
     fn cancel_blocked(&mut self) {
-        for at in 0..self.layout.groups.len() {
+        for (id, at) in (1..).zip(0..self.layout.groups.len()) {
             let group = &self.layout.groups[at];
             let keeps_dead = group.target.iter().any(|name| self.health(name) == Health::Dead);
-            let is_blocked = group.arriving().any(|name| self.risk(name) > 0)
-                || keeps_dead && group.departing().any(|name| self.is_sound(name));
+            let is_blocked =
+                group.arriving().any(|name| self.risk(name) > 0 || self.has_stalled(id, name))
+                    || keeps_dead && group.departing().any(|name| self.is_sound(name));
             if is_blocked && !group.settled.is_empty() {
                 let settled = group.settled.clone();
                 self.layout.groups[at].retarget(settled);
@@ -146,18 +149,20 @@ impl Planner<'_> {
                 false => group.target.iter().map(Some).collect(),
             };
             let free = self.observed.members.keys().filter(|name| !group.holders.contains(*name));
-            for to in free.filter(|name| self.is_sound(name)) {
+            for to in free.filter(|name| self.is_sound(name) && !self.has_stalled(id, name)) {
+                // A member that another group could not reach is the last resort.
+                let is_suspect = self.observed.stalled.values().any(|names| names.contains(to));
                 for from in &sources {
                     let target = replaced(&group.target, *from, Some(to));
                     let cost = self.cost_with(at, &target);
                     let must_wait = settled.contains(&id) || self.health(to) != Health::Current;
                     if cost.at_risk < before.at_risk || is_well && cost < before {
-                        moves.push((cost, must_wait, at, target));
+                        moves.push((is_suspect, cost, must_wait, at, target));
                     }
                 }
             }
         }
-        if let Some((_, false, at, target)) = moves.into_iter().min() {
+        if let Some((_, _, false, at, target)) = moves.into_iter().min() {
             self.layout.groups[at].retarget(target);
         }
     }
@@ -178,6 +183,10 @@ impl Planner<'_> {
             }
         }
         Cost { load: loads.values().map(|load| load * load).sum(), ..cost }
+    }
+
+    fn has_stalled(&self, group: u32, to: &str) -> bool {
+        self.observed.stalled.get(&group).is_some_and(|names| names.contains(to))
     }
 
     fn health(&self, name: &str) -> Health {

@@ -17,7 +17,7 @@ fn observe(layout: &Layout, members: usize, others: &[(&str, Health)]) -> Observ
     let members = names(members).into_iter().map(|name| (name, Health::Current));
     let others = others.iter().map(|(name, health)| ((*name).to_owned(), *health));
     let settled = (1..).zip(&layout.groups).map(|(id, group)| (id, group.version)).collect();
-    Observed { members: members.chain(others).collect(), settled }
+    Observed { members: members.chain(others).collect(), settled, ..Observed::default() }
 }
 
 /// The final layout, and the number of replicas that were copied.
@@ -119,4 +119,16 @@ fn group_without_a_leader_neither_moves_nor_blocks_the_others() {
 fn member_that_leaves_without_a_successor_gives_up_its_replicas() {
     let layout = Layout { leaving: ["c".to_owned()].into(), ..Layout::full(3, &names(3), 2) };
     assert_eq!(loads(&finish(layout, 3, &[]).0, 3), [2, 2, 0]);
+}
+
+#[test]
+fn stalled_move_goes_to_another_member() {
+    let mut layout = Layout::full(3, &names(3), 2);
+    let mut observed = observe(&layout, 5, &[("a", Health::Dead)]);
+    layout = next_layout(layout, &observed);
+    assert!(layout.groups[0].arriving().eq(["d"]), "{layout:?}");
+    observed.stalled.insert(1, Names::from(["d".to_owned()]));
+    layout = next_layout(layout, &observed);
+    assert_eq!(layout.groups[0].target, names(3));
+    assert!(layout.groups[1].arriving().eq(["e"]), "{layout:?}");
 }

@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 use std::sync::Arc;
+use std::task::{Poll, ready};
 
 use futures_util::TryFutureExt as _;
 use futures_util::future::BoxFuture;
@@ -30,6 +31,7 @@ use crate::codec::{self, MalformedError};
 use crate::machine::SharedState;
 use crate::meta::ClusterId;
 use crate::snapshot::{self, BlockingExecutor, GroupRef, SnapshotData};
+use crate::snapshot_progress::SnapshotProgress;
 use crate::timing::Timing;
 use crate::types::{Member, NodeId, TypeConfig};
 
@@ -63,6 +65,7 @@ impl NetworkFactory {
             route: self.route(to),
             owner: GroupRef { cluster: self.cluster, group: self.group },
             executor: self.executor,
+            snapshots: self.peers.snapshots(self.group),
             heartbeats: None,
             probe: LogProbe::Done,
         }
@@ -99,6 +102,7 @@ pub(crate) struct PeerNetwork {
     route: message::Route,
     owner: GroupRef,
     executor: BlockingExecutor,
+    snapshots: Arc<SnapshotProgress>,
     /// Set in the client for heartbeats, which must not wait behind entries.
     heartbeats: Option<HeartbeatStream>,
     probe: LogProbe,
@@ -154,7 +158,16 @@ impl PeerNetwork {
             route: Some(self.route.clone()),
             vote: Some(codec::vote(vote)),
         };
-        let frames = snapshot::send(self.owner, &snapshot.meta, snapshot.snapshot, self.executor);
+        let mut frames =
+            snapshot::send(self.owner, &snapshot.meta, snapshot.snapshot, self.executor);
+        let progress = Arc::clone(&self.snapshots);
+        let to = self.route.to;
+        progress.forget(to);
+        let frames = stream::poll_fn(move |cx| {
+            let frame = ready!(frames.poll_next_unpin(cx));
+            progress.record(to, frame.as_ref().map(bytes::Bytes::len));
+            Poll::Ready(frame)
+        });
         // The connection's task may poll the body after this call was given up.
         let cancel = CancellationToken::new();
         let _guard = cancel.clone().drop_guard();
@@ -230,15 +243,18 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         vote: VoteOf<TypeConfig>,
         snapshot: SnapshotOf<TypeConfig, SnapshotData>,
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let sent = tokio::time::timeout(option.hard_ttl(), self.send_snapshot(&vote, snapshot));
         let sent = tokio::select! {
             closed = cancel => return Err(StreamingError::Closed(closed)),
-            sent = sent => sent.unwrap_or_else(|_| {
-                Err(unreachable(&"timed out sending a snapshot to the member"))
-            }),
+            sent = self.send_snapshot(&vote, snapshot) => sent,
+            () = self.snapshots.stalled(self.route.to) => {
+                Err(unreachable(&"the snapshot transfer to the member makes no progress"))
+            }
         };
+        if sent.is_err() {
+            self.snapshots.forget(self.route.to);
+        }
         sent.map_err(StreamingError::from)
     }
 

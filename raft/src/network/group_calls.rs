@@ -18,6 +18,7 @@ use crate::group::Group;
 use crate::machine::StateView;
 use crate::meta::{ClusterId, MetaState};
 use crate::snapshot::{self, BlockingExecutor, GroupRef, SnapshotData, SnapshotReceiver};
+use crate::snapshot_progress::SNAPSHOT_STALL_TIMEOUT;
 use crate::types::{NodeId, RaftVote, TypeConfig};
 
 /// Idle timeout while receiving a snapshot.
@@ -68,7 +69,10 @@ pub(super) async fn install_snapshot(
     executor: BlockingExecutor,
 ) -> Result<RaftVote, Status> {
     let snapshot = receive(requests, owner, executor).await?;
-    let installed = group.raft().install_full_snapshot(vote, snapshot).await;
+    let install = group.raft().install_full_snapshot(vote, snapshot);
+    let Ok(installed) = tokio::time::timeout(SNAPSHOT_STALL_TIMEOUT, install).await else {
+        return Err(Status::deadline_exceeded("timed out installing the snapshot"));
+    };
     Ok(installed.map_err(|error| unavailable(&error))?.vote)
 }
 

@@ -31,6 +31,7 @@ struct State {
     connections: Arc<Connections>,
     samples: VecDeque<Duration>,
     is_silent: bool,
+    has_disk_fault: bool,
     report: Option<Arc<PingResponse>>,
     announced: Option<Target>,
 }
@@ -38,7 +39,14 @@ struct State {
 impl Peer {
     pub(super) fn new(connections: Arc<Connections>) -> Self {
         let samples = VecDeque::new();
-        let state = State { connections, samples, is_silent: false, report: None, announced: None };
+        let state = State {
+            connections,
+            samples,
+            is_silent: false,
+            has_disk_fault: false,
+            report: None,
+            announced: None,
+        };
         Self { state: Mutex::new(state), fell_silent: Notify::new() }
     }
 
@@ -71,6 +79,11 @@ impl Peer {
         self.state.lock().is_silent
     }
 
+    /// Whether the peer could not write when it last responded. A late ping does not change that.
+    pub(crate) fn has_disk_fault(&self) -> bool {
+        self.state.lock().has_disk_fault
+    }
+
     /// Whether this incarnation responds, as far as the peer's version tells.
     pub(crate) fn is_responsive_as(&self, id: NodeId) -> bool {
         let state = self.state.lock();
@@ -91,6 +104,7 @@ impl Peer {
         let mut state = self.state.lock();
         state.samples.truncate(SAMPLES - 1);
         state.samples.push_front(elapsed);
+        state.has_disk_fault = report.as_ref().is_some_and(|it| !it.disk_fault.is_empty());
         (state.is_silent, state.report) = (false, report.map(Arc::new));
     }
 

@@ -12,6 +12,7 @@ use super::peer::Peer;
 use super::refusals::RefusalStats;
 use super::secret::SecretInterceptor;
 use super::transport::{Dial, Target};
+use crate::snapshot_progress::SnapshotProgress;
 use crate::timing::Timing;
 use crate::types::{Member, NodeId};
 
@@ -30,6 +31,8 @@ pub(crate) struct PeerPool {
     one_way: Mutex<BTreeMap<String, Monotonic>>,
     /// The peers by name, bounded by the members and the configured peers.
     open: Mutex<BTreeMap<String, Arc<Peer>>>,
+    /// By group.
+    snapshots: Mutex<BTreeMap<u32, Arc<SnapshotProgress>>>,
 }
 
 impl PeerPool {
@@ -42,7 +45,19 @@ impl PeerPool {
         let (stats, runtime) = (Arc::default(), tokio::runtime::Handle::current());
         let connector = Connector { dial, clock, interceptor, timing, stats, runtime };
         let (contacts, one_way, open) = (Mutex::default(), Mutex::default(), Mutex::default());
-        Self { connector, refusals: Arc::default(), contacts, one_way, open }
+        Self {
+            connector,
+            refusals: Arc::default(),
+            contacts,
+            one_way,
+            open,
+            snapshots: Mutex::default(),
+        }
+    }
+
+    /// The snapshots of a group that this node sends.
+    pub(crate) fn snapshots(&self, group: u32) -> Arc<SnapshotProgress> {
+        Arc::clone(self.snapshots.lock().entry(group).or_default())
     }
 
     pub(crate) fn timing(&self) -> &Arc<Timing> {

@@ -51,9 +51,6 @@ const READERS_MAX: usize = 8;
 /// Timeout for a unary call, or for a stream's first message.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Longest time for one snapshot to come.
-const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
-
 /// Serves until `shutdown`, then drains in-flight calls; streams end at once. Boxed and never
 /// inlined, so that this crate compiles it.
 #[inline(never)]
@@ -263,10 +260,8 @@ impl peer_server::Peer for PeerService {
         let received = install_snapshot(&group, vote, requests, owner, self.executor);
         let installed = tokio::select! {
             () = self.shutdown.cancelled() => return Err(Status::unavailable("the node is shutting down")),
-            installed = tokio::time::timeout(SNAPSHOT_TIMEOUT, received) => installed,
+            installed = received => installed?,
         };
-        let installed = installed
-            .map_err(|_| Status::deadline_exceeded("timed out receiving the snapshot"))??;
         let vote = Some(codec::vote(&installed));
         Ok(Response::new(message::SnapshotResponse { vote }))
     }

@@ -327,8 +327,10 @@ fn check_quorum(running: &RunningGroups, spec: &ClusterSpec, name: &str) -> Resu
         let votes = |one: &&Incarnation| {
             one.id != target.id && running.leader_choice.votes(spec, group.id(), &one.member.name)
         };
-        let is_up =
-            |one: &&Incarnation| one.id == running.id || progress.caught_up.contains(&one.id);
+        let is_up = |one: &&Incarnation| {
+            let can_write = !running.factory.peers.member(&one.member).has_disk_fault();
+            one.id == running.id || can_write && progress.caught_up.contains(&one.id)
+        };
         let remaining = || spec.members().iter().filter(votes);
         let (others, up) = (remaining().count(), remaining().filter(is_up).count());
         if up <= others / 2 {

@@ -8,7 +8,6 @@
 //! With a layout, they have no vote in group 0, and one that stops first hands its replicas over.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::Instant as _;
@@ -19,11 +18,11 @@ use super::admin::{ClusterChange, submit_change};
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
 use super::options::NodeOptions;
-use super::ping::{PING_INTERVAL, silent_members};
+use super::ping::{PING_INTERVAL, failed_members};
+use super::stalls;
 use super::step_down::transfer_all;
 use crate::bootstrap::PeerInfo;
 use crate::events::{self, log};
-use crate::group::GroupSlot;
 use crate::meta::{ClusterSpec, Incarnation};
 use crate::types::{Instant, NodeId};
 
@@ -34,8 +33,6 @@ const SILENCE_MIN: Duration = Duration::from_secs(3);
 /// Longest wait of a stopping member: the others' shutdown delay and drain, with their defaults.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Longest wait of a stopping member for its replicas to move.
-const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(300);
 /// Interval between a stopping member's checks.
 const LEAVE_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -44,7 +41,7 @@ const LEAVE_INTERVAL: Duration = Duration::from_millis(50);
 pub struct AutoJoin {
     /// Whether `cluster.members` lists this node. If not, it never bootstraps a cluster.
     pub is_listed: bool,
-    /// How long an unlisted member may be silent before it is removed.
+    /// How long an unlisted member may be silent, or unable to write, before it is removed.
     pub remove_after: Duration,
 }
 
@@ -100,7 +97,7 @@ pub(super) fn is_left_behind<'a>(
 #[derive(Clone, Copy, Debug)]
 struct Census {
     members: usize,
-    /// Members that respond and are not shutting down.
+    /// Members that respond, can write and are not shutting down.
     up: usize,
     /// Unlisted members that are not up.
     removable: usize,
@@ -113,7 +110,9 @@ impl Census {
             let peer = node.peers.member(&one.member);
             match peer.report() {
                 _ if one.id == running.id => !node.is_draining(),
-                Some(report) => report.id == one.id && !report.is_draining,
+                Some(report) => {
+                    report.id == one.id && !report.is_draining && report.disk_fault.is_empty()
+                }
                 None => !peer.is_silent(),
             }
         };
@@ -139,23 +138,23 @@ impl Census {
     }
 }
 
-/// Removes silent unlisted members, while this node leads group 0.
+/// Removes failed unlisted members, while this node leads group 0.
 pub(super) async fn remove_absent_loop(node: &NodeInner) {
     let Some(AutoJoin { remove_after, .. }) = node.options.auto_join else { return };
     cancel_own_removal(node).await;
     // Followers count too, so that a new leader does not start over.
-    let mut silent_since = BTreeMap::<NodeId, Instant>::new();
+    let mut failed_since = BTreeMap::<NodeId, Instant>::new();
     while let Some(running) = node.running() {
-        let (spec, mut silent) = (running.membership.spec(), silent_members(node, &running));
-        silent.retain(|_, name| node.options.is_unlisted(name) && !spec.is_leaving(name));
-        silent_since.retain(|id, _| silent.contains_key(id));
+        let (spec, mut failed) = (running.membership.spec(), failed_members(node, &running));
+        failed.retain(|_, name| node.options.is_unlisted(name) && !spec.is_leaving(name));
+        failed_since.retain(|id, _| failed.contains_key(id));
         let limit = match spec.layout().is_none() && Census::take(node, &running).should_shrink() {
             true => node.peers.timing().timeout(SILENCE_MIN).min(remove_after),
             false => remove_after,
         };
         let is_leader = running.meta.is_leader().is_some();
-        for (id, name) in silent {
-            let silence = silent_since.entry(id).or_insert_with(Instant::now).elapsed();
+        for (id, name) in failed {
+            let silence = failed_since.entry(id).or_insert_with(Instant::now).elapsed();
             if is_leader
                 && silence >= limit
                 && submit_change(node, ClusterChange::Remove(name.clone())).await.is_ok()
@@ -164,7 +163,7 @@ pub(super) async fn remove_absent_loop(node: &NodeInner) {
                     events::MEMBER_REMOVED,
                     name,
                     silent_seconds = silence.as_secs(),
-                    "removed an absent member; it rejoins when it starts again"
+                    "removed a member that is absent or cannot write; it rejoins when it starts again"
                 );
             }
         }
@@ -198,7 +197,7 @@ pub(super) async fn leave(node: &NodeInner) {
     let has_left = match (has_layout, node.options.is_unlisted(&node.options.name)) {
         (true, true) => {
             log!(events::HANDING_OVER, "waiting for this member's replicas to move to others");
-            timeout(HAND_OVER_TIMEOUT, hand_over(node, &running, limit)).await == Ok(true)
+            hand_over(node, &running, limit).await
         }
         (true, false) => true,
         (false, true) => timeout(limit, remove_self(node, &running)).await.is_ok(),
@@ -207,7 +206,7 @@ pub(super) async fn leave(node: &NodeInner) {
     if !has_left && has_layout {
         log!(
             events::CLUSTER_NOT_SHRUNK,
-            "timed out waiting for this member's replicas to move; their groups have one replica \
+            "the move of this member's replicas makes no progress; their groups have one replica \
              less until it is replaced or starts again"
         );
     } else if !has_left {
@@ -219,20 +218,19 @@ pub(super) async fn leave(node: &NodeInner) {
     }
 }
 
-/// Waits until the others have this node's replicas, or all have stopped. False if no replica has
-/// been moving for `patience`.
+/// Waits until the others have this node's replicas, or all have stopped. False if no move has made
+/// progress for `patience`.
 async fn hand_over(node: &NodeInner, running: &RunningGroups, patience: Duration) -> bool {
     let (name, mut moved_at) = (&node.options.name, Instant::now());
+    let mut fewest = usize::MAX;
     while !node.is_removed() && Census::take(node, running).up > 0 {
         let spec = running.membership.spec();
         if !spec.is_leaving(name) {
             drop(submit_change(node, ClusterChange::Remove(name.clone())).await);
         }
-        let is_moving =
-            |slot: &&Arc<GroupSlot>| spec.placement(slot.id()).is_some_and(|it| it.is_moving);
-        if running.meta.has_leader()
-            && running.slots.iter().filter(is_moving).any(|it| it.has_leader())
-        {
+        let held = (1..=spec.groups()).filter(|group| spec.is_holder(name, *group)).count();
+        if held < fewest || stalls::is_copying(running) {
+            fewest = fewest.min(held);
             moved_at = Instant::now();
         } else if moved_at.elapsed() > patience {
             return false;

@@ -1,6 +1,7 @@
 //! A leader's report on its group, for the members that have no replica of it.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -9,6 +10,7 @@ use tollgate_proto::peer::{GroupReport, LimitUsage};
 
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
+use super::stalls::StallWatch;
 use crate::group::GroupSlot;
 
 /// Interval between counts of a group's usage, which visit all of its shards.
@@ -16,16 +18,22 @@ const COUNT_INTERVAL: Duration = Duration::from_secs(1);
 /// The limits in a report. Only the largest ones give way in a full store.
 pub(super) const LIMITS_MAX: usize = 16;
 
-/// Counts the usage of the groups that this node leads, for as long as it is a member.
+/// Counts the usage of the groups that this node leads and watches their moves, while it is a member.
 pub(super) async fn count_loop(node: &NodeInner) {
+    let mut watches = BTreeMap::<_, StallWatch>::new();
     while let Some(running) = node.running().filter(|_| !node.is_single()) {
-        let has_layout = running.membership.spec().layout().is_some();
-        for slot in running.slots.iter().filter(|_| has_layout) {
+        let spec = running.membership.spec();
+        for slot in running.slots.iter().filter(|_| spec.layout().is_some()) {
             let Some(group) = slot.replica() else { continue };
-            let Some(term) = group.is_leader() else { continue };
+            let watch = watches.entry(slot.id()).or_default();
+            let Some(term) = group.is_leader() else {
+                watch.pause();
+                continue;
+            };
+            let stalled = watch.check(node, &spec, &group);
             if let Some(usage) = group.machine().read(|state| state.counters().map(count)) {
                 let voters = group.status().voters;
-                slot.set_report(&GroupReport { group: slot.id(), term, voters, ..usage });
+                slot.set_report(&GroupReport { group: slot.id(), term, voters, stalled, ..usage });
             }
         }
         drop(running);

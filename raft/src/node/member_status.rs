@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
-use super::ping;
 use super::settings::Poll;
-
+use super::{ping, stalls};
 use crate::group::GroupSlot;
 use crate::meta::{Incarnation, META_GROUP};
 use crate::network::Target;
@@ -21,6 +20,7 @@ pub(super) fn status(node: &NodeInner) -> ClusterStatus {
     let groups = member.iter().flat_map(|(it, spec)| it.slots.iter().map(|slot| slot.status(spec)));
     let mut warnings = node.conflicts.recent(node.clock.monotonic());
     warnings.extend(network_warnings(node));
+    warnings.extend(running.iter().flat_map(|running| stalls::warnings(running)));
     if let Some(spec) = spec.as_ref().filter(|_| !node.is_single()) {
         warnings.extend(Poll::take(node, spec).warnings(spec));
     }

@@ -59,6 +59,7 @@ mod restart_tests;
 mod restore;
 mod resume;
 mod settings;
+mod stalls;
 mod step_down;
 mod store_access;
 

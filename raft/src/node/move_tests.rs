@@ -1,18 +1,20 @@
-//! Moves of replicas that a restart interrupts.
+//! Moves of replicas that a restart or a fault interrupts.
 
 use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use tempfile::TempDir;
 
 use super::auto_join_tests::{FIVE, joining_options};
 use super::cluster_tests::others;
 use super::fixture::{NAMES, Nodes, advance, simulate, wait_until};
 use super::{ClusterChange, Phase};
+use crate::durable::full_disk::FullDisk;
 use crate::meta::{META_GROUP, Placement};
 
 /// Runs `test` on five members whose replicas have spread.
-fn with_spread<F>(seed: u64, test: impl FnOnce(Nodes) -> F + 'static)
+fn with_spread<F>(seed: u64, test: impl FnOnce(Nodes, Rc<TempDir>) -> F + 'static)
 where
     F: Future<Output = ()> + 'static,
 {
@@ -35,7 +37,7 @@ where
             })
         };
         wait_until("a replica on every member", || FIVE.iter().all(is_spread)).await;
-        test(nodes).await;
+        test(nodes, dir).await;
     });
 }
 
@@ -49,7 +51,7 @@ async fn hand(nodes: &Nodes, group: u32, name: &str) {
 
 #[test]
 fn resuming_leader_of_group_0_settles_the_move_that_it_waits_for() {
-    with_spread(1, async |nodes| {
+    with_spread(1, async |nodes, _dir| {
         let holds = |name: &str, group| placement(&nodes, "a", group).holders.contains(name);
         let group = if holds("d", 1) { 1 } else { 2 };
         let is_only_there = |name: &&str| holds(name, group) && !holds(name, 3 - group);
@@ -80,7 +82,7 @@ fn resuming_leader_of_group_0_settles_the_move_that_it_waits_for() {
 
 #[test]
 fn unlisted_member_that_restarts_during_its_hand_over_stays() {
-    with_spread(2, async |nodes| {
+    with_spread(2, async |nodes, _dir| {
         let id = nodes.node("d").id();
         nodes.node("d").change(ClusterChange::Remove("d".into())).await.unwrap();
         let is_leaving = || nodes.node("a").spec().unwrap().is_leaving("d");
@@ -89,5 +91,42 @@ fn unlisted_member_that_restarts_during_its_hand_over_stays() {
         nodes.bounce("d");
         wait_until("the end of the removal", || !is_leaving()).await;
         assert!(nodes.node("a").spec().unwrap().member(id).is_some());
+    });
+}
+
+#[test]
+fn unlisted_member_with_dead_disk_is_removed() {
+    with_spread(3, async |nodes, dir| {
+        let _full = FullDisk::new(&dir.path().join("d"));
+        nodes.node("a").change(ClusterChange::Invite("f".into())).await.unwrap();
+        let spec = || nodes.node("a").spec().unwrap();
+        wait_until("rebuilt replicas", || !spec().layout().unwrap().is_holder("d")).await;
+        assert!(!spec().is_leaving("d"));
+        wait_until("the removal", || nodes.node("d").needs_restart()).await;
+    });
+}
+
+#[test]
+fn stalled_move_is_reverted_and_reported() {
+    with_spread(4, async |nodes, dir| {
+        // A file in the place of its directory keeps a replica from starting.
+        let holders = |group| placement(&nodes, "a", group).holders;
+        let group = if holders(1).contains("d") { 1 } else { 2 };
+        advance(Duration::from_secs(2)).await;
+        let free = FIVE.into_iter().filter(|name| !holders(group).contains(*name));
+        let blocker = |name| (name, dir.path().join(format!("{name}/groups/{group}")));
+        let blockers: Vec<_> = free.map(blocker).collect();
+        for (_, path) in &blockers {
+            std::fs::write(path, "").unwrap();
+        }
+        nodes.node("a").change(ClusterChange::Remove("d".into())).await.unwrap();
+        let stalled = || nodes.node("a").status().groups[group as usize].stalled.pop();
+        wait_until("a stalled move", || stalled().is_some()).await;
+        let stalled = stalled().unwrap();
+        for (_, path) in blockers.iter().filter(|(name, _)| *name != stalled) {
+            std::fs::remove_file(path).unwrap();
+        }
+        wait_until("a move elsewhere", || !holders(group).contains("d")).await;
+        assert!(!holders(group).contains(&stalled));
     });
 }

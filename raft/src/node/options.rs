@@ -190,7 +190,6 @@ mod tests {
         let config = raft_config().validate().unwrap();
         assert_eq!(config.snapshot_policy, SnapshotPolicy::Never);
         assert_eq!(config.max_in_snapshot_log_to_keep, u64::MAX);
-        assert_eq!(config.install_snapshot_timeout, 120_000);
         assert_eq!(config.enable_leader_restore, Some(false));
         assert!(!config.enable_tick);
         assert!(config.notification_channel_size.is_some_and(|size| size < 5_000));

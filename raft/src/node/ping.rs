@@ -137,6 +137,7 @@ pub(super) async fn ping(
         && response.leaders.len() <= 1 + GROUPS_MAX as usize
         && response.groups.len() <= GROUPS_MAX as usize
         && response.groups.iter().all(|group| group.limits.len() <= group_reports::LIMITS_MAX)
+        && response.groups.iter().all(|group| group.stalled.len() <= MEMBERS_MAX)
         && response.addresses.len() <= 2 * MEMBERS_MAX;
     if is_valid { Ok(Some(response)) } else { Err(PingError) }
 }
@@ -181,6 +182,24 @@ pub(super) fn silent_members(
             && member_reports(node, running).iter().all(|it| it.silent.contains(&one.member.name))
     };
     spec.members().iter().filter(is_silent).map(|one| (one.id, one.member.name.clone())).collect()
+}
+
+/// The names of the members that store nothing: the silent ones, and those that cannot write.
+pub(super) fn failed_members(
+    node: &NodeInner,
+    running: &RunningGroups,
+) -> BTreeMap<NodeId, String> {
+    let mut failed = silent_members(node, running);
+    // If all disks are full, the first one that has space again must not evict the others at once.
+    if running.disk_fault().is_some() {
+        return failed;
+    }
+    for Incarnation { id, member } in running.membership.spec().members() {
+        if *id != running.id && node.peers.member(member).has_disk_fault() {
+            failed.insert(*id, member.name.clone());
+        }
+    }
+    failed
 }
 
 /// Answers a ping that came from `source`.

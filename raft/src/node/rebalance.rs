@@ -1,16 +1,19 @@
 //! Keeps the layout and the bounds up to date, while this node leads group 0.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::Instant as _;
 use tokio::time::timeout;
+use tollgate_proto::peer::PingResponse;
 
 use super::bootstrap::PROPOSE_TIMEOUT;
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
-use super::ping::{self, member_reports, silent_members};
+use super::ping::{self, failed_members, member_reports};
 use super::settings::Poll;
+use super::stalls;
 use crate::events::{self, log};
 use crate::meta::{
     ClusterSpec, Health, Incarnation, LEVEL_OF_REPLICAS, Layout, MetaState, Names, Observed,
@@ -21,25 +24,48 @@ use crate::types::Instant;
 /// Interval between plans.
 const PLAN_INTERVAL: Duration = Duration::from_millis(250);
 
+/// Since when a condition has held for each member.
+#[derive(Default)]
+struct Since(BTreeMap<String, Instant>);
+
+impl Since {
+    fn update(&mut self, names: Names) {
+        self.0.retain(|name, _| names.contains(name));
+        for name in names {
+            self.0.entry(name).or_insert_with(Instant::now);
+        }
+    }
+
+    fn has_lasted(&self, name: &str, time: Duration) -> bool {
+        self.0.get(name).is_some_and(|since| since.elapsed() >= time)
+    }
+}
+
 /// Plans from the time that this node can be elected. It cannot wait until it is ready, because
 /// that may need a move to settle.
 pub(super) async fn rebalance_loop(node: &NodeInner) {
     // Followers count too, so that a new leader does not start over.
-    let mut silent_since = BTreeMap::<String, Instant>::new();
+    let mut failed = Since::default();
+    let mut behind = Since::default();
     let mut unchanged = None;
     while !node.is_single() && !node.is_removed() {
         node.peers.timing().sleep(PLAN_INTERVAL).await;
         let Some(running) = node.running().filter(|running| running.is_open()) else { continue };
         let spec = running.membership.spec();
         if spec.layout().is_some() {
-            let silent = silent_members(node, &running).into_values();
-            let since = |name| (silent_since.remove(&name).unwrap_or_else(Instant::now), name);
-            silent_since = silent.map(since).map(|(since, name)| (name, since)).collect();
+            failed.update(failed_members(node, &running).into_values().collect());
+            let mut names = spec.names();
+            for report in all_reports(node, &running) {
+                if report.revision == spec.revision() {
+                    names.remove(&report.name);
+                }
+            }
+            behind.update(names);
         }
         if let Some(term) = running.meta.is_leader().filter(|_| spec.level() >= LEVEL_OF_REPLICAS) {
             let poll = Poll::take(node, &spec);
             let is_needed = spec.layout().is_some() || poll.replicas().is_some();
-            let observed = is_needed.then(|| observe(node, &running, &spec, &silent_since));
+            let observed = is_needed.then(|| observe(node, &running, &spec, &failed, &behind));
             let input = observed.and_then(|it| Some((starting_layout(&spec, &poll, &it)?, it)));
             // Planning compares every possible move, so the same input is not planned twice.
             let layout = match input.clone() {
@@ -53,18 +79,27 @@ pub(super) async fn rebalance_loop(node: &NodeInner) {
     }
 }
 
+fn all_reports(node: &NodeInner, running: &RunningGroups) -> Vec<Arc<PingResponse>> {
+    let mut reports = member_reports(node, running);
+    reports.push(ping::report(node).into());
+    reports
+}
+
 fn observe(
     node: &NodeInner,
     running: &RunningGroups,
     spec: &ClusterSpec,
-    silent_since: &BTreeMap<String, Instant>,
+    failed: &Since,
+    behind: &Since,
 ) -> Observed {
-    let (mut reports, limit) = (member_reports(node, running), node.settings.lock().replace_after);
-    reports.push(ping::report(node).into());
+    let reports = all_reports(node, running);
+    let limit = node.settings.lock().replace_after;
     let health = |Incarnation { id, member }: &Incarnation| {
-        let is_dead = silent_since.get(&member.name).is_some_and(|since| since.elapsed() >= limit);
+        let is_dead = failed.has_lasted(&member.name, limit);
         let health = match reports.iter().find(|report| report.id == *id && report.is_ready) {
             Some(report) if report.revision == spec.revision() => Health::Current,
+            // A move to a member that cannot act on the layout would wait for ever.
+            Some(_) if behind.has_lasted(&member.name, stalls::patience(node)) => Health::Unready,
             Some(_) => Health::Ready,
             None if is_dead => Health::Dead,
             None => Health::Unready,
@@ -76,7 +111,8 @@ fn observe(
     for group in reports.iter().flat_map(|report| &report.groups) {
         settled.entry(group.group).and_modify(|version| *version = group.settled.max(*version));
     }
-    Observed { members: spec.members().iter().map(health).collect(), settled }
+    let stalled = stalls::reported(running);
+    Observed { members: spec.members().iter().map(health).collect(), settled, stalled }
 }
 
 /// The layout with the members' settings. A cluster gets its first when all members are ready, and

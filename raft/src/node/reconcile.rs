@@ -74,7 +74,7 @@ impl Reconciler {
         loop {
             group.timing.sleep(POLL_INTERVAL).await;
             group.update_log_progress();
-            let Some((term, progress)) = group.is_leader().zip(group.leader_view()) else {
+            let Some((term, mut progress)) = group.is_leader().zip(group.leader_view()) else {
                 planned = None;
                 group.settled.store(0, Ordering::Relaxed);
                 continue;
@@ -83,6 +83,12 @@ impl Reconciler {
             let (_, since) = *leading.get_or_insert((term, heartbeats.clock.monotonic()));
             let is_current = group.id() == META_GROUP || heartbeats.is_fresh_since(since);
             let spec = heartbeats.membership.spec();
+            // In a quiet group, a member that cannot write lags too little to show it.
+            for Incarnation { id, member } in spec.members() {
+                if *id != self.factory.from && self.factory.peers.member(member).has_disk_fault() {
+                    progress.caught_up.remove(id);
+                }
+            }
             let votes =
                 |one: &&Incarnation| leader_choice.votes(&spec, group.id(), &one.member.name);
             let (voters, others) = spec.members().iter().partition(votes);

@@ -79,8 +79,13 @@ pub(super) async fn start_replica(
     let seed = node.seed.map(|seed| seed.wrapping_add(u64::from(group)));
     let raft = with_seed(seed, raft).await.map_err(|fatal| failed(&fatal))?;
     let timing = Arc::clone(node.peers.timing());
-    let compaction =
-        run_compaction(raft.clone(), memory.clone(), Retention::default(), Arc::clone(&timing));
+    let compaction = run_compaction(
+        raft.clone(),
+        memory.clone(),
+        Retention::default(),
+        Arc::clone(&timing),
+        node.peers.snapshots(group),
+    );
     spawn_until(&node.tasks, shutdown.clone(), Box::pin(compaction));
     let maintenance = Arc::new(maintenance);
     if let Some(files) = node.data_dir.clone() {

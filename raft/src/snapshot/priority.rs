@@ -8,7 +8,6 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::events::{self, log};
 use crate::executor::{BlockingExecutor, join};
-use crate::log::Retention;
 use crate::types::Instant;
 
 /// Frames that a thread takes at once. Waking it costs almost as much as one frame.
@@ -18,8 +17,8 @@ pub(super) const BATCH_FRAMES: usize = 8;
 const FIRST_BATCHES: u64 = 8;
 
 /// Time after which a transfer has the normal priority again. On a machine without idle time, it
-/// would otherwise outlast the log entries that follow the snapshot.
-const LOW_PRIORITY_MAX: Duration = Duration::from_secs(Retention::AGE_MAX.as_secs() / 2);
+/// would otherwise take ten times as long.
+const LOW_PRIORITY_MAX: Duration = Duration::from_secs(30);
 
 /// What is added to the nice value. It leaves a tenth of a normal thread's share.
 const NICENESS: i32 = 10;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use http::StatusCode;
 use serde_json::{Value, json};
-use tollgate_admin_api::view::{ClusterChanged, ClusterView};
+use tollgate_admin_api::view::{ClusterChanged, ClusterView, GroupView};
 use tollgate_core::text::counted;
 
 use super::client::{AdminClient, Watch};
@@ -26,6 +26,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const LEAVING_POLLS_MAX: u32 = 50;
 /// Checks in a row after which a group without a leader is not just holding an election.
 const LEADERLESS_POLLS_MAX: u32 = 75;
+/// Checks in a row without progress after which the removal needs an operator.
+const IDLE_POLLS_MAX: u32 = 150;
 
 const AFTER_HELP: &str = "\
 The default subcommand is `status`. During a leader election, `add`, `remove`
@@ -59,9 +61,9 @@ API keys, JWTs and admin tokens, and fails its readiness checks. To restore it,
 run `tollgate cluster add` and restart it.
 
 With `cluster.replicas`, the command first waits until the member's replicas
-have moved to others. It fails if one of their groups has no leader for 15 s.
-The move goes on if the command fails or is interrupted, and
-`tollgate cluster add` cancels it.
+have moved to others. It fails if one of their groups has no leader for 15 s,
+or if no move makes progress for 30 s. The removal goes on if the command fails
+or is interrupted, and `tollgate cluster add` cancels it.
 
 If two members remain with `cluster.durability: memory`, restarting either one
 stops the cluster. Add a third member first.
@@ -247,6 +249,7 @@ impl ClusterArgs {
     fn wait_until_removed(&self, name: &str) -> Result<(), CliError> {
         let (mut session, mut shown, mut was_leaving) = (self.reach.session()?, None, false);
         let (mut told, mut leaderless_polls) = (BTreeSet::new(), 0);
+        let mut idle_polls = 0;
         // The node may learn of the removal a moment after its leader.
         for polls in 0.. {
             let view: ClusterView = self.reach.get(TARGET)?.read()?;
@@ -266,12 +269,20 @@ impl ClusterArgs {
             let held = view.groups.iter().filter(|it| it.replicas.contains(&member.name));
             match held.clone().find(|it| it.leader.is_none()) {
                 Some(group) if leaderless_polls >= LEADERLESS_POLLS_MAX => {
-                    return Err(stalled_removal(name, group.group));
+                    let reason = format!("Raft group {} has no leader", group.group);
+                    return Err(stalled_removal(name, &reason));
                 }
                 Some(_) => leaderless_polls += 1,
                 None => leaderless_polls = 0,
             }
             let left = held.filter(|it| it.group != 0).count();
+            match obstacle(&view.groups).filter(|_| shown == Some(left)) {
+                Some(reason) if idle_polls >= IDLE_POLLS_MAX => {
+                    return Err(stalled_removal(name, &reason));
+                }
+                Some(_) => idle_polls += 1,
+                None => idle_polls = 0,
+            }
             if shown.replace(left) != Some(left) && left > 0 {
                 print_err(&format!(
                     "Moving {} from member {}",
@@ -297,11 +308,29 @@ impl ClusterArgs {
     }
 }
 
-fn stalled_removal(name: &str, group: u32) -> CliError {
+/// Why no replica is on its way; `None` if one is.
+fn obstacle(groups: &[GroupView]) -> Option<String> {
+    if groups.first().is_some_and(|meta| meta.leader.is_none()) {
+        return Some("Raft group 0 has no leader".to_owned());
+    }
+    let led = || groups.iter().filter(|group| group.leader.is_some());
+    let stalled: BTreeSet<_> = led().flat_map(|group| &group.stalled_to).collect();
+    for group in led() {
+        if group.moving_to.iter().any(|to| !group.replicas.contains(to) && !stalled.contains(to)) {
+            return None;
+        }
+    }
+    Some(match stalled.first() {
+        Some(to) => format!("the move to member `{}` makes no progress", sanitize(to)),
+        None => "no other member is ready to take its place".to_owned(),
+    })
+}
+
+fn stalled_removal(name: &str, reason: &str) -> CliError {
     let name = sanitize(name);
     let message = format!(
-        "member `{name}` is still leaving: Raft group {group} has no leader; the removal goes on \
-         when it has one, and `tollgate cluster add {name}` cancels it"
+        "member `{name}` is still leaving: {reason}; the removal goes on once that changes, \
+         and `tollgate cluster add {name}` cancels it"
     );
     CliError::new(Cause::HttpStatus(StatusCode::SERVICE_UNAVAILABLE), message, next::CLUSTER)
 }
@@ -314,4 +343,28 @@ fn changed_text(summary: &str, changed: &ClusterChanged) -> String {
 
 fn names(view: &ClusterView) -> Vec<String> {
     view.members.iter().map(|member| member.name.clone()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_advancing_copy_is_progress() {
+        let obstacle = |moving_to: &str, stalled_to: &str| {
+            let names = |letters: &str| letters.chars().map(String::from).collect();
+            let group = GroupView {
+                leader: Some("a".to_owned()),
+                replicas: names("abc"),
+                moving_to: names(moving_to),
+                stalled_to: names(stalled_to),
+                ..GroupView::default()
+            };
+            obstacle(&[group])
+        };
+        assert_eq!(obstacle("abd", ""), None);
+        assert_eq!(obstacle("abe", "d"), None);
+        assert!(obstacle("abd", "d").unwrap().contains("`d`"));
+        assert!(obstacle("", "").is_some() && obstacle("ab", "").is_some());
+    }
 }

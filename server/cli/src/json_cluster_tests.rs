@@ -24,6 +24,7 @@ fn the_cluster_has_its_fields() {
         state: text(),
         replicas: vec![text()],
         moving_to: vec![text()],
+        stalled_to: vec![text()],
         failures_tolerated: Some(1),
         term: 1,
         last_index: 1,
@@ -56,7 +57,8 @@ fn the_cluster_has_its_fields() {
                     groups[].committed_index groups[].failures_tolerated groups[].group \
                     groups[].keys groups[].last_index groups[].leader groups[].log_bytes \
                     groups[].moving_to groups[].replicas groups[].reservations groups[].sessions \
-                    groups[].snapshot_index groups[].state groups[].state_hash groups[].term \
+                    groups[].snapshot_index groups[].stalled_to \
+                    groups[].state groups[].state_hash groups[].term \
                     health health.decision_seconds health.election_seconds \
                     health.failures_tolerated health.links_cut health.members_up id \
                     invited is_whole layout layout.moves_left layout.moving layout.replicas \

@@ -55,9 +55,11 @@ pub(super) fn cluster(ledger: &ReplicatedLedger, with_hashes: bool) -> ClusterVi
 
 fn layout(layout: &Layout, status: &ClusterStatus) -> LayoutView {
     let is_down = |name: &String| {
-        status.members.iter().all(|it| it.name != *name || it.state == MemberState::Down)
+        status.members.iter().all(|it| {
+            it.name != *name || matches!(it.state, MemberState::Down | MemberState::DiskFault(_))
+        })
     };
-    // A member that is down gets no replicas.
+    // A member that is down or cannot write gets no replicas.
     let names = status.members.iter().map(|member| member.name.clone());
     let names = names.filter(|name| !is_down(name) || layout.is_holder(name)).collect();
     let survives = |group: &GroupStatus| {
@@ -117,6 +119,7 @@ fn group(
         failures_tolerated: Some(spare_voters(cluster, status)),
         replicas: replicas.into_iter().collect(),
         moving_to: moving_to.cloned().collect(),
+        stalled_to: status.stalled.clone(),
         term: status.term,
         last_index: status.last.unwrap_or_default(),
         committed_index: status.committed.unwrap_or_default(),

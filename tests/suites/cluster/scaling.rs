@@ -9,6 +9,7 @@ use anyhow::{Context as _, ensure};
 use serde_json::Value;
 use tollgate_client::{Check, Decide as _};
 use tollgate_tests::cluster::{Cluster, ClusterOptions, NAMES, Node, SPARES};
+use tollgate_tests::fault_injector::{Disk, FaultInjector, Faults};
 use tollgate_tests::history::Outcome;
 use tollgate_tests::wait::{self, Probe};
 
@@ -230,6 +231,37 @@ async fn lost_group_stops_only_itself_and_status_says_so() -> anyhow::Result<()>
     .await?;
     ensure!(node.run_json(&["status"])?["ready"] == true, "{}", node.process().log_tail());
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn hanging_disk_is_replaced_until_it_works() -> anyhow::Result<()> {
+    let name = "cluster::scaling::hanging_disk_is_replaced_until_it_works";
+    let Some(faults) = FaultInjector::or_skip(name)? else { return Ok(()) };
+    let mut cluster = Cluster::start_with_options(ClusterOptions {
+        keys: &format!("{TIMERS}{}  groups: 2\n  replace_after: 2s\n", durability_keys("disk")),
+        limits: LIMITS,
+        sections: SECTIONS,
+        has_spares: true,
+        faults: Some(faults),
+        ..ClusterOptions::default()
+    })
+    .await?;
+    cluster.grow(&["d"]).await?;
+    charge_all(cluster.node("b")?, "wide").await?;
+    // `a` is the usual leader of group 0, which plans the moves.
+    for disk in [Disk::Hangs, Disk::Healthy] {
+        cluster.faults()?.set("a", Faults { disk, ..Faults::default() })?;
+        wait::until(&format!("the moves after {disk:?}"), 2 * TIMEOUT, async || {
+            let status = cluster.run_json("b", &["cluster", "status"]).unwrap_or_default();
+            let is_settled = status["layout"]["moving"] == 0 && status["layout"]["moves_left"] == 0;
+            match is_settled && shares(&status).contains_key("a") == (disk == Disk::Healthy) {
+                true => Probe::Ready(()),
+                false => Probe::NotYet(status.to_string()),
+            }
+        })
+        .await?;
+    }
+    expect_counters(cluster.node("a")?, "wide", CLIENTS).await
 }
 
 #[test]

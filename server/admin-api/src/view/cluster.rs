@@ -127,6 +127,9 @@ pub struct GroupView {
     /// The members that the replicas are moving to. Absent if they are not moving.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub moving_to: Vec<String>,
+    /// The members to which a recent move made no progress. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stalled_to: Vec<String>,
     /// How many more of `replicas` can fail before the group loses its quorum. Absent from older
     /// nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]

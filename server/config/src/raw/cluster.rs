@@ -85,6 +85,8 @@ pub(crate) struct RawCluster {
     pub(crate) zone: String,
     /// How long a member may be unreachable before its replicas are rebuilt on other members. Needs
     /// `replicas`. Default: 1m. Range: 1s to 1d.
+    ///
+    /// It also applies to a member that cannot write to its disk, and to a move without progress.
     pub(crate) replace_after: HumanDuration,
     /// Where counters are stored: `memory`, `os` or `disk`. The last two need `data_dir`. Default:
     /// `memory`.
@@ -171,6 +173,8 @@ pub(crate) struct RawAutoJoin {
     pub(crate) address: String,
     /// How long an unlisted member may be unreachable before the cluster removes it. Default: 1m.
     /// Range: 1s to 1d.
+    ///
+    /// It also applies to a member that cannot write to its disk.
     pub(crate) remove_after: HumanDuration,
 }
 
