@@ -20,6 +20,8 @@ tollgate_runtime::declare_events! {
         /// This process cannot use the stored certificate, or nobody orders one for its hosts. Action:
         /// Give all nodes and edges the same `tls.acme`, including its `sealing_keys`.
         pub(crate) ACME_UNUSABLE = WARN "acme_unusable" [error],
+        /// The leader encrypts the stored keys with a new sealing key or cluster secret.
+        pub(crate) ACME_RESEALED = INFO "acme_resealed" [],
         /// The leader cannot unseal the stored keys, and orders a new certificate. Action: Unless
         /// you replaced the sealing key, give all nodes the same one.
         pub(crate) ACME_DISCARDED = WARN "acme_discarded" [],

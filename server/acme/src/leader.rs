@@ -55,7 +55,10 @@ pub(crate) async fn run(context: &Context) {
 async fn next_state(context: &Context, state: &AcmeState) -> Option<AcmeState> {
     let ((acme, sealer), now) = (context.settings()?, context.now());
     match reseal(state, &sealer) {
-        Ok(resealed) if resealed != *state => return Some(resealed),
+        Ok(resealed) if resealed != *state => {
+            log!(events::ACME_RESEALED, "encrypting the stored ACME keys with the first key");
+            return Some(resealed);
+        }
         Err(_) if now.abs_diff(state.discarded) > DISCARD_INTERVAL => {
             log!(events::ACME_DISCARDED, "cannot unseal the stored ACME keys; starting over");
             return Some(AcmeState { discarded: now, ..AcmeState::default() });

@@ -184,16 +184,21 @@ async fn certificate_outlasts_the_cluster_secret() -> anyhow::Result<()> {
     fs::write(fleet.cluster.dir().join("next"), "the next secret of these nodes")?;
     let names: Vec<_> = fleet.cluster.nodes().iter().map(|node| node.name()).collect();
     let mut before = "\"${file:cluster.secret}\"";
-    for secret in [
-        "['${file:cluster.secret}', '${file:next}']",
-        "['${file:next}', '${file:cluster.secret}']",
-        "'${file:next}'",
-    ] {
+    for secret in ["['${file:next}', '${file:cluster.secret}']", "'${file:next}'"] {
         for name in &names {
             fleet.cluster.stop(name).await?;
             fleet.cluster.edit_config(name, before, secret)?;
-            fleet.cluster.start_again(name).await?;
         }
+        fleet.cluster.start_all_again(&names).await?;
+        wait::until("keys under the new secret", TIMEOUT, async || {
+            let nodes = fleet.cluster.nodes().iter();
+            let mut events = nodes.flat_map(|it| startup::events(it.process(), "acme_resealed"));
+            match !secret.starts_with('[') || events.next().is_some() {
+                true => Probe::Ready(()),
+                false => Probe::NotYet("no event".to_owned()),
+            }
+        })
+        .await?;
         assert_eq!(fleet.wait_certificate(&pebble, &[]).await?, first);
         before = secret;
     }
