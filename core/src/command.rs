@@ -154,7 +154,7 @@ pub enum Command {
         /// The change of the balance.
         hits: i64,
     },
-    /// Acknowledges notices or deletes durable counters. Returns [`Reply::Done`].
+    /// Acknowledges notices, or redates or deletes durable counters. Returns [`Reply::Done`].
     UpdateAccounts {
         /// A group ignores those of other groups' counters.
         updates: Vec<AccountUpdate>,
@@ -173,6 +173,9 @@ pub enum Command {
     },
     /// Advances time, expiring buckets, holds, leases and replies. Returns [`Reply::Done`].
     Tick,
+    /// Steps epoch time to that of its batch, even backward. It is the batch's only command. Returns
+    /// [`Reply::Done`].
+    SetClock,
 }
 
 /// A group's capacity.

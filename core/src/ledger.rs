@@ -93,7 +93,9 @@ pub fn execute(state: &mut impl LedgerState, command: &Command) -> Result<Reply,
             Ok(Reply::Done)
         }
         // Only a replica is maintained through commands, and it applies them itself.
-        Command::SetBounds(_) | Command::Resize { .. } | Command::Tick => Ok(Reply::Done),
+        Command::SetBounds(_) | Command::Resize { .. } | Command::Tick | Command::SetClock => {
+            Ok(Reply::Done)
+        }
     }
 }
 
@@ -296,11 +298,12 @@ pub(crate) fn expire(state: &mut impl LedgerState, id: ReservationId) {
 
 fn update_account(state: &mut impl LedgerState, update: &AccountUpdate) {
     let key = update.key;
+    let now = state.now();
     // As for a reset, a miss must only read.
     if state.read(key, |shard| shard.accounts().get(key).is_some()) == Some(true)
         && let Some(shard) = state.lock([key]).shard(key)
     {
-        shard.update_account(update);
+        shard.update_account(update, now);
     }
 }
 

@@ -49,6 +49,11 @@ macro_rules! instant {
             pub const fn since(self, earlier: Self) -> Duration {
                 Duration::from_nanos(self.0.saturating_sub(earlier.0))
             }
+
+            /// The time between the two, whichever is earlier.
+            pub const fn abs_diff(self, other: Self) -> Duration {
+                Duration::from_nanos(self.0.abs_diff(other.0))
+            }
         }
     };
 }
@@ -79,6 +84,48 @@ pub struct Now {
     /// For windows that are aligned with the UNIX epoch: log time plus an offset that follows the
     /// wall clock slowly.
     pub epoch: Wall,
+}
+
+impl Now {
+    /// Both instants, this much later.
+    pub fn plus(self, duration: Duration) -> Self {
+        Self { log: self.log.plus(duration), epoch: self.epoch.plus(duration) }
+    }
+}
+
+/// The range in which the median of the members' wall clocks lies, whatever the unknown ones read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MajorityTime {
+    /// The latest time that a majority has reached.
+    pub earliest: Wall,
+    /// The earliest time that a majority has not passed.
+    pub latest: Wall,
+    /// Whether every member's clock is known.
+    pub is_complete: bool,
+}
+
+impl MajorityTime {
+    /// Clocks that differ by no more than this agree.
+    pub const TOLERANCE: Duration = Duration::from_secs(5);
+
+    /// Combines the clocks of some of the `members`; `None` unless they are a majority.
+    pub fn new(mut clocks: Vec<Wall>, members: usize) -> Option<Self> {
+        clocks.sort_unstable();
+        let minority = members.max(clocks.len()) / 2;
+        let latest = *clocks.get(minority)?;
+        let earliest = *clocks.iter().nth_back(minority)?;
+        Some(Self { earliest, latest, is_complete: clocks.len() >= members })
+    }
+
+    /// The time, unless it depends on which of the clocks is wrong.
+    pub fn agreed(self) -> Option<Wall> {
+        (self.latest.since(self.earliest) <= Self::TOLERANCE).then_some(self.earliest)
+    }
+
+    /// The time in the range that is nearest to `time`.
+    pub fn nearest(self, time: Wall) -> Wall {
+        time.max(self.earliest).min(self.latest)
+    }
 }
 
 /// A time source.
@@ -146,6 +193,13 @@ impl LogClock {
         let offset = self.offset_nanos.load(Ordering::Acquire);
         let floor = self.floor_nanos.load(Ordering::Relaxed);
         Now { log, epoch: Wall(log.0.saturating_add_signed(offset).max(floor)) }
+    }
+
+    /// Steps epoch time to `wall`, in either direction. It must not overlap [`Self::discipline`].
+    pub fn set_epoch(&self, monotonic: Monotonic, wall: Wall) {
+        let offset = wall.0.wrapping_sub(self.now(monotonic).log.0).cast_signed();
+        self.floor_nanos.store(0, Ordering::Relaxed);
+        self.offset_nanos.store(offset, Ordering::Release);
     }
 
     /// Moves the offset toward the wall clock. Called by one owner, about once a second.

@@ -129,3 +129,18 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn one_clock_decides_no_majority_time() {
+    let hour = |hours: u64| Wall::from_nanos(hours * 3_600 * NANOS_PER_SECOND);
+    let of = |hours: &[u64], members| {
+        MajorityTime::new(hours.iter().copied().map(hour).collect(), members)
+    };
+    assert_eq!(of(&[5, 5], 4), None);
+    for wrong in [0, 9] {
+        assert_eq!(of(&[5, wrong, 5], 3).unwrap().agreed(), Some(hour(5)));
+        assert_eq!(of(&[5, wrong, 5, 5], 4).unwrap().agreed(), Some(hour(5)));
+        let split = of(&[5, wrong], 3).unwrap();
+        assert_eq!((split.agreed(), split.nearest(hour(5))), (None, hour(5)));
+    }
+}

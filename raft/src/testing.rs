@@ -16,7 +16,7 @@ use tollgate_core::bucket::Outcome;
 use tollgate_core::command::{ChargeOp, GroupBounds};
 use tollgate_core::key::{DomainTag, KeySecret};
 use tollgate_core::replica::{Batch, Replica, Usage};
-use tollgate_core::time::{Clock, Monotonic, NANOS_PER_SECOND, Now, Wall};
+use tollgate_core::time::{Clock, MajorityTime, Monotonic, NANOS_PER_SECOND, Now, Wall};
 use tollgate_proto::log;
 
 use crate::gateway::traits::{
@@ -308,7 +308,9 @@ impl MemoryCluster {
             group.state.lock().denials.push(Arc::clone(&denials));
             Arc::new(MemoryGroupHandle { me, group: Arc::clone(group) }) as Arc<dyn GroupHandle>
         };
+        let own = Arc::clone(clock);
         let parts = GatewayParts {
+            clocks: Arc::new(move || MajorityTime::new(vec![own.wall()], 1)),
             timing: Arc::default(),
             me,
             session: me,

@@ -268,6 +268,9 @@ impl Cluster {
     /// When that takes too long.
     pub async fn start_recovered(&mut self, name: &'static str, from: &Path) -> anyhow::Result<()> {
         let mut command = command(self.dir.path(), name, name, self.binary.as_deref())?;
+        if let Some(faults) = &self.faults {
+            faults.attach(name, &mut command)?;
+        }
         let process = Process::start(name, command.arg("--recover-from").arg(from))?;
         self.rejoin(name, process).await
     }

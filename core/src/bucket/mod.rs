@@ -5,6 +5,7 @@
 //! so a raised or lowered limit acts with the next hit.
 
 mod account;
+mod clock_step;
 mod cold_start;
 mod compact;
 mod fixed_window;
@@ -16,9 +17,10 @@ mod token_bucket;
 use std::time::Duration;
 
 pub use account::{
-    Account, DAYS_MAX, History, NOTICES_MAX, Notice, OTHER_THRESHOLDS_MAX, TOP_UPS_MAX,
+    Account, DAYS_MAX, History, NOTICES_MAX, Notice, OTHER_THRESHOLDS_MAX, Redating, TOP_UPS_MAX,
     TopUpConflict, WINDOWS_MAX, WindowTotal,
 };
+pub(crate) use clock_step::ClockStep;
 use compact::PackedDuration;
 pub use compact::{Compact, Kind};
 pub use fixed_window::FixedWindow;

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 pub use self::combiner::all_allow;
 pub use self::from_plan::slot_of_label;
+use crate::bucket::Redating;
 use crate::decision::{DescriptorMatch, Modes};
 use crate::descriptor::Charge;
 use crate::key::{DomainTag, HashSlot, Key, ReservationId};
@@ -82,13 +83,15 @@ pub struct AccountUpdate {
     pub action: AccountAction,
 }
 
-/// A change to a durable counter: the acknowledgement of a notice, or its deletion.
+/// A change to a durable counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AccountAction {
     /// Removes the notice of this time, whose delivery has ended.
     Acknowledge(Wall),
     /// Removes the counter with its balance and its history.
     Delete,
+    /// Moves hits with a future date to the present.
+    Redate(Redating),
 }
 
 /// The renewal of a lease on one bucket.

@@ -44,8 +44,8 @@ use crate::time::Now;
 /// Calls that were proposed together.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Batch {
-    /// The leader's timestamp. A replica's time never goes back, so it is clamped to that of
-    /// earlier batches.
+    /// The leader's timestamp. It is clamped to that of earlier batches, except for
+    /// [`Command::SetClock`].
     pub at: Now,
     /// Deduplicates resends. A batch without one is executed every time.
     pub session: Option<Session>,
@@ -121,6 +121,9 @@ impl Replica {
     /// Executes a batch and returns each call's result, in order. A duplicate gets the original
     /// results and changes nothing.
     pub fn apply(&mut self, batch: &Batch) -> Arc<[CallResult]> {
+        if let [Call { command: Command::SetClock, .. }] = &*batch.calls {
+            self.state.set_clock(batch.at);
+        }
         let now = self.state.advance_clock(batch.at);
         let Some(session) = batch.session else { return self.execute(batch, now) };
         if let Some(replies) = self.sessions.replies(session) {

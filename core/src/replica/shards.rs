@@ -8,7 +8,7 @@ use super::{RestoreError, Usage};
 use crate::command::GroupBounds;
 use crate::key::{DomainTag, Key};
 use crate::store::{self, Shard, Weights};
-use crate::time::Now;
+use crate::time::{Now, Wall};
 
 /// Keys of a full shard. A shard that a view holds is copied whole with the first charge after it,
 /// so small ones keep that charge short.
@@ -75,6 +75,12 @@ impl Shards {
             if scanned >= TRIM_CELLS_MAX {
                 return;
             }
+        }
+    }
+
+    pub(super) fn set_clock(&mut self, from: Wall, now: Now) {
+        for shard in &mut self.all {
+            Arc::make_mut(shard).set_clock(from, now);
         }
     }
 

@@ -28,6 +28,13 @@ impl State {
         self.latest
     }
 
+    /// Steps epoch time to that of `at`.
+    pub(super) fn set_clock(&mut self, at: Now) {
+        let from = self.latest.epoch.plus(at.log.since(self.latest.log));
+        self.latest = Now { log: self.latest.log.max(at.log), epoch: at.epoch };
+        self.shards.set_clock(from, self.latest);
+    }
+
     /// Executes a command at the latest time.
     pub(super) fn execute(&mut self, command: &Command) -> Result<Reply, CommandError> {
         let now = self.latest;

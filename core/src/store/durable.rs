@@ -74,10 +74,17 @@ impl Shard {
         Ok(Balance { hits, is_repeated: !is_new })
     }
 
-    /// Acknowledges a notice, or deletes a counter.
-    pub(crate) fn update_account(&mut self, update: &AccountUpdate) {
+    /// Acknowledges a notice, or redates or deletes a counter.
+    pub(crate) fn update_account(&mut self, update: &AccountUpdate, now: Now) {
         match update.action {
             AccountAction::Delete => self.accounts.set(update.key, None),
+            AccountAction::Redate(redating) => {
+                self.accounts.update(update.key, |bucket| {
+                    if let Bucket::Account(account) = bucket {
+                        account.redate(redating, now);
+                    }
+                });
+            }
             AccountAction::Acknowledge(at) => {
                 self.accounts.update(update.key, |bucket| {
                     if let Bucket::Account(account) = bucket {

@@ -82,7 +82,10 @@ fn sweep_closes_windows_and_later_removes_the_counter() {
     // An undelivered notice keeps it.
     assert_eq!(accounts.sweep(9, late), 0);
     let action = crate::command::AccountAction::Acknowledge(soon);
-    store.shard.update_account(&crate::command::AccountUpdate { key: key(limit), action });
+    store.shard.update_account(
+        &crate::command::AccountUpdate { key: key(limit), action },
+        Default::default(),
+    );
     assert_eq!((store.shard.accounts_mut().sweep(9, soon), totals(&store)), (0, vec![2]));
     // A clock that has jumped past its time may be wrong.
     assert_eq!((store.shard.accounts_mut().sweep(9, late), totals(&store)), (1, vec![2]));

@@ -6,6 +6,7 @@
 mod accounts;
 mod atomic;
 mod charge_request;
+mod clock;
 mod cold_start;
 mod durable;
 mod eviction;

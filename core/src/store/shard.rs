@@ -87,7 +87,7 @@ pub struct Shard {
     /// The latest time of any charge or sweep; earlier times are clamped to it. Threads read the
     /// clock before locking the shard, so charges arrive slightly out of order. A later response
     /// cannot predate an earlier one, and buckets expired by this time may be gone.
-    latest: Now,
+    pub(super) latest: Now,
     /// When spent hits were last freed other than by time passing: see [`Self::roll_back`].
     pub(super) last_refund: Option<LogTime>,
     pub(super) cold_start: ColdStart,
@@ -251,18 +251,6 @@ impl Shard {
                 self.stats.expired += 1;
             }
         }
-    }
-
-    /// Advances the clock to `now`, never backward, and returns it.
-    pub(super) fn advance_clock(&mut self, now: Now) -> Now {
-        let Now { log, epoch } = self.latest;
-        self.latest = Now { log: log.max(now.log), epoch: epoch.max(now.epoch) };
-        self.latest
-    }
-
-    /// The latest time that the shard has seen.
-    pub fn latest(&self) -> Now {
-        self.latest
     }
 
     /// The number of evictable keys.

@@ -30,7 +30,7 @@ pub struct Call {
     pub idempotency: ::core::option::Option<Idempotency>,
     #[prost(
         oneof = "call::Command",
-        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19"
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20"
     )]
     pub command: ::core::option::Option<call::Command>,
 }
@@ -74,6 +74,8 @@ pub mod call {
         TopUp(::prost::alloc::boxed::Box<super::TopUp>),
         #[prost(message, tag = "19")]
         UpdateAccounts(super::AccountUpdates),
+        #[prost(message, tag = "20")]
+        SetClock(super::SetClock),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -366,7 +368,7 @@ pub struct AccountUpdates {
 pub struct AccountUpdate {
     #[prost(message, optional, tag = "1")]
     pub key: ::core::option::Option<Key>,
-    #[prost(oneof = "account_update::Action", tags = "2, 3")]
+    #[prost(oneof = "account_update::Action", tags = "2, 3, 4")]
     pub action: ::core::option::Option<account_update::Action>,
 }
 /// Nested message and enum types in `AccountUpdate`.
@@ -378,7 +380,18 @@ pub mod account_update {
         Acknowledge(u64),
         #[prost(message, tag = "3")]
         Delete(super::Done),
+        #[prost(message, tag = "4")]
+        Redate(super::Redating),
     }
+}
+/// The dates that a durable counter should have. Requires feature level 13.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Redating {
+    #[prost(message, optional, tag = "1")]
+    pub window: ::core::option::Option<WindowTotal>,
+    /// The time zone's offset from UTC, in minutes.
+    #[prost(sint32, tag = "2")]
+    pub utc_offset: i32,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeyQuota {
@@ -432,6 +445,9 @@ pub struct Weight {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Tick {}
+/// Steps epoch time to that of the batch. Requires feature level 13.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetClock {}
 /// Requires feature level 6.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Renew {

@@ -834,6 +834,9 @@ pub struct PingResponse {
     /// The groups that this node leads, if the cluster has a layout.
     #[prost(message, repeated, tag = "15")]
     pub groups: ::prost::alloc::vec::Vec<GroupReport>,
+    /// This node's wall clock, in nanoseconds since the Unix epoch; zero from earlier versions.
+    #[prost(fixed64, tag = "20")]
+    pub wall: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Settings {

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use tollgate_core::bucket::{
-    Account, Bucket, BucketSnapshot, InvalidBucketError, Notice, PlainSnapshot, WindowTotal,
+    Account, Bucket, BucketSnapshot, InvalidBucketError, Notice, PlainSnapshot, Redating,
+    WindowTotal,
 };
 use tollgate_core::command::{AccountAction, AccountUpdate};
 use tollgate_core::key::{DomainTag, Key};
@@ -201,6 +202,12 @@ impl From<&AccountUpdate> for wire::AccountUpdate {
         let action = match update.action {
             AccountAction::Acknowledge(at) => Action::Acknowledge(at.as_nanos()),
             AccountAction::Delete => Action::Delete(wire::Done {}),
+            AccountAction::Redate(Redating { window, utc_offset }) => {
+                Action::Redate(wire::Redating {
+                    window: Some(window.into()),
+                    utc_offset: utc_offset.into(),
+                })
+            }
         };
         Self { key: Some(update.key.into()), action: Some(action) }
     }
@@ -213,6 +220,13 @@ impl TryFrom<wire::AccountUpdate> for AccountUpdate {
         let action = match required("account_update.action", update.action)? {
             Action::Acknowledge(at) => AccountAction::Acknowledge(Wall::from_nanos(at)),
             Action::Delete(_) => AccountAction::Delete,
+            Action::Redate(wire::Redating { window, utc_offset }) => {
+                let window = required("redating.window", window)?.try_into()?;
+                let found = utc_offset.unsigned_abs().into();
+                let invalid = |_| MalformedError::OutOfRange { what: "redating.utc_offset", found };
+                let utc_offset = utc_offset.try_into().map_err(invalid)?;
+                AccountAction::Redate(Redating { window, utc_offset })
+            }
         };
         Ok(Self { key: required("account_update.key", update.key)?.into(), action })
     }

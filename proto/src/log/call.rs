@@ -113,6 +113,7 @@ impl From<&Command> for Kind {
                 weights: write_weights(weights),
             }),
             Command::Tick => Self::Tick(wire::Tick {}),
+            Command::SetClock => Self::SetClock(wire::SetClock {}),
         }
     }
 }
@@ -182,6 +183,7 @@ impl TryFrom<Kind> for Command {
                 weights: read_weights(&message.weights)?,
             },
             Kind::Tick(wire::Tick {}) => Self::Tick,
+            Kind::SetClock(wire::SetClock {}) => Self::SetClock,
         })
     }
 }

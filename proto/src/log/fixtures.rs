@@ -206,6 +206,7 @@ fn command() -> impl Strategy<Value = Command> {
                 .prop_map(|(op, id, hits)| Command::TopUp { op: Box::new(op), id, hits }),
             1 => vec(account_update(), 0..3).prop_map(|updates| Command::UpdateAccounts { updates }),
             1 => Just(Command::Tick),
+            1 => Just(Command::SetClock),
         ]
 }
 

@@ -108,7 +108,12 @@ pub(crate) async fn hello_one(
     let (refusal, reason) =
         match tokio::time::timeout(rpc_timeout(peers), client.hello(request)).await {
             Ok(Ok(response)) => match parse_hello(response.into_inner()) {
-                Some(response) => return Ok(response),
+                Some(response) => {
+                    if response.name == name {
+                        peers.named(name, address).record_wall(response.wall);
+                    }
+                    return Ok(response);
+                }
                 None => (
                     Refusal::NoResponse,
                     format!("invalid response from {address}: expected a Tollgate cluster member"),

@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use tollgate_core::time::{DRIFT_DIVISOR, Now, Wall};
+use tollgate_core::time::{DRIFT_DIVISOR, MajorityTime, Now, Wall};
 
 /// A node's latest observation of a group's time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,31 +51,24 @@ pub(crate) fn recover_time(
     reports: &[(Wall, Option<ObservedTime>)],
     members: usize,
 ) -> Option<RecoveredTime> {
-    let majority = members / 2 + 1;
-    if reports.len() < majority {
-        return None;
+    let clocks = MajorityTime::new(reports.iter().map(|(wall, _)| *wall).collect(), members)?;
+    let observations = || reports.iter().filter_map(|(_, observed)| *observed);
+    if let Some(log) = observations().map(|observed| extrapolate(observed).log).max() {
+        // Only the newest stamp is sure to be from after a repair of the clock.
+        let stamps = observations().map(|observed| observed.at);
+        let newest = stamps.chain([last]).max_by_key(|at| at.log)?;
+        return Some(RecoveredTime::Observed(newest.plus(log.since(newest.log))));
     }
-    let observed = reports.iter().filter_map(|(_, observed)| *observed).map(extrapolate);
-    if let Some(observed) = observed.max_by_key(|now| now.log) {
-        return Some(RecoveredTime::Observed(if observed.log > last.log {
-            observed
-        } else {
-            last
-        }));
-    }
-    let mut walls: Vec<_> = reports.iter().map(|(wall, _)| *wall).collect();
-    walls.sort_unstable_by(|one, other| other.cmp(one));
     // Use the time a majority has reached, so one fast clock has no effect.
-    let reached = *walls.get(majority - 1)?;
-    let by = reached.since(last.epoch);
-    Some(RecoveredTime::Jumped(Now { log: last.log.plus(by), epoch: last.epoch.plus(by) }, by))
+    let by = clocks.earliest.since(last.epoch);
+    Some(RecoveredTime::Jumped(last.plus(by), by))
 }
 
 /// Advances an observed time as [`LogClock::resume`](tollgate_core::time::LogClock::resume) does:
 /// never faster than real time, despite clock drift between machines.
 fn extrapolate(ObservedTime { at, elapsed }: ObservedTime) -> Now {
     let carried = elapsed.saturating_sub(elapsed / u32::try_from(DRIFT_DIVISOR).unwrap_or(1));
-    Now { log: at.log.plus(carried), epoch: at.epoch.plus(carried) }
+    at.plus(carried)
 }
 
 #[cfg(test)]
@@ -117,6 +110,14 @@ mod tests {
         let old = ObservedTime { at: at(LAST - 7), elapsed: Duration::ZERO };
         let now = recover_time(at(LAST), &[(far, None), (far, Some(old))], 3);
         assert_eq!(now, Some(RecoveredTime::Observed(at(LAST))));
+    }
+
+    #[test]
+    fn old_observation_undoes_no_repair() {
+        let ahead = Now { epoch: wall(LAST * 2), ..at(LAST - 7) };
+        let observed = Some(ObservedTime { at: ahead, elapsed: HOUR });
+        let now = recover_time(at(LAST), &[(wall(LAST), observed); 2], 3).unwrap().now();
+        assert_eq!(now, at(now.log.as_nanos()));
     }
 
     #[test]

@@ -27,6 +27,7 @@ impl Gateway {
             groups: (1..=spec.groups()).map(handle).collect::<Option<_>>()?,
             forward: cluster.forwarder()?,
             clock,
+            clocks: cluster.clocks(),
             timing: cluster.timing(),
             capacity: cluster.capacity()?,
             secret: spec.key_secret(),

@@ -74,12 +74,15 @@ impl GroupHandle for RaftGroupHandle {
     }
 
     fn summary(&self) -> GroupSummary {
-        self.read(summarize).unwrap_or_else(|| {
-            let report = self.0.report().unwrap_or_default();
-            let usage = usage(report.keys, report.bytes);
-            let usage = Usage { reservations: report.reservations_used as usize, ..usage };
-            GroupSummary { usage, ..GroupSummary::default() }
-        })
+        let needs_stamp = self.0.replica().is_some_and(|replica| replica.log().needs_stamp());
+        self.read(|replica| GroupSummary { needs_stamp, ..summarize(replica) }).unwrap_or_else(
+            || {
+                let report = self.0.report().unwrap_or_default();
+                let usage = usage(report.keys, report.bytes);
+                let usage = Usage { reservations: report.reservations_used as usize, ..usage };
+                GroupSummary { usage, ..GroupSummary::default() }
+            },
+        )
     }
 
     fn usage_by_limit(&self) -> BTreeMap<DomainTag, Usage> {
@@ -111,6 +114,7 @@ pub(crate) fn summarize(replica: &Replica) -> GroupSummary {
         usage: replica.usage(),
         weights: replica.weights().clone(),
         has_expirable: replica.has_expiring_state(),
+        needs_stamp: false,
     }
 }
 

@@ -1,6 +1,6 @@
 //! A leader's clock, which continues from its log's latest timestamp.
 
-use tollgate_core::time::{Clock, LogClock, Monotonic, Now};
+use tollgate_core::time::{Clock, LogClock, MajorityTime, Monotonic, Now, Wall};
 
 #[cfg(test)]
 use crate::sim::bugs::{self, InjectedBug};
@@ -13,19 +13,26 @@ pub(super) struct LeaderTerm {
 }
 
 impl LeaderTerm {
-    /// Starts a term. `last` is the log's latest timestamp, if any, and when it arrived.
-    pub(super) fn start(term: u64, last: Option<(Now, Monotonic)>, clock: &dyn Clock) -> Self {
+    /// Starts a term. `last` is the log's latest timestamp, if any, and when it arrived. A log
+    /// without one starts at the majority's time; `None` while that depends on an unknown clock.
+    pub(super) fn start(
+        term: u64,
+        last: Option<(Now, Monotonic)>,
+        majority: Option<MajorityTime>,
+        clock: &dyn Clock,
+    ) -> Option<Self> {
         let monotonic = clock.monotonic();
         let Some((last, received)) = last else {
-            let clock = LogClock::new(monotonic, clock.wall());
-            return Self { term, clock, last: Now::default() };
+            let majority = majority.filter(|it| it.is_complete || it.agreed().is_some())?;
+            let clock = LogClock::new(monotonic, majority.earliest);
+            return Some(Self { term, clock, last: Now::default() });
         };
         #[cfg(test)]
         if bugs::is_active(InjectedBug::LeadersWallClock) {
-            return Self { term, clock: LogClock::new(monotonic, clock.wall()), last };
+            return Some(Self { term, clock: LogClock::new(monotonic, clock.wall()), last });
         }
         let clock = LogClock::resume(last, monotonic.since(received), monotonic);
-        Self { term, clock, last }
+        Some(Self { term, clock, last })
     }
 
     /// The next timestamp; monotonic across terms.
@@ -35,9 +42,16 @@ impl LeaderTerm {
         self.last
     }
 
-    /// Moves epoch time toward the wall clock. Called about once a second.
-    pub(super) fn discipline(&self, clock: &dyn Clock) {
-        self.clock.discipline(clock.monotonic(), clock.wall());
+    /// Moves epoch time toward the majority's. Called about once a second.
+    pub(super) fn discipline(&self, majority: MajorityTime, clock: &dyn Clock) {
+        let monotonic = clock.monotonic();
+        self.clock.discipline(monotonic, majority.nearest(self.clock.now(monotonic).epoch));
+    }
+
+    /// Steps epoch time, for the next stamp and all after it.
+    pub(super) fn set_clock(&mut self, wall: Wall, clock: &dyn Clock) {
+        self.clock.set_epoch(clock.monotonic(), wall);
+        self.last.epoch = wall;
     }
 }
 
@@ -45,7 +59,7 @@ impl LeaderTerm {
 mod tests {
     use std::time::Duration;
 
-    use tollgate_core::time::{LogTime, ManualClock, Wall};
+    use tollgate_core::time::{LogTime, ManualClock};
 
     use super::*;
 
@@ -57,9 +71,12 @@ mod tests {
     }
 
     #[test]
-    fn first_leader_starts_at_wall_clock() {
-        let clock = ManualClock::starting_at(Wall::from_nanos(START));
-        let mut leadership = LeaderTerm::start(1, None, &clock);
+    fn first_leader_waits_for_majority_time() {
+        let clock = ManualClock::starting_at(Wall::from_nanos(START * 2));
+        let right = Wall::from_nanos(START);
+        let start = |clocks| LeaderTerm::start(1, None, MajorityTime::new(clocks, 3), &clock);
+        assert!(start(vec![clock.wall(), right]).is_none());
+        let mut leadership = start(vec![clock.wall(), right, right]).unwrap();
         assert_eq!(leadership.stamp(&clock), now(START, START));
     }
 
@@ -69,7 +86,7 @@ mod tests {
             let clock = ManualClock::starting_at(Wall::from_nanos(wall));
             let last = (now(START, START + 7), clock.monotonic());
             clock.advance(SECOND * 10);
-            let stamp = LeaderTerm::start(2, Some(last), &clock).stamp(&clock);
+            let stamp = LeaderTerm::start(2, Some(last), None, &clock).unwrap().stamp(&clock);
             let (log, epoch) = (stamp.log.since(last.0.log), stamp.epoch.since(last.0.epoch));
             assert_eq!(log, epoch);
             assert!(log < SECOND * 10 && log > SECOND * 9, "{log:?}");
@@ -80,14 +97,14 @@ mod tests {
     fn stamps_are_monotonic_and_slew_slowly() {
         let clock = ManualClock::starting_at(Wall::from_nanos(0));
         let last = (now(START, START), clock.monotonic());
-        let mut leadership = LeaderTerm::start(2, Some(last), &clock);
+        let mut leadership = LeaderTerm::start(2, Some(last), None, &clock).unwrap();
         let mut before = leadership.stamp(&clock);
         for step in 0..100 {
             clock.advance(SECOND);
             if step == 50 {
                 clock.step_wall_to(Wall::from_nanos(START * 2));
             }
-            leadership.discipline(&clock);
+            leadership.discipline(MajorityTime::new(vec![clock.wall()], 1).unwrap(), &clock);
             let after = leadership.stamp(&clock);
             assert!(after.log >= before.log && after.epoch >= before.epoch);
             assert_eq!(after.log.since(before.log), SECOND);

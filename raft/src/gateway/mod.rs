@@ -51,7 +51,9 @@ use self::short_deadline::ShortDeadline;
 pub use self::split::GROUPS_MAX;
 pub use self::stats::{Counter, GatewayStats};
 pub use self::tasks::GatewayTasks;
-use self::traits::{Committed, Forward, GroupHandle, GroupId, ProposeError, ReadCapacity};
+use self::traits::{
+    Committed, Forward, GroupHandle, GroupId, ProposeError, ReadCapacity, ReadClocks,
+};
 use crate::node::ForwardHandler;
 use crate::timing::Timing;
 use crate::types::NodeId;
@@ -138,6 +140,8 @@ pub struct GatewayParts {
     pub forward: Arc<dyn Forward>,
     /// The node's clock.
     pub clock: Arc<dyn Clock>,
+    /// Reads the members' wall clocks.
+    pub clocks: ReadClocks,
     /// The node's timeouts.
     pub timing: Arc<Timing>,
     /// Reads the store's capacity.
@@ -150,6 +154,8 @@ pub struct GatewayParts {
 
 /// A node's client for the counter groups.
 pub struct Gateway {
+    me: NodeId,
+    forward: Arc<dyn Forward>,
     session: u64,
     groups: Vec<GroupClient>,
     clock: Arc<dyn Clock>,
@@ -179,9 +185,11 @@ impl Gateway {
             let proposals = tasks.add(&parts, group, &queue, &stats);
             groups.push(GroupClient { group: Arc::clone(group), queue, proposals });
         }
-        let GatewayParts { session, clock, timing, secret, denials, .. } = parts;
+        let GatewayParts { me, forward, session, clock, timing, secret, denials, .. } = parts;
         let (reservations, short_deadline) = (AtomicU64::new(0), ShortDeadline::default());
         let gateway = Self {
+            me,
+            forward,
             session,
             groups,
             clock,
@@ -280,7 +288,7 @@ impl Gateway {
                 self.update_accounts(&call, updates, timing).await
             }
             // Only a group's leader sets its bounds and time.
-            Command::SetBounds(_) | Command::Resize { .. } | Command::Tick => {
+            Command::SetBounds(_) | Command::Resize { .. } | Command::Tick | Command::SetClock => {
                 Err(CommandError::Malformed.into())
             }
         }
@@ -291,6 +299,11 @@ impl Gateway {
         let number = self.reservations.fetch_add(1, Ordering::Relaxed);
         let groups = self.mask_of(slots.iter().copied());
         self.secret.replicated_reservation_id(self.session, number, groups)
+    }
+
+    /// The node's clock.
+    pub fn clock(&self) -> &Arc<dyn Clock> {
+        &self.clock
     }
 
     /// The denial cache.

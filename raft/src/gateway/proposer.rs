@@ -4,7 +4,7 @@
 //! Batches that arrive while others are being replicated wait for those, and are then appended
 //! together (group commit): they share one message to each follower, and one commit.
 //!
-//! The proposer knows nothing of what is in a batch.
+//! The proposer knows nothing of what is in a batch, except for the one that sets its clock.
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -16,13 +16,13 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{MissedTickBehavior, sleep};
 use tollgate_core::command::Command;
-use tollgate_core::time::Clock;
+use tollgate_core::time::{Clock, MajorityTime};
 use tollgate_proto::log;
 
 use super::capacity::Capacity;
 use super::leader_term::LeaderTerm;
 use super::stats::GatewayStats;
-use super::traits::{Committed, GroupHandle, GroupId, ProposeError};
+use super::traits::{Committed, GroupHandle, GroupId, ProposeError, ReadClocks};
 use super::wire;
 
 /// Maximum pending proposals per group: what sixteen distant nodes have in flight.
@@ -71,6 +71,7 @@ impl ProposalSender {
 pub(super) struct Proposer {
     pub(super) group: Arc<dyn GroupHandle>,
     pub(super) clock: Arc<dyn Clock>,
+    pub(super) clocks: ReadClocks,
     pub(super) capacity: Capacity,
     pub(super) stats: Arc<GatewayStats>,
     pub(super) queue: mpsc::Receiver<Proposal>,
@@ -141,15 +142,15 @@ impl Proposer {
             return;
         }
         let last = self.group.last_stamp();
-        if term.is_some() && last.is_none() && self.group.id() == FIRST_GROUP {
-            self.stats.cold_starts.inc();
-        }
         *former = leadership.take().or(former.take());
         let start = |term| {
             let same = former.take().filter(|former| former.term == term);
-            same.unwrap_or_else(|| LeaderTerm::start(term, last, &*self.clock))
+            same.or_else(|| LeaderTerm::start(term, last, (self.clocks)(), &*self.clock))
         };
-        *leadership = term.map(start);
+        *leadership = term.and_then(start);
+        if leadership.is_some() && last.is_none() && self.group.id() == FIRST_GROUP {
+            self.stats.cold_starts.inc();
+        }
         if let Some(leadership) = leadership
             && self.group.summary().bounds.is_none()
         {
@@ -170,6 +171,13 @@ impl Proposer {
             drop(responder.send(Err(ProposeError::NotLeader(leader))));
             return;
         };
+        if raw == *wire::SET_CLOCK {
+            let Some(wall) = (self.clocks)().and_then(MajorityTime::agreed) else {
+                drop(responder.send(Err(ProposeError::NotLeader(None))));
+                return;
+            };
+            leadership.set_clock(wall, &*self.clock);
+        }
         let proposed = self.propose(leadership, &raw);
         let respond = async move {
             // If the caller is gone, free its slot; the entry stays in the log.
@@ -182,14 +190,16 @@ impl Proposer {
         start_in_order(Box::pin(respond), in_flight);
     }
 
-    /// Once a second, corrects the clock towards the wall clock, sweeps expired state, and resizes
+    /// Once a second, corrects the clock towards the majority's, sweeps expired state, and resizes
     /// the group.
     fn on_tick(&self, leadership: &mut LeaderTerm, in_flight: &InFlight) {
-        leadership.discipline(&*self.clock);
+        if let Some(majority) = (self.clocks)() {
+            leadership.discipline(majority, &*self.clock);
+        }
         let summary = self.group.summary();
         if summary.bounds.is_none() {
             self.propose_internal(leadership, Command::SetBounds(self.capacity.part()), in_flight);
-        } else if summary.has_expirable {
+        } else if summary.has_expirable || summary.needs_stamp {
             self.propose_internal(leadership, Command::Tick, in_flight);
         }
         self.resize(Some(leadership), summary.usage.trims_due.min(TRIMS_MAX), in_flight);

@@ -55,6 +55,7 @@ impl GatewayTasks {
         let proposer = Proposer {
             group: Arc::clone(group),
             clock: Arc::clone(&parts.clock),
+            clocks: Arc::clone(&parts.clocks),
             capacity: Capacity::new(parts),
             stats: Arc::clone(stats),
             queue: receiver,

@@ -12,7 +12,7 @@ use tollgate_core::command::{ChargeOp, GroupBounds};
 use tollgate_core::key::DomainTag;
 use tollgate_core::replica::Usage;
 use tollgate_core::store::Weights;
-use tollgate_core::time::{Monotonic, Now};
+use tollgate_core::time::{MajorityTime, Monotonic, Now};
 
 pub use crate::group::{Committed, GroupId, ProposeError};
 use crate::types::NodeId;
@@ -69,10 +69,15 @@ pub struct GroupSummary {
     pub weights: Weights,
     /// Whether the group holds anything that expires.
     pub has_expirable: bool,
+    /// Whether the log's last timestamp is too old for the next leader to continue from.
+    pub needs_stamp: bool,
 }
 
 /// Reads a group's equal part of the store's capacity, and the cluster's feature level.
 pub type ReadCapacity = Arc<dyn Fn() -> (GroupBounds, u32) + Send + Sync>;
+
+/// Reads the members' wall clocks; `None` until a majority of them is known.
+pub type ReadClocks = Arc<dyn Fn() -> Option<MajorityTime> + Send + Sync>;
 
 /// Forwards batches to other nodes.
 pub trait Forward: Send + Sync + 'static {

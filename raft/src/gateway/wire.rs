@@ -3,6 +3,8 @@
 //! The caller encodes a call on its own core. A batch is a session followed by encoded calls; the
 //! leader prepends its timestamp without parsing them.
 
+use std::sync::LazyLock;
+
 use bytes::{Bytes, BytesMut};
 use tollgate_core::command::{Call, Command};
 use tollgate_core::replica::{CallResult, Session};
@@ -13,6 +15,9 @@ const HEADER_BYTES_MAX: usize = 128;
 
 /// The longest encoded call: a batch of it alone is within the log's bounds.
 pub(super) const CALL_BYTES_MAX: usize = log::BATCH_BYTES_MAX - HEADER_BYTES_MAX;
+
+/// The batch at which a leader sets its clock. It has no session, because a repetition is harmless.
+pub(super) static SET_CLOCK: LazyLock<Bytes> = LazyLock::new(|| internal_batch(Command::SetClock));
 
 /// A call in its batch encoding.
 #[derive(Clone, Debug)]

@@ -76,6 +76,18 @@ impl GroupSlot {
         })
     }
 
+    /// The group's time now, or at its leader's last report; `None` if neither is known.
+    pub fn now(&self) -> Option<Now> {
+        if self.voter().is_some_and(|voter| voter.log().is_time_unknown()) {
+            return None;
+        }
+        let latest = self.latest();
+        match self.voter().and_then(|voter| voter.log().now()) {
+            Some(now) => Some(Now { epoch: now.epoch.max(latest.epoch), ..now }),
+            None => (latest != Now::default()).then_some(latest),
+        }
+    }
+
     /// The totals of this node's replica, or else those that the leader reports.
     pub fn totals(&self) -> Totals {
         let own = |voter: Arc<Group>| voter.machine().read(|it| Some(it.counters()?.totals()));
@@ -111,7 +123,7 @@ impl GroupSlot {
     }
 
     /// Whether this node, or one with a replica, is in contact with a leader.
-    pub(crate) fn has_leader(&self) -> bool {
+    pub fn has_leader(&self) -> bool {
         match self.voter() {
             Some(voter) => voter.has_leader(),
             None => self.is_led_elsewhere(),

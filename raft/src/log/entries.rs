@@ -163,6 +163,11 @@ impl Entries {
         newest.next().unwrap_or(self.base_stamp)
     }
 
+    /// Whether the last entry is a new leader's or a change of members, which carry no time.
+    pub(super) fn ends_without_stamp(&self) -> bool {
+        self.stored.back().is_some_and(|stored| stored.at.is_none())
+    }
+
     pub(super) fn purged(&self) -> Option<LogId> {
         self.purged
     }

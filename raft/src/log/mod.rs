@@ -4,11 +4,14 @@
 //! [`NodeId`](crate::types::NodeId). For persistence, see [`durable`](crate::durable).
 
 mod entries;
+#[cfg(test)]
+mod time_tests;
 
 use std::fmt;
 use std::io;
 use std::ops::RangeBounds;
 use std::sync::Arc;
+use std::time::Duration;
 
 use openraft::EntryPayload;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
@@ -21,6 +24,9 @@ use crate::types::{Entry, LogId, RaftVote, TypeConfig};
 
 /// Bytes of entries that one message to a follower carries; a single larger one goes alone.
 pub const MESSAGE_BYTES_MAX: usize = 1 << 20;
+
+/// How often an idle group's log gets a timestamp.
+const STAMP_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Reads the time that an entry's data carries, without reading the rest.
 pub type ReadStamp = fn(&[u8]) -> Option<Now>;
@@ -75,6 +81,19 @@ impl MemoryLog {
             Some(recovered) if recovered.received >= carried.received => recovered,
             _ => carried,
         }
+    }
+
+    /// The time that an entry would get now; `None` for a log that never had a stamp.
+    pub(crate) fn now(&self) -> Option<Now> {
+        let Stamp { at, received } = self.last_stamp();
+        (at != Now::default()).then(|| at.plus(self.shared.clock.monotonic().since(received)))
+    }
+
+    /// Whether the leader should write its time. The next leader continues from the last stamp:
+    /// it discards a part of that stamp's age, and all of it if it has only just joined.
+    pub(crate) fn needs_stamp(&self) -> bool {
+        let age = self.shared.clock.monotonic().since(self.last_stamp().received);
+        age >= STAMP_INTERVAL || self.shared.state.lock().entries.ends_without_stamp()
     }
 
     /// The newest stamp, but only if this process observed it live and so knows its age.

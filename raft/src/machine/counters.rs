@@ -60,8 +60,9 @@ fn collect_for_call(call: &Call, response: &CallResult, invalidated: &mut Vec<Ke
         Command::Reset { keys } => invalidated.extend(keys),
         Command::TopUp { op, .. } => invalidated.push(op.key),
         Command::UpdateAccounts { updates } => {
-            let deleted = updates.iter().filter(|update| update.action == AccountAction::Delete);
-            invalidated.extend(deleted.map(|update| update.key));
+            let changed =
+                updates.iter().filter(|it| !matches!(it.action, AccountAction::Acknowledge(_)));
+            invalidated.extend(changed.map(|update| update.key));
         }
         Command::Settle { .. } | Command::Release { .. } => {
             if let Reply::Settled { reservation, .. } = &response.reply {
@@ -83,6 +84,7 @@ fn collect_for_call(call: &Call, response: &CallResult, invalidated: &mut Vec<Ke
         | Command::Describe { .. }
         | Command::SetBounds(_)
         | Command::Resize { .. }
+        | Command::SetClock
         | Command::Tick => {}
     }
 }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
+use tollgate_core::bucket::{Redating, WindowTotal};
 use tollgate_core::command::{
     AccountAction, AccountUpdate, Atomicity, Call, ChargeOp, Combiner, Command, GroupBounds,
     HashSlot, HoldAction, HoldOp, HoldUpdate, LeaseOp,
@@ -25,10 +26,10 @@ use tollgate_proto::log::{decode_batch, encode_batch};
 use super::{Effects, GroupState};
 use crate::meta::tests::{incarnation, three_members};
 use crate::meta::{
-    ClusterId, LEVEL_MAX, LEVEL_OF_ADMISSIONS, LEVEL_OF_BLOCKS, LEVEL_OF_COLD_STARTS,
-    LEVEL_OF_CUSTOMERS, LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_RECORDS,
-    LEVEL_OF_REPLICAS, LEVEL_OF_RESIZING, LEVEL_OF_ROUND_TRIPS, LEVEL_OF_WEIGHTS, Layout,
-    META_GROUP, MetaState, Precondition, RecordWrite,
+    ClusterId, LEVEL_MAX, LEVEL_OF_ADMISSIONS, LEVEL_OF_BLOCKS, LEVEL_OF_CLOCK_REPAIRS,
+    LEVEL_OF_COLD_STARTS, LEVEL_OF_CUSTOMERS, LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS,
+    LEVEL_OF_RECORDS, LEVEL_OF_REPLICAS, LEVEL_OF_RESIZING, LEVEL_OF_ROUND_TRIPS, LEVEL_OF_WEIGHTS,
+    Layout, META_GROUP, MetaState, Precondition, RecordWrite,
 };
 use crate::snapshot::{GroupRef, SnapshotDecoder, SnapshotEncoder};
 use crate::types::{SnapshotMeta, log_id};
@@ -113,6 +114,9 @@ fn batches(level: u32) -> Vec<Batch> {
     }
     if level >= LEVEL_OF_CUSTOMERS {
         commands.extend(accounts());
+    }
+    if level >= LEVEL_OF_CLOCK_REPAIRS {
+        commands.extend(clock_repair());
     }
     let at = |position: usize| {
         let nanos = 1_700_000_000_000_000_000 + position as u64 * 1_000_000;
@@ -274,6 +278,18 @@ fn meta_entries(level: u32) -> Vec<Bytes> {
         entries.insert(1, reconfigure);
     }
     entries
+}
+
+fn clock_repair() -> [Command; 2] {
+    let ends = Wall::from_nanos(1_800_000_000_000_000_000);
+    let window = WindowTotal { ends, ..WindowTotal::default() };
+    let action = AccountAction::Redate(Redating { window, utc_offset: -300 });
+    let redate = |command| match command {
+        Command::TopUp { op, .. } => Some(AccountUpdate { key: op.key, action }),
+        _ => None,
+    };
+    let updates = accounts().into_iter().filter_map(redate).collect();
+    [Command::SetClock, Command::UpdateAccounts { updates }]
 }
 
 fn machine(group: u32, entries: &[Bytes]) -> GroupState {

@@ -20,7 +20,8 @@
 /// | 10 | admissions; concurrency limits; debt; numbers beyond 32 bits; extended reservations |
 /// | 11 | calendar windows; credits; durable counters; clients; events for webhooks |
 /// | 12 | layouts; bounds that change; up to 15 members; shared heartbeats |
-pub const LEVEL_MAX: u32 = 12;
+/// | 13 | repairs of the clock |
+pub const LEVEL_MAX: u32 = 13;
 
 /// The first level.
 pub const LEVEL_MIN: u32 = 1;
@@ -67,3 +68,6 @@ pub const LEVEL_OF_CUSTOMERS: u32 = 11;
 /// The first level at which a group may live on some of the members, the store's bounds may change,
 /// and the groups share their heartbeats.
 pub const LEVEL_OF_REPLICAS: u32 = 12;
+
+/// The first level at which a group's clock can be set, and its durable counters redated.
+pub const LEVEL_OF_CLOCK_REPAIRS: u32 = 13;

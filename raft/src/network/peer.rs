@@ -4,15 +4,17 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use openraft::Instant as _;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
+use tollgate_core::time::Wall;
 use tollgate_core::traffic::round_trip;
 use tollgate_proto::peer::PingResponse;
 
 use super::connections::{Client, Connections};
 use super::transport::Target;
-use crate::types::NodeId;
+use crate::types::{Instant, NodeId};
 
 /// The pings that the round trip is estimated from.
 const SAMPLES: usize = 5;
@@ -25,6 +27,8 @@ const OUTLIERS_MIN: usize = 2;
 pub(crate) struct Peer {
     state: Mutex<State>,
     fell_silent: Notify,
+    /// The last reading of its wall clock, and when that arrived.
+    wall: Mutex<Option<(Wall, Instant)>>,
 }
 
 struct State {
@@ -47,7 +51,7 @@ impl Peer {
             report: None,
             announced: None,
         };
-        Self { state: Mutex::new(state), fell_silent: Notify::new() }
+        Self { state: Mutex::new(state), fell_silent: Notify::new(), wall: Mutex::default() }
     }
 
     pub(crate) fn connections(&self) -> Arc<Connections> {
@@ -100,7 +104,19 @@ impl Peer {
         self.state.lock().report.clone()
     }
 
+    /// What the peer's wall clock reads now, unless it has stepped since the last response.
+    pub(crate) fn wall(&self) -> Option<Wall> {
+        self.wall.lock().map(|(wall, at)| wall.plus(at.elapsed()))
+    }
+
+    pub(crate) fn record_wall(&self, wall: Wall) {
+        *self.wall.lock() = Some((wall, Instant::now()));
+    }
+
     pub(crate) fn record_response(&self, elapsed: Duration, report: Option<PingResponse>) {
+        if let Some(report) = report.as_ref().filter(|report| report.wall != 0) {
+            self.record_wall(Wall::from_nanos(report.wall).plus(elapsed / 2));
+        }
         let mut state = self.state.lock();
         state.samples.truncate(SAMPLES - 1);
         state.samples.push_front(elapsed);

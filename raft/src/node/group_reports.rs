@@ -33,6 +33,9 @@ pub(super) async fn count_loop(node: &NodeInner) {
             let stalled = watch.check(node, &spec, &group);
             if let Some(usage) = group.machine().read(|state| state.counters().map(count)) {
                 let voters = group.status().voters;
+                let now = slot.now().unwrap_or_default();
+                let usage =
+                    GroupReport { log: now.log.as_nanos(), epoch: now.epoch.as_nanos(), ..usage };
                 slot.set_report(&GroupReport { group: slot.id(), term, voters, stalled, ..usage });
             }
         }
@@ -42,7 +45,7 @@ pub(super) async fn count_loop(node: &NodeInner) {
 }
 
 fn count(replica: &Replica) -> GroupReport {
-    let (totals, latest) = (replica.totals(), replica.latest());
+    let totals = replica.totals();
     let mut limits = Vec::from_iter(replica.usage_by_limit());
     limits.sort_by_key(|(_, usage)| Reverse(usage.bytes));
     let limits = limits.into_iter().take(LIMITS_MAX).map(|(tag, usage)| LimitUsage {
@@ -59,8 +62,6 @@ fn count(replica: &Replica) -> GroupReport {
         durable_bytes: totals.durable_bytes as u64,
         notifying: totals.notifying as u64,
         limits: limits.collect(),
-        log: latest.log.as_nanos(),
-        epoch: latest.epoch.as_nanos(),
         ..GroupReport::default()
     }
 }

@@ -50,6 +50,7 @@ pub(super) struct RunningGroups {
     pub(super) outdated_group: OnceLock<GroupId>,
     /// The revision of the spec whose replicas this node runs, and no others.
     pub(super) acted_on: Mutex<Option<u64>>,
+    pub(super) time_guess: super::clocks::TimeGuess,
     pub(super) tombstones: Mutex<BTreeMap<GroupId, Tombstone>>,
     pub(super) replica_tasks: Mutex<BTreeMap<GroupId, ReplicaTasks>>,
     /// Cancelled once peers reach this node's groups.
@@ -115,6 +116,7 @@ impl RunningGroups {
             outdated_group: OnceLock::new(),
             unready: Mutex::default(),
             acted_on: Mutex::default(),
+            time_guess: Default::default(),
             tombstones: Mutex::new(tombstones),
             replica_tasks: Mutex::default(),
             opened: CancellationToken::new(),

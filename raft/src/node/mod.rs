@@ -14,6 +14,7 @@ mod backup;
 mod bootstrap;
 #[cfg(test)]
 mod change_tests;
+mod clocks;
 mod cluster_snapshot;
 #[cfg(test)]
 mod cluster_tests;

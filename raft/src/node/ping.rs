@@ -231,6 +231,7 @@ pub(super) fn report(node: &NodeInner) -> PingResponse {
             .collect(),
         preferred_leaders: options.preferred_leaders.clone(),
         settings: Some(settings),
+        wall: node.clock.wall().as_nanos(),
         ..PingResponse::default()
     };
     let Some(running) = node.running() else { return report };

@@ -8,11 +8,15 @@ use super::groups::RunningGroups;
 use super::inner::NodeInner;
 use crate::group::{Committed, ProposeError};
 use crate::meta::{
-    LEVEL_OF_RECORDS, META_GROUP, MetaState, RecordWrite, WriteRejection, decode_result,
+    LEVEL_OF_RECORDS, META_GROUP, MetaState, Precondition, RecordWrite, WriteRejection,
+    decode_result,
 };
 
 /// Longest wait for a leader and its answer.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Longest wait of a reader, which outlasts an election.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// One-second waits for the write to be applied locally.
 const APPLY_WAITS: usize = 5;
@@ -105,6 +109,30 @@ pub(super) async fn write(node: &NodeInner, writes: Vec<RecordWrite>) -> Result<
     }
     let revision = parse_write_reply(&reply)?;
     is_applied.then_some(revision).ok_or_else(in_doubt)
+}
+
+/// Waits until this node has every write that any member has acknowledged; false if it cannot know.
+///
+/// It commits a write whose precondition fails, which changes nothing and which every version reads.
+pub(super) async fn catch_up(node: &NodeInner) -> bool {
+    let Some(running) = node.running().filter(|_| !node.is_removed()) else { return false };
+    if node.is_single() || running.membership.spec().level() < LEVEL_OF_RECORDS {
+        return true;
+    }
+    let precondition = Precondition::Revision(u64::MAX);
+    let barrier = RecordWrite { key: Bytes::from_static(b"barrier"), value: None, precondition };
+    let entry = MetaState::write_entry(&[barrier]);
+    let applied = async {
+        loop {
+            if let Some(Committed { index, .. }) = commit(&running, entry.clone()).await
+                && running.meta.wait_applied(index).await
+            {
+                return;
+            }
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+    };
+    tokio::time::timeout(CATCH_UP_TIMEOUT, applied).await.is_ok()
 }
 
 /// Decodes the group's reply to a write entry into the new revision.

@@ -395,6 +395,7 @@ pub(super) fn restore_time(running: &RunningGroups, members: &[&PeerInfo], count
         }
         let Some(recovered) = recover_time(last, &reports, count) else { return false };
         group.log().set_recovered_time(recovered.now());
+        running.time_guess.note(last, &reports, count);
         jumped = jumped.max(recovered.jump());
     }
     if jumped >= JUMP_WARN_MIN {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tollgate_core::command::GroupBounds;
 use tollgate_core::replica::Selection;
 
-use super::{Cluster, Settings, reads};
+use super::{Cluster, Settings, reads, record_writes};
 use crate::group::GroupId;
 use crate::machine::StateView;
 
@@ -35,6 +35,21 @@ impl Cluster {
     /// Replaces this node's settings.
     pub fn set_settings(&self, settings: Settings) {
         *self.inner.settings.lock() = settings;
+    }
+
+    /// Runs a task on the cluster's runtime, from any other; `None` if that has stopped.
+    pub async fn on_runtime<T: Send + 'static>(
+        &self,
+        task: impl Future<Output = T> + Send + 'static,
+    ) -> Option<T> {
+        self.inner.tasks.spawn_on(task, &self.inner.runtime).await.ok()
+    }
+
+    /// Waits until this node has every record that any member has acknowledged; false if it cannot
+    /// know that. May be called on any runtime.
+    pub async fn catch_up_records(&self) -> bool {
+        let node = Arc::clone(&self.inner);
+        self.on_runtime(async move { record_writes::catch_up(&node).await }).await == Some(true)
     }
 
     /// Reads a part of a counter group from another member, whose replica has at least the entry

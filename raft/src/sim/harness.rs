@@ -339,6 +339,7 @@ impl Harness {
             groups: (1..=GROUPS).map(recording).collect(),
             forward: Arc::new(forward),
             clock: Arc::clone(&self.hosts[host].clock) as Arc<_>,
+            clocks: cluster.clocks(),
             timing: cluster.timing(),
             capacity: cluster.capacity().unwrap(),
             secret: KeySecret::new([7; 16]),

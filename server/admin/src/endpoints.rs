@@ -49,10 +49,20 @@ pub(crate) enum AdminOp {
     Usage,
     UsageHistory,
     DeleteUsage,
+    SetClock,
     ListRollouts,
     ChangeRollout,
     Activity,
     CreateDashboardLink,
+}
+
+impl AdminOp {
+    /// Whether its response shows records, which must then be current.
+    pub(crate) const fn reports_records(self) -> bool {
+        matches!(self, Self::ListKeys | Self::ShowKey | Self::ListClients | Self::ShowClient)
+            || matches!(self, Self::ListRevocations | Self::ListBlocks | Self::ListTokens)
+            || matches!(self, Self::Usage | Self::UsageHistory)
+    }
 }
 
 /// A method on a path.
@@ -120,6 +130,7 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     endpoint("GET", "/v1/usage", Role::Viewer, AdminOp::Usage),
     endpoint("GET", "/v1/usage/history", Role::Viewer, AdminOp::UsageHistory),
     endpoint("POST", "/v1/usage/delete", Role::Admin, AdminOp::DeleteUsage),
+    endpoint("POST", "/v1/usage/set-clock", Role::Admin, AdminOp::SetClock),
     endpoint("GET", "/v1/rollouts", Role::Viewer, AdminOp::ListRollouts),
     endpoint("POST", "/v1/rollouts/NAME", Role::Operator, AdminOp::ChangeRollout),
     endpoint("GET", "/v1/activity", Role::Viewer, AdminOp::Activity),

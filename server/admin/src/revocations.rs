@@ -84,7 +84,7 @@ impl RevocationHandler<'_> {
         Write { actor, dry_run }: Write<'_>,
         request: RevokeRequest,
     ) -> ApiResult<RevocationChanged> {
-        let now = self.decider.clock().wall();
+        let now = self.decider.ledger().wall();
         let seconds = now.as_nanos() / NANOS_PER_SECOND;
         // Tokens issued in the current second are revoked too.
         let before = request.issued_before.unwrap_or(seconds.saturating_add(1));

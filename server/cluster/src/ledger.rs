@@ -3,9 +3,8 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, try_join_all};
 use tollgate_admin::{ClusterAdmin, InspectFn};
 use tollgate_admin_api::view::ClusterView;
 use tollgate_core::command::{Call, Command, HashSlot, Reply};
@@ -19,11 +18,15 @@ use tollgate_raft::machine::StateView;
 use tollgate_raft::meta::{LEVEL_MAX, LEVEL_OF_LEASES, META_GROUP};
 use tollgate_raft::node::{ChangeError, Cluster, ClusterChange, Inspection, Settings};
 use tollgate_raft::status::ClusterStatus;
-use tollgate_service::ledger::{Groups, LedgerError, LedgerReply, ReplicatedStore};
+use tollgate_service::ledger::{
+    Groups, LedgerError, LedgerReply, ReplicatedClock, ReplicatedStore,
+};
 use tollgate_telemetry::statistics::Totals;
 
+use super::clock::ClusterClock;
 use super::diagnostics::quorum_loss;
 use super::inspect::Inspector;
+use super::reader::GroupReader;
 use super::{levels, telemetry, view};
 use crate::events::{self, log};
 
@@ -34,8 +37,9 @@ pub struct ReplicatedLedger {
     secret: KeySecret,
     /// The counter groups, from 1 on.
     groups: Vec<Arc<GroupSlot>>,
-    /// For each of them, the last entry that a reader has waited for.
-    barriers: Vec<AtomicU64>,
+    /// One for each of them.
+    readers: Vec<GroupReader>,
+    clock: ClusterClock,
     /// The cluster's feature level, as it was a second ago.
     level: AtomicU32,
     /// Seconds for which this node has reached no majority of the members.
@@ -47,24 +51,22 @@ pub struct ReplicatedLedger {
 /// Seconds without a majority before it is logged, so that one late reply does not count.
 const NO_QUORUM_LOG_SECS: u32 = 2;
 
-/// How often, and for how long, a reader looks whether this node has applied an entry.
-const CATCH_UP_POLL: Duration = Duration::from_millis(2);
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
-
 impl ReplicatedLedger {
     /// `None` until this node is a member.
     pub(super) fn new(cluster: Cluster, gateway: Arc<Gateway>) -> Option<Self> {
         let spec = cluster.spec()?;
         let groups: Vec<_> =
             (1..=spec.groups()).map(|id| cluster.slot(id)).collect::<Option<_>>()?;
-        let barriers = groups.iter().map(|_| AtomicU64::new(0)).collect();
+        let readers = groups.iter().cloned().map(GroupReader::new).collect();
+        let clock = ClusterClock::new(cluster.clone(), Arc::clone(&gateway), groups.clone());
         let level = AtomicU32::new(spec.level());
         let (secret, no_quorum_secs, led) = (spec.key_secret(), 0.into(), 0.into());
-        Some(Self { cluster, gateway, secret, groups, barriers, level, no_quorum_secs, led })
+        Some(Self { cluster, gateway, secret, groups, readers, clock, level, no_quorum_secs, led })
     }
 
-    /// Refreshes the cluster's metrics and feature level. Called once a second.
+    /// Refreshes the cluster's time, metrics and feature level. Called once a second.
     pub fn tick(&self) {
+        self.clock.refresh();
         telemetry::refresh(self);
         if let Some(spec) = self.cluster.spec() {
             self.level.store(spec.level(), Ordering::Relaxed);
@@ -151,8 +153,12 @@ impl ReplicatedLedger {
 
     /// This node's replicas of these groups.
     fn replicas(&self, groups: Groups) -> impl Iterator<Item = Arc<Group>> {
-        let slots = self.groups.iter().enumerate().filter(move |(at, _)| groups.contains(*at));
-        slots.filter_map(|(_, slot)| slot.replica())
+        self.readers(groups).filter_map(GroupReader::local)
+    }
+
+    fn readers(&self, groups: Groups) -> impl Iterator<Item = &GroupReader> {
+        let all = self.readers.iter().enumerate();
+        all.filter_map(move |(at, reader)| groups.contains(at).then_some(reader))
     }
 
     /// Passes on the settings that a running cluster can adopt.
@@ -199,8 +205,10 @@ impl ClusterAdmin for ReplicatedLedger {
 
     fn begin_backup(&self) -> BoxFuture<'_, Result<tollgate_raft::backup::Source, String>> {
         Box::pin(async {
-            let barrier = self.gateway.barrier().await;
-            self.cluster.begin_backup(barrier.map_err(|_| "a Raft group has no quorum")?).await
+            let each: Vec<_> = self.readers.iter().map(|it| it.catch_up(&self.gateway)).collect();
+            let barrier =
+                try_join_all(each).await.map_err(|error| format!("{error}: it has no quorum"))?;
+            self.cluster.begin_backup(barrier).await
         })
     }
 
@@ -261,10 +269,15 @@ impl ReplicatedStore for ReplicatedLedger {
     }
 
     fn now(&self) -> Now {
-        let latest = self.groups.iter().map(|group| group.latest());
-        latest
-            .reduce(|a, b| Now { log: a.log.max(b.log), epoch: a.epoch.max(b.epoch) })
-            .unwrap_or_default()
+        self.clock.now()
+    }
+
+    fn clock(&self) -> Option<&dyn ReplicatedClock> {
+        Some(&self.clock)
+    }
+
+    fn group_count(&self) -> usize {
+        self.groups.len()
     }
 
     fn totals(&self) -> Totals {
@@ -276,8 +289,8 @@ impl ReplicatedStore for ReplicatedLedger {
     }
 
     fn remote_groups(&self) -> Groups {
-        let slots = self.groups.iter().enumerate();
-        slots.filter(|(_, slot)| slot.voter().is_none()).map(|(at, _)| at).collect()
+        let readers = self.readers.iter().enumerate();
+        readers.filter(|(_, reader)| reader.local().is_none()).map(|(at, _)| at).collect()
     }
 
     fn group_of(&self, slot: HashSlot) -> usize {
@@ -293,23 +306,14 @@ impl ReplicatedStore for ReplicatedLedger {
         group.leader().map(|(leader, _)| leader)
     }
 
-    fn read_remote(
+    fn copy(
         &self,
         group: usize,
         selection: Selection,
     ) -> BoxFuture<'_, Result<Replica, LedgerError>> {
         Box::pin(async move {
-            let (slot, barrier) = self.groups.get(group).zip(self.barriers.get(group)).unzip();
-            let id = slot.ok_or(LedgerError::NoLeader)?.id();
-            let index = barrier.map_or(0, |barrier| barrier.load(Ordering::Relaxed));
-            match self.cluster.read_remote(id, index, selection).await {
-                Ok(StateView::Counters(view)) => Ok(Replica::from_view(*view)),
-                Ok(StateView::Meta(_)) => Err(LedgerError::NoLeader),
-                Err(error) => {
-                    log!(events::GROUP_NOT_READ, error, "cannot read counters from another member");
-                    Err(LedgerError::NoLeader)
-                }
-            }
+            let reader = self.readers.get(group).ok_or(LedgerError::NoLeader)?;
+            reader.copy(&self.cluster, selection).await
         })
     }
 
@@ -325,25 +329,12 @@ impl ReplicatedStore for ReplicatedLedger {
         }
     }
 
-    fn catch_up(&self) -> BoxFuture<'_, Result<(), LedgerError>> {
-        Box::pin(async {
-            let indexes = self.gateway.barrier().await.map_err(map_unavailable)?;
-            for (barrier, index) in self.barriers.iter().zip(&indexes) {
-                barrier.fetch_max(*index, Ordering::Relaxed);
-            }
-            let is_behind = |(slot, index): (&Arc<GroupSlot>, &u64)| {
-                slot.voter()
-                    .is_some_and(|it| it.machine().applied().map_or(0, |id| id.index) < *index)
-            };
-            let catching_up = async {
-                while self.groups.iter().zip(&indexes).any(is_behind) {
-                    tokio::time::sleep(CATCH_UP_POLL).await;
-                }
-            };
-            tokio::time::timeout(CATCH_UP_TIMEOUT, catching_up)
-                .await
-                .map_err(|_| LedgerError::NoLeader)
-        })
+    fn catch_up(&self, groups: Groups) -> BoxFuture<'_, Result<(), LedgerError>> {
+        if self.is_removed() {
+            return Box::pin(std::future::ready(Err(LedgerError::Removed)));
+        }
+        let each: Vec<_> = self.readers(groups).map(|it| it.catch_up(&self.gateway)).collect();
+        Box::pin(async move { try_join_all(each).await.map(drop) })
     }
 
     fn is_coordinator(&self) -> bool {

@@ -1,12 +1,12 @@
 //! Fits commands to a cluster whose feature level is below this version's.
 
-use tollgate_core::command::{ChargeOp, Command};
+use tollgate_core::command::{AccountAction, ChargeOp, Command};
 use tollgate_core::key::KeySecret;
 use tollgate_core::limit::{ColdStartMode, Excess, NAMED_DOMAIN, Quota};
 use tollgate_core::plan::{INLINE_LABEL, Label};
 use tollgate_raft::meta::{
-    LEVEL_MIN, LEVEL_OF_ADMISSIONS, LEVEL_OF_BLOCKS, LEVEL_OF_COLD_STARTS, LEVEL_OF_CUSTOMERS,
-    LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_ROUND_TRIPS,
+    LEVEL_MIN, LEVEL_OF_ADMISSIONS, LEVEL_OF_BLOCKS, LEVEL_OF_CLOCK_REPAIRS, LEVEL_OF_COLD_STARTS,
+    LEVEL_OF_CUSTOMERS, LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_ROUND_TRIPS,
 };
 
 /// The level below which a command has no equivalent. The months of rate-limit files have one: they
@@ -20,6 +20,11 @@ pub(super) fn required(command: &Command) -> u32 {
         _ => LEVEL_MIN,
     };
     let level = match command {
+        Command::UpdateAccounts { updates }
+            if updates.iter().any(|it| matches!(it.action, AccountAction::Redate(_))) =>
+        {
+            Some(LEVEL_OF_CLOCK_REPAIRS)
+        }
         Command::TopUp { .. } | Command::UpdateAccounts { .. } => Some(LEVEL_OF_CUSTOMERS),
         Command::UpdateHolds { .. } | Command::Extend { .. } => Some(LEVEL_OF_ADMISSIONS),
         Command::Admit { holds, charges, .. } => holds

@@ -4,6 +4,7 @@
 //! All of it runs on a runtime of its own; callers reach it through the gateway's
 //! queues.
 
+mod clock;
 mod diagnostics;
 mod dialer;
 pub mod events;
@@ -13,6 +14,7 @@ mod ledger;
 mod levels;
 mod peers;
 mod quorum;
+mod reader;
 mod telemetry;
 mod thread;
 mod view;

@@ -92,6 +92,9 @@ declare_actions! {
     /// Durable counters were deleted, with their balances and history. If unknown: Repeating the
     /// command is safe.
     CountersPurged = "counters_purged" "counters purged",
+    /// The counters' clock was set, and hits with future dates were moved to the present. If
+    /// unknown: Repeat the command.
+    ClockSet = "clock_set" "clock set",
     /// JWTs were revoked. If unknown: Run `tollgate revocations list`. Repeating the command is
     /// safe.
     TokensRevoked = "tokens_revoked" "JWTs revoked",

@@ -229,6 +229,15 @@ impl Registry {
         }
     }
 
+    /// Waits until this node has every record that any member has acknowledged; false if it cannot
+    /// know that.
+    pub async fn catch_up(&self) -> bool {
+        match self.store.get() {
+            Some(store) => store.catch_up().await,
+            None => true,
+        }
+    }
+
     /// Updates the age and publishes rollout changes for as long as it is polled. Poll it on the
     /// cluster's runtime.
     pub async fn follow_records(&self) {

@@ -48,6 +48,11 @@ pub trait RecordStore: Send + Sync {
         None
     }
 
+    /// Waits for every write that was acknowledged before; false if that cannot be known.
+    fn catch_up(&self) -> BoxFuture<'_, bool> {
+        Box::pin(std::future::ready(true))
+    }
+
     /// Sleeps for at most `length`.
     fn pause(&self, length: Duration) -> Sleep {
         tokio::time::sleep(length)
@@ -58,6 +63,10 @@ pub trait RecordStore: Send + Sync {
 }
 
 impl RecordStore for Cluster {
+    fn catch_up(&self) -> BoxFuture<'_, bool> {
+        Box::pin(self.catch_up_records())
+    }
+
     fn pause(&self, length: Duration) -> Sleep {
         Cluster::pause(self, length)
     }

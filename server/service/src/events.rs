@@ -25,9 +25,12 @@ tollgate_runtime::declare_events! {
         /// Counters that were saved at the last stop start empty. Durable counters are unaffected.
         /// Action: See `error`.
         pub(crate) COUNTERS_NOT_RESTORED = WARN "counters_not_restored" [file, error],
-        /// Durable counters were hit while the clock was ahead, and reset late. Action: See
-        /// `docs/quotas.md#a-wrong-clock`.
+        /// Durable counters were hit while the clock was ahead, and reset late. Action: Check the
+        /// machine's clock, and run `tollgate counters set-clock`.
         pub(crate) COUNTERS_AHEAD_OF_CLOCK = WARN "counters_ahead_of_clock" [count],
+        /// The cluster had resumed by a wrong clock, and now follows the majority; `count` durable
+        /// counters were redated. Action: Correct the clock that `tollgate status` warns of.
+        pub(crate) CLOCK_CORRECTED = WARN "clock_corrected" [from, to, count],
         /// The records of some clients name a provider or a tier that the configuration lacks;
         /// `client` is the first. Action: Restore the name, or run `tollgate clients set`.
         pub(crate) CLIENTS_STRANDED = WARN "clients_stranded" [client],

@@ -40,6 +40,10 @@ impl<'a> Ticker<'a> {
 
     /// Never returns. Starts `removed` if the process must exit to rejoin its cluster.
     pub(super) async fn run(self, may_start_cold: bool, removed: &Drain) {
+        tokio::join!(self.decider.confirm_clock(), self.tick_forever(may_start_cold, removed));
+    }
+
+    async fn tick_forever(self, may_start_cold: bool, removed: &Drain) {
         let Self { decider, cluster, registry, acceptors, health, state } = self;
         let mut interval = tokio::time::interval(TICK);
         interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);

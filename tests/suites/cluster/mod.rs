@@ -3,7 +3,7 @@
 mod auto_join;
 mod bootstrap;
 pub(crate) mod callers;
-mod consistency;
+pub(crate) mod consistency;
 mod counting;
 mod data_dirs;
 mod deadlines;

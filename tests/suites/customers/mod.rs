@@ -1,9 +1,11 @@
 //! Clients, calendar quotas, credits, usage history and webhooks.
 
 mod backups;
+mod clocks;
 mod months;
 mod receiver;
 mod records;
+mod reports;
 mod single_node;
 mod webhooks;
 

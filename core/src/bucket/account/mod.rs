@@ -5,12 +5,14 @@
 
 mod history;
 mod notice;
+mod redating;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 pub use self::history::{DAYS_MAX, History, WINDOWS_MAX, WindowTotal};
 pub use self::notice::{NOTICES_MAX, Notice, OTHER_THRESHOLDS_MAX};
+pub use self::redating::Redating;
 use super::Outcome;
 use crate::charge::{Charge, HITS_MAX};
 use crate::limit::{Alignment, Day, Quota};

@@ -150,3 +150,59 @@ proptest! {
         prop_assert!(windows.len() <= WINDOWS_MAX && days.len() <= DAYS_MAX.into());
     }
 }
+
+/// Redates the counter twice, which must be the same as once.
+fn redate(account: &mut Account, quota: Option<&Quota>, stale: Option<&Quota>, day: u32) {
+    let redating = account.redating(quota, stale, noon(day).epoch).unwrap();
+    account.redate(redating, noon(day));
+    account.redate(redating, noon(day));
+    assert_eq!(account.redating(quota, stale, noon(day).epoch), None);
+}
+
+#[test]
+fn redating_equals_a_correct_clock() {
+    for quota in [monthly(100, 30), credits(100)] {
+        for wrong_days in [[66, 67], [66, 91], [91, 92], [91, 120]] {
+            let (mut wrong, mut right) = (Account::default(), Account::default());
+            for account in [&mut wrong, &mut right] {
+                hit(account, &quota, 1, 59);
+                hit(account, &quota, 2, 61);
+            }
+            for day in wrong_days {
+                hit(&mut wrong, &quota, 4, day);
+                hit(&mut right, &quota, 4, 65);
+            }
+            redate(&mut wrong, Some(&quota), None, 65);
+            assert_eq!(wrong, right, "{wrong_days:?}");
+        }
+    }
+}
+
+#[test]
+fn redating_reopens_a_window_closed_early() {
+    let (mut account, quota) = (Account::default(), monthly(100, 30));
+    hit(&mut account, &quota, 7, 31);
+    let before = account.clone();
+    account.sweep(noon(70).epoch);
+    redate(&mut account, Some(&quota), None, 31);
+    assert_eq!(account, before);
+}
+
+#[test]
+fn redating_finds_the_window_of_new_counters() {
+    let (quota, stale) = (monthly(100, 30), monthly(100, 95));
+    let mut right = Account::default();
+    hit(&mut right, &quota, 7, 40);
+    for known in [Some(&quota), None] {
+        let mut account = Account::default();
+        hit(&mut account, &quota, 7, 100);
+        redate(&mut account, known, None, 40);
+        assert_eq!(account.window, right.window);
+    }
+    let mut account = Account::default();
+    hit(&mut account, &stale, 7, 40);
+    // It might have another billing day.
+    assert_eq!(account.redating(Some(&quota), Some(&quota), noon(40).epoch), None);
+    redate(&mut account, Some(&quota), Some(&stale), 40);
+    assert_eq!(account, right);
+}

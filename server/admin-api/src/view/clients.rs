@@ -151,6 +151,21 @@ pub struct UsageTotal {
     pub labels: BTreeMap<String, String>,
 }
 
+/// The response of `POST /v1/usage/set-clock`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct ClockSet {
+    /// The counters' time before the change, in RFC 3339 format.
+    pub from: String,
+    /// Their time after it. The same as `from` if that was right to within 5 seconds.
+    pub to: String,
+    /// The number of durable counters whose dates were corrected.
+    pub redated: usize,
+    /// Whether this was a dry run, which changes nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
+}
+
 /// The response of `POST /v1/usage/delete`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

@@ -14,7 +14,7 @@ use tollgate_core::limit::Quota;
 use tollgate_core::plan::Label;
 use tollgate_core::time::Wall;
 use tollgate_service::decide::Decider;
-use tollgate_service::ledger::{CounterName, LedgerView};
+use tollgate_service::ledger::{CounterName, Groups, LedgerView};
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::activity::{Collected, Watched};
 use tollgate_telemetry::time_format;
@@ -35,7 +35,7 @@ pub(super) async fn read_watched(decider: &Decider) -> Option<LedgerView<'_>> {
             true
         });
     });
-    let mut read = pin!(decider.ledger().read_keys(keys));
+    let mut read = pin!(decider.ledger().read_keys(Groups::ALL, keys));
     // A node that has all counters needs no timer.
     match (&mut read).now_or_never() {
         Some(ledger) => ledger.ok(),

@@ -4,7 +4,7 @@ use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderValue, StatusCode};
 use serde::Serialize;
 use tollgate_admin_api::usage_csv;
-use tollgate_admin_api::view::{CounterRow, Counters, ReservationsReleased, Reset};
+use tollgate_admin_api::view::{CounterRow, Counters, ReservationsReleased, Reset, UsageHistory};
 use tollgate_core::escape;
 use tollgate_registry::access::Caller;
 use tollgate_service::http::FullResponse;
@@ -80,6 +80,7 @@ impl Call<'_> {
         if !takes_parameters(op) {
             Query::parse(query, &[])?;
         }
+        api.catch_up(op).await?;
         let (decider, access, keys) = (&api.node.decider, &api.access, api.keys());
         let (revocations, blocks, write) = (api.revocations(), api.blocks(), || self.write());
         Ok(match op {
@@ -135,6 +136,7 @@ impl Call<'_> {
             | Op::DeleteClient
             | Op::ChangeCredits
             | Op::UsageHistory
+            | Op::SetClock
             | Op::DeleteUsage => self.dispatch_clients().await?,
             Op::ListRollouts => json(&api.rollouts().list(query)?),
             Op::ChangeRollout => json(&api.rollouts().change(write()?, id, body).await?),
@@ -170,11 +172,12 @@ impl Call<'_> {
             }
             Op::DeleteClient => json(&clients.delete(write()?, name).await?),
             Op::ChangeCredits => json(&clients.top_up(write()?, parse_body(body, CREDITS)?).await?),
+            Op::SetClock => json(&clients.set_clock(write()?, body).await?),
             Op::DeleteUsage => json(&clients.purge(write()?, parse_body(body, PURGE)?).await?),
             _ => {
                 let query = HistoryQuery::parse(query)?;
                 let history = clients.history(&query).await?;
-                if query.is_csv { csv(usage_csv::write(&history.totals)) } else { json(&history) }
+                if query.is_csv { csv(&history) } else { json(&history) }
             }
         })
     }
@@ -230,8 +233,14 @@ fn json_no_store(created: &impl Serialize) -> FullResponse {
     response
 }
 
-fn csv(body: String) -> FullResponse {
-    let mut response = respond::text(StatusCode::OK, body);
+fn csv(history: &UsageHistory) -> FullResponse {
+    let mut response = respond::text(StatusCode::OK, usage_csv::write(&history.totals));
+    for warning in &history.warnings {
+        let printable = warning.replace(|c: char| !c.is_ascii_graphic(), " ");
+        if let Ok(value) = HeaderValue::try_from(printable) {
+            response.headers_mut().append("tollgate-warning", value);
+        }
+    }
     response
         .headers_mut()
         .insert(CONTENT_TYPE, HeaderValue::from_static("text/csv; charset=utf-8"));

@@ -157,6 +157,18 @@ impl Api {
         Ok(Counters { warnings, ..self.counters().find(&search).await? })
     }
 
+    /// Before a report of records, waits for every change that any member has acknowledged.
+    pub(crate) async fn catch_up(&self, op: AdminOp) -> ApiResult<()> {
+        let registry = &self.node.registry;
+        if !op.reports_records() || self.node.cluster.is_none() || registry.catch_up().await {
+            return Ok(());
+        }
+        match registry.is_removed() {
+            true => Err(DecideError::Removed.into()),
+            false => Err(DecideError::Unreadable(0).into()),
+        }
+    }
+
     /// Refuses a call that an agent would apply to its empty ledger or its cache: a reset or a
     /// revocation would seem to succeed there, and change nothing.
     pub(crate) fn refuse_at_agent(&self, op: AdminOp) -> ApiResult<()> {

@@ -223,7 +223,7 @@ impl BlockHandler<'_> {
     }
 
     fn now(&self) -> Wall {
-        self.decider.clock().wall()
+        self.decider.ledger().wall()
     }
 }
 

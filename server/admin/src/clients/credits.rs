@@ -15,7 +15,7 @@ use tollgate_core::text::counted;
 use tollgate_registry::TrailEntry;
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING, UNKNOWN};
 use tollgate_service::decide::DecideError;
-use tollgate_service::ledger::{AccountCursor, CounterName};
+use tollgate_service::ledger::{AccountCursor, CounterName, Groups};
 use tollgate_service::snapshot::{ActiveConfig, RecordUse};
 
 use super::ClientHandler;
@@ -84,7 +84,7 @@ impl ClientHandler<'_> {
                 write.actor,
                 Action::CreditsChanged,
                 &detail,
-                self.decider.clock().wall(),
+                self.decider.ledger().wall(),
             );
             self.registry.note_in_trail(client, &entry).await;
         }
@@ -107,7 +107,7 @@ impl ClientHandler<'_> {
         operation: &Operation<'_>,
     ) -> Result<Quota, DecideError> {
         let ledger = self.decider.ledger().read_operations(std::slice::from_ref(operation)).await?;
-        let (label, now) = (operation.label.to_text(), self.decider.clock().wall());
+        let (label, now) = (operation.label.to_text(), self.decider.ledger().wall());
         let candidates =
             quotas::candidates(active, self.registry, now, None, [&*label].into_iter()).concat();
         let last = ledger.bucket(operation.key).and_then(|it| it.account()?.limit);
@@ -169,8 +169,9 @@ impl ClientHandler<'_> {
             })
         };
         let (ledger, mut updates, mut page) = (self.decider.ledger(), Vec::new(), Vec::new());
-        ledger.catch_up().await.map_err(DecideError::from)?;
-        let (mut accounts, mut cursor) = (ledger.accounts(), Some(AccountCursor::default()));
+        ledger.catch_up(Groups::ALL).await.map_err(DecideError::from)?;
+        let (mut accounts, mut cursor) =
+            (ledger.accounts(Groups::ALL), Some(AccountCursor::default()));
         while let Some(from) = cursor {
             cursor = accounts.read(from, is_wanted, &mut page).await.map_err(DecideError::from)?;
             updates.extend(
@@ -200,8 +201,12 @@ impl ClientHandler<'_> {
             };
             audit::track(deleting, |_| true, || log(audit::write_unknown)).await?;
             log(audit::write);
-            let entry =
-                TrailEntry::new(actor, Action::CountersPurged, target, self.decider.clock().wall());
+            let entry = TrailEntry::new(
+                actor,
+                Action::CountersPurged,
+                target,
+                self.decider.ledger().wall(),
+            );
             self.registry.note_in_trail(&client, &entry).await;
         }
         Ok(UsageDeleted { deleted, dry_run })

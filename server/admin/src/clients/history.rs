@@ -9,12 +9,13 @@ use time::util::days_in_year;
 use tollgate_admin_api::view::{UsageHistory, UsageTotal};
 use tollgate_config::excerpt;
 use tollgate_core::bucket::{Account, DAYS_MAX, WINDOWS_MAX, WindowTotal};
+use tollgate_core::descriptor::Entry;
 use tollgate_core::limit::Day;
 use tollgate_core::plan::Label;
 use tollgate_core::store::DurableCounter;
 use tollgate_core::time::Wall;
 use tollgate_service::decide::DecideError;
-use tollgate_service::ledger::{AccountCursor, CounterName};
+use tollgate_service::ledger::{AccountCursor, CounterName, Groups, LedgerError};
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format::rfc3339;
 
@@ -82,9 +83,28 @@ impl HistoryQuery {
         may_match
             && counter.account().is_some_and(|it| it.window.hits > 0 || it.past.is_some())
             && CounterName::parse(&counter.text).is_some_and(|name| {
-                self.client.as_deref().is_none_or(|client| name.client() == Some(client))
+                self.client
+                    .as_deref()
+                    .is_none_or(|client| name.is_truncated || name.client() == Some(client))
                     && self.name.as_deref().is_none_or(|limit| name.limit == limit)
             })
+    }
+
+    /// The first value of all wanted counters, which chooses their group. Nothing says by what a
+    /// retired or removed limit has counted.
+    fn first_entry(&self, active: &ActiveConfig) -> Option<Entry<'_>> {
+        let first = Entry { key: "client", value: self.client.as_deref()? };
+        let is_selected = |limit: &str| self.name.as_deref().is_none_or(|name| name == limit);
+        let mut is_known = false;
+        for limit in active.authorization.named.iter().filter(|it| is_selected(&it.name)) {
+            let is_later = limit.by.iter().skip(1).any(|(key, _)| **key == *first.key);
+            if is_later && limit.quota.is_some_and(|quota| quota.is_durable()) {
+                return None;
+            }
+            is_known = true;
+        }
+        let is_retired = active.authorization.retired_limits.iter().any(|it| is_selected(it));
+        (is_known && !is_retired).then_some(first)
     }
 
     fn includes(&self, day: Day) -> bool {
@@ -105,16 +125,27 @@ impl ClientHandler<'_> {
     /// One page of totals. It ends after a whole counter, so it may exceed its size by one's rows.
     pub(crate) async fn history(&self, query: &HistoryQuery) -> ApiResult<UsageHistory> {
         let (ledger, active) = (self.decider.ledger(), self.decider.snapshot());
-        ledger.catch_up().await.map_err(DecideError::from)?;
+        let after = ledger.resume_at(query.after).ok_or_else(|| {
+            let message = "invalid `after`: the order of the counters has changed; start again";
+            ApiError::bad_request(message)
+        })?;
+        let (groups, skipped) = self.catch_up(query, &active).await.map_err(DecideError::from)?;
         let now = self.decider.now().epoch;
-        let mut export =
-            Export { query, active: &active, now, totals: Vec::new(), cut: BTreeSet::new() };
+        let mut export = Export {
+            query,
+            active: &active,
+            now,
+            totals: Vec::new(),
+            cut: BTreeSet::new(),
+            has_truncated: false,
+        };
         let (mut accounts, mut cursor, mut page) =
-            (ledger.accounts(), Some(query.after), Vec::new());
+            (ledger.accounts(groups), Some(after), Vec::new());
         while let Some(from) = cursor.filter(|_| export.totals.len() < query.rows) {
             let read = accounts.read(from, |counter| query.is_wanted(counter), &mut page);
             cursor = read.await.map_err(DecideError::from)?;
             for (key, counter) in page.drain(..) {
+                export.now = accounts.time();
                 export.add(&counter);
                 // On a machine with few cores, a worker may be waiting for this one.
                 if key.low().is_multiple_of(COUNTERS_PER_TURN) {
@@ -127,12 +158,34 @@ impl ClientHandler<'_> {
             }
             tokio::task::yield_now().await;
         }
-        let (warnings, totals) = (export.warnings(), export.totals);
+        let warnings = export.warnings().into_iter().chain(skipped).collect();
+        let totals = export.totals;
         if query.is_csv {
             let message = "the CSV would be too long; set `client`, or run `tollgate usage --period PERIOD -o csv`";
             cursor.map_or(Ok(()), |_| Err(ApiError::bad_request(message)))?;
         }
         Ok(UsageHistory { totals, next: cursor.map(|it| it.to_string()), warnings })
+    }
+
+    /// The groups to read, all up to date, and a warning if those are only the client's.
+    async fn catch_up(
+        &self,
+        query: &HistoryQuery,
+        active: &ActiveConfig,
+    ) -> Result<(Groups, Option<String>), LedgerError> {
+        let ledger = self.decider.ledger();
+        match (ledger.catch_up(Groups::ALL).await, query.first_entry(active)) {
+            (Err(LedgerError::Unreadable(lost)), Some(first)) => {
+                let own = Groups::from_iter([ledger.group_of(first)]);
+                ledger.catch_up(own).await?;
+                let warning = format!(
+                    "Raft group {lost} is unavailable, so only this client's group was read; it has \
+                     all of the client's totals for the configured limits"
+                );
+                Ok((own, Some(warning)))
+            }
+            (result, _) => result.map(|()| (Groups::ALL, None)),
+        }
     }
 }
 
@@ -144,6 +197,8 @@ struct Export<'a> {
     totals: Vec<UsageTotal>,
     /// The limits with a counter whose windows do not reach back to the period.
     cut: BTreeSet<String>,
+    /// Whether a counter was left out whose truncated label may be the client's.
+    has_truncated: bool,
 }
 
 impl Export<'_> {
@@ -152,6 +207,10 @@ impl Export<'_> {
         else {
             return;
         };
+        if name.is_truncated && self.query.client.is_some() {
+            self.has_truncated = true;
+            return;
+        }
         let record = name.client().and_then(|client| self.active.authorization.client(client));
         let others = name.values.iter().filter(|entry| entry.key != "client");
         let of = match name.is_truncated {
@@ -198,6 +257,10 @@ impl Export<'_> {
             )
         };
         let mut warnings: Vec<_> = self.cut.iter().map(cut).collect();
+        if self.has_truncated {
+            let message = "counters with truncated labels may be this client's; export all clients";
+            warnings.push(message.to_owned());
+        }
         let oldest = Day(Day::at(self.now, 0).0.saturating_sub(DAYS_MAX));
         if *is_by_day && period.as_ref().is_some_and(|period| period.start < oldest) {
             warnings.push(format!(

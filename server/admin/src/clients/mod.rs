@@ -1,5 +1,6 @@
 //! Admin endpoints for the records of clients, their credits and their usage history.
 
+mod clock;
 mod credits;
 mod history;
 pub(crate) mod request;
@@ -94,7 +95,7 @@ impl ClientHandler<'_> {
         }
         let new = Client {
             name: name.clone(),
-            created: self.decider.clock().wall(),
+            created: self.decider.ledger().wall(),
             ..Client::default()
         };
         let create = |before: Option<&Client>| match before {
@@ -139,7 +140,7 @@ impl ClientHandler<'_> {
     ) -> ApiResult<ClientChanged> {
         for _ in 0..ATTEMPTS {
             let (before, revision) = self.registry.get_client(name).unzip();
-            let (revision, now) = (revision.unwrap_or(0), self.decider.clock().wall());
+            let (revision, now) = (revision.unwrap_or(0), self.decider.ledger().wall());
             let after = edit(before.as_ref())?.map(|client| Client { changed: now, ..client });
             let [old, new] =
                 [&before, &after].map(|it| it.as_ref().map(describe).unwrap_or_default());

@@ -23,7 +23,7 @@ use tollgate_core::store::{FULL, Slot};
 use tollgate_registry::Registry;
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
 use tollgate_service::decide::{CallOptions, DecideError, Decider};
-use tollgate_service::ledger::LedgerView;
+use tollgate_service::ledger::{Groups, LedgerView};
 use tollgate_telemetry::activity::Collected;
 
 use self::scan::Holders;
@@ -53,12 +53,14 @@ pub(crate) struct CounterHandler<'a> {
 impl CounterHandler<'_> {
     /// One page of matching counters, in the order of their keys.
     pub(crate) async fn find(self, search: &Search) -> Result<Counters, DecideError> {
-        self.find_where(search, &|_| true).await
+        self.find_where(Groups::ALL, search, &|_| true).await
     }
 
-    /// The same among the counters whose label `is_wanted` accepts. It runs under a shard's lock.
+    /// The same among the counters of `groups` whose label `is_wanted` accepts. That runs
+    /// under a shard's lock.
     async fn find_where(
         self,
+        groups: Groups,
         search: &Search,
         is_wanted: &LabelFilter<'_>,
     ) -> Result<Counters, DecideError> {
@@ -67,9 +69,9 @@ impl CounterHandler<'_> {
         for _ in 0..SCANS_MAX {
             let needed = search.limit.saturating_sub(page.counters.len());
             let (found, has_more) =
-                first_keys(self.decider, search, is_wanted, after, needed).await?;
+                first_keys(self.decider, groups, search, is_wanted, after, needed).await?;
             after = found.last().map(|copy| copy.key);
-            let rows = self.read_rows(search.tier.as_deref(), &found).await?;
+            let rows = self.read_rows(groups, search.tier.as_deref(), &found).await?;
             let rows = rows.into_iter().zip(&found).map(|(row, copy)| CounterRow {
                 denied_recently: search.denied.contains_key(&copy.key),
                 ..row
@@ -87,7 +89,7 @@ impl CounterHandler<'_> {
     pub(crate) async fn top(self, by: SortBy, count: usize) -> Result<Counters, DecideError> {
         let active = self.decider.active();
         let mut best = TopK::new(count);
-        scan::visit_all(self.decider, |slot, holders, now| {
+        scan::visit_all(self.decider, Groups::ALL, |slot, holders, now| {
             if holders.is_none() && slot.bucket.is_expired(now) {
                 return;
             }
@@ -100,12 +102,16 @@ impl CounterHandler<'_> {
         })
         .await?;
         let (copies, more) = best.finish();
-        Ok(Counters { counters: self.read_rows(None, &copies).await?, more, ..Counters::default() })
+        Ok(Counters {
+            counters: self.read_rows(Groups::ALL, None, &copies).await?,
+            more,
+            ..Counters::default()
+        })
     }
 
     /// One counter.
     pub(crate) async fn show(self, key: Key) -> Result<Option<CounterRow>, DecideError> {
-        Ok(self.show_in(&self.decider.ledger().read_keys([key]).await?, key))
+        Ok(self.show_in(&self.decider.ledger().read_counter(key).await?, key))
     }
 
     fn show_in(self, ledger: &LedgerView<'_>, key: Key) -> Option<CounterRow> {
@@ -125,7 +131,7 @@ impl CounterHandler<'_> {
         Write { actor, dry_run }: Write<'_>,
         key: Key,
     ) -> Result<Option<CounterRow>, DecideError> {
-        let ledger = self.decider.ledger().read_keys([key]).await?;
+        let ledger = self.decider.ledger().read_counter(key).await?;
         let row = ledger.bucket(key).and_then(|_| self.show_in(&ledger, key));
         let Some(row) = row else { return Ok(None) };
         if dry_run {
@@ -151,7 +157,7 @@ impl CounterHandler<'_> {
 
     /// A reservation charges nothing, so what it holds may be all that there is of a counter.
     pub(crate) async fn not_found(self, key: Key, text: &str) -> ApiError {
-        let ledger = match self.decider.ledger().read_keys([key]).await {
+        let ledger = match self.decider.ledger().read_counter(key).await {
             Ok(ledger) => ledger,
             Err(error) => return DecideError::from(error).into(),
         };
@@ -172,11 +178,12 @@ impl CounterHandler<'_> {
 
     async fn read_rows(
         self,
+        groups: Groups,
         tier: Option<&str>,
         copies: &[SlotCopy],
     ) -> Result<Vec<CounterRow>, DecideError> {
         let keys: Vec<_> = copies.iter().map(|copy| copy.key).collect();
-        Ok(self.rows(&self.decider.ledger().read_keys(keys).await?, tier, copies))
+        Ok(self.rows(&self.decider.ledger().read_keys(groups, keys).await?, tier, copies))
     }
 
     /// Builds the rows of slot copies, each with its effective quota.
@@ -186,7 +193,7 @@ impl CounterHandler<'_> {
         tier: Option<&str>,
         copies: &[SlotCopy],
     ) -> Vec<CounterRow> {
-        let (active, now) = (self.decider.active(), self.decider.clock().wall());
+        let (active, now) = (self.decider.active(), self.decider.ledger().wall());
         let labels = copies.iter().map(|copy| &*copy.text);
         let numbers = quotas::candidates(&active, self.registry, now, tier, labels);
         let keys: BTreeSet<_> = copies.iter().map(|copy| copy.key).collect();
@@ -222,6 +229,7 @@ impl CounterHandler<'_> {
 /// The first `count` candidate slots after `after`, in key order, and whether there are more.
 async fn first_keys(
     decider: &Decider,
+    groups: Groups,
     search: &Search,
     is_wanted: &LabelFilter<'_>,
     after: Option<Key>,
@@ -244,7 +252,7 @@ async fn first_keys(
         };
         best.offer(slot.key, || is_candidate().then(|| SlotCopy::new(slot, holders, now)));
     };
-    scan::visit_all(decider, |slot, holders, now| {
+    scan::visit_all(decider, groups, |slot, holders, now| {
         offer(slot, holders, unseen.remove(&slot.key).is_some(), now);
     })
     .await?;

@@ -13,7 +13,7 @@ use tollgate_core::reservation::ReservationKind;
 use tollgate_core::store::{FULL, Slot};
 use tollgate_core::time::Now;
 use tollgate_service::decide::{DecideError, Decider};
-use tollgate_service::ledger::LedgerView;
+use tollgate_service::ledger::{Groups, LedgerView};
 
 /// The slots or estimates that are held of one counter.
 #[derive(Clone, Copy)]
@@ -40,12 +40,16 @@ impl Holders {
     }
 }
 
-/// Visits every counter of the cluster, with its holders and its time.
+/// Visits every counter of these groups, with its holders and its time.
 pub(super) async fn visit_all(
     decider: &Decider,
+    groups: Groups,
     mut each: impl FnMut(&Slot<'_>, Option<Holders>, Now),
 ) -> Result<(), DecideError> {
-    Ok(decider.ledger().scan(|ledger| visit(ledger, decider.now(), None, &mut each)).await?)
+    Ok(decider
+        .ledger()
+        .scan(groups, |ledger| visit(ledger, decider.now(), None, &mut each))
+        .await?)
 }
 
 /// The same for a part of the ledger, or `only` one counter. `now` is the time of a single node.

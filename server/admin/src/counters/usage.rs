@@ -12,7 +12,7 @@ use tollgate_core::limit::{NAMED_DOMAIN, NAMED_KEY};
 use tollgate_core::plan::{LABEL_BYTES_MAX, Label};
 use tollgate_core::time::Now;
 use tollgate_service::decide::{CallOptions, DecideError};
-use tollgate_service::ledger::LedgerView;
+use tollgate_service::ledger::{Groups, LedgerView};
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format::seconds;
 
@@ -54,7 +54,7 @@ pub(crate) async fn page(
         }
     };
     let keys =
-        quotas::newest_keys(counters.registry, counters.decider.clock().wall(), &[owner]).concat();
+        quotas::newest_keys(counters.registry, counters.decider.ledger().wall(), &[owner]).concat();
     let active = counters.decider.active();
     let identity =
         quotas::identity(tier, keys.first(), owner.record(&active, keys.first()).as_ref());
@@ -63,7 +63,7 @@ pub(crate) async fn page(
     let mut clients: Vec<_> = keys.iter().map(|key| &*key.client).collect();
     clients.sort_unstable();
     clients.dedup();
-    let key_ids = owned_key_ids(counters, &active, owner);
+    let (key_ids, cut) = owned_key_ids(counters, &active, owner);
     let (mut always, mut if_live) = (Vec::new(), Vec::new());
     for limit in &active.authorization.personal {
         let by = |fact: &_, value| Selection::by(limit, fact, value);
@@ -102,23 +102,28 @@ pub(crate) async fn page(
     if client.and_then(|it| active.authorization.client(it)).is_some_and(|it| it.is_suspended) {
         usage.warnings.push("the client is suspended, so its requests are denied".to_owned());
     }
-    usage.warnings.extend(tier.and_then(|tier| warnings::tier(&active, tier)));
+    usage
+        .warnings
+        .extend(tier.and_then(|tier| warnings::tier(&active, tier)).into_iter().chain(cut));
     let (client, user) = (client.map(str::to_owned), user.map(str::to_owned));
     Ok(Usage { client, user, tier: identity.tier.map(String::from), ..usage })
 }
 
-/// The IDs of the owner's API keys, if a limit counts by key.
+/// The IDs of the owner's API keys, if a limit counts by key, and a warning if it has more.
 fn owned_key_ids(
     counters: CounterHandler<'_>,
     active: &ActiveConfig,
     owner: Owner<'_>,
-) -> Vec<Box<str>> {
+) -> (Vec<Box<str>>, Option<String>) {
     let mut limits = active.authorization.personal.iter();
     if owner == Owner::default() || !limits.any(|limit| limit.is_keyed_by(&LimitAttribute::Key)) {
-        return Vec::new();
+        return (Vec::new(), None);
     }
-    let (keys, _) = counters.registry.list_keys(None, ROWS_MAX, |key| owner.owns(key));
-    keys.into_iter().map(|key| key.id).collect()
+    let (keys, has_more) = counters.registry.list_keys(None, ROWS_MAX, |key| owner.owns(key));
+    let warning = has_more.then(|| {
+        format!("only the counters of {ROWS_MAX} API keys are listed; `tollgate usage` lists all")
+    });
+    (keys.into_iter().map(|key| key.id).collect(), warning)
 }
 
 /// A row for each selection of exactly one counter, even if nothing is counted in it.
@@ -210,7 +215,9 @@ async fn live_usage(
     };
     let (domain, tier) = (Some(NAMED_DOMAIN.to_owned()), tier.map(str::to_owned));
     let search = Search { domain, after, limit: rows, tier, ..Search::default() };
-    let page = counters.find_where(&search, &is_wanted).await?;
+    let group = |one: &Selection<'_>| Some(counters.decider.ledger().group_of(one.first_entry()?));
+    let groups = selections.iter().map(group).collect::<Option<_>>().unwrap_or(Groups::ALL);
+    let page = counters.find_where(groups, &search, &is_wanted).await?;
     for selection in selections {
         usage.limits.extend(page.counters.iter().filter_map(|row| selection.row(row)));
     }
@@ -228,6 +235,11 @@ impl<'a> Selection<'a> {
     fn by(limit: &'a RouteLimit, fact: &LimitAttribute, value: &'a str) -> Option<Self> {
         let (key, _) = limit.by.iter().find(|(_, by)| by == fact)?;
         Some(Self { limit, entry: Some(Entry { key, value }), shows_entry: false })
+    }
+
+    /// The first value of all its counters, which chooses their group.
+    fn first_entry(&self) -> Option<Entry<'a>> {
+        self.entry.filter(|entry| self.limit.by.first().is_some_and(|(key, _)| **key == *entry.key))
     }
 
     /// Whether a user is selected by the name that stands in for a missing client.

@@ -19,7 +19,7 @@ use tollgate_service::authorize::{
     LimitPreview, LimitReport, MAY_WAIT_KEY, PreviewedCounter, preview_limits,
 };
 use tollgate_service::decide::{DecideError, Decider};
-use tollgate_service::ledger::LedgerView;
+use tollgate_service::ledger::{Groups, LedgerView};
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format;
 
@@ -93,7 +93,7 @@ pub(crate) async fn explain(decider: &Decider, body: &[u8]) -> ApiResult<Explain
         ..explain_verdict(&auth, &verdict, providers)
     };
     let keys: Vec<_> = limits.counters.iter().map(|counter| counter.key).collect();
-    let ledger = decider.ledger().read_keys(keys).await.map_err(DecideError::from)?;
+    let ledger = decider.ledger().read_keys(Groups::ALL, keys).await.map_err(DecideError::from)?;
     Ok(apply_limits(decider, &ledger, explained, limits))
 }
 

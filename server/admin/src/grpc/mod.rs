@@ -27,6 +27,7 @@ use tollgate_telemetry::catch_panic::catch_panic_async;
 use tonic::{Request, Response, Status};
 
 use crate::api::Api;
+use crate::endpoints::AdminOp;
 use crate::request::ROWS_MAX;
 
 type RpcResult<T> = Result<T, DecisionApiError>;
@@ -76,11 +77,19 @@ impl Admin for GrpcService {
         &self,
         request: Request<ListApiKeysRequest>,
     ) -> Reply<ListApiKeysResponse> {
-        handle(async { keys::list(&self.0, request.into_inner()) }).await
+        handle(async {
+            self.0.catch_up(AdminOp::ListKeys).await?;
+            keys::list(&self.0, request.into_inner())
+        })
+        .await
     }
 
     async fn get_api_key(&self, request: Request<GetApiKeyRequest>) -> Reply<ApiKey> {
-        handle(async { keys::show(&self.0, request.get_ref()) }).await
+        handle(async {
+            self.0.catch_up(AdminOp::ShowKey).await?;
+            keys::show(&self.0, request.get_ref())
+        })
+        .await
     }
 
     async fn create_api_key(&self, request: Request<CreateApiKeyRequest>) -> Reply<ApiKeyIssued> {

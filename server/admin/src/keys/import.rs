@@ -38,7 +38,7 @@ impl KeyHandler<'_> {
         let lifetimes: Vec<_> = request.keys.iter().map(|key| key.of.expires_seconds).collect();
         let keys = self.validate_import(request)?;
         let warnings = self.import_warnings(&keys, &lifetimes);
-        let (active, now) = (self.decider.active(), self.decider.clock().wall());
+        let (active, now) = (self.decider.active(), self.decider.ledger().wall());
         let issuing = &active.authorization.issuing;
         let mut imported = self.registry.preview_import(issuing, &keys)?;
         if !dry_run {
@@ -86,7 +86,7 @@ impl KeyHandler<'_> {
                 format!("`keys` must have at most {IMPORTED_MAX} entries, found {}", keys.len());
             return Err(ApiError::bad_request(message));
         }
-        let (active, now) = (self.decider.active(), self.decider.clock().wall());
+        let (active, now) = (self.decider.active(), self.decider.ledger().wall());
         let issuing = &active.authorization.issuing;
         let validator = KeyValidator { personal: &active.authorization.personal, now };
         let validate = |(at, ImportEntry { key, of }): (usize, ImportEntry)| {

@@ -79,13 +79,13 @@ impl KeyHandler<'_> {
         };
         let (keys, has_more) = self.registry.list_keys(after.as_deref(), *count, is_match);
         let next = keys.last().filter(|_| has_more).map(|key| key.id.to_string());
-        let now = self.decider.clock().wall();
+        let now = self.decider.ledger().wall();
         let keys = keys.iter().map(|key| self.row(key, now)).collect();
         Keys { keys, next, end_with_node: !self.registry.is_durable() }
     }
 
     pub(crate) fn show(&self, id: &str) -> ApiResult<KeyRow> {
-        Ok(self.row(&self.registry.get_key(id)?, self.decider.clock().wall()))
+        Ok(self.row(&self.registry.get_key(id)?, self.decider.ledger().wall()))
     }
 
     pub(crate) async fn create(
@@ -93,7 +93,7 @@ impl KeyHandler<'_> {
         Write { actor, dry_run }: Write<'_>,
         request: CreateKeyRequest,
     ) -> ApiResult<KeyIssued> {
-        let (active, now) = (self.decider.active(), self.decider.clock().wall());
+        let (active, now) = (self.decider.active(), self.decider.ledger().wall());
         let authorization = &active.authorization;
         let mut warnings = self.request_warnings(&request.tier, request.expires_seconds);
         let spec = KeyValidator { personal: &authorization.personal, now }.spec(request)?;
@@ -129,7 +129,7 @@ impl KeyHandler<'_> {
                 overlap.as_secs()
             )));
         }
-        let (active, now) = (self.decider.active(), self.decider.clock().wall());
+        let (active, now) = (self.decider.active(), self.decider.ledger().wall());
         if dry_run {
             return Ok(self.issued(self.row(&self.registry.get_key(id)?, now), None));
         }
@@ -152,7 +152,7 @@ impl KeyHandler<'_> {
         id: &str,
         request: UpdateKeyRequest,
     ) -> ApiResult<KeyChanged> {
-        let (active, now) = (self.decider.active(), self.decider.clock().wall());
+        let (active, now) = (self.decider.active(), self.decider.ledger().wall());
         let (tier, expires) = (request.tier.as_deref(), request.expires_seconds);
         let mut warnings = self.request_warnings(tier.unwrap_or_default(), expires.unwrap_or(0));
         let change =
@@ -198,12 +198,16 @@ impl KeyHandler<'_> {
             log(audit::write, &key);
             self.note_in_trail(actor, Action::ApiKeyForgotten, &key).await;
         }
-        Ok(KeyChanged { before: self.row(&key, self.decider.clock().wall()), after: None, dry_run })
+        Ok(KeyChanged {
+            before: self.row(&key, self.decider.ledger().wall()),
+            after: None,
+            dry_run,
+        })
     }
 
     async fn note_in_trail(&self, actor: &Actor, action: Action, key: &ApiKey) {
         let (detail, now) =
-            (format!("key {}: {}", key.id, describe(key)), self.decider.clock().wall());
+            (format!("key {}: {}", key.id, describe(key)), self.decider.ledger().wall());
         self.registry
             .note_in_trail(&key.client, &TrailEntry::new(actor, action, &detail, now))
             .await;

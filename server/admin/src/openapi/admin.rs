@@ -110,7 +110,7 @@ impl OperationBuilder<'_> {
     pub(super) fn returning<Reply: JsonSchema>(self, id: &'static str, about: &str) -> Operation {
         let Self { verb, schemas } = self;
         let response = json_response("Success.", &schemas.response::<Reply>());
-        let operation = Operation {
+        let mut operation = Operation {
             path: path(verb),
             method: verb.method,
             id,
@@ -121,6 +121,9 @@ impl OperationBuilder<'_> {
             body: None,
             responses: Map::from_iter([("200".to_owned(), response)]),
         };
+        if verb.op.reports_records() || verb.path.starts_with("/v1/counters") {
+            operation = operation.error(503, "`no_leader`: the result could be incomplete.");
+        }
         operation
             .error(400, "`bad_request`: a parameter or the body is invalid.")
             .error(401, "`unauthenticated`: credentials are missing, invalid or expired.")

@@ -58,13 +58,17 @@ pub(super) fn operation(builder: OperationBuilder<'_>) -> Operation {
             let about = "Deletes durable counters with their credits and history.";
             builder.with_body::<PurgeRequest, view::UsageDeleted>("deleteUsage", about).dry_run()
         }
+        AdminOp::SetClock => {
+            let about = "Sets the counters' clock to the machines', and redates future hits.";
+            builder.returning::<view::ClockSet>("setClock", about).dry_run()
+        }
         _ => history(builder),
     })
 }
 
 fn history(builder: OperationBuilder<'_>) -> Operation {
     let period = "A year, month or day, such as `2026-11`. Selects the windows that start in it. Default: `all`.";
-    let format = "`csv` returns up to 50,000 sorted rows without pages. Default: `json`.";
+    let format = "`csv` returns up to 50,000 sorted rows without pages, and warnings in the header `Tollgate-Warning`. Default: `json`.";
     let mut operation = builder
         .returning::<view::UsageHistory>("usageHistory", "Returns the totals of metered counters.")
         .query("period", period, &text())

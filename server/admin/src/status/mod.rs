@@ -107,7 +107,7 @@ impl LocalNode {
     /// Problems between this node or agent and its cluster, or with a single node's disk.
     pub(crate) fn problems(&self) -> Vec<String> {
         let outdated = self.outdated_agents().into_iter().chain(self.full_durable_counters());
-        let outdated = outdated.chain(self.shifted_calendar());
+        let outdated = outdated.chain(self.shifted_calendar()).chain(self.wrong_clock());
         if let Some(cluster) = &self.cluster {
             let unsupported = (!self.registry.has_level_10())
                 .then(|| feature_level::below_10(&self.decider.snapshot()));
@@ -138,13 +138,32 @@ impl LocalNode {
         if self.decider.nodes().is_some() || !quotas.any(|quota| quota.is_long_term()) {
             return None;
         }
-        let (own, wall) = (self.decider.now().epoch, self.decider.clock().wall());
-        (own.since(wall).max(wall.since(own)) > CALENDAR_SHIFT_MAX).then(|| {
+        let ledger = self.decider.ledger();
+        let wall = match ledger.agreed_time() {
+            Ok(wall) => wall,
+            Err(error) => return Some(error.to_string()),
+        };
+        let own = ledger.farthest_time(wall);
+        let whose = if self.cluster.is_some() { "the majority's" } else { "this machine's" };
+        (own.abs_diff(wall) > CALENDAR_SHIFT_MAX).then(|| {
             format!(
-                "calendar windows follow a clock that reads {}, but this machine's reads {}; see \
-                 docs/quotas.md#a-wrong-clock",
+                "calendar windows follow a clock that reads {}, but {whose} reads {}; if that is \
+                 right, run `tollgate counters set-clock`",
                 time_format::rfc3339(own),
                 time_format::rfc3339(wall)
+            )
+        })
+    }
+
+    /// A member checks the expiry of credentials by its own clock.
+    fn wrong_clock(&self) -> Option<String> {
+        let agreed = self.decider.ledger().agreed_time().ok()?;
+        let own = self.decider.clock().wall();
+        (own.abs_diff(agreed) > CALENDAR_SHIFT_MAX).then(|| {
+            format!(
+                "this machine's clock reads {}, but the majority's reads {}; correct it",
+                time_format::rfc3339(own),
+                time_format::rfc3339(agreed)
             )
         })
     }

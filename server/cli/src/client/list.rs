@@ -84,8 +84,7 @@ impl AdminClient {
                 return Ok(());
             }
         }
-        let message = format!("the list has more than {PAGES_MAX} pages; select fewer rows");
-        Err(CliError::new(Cause::Other, message, next::OWN_HELP))
+        Err(too_many_pages())
     }
 
     /// Says that a result is incomplete, in the formats that have no field for it.
@@ -125,6 +124,9 @@ impl<'a> ListRequest<'a> {
             let earlier = std::mem::replace(&mut state, page.read()?);
             state.warnings.extend(earlier.warnings);
         }
+        if state.next.is_some() && wanted > 0 {
+            return Err(too_many_pages());
+        }
         Ok((page.with_items(self.field, &rows)?, state))
     }
 
@@ -155,6 +157,11 @@ impl ListState {
             }
         }
     }
+}
+
+fn too_many_pages() -> CliError {
+    let message = format!("the list has more than {PAGES_MAX} pages; select fewer rows");
+    CliError::new(Cause::Other, message, next::OWN_HELP)
 }
 
 #[cfg(test)]

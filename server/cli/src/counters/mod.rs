@@ -5,7 +5,7 @@ mod selector;
 
 use clap::{Args, Subcommand, ValueEnum};
 use tollgate_admin_api::query::{encode, parse_key};
-use tollgate_admin_api::view::{CounterRow, Counters, Reset, UsageDeleted};
+use tollgate_admin_api::view::{ClockSet, CounterRow, Counters, Reset, UsageDeleted};
 use tollgate_core::text::counted;
 
 use self::render::{list, reset_text, show};
@@ -76,6 +76,16 @@ Examples:
   tollgate counters purge --client acme --dry-run  count a client's counters
   tollgate counters purge --limit old-plan --yes   free a retired limit's";
 
+const SET_CLOCK_HELP: &str = "\
+The new time is that of a single node's machine, or of a majority of a cluster's
+members, so correct their clocks first. Hits with a later date move to the
+running window and to today, which cannot be undone. Balances stay. This
+requires the role `admin`, and is safe to repeat.
+
+Examples:
+  tollgate counters set-clock --dry-run  show both times
+  tollgate counters set-clock --yes      repair without a prompt";
+
 const TOP_HELP: &str = "\
 Examples:
   tollgate counters top                 the busiest counters
@@ -144,6 +154,12 @@ enum CountersCommand {
         #[command(flatten)]
         consent: ConfirmArgs,
     },
+    /// Repair the clock that windows follow, and keep credits and usage
+    #[command(after_help = SET_CLOCK_HELP)]
+    SetClock {
+        #[command(flatten)]
+        consent: ConfirmArgs,
+    },
     /// List the counters with the most hits or nearest to their limit
     #[command(after_help = TOP_HELP)]
     Top {
@@ -189,6 +205,7 @@ impl CountersArgs {
             CountersCommand::Purge { limit, client, consent } => {
                 self.purge([limit, client].map(|it| it.as_deref().unwrap_or_default()), *consent)?;
             }
+            CountersCommand::SetClock { consent } => self.set_clock(*consent)?,
             CountersCommand::Top { by, n, watch } => {
                 let by = match by {
                     SortBy::Hits => "hits",
@@ -218,6 +235,24 @@ impl CountersArgs {
         let verb = if dry_run { "Would delete" } else { "Deleted" };
         let text =
             |it: &UsageDeleted, _: &_| format!("{verb} {}", counted(it.deleted, "durable counter"));
+        self.reach.print(&response, |_| Vec::new(), text)
+    }
+
+    fn set_clock(&self, consent: ConfirmArgs) -> Result<(), CliError> {
+        let change = "set the counters' clock, and move hits with a later date to the present";
+        let mode = consent.confirm(change, "set-clock", "tollgate counters set-clock")?;
+        let dry_run = mode == RunMode::DryRun;
+        let response = self.reach.post(&format!("/v1/usage/set-clock?dry_run={dry_run}"), "{}")?;
+        let [set, redate] =
+            if dry_run { ["Would set", "Would redate"] } else { ["Set", "Redated"] };
+        let text = |it: &ClockSet, _: &_| {
+            let [from, to] = [&it.from, &it.to].map(|time| sanitize(time));
+            let clock = match from == to {
+                true => format!("The clock stays at {to}"),
+                false => format!("{set} the clock from {from} to {to}"),
+            };
+            format!("{clock}\n{redate} {}", counted(it.redated, "durable counter"))
+        };
         self.reach.print(&response, |_| Vec::new(), text)
     }
 

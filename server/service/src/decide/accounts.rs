@@ -31,7 +31,7 @@ impl Decider {
     fn apply_terms(&self, active: &ActiveConfig, plan: &mut Plan<'_>, record_use: RecordUse) {
         active.apply_records(plan, record_use);
         if active.has_long_term {
-            active.apply_calendars(plan, self.ledger.local_now().epoch, self.room.has_spare());
+            active.apply_calendars(plan, self.ledger.now().epoch, self.room.has_spare());
             plan.operations
                 .iter_mut()
                 .for_each(|operation| self.room.admit(operation, &self.ledger));
@@ -71,7 +71,6 @@ impl Decider {
         id: &str,
         hits: i64,
     ) -> Result<Balance, DecideError> {
-        self.ledger.catch_up().await?;
         let bucket = self.ledger.read_operations(&[*operation]).await?.bucket(*key);
         let mut account = bucket.and_then(|it| it.account().cloned()).unwrap_or_default();
         let applied = account.top_up(quota, self.hash_top_up_id(id), hits, self.now());
@@ -108,7 +107,7 @@ impl Decider {
         }
     }
 
-    /// Acknowledges notices, or deletes durable counters.
+    /// Acknowledges notices, or redates or deletes durable counters.
     ///
     /// # Errors
     /// [`DecideError`]. Repeating the call is safe.

@@ -8,7 +8,7 @@ use tollgate_core::limit::{NAMED_DOMAIN, NAMED_KEY};
 use tollgate_core::store::DurableCounter;
 
 use super::{DecideError, Decider};
-use crate::ledger::{AccountCursor, CounterName};
+use crate::ledger::{AccountCursor, CounterName, Groups};
 
 impl Decider {
     /// The number of such counters under the limits `named`, for each limit that `is_examined`
@@ -25,9 +25,10 @@ impl Decider {
     ) -> Result<BTreeMap<String, usize>, DecideError> {
         let has_records = |it: &DurableCounter| it.account().is_some_and(|it| it.has_records());
         let (mut orphans, mut page) = (BTreeMap::new(), Vec::new());
-        let (mut accounts, mut cursor) = (self.ledger.accounts(), Some(AccountCursor::default()));
+        let groups = if is_everywhere { Groups::ALL } else { self.ledger.own_groups() };
+        let (mut accounts, mut cursor) =
+            (self.ledger.accounts(groups), Some(AccountCursor::default()));
         while let Some(from) = cursor {
-            let from = if is_everywhere { from } else { accounts.skip_remote(from) };
             cursor = accounts.read(from, has_records, &mut page).await?;
             for (key, counter) in page.drain(..) {
                 let name = CounterName::parse(&counter.text).filter(|it| is_examined(it.limit));

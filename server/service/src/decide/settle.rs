@@ -153,7 +153,7 @@ impl Decider {
         if tiers.any(|it| stored.with_numbers_of(it.quota).without_overdraft() == stored) {
             return stored.is_durable().then_some((part.key, part.quota));
         }
-        active.with_operation_at(part.key, &part.text, self.ledger.local_now().epoch, |one| {
+        active.with_operation_at(part.key, &part.text, self.ledger.now().epoch, |one| {
             let overdraws = one.quota.is_metered || one.limit.is_some_and(|limit| limit.overdraft);
             (one.key, if overdraws { one.quota.with_overdraft() } else { one.quota })
         })

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tollgate_core::command::{self, Call, Command, HashSlot, Reply};
 use tollgate_core::key::{KeySecret, ReservationId};
-use tollgate_core::replica::{CallResult, Replica};
+use tollgate_core::replica::{CallResult, Replica, Selection};
 use tollgate_core::store;
 use tollgate_core::time::{Clock, LogClock, Monotonic, Now};
 use tollgate_testing::block_on::BlockOn as _;
@@ -86,6 +86,7 @@ pub struct FakeLedger {
     failures: Arc<Mutex<VecDeque<LedgerError>>>,
     /// How long every answer takes.
     delay: Mutex<Duration>,
+    is_local: AtomicBool,
 }
 
 impl FakeLedger {
@@ -104,6 +105,7 @@ impl FakeLedger {
             next_id: AtomicU64::new(0),
             failures: Arc::default(),
             delay: Mutex::default(),
+            is_local: AtomicBool::new(true),
         };
         let store::ShardBounds { keys_max, bytes_max } = bounds;
         let bounds = command::GroupBounds { keys_max, bytes_max, reservations_max };
@@ -126,6 +128,11 @@ impl FakeLedger {
     /// Fails the next call with `failure`.
     pub fn fail(&self, failure: LedgerError) {
         self.failures.lock().push_back(failure);
+    }
+
+    /// Moves the replica to another member.
+    pub fn move_away(&self) {
+        self.is_local.store(false, Ordering::Relaxed);
     }
 
     /// Delays all later replies; needs a runtime.
@@ -192,14 +199,21 @@ impl ReplicatedStore for FakeLedger {
     }
 
     fn any_replica(&self, groups: Groups, test: &mut dyn FnMut(&Replica) -> bool) -> bool {
-        groups.contains(0) && test(&self.replica.lock())
+        self.is_local.load(Ordering::Relaxed) && groups.contains(0) && test(&self.replica.lock())
     }
 
-    fn visit_copies(&self, _groups: Groups, visit: &mut dyn FnMut(&Replica)) {
-        visit(&self.replica.lock());
+    fn visit_copies(&self, groups: Groups, visit: &mut dyn FnMut(&Replica)) {
+        if groups.contains(0) {
+            visit(&self.replica.lock());
+        }
     }
 
-    fn catch_up(&self) -> BoxFuture<'_, Result<(), LedgerError>> {
+    fn copy(&self, _: usize, _: Selection) -> BoxFuture<'_, Result<Replica, LedgerError>> {
+        let failure = self.failures.lock().pop_front();
+        std::future::ready(failure.map_or_else(|| Ok(self.replica.lock().clone()), Err)).boxed()
+    }
+
+    fn catch_up(&self, _: Groups) -> BoxFuture<'_, Result<(), LedgerError>> {
         std::future::ready(Ok(())).boxed()
     }
 

@@ -9,6 +9,7 @@ use tollgate_core::limit::{NAMED_DOMAIN, NAMED_KEY};
 use tollgate_core::plan::Label;
 use tollgate_core::replica::{Replica, Selection};
 use tollgate_core::store::{Accounts, DurableCounter};
+use tollgate_core::time::Wall;
 
 use super::{Backend, Groups, Ledger, LedgerError};
 
@@ -20,6 +21,7 @@ const SHARDS_PER_COPY: usize = 32;
 /// A position among the durable counters. All members of a cluster have the same order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AccountCursor {
+    /// On a single node, its number of shards, on which the order depends; or 0.
     group: usize,
     shard: usize,
     after: Option<Key>,
@@ -58,25 +60,35 @@ impl<'a> CounterName<'a> {
 /// Reads durable counters, on this node and on others.
 pub struct AccountReader<'a> {
     ledger: &'a Ledger,
-    remote: Groups,
+    groups: Groups,
+    time: Wall,
     /// The last copy from another member, with its group and what was selected of it.
     copy: Option<(usize, Selection, Replica)>,
 }
 
 impl Ledger {
-    /// A reader of all durable counters.
-    pub fn accounts(&self) -> AccountReader<'_> {
-        AccountReader { ledger: self, remote: self.remote_groups(), copy: None }
+    /// A reader of the durable counters in these groups. A report calls [`Self::catch_up`] first.
+    pub fn accounts(&self, groups: Groups) -> AccountReader<'_> {
+        AccountReader { ledger: self, groups, time: Wall::default(), copy: None }
     }
 
-    /// Waits until this node has every hit that any member has acknowledged.
+    /// The position at which a caller's export continues; `None` if it is one in another order.
+    pub fn resume_at(&self, cursor: AccountCursor) -> Option<AccountCursor> {
+        let Some(local) = self.local() else {
+            return (cursor.group < self.group_count()).then_some(cursor);
+        };
+        let group = local.shards.len();
+        [0, group].contains(&cursor.group).then_some(AccountCursor { group, ..cursor })
+    }
+
+    /// Makes later reads of these groups include every hit that any member has acknowledged.
     ///
     /// # Errors
     /// [`LedgerError`] if it cannot know that.
-    pub async fn catch_up(&self) -> Result<(), LedgerError> {
+    pub async fn catch_up(&self, groups: Groups) -> Result<(), LedgerError> {
         match &self.backend {
             Backend::Local(_) => Ok(()),
-            Backend::Replicated(store) => store.catch_up().await,
+            Backend::Replicated(store) => store.catch_up(groups).await,
             Backend::Agent(_) => Err(LedgerError::NoLeader),
         }
     }
@@ -105,8 +117,16 @@ impl AccountReader<'_> {
         found: &mut Vec<(Key, DurableCounter)>,
     ) -> Result<Option<AccountCursor>, LedgerError> {
         let first = from.shard - from.shard % SHARDS_PER_COPY;
-        self.fetch(from.group, Selection::Accounts(first..first + SHARDS_PER_COPY)).await?;
-        Ok(self.read_page(from, &mut |it| copy(it.iter_after(from.after), &is_wanted, found)))
+        let selection = Selection::Accounts(first..first + SHARDS_PER_COPY);
+        self.read_page(from, selection, move |it| {
+            copy(it.iter_after(from.after), &is_wanted, found)
+        })
+        .await
+    }
+
+    /// The time of the counters that were read last. They get no more hits with an earlier one.
+    pub const fn time(&self) -> Wall {
+        self.time
     }
 
     /// Like [`Self::read`], for the counters that have notices. A group that cannot be read is left
@@ -116,62 +136,51 @@ impl AccountReader<'_> {
         from: AccountCursor,
         found: &mut Vec<(Key, DurableCounter)>,
     ) -> Option<AccountCursor> {
-        if self.fetch(from.group, Selection::Notifying).await.is_err() {
-            return Some(from.next_group());
-        }
-        self.read_page(from, &mut |it| copy(it.notifying_after(from.after), |_| true, found))
-    }
-
-    /// The position `from`, or else the next one on this node.
-    pub(crate) fn skip_remote(&self, mut from: AccountCursor) -> AccountCursor {
-        while self.remote.contains(from.group) {
-            from = from.next_group();
-        }
-        from
-    }
-
-    async fn fetch(&mut self, group: usize, selection: Selection) -> Result<(), LedgerError> {
-        let is_there = self.copy.as_ref().is_some_and(|it| (it.0, &it.1) == (group, &selection));
-        if let Backend::Replicated(store) = &self.ledger.backend
-            && self.remote.contains(group)
-            && !is_there
-        {
-            let copy = store.read_remote(group, selection.clone()).await?;
-            self.copy = Some((group, selection, copy));
-        }
-        Ok(())
+        let read = |it: &Accounts| copy(it.notifying_after(from.after), |_| true, found);
+        self.read_page(from, Selection::Notifying, read).await.unwrap_or(Some(from.next_group()))
     }
 
     /// `read` returns the last key that it saw, unless it reached the shard's end.
-    fn read_page(
-        &self,
+    async fn read_page(
+        &mut self,
         from: AccountCursor,
-        read: &mut dyn FnMut(&Accounts) -> Option<Key>,
-    ) -> Option<AccountCursor> {
+        selection: Selection,
+        mut read: impl FnMut(&Accounts) -> Option<Key>,
+    ) -> Result<Option<AccountCursor>, LedgerError> {
         let next = |after: Option<Key>| AccountCursor {
             shard: from.shard.saturating_add(after.is_none().into()),
             after,
             ..from
         };
-        match &self.ledger.backend {
+        let store = match &self.ledger.backend {
             Backend::Local(local) => {
-                Some(next(read(local.shards.get(from.shard)?.lock().accounts())))
+                self.time = self.ledger.local_now().epoch;
+                return Ok(local.shards.get(from.shard).map(|it| next(read(it.lock().accounts()))));
             }
-            Backend::Replicated(store) => {
-                let mut cursor = None;
-                let mut in_group = |replica: &Replica| {
-                    let in_shard = replica.shard(from.shard).map(|it| next(read(it.accounts())));
-                    cursor = in_shard.or(Some(from.next_group()));
-                    true
-                };
-                match self.copy.as_ref().filter(|(group, ..)| *group == from.group) {
-                    Some((.., copy)) => in_group(copy),
-                    None => store.any_replica([from.group].into_iter().collect(), &mut in_group),
-                };
-                cursor
-            }
-            Backend::Agent(_) => None,
+            Backend::Replicated(store) if from.group < store.group_count() => store,
+            Backend::Replicated(_) | Backend::Agent(_) => return Ok(None),
+        };
+        let mut cursor = from.next_group();
+        if !self.groups.contains(from.group) {
+            return Ok(Some(cursor));
         }
+        let mut in_group = |replica: &Replica| {
+            self.time = replica.latest().epoch;
+            if let Some(shard) = replica.shard(from.shard) {
+                cursor = next(read(shard.accounts()));
+            }
+            true
+        };
+        // A replica can leave this node between any two pages.
+        if !store.any_replica(Groups::from_iter([from.group]), &mut in_group) {
+            let copy = match self.copy.take() {
+                Some((group, part, copy)) if group == from.group && part == selection => copy,
+                _ => store.copy(from.group, selection.clone()).await?,
+            };
+            in_group(&copy);
+            self.copy = Some((from.group, selection, copy));
+        }
+        Ok(Some(cursor))
     }
 }
 
@@ -221,5 +230,47 @@ impl fmt::Display for AccountCursor {
             self.shard,
             self.after.map(format_key).unwrap_or_default()
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use tollgate_core::key::KeySecret;
+    use tollgate_core::store::ShardBounds;
+    use tollgate_core::time::{Clock, ManualClock};
+
+    use super::*;
+    use crate::decide::testing::FakeLedger;
+
+    fn bounds(keys_max: usize) -> ShardBounds {
+        ShardBounds { keys_max, bytes_max: 1 << 30 }
+    }
+
+    fn clock() -> Arc<dyn Clock> {
+        Arc::new(ManualClock::default())
+    }
+
+    #[tokio::test]
+    async fn moved_replica_ends_no_export() {
+        let store = FakeLedger::new(bounds(1_000), 1, &clock());
+        let backend = Backend::Replicated(Arc::clone(&store) as _);
+        let ledger = Ledger::new(Some(backend), bounds(1), KeySecret::new([1; 16]), clock());
+        let mut reader = ledger.accounts(Groups::ALL);
+        let mut read = async |from| reader.read(from, |_| true, &mut Vec::new()).await;
+        let second = read(AccountCursor::default()).await.unwrap().unwrap();
+        store.move_away();
+        store.fail(LedgerError::Unreadable(1));
+        assert_eq!(read(second).await, Err(LedgerError::Unreadable(1)));
+        assert_eq!(read(second).await, Ok(Some(AccountCursor { shard: 2, ..second })));
+    }
+
+    #[test]
+    fn cursor_of_another_order_is_refused() {
+        let ledger = |keys| Ledger::new(None, bounds(keys), KeySecret::new([1; 16]), clock());
+        let cursor = ledger(1_000).resume_at(AccountCursor::default()).unwrap();
+        assert_eq!(ledger(1_000).resume_at(cursor), Some(cursor));
+        assert_eq!(ledger(9_000).resume_at(cursor), None);
     }
 }

@@ -31,6 +31,12 @@ pub enum DecideError {
     /// The cluster has no reachable leader.
     #[error("the cluster has no reachable leader")]
     NoLeader,
+    /// A report needs the Raft group with this ID.
+    #[error(
+        "the result could be incomplete or outdated, because this node cannot reach the leader or a \
+         current replica of Raft group {0}; retry, use another member, or see `tollgate cluster status`"
+    )]
+    Unreadable(u8),
     /// The agent reaches no node that serves it.
     #[error("the agent cannot connect to any node")]
     NoNode,
@@ -76,12 +82,37 @@ pub enum DecideError {
     Internal,
 }
 
+/// Why the counters' clock was not set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ClockError {
+    /// The time depends on which member's clock is wrong. Nothing was changed.
+    #[error(
+        "no majority of the members' clocks agrees on the time; correct the clocks, and start the \
+         missing members"
+    )]
+    NoMajority,
+    /// An older member could not follow. Nothing was changed.
+    #[error(
+        "setting the clock needs feature level 13; upgrade all members, and remove \
+         `cluster.max_feature_level`"
+    )]
+    FeatureLevel,
+    /// A part of the change may have been made.
+    #[error("the repair of the clock did not finish, so repeat it: {0}")]
+    Unfinished(#[from] DecideError),
+}
+
 impl DecideError {
     /// Whether the replicated ledger is unavailable, so that `on_unavailable` applies.
     pub(crate) fn is_unavailable(self) -> bool {
         matches!(
             self,
-            Self::Overloaded | Self::NoLeader | Self::NoNode | Self::NotSent | Self::TimedOut
+            Self::Overloaded
+                | Self::NoLeader
+                | Self::Unreadable(_)
+                | Self::NoNode
+                | Self::NotSent
+                | Self::TimedOut
         )
     }
 
@@ -111,7 +142,7 @@ impl DecideError {
             Self::DiskFault => codes::DISK_FAULT,
             Self::NotLoaded => codes::NOT_LOADED,
             Self::Overloaded => codes::OVERLOADED,
-            Self::NoLeader => codes::NO_LEADER,
+            Self::NoLeader | Self::Unreadable(_) => codes::NO_LEADER,
             // Clients of earlier versions know that its name, `no_leader`, is an outage.
             Self::NoNode => codes::NO_NODE,
             Self::NotSent => codes::NOT_SENT,
@@ -141,6 +172,7 @@ impl From<LedgerError> for DecideError {
         match error {
             LedgerError::Overloaded => Self::Overloaded,
             LedgerError::NoLeader => Self::NoLeader,
+            LedgerError::Unreadable(group) => Self::Unreadable(group),
             LedgerError::NotSent => Self::NotSent,
             LedgerError::Removed => Self::Removed,
             LedgerError::TimedOut => Self::TimedOut,

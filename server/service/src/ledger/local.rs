@@ -53,6 +53,8 @@ pub struct LocalLedger {
     /// Lock it before any shard, never after.
     pub(super) reservations: Mutex<Reservations>,
     pub(super) next_id: AtomicU64,
+    /// Held while the clock is corrected or set. Lock it first.
+    pub(super) clock_change: Mutex<()>,
     /// Gets each change of a durable counter before its shard is unlocked.
     pub(super) journal: Option<Journal>,
 }
@@ -77,6 +79,7 @@ impl LocalLedger {
             shards: (0..count).map(shard).collect(),
             reservations,
             next_id: AtomicU64::new(1),
+            clock_change: Mutex::new(()),
             journal: None,
         }
     }

@@ -6,6 +6,7 @@
 mod accounts;
 mod agent;
 mod agent_errors;
+mod clock;
 mod error;
 mod fallback;
 mod leader_hints;
@@ -27,13 +28,13 @@ pub use self::accounts::{AccountCursor, AccountReader, CounterName};
 pub use self::agent::NodeClient;
 pub(crate) use self::agent::NodeConnection;
 pub(crate) use self::agent_errors::transport_error;
-pub use self::error::DecideError;
+pub use self::error::{ClockError, DecideError};
 use self::fallback::Fallback;
 pub(crate) use self::fallback::uncounted;
 pub use self::leases::{LeaseBroker, is_silent};
 pub use self::local::{LocalLedger, RESERVATIONS_MAX};
 pub use self::queries::{LedgerView, OpenReservation};
-pub use self::replicated::{Groups, LedgerError, LedgerReply, ReplicatedStore};
+pub use self::replicated::{Groups, LedgerError, LedgerReply, ReplicatedClock, ReplicatedStore};
 pub use self::stored::{CounterFiles, StoredCounters};
 
 /// A process's access to its counters and their time.
@@ -156,6 +157,7 @@ impl Ledger {
 
     /// Disciplines the clock, frees this process's expired state, and returns the local time.
     pub(crate) fn tick(&self) -> Now {
+        let _guard = self.local().map(|local| local.clock_change.lock());
         let monotonic = self.clock.monotonic();
         self.time.discipline(monotonic, self.clock.wall());
         let now = self.time.now(monotonic);

@@ -1,11 +1,15 @@
 //! Reads a ledger's state: on this node, and in copies from the members that have the other groups.
 //! An agent has none.
+//!
+//! Reports are current and complete, or fail. They read copies, which a move cannot take away.
 
 use std::collections::BTreeSet;
 
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use tollgate_core::bucket::Bucket;
+use tollgate_core::descriptor::Entry;
 use tollgate_core::key::{HoldKey, Key, ReservationId};
+use tollgate_core::limit::NAMED_DOMAIN;
 use tollgate_core::plan::Operation;
 use tollgate_core::replica::{Replica, Selection};
 use tollgate_core::reservation::Reservation;
@@ -48,34 +52,51 @@ impl Ledger {
     /// The counters on this node, without waiting. In a cluster, those may be only some.
     #[inline]
     pub fn own(&self) -> LedgerView<'_> {
-        LedgerView { ledger: self, own: self.remote_groups().complement(), copies: Vec::new() }
+        LedgerView { ledger: self, own: self.own_groups(), copies: Vec::new() }
     }
 
-    /// The counters on this node, and the selected part of all others.
+    /// The counters on this node, and the selected part of all others. They may lag, so this is not
+    /// for reports of durable counters.
     ///
     /// # Errors
     /// [`LedgerError`] if no replica of some group responds.
     pub async fn read(&self, selection: Selection) -> Result<LedgerView<'_>, LedgerError> {
-        self.read_groups(selection, |_| true).await
+        self.read_groups(Groups::ALL, selection).await
     }
 
-    /// The counters on this node, and those of these keys.
+    /// Like [`Self::read`], for keys in these groups.
     ///
     /// # Errors
     /// As for [`Self::read`].
     pub async fn read_keys(
         &self,
+        groups: Groups,
         keys: impl IntoIterator<Item = Key>,
     ) -> Result<LedgerView<'_>, LedgerError> {
         let keys: BTreeSet<_> = keys.into_iter().collect();
-        let is_needed = !keys.is_empty();
-        self.read_groups(Selection::Keys(keys), |_| is_needed).await
+        let groups = if keys.is_empty() { Groups::NONE } else { groups };
+        self.read_groups(groups, Selection::Keys(keys)).await
     }
 
-    /// Like [`Self::read_keys`], but asks only the groups that the operations belong to.
+    /// The current state of one counter, whose group is unknown.
     ///
     /// # Errors
-    /// As for [`Self::read`].
+    /// [`LedgerError`] if it may be in a group that cannot be read.
+    pub async fn read_counter(&self, key: Key) -> Result<LedgerView<'_>, LedgerError> {
+        let Backend::Replicated(store) = &self.backend else { return Ok(self.own()) };
+        let selection = Selection::Keys([key].into());
+        let reads = (0..store.group_count()).map(|it| read_current(&**store, it, &selection));
+        let mut copies = join_all(Vec::from_iter(reads)).await;
+        if copies.iter().flatten().any(|copy| copy.slot(key).is_some()) {
+            copies.retain(Result::is_ok);
+        }
+        Ok(self.view_of(copies.into_iter().collect::<Result<_, _>>()?))
+    }
+
+    /// The current state of the operations' counters.
+    ///
+    /// # Errors
+    /// [`LedgerError`] if one of their groups cannot be read.
     pub async fn read_operations(
         &self,
         operations: &[Operation<'_>],
@@ -83,24 +104,39 @@ impl Ledger {
         let Backend::Replicated(store) = &self.backend else { return Ok(self.own()) };
         let groups: Groups =
             operations.iter().map(|it| store.group_of(it.slot(&self.secret))).collect();
-        let keys = operations.iter().map(|operation| operation.key).collect();
-        self.read_groups(Selection::Keys(keys), |group| groups.contains(group)).await
+        let selection = Selection::Keys(operations.iter().map(|it| it.key).collect());
+        let reads = Vec::from_iter(groups.iter().map(|it| read_current(&**store, it, &selection)));
+        Ok(self.view_of(try_join_all(reads).await?))
     }
 
-    /// Visits all counters: those on this node, and then one other group at a time, because all of
-    /// them may not fit into this node's memory.
+    /// Visits the current counters of these groups, one group at a time, because all of them may not
+    /// fit into this node's memory.
     ///
     /// # Errors
-    /// As for [`Self::read`].
-    pub async fn scan(&self, mut visit: impl FnMut(&LedgerView<'_>)) -> Result<(), LedgerError> {
-        let own = self.own();
-        visit(&own);
-        let Backend::Replicated(store) = &self.backend else { return Ok(()) };
-        for group in own.own.complement().iter() {
-            let copies = vec![store.read_remote(group, Selection::All).await?];
-            visit(&LedgerView { ledger: self, own: Groups::NONE, copies });
+    /// [`LedgerError`] if one of them cannot be read.
+    pub async fn scan(
+        &self,
+        groups: Groups,
+        mut visit: impl FnMut(&LedgerView<'_>),
+    ) -> Result<(), LedgerError> {
+        let Backend::Replicated(store) = &self.backend else {
+            visit(&self.own());
+            return Ok(());
+        };
+        store.catch_up(groups).await?;
+        for group in 0..store.group_count() {
+            if groups.contains(group) {
+                let copy = store.copy(group, Selection::All).await?;
+                visit(&self.view_of(vec![copy]));
+            }
         }
         Ok(())
+    }
+
+    /// The group with the counters of named limits whose first value is this one.
+    pub fn group_of(&self, first: Entry<'_>) -> usize {
+        let Backend::Replicated(store) = &self.backend else { return 0 };
+        store.group_of(self.secret.hash_slot(NAMED_DOMAIN, Some(first)))
     }
 
     /// This node's ID in its cluster; 0 without one.
@@ -117,22 +153,32 @@ impl Ledger {
 
     async fn read_groups(
         &self,
+        groups: Groups,
         selection: Selection,
-        is_needed: impl Fn(usize) -> bool,
     ) -> Result<LedgerView<'_>, LedgerError> {
         let view = self.own();
         let Backend::Replicated(store) = &self.backend else { return Ok(view) };
-        let groups = view.own.complement().iter().filter(|group| is_needed(*group));
-        let reads: Vec<_> = groups.map(|it| store.read_remote(it, selection.clone())).collect();
+        let others = view.own.complement().iter().filter(|group| groups.contains(*group));
+        let reads: Vec<_> = others.map(|it| store.copy(it, selection.clone())).collect();
         Ok(LedgerView { copies: try_join_all(reads).await?, ..view })
     }
 
+    const fn view_of(&self, copies: Vec<Replica>) -> LedgerView<'_> {
+        LedgerView { ledger: self, own: Groups::NONE, copies }
+    }
+
+    /// The groups that need no other member.
     #[inline]
-    pub(super) fn remote_groups(&self) -> Groups {
+    pub(crate) fn own_groups(&self) -> Groups {
         match &self.backend {
-            Backend::Replicated(store) => store.remote_groups(),
-            Backend::Local(_) | Backend::Agent(_) => Groups::NONE,
+            Backend::Replicated(store) => store.remote_groups().complement(),
+            Backend::Local(_) | Backend::Agent(_) => Groups::ALL,
         }
+    }
+
+    pub(super) fn group_count(&self) -> usize {
+        let Backend::Replicated(store) = &self.backend else { return 1 };
+        store.group_count()
     }
 
     /// Current gauges and counters.
@@ -258,4 +304,14 @@ impl LedgerView<'_> {
         });
         found
     }
+}
+
+/// A copy of a group that has every call that was answered before.
+async fn read_current(
+    store: &dyn ReplicatedStore,
+    group: usize,
+    selection: &Selection,
+) -> Result<Replica, LedgerError> {
+    store.catch_up(Groups::from_iter([group])).await?;
+    store.copy(group, selection.clone()).await
 }

@@ -7,8 +7,10 @@ use futures_util::future::BoxFuture;
 use tollgate_core::command::{Call, CommandError, HashSlot, Reply};
 use tollgate_core::key::ReservationId;
 use tollgate_core::replica::{Replica, Selection};
-use tollgate_core::time::{Monotonic, Now};
+use tollgate_core::time::{MajorityTime, Monotonic, Now, Wall};
 use tollgate_telemetry::statistics::Totals;
+
+use super::error::ClockError;
 
 /// A ledger replicated across several nodes.
 pub trait ReplicatedStore: Send + Sync {
@@ -29,10 +31,20 @@ pub trait ReplicatedStore: Send + Sync {
     /// The ledger's time, as far as this node knows it.
     fn now(&self) -> Now;
 
+    /// The members' clocks.
+    fn clock(&self) -> Option<&dyn ReplicatedClock> {
+        None
+    }
+
+    /// The number of groups.
+    fn group_count(&self) -> usize {
+        1
+    }
+
     /// Totals of all groups. Those of a group without a replica here are up to a second old.
     fn totals(&self) -> Totals;
 
-    /// The groups of which this node has no replica.
+    /// The groups of which this node has no replica that is up to date.
     fn remote_groups(&self) -> Groups {
         Groups::NONE
     }
@@ -59,20 +71,39 @@ pub trait ReplicatedStore: Send + Sync {
     /// Visits a copy of this node's replica of each of `groups`, without blocking new entries.
     fn visit_copies(&self, groups: Groups, visit: &mut dyn FnMut(&Replica));
 
-    /// Copies a part of a remote group from a member that has it.
-    fn read_remote(
+    /// Copies at least the selected part of a group, from this node or a member that has it.
+    fn copy(
         &self,
-        _group: usize,
-        _selection: Selection,
-    ) -> BoxFuture<'_, Result<Replica, LedgerError>> {
-        Box::pin(std::future::ready(Err(LedgerError::NoLeader)))
-    }
+        group: usize,
+        selection: Selection,
+    ) -> BoxFuture<'_, Result<Replica, LedgerError>>;
 
-    /// Waits until this node's replicas have every call that was answered before.
-    fn catch_up(&self) -> BoxFuture<'_, Result<(), LedgerError>>;
+    /// Makes later reads of these groups include every call that was answered before.
+    fn catch_up(&self, groups: Groups) -> BoxFuture<'_, Result<(), LedgerError>>;
 
     /// Whether this node does the work that one member does for all.
     fn is_coordinator(&self) -> bool;
+}
+
+/// The clocks of a cluster.
+pub trait ReplicatedClock: Send + Sync {
+    /// The time by the members' wall clocks; `None` until a majority of them is known.
+    fn majority(&self) -> Option<MajorityTime>;
+
+    /// The time of the group that is farthest from `wall`.
+    fn farthest_from(&self, wall: Wall) -> Option<Wall>;
+
+    /// Whether the feature level allows [`Self::set`].
+    fn can_set(&self) -> bool;
+
+    /// Steps every group's time to the majority's, and waits until the members use it.
+    fn set(&self) -> BoxFuture<'_, Result<(), ClockError>>;
+
+    /// Whether this node had to guess the time at its start, and a majority can tell it now.
+    fn can_confirm(&self) -> bool;
+
+    /// Notes that the time is no guess any more.
+    fn confirm(&self);
 }
 
 /// A set of counter groups, which are numbered from 0 here.
@@ -82,6 +113,9 @@ pub struct Groups(u64);
 impl Groups {
     /// No group.
     pub const NONE: Self = Self(0);
+
+    /// Every group.
+    pub const ALL: Self = Self(u64::MAX);
 
     /// Whether the set has this group.
     pub const fn contains(self, group: usize) -> bool {
@@ -140,6 +174,9 @@ pub enum LedgerError {
     /// A single node cannot write its journal. It may have been executed.
     #[error("the node cannot write to its data directory")]
     DiskFault,
+    /// The current state of the Raft group with this ID cannot be read.
+    #[error("cannot read Raft group {0}")]
+    Unreadable(u8),
     /// The ledger refused the command.
     #[error(transparent)]
     Rejected(#[from] CommandError),

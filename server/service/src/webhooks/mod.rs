@@ -24,7 +24,7 @@ use self::event::{Event, EventId, Source};
 use self::sender::{Progress, Sender};
 use crate::decide::Decider;
 use crate::events::{self, log};
-use crate::ledger::AccountCursor;
+use crate::ledger::{AccountCursor, Groups};
 
 /// The pause between two reads of all waiting events.
 const PASS_INTERVAL: Duration = Duration::from_millis(500);
@@ -86,7 +86,7 @@ impl Outbox<'_> {
             self.registry.ended_rollouts().into_iter().map(Box::new).map(Source::Rollout);
         let first = (self.decider.totals().notifying > 0).then(AccountCursor::default);
         let counters = stream::unfold(
-            (first, self.decider.ledger().accounts()),
+            (first, self.decider.ledger().accounts(Groups::ALL)),
             async |(mut cursor, mut accounts)| {
                 cursor?;
                 let mut found = Vec::new();
@@ -105,7 +105,7 @@ impl Outbox<'_> {
     }
 
     fn age(&self, event: &Event) -> Duration {
-        self.decider.clock().wall().max(self.decider.now().epoch).since(event.at)
+        self.decider.ledger().wall().max(self.decider.now().epoch).since(event.at)
     }
 
     /// Removes the events that all their webhooks have, or that are too old. A failure is left to the

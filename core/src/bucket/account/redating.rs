@@ -1,0 +1,99 @@
+//! Brings a durable counter back from the future, after a repair of the clock.
+//!
+//! Hits with a future date move to the running window and to today, so the sum of the totals and
+//! the balance stay. A node chooses the window, because replicas have no calendars.
+
+use std::time::Duration;
+
+use super::{Account, WindowTotal};
+use crate::limit::{Day, Quota};
+use crate::time::{Now, Wall, saturating_nanos};
+
+/// The offset of the easternmost zone, in minutes: no zone has a later date.
+const UTC_OFFSET_MAX: i16 = 14 * 60;
+
+/// The dates that a counter should have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Redating {
+    /// The running window; its hits are ignored.
+    pub window: WindowTotal,
+    /// The zone's offset from UTC, in minutes.
+    pub utc_offset: i16,
+}
+
+impl Account {
+    /// The change that this counter needs at `now`, if any. `quota` is that of its limit, if that
+    /// still exists. `stale` has the calendar windows that requests carried while the clock was set.
+    pub fn redating(
+        &self,
+        quota: Option<&Quota>,
+        stale: Option<&Quota>,
+        now: Wall,
+    ) -> Option<Redating> {
+        if self.window.ends <= now {
+            return None;
+        }
+        let utc_offset = quota.map_or(UTC_OFFSET_MAX, |quota| quota.period.utc_offset);
+        let by_calendar = quota.map(|quota| {
+            let mut fresh = Self::default();
+            fresh.advance(quota, Now { epoch: now, ..Now::default() });
+            fresh.window
+        });
+        let closed_early = self.unpack_past().windows.into_iter().find(|it| it.ends > now);
+        let is_stale = stale.is_some_and(|it| it.window_at(now).end == self.window.ends);
+        let window = if self.window.starts > now {
+            let reopened = closed_early.filter(|it| it.starts <= now);
+            reopened.or(by_calendar).unwrap_or_else(|| self.window.moved_back_to(now))
+        } else if let Some(right) = by_calendar.filter(|it| is_stale && it.ends != self.window.ends)
+        {
+            right
+        } else if closed_early.is_some() || self.day > Day::at(now, utc_offset) {
+            self.window
+        } else {
+            return None;
+        };
+        Some(Redating { window, utc_offset })
+    }
+
+    /// Applies a change, unless its window is not the running one any more.
+    pub(crate) fn redate(&mut self, Redating { mut window, utc_offset }: Redating, now: Now) {
+        if !(window.starts..window.ends).contains(&now.epoch) || self.window.ends <= now.epoch {
+            return;
+        }
+        let mut history = self.history();
+        window.hits = 0;
+        for moved in history.windows.extract_if(.., |it| it.ends > now.epoch) {
+            window.hits = window.hits.saturating_add(moved.hits);
+            // The quota has the hits of the latest window already, and credits have all.
+            if !self.is_endless && moved.starts != self.window.starts {
+                self.hits = self.hits.saturating_add(moved.hits);
+            }
+        }
+        if let Some(last) = history.windows.last().filter(|last| last.ends > window.starts) {
+            window.starts = last.ends;
+            window.first_day = Day::at(last.ends, utc_offset);
+        }
+        let day = self.day.min(Day::at(now.epoch, utc_offset));
+        let moved = history.days.extract_if(.., |(other, _)| *other >= day);
+        self.day_hits = moved.map(|(_, hits)| hits).fold(0, u64::saturating_add);
+        self.day = day;
+        self.window = window;
+        self.past = history.pack(day);
+        self.cleared_at = self.cleared_at.min(now.log);
+        self.notices.retain(|it| it.threshold.is_some() || it.window.ends <= now.epoch);
+        for notice in self.notices.iter_mut().filter(|it| it.window.ends > now.epoch) {
+            notice.window = WindowTotal { hits: notice.window.hits, ..window };
+        }
+    }
+}
+
+impl WindowTotal {
+    /// The window of the same length that contains the earlier time `now`.
+    fn moved_back_to(self, now: Wall) -> Self {
+        let length = saturating_nanos(self.ends.since(self.starts)).max(1);
+        let back = saturating_nanos(self.starts.since(now)).div_ceil(length).saturating_mul(length);
+        let starts = Wall::from_nanos(self.starts.as_nanos().saturating_sub(back));
+        let ends = starts.plus(Duration::from_nanos(length));
+        Self { starts, ends, first_day: Day::at(starts, 0), hits: 0 }
+    }
+}

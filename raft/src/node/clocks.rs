@@ -1,0 +1,75 @@
+//! The members' wall clocks, as their pings and hellos show them.
+//!
+//! A group's time starts at their median and follows it slowly, so no single clock decides it.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tollgate_core::time::{MajorityTime, Now, Wall};
+
+use super::Cluster;
+use super::inner::NodeInner;
+use crate::bootstrap::ObservedTime;
+use crate::meta::Incarnation;
+
+/// Set if this node estimated an outage from one clock, or from clocks that disagree. It has the
+/// latest stored time, before which no correction may go.
+#[derive(Debug, Default)]
+pub(super) struct TimeGuess(Mutex<Option<Wall>>);
+
+impl TimeGuess {
+    /// Notes the arguments of a call to [`recover_time`](crate::bootstrap::recover_time).
+    pub(super) fn note(&self, last: Now, reports: &[(Wall, Option<ObservedTime>)], members: usize) {
+        let clocks = MajorityTime::new(reports.iter().map(|(wall, _)| *wall).collect(), members);
+        let is_agreed = members > 1 && clocks.and_then(MajorityTime::agreed).is_some();
+        let is_observed = members > 1 && reports.iter().any(|(_, observed)| observed.is_some());
+        if !is_agreed && !is_observed {
+            let mut stored = self.0.lock();
+            *stored = (*stored).max(Some(last.epoch));
+        }
+    }
+}
+
+impl Cluster {
+    /// The time by the members' wall clocks; `None` until a majority of them is known.
+    pub fn majority_time(&self) -> Option<MajorityTime> {
+        self.inner.majority_time()
+    }
+
+    /// Reads [`Self::majority_time`] without keeping the node alive.
+    pub(crate) fn clocks(&self) -> Arc<dyn Fn() -> Option<MajorityTime> + Send + Sync> {
+        let node = Arc::downgrade(&self.inner);
+        Arc::new(move || node.upgrade()?.majority_time())
+    }
+
+    /// Whether this node had to guess the time at its start, and a majority can tell it now.
+    pub fn can_confirm_time(&self) -> bool {
+        let Some(running) = self.inner.running() else { return false };
+        let Some(stored) = *running.time_guess.0.lock() else { return false };
+        let agreed = self.majority_time().and_then(MajorityTime::agreed);
+        running.membership.spec().members().len() > 1 && agreed.is_some_and(|now| now >= stored)
+    }
+
+    /// Notes that the time is no guess any more.
+    pub fn confirm_time(&self) {
+        if let Some(running) = self.inner.running() {
+            *running.time_guess.0.lock() = None;
+        }
+    }
+}
+
+impl NodeInner {
+    fn majority_time(&self) -> Option<MajorityTime> {
+        let spec = self.running()?.membership.spec();
+        let own = self.clock.wall();
+        let read = |one: &Incarnation| {
+            if one.member.name == self.options.name {
+                return Some(own);
+            }
+            let peer = self.peers.member(&one.member);
+            // An earlier version answers pings without its clock.
+            peer.wall().or_else(|| peer.round_trip().map(|_| own))
+        };
+        MajorityTime::new(spec.members().iter().filter_map(read).collect(), spec.members().len())
+    }
+}

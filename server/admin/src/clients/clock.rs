@@ -1,0 +1,47 @@
+//! Repairs the clock that calendar windows follow.
+
+use tollgate_admin_api::view::ClockSet;
+use tollgate_registry::audit::{self, Action, AuditEvent, UNKNOWN};
+use tollgate_service::ledger::ClockError;
+use tollgate_telemetry::time_format::rfc3339;
+
+use super::ClientHandler;
+use crate::error::{ApiError, ApiResult};
+use crate::request::Write;
+
+impl ClientHandler<'_> {
+    pub(crate) async fn set_clock(
+        &self,
+        Write { actor, dry_run }: Write<'_>,
+        body: &[u8],
+    ) -> ApiResult<ClockSet> {
+        if !matches!(body.trim_ascii(), b"" | b"{}") {
+            let message = "this call takes no body: the time comes from the machines' clocks";
+            return Err(ApiError::bad_request(message));
+        }
+        let log = |write: fn(&AuditEvent<'_>), before: &str, after: &str| {
+            if !dry_run {
+                write(&AuditEvent {
+                    who: actor,
+                    action: Action::ClockSet,
+                    target: "clock",
+                    label: "clock",
+                    before: &before,
+                    after: &after,
+                });
+            }
+        };
+        let is_in_doubt = |error: &ClockError| matches!(error, ClockError::Unfinished(_));
+        let unknown = || log(audit::write_unknown, UNKNOWN, UNKNOWN);
+        let repair = audit::track(self.decider.repair_clock(dry_run), is_in_doubt, unknown).await;
+        let repair = repair.map_err(|error| match error {
+            ClockError::Unfinished(cause) => ApiError::new(cause.error_code(), error.to_string()),
+            ClockError::NoMajority | ClockError::FeatureLevel => {
+                ApiError::conflict(error.to_string())
+            }
+        })?;
+        let [from, to] = [repair.from, repair.to].map(rfc3339);
+        log(audit::write, &from, &format!("{to} redated={}", repair.redated));
+        Ok(ClockSet { from, to, redated: repair.redated, dry_run })
+    }
+}

@@ -1,0 +1,124 @@
+//! The cluster's time on this member, by which it chooses calendar windows, and its repair.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, join_all};
+use tollgate_core::time::{Clock, LogTime, MajorityTime, Now, Wall};
+use tollgate_raft::gateway::Gateway;
+use tollgate_raft::group::GroupSlot;
+use tollgate_raft::meta::LEVEL_OF_CLOCK_REPAIRS;
+use tollgate_raft::node::Cluster;
+use tollgate_service::ledger::{ClockError, DecideError, ReplicatedClock};
+
+/// The time until every member has noticed a step: its leader's report, a ping and its own tick.
+const STEP_DELAY: Duration = Duration::from_secs(3);
+
+/// Follows the groups' time, so that a request reads it without a lock.
+pub(super) struct ClusterClock {
+    cluster: Cluster,
+    gateway: Arc<Gateway>,
+    groups: Vec<Arc<GroupSlot>>,
+    machine: Arc<dyn Clock>,
+    /// The two times less the monotonic clock, in wrapping nanoseconds.
+    log_offset: AtomicU64,
+    epoch_offset: AtomicU64,
+}
+
+impl ClusterClock {
+    pub(super) fn new(
+        cluster: Cluster,
+        gateway: Arc<Gateway>,
+        groups: Vec<Arc<GroupSlot>>,
+    ) -> Self {
+        let machine = Arc::clone(gateway.clock());
+        let clock = Self {
+            cluster,
+            gateway,
+            groups,
+            machine,
+            log_offset: 0.into(),
+            epoch_offset: 0.into(),
+        };
+        clock.refresh();
+        clock
+    }
+
+    pub(super) fn now(&self) -> Now {
+        let monotonic = self.machine.monotonic().as_nanos();
+        let read = |offset: &AtomicU64| monotonic.wrapping_add(offset.load(Ordering::Relaxed));
+        Now {
+            log: LogTime::from_nanos(read(&self.log_offset)),
+            epoch: Wall::from_nanos(read(&self.epoch_offset)),
+        }
+    }
+
+    /// Reads the groups' time again. Where they differ, the nearest to the majority's counts.
+    pub(super) fn refresh(&self) {
+        let wall = self.majority().map_or_else(|| self.machine.wall(), |it| it.earliest);
+        let nearest = self.running_times().min_by_key(|now| now.epoch.abs_diff(wall));
+        let now = nearest.unwrap_or(Now { log: LogTime::from_nanos(wall.as_nanos()), epoch: wall });
+        if now.epoch.abs_diff(self.now().epoch) > MajorityTime::TOLERANCE {
+            // Their windows end at other times now.
+            self.gateway.denials().clear();
+        }
+        let monotonic = self.machine.monotonic().as_nanos();
+        self.log_offset.store(now.log.as_nanos().wrapping_sub(monotonic), Ordering::Relaxed);
+        self.epoch_offset.store(now.epoch.as_nanos().wrapping_sub(monotonic), Ordering::Relaxed);
+    }
+
+    /// The groups' times, without those that may stand still: a report without a leader, and an
+    /// empty group under a leader of an earlier version, which writes no time.
+    fn running_times(&self) -> impl Iterator<Item = Now> {
+        let has_level = self.has_level();
+        let is_running = move |group: &&Arc<GroupSlot>| {
+            (group.has_leader() || group.voter().is_some())
+                && (has_level || group.totals().durable > 0)
+        };
+        self.groups.iter().filter(is_running).filter_map(|group| group.now())
+    }
+
+    fn has_level(&self) -> bool {
+        self.cluster.spec().is_some_and(|spec| spec.level() >= LEVEL_OF_CLOCK_REPAIRS)
+    }
+}
+
+impl ReplicatedClock for ClusterClock {
+    fn majority(&self) -> Option<MajorityTime> {
+        self.cluster.majority_time()
+    }
+
+    fn farthest_from(&self, wall: Wall) -> Option<Wall> {
+        self.running_times().map(|now| now.epoch).max_by_key(|epoch| epoch.abs_diff(wall))
+    }
+
+    fn can_set(&self) -> bool {
+        self.has_level()
+    }
+
+    fn set(&self) -> BoxFuture<'_, Result<(), ClockError>> {
+        let gateway = Arc::clone(&self.gateway);
+        let groups: Vec<_> = self.groups.iter().map(|group| group.id()).collect();
+        let step = async move {
+            let results = join_all(groups.into_iter().map(|id| gateway.set_clock(id))).await;
+            results.iter().all(Result::is_ok)
+        };
+        Box::pin(async move {
+            if self.cluster.on_runtime(step).await != Some(true) {
+                return Err(DecideError::TimedOut.into());
+            }
+            tokio::time::sleep(STEP_DELAY).await;
+            self.refresh();
+            Ok(())
+        })
+    }
+
+    fn can_confirm(&self) -> bool {
+        self.cluster.can_confirm_time()
+    }
+
+    fn confirm(&self) {
+        self.cluster.confirm_time();
+    }
+}
