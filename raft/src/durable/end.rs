@@ -58,8 +58,7 @@ impl LogEnd {
     #[cfg(test)]
     pub(crate) fn rewind(dir: &Path) -> std::io::Result<()> {
         let Ok(end) = Self::read(dir) else { return Ok(()) };
-        let start = end.synced.min(LogPosition { offset: 0, ..end.written });
-        std::fs::write(dir.join(Self::FILE), Self { written: start, synced: start, ..end }.encode())
+        std::fs::write(dir.join(Self::FILE), Self { written: end.synced, ..end }.encode())
     }
 
     pub(super) fn decode(file: impl Read) -> Result<Self, RecoveryError> {

@@ -37,7 +37,7 @@ impl JoinProgress {
 
     /// The node, once it has started.
     pub fn cluster(&self) -> Option<&Cluster> {
-        self.0.get()
+        self.cluster.get()
     }
 
     /// The reasons why the node is still waiting.
