@@ -54,7 +54,7 @@ impl LogEnd {
         Self::decode(File::open(dir.join(Self::FILE))?)
     }
 
-    /// Pretends that nothing in the last segment of the log in `dir` was synced or recorded.
+    /// Pretends that no write after the last sync was recorded for the log in `dir`.
     #[cfg(test)]
     pub(crate) fn rewind(dir: &Path) -> std::io::Result<()> {
         let Ok(end) = Self::read(dir) else { return Ok(()) };

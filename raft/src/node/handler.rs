@@ -61,15 +61,12 @@ impl PeerHandler for NodeHandler {
         self.0.conflicts.observe(&local, &request, self.0.clock.monotonic());
         let running = self.0.running();
         let inheritance = self.0.state.lock().inherited.clone().filter(|_| running.is_none());
-        let groups = || running.iter().flat_map(|running| running.replicas());
         let positions = |of: NodeId| {
-            let log = move |group: Arc<Group>| {
-                let last = Some(codec::log_id(&group.last_known_log(of)?));
-                Some(message::LogPosition { group: group.id(), last })
-            };
-            groups().filter_map(log).collect()
+            let log =
+                |(group, last)| message::LogPosition { group, last: Some(codec::log_id(&last)) };
+            self.0.known_positions(of).into_iter().map(log).collect()
         };
-        let leader_commit = groups().next().and_then(|meta| meta.leader_state());
+        let leader_commit = running.as_ref().and_then(|running| running.meta.leader_state());
         let is_leaderless = running.as_ref().is_some_and(|running| running.is_leaderless());
         let unreachable = self.0.peers.contacts.lock().unreachable.clone();
         let unreachable =

@@ -4,10 +4,11 @@
 //! A leader learns its followers' positions from replication. Every member reports its own in
 //! hello responses. A file keeps all of them, for the case that all members restart.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::Read as _;
 use std::io::Write as _;
-use std::path::PathBuf;
+use std::path::Path;
 use std::time::Duration;
 
 use tollgate_runtime::private_fs;
@@ -16,13 +17,19 @@ use super::data_dir::DataDir;
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
 use crate::bootstrap;
-use crate::types::log_id;
+use crate::group::GroupId;
+use crate::types::{LogId, NodeId, log_id};
 
 /// Interval between hello rounds.
 const HELLO_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Rounds that an idle node skips. No log grows meanwhile.
 const IDLE_SKIPS: u32 = 4;
+
+/// The last entry that each incarnation is known to have had in each group.
+pub(super) type Positions = BTreeMap<(NodeId, GroupId), LogId>;
+
+const FILE: &str = "positions";
 
 /// More than the positions of all members in all groups.
 const FILE_BYTES_MAX: u64 = 64 << 10;
@@ -59,7 +66,8 @@ pub(super) async fn save_log_positions(node: &NodeInner) {
     while let Some(content) = node.running().map(|running| encode(&running)) {
         if content != saved {
             saved.clone_from(&content);
-            let (file, partial) = (path(files), path(files).with_extension("new"));
+            let file = files.groups_dir().join(FILE);
+            let partial = file.with_extension("new");
             let write = move || {
                 private_fs::create(&partial)?.write_all(&content)?;
                 fs::rename(partial, file)
@@ -72,21 +80,29 @@ pub(super) async fn save_log_positions(node: &NodeInner) {
 
 /// Recalls the positions that this incarnation knew in its last run.
 pub(super) fn load_log_positions(files: &DataDir, running: &RunningGroups) {
-    let mut content = Vec::new();
-    drop(
-        fs::File::open(path(files))
-            .and_then(|it| it.take(FILE_BYTES_MAX).read_to_end(&mut content)),
-    );
-    let Some((rows, checksum)) = content.split_last_chunk() else { return };
-    if crc32fast::hash(rows) != u32::from_le_bytes(*checksum) {
-        return;
-    }
-    for row in rows.as_chunks::<8>().0.as_chunks::<4>().0 {
-        let [group, id, term, index] = row.map(u64::from_le_bytes);
-        if let Some(group) = group.try_into().ok().and_then(|group| running.group(group)) {
-            group.record_log_progress(id, log_id(term, index));
+    for ((id, group), last) in read_positions(&files.groups_dir()) {
+        if let Some(group) = running.group(group) {
+            group.record_log_progress(id, last);
         }
     }
+}
+
+/// Reads the file in a directory of groups.
+pub(super) fn read_positions(groups: &Path) -> Positions {
+    let mut content = Vec::new();
+    drop(
+        fs::File::open(groups.join(FILE))
+            .and_then(|it| it.take(FILE_BYTES_MAX).read_to_end(&mut content)),
+    );
+    let rows = match content.split_last_chunk() {
+        Some((rows, checksum)) if crc32fast::hash(rows) == u32::from_le_bytes(*checksum) => rows,
+        _ => &[],
+    };
+    let position = |row: &[[u8; 8]; 4]| {
+        let [group, id, term, index] = row.map(u64::from_le_bytes);
+        Some(((id, group.try_into().ok()?), log_id(term, index)))
+    };
+    rows.as_chunks().0.as_chunks().0.iter().filter_map(position).collect()
 }
 
 /// Rows of group, incarnation, term and index, and then a CRC-32; all little-endian.
@@ -101,8 +117,4 @@ fn encode(running: &RunningGroups) -> Vec<u8> {
     }
     content.extend(crc32fast::hash(&content).to_le_bytes());
     content
-}
-
-fn path(files: &DataDir) -> PathBuf {
-    files.groups_dir().join("positions")
 }

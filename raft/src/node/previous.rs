@@ -10,6 +10,7 @@ use super::data_dir::{self, DataDir};
 use super::groups::RunningGroups;
 use super::inherited::InheritedState;
 use super::inner::NodeInner;
+use super::log_positions::{Positions, read_positions};
 use crate::bootstrap::{StoredLog, StoredLogs};
 use crate::durable::{
     self, Durability, NodeIdentity, OpenError, RecoveryError, SalvagedGroup, Tolerance,
@@ -18,6 +19,7 @@ use crate::events::{self, log};
 use crate::group::{Group, GroupId};
 use crate::machine::{GroupState, StateView};
 use crate::meta::{ClusterId, ClusterSpec, GROUPS_MAX, META_GROUP};
+use crate::types::{LogId, NodeId};
 
 /// The files of one earlier incarnation.
 #[derive(Debug, Default)]
@@ -29,6 +31,7 @@ pub(super) struct PreviousLogs {
     damage: BTreeMap<GroupId, String>,
     /// Whether other members may have stored groups of which this one has no replica.
     has_layout: bool,
+    positions: Positions,
 }
 
 impl NodeInner {
@@ -59,8 +62,12 @@ impl NodeInner {
     ) -> Result<PreviousLogs, String> {
         let identity = files.identity_of(&dir);
         let known = identity.as_ref().ok();
-        let mut found =
-            PreviousLogs { cluster: known.map(|it| it.cluster), dir, ..PreviousLogs::default() };
+        let mut found = PreviousLogs {
+            cluster: known.map(|it| it.cluster),
+            positions: read_positions(&dir),
+            dir,
+            ..PreviousLogs::default()
+        };
         let mut spec = None;
         for group in META_GROUP..=if self.is_durable() { GROUPS_MAX } else { META_GROUP } {
             let path = found.dir.join(group.to_string());
@@ -165,6 +172,7 @@ impl NodeInner {
             dir: files.groups_dir(),
             cluster: Some(running.cluster),
             has_layout,
+            positions: read_positions(&files.groups_dir()),
             ..PreviousLogs::default()
         };
         let outdated = running.outdated_group.get().map(|group| files.group_dir(*group));
@@ -237,6 +245,21 @@ impl NodeInner {
             }
         }
         stored
+    }
+
+    /// The last entries that this node or its earlier incarnations saw the incarnation `of` have.
+    pub(super) fn known_positions(&self, of: NodeId) -> BTreeMap<GroupId, LogId> {
+        let mut all = Vec::new();
+        for previous in self.previous.lock().iter() {
+            let own = previous.positions.range((of, META_GROUP)..=(of, GROUPS_MAX));
+            all.extend(own.map(|((_, group), last)| (*group, *last)));
+        }
+        for group in self.running().iter().flat_map(|running| running.replicas()) {
+            all.extend(group.last_known_log(of).map(|last| (group.id(), last)));
+        }
+        // The map keeps the last of each group.
+        all.sort_unstable();
+        all.into_iter().collect()
     }
 
     /// Whether this node keeps counters on disk.

@@ -221,7 +221,7 @@ pub(super) async fn rejoin(node: &Arc<NodeInner>, running: &RunningGroups) -> Re
         let members: Vec<_> = responses.values().filter(is_same_cluster).collect();
         if is_replaced(running, members.iter().copied())
             || is_left_behind(&node.options, running, responses.values())
-            || is_stale_copy(running, &members)
+            || is_stale_copy(running, &Vec::from_iter(responses.values()))
             || is_failed_bootstrap(running, &local, &responses).await
         {
             return Ok(false);
