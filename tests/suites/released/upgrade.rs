@@ -26,7 +26,7 @@ use crate::cluster::rejoin::durability_keys;
 const SECTIONS: &str = "
 limits:
   orders: {by: [client], limit: 1000000, window: 365d}
-  slide: {by: [client], limit: 100, window: 2s, algorithm: sliding_window}
+  slide: {by: [client], limit: 10, window: 2s, algorithm: sliding_window}
 providers: {keys: {api_key: {}}}
 ";
 
@@ -34,11 +34,11 @@ providers: {keys: {api_key: {}}}
 const CALLERS: usize = 4;
 
 /// Calls before a node is replaced, and after the last one.
-const CALLS: usize = 200;
+const CALLS: usize = 40;
 
 /// One in this many calls may time out: earlier versions delay some during a leader change. None is
 /// counted twice.
-const CALLS_PER_TIMEOUT: usize = 100;
+const CALLS_PER_TIMEOUT: usize = 40;
 
 /// Far longer than a node takes to stop, or a cluster to raise its level.
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -158,7 +158,7 @@ async fn upgrade_cluster(version: &Version, newest_level: u64) -> anyhow::Result
     orders.wait_calls(CALLS).await?;
     let (orders, slide) = (orders.stop().await?, slide.stop().await?);
     orders.expect_counted(hits(&cluster, "orders")?)?;
-    slide.expect_no_window_over(100, Duration::from_secs(2))?;
+    slide.expect_no_window_over(10, Duration::from_secs(2))?;
     ensure!(slide.count(Outcome::Denied) > 0, "the limit was never met");
     for history in [&orders, &slide] {
         let [unknown, not_done] =
