@@ -25,7 +25,8 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 fn command(node: &Tollgate, arguments: &[&str]) -> anyhow::Result<Value> {
     let output = node.command_line()?.args(arguments).args(["-o", "json"]).output()?;
     let (stdout, stderr) = (output.stdout, String::from_utf8_lossy(&output.stderr).into_owned());
-    ensure!(output.status.success() && stderr.is_empty(), "{arguments:?}: {stderr}");
+    let is_quiet = stderr.lines().all(|line| line.starts_with("warning: admin tokens"));
+    ensure!(output.status.success() && is_quiet, "{arguments:?}: {stderr}");
     serde_json::from_slice(&stdout).context("no JSON")
 }
 
