@@ -14,11 +14,6 @@ use crate::group::GroupId;
 use crate::machine::StateView;
 use crate::meta::{META_GROUP, MetaState};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
-
-/// How long group 0's leader has to confirm this node's records.
-const RECORDS_TIMEOUT: Duration = Duration::from_secs(5);
-
 /// Attempts to read a group, whose replicas may be moving, and the pause between them.
 const READ_ATTEMPTS: u32 = 4;
 const READ_INTERVAL: Duration = Duration::from_millis(500);
@@ -37,16 +32,8 @@ impl Cluster {
     /// If this node cannot prove that it has all records.
     pub async fn begin_backup(&self, barrier: Vec<u64>) -> Result<Source, String> {
         let running = self.inner.running().ok_or("this node has not joined a cluster")?;
-        let began = self.inner.clock.monotonic();
-        let is_fresh = || running.heartbeats.fresh.lock().is_some_and(|it| it.covers(began));
-        let confirmed = async {
-            while !is_fresh() {
-                tokio::time::sleep(POLL_INTERVAL).await;
-            }
-        };
-        let confirmed = tokio::time::timeout(self.timing().timeout(RECORDS_TIMEOUT), confirmed);
-        let meta = confirmed.await.ok().and_then(|()| self.meta());
-        let meta = meta.ok_or("no leader of Raft group 0 has confirmed this node's records")?;
+        let meta = self.catch_up_records().await.then(|| self.meta()).flatten();
+        let meta = meta.ok_or("this node reaches no quorum of Raft group 0")?;
         let node = Arc::clone(&self.inner);
         let groups = (1..).zip(barrier).map(move |(group, index)| {
             let read = read_current(Arc::clone(&node), group, index);

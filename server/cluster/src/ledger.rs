@@ -206,8 +206,12 @@ impl ClusterAdmin for ReplicatedLedger {
     fn begin_backup(&self) -> BoxFuture<'_, Result<tollgate_raft::backup::Source, String>> {
         Box::pin(async {
             let each: Vec<_> = self.readers.iter().map(|it| it.catch_up(&self.gateway)).collect();
-            let barrier =
-                try_join_all(each).await.map_err(|error| format!("{error}: it has no quorum"))?;
+            let barrier = try_join_all(each).await.map_err(|error| match error {
+                LedgerError::Unreadable(id) => {
+                    format!("this node reaches no quorum of Raft group {id}")
+                }
+                other => other.to_string(),
+            })?;
             self.cluster.begin_backup(barrier).await
         })
     }
