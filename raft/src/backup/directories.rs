@@ -135,7 +135,7 @@ impl DirReader {
     ///
     /// If a node runs there, the directories do not belong together, or data is missing.
     pub async fn read(mut self, read_node: ReadNodeCounters) -> Result<Backup, String> {
-        let meta = match self.best(META_GROUP, None).await? {
+        let meta = match self.best(META_GROUP).await? {
             Some(SalvagedGroup { view: StateView::Meta(meta), .. }) => meta,
             _ => MetaState::new(),
         };
@@ -152,7 +152,7 @@ impl DirReader {
         };
         let mut groups = Vec::new();
         for group in 1..=spec.groups() {
-            groups.push(match self.best(group, Some(spec)).await? {
+            groups.push(match self.best(group).await? {
                 Some(SalvagedGroup { view: StateView::Counters(view), .. }) => *view,
                 _ => Replica::new().view(),
             });
@@ -198,33 +198,30 @@ impl DirReader {
 
     /// The newest intact replica of a group, or else the fullest damaged one; `None` if its loss is
     /// accepted.
-    pub(crate) async fn best(
-        &mut self,
-        group: u32,
-        spec: Option<&ClusterSpec>,
-    ) -> Result<Option<SalvagedGroup>, String> {
+    pub(crate) async fn best(&mut self, group: u32) -> Result<Option<SalvagedGroup>, String> {
         let mut found = self.search(group, false).await?;
         if found.best.is_none() && self.accepts_damage {
             found = self.search(group, true).await?;
         }
         let Search { best, mut defects, complete } = found;
-        if best.is_none() {
+        let Some(best) = best else {
             let content = if group == META_GROUP { "the records" } else { "its counters" };
             defects.push(format!("no readable replica has Raft group {group} and {content}"));
             return self.lose(defects.join("; ")).map(|()| None);
-        }
+        };
         self.losses.extend(defects);
-        if let Some(spec) = spec.filter(|_| self.roots.iter().any(|it| it.member.is_some())) {
-            let holders = spec.placement(group).map_or(spec.names(), |it| it.settled.clone());
-            let found = holders.intersection(&complete).count();
-            if found * 2 < holders.len() {
-                self.losses.push(format!(
-                    "Raft group {group} may be stale: found {found} of its {} replicas complete",
-                    holders.len()
-                ));
-            }
+        let members = best.membership.membership();
+        let voters: Vec<_> = members.voter_ids().filter_map(|id| members.get_node(&id)).collect();
+        let found = voters.iter().filter(|voter| complete.contains(&voter.name)).count();
+        // `cluster snapshot` has warned of a snapshot's stale groups.
+        let has_members = self.roots.iter().any(|root| root.member.is_some());
+        if has_members && voters.len() > 1 && found * 2 < voters.len() {
+            self.losses.push(format!(
+                "Raft group {group} may be stale: found {found} of its {} replicas complete",
+                voters.len()
+            ));
         }
-        Ok(best)
+        Ok(Some(best))
     }
 
     async fn search(&mut self, group: u32, skips_damage: bool) -> Result<Search, String> {

@@ -78,14 +78,14 @@ async fn copy_stored(node: &NodeInner, dir: PathBuf) -> Result<Vec<GroupId>, Str
     let own = std::slice::from_ref(&own.dir);
     let reader = DirReader::open(own, false, Arc::clone(&node.clock), node.executor);
     let mut reader = reader.map_err(failed)?;
-    let mut copies = Vec::from_iter(reader.best(META_GROUP, None).await.map_err(failed)?);
+    let mut copies = Vec::from_iter(reader.best(META_GROUP).await.map_err(failed)?);
     let spec = match copies.first().map(|copy| &copy.view) {
         Some(StateView::Meta(meta)) => meta.spec().cloned(),
         _ => None,
     };
     let spec = spec.ok_or_else(|| failed("Raft group 0 is empty".to_owned()))?;
     for group in 1..=spec.groups() {
-        copies.extend(reader.best(group, None).await.map_err(failed)?);
+        copies.extend(reader.best(group).await.map_err(failed)?);
     }
     drop(guard);
     let target = Target::open(node, dir, spec.cluster())?;
