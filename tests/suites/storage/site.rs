@@ -25,7 +25,7 @@ const CLIENTS: u64 = 12;
 
 const LIMITS: &str = "telemetry: {log_format: json}
 limits:
-  credits: {by: [client], limit: 0, window: never}
+  credits: {by: [client], limit: 0, window: never, metered: true}
   metered: {by: [client], limit: 1000000000, window: year, metered: true}
 ";
 
