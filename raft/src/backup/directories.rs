@@ -101,6 +101,10 @@ impl DirReader {
         let identity = match NodeIdentity::read(dir) {
             Ok(identity) => identity,
             Err(IdentityError::Corrupt) => None,
+            Err(error @ IdentityError::OlderLogs(_)) if self.accepts_damage => {
+                self.losses.push(format!("{}: {error}", dir.display()));
+                None
+            }
             Err(error) => return Err(io::Error::other(error)),
         };
         // Logs that were set aside have no directory `groups`.

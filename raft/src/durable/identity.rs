@@ -11,8 +11,9 @@ use bytes::Buf as _;
 use prost::Message;
 use tollgate_runtime::private_fs;
 
-use super::Durability;
 use super::dir::write_atomic;
+use super::segments::{segment_name, segment_number};
+use super::{Durability, LogEnd};
 use crate::meta::{ClusterId, is_valid_name};
 use crate::types::NodeId;
 
@@ -56,6 +57,9 @@ pub enum IdentityError {
     /// The file is damaged.
     #[error("the node's identity file is corrupt")]
     Corrupt,
+    /// The logs beside the file lack this segment, and all later ones.
+    #[error("the logs are older than the identity file: groups/0/{} is missing", segment_name(*.0))]
+    OlderLogs(u64),
     /// A newer version wrote the file.
     #[error(
         "the data directory was written by a newer version of Tollgate (format {version}, \
@@ -90,6 +94,9 @@ struct IdentityMessage {
     is_clean: bool,
     #[prost(uint32, tag = "8")]
     feature_level: u32,
+    /// The last segment of group 0. Each run begins one, so this tells the runs apart.
+    #[prost(uint64, tag = "9")]
+    segment: u64,
 }
 
 impl NodeIdentity {
@@ -106,7 +113,11 @@ impl NodeIdentity {
             Ok(metadata) if metadata.len() > BYTES_MAX => return Err(IdentityError::Corrupt),
             Ok(_) => {}
         }
-        Self::decode(&fs::read(&file)?).map(Some)
+        let (identity, segment) = Self::decode(&fs::read(&file)?)?;
+        match last_segment(dir) {
+            Some(found) if found < segment => Err(IdentityError::OlderLogs(segment)),
+            _ => Ok(Some(identity)),
+        }
     }
 
     /// Writes it, in the place of the old one. Returns when it is on the disk.
@@ -116,7 +127,7 @@ impl NodeIdentity {
     /// If it cannot be written; then the old one is still there.
     pub fn write(&self, dir: &Path) -> io::Result<()> {
         private_fs::create_dir(dir)?;
-        write_atomic(dir, FILE, &self.encode())
+        write_atomic(dir, FILE, &self.encode(last_segment(dir).unwrap_or(0)))
     }
 
     /// Whether the node may resume under its previous id, which requires logs with everything it
@@ -140,7 +151,7 @@ impl NodeIdentity {
         are_logs_intact && is_complete && durability != Durability::Memory
     }
 
-    fn encode(&self) -> Vec<u8> {
+    fn encode(&self, segment: u64) -> Vec<u8> {
         let body = IdentityMessage {
             cluster_high: (self.cluster.0 >> 64) as u64,
             cluster_low: self.cluster.0 as u64,
@@ -154,13 +165,14 @@ impl NodeIdentity {
             boot: self.boot.clone(),
             is_clean: self.is_clean,
             feature_level: self.feature_level,
+            segment,
         }
         .encode_to_vec();
         let version = VERSION.to_le_bytes();
         [&MAGIC, &version[..], &checksum(VERSION, &body).to_le_bytes(), &body].concat()
     }
 
-    fn decode(mut file: &[u8]) -> Result<Self, IdentityError> {
+    fn decode(mut file: &[u8]) -> Result<(Self, u64), IdentityError> {
         if file.len() < PREFIX_LEN || !file.starts_with(&MAGIC) {
             return Err(IdentityError::Corrupt);
         }
@@ -186,7 +198,7 @@ impl NodeIdentity {
         if body.node == 0 || !is_valid_name(&body.name) {
             return Err(IdentityError::Corrupt);
         }
-        Ok(Self {
+        let identity = Self {
             cluster: ClusterId(u128::from(body.cluster_high) << 64 | u128::from(body.cluster_low)),
             name: body.name,
             node: body.node,
@@ -194,8 +206,18 @@ impl NodeIdentity {
             boot: body.boot,
             is_clean: body.is_clean,
             feature_level: level,
-        })
+        };
+        Ok((identity, body.segment))
     }
+}
+
+/// The last segment that group 0 has, or has had. An identity that was set aside lies among its groups.
+fn last_segment(dir: &Path) -> Option<u64> {
+    let group = ["groups/0", "0"].into_iter().map(|it| dir.join(it)).find(|it| it.is_dir())?;
+    // Damage within the group is that group's alone.
+    let recorded = LogEnd::read(&group).ok().map(|end| end.written.segment);
+    let files = fs::read_dir(group).ok()?.flatten();
+    files.filter_map(|file| segment_number(file.file_name().to_str()?)).max().max(recorded)
 }
 
 fn checksum(version: u16, body: &[u8]) -> u32 {
@@ -241,8 +263,20 @@ mod tests {
     }
 
     #[test]
+    fn logs_of_an_earlier_run_are_rejected() {
+        let dir = tempfile::tempdir().unwrap();
+        let segment = |number| dir.path().join("groups/0").join(segment_name(number));
+        fs::create_dir_all(dir.path().join("groups/0")).unwrap();
+        fs::write(segment(2), "").unwrap();
+        identity().write(dir.path()).unwrap();
+        assert!(NodeIdentity::read(dir.path()).is_ok());
+        fs::rename(segment(2), segment(1)).unwrap();
+        assert!(matches!(NodeIdentity::read(dir.path()), Err(IdentityError::OlderLogs(2))));
+    }
+
+    #[test]
     fn truncated_or_flipped_identity_is_rejected() {
-        let encoded = identity().encode();
+        let encoded = identity().encode(3);
         for cut in 0..encoded.len() {
             assert!(matches!(NodeIdentity::decode(&encoded[..cut]), Err(IdentityError::Corrupt)));
         }
@@ -254,7 +288,7 @@ mod tests {
                 "bit {at}"
             );
         }
-        let newer = NodeIdentity { feature_level: FEATURE_LEVEL + 1, ..identity() }.encode();
+        let newer = NodeIdentity { feature_level: FEATURE_LEVEL + 1, ..identity() }.encode(3);
         assert!(matches!(
             NodeIdentity::decode(&newer),
             Err(IdentityError::Newer { version: 1, level: 2 })

@@ -109,7 +109,7 @@ impl DataDir {
         let identity = match NodeIdentity::read(&self.data.dir) {
             Ok(None) => return Ok(PreviousRun::Unusable(None)),
             Ok(Some(identity)) => identity,
-            Err(corrupt @ IdentityError::Corrupt) => {
+            Err(corrupt @ (IdentityError::Corrupt | IdentityError::OlderLogs(_))) => {
                 return Ok(PreviousRun::Unusable(Some(corrupt.to_string())));
             }
             Err(error @ (IdentityError::Newer { .. } | IdentityError::Io(_))) => {

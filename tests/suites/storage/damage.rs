@@ -1,7 +1,7 @@
 //! No process serves as if valuable state had never existed.
 //!
 //! Each case damages a copy of prepared directories. It must end with all acknowledged data, or,
-//! if no intact copy is left, with a refusal that names the file. `TOLLGATE_CASES` sets the number
+//! without an intact majority, with a refusal that names the file. `TOLLGATE_CASES` sets the number
 //! of cases, and `TOLLGATE_SEED` repeats their choices.
 
 use std::collections::BTreeMap;
@@ -232,12 +232,22 @@ async fn judge(
                 Probe::Ready("refused")
             }
             Some(exit) => Probe::Never(format!("a process ended with {exit}")),
-            // One damaged member leaves an intact majority.
-            None if damaged.len() > 1 && is_refused => Probe::Ready("refused"),
+            None if lacks_majority(damaged) && is_refused => Probe::Ready("refused"),
             None => Probe::NotYet(state),
         }
     })
     .await
+}
+
+/// Whether two members may have lost the same group. An older group 0 puts all groups in doubt.
+fn lacks_majority(damaged: &BTreeMap<PathBuf, Harm>) -> bool {
+    ["0", "1", "2"].into_iter().any(|group| {
+        let affected = damaged.iter().filter(|&(path, &harm)| {
+            path.iter().nth(2).is_none_or(|name| name == group)
+                || path.ends_with("0") && harm == Harm::OlderCopy
+        });
+        affected.count() > 1
+    })
 }
 
 async fn probe(node: &Node, sales: u64) -> Probe<()> {
