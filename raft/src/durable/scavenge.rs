@@ -34,9 +34,17 @@ pub(super) fn scavenge(
     let memory = MemoryLog::new(Arc::clone(&options.clock), GroupState::read_stamp(owner.group));
     let watcher = Arc::clone(&options.watcher);
     let store = StateMachine::new(machine.clone(), memory, watcher, options.executor);
-    let mut found = Scavenger { machine, store, pending: BTreeMap::new(), term: 0, losses };
-    let mut reached = Default::default();
+    let mut found = Scavenger {
+        machine,
+        store,
+        pending: BTreeMap::new(),
+        term: 0,
+        losses,
+        is_after_gap: false,
+    };
+    let mut reached = super::LogPosition::default();
     for &segment in &files.segments {
+        found.is_after_gap |= segment != reached.segment + 1;
         match found.read_segment(files, segment, owner) {
             Ok(offset) => reached = super::LogPosition { segment, offset },
             Err(error) => found.losses.push(error.to_string()),
@@ -45,7 +53,7 @@ pub(super) fn scavenge(
     found.apply(u64::MAX);
     let last = found.machine.applied().unwrap_or(log_id(0, 0));
     match files.end() {
-        Ok(Some(end)) if end.written <= reached => {}
+        Ok(Some(end)) if end.written <= reached && !found.is_after_gap => {}
         _ => found.losses.push(format!("any log entries after {} are lost", last.index)),
     }
     found.losses.dedup();
@@ -76,6 +84,8 @@ struct Scavenger {
     /// The entries that a later record may still replace, by index.
     pending: BTreeMap<u64, Entry>,
     term: u64,
+    /// Whether no entry has followed the last damage, to show what that has cost.
+    is_after_gap: bool,
     losses: Vec<String>,
 }
 
@@ -104,6 +114,7 @@ impl Scavenger {
             if at > reached {
                 let gap = RecoveryError::Corrupt { file: segment_name(number), at: reached as u64 };
                 self.losses.push(gap.to_string());
+                self.is_after_gap = true;
             }
             reached = next;
             let body = Bytes::copy_from_slice(&file[body]);
@@ -114,6 +125,7 @@ impl Scavenger {
                 self.apply(committed.map_or(0, |committed| committed.index + 1));
             }
         }
+        self.is_after_gap |= files.end_of(number).is_some_and(|end| end > reached as u64);
         Ok(reached as u64)
     }
 
@@ -121,6 +133,7 @@ impl Scavenger {
         match record {
             LogRecord::Vote(vote) => self.term = self.term.max(vote.leader_id.term),
             LogRecord::Append(entries) => {
+                self.is_after_gap = false;
                 for entry in entries {
                     // The truncation before it may be lost.
                     self.pending.split_off(&entry.log_id.index);
