@@ -16,8 +16,8 @@ use super::inner::{InitialState, NodeInner};
 use super::log_positions::{save_log_positions, track_log_positions};
 use super::options::StartError;
 use super::readiness::readiness_loop;
+use super::rejoin::rejoin;
 use super::removal::{retire, wait_removed};
-use super::resume::rejoin;
 use crate::bootstrap::{
     self, BootstrapAction, BootstrapOutcome, JoinOutcome, LocalNode, PeerInfo, next_action,
     next_unlisted_action,

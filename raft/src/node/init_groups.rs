@@ -8,7 +8,7 @@ use super::Phase;
 use super::bootstrap::PROPOSE_TIMEOUT;
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
-use super::resume::is_replaced;
+use super::rejoin::is_replaced;
 use crate::bootstrap::{self, LocalNode, PeerInfo};
 use crate::events::{self, log};
 use crate::group::Group;

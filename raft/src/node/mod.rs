@@ -51,6 +51,7 @@ mod record_writes;
 #[cfg(test)]
 mod records_tests;
 mod recovery;
+mod rejoin;
 mod removal;
 #[cfg(test)]
 mod removal_tests;

@@ -215,7 +215,7 @@ impl NodeInner {
         match self.executor.run(move || files.release_previous()).await {
             Ok(()) => self.previous.lock().clear(),
             Err(error) => {
-                log!(events::DATA_NOT_MOVED, %error, "cannot move the old logs to `lost`; retrying")
+                log!(events::DATA_NOT_MOVED, %error, "cannot move the old logs to `lost`; retrying");
             }
         }
     }

@@ -11,7 +11,7 @@ use super::Phase;
 use super::auto_join::is_left_behind;
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
-use super::resume::is_replaced;
+use super::rejoin::is_replaced;
 use super::step_down::transfer_all;
 use crate::bootstrap::PeerInfo;
 use crate::events::{self, log};

@@ -1,45 +1,20 @@
 //! Resumes a node under the identity stored in its data directory.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::sync::Arc;
-use std::time::Duration;
 
 use openraft::EntryPayload;
 
-use super::Phase;
-use super::auto_join::is_left_behind;
 use super::backup::close_storage;
-use super::bootstrap::{HELLO_INTERVAL, set_phase};
 use super::data_dir::{DataDir, PreviousRun, has_log, read_tombstone};
 use super::groups::{RunningGroups, StoredGroups};
-use super::init_groups::{init_counter_groups, is_cluster_gone};
 use super::inner::NodeInner;
 use super::log_positions::load_log_positions;
 use super::recovery::REMEDY;
-use crate::bootstrap::{self, LocalNode, PeerInfo, recover_time};
 use crate::durable::{GroupStorage, NodeIdentity, OpenError, RecoveryError};
 use crate::events::{self, log};
 use crate::group::GroupId;
-use crate::meta::{ClusterSpec, META_GROUP, Placement};
-#[cfg(test)]
-use crate::sim::bugs::{self, InjectedBug};
-use crate::types::NodeId;
-
-/// Interval for checking that every group has a leader.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
-
-/// Polls between membership checks with the peers: 2 s.
-const HELLO_POLLS: u32 = 100;
-
-/// How long unresponsive peers are retried once a majority has responded.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// The smallest time jump that is logged.
-const JUMP_WARN_MIN: Duration = Duration::from_secs(2);
-
-/// The head start in an election for a member that has a longer log.
-const BETTER_LOG_DELAY: Duration = Duration::from_secs(1);
+use crate::meta::{ClusterSpec, META_GROUP};
 
 impl NodeInner {
     /// Starts the stored groups under their previous id. `None` if they are absent or may lack
@@ -201,210 +176,4 @@ fn stored_spec(opened: &GroupStorage) -> Option<Arc<ClusterSpec>> {
         }
     }
     meta.spec().cloned()
-}
-
-/// Waits for a majority, recovers the time, and waits for leaders. False if another incarnation has
-/// replaced this node.
-///
-/// # Errors
-///
-/// If an operator must choose between two clusters.
-pub(super) async fn rejoin(node: &Arc<NodeInner>, running: &RunningGroups) -> Result<bool, String> {
-    let local = node.local();
-    let others = local.peers.keys().filter(|name| **name != local.name).cloned();
-    set_phase(node, Phase::Resuming { missing: others.collect() });
-    let mut majority_since = None;
-    loop {
-        let local = node.local_with_members();
-        let responses = bootstrap::hello_all(&node.peers, &local).await;
-        let is_same_cluster = |peer: &&PeerInfo| peer.cluster == Some(running.cluster);
-        let members: Vec<_> = responses.values().filter(is_same_cluster).collect();
-        if is_replaced(running, members.iter().copied())
-            || is_left_behind(&node.options, running, responses.values())
-            || is_stale_copy(running, &Vec::from_iter(responses.values()))
-            || is_failed_bootstrap(running, &local, &responses).await
-        {
-            return Ok(false);
-        }
-        let other = |peer: &&PeerInfo| peer.cluster.is_some_and(|of| of != running.cluster);
-        if let Some(PeerInfo { name, cluster: Some(other), .. }) = responses.values().find(other) {
-            return Err(format!(
-                "member `{name}` belongs to cluster {other}, but this node belongs to cluster {}; \
-                 remove the data directory of the cluster that you no longer need",
-                running.cluster
-            ));
-        }
-        // A late responder may reveal that this directory is a stale copy.
-        let are_all = responses.len() == local.peers.len();
-        let newest = newest_members(running, &members);
-        let members: Vec<_> = members.into_iter().filter(|one| newest.contains(&one.id)).collect();
-        let is_majority = members.len() > newest.len() / 2;
-        let now = node.clock.monotonic();
-        let has_waited = is_majority
-            && now.since(*majority_since.get_or_insert(now))
-                >= node.peers.timing().timeout(RETRY_TIMEOUT);
-        if (are_all || has_waited) && restore_time(running, &members, newest.len()) {
-            yield_to_better_logs(node, running, &members);
-            break;
-        }
-        let missing = local.peers.into_keys();
-        let missing = missing.filter(|name| !members.iter().any(|member| member.name == *name));
-        set_phase(node, Phase::Resuming { missing: missing.collect() });
-        tokio::time::sleep(HELLO_INTERVAL).await;
-    }
-    // Only now may the node be elected: leaders stamp entries with the recovered time.
-    running.open();
-    set_phase(node, Phase::Resuming { missing: Vec::new() });
-    let (is_member, ()) =
-        tokio::join!(wait_for_leaders(node, running), init_counter_groups(running));
-    if is_member {
-        if node.options.peers.len() > 1 {
-            log!(
-                events::CLUSTER_RESUMED,
-                cluster = %running.cluster,
-                "rejoined the cluster with the data stored on disk"
-            );
-        }
-        node.phase.send_replace(Phase::Member);
-    }
-    Ok(is_member)
-}
-
-/// Makes the best log win the first election after an outage. Any log that can win has all committed
-/// entries, unless a voter runs from a copy of its directory that is too recent to be detected.
-fn yield_to_better_logs(node: &NodeInner, running: &RunningGroups, members: &[&PeerInfo]) {
-    for log in members.iter().filter_map(|peer| peer.stored.as_ref()).flat_map(|it| &it.logs) {
-        if let Some(own) = running.group(log.group)
-            && log.is_running
-            && log.last > own.last_acked()
-        {
-            own.defer_campaign(node.peers.timing().timeout(BETTER_LOG_DELAY));
-        }
-    }
-}
-
-/// The members of the newest spec, which may have changed while this node was down.
-fn newest_members(running: &RunningGroups, peers: &[&PeerInfo]) -> BTreeSet<NodeId> {
-    let spec = running.membership.spec();
-    match peers.iter().max_by_key(|peer| peer.revision) {
-        Some(peer) if peer.revision > spec.revision() => peer.members.clone(),
-        _ => spec.members().iter().map(|member| member.id).collect(),
-    }
-}
-
-async fn wait_for_leaders(node: &NodeInner, running: &RunningGroups) -> bool {
-    let mut polls = 0;
-    // The stored vote names a leader too, but that one may be long gone.
-    while !running.can_serve(node) {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        polls += 1;
-        if polls % HELLO_POLLS == 0 {
-            let responses = bootstrap::hello_all(&node.peers, &node.local()).await;
-            if is_replaced(running, responses.values()) {
-                return false;
-            }
-        }
-    }
-    true
-}
-
-/// Whether a member with a newer spec no longer lists this node.
-pub(super) fn is_replaced<'a>(
-    running: &RunningGroups,
-    responses: impl IntoIterator<Item = &'a PeerInfo>,
-) -> bool {
-    let revision = running.membership.spec().revision();
-    responses.into_iter().any(|peer| {
-        peer.cluster == Some(running.cluster)
-            && peer.revision > revision
-            && !peer.members.contains(&running.id)
-    })
-}
-
-/// Whether a member saw this node have an entry that its log lacks: the folder is an old copy, and
-/// a vote by it could elect a leader without what was acknowledged since. Nothing changes the log
-/// before peers reach the groups.
-fn is_stale_copy(running: &RunningGroups, members: &[&PeerInfo]) -> bool {
-    #[cfg(test)]
-    if bugs::is_active(InjectedBug::IgnoredIdentity) {
-        return false;
-    }
-    running.slots.iter().any(|group| {
-        let last = running.last_acked(group.id());
-        let observed = members
-            .iter()
-            .filter_map(|member| Some((member, *member.observed_logs.get(&group.id())?)));
-        let Some((member, observed)) = observed.max_by_key(|(_, observed)| *observed) else {
-            return false;
-        };
-        let is_old = Some(observed) > last;
-        if is_old {
-            running.outdated_group.get_or_init(|| group.id());
-            log!(
-                events::DATA_IS_AN_OLD_COPY,
-                group = group.id(),
-                last = last.map_or(0, |last| last.index),
-                had = observed.index,
-                term = last.map_or(0, |last| last.leader_id.term),
-                had_term = observed.leader_id.term,
-                told_by = member.name,
-                "the data directory is outdated: it lacks writes that this node had acknowledged; \
-                 rejoining as a new member (restore backups only with `--recover-from`)"
-            );
-        }
-        is_old
-    })
-}
-
-/// Whether this cluster's bootstrap failed: it has no counters yet, all nodes respond, and no other
-/// belongs to it. The next bootstrap inherits its group 0.
-async fn is_failed_bootstrap(
-    running: &RunningGroups,
-    local: &LocalNode,
-    responses: &BTreeMap<String, PeerInfo>,
-) -> bool {
-    for group in running.counter_replicas() {
-        if !matches!(group.is_initialized().await, Ok(false)) {
-            return false;
-        }
-    }
-    running.membership.spec().layout().is_none() && is_cluster_gone(running, local, responses)
-}
-
-/// Sets the time of the groups that lack it from the members' reports. False without a majority.
-pub(super) fn restore_time(running: &RunningGroups, members: &[&PeerInfo], count: usize) -> bool {
-    if members.len() <= count / 2 {
-        return false;
-    }
-    let mut jumped = Duration::ZERO;
-    for group in running.counter_replicas().filter(|group| group.log().is_time_unknown()) {
-        let reports: Vec<_> = members
-            .iter()
-            .map(|member| (member.wall, member.times.get(&group.id()).copied()))
-            .collect();
-        let last = group.log().last_stamp().at;
-        // Only the group's own members can tell that it has been down.
-        let absent = |name: &&String| members.iter().all(|member| member.name != **name);
-        if let Some(Placement { settled, .. }) = running.membership.spec().placement(group.id())
-            && reports.iter().all(|(_, observed)| observed.is_none())
-            && settled.iter().filter(absent).count() * 2 >= settled.len()
-            && members.len() < count
-        {
-            // The other groups serve meanwhile, and `recovery` tries again.
-            continue;
-        }
-        let Some(recovered) = recover_time(last, &reports, count) else { return false };
-        group.log().set_recovered_time(recovered.now());
-        running.time_guess.note(last, &reports, count);
-        jumped = jumped.max(recovered.jump());
-    }
-    if jumped >= JUMP_WARN_MIN {
-        log!(
-            events::TIME_JUMPED,
-            seconds = jumped.as_secs(),
-            "all members were down; advanced the cluster's clock by the length of the outage, \
-             according to the members' system clocks"
-        );
-    }
-    true
 }

@@ -17,7 +17,7 @@ use self::plan::{Plan, Seed, Survey};
 use super::Phase;
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
-use super::resume::restore_time;
+use super::rejoin::restore_time;
 use crate::bootstrap::{self, PeerInfo};
 use crate::events::{self, log};
 use crate::group::GroupId;

@@ -60,7 +60,7 @@ pub(super) async fn router(decider: Arc<Decider>, clock: Arc<dyn Clock>) -> Rout
         attached: Arc::default(),
         access: Arc::clone(&access),
         listener,
-        secret: None,
+        secrets: Vec::new(),
         clock,
         draining: draining.clone(),
     });

@@ -47,6 +47,7 @@ pub struct Ledger {
 }
 
 /// The location of the counters.
+#[expect(clippy::large_enum_variant, reason = "a process has one, and every check reads it")]
 pub(crate) enum Backend {
     /// In this node's memory; calls never wait.
     Local(LocalLedger),

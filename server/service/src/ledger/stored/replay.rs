@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
 use tollgate_core::key::Key;
+use tollgate_core::plan::Label;
 use tollgate_core::store::DurableCounter;
 use tollgate_proto::log::JournalRecord;
 
@@ -133,7 +134,7 @@ impl Replay<'_> {
         let shard = self.ledger.shard(key).map(Mutex::lock);
         let counter = shard.as_ref().and_then(|shard| shard.accounts().get(key));
         match counter.or(self.doubtful.get(&key)).filter(|it| !it.text.is_empty()) {
-            Some(counter) => format!("the counter `{}`", counter.text.escape_debug()),
+            Some(counter) => format!("the counter `{}`", Label::printable(&counter.text)),
             None => format!("the counter {:016x}{:016x}", key.high(), key.low()),
         }
     }
