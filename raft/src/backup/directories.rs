@@ -100,8 +100,10 @@ impl DirReader {
         }
         let identity = match NodeIdentity::read(dir) {
             Ok(identity) => identity,
-            Err(IdentityError::Corrupt) => None,
-            Err(error @ IdentityError::OlderLogs(_)) if self.accepts_damage => {
+            Err(IdentityError::Corrupt) if !self.accepts_damage => None,
+            Err(error @ (IdentityError::Corrupt | IdentityError::OlderLogs(_)))
+                if self.accepts_damage =>
+            {
                 self.losses.push(format!("{}: {error}", dir.display()));
                 None
             }

@@ -241,6 +241,7 @@ async fn bootstrap_cluster(
     ids: BTreeMap<String, NodeId>,
     level: u32,
 ) -> Result<Option<Arc<RunningGroups>>, String> {
+    node.check_renamed()?;
     let inherited = node.state.lock().inherited.clone();
     let after = inherited.map(|inherited| inherited.position);
     let spec = new_spec(node, local, ids).map_err(|error| error.to_string())?;

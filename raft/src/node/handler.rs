@@ -212,6 +212,7 @@ impl NodeInner {
                 spec.level()
             ));
         }
+        self.check_renamed()?;
         if self.stored_logs().forbids_bootstrap() {
             return Err("the receiving node stores counters or damaged files, which a new cluster would discard; upgrade all members".into());
         }

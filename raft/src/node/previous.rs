@@ -49,10 +49,50 @@ impl NodeInner {
         }
         let mut all = Vec::new();
         for dir in dirs {
+            if !self.is_durable() {
+                self.check_disposable(&dir).await?;
+            }
             all.push(self.read_incarnation(files, dir).await?);
         }
         *self.previous.lock() = all;
         self.load_lost_records(files).await
+    }
+
+    /// Refuses to drop balances and totals because the durability has become `memory`.
+    async fn check_disposable(&self, groups: &Path) -> Result<(), String> {
+        for dir in
+            (1..=GROUPS_MAX).map(|group| groups.join(group.to_string())).filter(|it| it.exists())
+        {
+            let salvaged =
+                durable::salvage(&dir, &self.clock, self.executor, Tolerance::Damage).await;
+            if let Ok(Some(SalvagedGroup { view: StateView::Counters(view), .. })) = salvaged
+                && view.totals().durable > 0
+            {
+                return Err(format!(
+                    "{} has credits, quotas or usage totals, which `durability: memory` would \
+                     discard; set `cluster.durability` to `os` or `disk`, and run `tollgate \
+                     counters purge` first if you no longer need them",
+                    dir.display()
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Refuses to bootstrap an empty cluster beside the data of a member that was renamed.
+    pub(super) fn check_renamed(&self) -> Result<(), String> {
+        let is_empty = self.state.lock().inherited.is_none();
+        let Some(files) = self.data_dir.as_ref().filter(|_| is_empty) else { return Ok(()) };
+        let mut others = files.sibling_members(&self.options.name).into_iter();
+        let Some((name, dir)) = others.find(|(name, _)| !self.options.peers.contains_key(name))
+        else {
+            return Ok(());
+        };
+        Err(format!(
+            "{0} has the data of member `{name}`, which `cluster.members` does not list; restore \
+             that name, take the data over with `--recover-from {0}`, or move it away",
+            dir.display()
+        ))
     }
 
     async fn read_incarnation(
@@ -69,11 +109,14 @@ impl NodeInner {
             ..PreviousLogs::default()
         };
         let mut spec = None;
-        for group in META_GROUP..=if self.is_durable() { GROUPS_MAX } else { META_GROUP } {
+        let last_group = if self.is_durable() { GROUPS_MAX } else { META_GROUP };
+        for group in META_GROUP..=last_group {
             let path = found.dir.join(group.to_string());
             let deleted = data_dir::read_tombstone(&found.dir, group);
             if !data_dir::has_log(&path) {
-                if !matches!(deleted, Ok(Some(_))) && is_expected(known, spec.as_deref(), group) {
+                if !matches!(deleted, Ok(Some(_)))
+                    && is_expected(&found.dir, known, spec.as_deref(), group)
+                {
                     found
                         .damage
                         .insert(group, format!("the log files of {} are missing", path.display()));
@@ -270,11 +313,13 @@ impl NodeInner {
 
 /// Whether an incarnation must have a log of this group. Its logs exist before its identity does.
 fn is_expected(
+    groups: &Path,
     identity: Option<&NodeIdentity>,
     spec: Option<&ClusterSpec>,
     group: GroupId,
 ) -> bool {
-    let Some(identity) = identity else { return false };
+    // Group 0's log exists before any other group's directory.
+    let Some(identity) = identity else { return group == META_GROUP && groups.join("1").exists() };
     let is_holder =
         spec.is_some_and(|it| group <= it.groups() && it.is_holder(&identity.name, group));
     group == META_GROUP || is_holder && identity.durability != Durability::Memory

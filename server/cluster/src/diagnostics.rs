@@ -35,9 +35,9 @@ impl JoinProgress {
         drop(self.cluster.set(cluster.clone()));
     }
 
-    /// The node, once it has started.
+    /// The node, unless it waits for a new cluster and so has nothing to save.
     pub fn cluster(&self) -> Option<&Cluster> {
-        self.cluster.get()
+        self.cluster.get().filter(|it| !matches!(*it.phase().borrow(), Phase::Waiting { .. }))
     }
 
     /// The reasons why the node is still waiting.

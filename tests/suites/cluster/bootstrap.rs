@@ -12,6 +12,7 @@ use tollgate_tests::startup::events;
 use tollgate_tests::wait::{self, Probe};
 
 use crate::cluster::callers::{Callers, node_client};
+use crate::cluster::consistency::expect_equal_replicas;
 use crate::cluster::faults::hits;
 use crate::cluster::{LIMITS, SECTIONS};
 
@@ -97,25 +98,21 @@ async fn duplicate_node_name_is_refused() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lone_survivor_refuses_until_new_bootstrap() -> anyhow::Result<()> {
+async fn survivor_resumes_once_all_run() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(LIMITS, SECTIONS).await?;
-    let before = cluster_id(&cluster)?;
+    let history = Callers::new(&cluster, 2)?.run(check, 20).await?;
+    expect_equal_replicas(&cluster).await?;
     cluster.kill("a")?;
     cluster.kill("b")?;
-    let alone = node_client(cluster.node("c")?)?;
-    let launched = [("a", cluster.launch("a")?), ("b", cluster.launch("b")?)];
-    for (_, process) in &launched {
-        wait_logged(process, "cluster_joining", "").await?;
-        let response = alone.check(&check()).await;
-        ensure!(response.is_err(), "nobody else remembers: {response:?}");
-    }
-    cluster.kill("c")?;
-    let last = ("c", cluster.launch("c")?);
-    for (name, process) in launched.into_iter().chain([last]) {
+    let first = cluster.launch("a")?;
+    wait_logged(&first, "cluster_joining", "").await?;
+    let other = Check::limit("costly").value("client", "other");
+    let response = node_client(cluster.node("c")?)?.peek(&other).await;
+    ensure!(response.is_err(), "b may only be cut off: {response:?}");
+    for (name, process) in [("a", first), ("b", cluster.launch("b")?)] {
         cluster.rejoin(name, process).await?;
     }
-    ensure!(cluster_id(&cluster)? != before, "a cluster that nobody remembers");
-    Ok(())
+    history.expect_counted(hits(&cluster, "costly")?)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

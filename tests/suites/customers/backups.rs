@@ -12,6 +12,8 @@ use tollgate_tests::wait::{self, Probe};
 
 use super::{TIMEOUT, check, items, words};
 use crate::cluster::LIMITS;
+use crate::cluster::bootstrap::wait_logged;
+use crate::cluster::consistency::expect_equal_replicas;
 
 const SECTIONS: &str = "providers: {keys: {api_key: {}}}
 limits:
@@ -154,5 +156,38 @@ async fn node_grows_to_three_and_back() -> anyhow::Result<()> {
         ensure!(check(node.http_addr(), ["rate", "c1"], 1).await? == 429);
         node.stop().await?;
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn changed_file_never_discards_credits() -> anyhow::Result<()> {
+    let mut cluster =
+        Cluster::start_with("  durability: os\n  data_dir: data\n", LIMITS, SECTIONS).await?;
+    cluster.node("a")?.run_json(&words(&top_up("c0")))?;
+    expect_equal_replicas(&cluster).await?;
+    NAMES.into_iter().try_for_each(|name| cluster.kill(name))?;
+    let file = fs::read_to_string(cluster.config_file("a"))?;
+    let in_memory = file.replace("durability: os", "durability: memory").replace(SECTIONS, "");
+    fs::write(cluster.config_file("memory"), in_memory)?;
+    let process = cluster.launch_with_config("a", "memory")?;
+    wait_logged(&process, "cluster_refused", "data/a/groups").await?;
+    drop(process);
+
+    let renames = [("a", "d"), ("b", "e"), ("c", "f")];
+    let mut launched = Vec::new();
+    for (old, new) in renames {
+        let mut file = fs::read_to_string(cluster.config_file(old))?;
+        for (from, to) in renames {
+            file = file.replace(&format!(" {from}: {{"), &format!(" {to}: {{"));
+        }
+        fs::write(cluster.config_file(new), file)?;
+        launched.push(cluster.launch(new)?);
+    }
+    wait_logged(&launched[0], "cluster_refused", "data/a").await?;
+    drop(launched);
+
+    cluster.start_all_again(&NAMES).await?;
+    let found = cluster.node("a")?.run_json(&words("credits add tokens 1 --client c0 --id p2"))?;
+    ensure!(found["balance"] == 11, "{found}");
     Ok(())
 }

@@ -126,3 +126,16 @@ fn old_copy_is_found_after_outage() {
         all_have_record(&nodes).await;
     });
 }
+
+#[test]
+fn directories_without_files_are_damage() {
+    let dir = Rc::new(tempfile::tempdir().unwrap());
+    for group in ["a/groups/0", "a/groups/1"] {
+        fs::create_dir_all(dir.path().join(group)).unwrap();
+    }
+    simulate(56, durable_options(&dir), |nodes| async move {
+        advance(Duration::from_secs(2)).await;
+        assert!(nodes.node("b").status().losses.concat().contains("a/groups/0"));
+        assert!(nodes.node("b").spec().is_none());
+    });
+}
