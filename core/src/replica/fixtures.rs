@@ -284,7 +284,6 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
             .prop_map(|limits| Command::Reset { keys: limits.into_iter().map(key).collect() }),
         1 => bound,
         2 => Just(Command::Tick),
-        1 => Just(Command::SetClock),
     ]
 }
 

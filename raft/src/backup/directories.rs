@@ -84,7 +84,13 @@ impl DirReader {
     ) -> Result<Self, String> {
         let mut reader =
             Self { roots: vec![], accepts_damage, clock, executor, cluster: None, losses: vec![] };
-        for dir in dirs {
+        // A member that has lost its disk adds nothing to the others.
+        let is_wiped = |dir: &Path| {
+            fs::read_dir(dir).is_ok_and(|files| {
+                files.flatten().all(|it| it.file_name() == "lock" || it.file_name() == "lost+found")
+            })
+        };
+        for dir in dirs.iter().filter(|dir| dirs.len() == 1 || !is_wiped(dir)) {
             reader.add(dir).map_err(|error| format!("cannot read {}: {error}", dir.display()))?;
         }
         reader.roots.sort_by_key(|root| root.is_previous);

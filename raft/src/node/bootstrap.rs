@@ -194,6 +194,16 @@ async fn discover(node: &Arc<NodeInner>) -> (Arc<RunningGroups>, StartRole) {
             true => next_unlisted_action(&local, &responses),
             false => next_action(&local, &responses),
         };
+        let checked = match &action {
+            BootstrapAction::Bootstrap(_) => {
+                node.check_renamed().and(node.check_inherited(&responses))
+            }
+            BootstrapAction::Join { cluster, reported_by } => {
+                node.check_same_cluster(*cluster, reported_by)
+            }
+            _ => Ok(()),
+        };
+        let action = checked.map_or_else(BootstrapAction::Refused, |()| action);
         let wait = match &action {
             BootstrapAction::Refused(_) => REFUSED_INTERVAL,
             _ => HELLO_INTERVAL,
@@ -241,7 +251,6 @@ async fn bootstrap_cluster(
     ids: BTreeMap<String, NodeId>,
     level: u32,
 ) -> Result<Option<Arc<RunningGroups>>, String> {
-    node.check_renamed()?;
     let inherited = node.state.lock().inherited.clone();
     let after = inherited.map(|inherited| inherited.position);
     let spec = new_spec(node, local, ids).map_err(|error| error.to_string())?;

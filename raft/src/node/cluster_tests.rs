@@ -118,19 +118,17 @@ fn full_restart_creates_a_new_cluster() {
     simulate(12, options, |nodes| async move {
         nodes.wait_members(&NAMES).await;
         let cluster = nodes.node("a").spec().unwrap().cluster();
-        // The last survivor ends while the others want to join it.
+        // The last survivor ends while another node wants to join it.
         nodes.crash("a");
         nodes.crash("b");
         advance(Duration::from_secs(1)).await;
         nodes.bounce("a");
-        nodes.bounce("b");
-        wait_until("they want to join", || {
-            ["a", "b"].iter().all(|name| matches!(nodes.phase(name), Some(Phase::Joining { .. })))
-        })
-        .await;
+        wait_until("it wants to join", || matches!(nodes.phase("a"), Some(Phase::Joining { .. })))
+            .await;
         advance(Duration::from_secs(5)).await;
         assert!(nodes.node("a").spec().is_none());
         nodes.crash("c");
+        nodes.bounce("b");
         nodes.bounce("c");
         nodes.wait_members(&NAMES).await;
         assert_ne!(nodes.node("a").spec().unwrap().cluster(), cluster);

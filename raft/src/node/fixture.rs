@@ -164,7 +164,12 @@ impl Nodes {
     pub(super) async fn wait_members(&self, names: &[&str]) {
         wait_until("a cluster with leaders", || {
             let are_members = names.iter().all(|name| self.phase(name) == Some(Phase::Member));
-            are_members && (0..=2).all(|group| self.leader(names, group).is_some())
+            // A leader's first heartbeat may overtake its first entries.
+            let has_begun = |group| {
+                names.iter().all(|name| self.group(name, group).machine().applied().is_some())
+            };
+            are_members
+                && (0..=2).all(|group| self.leader(names, group).is_some() && has_begun(group))
         })
         .await;
     }

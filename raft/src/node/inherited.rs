@@ -4,11 +4,13 @@
 //! Nodes report it to each other ([`bootstrap`](crate::bootstrap)), and the latest seeds the
 //! next group 0.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::data_dir::DataDir;
 use super::inner::NodeInner;
-use crate::bootstrap::InheritedPosition;
+use super::recovery::REMEDY;
+use crate::bootstrap::{InheritedPosition, PeerInfo};
 use crate::durable::{GroupStorage, SalvagedGroup};
 use crate::events::{self, log};
 use crate::group::Group;
@@ -53,7 +55,7 @@ impl InheritedState {
         let last = self.position.last;
         let members =
             spec.members().iter().map(|incarnation| (incarnation.id, incarnation.member.clone()));
-        let members: std::collections::BTreeMap<_, _> = members.collect();
+        let members: BTreeMap<_, _> = members.collect();
         let last_membership = Membership::new(Some(last), members.into());
         let meta = SnapshotMeta { last_log_id: Some(last), last_membership };
         let state = SnapshotData::new(StateView::Meta(self.meta.inherited(spec)));
@@ -82,6 +84,33 @@ impl NodeInner {
             self.inherit(InheritedState::new(Some(last), meta));
         }
         Ok(())
+    }
+
+    /// Whether this node has any record in its data directory.
+    pub(super) fn stores_records(&self) -> bool {
+        let has_any = |meta: &MetaState| meta.records().revision() > 0;
+        let is_inherited = self.state.lock().inherited.as_ref().is_some_and(|it| has_any(&it.meta));
+        let is_running = self
+            .running()
+            .is_some_and(|it| it.meta.machine().read(|state| state.meta().is_some_and(has_any)));
+        self.data_dir.is_some() && (is_inherited || is_running)
+    }
+
+    /// Refuses to bootstrap from the records of a minority, which may lack later revocations.
+    pub(super) fn check_inherited(
+        &self,
+        responses: &BTreeMap<String, PeerInfo>,
+    ) -> Result<(), String> {
+        let empty = responses.values().filter(|peer| peer.inherited.is_none());
+        let empty: Vec<_> = empty.map(|peer| peer.name.as_str()).collect();
+        if !self.stores_records() || empty.len() <= responses.len() / 2 {
+            return Ok(());
+        }
+        Err(format!(
+            "this node's records, such as revocations, may be outdated, because most members ({}) \
+             have started without their groups/0; {REMEDY}",
+            empty.join(", ")
+        ))
     }
 
     pub(super) fn log_inherited(&self) {

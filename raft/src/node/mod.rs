@@ -64,6 +64,7 @@ mod settings;
 mod stalls;
 mod step_down;
 mod store_access;
+mod stranded;
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};

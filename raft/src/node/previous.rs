@@ -58,43 +58,6 @@ impl NodeInner {
         self.load_lost_records(files).await
     }
 
-    /// Refuses to drop balances and totals because the durability has become `memory`.
-    async fn check_disposable(&self, groups: &Path) -> Result<(), String> {
-        for dir in
-            (1..=GROUPS_MAX).map(|group| groups.join(group.to_string())).filter(|it| it.exists())
-        {
-            let salvaged =
-                durable::salvage(&dir, &self.clock, self.executor, Tolerance::Damage).await;
-            if let Ok(Some(SalvagedGroup { view: StateView::Counters(view), .. })) = salvaged
-                && view.totals().durable > 0
-            {
-                return Err(format!(
-                    "{} has credits, quotas or usage totals, which `durability: memory` would \
-                     discard; set `cluster.durability` to `os` or `disk`, and run `tollgate \
-                     counters purge` first if you no longer need them",
-                    dir.display()
-                ));
-            }
-        }
-        Ok(())
-    }
-
-    /// Refuses to bootstrap an empty cluster beside the data of a member that was renamed.
-    pub(super) fn check_renamed(&self) -> Result<(), String> {
-        let is_empty = self.state.lock().inherited.is_none();
-        let Some(files) = self.data_dir.as_ref().filter(|_| is_empty) else { return Ok(()) };
-        let mut others = files.sibling_members(&self.options.name).into_iter();
-        let Some((name, dir)) = others.find(|(name, _)| !self.options.peers.contains_key(name))
-        else {
-            return Ok(());
-        };
-        Err(format!(
-            "{0} has the data of member `{name}`, which `cluster.members` does not list; restore \
-             that name, take the data over with `--recover-from {0}`, or move it away",
-            dir.display()
-        ))
-    }
-
     async fn read_incarnation(
         &self,
         files: &DataDir,

@@ -11,6 +11,7 @@ use super::bootstrap::{HELLO_INTERVAL, set_phase};
 use super::groups::RunningGroups;
 use super::init_groups::{init_counter_groups, is_cluster_gone};
 use super::inner::NodeInner;
+use super::stranded::two_clusters;
 use crate::bootstrap::{self, LocalNode, PeerInfo, recover_time};
 use crate::events::{self, log};
 use crate::meta::Placement;
@@ -58,11 +59,7 @@ pub(super) async fn rejoin(node: &Arc<NodeInner>, running: &RunningGroups) -> Re
         }
         let other = |peer: &&PeerInfo| peer.cluster.is_some_and(|of| of != running.cluster);
         if let Some(PeerInfo { name, cluster: Some(other), .. }) = responses.values().find(other) {
-            return Err(format!(
-                "member `{name}` belongs to cluster {other}, but this node belongs to cluster {}; \
-                 remove the data directory of the cluster that you no longer need",
-                running.cluster
-            ));
+            return Err(two_clusters(name, *other, running.cluster));
         }
         // A late responder may reveal that this directory is a stale copy.
         let are_all = responses.len() == local.peers.len();

@@ -104,6 +104,13 @@ impl NodeInner {
                 other.name
             ));
         }
+        if let Some(other) = responses.values().find(|peer| peer.inherited.is_some()) {
+            return Err(format!(
+                "cannot use `--recover-from` while node `{}` waits with stored data, which may be \
+                 newer; omit the flag, or stop that node and move its data directory away",
+                other.name
+            ));
+        }
         Ok(responses.values().map(|peer| peer.level).fold(self.options.level(), u32::min))
     }
 

@@ -7,6 +7,10 @@ use super::output::{Style, Table, Tone, cell, human_count, human_size, sanitize}
 
 /// Whether a leader, a member or a link is missing. An older node only lists its problems.
 pub(super) fn is_degraded(view: &ClusterView) -> bool {
+    // After a restore, the other members are only invited.
+    if view.invited.len() >= view.members.len() {
+        return true;
+    }
     let is_lacking =
         |health: ClusterHealth| health.members_up < view.members.len() || health.links_cut > 0;
     !view.is_whole || view.health.map_or(!view.troubles.is_empty(), is_lacking)
@@ -251,6 +255,13 @@ mod tests {
             is_degraded(&view) && text.contains("degraded") && text.contains("2 of 3"),
             "{text}"
         );
+    }
+
+    #[test]
+    fn restored_member_alone_is_degraded() {
+        let mut view = view(Some("b"));
+        view.members.remove(0);
+        assert!(is_degraded(&view));
     }
 
     #[test]

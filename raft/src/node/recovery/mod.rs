@@ -170,7 +170,7 @@ async fn survey(node: &NodeInner) -> (Responses, BTreeMap<GroupId, Plan>) {
         None => {
             let missing = node.options.peers.keys().filter(|name| !responses.contains_key(*name));
             let missing: Names = missing.cloned().collect();
-            let plan = match plan_meta(&responses) {
+            let plan = match plan_meta(&responses, node.stores_records()) {
                 Plan::Lost(_) if !missing.is_empty() => Plan::Wait(missing),
                 plan => plan,
             };
@@ -180,7 +180,7 @@ async fn survey(node: &NodeInner) -> (Responses, BTreeMap<GroupId, Plan>) {
     (responses, plans)
 }
 
-fn plan_meta(responses: &Responses) -> Plan {
+fn plan_meta(responses: &Responses, has_records: bool) -> Plan {
     let stored = || responses.values().filter_map(|peer| peer.stored.as_ref());
     let mut clusters = responses.values().filter_map(|peer| peer.cluster);
     let running = clusters.next();
@@ -193,8 +193,15 @@ fn plan_meta(responses: &Responses) -> Plan {
     let latest = logs.max_by_key(|log| log.last).map(|log| log.cluster);
     // Without any log, only the damage is left to report.
     let cluster = running.or(latest).unwrap_or(ClusterId(0));
-    Survey { cluster, group: META_GROUP, responses, holders: None, initial: Membership::default() }
-        .plan()
+    Survey {
+        cluster,
+        group: META_GROUP,
+        responses,
+        has_records,
+        holders: None,
+        initial: Membership::default(),
+    }
+    .plan()
 }
 
 fn plan_counters(running: &RunningGroups, responses: &Responses) -> BTreeMap<GroupId, Plan> {
@@ -209,6 +216,7 @@ fn plan_counters(running: &RunningGroups, responses: &Responses) -> BTreeMap<Gro
             cluster: running.cluster,
             group,
             responses: &members,
+            has_records: false,
             holders: Some(holders),
             initial,
         };

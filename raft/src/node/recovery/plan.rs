@@ -18,6 +18,8 @@ pub(super) struct Survey<'a> {
     pub(super) holders: Option<Names>,
     /// The voters of a counter group that has no entry yet.
     pub(super) initial: Membership,
+    /// Whether the group has records, which are on disk with every durability.
+    pub(super) has_records: bool,
 }
 
 /// The next step for a group without a leader.
@@ -74,8 +76,8 @@ impl Survey<'_> {
         }
         let log_of = |id| self.logs().map(|(_, log)| log).find(|log| log.complete_for == Some(id));
         // A member that keeps its counters in memory may return empty.
-        let is_durable =
-            holders.iter().filter_map(|name| self.stored(name)).any(|it| it.is_durable);
+        let is_durable = self.has_records
+            || holders.iter().filter_map(|name| self.stored(name)).any(|it| it.is_durable);
         let is_lost = |id| {
             log_of(id).is_none() && (is_durable || self.damage(name_of(members, id)).is_some())
         };
@@ -107,7 +109,12 @@ impl Survey<'_> {
             };
             members.voter_ids().next().is_some() && is_quorum(members, grants)
         };
-        wins(&self.initial, None) || running().any(|(_, log)| wins(&log.members, log.last))
+        // A replica that has voted cannot write the first entry any more.
+        let is_new = |log: &StoredLog| {
+            log.term == 0 && self.initial.voter_ids().any(|id| log.complete_for == Some(id))
+        };
+        running().any(|(_, log)| is_new(log)) && wins(&self.initial, None)
+            || running().any(|(_, log)| wins(&log.members, log.last))
     }
 
     fn next_id(&self) -> LogId {

@@ -139,3 +139,41 @@ fn directories_without_files_are_damage() {
         assert!(nodes.node("b").spec().is_none());
     });
 }
+
+#[test]
+fn records_of_a_minority_are_refused() {
+    let dir = Rc::new(tempfile::tempdir().unwrap());
+    let durable = durable_options(&dir);
+    let in_memory = move |name: &str| {
+        let mut options = durable(name);
+        options.data.as_mut().unwrap().durability = crate::durable::Durability::Memory;
+        options
+    };
+    simulate(57, in_memory, |nodes| async move {
+        nodes.wait_members(&NAMES).await;
+        put(&nodes, "c").await;
+        crash(&nodes, &["a", "b"]).await;
+        for name in ["a", "b"] {
+            fs::remove_dir_all(dir.path().join(name)).unwrap();
+        }
+        start(&nodes, &["a", "b"]);
+        wait_until("a loss", || !nodes.node("c").status().losses.is_empty()).await;
+        crash(&nodes, &["c"]).await;
+        start(&nodes, &["c"]);
+        wait_until("a refusal", || matches!(nodes.phase("c"), Some(Phase::Refused(_)))).await;
+    });
+}
+
+#[test]
+fn stored_counters_join_no_other_cluster() {
+    let [old, new] = [(); 2].map(|()| Rc::new(tempfile::tempdir().unwrap()));
+    simulate(58, durable_options(&old), |nodes| async move { nodes.wait_members(&NAMES).await });
+    simulate(59, durable_options(&new), |nodes| async move {
+        nodes.wait_members(&NAMES).await;
+        crash(&nodes, &["c"]).await;
+        copy_dir(&old.path().join("c"), &new.path().join("c"));
+        damage(new.path(), "c", 1);
+        start(&nodes, &["c"]);
+        wait_until("a refusal", || matches!(nodes.phase("c"), Some(Phase::Refused(_)))).await;
+    });
+}

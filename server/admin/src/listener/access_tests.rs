@@ -113,7 +113,12 @@ fn refused_call_changes_nothing() {
                 let response = fixture.call(column, endpoint.method, &path, &body).await;
                 let is_changed = state(&fixture) != before;
                 let is_done = response.head.status == StatusCode::OK;
-                assert_eq!(is_changed, is_done, "{endpoint:?} as {actor}");
+                // Setting a clock that is right changes nothing.
+                assert_eq!(
+                    is_changed,
+                    is_done && endpoint.op != AdminOp::SetClock,
+                    "{endpoint:?} as {actor}"
+                );
             }
         }
     });
