@@ -1,7 +1,7 @@
 //! A member's groups, from startup to shutdown.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -46,8 +46,8 @@ pub(super) struct RunningGroups {
     /// The last entry that group 0 had before this cluster, if it goes on from another one.
     pub(super) starts_after: Option<LogId>,
     pub(super) started_at: Monotonic,
-    /// A group whose log shows that the data directory is an old copy.
-    pub(super) outdated_group: OnceLock<GroupId>,
+    /// The groups whose logs are old copies.
+    pub(super) outdated_groups: Mutex<Vec<GroupId>>,
     /// The revision of the spec whose replicas this node runs, and no others.
     pub(super) acted_on: Mutex<Option<u64>>,
     pub(super) time_guess: super::clocks::TimeGuess,
@@ -113,7 +113,7 @@ impl RunningGroups {
             heartbeats: Arc::clone(&heartbeats),
             starts_after,
             started_at: node.clock.monotonic(),
-            outdated_group: OnceLock::new(),
+            outdated_groups: Mutex::default(),
             unready: Mutex::default(),
             acted_on: Mutex::default(),
             time_guess: Default::default(),

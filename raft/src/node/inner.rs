@@ -204,7 +204,7 @@ impl NodeInner {
         let is_clean = running.stop().await;
         // A stop during `abandon` must not bring the identity back.
         let is_current =
-            |files: &Arc<DataDir>| files.has_run() && running.outdated_group.get().is_none();
+            |files: &Arc<DataDir>| files.has_run() && running.outdated_groups.lock().is_empty();
         let Some(data_dir) = self.data_dir.clone().filter(is_current) else { return };
         if !is_clean {
             log!(

@@ -72,8 +72,7 @@ impl NodeInner {
             ..PreviousLogs::default()
         };
         let mut spec = None;
-        let last_group = if self.is_durable() { GROUPS_MAX } else { META_GROUP };
-        for group in META_GROUP..=last_group {
+        for group in META_GROUP..=if self.is_durable() { GROUPS_MAX } else { META_GROUP } {
             let path = found.dir.join(group.to_string());
             let deleted = data_dir::read_tombstone(&found.dir, group);
             if !data_dir::has_log(&path) {
@@ -170,7 +169,7 @@ impl NodeInner {
     }
 
     /// Sets the logs of an abandoned membership aside. An old copy loses its identity first, so that
-    /// no recovery takes it for complete.
+    /// no later process takes it for complete.
     pub(super) async fn keep_logs(&self, running: &RunningGroups) -> Result<(), String> {
         let Some(files) = self.data_dir.clone() else { return Ok(()) };
         let has_layout = running.membership.spec().layout().is_some();
@@ -181,17 +180,18 @@ impl NodeInner {
             positions: read_positions(&files.groups_dir()),
             ..PreviousLogs::default()
         };
-        let outdated = running.outdated_group.get().map(|group| files.group_dir(*group));
+        let outdated = running.outdated_groups.lock().clone();
         for group in running.replicas().filter(|it| self.is_durable() || it.id() == META_GROUP) {
             let mut log = StoredLog { is_running: false, ..running_log(running, &group) };
-            if let Some(dir) = &outdated {
+            if outdated.contains(&group.id()) {
+                let dir = files.group_dir(group.id());
                 log.complete_for = None;
                 kept.damage.insert(group.id(), format!("{} is an old copy", dir.display()));
             }
             kept.logs.push(log);
         }
         self.previous.lock().push(kept);
-        if outdated.is_some() {
+        if !outdated.is_empty() {
             self.executor
                 .run(move || files.remove_identity())
                 .await

@@ -156,17 +156,20 @@ fn is_stale_copy(running: &RunningGroups, members: &[&PeerInfo]) -> bool {
     if bugs::is_active(InjectedBug::IgnoredIdentity) {
         return false;
     }
-    running.slots.iter().any(|group| {
+    let mut outdated = Vec::new();
+    for group in running.slots.iter() {
         let last = running.last_acked(group.id());
         let observed = members
             .iter()
             .filter_map(|member| Some((member, *member.observed_logs.get(&group.id())?)));
         let Some((member, observed)) = observed.max_by_key(|(_, observed)| *observed) else {
-            return false;
+            continue;
         };
-        let is_old = Some(observed) > last;
-        if is_old {
-            running.outdated_group.get_or_init(|| group.id());
+        if Some(observed) <= last {
+            continue;
+        }
+        outdated.push(group.id());
+        if outdated.len() == 1 {
             log!(
                 events::DATA_IS_AN_OLD_COPY,
                 group = group.id(),
@@ -179,8 +182,9 @@ fn is_stale_copy(running: &RunningGroups, members: &[&PeerInfo]) -> bool {
                  rejoining as a new member (restore backups only with `--recover-from`)"
             );
         }
-        is_old
-    })
+    }
+    running.outdated_groups.lock().clone_from(&outdated);
+    !outdated.is_empty()
 }
 
 /// Whether this cluster's bootstrap failed: it has no counters yet, all nodes respond, and no other
