@@ -31,8 +31,9 @@ impl NodeInner {
 
     /// Refuses to bootstrap an empty cluster beside the data of a member that was renamed.
     pub(super) fn check_renamed(&self) -> Result<(), String> {
-        let is_empty = self.state.lock().inherited.is_none();
-        let Some(files) = self.data_dir.as_ref().filter(|_| is_empty) else { return Ok(()) };
+        // With `auto_join`, members have names that no file lists.
+        let applies = self.options.auto_join.is_none() && self.state.lock().inherited.is_none();
+        let Some(files) = self.data_dir.as_ref().filter(|_| applies) else { return Ok(()) };
         let mut others = files.sibling_members(&self.options.name).into_iter();
         let Some((name, dir)) = others.find(|(name, _)| !self.options.peers.contains_key(name))
         else {
