@@ -37,8 +37,8 @@ async fn oauth2_proxy_logs_a_browser_in() -> anyhow::Result<()> {
     let (edge, listen) = (node.edge_addr()?.to_string(), address.to_string());
     let changes = [
         // First, because another port may begin with these digits.
-        ("127.0.0.1:4180", &listen),
-        ("https://idp.example.com", &*url),
+        ("127.0.0.1:4180", &*listen),
+        ("https://idp.example.com", &url),
         ("https://app.example.com", &site),
         ("127.0.0.1:8000", &edge),
     ];
