@@ -185,8 +185,10 @@ impl DataDir {
         let is_aside = groups != self.groups_dir() || groups.join(IDENTITY).exists();
         let dir = if is_aside { groups } else { &self.data.dir };
         let file = dir.join(IDENTITY);
-        let identity =
-            NodeIdentity::read(dir).map_err(|error| format!("{}: {error}", file.display()))?;
+        let identity = NodeIdentity::read(dir).map_err(|error| match error {
+            IdentityError::OlderLogs(_) => format!("{}: {error}", groups.display()),
+            _ => format!("{}: {error}", file.display()),
+        })?;
         identity.ok_or_else(|| format!("file {} is missing", file.display()))
     }
 
