@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::Code;
 use tollgate_tests::rls::{RateLimitServiceClient, request};
-use tollgate_tests::tollgate::Tollgate;
 use tonic::Status;
 use tonic::transport::Channel;
 
@@ -24,7 +23,10 @@ const CALLERS: usize = 16;
 /// Answers may come so much later than the last call.
 const LATE_MAX: Duration = Duration::from_secs(30);
 
-struct HonestCaller(RateLimitServiceClient<Channel>);
+/// The caller's connection.
+pub(crate) type Client = RateLimitServiceClient<Channel>;
+
+struct HonestCaller(Client);
 
 impl Caller for HonestCaller {
     type Error = Status;
@@ -37,11 +39,10 @@ impl Caller for HonestCaller {
 
 /// Makes so many calls a second for so long.
 pub(crate) async fn run(
-    node: &Tollgate,
+    client: &Client,
     per_second: u64,
     time: Duration,
 ) -> anyhow::Result<Outcome> {
-    let client = node.rls().await?;
     let callers = (0..CALLERS).map(|_| HonestCaller(client.clone()));
     callers::run(callers, Pace::OpenLoop { per_second, time }, time + LATE_MAX).await
 }

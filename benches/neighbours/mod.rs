@@ -54,7 +54,7 @@ pub(crate) async fn measure(arguments: &Arguments, report: &mut Report) -> anyho
     report.note(CpuAffinity::assign(pids[0]).to_string());
     let time = Duration::from_secs(arguments.seconds);
     // Connections, buckets and caches are there before anything counts.
-    honest::run(&node, arguments.rate, Duration::from_secs(1)).await?;
+    honest::run(&node.rls().await?, arguments.rate, Duration::from_secs(1)).await?;
     eprintln!("alone, {time:?}");
     let row = report.row(TITLE, &[("case", "alone")]);
     let alone = sample(&node, &pids, arguments.rate, time, row).await?;
@@ -78,7 +78,8 @@ async fn sample(
     time: Duration,
     row: &mut Row,
 ) -> anyhow::Result<Reading> {
-    let (outcome, cpu) = usage::cpu_during(pids, honest::run(node, rate, time)).await?;
+    let client = node.rls().await?;
+    let (outcome, cpu) = usage::cpu_during(pids, honest::run(&client, rate, time)).await?;
     let failed = outcome.failed + outcome.over + outcome.other;
     let [p50_ms, p99_ms, max_ms] = [0.5, 0.99, 1.0].map(|quantile| outcome.latency_ms(quantile));
     row.median("calls", (outcome.ok + failed) as f64).median("failed", failed as f64);

@@ -1,4 +1,4 @@
-//! `bench usage`: a single node with many clients that have a full history.
+//! `bench usage`: a node with many clients that have a full history.
 //!
 //! It measures the memory of a metered counter, the CPU time of a start, the time of a month's export,
 //! and the latency of a steady caller while exports or backups run without a pause.
@@ -60,9 +60,14 @@ pub(crate) async fn measure(arguments: &Arguments, report: &mut Report) -> anyho
         node.start_again().await?;
         let pid = node.process().pid();
         row.median("start CPU s", usage::cpu_time(pid)?.as_secs_f64());
-        export(&node, clients, Duration::from_secs(arguments.seconds), row).await?;
-        backup::measure(&node, Duration::from_secs(arguments.seconds), row).await?;
+        let time = Duration::from_secs(arguments.seconds);
+        export(&node, clients, time, row).await?;
         row.median("node MiB", usage::resident_mib(&[pid])?);
+        let count = clients.to_string();
+        let labels = |ledger| [("clients", count.as_str()), ("ledger", ledger)];
+        let file = backup::of_node(&node, time, report.row("backups", &labels("one node"))).await?;
+        node.kill()?;
+        backup::of_cluster(&file, time, report.row("backups", &labels("three nodes"))).await?;
     }
     Ok(())
 }
@@ -73,9 +78,10 @@ async fn export(
     time: Duration,
     row: &mut Row,
 ) -> anyhow::Result<()> {
+    let client = node.rls().await?;
     // The journal is compacted after a start.
-    honest::run(node, RATE, time / 2).await?;
-    let alone = honest::run(node, RATE, time).await?.latency_ms(0.99);
+    honest::run(&client, RATE, time / 2).await?;
+    let alone = honest::run(&client, RATE, time).await?.latency_ms(0.99);
     let (mut command, month) = (node.command_line()?, rfc3339(SystemClock::start().wall()));
     command
         .args(["usage", "-o", "csv", "--period", &month[.."2026-11".len()]])
@@ -92,7 +98,7 @@ async fn export(
         }
         Ok(seconds)
     });
-    let beside = honest::run(node, RATE, time).await?.latency_ms(0.99);
+    let beside = honest::run(&client, RATE, time).await?.latency_ms(0.99);
     is_over.store(true, Ordering::Relaxed);
     let slowest = exports.await??.into_iter().reduce(f64::max).context("no export ran")?;
     row.median("slowest export s", slowest)

@@ -284,6 +284,14 @@ fn close(
     }
 }
 
+/// Lets all reservations expire now, so that running requests pay their estimates.
+pub fn expire_reservations(state: &mut impl LedgerState) {
+    let open: Vec<_> = state.reservations().0.iter_after(None).map(|it| it.id).collect();
+    for id in open {
+        expire(state, id);
+    }
+}
+
 /// Removes an expired reservation and its holds.
 pub(crate) fn expire(state: &mut impl LedgerState, id: ReservationId) {
     let Some(mut expired) = state.reservations().0.take_expired(id) else { return };

@@ -149,8 +149,8 @@ tollgate_runtime::declare_events! {
         pub(crate) PEER_ADDRESS_CHANGED = INFO "peer_address_changed" [name, from, to],
         /// A peer that was unreachable or rejected this node responds again.
         pub(crate) PEER_ANSWERS = INFO "peer_answers" [name],
-        /// Another process uses this node's name, or a peer expects another member at this address.
-        /// Action: Stop or rename the duplicate, or correct `cluster.members` on the peer.
+        /// Another process uses this node's name, a peer expects another member at this address, or
+        /// a node that wants to join has another cluster's data. Action: Follow the message.
         pub(crate) PEER_COMPLAINS = WARN "peer_complains" [],
         /// The listener for peers rejected a connection because it already has 128. Action:
         /// Restrict `cluster.listen` to members with a firewall.

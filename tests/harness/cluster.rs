@@ -4,20 +4,22 @@
 //! from the system and held, so that a node that was lost can come back to its own.
 
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::certificates::{IssuedCert, SanType, TestCa};
+use crate::certificates::{IssuedCert, TestCa};
+pub use crate::cluster_files::issue;
+use crate::cluster_files::{install_cert, write_files};
 pub use crate::cluster_node::Node;
-use crate::cluster_node::{command, config_file, run_json, socket};
+use crate::cluster_node::{command, command_line, config_file, run_json, socket};
 use crate::fault_injector::FaultInjector;
 use crate::held_port::HeldPort;
-use crate::network::{LinkEndpoint, Links};
+use crate::network::Links;
 use crate::process::{Process, Signal};
 
 /// The names of the nodes.
@@ -32,13 +34,6 @@ pub(crate) const HEALTHY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The longest wait from SIGTERM to the exit of an idle node.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// Timers for nodes behind simulated links: the extra hop can exceed the defaults on a busy
-/// machine. The options' keys may override them.
-const LINKED_TIMERS: &str = "  heartbeat_interval: 60ms\n  election_timeout: 300ms\n";
-
-const SECRET_FILE: &str = "cluster.secret";
-const LIMITS_FILE: &str = "limits.yaml";
 
 /// The cluster's shared secret.
 pub const SECRET: &str = "the secret of three nodes under test";
@@ -223,7 +218,20 @@ impl Cluster {
     /// # Errors
     /// As of [`Cluster::launch`].
     pub fn launch_with_config(&self, name: &'static str, file: &str) -> anyhow::Result<Process> {
-        let mut command = command(self.dir.path(), name, file, self.binary.as_deref())?;
+        self.spawn(name, command(self.dir.path(), name, file, self.binary.as_deref())?)
+    }
+
+    /// Launches a node that restores `from` into a new cluster.
+    ///
+    /// # Errors
+    /// As of [`Cluster::launch`].
+    pub fn launch_recovered(&self, name: &'static str, from: &Path) -> anyhow::Result<Process> {
+        let mut command = command(self.dir.path(), name, name, self.binary.as_deref())?;
+        command.arg("--recover-from").arg(from);
+        self.spawn(name, command)
+    }
+
+    fn spawn(&self, name: &'static str, mut command: Command) -> anyhow::Result<Process> {
         if let Some(faults) = &self.faults {
             faults.attach(name, &mut command)?;
         }
@@ -240,6 +248,14 @@ impl Cluster {
     /// When that fails or is no JSON.
     pub fn run_json(&self, name: &str, arguments: &[&str]) -> anyhow::Result<Value> {
         run_json(&socket(self.dir.path(), name), arguments, self.binary.as_deref())
+    }
+
+    /// The command line, to be run against a launched node.
+    ///
+    /// # Errors
+    /// When there is no binary.
+    pub fn command_line(&self, name: &str) -> anyhow::Result<Command> {
+        command_line(&socket(self.dir.path(), name), self.binary.as_deref())
     }
 
     /// Has every node that is started from now on run this binary, or else the one under test.
@@ -267,11 +283,7 @@ impl Cluster {
     /// # Errors
     /// When that takes too long.
     pub async fn start_recovered(&mut self, name: &'static str, from: &Path) -> anyhow::Result<()> {
-        let mut command = command(self.dir.path(), name, name, self.binary.as_deref())?;
-        if let Some(faults) = &self.faults {
-            faults.attach(name, &mut command)?;
-        }
-        let process = Process::start(name, command.arg("--recover-from").arg(from))?;
+        let process = self.launch_recovered(name, from)?;
         self.rejoin(name, process).await
     }
 
@@ -326,74 +338,4 @@ impl Cluster {
         ensure!(text.contains(from), "no {from} in {text}");
         Ok(fs::write(file, text.replace(from, to))?)
     }
-}
-
-/// Writes the files of all nodes, and returns their ports and the ends of their links.
-fn write_files(
-    dir: &Path,
-    options: &ClusterOptions<'_>,
-) -> anyhow::Result<(Vec<HeldPort>, Vec<LinkEndpoint>)> {
-    let ClusterOptions { keys, limits, sections, listeners, decide_keys, has_links, .. } = *options;
-    fs::write(dir.join(SECRET_FILE), SECRET)?;
-    fs::write(dir.join(LIMITS_FILE), limits)?;
-    let (mut members, mut own, mut held, mut endpoints) = (vec![], vec![], vec![], vec![]);
-    for name in NAMES.into_iter().chain(SPARES.into_iter().filter(|_| options.has_spares)) {
-        let port = HeldPort::any()?;
-        let listen_addr = port.address()?;
-        held.push(port);
-        let mut address = listen_addr;
-        if has_links {
-            let proxy = std::net::TcpListener::bind(("127.0.0.1", 0))?;
-            address = proxy.local_addr()?;
-            endpoints.push(LinkEndpoint { name, listen_addr, proxy });
-        }
-        own.push((name, listen_addr));
-        members.push(format!("    {name}: {{address: \"{address}\"}}\n"));
-    }
-    let has_timers = !has_links || keys.contains("election_timeout:");
-    let timers = if has_timers { "" } else { LINKED_TIMERS };
-    let workers = options.workers.max(1);
-    for (index, (name, listen_addr)) in own.into_iter().enumerate() {
-        let mut more = String::new();
-        if let Some(ca) = options.ca {
-            install_cert(dir, name, &issue(ca)?, &ca.pem())?;
-            more = format!("{TLS_KEY}{{cert: {name}.crt, key: {name}.key, ca: {name}.ca}}\n");
-        }
-        if options.has_spares {
-            more.push_str(&format!("  replicas: 3\n  zone: zone-{}\n", index % NAMES.len()));
-        }
-        let mut decide = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        if options.has_fixed_decide {
-            held.push(HeldPort::any()?);
-            decide = held.last().context("no port")?.address()?;
-        }
-        let listed = if index < NAMES.len() { NAMES.len() } else { members.len() };
-        let members = members[..listed].concat();
-        // Released binaries read this file too, so it uses the key names that they know.
-        let config = format!(
-            "node: {{workers: {workers}, drain_notice: 0s}}\n\
-             listeners:\n  decide: {{address: \"{decide}\"{decide_keys}}}\n  http: {{address: \"127.0.0.1:0\"}}\n  \
-             admin: {{address: \"127.0.0.1:0\"}}\n{listeners}\
-             cluster:\n  secret: \"${{file:{SECRET_FILE}}}\"\n  listen: \"{listen_addr}\"\n{more}{timers}{keys}  members:\n{members}\
-             ratelimit_files: [\"{LIMITS_FILE}\"]\ntelemetry: {{log_format: json}}\n{sections}\n"
-        );
-        fs::write(config_file(dir, name), config)?;
-    }
-    Ok((held, endpoints))
-}
-
-/// A certificate for a node of this machine.
-///
-/// # Errors
-/// When it cannot be made.
-pub fn issue(ca: &TestCa) -> anyhow::Result<IssuedCert> {
-    ca.issue_as(&[SanType::IpAddress(Ipv4Addr::LOCALHOST.into())], "node", false)
-}
-
-/// Writes the files of `cluster.tls`. One file after another, as people do.
-fn install_cert(dir: &Path, name: &str, issued: &IssuedCert, trusted: &str) -> anyhow::Result<()> {
-    for (kind, text) in [("ca", trusted), ("key", &issued.key), ("crt", &issued.cert)] {
-        fs::write(dir.join(format!("{name}.{kind}")), text)?;
-    }
-    Ok(())
 }

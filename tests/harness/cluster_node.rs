@@ -60,8 +60,17 @@ pub(crate) fn run_json(
     arguments: &[&str],
     binary: Option<&Path>,
 ) -> anyhow::Result<Value> {
+    binary::run_json(&mut command_line(socket, binary)?, arguments)
+}
+
+/// The command line, to be run against the node with this admin socket.
+pub(crate) fn command_line(
+    socket: &Path,
+    binary: Option<&Path>,
+) -> anyhow::Result<std::process::Command> {
     let mut command = binary::command_for(binary)?;
-    binary::run_json(command.env(ADMIN_SOCKET_VARIABLE, socket), arguments)
+    command.env(ADMIN_SOCKET_VARIABLE, socket);
+    Ok(command)
 }
 
 impl Node {

@@ -10,6 +10,7 @@ pub mod agent;
 pub mod binary;
 pub mod certificates;
 pub mod cluster;
+mod cluster_files;
 mod cluster_health;
 mod cluster_leader;
 mod cluster_node;

@@ -115,6 +115,9 @@ pub struct Quota {
     pub is_metered: bool,
     /// Whether durable counters record [notices](crate::bucket::Notice) for webhooks.
     pub notifies: bool,
+    /// Whether the history keeps its last days that had hits, however old. Otherwise days expire by
+    /// their date, so one hit under a clock that is far ahead deletes them all.
+    pub keeps_old_days: bool,
 }
 
 impl Quota {
@@ -138,6 +141,7 @@ impl Quota {
             storage: Storage::Evictable,
             is_metered: false,
             notifies: false,
+            keeps_old_days: false,
         }
     }
 
@@ -181,15 +185,15 @@ impl Quota {
     pub fn to_short_term(self) -> Self {
         let window = Window::from_duration(Duration::from_nanos(self.window.nanos()));
         let plain = Self::per_window(self.limit, window.unwrap_or(self.window));
-        let Self { window, period, storage, is_metered, notifies, .. } = plain;
-        Self { window, period, storage, is_metered, notifies, ..self }
+        let Self { window, period, storage, is_metered, notifies, keeps_old_days, .. } = plain;
+        Self { window, period, storage, is_metered, notifies, keeps_old_days, ..self }
     }
 
     /// The numbers of `other`, such as a tier's, with the calendar and the storage of this quota.
     #[inline]
     pub const fn with_numbers_of(self, other: Self) -> Self {
-        let Self { window, period, storage, is_metered, notifies, .. } = self;
-        Self { window, period, storage, is_metered, notifies, ..other }
+        let Self { window, period, storage, is_metered, notifies, keeps_old_days, .. } = self;
+        Self { window, period, storage, is_metered, notifies, keeps_old_days, ..other }
     }
 
     /// The window that contains `at`. For credits, that is the month of their history.

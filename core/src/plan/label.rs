@@ -63,7 +63,7 @@ impl<'a> Label<'a> {
 
     /// Parses a complete label into domain and entries.
     pub fn parse(text: &'a str) -> Option<(&'a str, Vec<Entry<'a>>)> {
-        if text.ends_with(TRUNCATED) {
+        if Self::is_truncated(text) {
             return None;
         }
         let mut parts = text.split(ENTRY);
@@ -87,6 +87,11 @@ impl<'a> Label<'a> {
         let mut parts = text.split([ENTRY, TRUNCATED]);
         let (domain, (key, value)) = (parts.next()?, parts.next()?.split_once(VALUE)?);
         Some((domain, Entry { key, value }))
+    }
+
+    /// Whether a label was cut off, and so may lack values.
+    pub fn is_truncated(text: &str) -> bool {
+        text.ends_with(TRUNCATED)
     }
 
     /// The label's domain, or a prefix of it if truncated.

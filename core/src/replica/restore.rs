@@ -32,10 +32,7 @@ impl View {
     /// cannot move.
     #[must_use]
     pub fn without_reservations(mut self) -> Self {
-        let open: Vec<_> = self.0.state.open.iter_after(None).map(|it| it.id).collect();
-        for id in open {
-            ledger::expire(&mut self.0.state, id);
-        }
+        ledger::expire_reservations(&mut self.0.state);
         self
     }
 }

@@ -185,6 +185,9 @@ pub struct LongTerm {
     /// If true, hits that overdraw are rolled back when another limit denies the request.
     #[prost(bool, tag = "9")]
     pub is_overdraft_undone: bool,
+    /// If true, daily totals expire by their number instead of their date. Requires feature level 14.
+    #[prost(bool, tag = "10")]
+    pub keeps_old_days: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Combiner {
@@ -732,6 +735,9 @@ pub struct Account {
     pub other_limits: ::prost::alloc::vec::Vec<u64>,
     #[prost(uint32, repeated, tag = "19")]
     pub other_thresholds: ::prost::alloc::vec::Vec<u32>,
+    /// See LongTerm.keeps_old_days.
+    #[prost(bool, tag = "20")]
+    pub keeps_old_days: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WindowTotal {

@@ -303,6 +303,10 @@ pub struct HelloRequest {
     /// Another process with the callee's name. It may not join, because the callee is still running.
     #[prost(message, optional, tag = "5")]
     pub rival: ::core::option::Option<Member>,
+    /// Set if `cluster.members` does not list the caller, and it stores records or counters: the ID of
+    /// the first cluster in their lineage.
+    #[prost(bytes = "bytes", tag = "6")]
+    pub unlisted_origin: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct HelloResponse {
@@ -397,6 +401,9 @@ pub struct StoredLog {
     /// The latest membership, committed or not.
     #[prost(message, optional, tag = "8")]
     pub members: ::core::option::Option<Membership>,
+    /// Whether `last` has set that membership, as the snapshot of a recovery does.
+    #[prost(bool, tag = "9")]
+    pub ends_with_members: bool,
 }
 /// A damaged or missing file of a Raft group.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -492,6 +499,9 @@ pub struct JoinRequest {
     /// See HelloResponse.level.
     #[prost(uint32, tag = "3")]
     pub level: u32,
+    /// See HelloRequest.unlisted_origin.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub unlisted_origin: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct JoinResponse {

@@ -116,6 +116,7 @@ fn long_term(number: u64, plain: Quota) -> Quota {
         storage,
         is_metered: number > 10,
         notifies: plain.tracks_last_request,
+        keeps_old_days: number > 12,
         excess: if number == 13 { Excess::Record } else { Excess::Deny },
         ..Quota::per_window(plain.limit, window)
     }

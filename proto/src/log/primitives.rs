@@ -170,6 +170,7 @@ fn write_long_term(quota: &Quota) -> wire::LongTerm {
         storage: storage.into(),
         is_metered: quota.is_metered,
         notifies: quota.notifies,
+        keeps_old_days: quota.keeps_old_days,
         is_overdraft_undone: quota.excess == Excess::Record,
     }
 }
@@ -202,6 +203,7 @@ fn read_long_term(quota: Quota, more: wire::LongTerm) -> Result<Quota, Malformed
         period: Period { boundaries, utc_offset },
         is_metered: more.is_metered,
         notifies: more.notifies,
+        keeps_old_days: more.keeps_old_days,
         excess: if more.is_overdraft_undone { Excess::Record } else { quota.excess },
         ..quota
     })

@@ -32,7 +32,7 @@ pub struct NodeCounters {
     pub secret: KeySecret,
     /// All of them, as one group.
     pub group: View,
-    /// What damage has cost.
+    /// Descriptions of the data that damage has destroyed.
     pub losses: Vec<String>,
 }
 
@@ -61,7 +61,7 @@ struct Root {
     is_previous: bool,
 }
 
-/// What the directories have of one group.
+/// The replicas of one group that were found in the directories.
 #[derive(Default)]
 struct Search {
     best: Option<SalvagedGroup>,

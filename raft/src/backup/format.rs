@@ -29,7 +29,7 @@ const DIGEST: u8 = 5;
 /// Ends a backup that the node could not complete, with the reason.
 pub(super) const FAILURE: u8 = 6;
 
-/// What is known when a backup begins.
+/// The first frame of a backup.
 #[derive(Clone, PartialEq, prost::Message)]
 #[prost(skip_debug)]
 pub struct Header {
@@ -45,7 +45,7 @@ pub struct Header {
     /// Whether a single node had the data.
     #[prost(bool, tag = "4")]
     pub is_single: bool,
-    /// What a salvaged backup lacks.
+    /// Descriptions of the data that a salvaged backup lacks.
     #[prost(string, repeated, tag = "5")]
     pub losses: Vec<String>,
     #[prost(bytes = "vec", tag = "6")]
@@ -87,7 +87,7 @@ pub(super) struct Sections {
 /// The description of a complete backup.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Manifest {
-    /// Its origin.
+    /// The backup's version, time and source.
     pub header: Header,
     /// The records, and then each group of counters.
     pub sections: Vec<Section>,

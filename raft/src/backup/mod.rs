@@ -34,7 +34,7 @@ pub struct Backup {
     pub groups: Vec<View>,
     /// Whether a single node had the data, so that its group has no meaningful bounds.
     pub is_single: bool,
-    /// What the data lacks, or may lack.
+    /// Descriptions of the data that is missing or may be stale.
     pub losses: Vec<String>,
 }
 

@@ -24,13 +24,13 @@ const LOSSES_MAX: usize = 1_000;
 pub struct Source {
     /// The secret that the counters' keys are hashed with.
     pub secret: KeySecret,
-    /// Group 0.
+    /// Group 0, with the records.
     pub meta: MetaState,
-    /// The counters.
+    /// The counters, by group or by shard.
     pub counters: Counters,
     /// Whether a single node has the data.
     pub is_single: bool,
-    /// What the data lacks.
+    /// Descriptions of the data that is missing or may be stale.
     pub losses: Vec<String>,
 }
 

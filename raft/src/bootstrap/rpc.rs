@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::join_all;
 use tollgate_core::time::{LogTime, Now, Wall};
 use tollgate_proto::peer as message;
@@ -101,6 +102,7 @@ pub(crate) async fn hello_one(
         expected_name: name.to_owned(),
         names: local.peers.keys().cloned().collect(),
         rival: rival.map(Incarnation::to_message),
+        unlisted_origin: origin_message(local),
     };
     let peer = peers.named(name, address).connections();
     let mut client = peer.control.clone();
@@ -129,6 +131,10 @@ pub(crate) async fn hello_one(
             Ok(Err(_)) | Err(_) => (Refusal::NoResponse, unreachable()),
         };
     Err(HelloError { refusal, reason: reason.chars().take(REASON_CHARS_MAX).collect() })
+}
+
+fn origin_message(local: &LocalNode) -> Bytes {
+    local.unlisted_origin.map_or_else(Bytes::new, |origin| origin.to_bytes().to_vec().into())
 }
 
 fn rpc_timeout(peers: &PeerPool) -> Duration {
@@ -269,8 +275,12 @@ pub(crate) async fn request_join(
     let start = Incarnation { id: local.id, member: Member { name: local.name.clone(), address } };
     let others = local.peers.iter().filter(|(name, _)| **name != local.name);
     let call = |(name, address): (&String, &String)| {
-        let cluster = cluster.to_bytes().to_vec().into();
-        let request = message::JoinRequest { cluster, member: Some(start.to_message()), level };
+        let request = message::JoinRequest {
+            cluster: cluster.to_bytes().to_vec().into(),
+            member: Some(start.to_message()),
+            level,
+            unlisted_origin: origin_message(local),
+        };
         let mut client = peers.named(name, address).control();
         async move {
             let result = tokio::time::timeout(rpc_timeout(peers), client.join(request)).await;

@@ -3,9 +3,10 @@
 //! The file sits beside the group directories and is written at every start and clean shutdown. It
 //! alone grants no vote: an id is valid only with a log that has everything acknowledged under it.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use bytes::Buf as _;
 use prost::Message;
@@ -97,6 +98,19 @@ struct IdentityMessage {
     /// The last segment of group 0. Each run begins one, so this tells the runs apart.
     #[prost(uint64, tag = "9")]
     segment: u64,
+}
+
+/// Entries of `cluster.data_dir` among which members' directories are looked for.
+const ENTRIES_MAX: usize = 1_000;
+
+/// The members that have a data directory in `root`, by name.
+pub fn member_dirs(root: &Path) -> BTreeMap<String, PathBuf> {
+    let entries = fs::read_dir(root).into_iter().flatten().flatten().take(ENTRIES_MAX);
+    let member = |dir: PathBuf| {
+        let name = NodeIdentity::read(&dir).ok()??.name;
+        dir.ends_with(&name).then_some((name, dir))
+    };
+    entries.map(|entry| entry.path()).filter_map(member).collect()
 }
 
 impl NodeIdentity {

@@ -12,7 +12,7 @@ use super::segments::Segments;
 use super::snapshots::SnapshotFiles;
 use super::write_queue::CloseReceiver;
 use super::writer::SEGMENT_BYTES;
-use super::{Durability, StorageOptions, log_allowance};
+use super::{StorageOptions, log_allowance};
 use crate::events::{self, log};
 use crate::group::GroupId;
 use crate::machine::SharedState;
@@ -86,7 +86,6 @@ struct Inner {
     segments: Arc<Segments>,
     snapshots: Arc<SnapshotFiles>,
     closed: CloseReceiver,
-    durability: Durability,
     clock: Arc<dyn Clock>,
     executor: BlockingExecutor,
 }
@@ -103,9 +102,9 @@ impl Maintenance {
         snapshots: Arc<SnapshotFiles>,
         closed: CloseReceiver,
     ) -> Self {
-        let StorageOptions { durability, ref clock, executor, .. } = *options;
+        let StorageOptions { ref clock, executor, .. } = *options;
         let clock = Arc::clone(clock);
-        Self(Some(Inner { machine, segments, snapshots, closed, durability, clock, executor }))
+        Self(Some(Inner { machine, segments, snapshots, closed, clock, executor }))
     }
 
     /// Syncs the log and writes snapshots until the group shuts down. Groups that share
@@ -177,10 +176,8 @@ impl Inner {
         let _ = self.closed.clone().wait_for(Option::is_some).await;
     }
 
+    /// With `disk`, only the file `end` is left to sync.
     async fn sync_loop(&self, timing: &Timing) {
-        if self.durability == Durability::Disk {
-            return std::future::pending().await;
-        }
         loop {
             timing.sleep(SYNC_INTERVAL).await;
             if !self.segments.is_dirty() {
@@ -230,7 +227,12 @@ impl Inner {
         let allowance = log_allowance(available, state);
         // A snapshot frees only closed segments.
         self.segments.segment_bytes_max.store(allowance / 4, Ordering::Relaxed);
-        self.machine.applied().is_some_and(|last| self.segments.covered_bytes(last) > allowance)
+        // A snapshot that cannot fit would only fill the volume for the other groups.
+        available > state
+            && self
+                .machine
+                .applied()
+                .is_some_and(|last| self.segments.covered_bytes(last) > allowance)
     }
 
     async fn write_snapshot(&self) -> io::Result<()> {
@@ -263,7 +265,7 @@ mod tests {
     use openraft::storage::{RaftLogStorage as _, RaftLogStorageExt as _};
 
     use super::super::fixture::{FaultyDir, options};
-    use super::super::open_in;
+    use super::super::{Durability, open_in};
     use super::*;
     use crate::types::{Data, Entry, log_id};
 
@@ -308,6 +310,42 @@ mod tests {
         drop(storage);
         let storage = dir.open(Durability::Disk).expect("whole");
         assert_eq!(storage.machine.applied(), Some(log_id(1, 99)));
+    }
+
+    #[tokio::test]
+    async fn failed_removal_leaves_no_gap() {
+        let whole = FaultyDir::default();
+        populate(&whole, 100).await;
+        for calls in 0.. {
+            let dir = whole.deep_clone();
+            let storage = dir.open(Durability::Disk).expect("whole");
+            dir.fail_after(calls);
+            if storage.maintenance.write_snapshot().await.is_ok() {
+                break;
+            }
+            drop(storage.maintenance.write_snapshot().await);
+            dir.recover();
+            storage.maintenance.write_snapshot().await.expect("written");
+            drop(storage);
+            assert!(dir.open(Durability::Disk).is_ok(), "after {calls} calls");
+        }
+    }
+
+    #[tokio::test]
+    async fn power_loss_during_a_start_damages_nothing() {
+        let whole = FaultyDir::default();
+        populate(&whole, 3).await;
+        for (calls, seed) in (0..60).flat_map(|calls| (0..8).map(move |seed| (calls, seed))) {
+            let dir = whole.deep_clone();
+            dir.fail_after(calls);
+            if dir.open(Durability::Os).is_ok() {
+                return;
+            }
+            dir.lose_power(seed);
+            let storage = dir.open(Durability::Os).expect("whole");
+            assert_eq!(storage.machine.applied(), Some(log_id(1, 2)));
+        }
+        panic!("the start never ends");
     }
 
     #[tokio::test(start_paused = true)]

@@ -46,7 +46,7 @@ use tollgate_core::time::Clock;
 use self::dir::{Dir, DiskDir, TEMP_SUFFIX};
 pub use self::dir::{DirLock, create_dir_synced, write_atomic};
 pub use self::end::{LogEnd, LogPosition};
-pub use self::identity::{FEATURE_LEVEL, IdentityError, NodeIdentity, boot_id};
+pub use self::identity::{FEATURE_LEVEL, IdentityError, NodeIdentity, boot_id, member_dirs};
 use self::listing::Listing;
 pub use self::log::DurableLog;
 pub use self::maintenance::{Maintenance, SYNC_INTERVAL, SnapshotThresholds};

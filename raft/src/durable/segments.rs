@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
@@ -35,6 +35,7 @@ pub(super) struct Segments {
     /// The content of `end_file`, locked while that is written.
     end: Mutex<LogEnd>,
     end_file: Arc<dyn WritableFile>,
+    is_end_unsynced: AtomicBool,
     /// Held during a sync: the kernel reports a failure to only one caller.
     syncing: Mutex<()>,
     /// The size at which a segment is closed, so that a small volume can get its room back.
@@ -62,6 +63,7 @@ impl Segments {
             last_failed: AtomicU64::new(0),
             end: Mutex::new(end),
             end_file,
+            is_end_unsynced: AtomicBool::new(false),
             syncing: Mutex::default(),
             segment_bytes_max: AtomicU64::new(u64::MAX),
         })
@@ -96,12 +98,14 @@ impl Segments {
         change(&mut next);
         self.end_file.write_at(&next.encode(), 0)?;
         *end = next;
+        self.is_end_unsynced.store(true, Ordering::Relaxed);
         Ok(())
     }
 
     /// Whether a sync may have anything to do. It does not wait for the disk.
     pub(super) fn is_dirty(&self) -> bool {
-        self.end.try_lock().is_none_or(|end| end.synced < end.written)
+        self.is_end_unsynced.load(Ordering::Relaxed)
+            || self.end.try_lock().is_none_or(|end| end.synced < end.written)
     }
 
     /// The bytes that a snapshot up to `upto` would free.
@@ -124,16 +128,19 @@ impl Segments {
         let synced = self.end.lock().synced.segment;
         loop {
             let first = {
-                let mut list = self.list.lock();
+                let list = self.list.lock();
                 if !is_first_covered(&list, upto) || list[0].number >= synced {
                     return Ok(());
                 }
-                list.pop_front()
+                list[0].number
             };
-            let Some(first) = first else { return Ok(()) };
-            self.folder.remove(&segment_name(first.number))?;
-            // Removals in another order would leave a gap.
+            match self.folder.remove(&segment_name(first)) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+                _ => {}
+            }
+            // Removals in another order would leave a gap, so one that failed is repeated first.
             self.folder.sync()?;
+            self.list.lock().pop_front_if(|segment| segment.number == first);
         }
     }
 
@@ -168,6 +175,7 @@ impl Segments {
     /// Syncs the log and then its end, so that damage to it shows after a power loss too.
     pub(super) fn sync_with_end(&self) -> io::Result<()> {
         self.sync()?;
+        self.is_end_unsynced.store(false, Ordering::Relaxed);
         self.end_file.sync()
     }
 

@@ -185,11 +185,13 @@ impl SegmentWriter {
         let file = dir.create(&temp)?;
         file.set_len(len)?;
         file.write_at(&frames, 0)?;
-        if self.options.is_synced {
+        // Until the start has ended, the identity still says that the last run synced everything.
+        let must_sync = self.options.is_synced || self.file.is_none();
+        if must_sync {
             file.sync()?;
         }
         dir.rename(&temp, &name)?;
-        if self.options.is_synced {
+        if must_sync {
             dir.sync()?;
         }
         let bytes = frames.len() as u64;

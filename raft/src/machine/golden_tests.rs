@@ -28,8 +28,9 @@ use crate::meta::tests::{incarnation, three_members};
 use crate::meta::{
     ClusterId, LEVEL_MAX, LEVEL_OF_ADMISSIONS, LEVEL_OF_BLOCKS, LEVEL_OF_CLOCK_REPAIRS,
     LEVEL_OF_COLD_STARTS, LEVEL_OF_CUSTOMERS, LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS,
-    LEVEL_OF_RECORDS, LEVEL_OF_REPLICAS, LEVEL_OF_RESIZING, LEVEL_OF_ROUND_TRIPS, LEVEL_OF_WEIGHTS,
-    Layout, META_GROUP, MetaState, Precondition, RecordWrite,
+    LEVEL_OF_OLD_DAYS, LEVEL_OF_RECORDS, LEVEL_OF_REPLICAS, LEVEL_OF_RESIZING,
+    LEVEL_OF_ROUND_TRIPS, LEVEL_OF_WEIGHTS, Layout, META_GROUP, MetaState, Precondition,
+    RecordWrite,
 };
 use crate::snapshot::{GroupRef, SnapshotDecoder, SnapshotEncoder};
 use crate::types::{SnapshotMeta, log_id};
@@ -113,7 +114,7 @@ fn batches(level: u32) -> Vec<Batch> {
         commands.extend(admissions());
     }
     if level >= LEVEL_OF_CUSTOMERS {
-        commands.extend(accounts());
+        commands.extend(accounts(level));
     }
     if level >= LEVEL_OF_CLOCK_REPAIRS {
         commands.extend(clock_repair());
@@ -188,13 +189,14 @@ fn admissions() -> Vec<Command> {
 }
 
 /// A metered month and credits, with top-ups, notices and a deletion.
-fn accounts() -> Vec<Command> {
+fn accounts(level: u32) -> Vec<Command> {
     let period =
         Period { boundaries: [1_698_793_200, 1_701_385_200, 1_704_063_600], utc_offset: 60 };
     let op = |number: u64, window, hits| {
         let (storage, is_metered, notifies) = (Storage::Durable, number != 21, true);
         let quota =
             Quota { period, storage, is_metered, notifies, ..Quota::per_window(10, window) };
+        let quota = Quota { keeps_old_days: level >= LEVEL_OF_OLD_DAYS, ..quota };
         ChargeOp { quota, ..charging(number, Charge::Hits(hits)) }
     };
     let (month, credits) = (op(18, Window::calendar(Unit::Month), 8), op(21, Window::ENDLESS, 14));
@@ -288,7 +290,7 @@ fn clock_repair() -> [Command; 2] {
         Command::TopUp { op, .. } => Some(AccountUpdate { key: op.key, action }),
         _ => None,
     };
-    let updates = accounts().into_iter().filter_map(redate).collect();
+    let updates = accounts(LEVEL_OF_CLOCK_REPAIRS).into_iter().filter_map(redate).collect();
     [Command::SetClock, Command::UpdateAccounts { updates }]
 }
 

@@ -21,7 +21,8 @@
 /// | 11 | calendar windows; credits; durable counters; clients; events for webhooks |
 /// | 12 | layouts; bounds that change; up to 15 members; shared heartbeats |
 /// | 13 | repairs of the clock |
-pub const LEVEL_MAX: u32 = 13;
+/// | 14 | daily totals that expire by their number |
+pub const LEVEL_MAX: u32 = 14;
 
 /// The first level.
 pub const LEVEL_MIN: u32 = 1;
@@ -71,3 +72,6 @@ pub const LEVEL_OF_REPLICAS: u32 = 12;
 
 /// The first level at which a group's clock can be set, and its durable counters redated.
 pub const LEVEL_OF_CLOCK_REPAIRS: u32 = 13;
+
+/// The first level at which a counter keeps its last days that had hits, however old they are.
+pub const LEVEL_OF_OLD_DAYS: u32 = 14;

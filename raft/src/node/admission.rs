@@ -10,7 +10,7 @@ use tonic::Status;
 
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
-use super::{Phase, auto_join};
+use super::{Phase, auto_join, unlisted_data};
 use crate::bootstrap;
 use crate::events::{self, log};
 use crate::group::ProposeError;
@@ -75,6 +75,10 @@ pub(super) async fn admit(
         node.running().ok_or_else(|| misrouted("the receiving node has not joined a cluster"))?;
     if ClusterId::from_bytes(&request.cluster) != Some(running.cluster) {
         return Err(misrouted("the receiving node belongs to a different cluster"));
+    }
+    if let Some(refused) = unlisted_data::join_conflict(&running, &request) {
+        node.conflicts.report_refusal(refused.clone(), node.clock.monotonic());
+        return Ok(message::JoinResponse { spec: None, refused });
     }
     if let Some(leader) = unlisted_leader(node, &running) {
         let response = bootstrap::relay_join(&node.peers, &leader, request).await;

@@ -211,18 +211,45 @@ fn member_with_outdated_list_resumes() {
     });
 }
 
+fn wipe(nodes: &Nodes, dir: &TempDir, names: &[&'static str]) {
+    for name in names {
+        nodes.crash(name);
+        std::fs::remove_dir_all(dir.path().join(name)).unwrap();
+    }
+}
+
+async fn wait_refusal(nodes: &Nodes, name: &'static str) {
+    wait_until("a refusal", || matches!(nodes.phase(name), Some(Phase::Refused(_)))).await;
+}
+
 #[test]
-fn unlisted_members_follow_a_new_cluster() {
+fn unlisted_data_forbids_an_empty_bootstrap() {
     with_five(15, async |nodes, dir| {
+        wipe(&nodes, &dir, &NAMES);
         for name in NAMES {
-            nodes.crash(name);
-            std::fs::remove_dir_all(dir.path().join(name)).unwrap();
+            nodes.bounce(name);
         }
-        start(&nodes, &NAMES, &NAMES).await;
-        for name in ["d", "e"] {
-            wait_until("it notices", || nodes.node(name).needs_restart()).await;
-            nodes.crash(name);
-        }
+        wait_refusal(&nodes, "a").await;
+        advance(REMOVE_AFTER).await;
+        assert!(NAMES.iter().all(|name| nodes.node(name).spec().is_none()));
+        wipe(&nodes, &dir, &["d", "e"]);
         start(&nodes, &["d", "e"], &FIVE).await;
+    });
+}
+
+#[test]
+fn late_unlisted_member_keeps_its_data() {
+    with_five(17, async |nodes, dir| {
+        wipe(&nodes, &dir, &["a", "b", "c", "e"]);
+        nodes.crash("d");
+        start(&nodes, &NAMES, &NAMES).await;
+        // The second start finds the files that the first one has set aside.
+        for _ in 0..2 {
+            nodes.bounce("d");
+            wait_refusal(&nodes, "d").await;
+            assert_eq!(member_count(&nodes), 3);
+            nodes.crash("d");
+        }
+        assert!(dir.path().join("d/previous").exists());
     });
 }

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
-use super::Phase;
 use super::auto_join::remove_absent_loop;
 use super::group_reports::count_loop;
 use super::groups::RunningGroups;
@@ -16,8 +15,10 @@ use super::inner::{InitialState, NodeInner};
 use super::log_positions::{save_log_positions, track_log_positions};
 use super::options::StartError;
 use super::readiness::readiness_loop;
+use super::recovery::join_unlisted;
 use super::rejoin::rejoin;
 use super::removal::{retire, wait_removed};
+use super::{Phase, unlisted_data};
 use crate::bootstrap::{
     self, BootstrapAction, BootstrapOutcome, JoinOutcome, LocalNode, PeerInfo, next_action,
     next_unlisted_action,
@@ -177,6 +178,7 @@ async fn abandon(node: &NodeInner, running: &RunningGroups) -> bool {
 
 /// Runs hello rounds until this node has groups.
 async fn discover(node: &Arc<NodeInner>) -> (Arc<RunningGroups>, StartRole) {
+    let started = node.clock.monotonic();
     loop {
         let local = node.local();
         let responses = bootstrap::hello_all(&node.peers, &local).await;
@@ -190,41 +192,34 @@ async fn discover(node: &Arc<NodeInner>) -> (Arc<RunningGroups>, StartRole) {
                 if is_recovered { StartRole::Joiner } else { StartRole::InitialMember },
             );
         }
-        let action = match node.options.is_unlisted(&local.name) {
-            true => next_unlisted_action(&local, &responses),
-            false => next_action(&local, &responses),
-        };
-        let checked = match &action {
-            BootstrapAction::Bootstrap(_) => {
-                node.check_renamed().and(node.check_inherited(&responses))
-            }
-            BootstrapAction::Join { cluster, reported_by } => {
-                node.check_same_cluster(*cluster, reported_by)
-            }
-            _ => Ok(()),
-        };
-        let action = checked.map_or_else(BootstrapAction::Refused, |()| action);
+        let action = choose_action(node, &local, &responses);
+        let patience = node.peers.timing().timeout(unlisted_data::CALL_TIMEOUT);
+        if matches!(action, BootstrapAction::Bootstrap(_))
+            && node.may_strand_unlisted()
+            && node.clock.monotonic().since(started) < patience
+        {
+            tokio::time::sleep(HELLO_INTERVAL).await;
+            continue;
+        }
         let wait = match &action {
             BootstrapAction::Refused(_) => REFUSED_INTERVAL,
             _ => HELLO_INTERVAL,
         };
         let phase = match action {
             BootstrapAction::Wait { missing } => Phase::Waiting { missing },
-            BootstrapAction::Recover { missing } => Phase::Recovering { missing },
             BootstrapAction::Await { bootstrapper } => {
                 Phase::Waiting { missing: vec![bootstrapper] }
             }
+            BootstrapAction::Recover { missing } => match join(node, &local, None).await {
+                Ok(Some(running)) => return (running, StartRole::Joiner),
+                Ok(None) => Phase::Recovering { missing },
+                Err(reason) => Phase::Refused(reason),
+            },
             BootstrapAction::Join { cluster, reported_by } => {
-                let level = node.options.level();
-                match bootstrap::request_join(&node.peers, &local, cluster, level).await {
-                    JoinOutcome::Admitted(spec) => {
-                        match node.become_member(spec, FROM_LEADER).await {
-                            Ok(running) => return (running, StartRole::Joiner),
-                            Err(reason) => Phase::Refused(reason),
-                        }
-                    }
-                    JoinOutcome::NoLeader => Phase::Joining { cluster, reported_by },
-                    JoinOutcome::Refused(reason) => Phase::Refused(reason),
+                match join(node, &local, Some(cluster)).await {
+                    Ok(Some(running)) => return (running, StartRole::Joiner),
+                    Ok(None) => Phase::Joining { cluster, reported_by },
+                    Err(reason) => Phase::Refused(reason),
                 }
             }
             BootstrapAction::Refused(reason) => Phase::Refused(reason),
@@ -241,6 +236,49 @@ async fn discover(node: &Arc<NodeInner>) -> (Arc<RunningGroups>, StartRole) {
         let bootstrapped = phases.wait_for(|phase| *phase == Phase::Bootstrapped);
         let _ = tokio::time::timeout(wait, bootstrapped).await;
     }
+}
+
+/// Joins the `cluster` that a listed node reports, or else the stored one. `None` without a leader.
+async fn join(
+    node: &NodeInner,
+    local: &LocalNode,
+    cluster: Option<ClusterId>,
+) -> Result<Option<Arc<RunningGroups>>, String> {
+    let mut outcome = JoinOutcome::NoLeader;
+    if let Some(cluster) = cluster {
+        outcome = bootstrap::request_join(&node.peers, local, cluster, node.options.level()).await;
+    }
+    if outcome == JoinOutcome::NoLeader {
+        outcome = join_unlisted(node, cluster).await;
+    }
+    match outcome {
+        JoinOutcome::Admitted(spec) => node.become_member(spec, FROM_LEADER).await.map(Some),
+        JoinOutcome::NoLeader => Ok(None),
+        JoinOutcome::Refused(reason) => Err(reason),
+    }
+}
+
+/// The next step by the responses, unless it would discard or strand stored data.
+fn choose_action(
+    node: &NodeInner,
+    local: &LocalNode,
+    responses: &BTreeMap<String, PeerInfo>,
+) -> BootstrapAction {
+    let action = match node.options.is_unlisted(&local.name) {
+        true => next_unlisted_action(local, responses),
+        false => next_action(local, responses),
+    };
+    let checked = match &action {
+        BootstrapAction::Bootstrap(_) if node.may_strand_unlisted() => {
+            node.unlisted_data.check_empty_bootstrap(node.clock.monotonic())
+        }
+        BootstrapAction::Bootstrap(_) => node.check_renamed().and(node.check_inherited(responses)),
+        BootstrapAction::Join { cluster, reported_by } => {
+            node.check_same_cluster(*cluster, reported_by)
+        }
+        _ => Ok(()),
+    };
+    checked.map_or_else(BootstrapAction::Refused, |()| action)
 }
 
 /// Bootstraps a cluster once all peers accept. `None` if it turns out that another node must

@@ -1,5 +1,5 @@
-//! Name and address conflicts revealed by other nodes' hellos: logged once, and shown to operators
-//! for a while.
+//! Conflicts of names, addresses and data that other nodes' calls reveal: logged once, and shown to
+//! operators for a while.
 //!
 //! The refused node reports its own error. This is the report on the healthy side.
 
@@ -17,9 +17,9 @@ use crate::meta::{MEMBERS_MAX, is_valid_name};
 /// How long after its last occurrence a conflict is displayed and not logged again.
 const RETENTION: Duration = Duration::from_secs(600);
 
-/// Like [`RETENTION`], but for a call that was meant for another node. Outdated DNS causes a few of
-/// these, whereas a node with a wrong address repeats them every five seconds or sooner.
-const MISADDRESSED_RETENTION: Duration = Duration::from_secs(12);
+/// Like [`RETENTION`], for a call that is repeated every five seconds or sooner while its cause
+/// lasts. Outdated DNS causes a few calls that are meant for another node, too.
+const REPEATED_RETENTION: Duration = Duration::from_secs(12);
 
 /// Maximum reported address length; no node accepts a longer one.
 const ADDRESS_CHARS_MAX: usize = 300;
@@ -37,10 +37,19 @@ impl IdentityConflicts {
         now: Monotonic,
     ) {
         let Some(text) = detect_conflict(local, request) else { return };
+        let is_misaddressed = request.expected_name != local.name;
+        self.insert(text, now, if is_misaddressed { REPEATED_RETENTION } else { RETENTION });
+    }
+
+    /// Records why a node that keeps trying may not join.
+    pub(super) fn report_refusal(&self, text: String, now: Monotonic) {
+        self.insert(text, now, REPEATED_RETENTION);
+    }
+
+    fn insert(&self, text: String, now: Monotonic, retention: Duration) {
         let mut all = self.0.lock();
         all.retain(|_, expiry| now < *expiry);
-        let is_misaddressed = request.expected_name != local.name;
-        let expiry = now.plus(if is_misaddressed { MISADDRESSED_RETENTION } else { RETENTION });
+        let expiry = now.plus(retention);
         if let Some(earlier) = all.get_mut(&text) {
             *earlier = expiry;
         } else if all.len() < MEMBERS_MAX {
@@ -95,7 +104,7 @@ mod tests {
 
     fn own() -> LocalNode {
         let peers = ["a", "b"].map(|name| (name.to_owned(), format!("{name}:7600")));
-        LocalNode { name: "b".to_owned(), id: 2, peers: peers.into() }
+        LocalNode { name: "b".to_owned(), id: 2, peers: peers.into(), unlisted_origin: None }
     }
 
     fn hello(name: &str, id: u64, expected_name: &str) -> message::HelloRequest {

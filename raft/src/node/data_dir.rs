@@ -33,8 +33,6 @@ pub(super) const GROUPS: &str = "groups";
 pub(super) const LOST: &str = "lost";
 pub(super) const PREVIOUS: &str = "previous";
 const IDENTITY: &str = "identity";
-/// Entries of `cluster.data_dir` among which other members' data is looked for.
-const SIBLINGS_MAX: usize = 1_000;
 
 /// The directory of a group while it is being deleted.
 const TRASH: &str = "trash";
@@ -167,12 +165,7 @@ impl DataDir {
     /// The members that have a directory beside that of the member `own`.
     pub(super) fn sibling_members(&self, own: &str) -> BTreeMap<String, PathBuf> {
         let root = self.data.dir.parent().filter(|_| self.data.dir.ends_with(own));
-        let entries = root.and_then(|root| fs::read_dir(root).ok()).into_iter().flatten().flatten();
-        let member = |dir: PathBuf| {
-            let name = NodeIdentity::read(&dir).ok()??.name;
-            dir.ends_with(&name).then_some((name, dir))
-        };
-        entries.take(SIBLINGS_MAX).map(|entry| entry.path()).filter_map(member).collect()
+        root.map(durable::member_dirs).unwrap_or_default()
     }
 
     /// Whether an incarnation has left files that are not set aside yet.

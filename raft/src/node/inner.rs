@@ -22,6 +22,7 @@ use super::options::{NodeOptions, Random, StartError};
 use super::previous::PreviousLogs;
 use super::recovery::RecoveryState;
 use super::settings::Settings;
+use super::unlisted_data::UnlistedData;
 use super::{ForwardHandler, Phase};
 use crate::bootstrap::LocalNode;
 use crate::events::{self, log};
@@ -51,6 +52,7 @@ pub(super) struct NodeInner {
     pub(super) shutdown: CancellationToken,
     pub(super) phase: watch::Sender<Phase>,
     pub(super) conflicts: IdentityConflicts,
+    pub(super) unlisted_data: UnlistedData,
     /// Whether this node was removed from its cluster.
     pub(super) removed: AtomicBool,
     /// The process has begun its shutdown.
@@ -99,7 +101,9 @@ pub(super) fn new_id(random: &Random) -> Result<NodeId, StartError> {
 impl NodeInner {
     pub(super) fn local(&self) -> LocalNode {
         let NodeOptions { name, peers, .. } = &self.options;
-        LocalNode { name: name.clone(), id: self.state.lock().id, peers: peers.clone() }
+        let unlisted_origin = self.unlisted_origin();
+        let id = self.state.lock().id;
+        LocalNode { name: name.clone(), id, peers: peers.clone(), unlisted_origin }
     }
 
     /// [`NodeInner::local`], also with the members that joined after this node read its file.

@@ -65,6 +65,7 @@ mod stalls;
 mod step_down;
 mod store_access;
 mod stranded;
+mod unlisted_data;
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -85,6 +86,7 @@ use self::conflicts::IdentityConflicts;
 use self::data_dir::DataDir;
 pub use self::data_dir::DataOptions;
 use self::handler::NodeHandler;
+use self::unlisted_data::UnlistedData;
 
 #[cfg(test)]
 use self::inner::InitialState;
@@ -166,6 +168,7 @@ impl Cluster {
             shutdown: shutdown.clone(),
             phase,
             conflicts: IdentityConflicts::default(),
+            unlisted_data: UnlistedData::default(),
             removed: AtomicBool::new(false),
             draining: AtomicBool::new(false),
             forward_handler: OnceLock::new(),

@@ -21,14 +21,14 @@ use crate::meta::{ClusterId, ClusterSpec, Incarnation, LEVEL_MIN, META_GROUP, Me
 use crate::snapshot::SnapshotData;
 use crate::types::{Member, Membership, SnapshotMeta, log_id};
 
-/// What to restore, and into what.
+/// The sources and the target of a restore.
 #[derive(Clone, Debug)]
 pub struct Recovery {
     /// One backup file, or snapshots and data directories.
     pub sources: Vec<PathBuf>,
     /// Reads a source that is a single node's directory.
     pub read_node: ReadNodeCounters,
-    /// Where the counters go.
+    /// The ledger that receives the counters.
     pub target: RecoveryTarget,
 }
 
@@ -175,7 +175,7 @@ impl NodeInner {
         let mut cluster = [0; 16];
         (self.random)(&mut cluster).map_err(|error| error.to_string())?;
         let cluster = ClusterId(u128::from_be_bytes(cluster));
-        let bootstrap::LocalNode { name, id, mut peers } = self.local();
+        let bootstrap::LocalNode { name, id, mut peers, .. } = self.local();
         let address = peers.remove(&name).unwrap_or_default();
         let local = Incarnation { id, member: Member { name, address } };
         let bounds = self.settings.lock().bounds_of(groups);

@@ -27,6 +27,10 @@ use crate::status::LocalNode;
 const PART_BYTES: usize = 64 << 10;
 const PARTS_MAX: usize = 4;
 
+/// Marks a response that may take any time while it advances.
+#[derive(Clone, Copy)]
+pub(crate) struct Download;
+
 /// Starts a backup. `turn` has one permit, because a backup keeps old states in memory.
 pub(crate) async fn stream(
     node: &LocalNode,
@@ -62,6 +66,7 @@ pub(crate) async fn stream(
     let parts = stream::poll_fn(move |cx| parts.poll_recv(cx));
     let frames = parts.map(|part| Ok::<_, Infallible>(Frame::data(part)));
     let mut response = Response::new(Body::new(StreamBody::new(frames)));
+    response.extensions_mut().insert(Download);
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));

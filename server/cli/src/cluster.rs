@@ -62,8 +62,9 @@ run `tollgate cluster add` and restart it.
 
 With `cluster.replicas`, the command first waits until the member's replicas
 have moved to others. It fails if one of their groups has no leader for 15 s,
-or if no move makes progress for 30 s. The removal goes on if the command fails
-or is interrupted, and `tollgate cluster add` cancels it.
+or if no move is under way for 30 s. The cluster gives a move up after
+`cluster.replace_after` without progress. The removal goes on if the command
+fails or is interrupted, and `tollgate cluster add` cancels it.
 
 If two members remain with `cluster.durability: memory`, restarting either one
 stops the cluster. Add a third member first.

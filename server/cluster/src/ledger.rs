@@ -37,7 +37,7 @@ pub struct ReplicatedLedger {
     secret: KeySecret,
     /// The counter groups, from 1 on.
     groups: Vec<Arc<GroupSlot>>,
-    /// One for each of them.
+    /// A reader for each counter group.
     readers: Vec<GroupReader>,
     clock: ClusterClock,
     /// The cluster's feature level, as it was a second ago.

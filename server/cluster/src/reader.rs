@@ -31,6 +31,7 @@ impl GroupReader {
 
     /// Makes later reads include every call that was answered before. Returns the barrier's index.
     pub(super) async fn catch_up(&self, gateway: &Gateway) -> Result<u64, LedgerError> {
+        let before = self.barrier.load(Ordering::Relaxed);
         let committed = async {
             loop {
                 match gateway.barrier(self.slot.id()).await {
@@ -44,6 +45,11 @@ impl GroupReader {
         // Concurrent reports go on reading here meanwhile. If it stays behind, all read elsewhere.
         if let Some(voter) = self.slot.voter() {
             voter.wait_applied(index).await;
+        }
+        // A group whose replicas were all lost has started its log over.
+        if index < before {
+            let _ =
+                self.barrier.compare_exchange(before, index, Ordering::Relaxed, Ordering::Relaxed);
         }
         self.barrier.fetch_max(index, Ordering::Relaxed);
         Ok(index)

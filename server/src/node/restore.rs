@@ -6,15 +6,12 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail, ensure};
 use tollgate_config::Config;
 use tollgate_raft::backup::{RESTORED, RESTORING, SINGLE_NODE_NAME, is_restored_from};
-use tollgate_raft::durable::{DirLock, NodeIdentity};
+use tollgate_raft::durable::{DirLock, NodeIdentity, member_dirs};
 use tollgate_raft::node::{Recovery, RecoveryTarget};
 use tollgate_reload::Role;
 use tollgate_service::ledger::StoredCounters;
 
 use crate::events::{self, log};
-
-/// Entries of a directory among which other nodes' data is looked for.
-const ENTRIES_MAX: usize = 1_000;
 
 /// The Helm chart keeps a single node's data under this name, beside that of a member.
 const CHART_DIR: &str = "single";
@@ -97,9 +94,7 @@ fn forget_restore(dir: &Path) -> anyhow::Result<()> {
 fn check_other_data(config: &Config, dir: &Path) -> anyhow::Result<Option<String>> {
     let is_member = config.cluster.is_some();
     let root = dir.parent().filter(|_| is_member || dir.ends_with(CHART_DIR)).unwrap_or(dir);
-    let entries = fs::read_dir(root).into_iter().flatten().flatten().take(ENTRIES_MAX);
-    let mut entries = entries.map(|entry| entry.path());
-    let member = entries.find(|it| owner(it).is_some_and(|name| it.ends_with(name)));
+    let member = member_dirs(root).into_values().next();
     let is_single = |it: &PathBuf| {
         it.join(StoredCounters::DIR).join("secret").exists()
             || owner(it).is_some_and(|name| name == SINGLE_NODE_NAME)

@@ -1,8 +1,13 @@
-//! Reports of a cluster are current and complete, or fail: in a partition, and beside a lost group.
+//! Reports are current and complete, or fail: in a partition, during a move, and beside a lost group.
+
+use std::fs;
+use std::sync::mpsc::{self, TryRecvError};
 
 use anyhow::{Context as _, ensure};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tollgate_tests::cluster::{Cluster, ClusterOptions, SPARES};
+use tollgate_tests::http::post;
+use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::wait::{self, Probe};
 
 use super::clocks::{CLIENTS, charge_all};
@@ -99,5 +104,67 @@ async fn healthy_client_is_reported_beside_lost_group() -> anyhow::Result<()> {
     ensure!(usage["limits"][0]["hits"] == 7, "{usage}");
     let command = format!("usage --period all --client {client}");
     ensure!(used(&first_success(&cluster, "c", &command).await?)? == 7);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backups_are_complete_during_moves() -> anyhow::Result<()> {
+    let mut cluster = start(ClusterOptions { has_spares: true, ..Default::default() }).await?;
+    let (mut backup, file) = (cluster.command_line("a")?, cluster.dir().join("backup"));
+    backup.args(["backup", "-o", "json"]).arg(&file);
+    let (stop, stopped) = mpsc::channel::<()>();
+    let backups = std::thread::spawn(move || {
+        let mut complete = 0;
+        while stopped.try_recv() == Err(TryRecvError::Empty) || complete == 0 {
+            let output = backup.output()?;
+            if output.status.success() {
+                let saved: Value = serde_json::from_slice(&output.stdout)?;
+                ensure!(saved["durable_counters"] == CLIENTS, "{saved}");
+                fs::remove_file(&file)?;
+                complete += 1;
+            } else {
+                // An election may outlast the command's patience.
+                ensure!(stopped.try_recv() == Err(TryRecvError::Empty), "{output:?}");
+            }
+        }
+        Ok(())
+    });
+    cluster.grow(&SPARES[..2]).await?;
+    drop(stop);
+    backups.join().ok().context("the backups panicked")?
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn reports_resume_after_a_group_starts_over() -> anyhow::Result<()> {
+    let keys = KEYS.replace("durability: os", "durability: memory");
+    let options = ClusterOptions { has_spares: true, keys: &keys, ..Default::default() };
+    let mut cluster =
+        Cluster::start_with_options(ClusterOptions { limits: LIMITS, ..options }).await?;
+    cluster.grow(&SPARES[..1]).await?;
+    let holders = cluster.node("a")?.status()?["groups"][1]["replicas"].clone();
+    let is_holder = |name: &&str| holders.as_array().is_some_and(|all| all.contains(&json!(name)));
+    let (holders, others): (Vec<_>, Vec<_>) = ["a", "b", "c", "d"].into_iter().partition(is_holder);
+    // Each report adds an entry, so the old log is longer than the attempts below make the new one.
+    for _ in 0..20 {
+        first_success(&cluster, others[0], "usage --period all").await?;
+    }
+    for name in &holders {
+        cluster.kill(name)?;
+    }
+    cluster.start_all_again(&holders).await?;
+    let mut reports = (0..3).map(|_| cluster.run_json(others[0], &words("usage --period all")));
+    ensure!(reports.any(|report| report.is_ok()));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn export_warns_of_a_truncated_client() -> anyhow::Result<()> {
+    let sections = "limits: {paths: {by: [user, client], limit: 9, window: month, metered: true}}";
+    let node = Tollgate::builder().node("data_dir: data").sections(sections).start().await?;
+    let values = json!({"user": "u".repeat(250), "client": "acme"});
+    let body = json!({"subject": {"limit": {"name": "paths", "values": values}}});
+    ensure!(post(node.http_addr(), "/v1/check", &[], body.to_string()).await?.status == 200);
+    let export = node.run_json(&words("usage --period all --client acme"))?;
+    ensure!(items(&export, "warnings")?.len() == 1, "{export}");
     Ok(())
 }

@@ -1,17 +1,19 @@
 //! A metered counter's totals of closed windows and of past days.
 //!
 //! They change once a day and are copied with every savepoint, so a counter stores them as shared
-//! varints: less than 800 bytes, whatever the numbers.
+//! varints: about a kibibyte at most.
 
+use std::ops::Range;
 use std::sync::Arc;
 
+use super::Account;
 use crate::limit::Day;
 use crate::time::{NANOS_PER_SECOND, Wall};
 
 /// Closed windows that are kept: a year, and the same month of the year before.
 pub const WINDOWS_MAX: usize = 13;
 
-/// Days before the latest that are kept: any two months.
+/// Days with hits that are kept beside the latest: any two months.
 pub const DAYS_MAX: u16 = 62;
 
 /// The totals of one counter, oldest first. Windows and days without hits are left out.
@@ -71,12 +73,12 @@ impl History {
         }
     }
 
-    /// Encodes the totals that are within the bounds on `today`.
-    pub fn pack(mut self, today: Day) -> Option<Arc<[u8]>> {
+    /// Encodes the latest windows, and the latest of the days within `kept`.
+    pub fn pack(mut self, kept: Range<Day>) -> Option<Arc<[u8]>> {
         self.windows.retain(|window| window.hits > 0);
         self.windows.drain(..self.windows.len().saturating_sub(WINDOWS_MAX));
-        let kept = Day(today.0.saturating_sub(DAYS_MAX))..today;
         self.days.retain(|(day, hits)| *hits > 0 && kept.contains(day));
+        self.days.drain(..self.days.len().saturating_sub(DAYS_MAX.into()));
         if self == Self::default() {
             return None;
         }
@@ -94,6 +96,23 @@ impl History {
             previous = day;
         }
         Some(bytes.into())
+    }
+}
+
+impl Account {
+    pub(super) fn unpack_past(&self) -> History {
+        self.past.as_deref().and_then(History::unpack).unwrap_or_default()
+    }
+
+    pub(super) fn edit_past(&mut self, edit: impl FnOnce(&mut History)) {
+        let mut past = self.unpack_past();
+        edit(&mut past);
+        self.set_past(past);
+    }
+
+    pub(super) fn set_past(&mut self, past: History) {
+        let first = if self.keeps_old_days { 0 } else { self.day.0.saturating_sub(DAYS_MAX) };
+        self.past = past.pack(Day(first)..self.day);
     }
 }
 

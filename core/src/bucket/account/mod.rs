@@ -40,6 +40,8 @@ pub struct Account {
     pub is_endless: bool,
     /// Whether it records notices.
     pub notifies: bool,
+    /// See [`Quota::keeps_old_days`].
+    pub keeps_old_days: bool,
     /// The highest threshold that was noted, in percent.
     pub threshold: u8,
     /// The noted threshold of each other limit in this window: a client's keys may differ in tier.
@@ -318,6 +320,7 @@ impl Account {
     /// grants no fresh quota.
     fn advance(&mut self, quota: &Quota, now: Now) {
         (self.is_endless, self.notifies) = (quota.window.is_endless(), quota.notifies);
+        self.keeps_old_days = quota.keeps_old_days;
         if now.epoch < self.window.ends {
             return;
         }
@@ -371,16 +374,6 @@ impl Account {
                 lower(total);
             }
         });
-    }
-
-    fn unpack_past(&self) -> History {
-        self.past.as_deref().and_then(History::unpack).unwrap_or_default()
-    }
-
-    fn edit_past(&mut self, edit: impl FnOnce(&mut History)) {
-        let mut past = self.unpack_past();
-        edit(&mut past);
-        self.past = past.pack(self.day);
     }
 
     /// An unlimited tier leaves the credits for later.

@@ -78,7 +78,7 @@ impl Account {
         self.day_hits = moved.map(|(_, hits)| hits).fold(0, u64::saturating_add);
         self.day = day;
         self.window = window;
-        self.past = history.pack(day);
+        self.set_past(history);
         self.cleared_at = self.cleared_at.min(now.log);
         self.notices.retain(|it| it.threshold.is_some() || it.window.ends <= now.epoch);
         for notice in self.notices.iter_mut().filter(|it| it.window.ends > now.epoch) {

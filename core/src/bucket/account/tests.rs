@@ -92,7 +92,7 @@ fn top_up_applies_once_and_outlasts_windows() {
 #[test]
 fn full_history_takes_less_than_a_kibibyte() {
     let (mut account, quota) = (Account::default(), monthly(HITS_MAX, 30));
-    let quota = Quota { notifies: false, ..quota };
+    let quota = Quota { notifies: false, keeps_old_days: true, ..quota };
     (30..600).for_each(|day| _ = hit(&mut account, &quota, 1 << 27, day));
     let history = account.history();
     assert_eq!(
@@ -100,6 +100,18 @@ fn full_history_takes_less_than_a_kibibyte() {
         (WINDOWS_MAX + 1, usize::from(DAYS_MAX) + 1)
     );
     assert!(Bucket::Account(Box::new(account)).heap_bytes() < 800);
+}
+
+#[test]
+fn hit_in_the_future_keeps_past_days() {
+    let mut account = Account::default();
+    let quota = Quota { keeps_old_days: true, ..credits(100) };
+    for (hits, day) in [(1, 31), (2, 32), (4, 4_000)] {
+        hit(&mut account, &quota, hits, day);
+    }
+    let redating = account.redating(Some(&quota), None, noon(33).epoch).unwrap();
+    account.redate(redating, noon(33));
+    assert_eq!(account.history().days, [(Day(31), 1), (Day(32), 2), (Day(33), 4)]);
 }
 
 #[test]

@@ -18,7 +18,7 @@ use super::Phase;
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
 use super::rejoin::restore_time;
-use crate::bootstrap::{self, PeerInfo};
+use crate::bootstrap::{self, JoinOutcome, LocalNode, PeerInfo};
 use crate::events::{self, log};
 use crate::group::GroupId;
 use crate::meta::{ClusterId, META_GROUP, Names};
@@ -152,16 +152,32 @@ fn own_seeds(node: &NodeInner, plans: BTreeMap<GroupId, Plan>) -> Vec<(GroupId, 
     plans.into_iter().filter_map(own).collect()
 }
 
+/// Asks the unlisted members of the stored cluster to admit this node. If one of them has recovered
+/// group 0, no listed member knows its voters yet. `running` is the cluster that peers report.
+pub(super) async fn join_unlisted(node: &NodeInner, running: Option<ClusterId>) -> JoinOutcome {
+    let (mut local, stored) = stored_members(node);
+    let Some(cluster) = stored.filter(|stored| running.is_none_or(|it| it == *stored)) else {
+        return JoinOutcome::NoLeader;
+    };
+    local.peers.retain(|name, _| *name == node.options.name || node.options.is_unlisted(name));
+    bootstrap::request_join(&node.peers, &local, cluster, node.options.level()).await
+}
+
+/// This node with all members, and their cluster. Only the log of group 0 names the unlisted ones
+/// before this node has joined.
+fn stored_members(node: &NodeInner) -> (LocalNode, Option<ClusterId>) {
+    let mut local = node.local_with_members();
+    let logs = node.stored_logs().logs.into_iter().filter(|log| log.group == META_GROUP);
+    let Some(log) = logs.max_by_key(|log| log.last) else { return (local, None) };
+    for (_, member) in log.members.nodes() {
+        local.peers.entry(member.name.clone()).or_insert_with(|| member.address.clone());
+    }
+    (local, Some(log.cluster))
+}
+
 /// Asks all members for their logs, and plans for the groups that have no leader.
 async fn survey(node: &NodeInner) -> (Responses, BTreeMap<GroupId, Plan>) {
-    let mut local = node.local_with_members();
-    // Only the log of group 0 names the unlisted members before this node has joined.
-    let logs = node.stored_logs().logs.into_iter().filter(|log| log.group == META_GROUP);
-    if let Some(log) = logs.max_by_key(|log| log.last) {
-        for (_, member) in log.members.nodes() {
-            local.peers.entry(member.name.clone()).or_insert_with(|| member.address.clone());
-        }
-    }
+    let (local, _) = stored_members(node);
     let mut responses = bootstrap::hello_all(&node.peers, &local).await;
     responses
         .retain(|name, peer| peer.name == *name && (*name != local.name || peer.id == local.id));

@@ -39,7 +39,7 @@ pub(super) enum Plan {
 pub(super) struct Seed {
     /// The member that has the best log.
     pub(super) source: String,
-    /// That log; `None` if the group starts empty.
+    /// The best log; `None` if the group starts empty.
     pub(super) log: Option<StoredLog>,
     /// Later than every entry and vote of the old voters, so that it replaces their logs.
     pub(super) id: LogId,
@@ -78,8 +78,13 @@ impl Survey<'_> {
         // A member that keeps its counters in memory may return empty.
         let is_durable = self.has_records
             || holders.iter().filter_map(|name| self.stored(name)).any(|it| it.is_durable);
+        // A recovery names its voters before they have logs, and one may restart in between.
+        let is_interrupted = best.is_some_and(|(_, log)| log.ends_with_members());
         let is_lost = |id| {
-            log_of(id).is_none() && (is_durable || self.damage(name_of(members, id)).is_some())
+            let name = name_of(members, id);
+            let has_older_log = self.logs().any(|(of, log)| of == name && log.last.is_some());
+            let never_joined = is_interrupted && has_older_log;
+            log_of(id).is_none() && (self.damage(name).is_some() || is_durable && !never_joined)
         };
         if is_any_majority(members, is_lost) {
             let lost = members.voter_ids().filter(|id| is_lost(*id));
@@ -148,8 +153,15 @@ impl Survey<'_> {
     }
 
     fn loss(&self, name: &str) -> String {
-        match self.damage(name) {
-            Some(reason) => format!("member `{name}`: {reason}"),
+        if let Some(reason) = self.damage(name) {
+            return format!("member `{name}`: {reason}");
+        }
+        let mut logs = self.stored(name).into_iter().flat_map(|it| &it.logs);
+        match logs.find(|log| log.cluster != self.cluster && log.last.is_some()) {
+            Some(log) => format!(
+                "member `{name}` has the files of cluster {}, not of cluster {}",
+                log.cluster, self.cluster
+            ),
             None => format!("member `{name}` has started without its groups/{}", self.group),
         }
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crate::meta::{Precondition, RecordWrite};
 use crate::node::Phase;
+use crate::node::auto_join_tests::{FIVE, joining_options};
 use crate::node::cluster_tests::{last_applied, others, write};
 use crate::node::fixture::{NAMES, Nodes, advance, options, simulate, wait_until};
 use crate::node::records_tests::copy_dir;
@@ -65,6 +66,30 @@ fn recovery_waits_for_the_best_log() {
 }
 
 #[test]
+fn recovery_survives_restarts_before_the_joins() {
+    let dir = Rc::new(tempfile::tempdir().unwrap());
+    simulate(60, durable_options(&dir), |nodes| async move {
+        nodes.wait_members(&NAMES).await;
+        put(&nodes, "a").await;
+        crash(&nodes, &NAMES).await;
+        for (group, name) in [(1, "a"), (2, "b"), (0, "c")] {
+            damage(dir.path(), name, group);
+        }
+        start(&nodes, &NAMES);
+        advance(Duration::from_millis(10)).await;
+        let has_seed = |name: &&str| {
+            nodes.node(name).group(0).is_some_and(|group| group.machine().applied().is_some())
+        };
+        wait_until("a seed", || NAMES.iter().any(has_seed)).await;
+        let rest = others(NAMES.into_iter().find(has_seed).unwrap());
+        assert!(rest.iter().all(|name| nodes.node(name).spec().is_none()));
+        crash(&nodes, &rest).await;
+        start(&nodes, &rest);
+        all_have_record(&nodes).await;
+    });
+}
+
+#[test]
 fn survivor_in_memory_keeps_the_records() {
     simulate(52, options, |nodes| async move {
         nodes.wait_members(&NAMES).await;
@@ -104,6 +129,23 @@ fn damaged_majority_stops_only_its_group() {
             }
         });
     }
+}
+
+#[test]
+fn unlisted_member_recovers_the_listed_ones() {
+    let dir = Rc::new(tempfile::tempdir().unwrap());
+    simulate(61, joining_options(&dir), |nodes| async move {
+        start(&nodes, &["d"]);
+        nodes.wait_members(&FIVE[..4]).await;
+        put(&nodes, "a").await;
+        advance(Duration::from_secs(1)).await;
+        crash(&nodes, &NAMES).await;
+        for (group, name) in (0..).zip(NAMES) {
+            damage(dir.path(), name, group);
+        }
+        start(&nodes, &NAMES);
+        all_have_record(&nodes).await;
+    });
 }
 
 #[test]

@@ -157,7 +157,7 @@ pub struct UsageTotal {
 pub struct ClockSet {
     /// The counters' time before the change, in RFC 3339 format.
     pub from: String,
-    /// Their time after it. The same as `from` if that was right to within 5 seconds.
+    /// The counters' time after the change. It equals `from` if that was right to within 5 seconds.
     pub to: String,
     /// The number of durable counters whose dates were corrected.
     pub redated: usize,

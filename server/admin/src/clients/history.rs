@@ -78,8 +78,9 @@ impl HistoryQuery {
 
     fn is_wanted(&self, counter: &DurableCounter) -> bool {
         // Most labels fail the cheap test, which runs under a lock.
-        let may_match =
-            [&self.client, &self.name].into_iter().flatten().all(|it| counter.text.contains(it));
+        let has = |value: &String| counter.text.contains(value);
+        let may_match = self.name.iter().all(has)
+            && (self.client.iter().all(has) || Label::is_truncated(&counter.text));
         may_match
             && counter.account().is_some_and(|it| it.window.hits > 0 || it.past.is_some())
             && CounterName::parse(&counter.text).is_some_and(|name| {

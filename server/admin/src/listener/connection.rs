@@ -26,6 +26,7 @@ use tollgate_service::http::connection::Http1Bounds;
 use tollgate_service::http::detect_timeout::DetectTimeout;
 
 use super::connection_auth::ConnectionAuth;
+use crate::backup::Download;
 use crate::events::{self, log};
 use crate::listener::routes::{Admin, BodyLimits};
 
@@ -103,18 +104,23 @@ impl AdminConnections {
         let watched = Arc::clone(&auth);
         let (bounds, budget, draining) = (self.http1, self.budget, self.draining.clone());
         let limits = Arc::new(BodyLimits { bounds, budget, draining });
+        let http2 = Http2Bounds { streams_max: STREAMS_MAX, ..Http2Bounds::default() };
+        let calls = CallExecutor::new(budget, http2.wait_max);
+        let builder = builder(self.http1, http2, calls.clone());
         let service = service_fn(move |request: Request<Incoming>| {
             let (handler, auth, limits) = (handler.clone(), Arc::clone(&auth), Arc::clone(&limits));
             let in_use = handle.start_request();
+            let calls = calls.clone();
             let response = async move {
                 let response = handler.call(request, &auth, &limits).await;
                 drop(in_use);
+                if response.extensions().get::<Download>().is_some() {
+                    calls.allow_download();
+                }
                 response
             };
             async move { Ok::<_, Infallible>(call_peer::scope(peer, response).await) }
         });
-        let http2 = Http2Bounds { streams_max: STREAMS_MAX, ..Http2Bounds::default() };
-        let builder = builder(self.http1, http2, self.budget);
         let stream = DetectTimeout::new(
             TimeoutStream::new(stream, http2.io_timeouts).allowing_downloads(),
             self.http1.head_timeout,
@@ -149,9 +155,9 @@ impl AdminConnections {
 fn builder(
     http1: Http1Bounds,
     http2: Http2Bounds,
-    budget: MemoryBudget,
+    calls: CallExecutor,
 ) -> auto::Builder<CallExecutor> {
-    let mut builder = auto::Builder::new(CallExecutor::new(budget, http2.wait_max));
+    let mut builder = auto::Builder::new(calls);
     builder
         .http1()
         .timer(TokioTimer::new())

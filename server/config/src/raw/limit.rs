@@ -56,7 +56,7 @@ pub(crate) struct RawLimit {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawWeekday"))]
     pub(crate) week_start: Option<RawWeekday>,
-    /// Keeps each counter's total for its last 13 windows, and by day for 62 days. Default: false.
+    /// Keeps each counter's totals of its last 13 windows and 62 days with hits. Default: false.
     ///
     /// It needs a fixed window, `mode: exact` and a data directory. See `docs/quotas.md#usage-history`.
     #[serde(default)]

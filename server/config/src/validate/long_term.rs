@@ -50,7 +50,7 @@ pub(super) fn validate(
     require_storage(field, config, inputs);
     let mut events = config.webhooks.values().flat_map(|webhook| webhook.events());
     let notifies = events.any(|event| *event != WebhookEvent::RolloutEnded);
-    (Quota { storage: Storage::Durable, notifies, ..quota }, calendar)
+    (Quota { storage: Storage::Durable, notifies, keeps_old_days: true, ..quota }, calendar)
 }
 
 /// Warns if `ratelimit.calendar_month` counts in memory alone.

@@ -61,6 +61,8 @@ struct Shared {
     wait_max: Duration,
     /// Calls that wait now.
     waiting: Cell<u32>,
+    /// Whether the call that is being polled has begun a download.
+    is_download: Cell<bool>,
     /// The default source of the calls.
     peer: Option<Peer>,
     /// Each call marks the connection as used.
@@ -102,7 +104,13 @@ impl CallExecutor {
         connection: Connection,
     ) -> Self {
         let (owner, waiting) = (Owner::current(), Cell::new(0));
-        Self(Rc::new(Shared { budget, owner, wait_max, waiting, peer, connection }))
+        let is_download = Cell::new(false);
+        Self(Rc::new(Shared { budget, owner, wait_max, waiting, is_download, peer, connection }))
+    }
+
+    /// Lets the current call run for as long as its response advances.
+    pub fn allow_download(&self) {
+        self.0.is_download.set(true);
     }
 
     pub(super) fn budget(&self) -> MemoryBudget {
@@ -195,7 +203,11 @@ impl<F: Future> Future for CallTask<F> {
         let this = self.project();
         this.calls.0.owner.set_current();
         let call = this.call;
-        if call_peer::sync_scope(this.calls.0.peer, || call.poll(cx)).is_ready() {
+        let is_done = call_peer::sync_scope(this.calls.0.peer, || call.poll(cx)).is_ready();
+        if this.calls.0.is_download.take() {
+            *this.timeout = CallTimeout::Idle(this.calls.0.wait_max);
+        }
+        if is_done {
             return Poll::Ready(());
         }
         let wait = match this.wait {

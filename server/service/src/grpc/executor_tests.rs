@@ -106,3 +106,22 @@ fn first_calls_need_no_budget() {
     drop(waiting);
     assert_eq!(calls.check_capacity(), Ok(()));
 }
+
+#[tokio::test(start_paused = true)]
+async fn download_lasts_while_it_advances() {
+    for (is_download, expected) in [(false, 1), (true, 5)] {
+        let (calls, parts) = (saturated(CALL_BYTES), Cell::new(0));
+        let call = async {
+            if is_download {
+                calls.allow_download();
+            }
+            for _ in 0..5 {
+                tokio::time::sleep(SHORT * 3 / 5).await; // tidy: virtual time
+                parts.update(|parts| parts + 1);
+            }
+            std::future::pending::<()>().await;
+        };
+        calls.task(call, CallTimeout::Fixed).await;
+        assert_eq!(parts.get(), expected);
+    }
+}

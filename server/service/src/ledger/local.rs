@@ -188,6 +188,11 @@ impl LocalLedger {
         }
     }
 
+    /// Lets all reservations expire, because they cannot move to another ledger.
+    pub(super) fn expire_reservations(&self, now: Now) {
+        ledger::expire_reservations(&mut self.begin_with_reservations(&|| now));
+    }
+
     pub(crate) fn set_reservations_max(&self, max: usize) {
         self.reservations.lock().set_capacity(max);
     }

@@ -103,6 +103,7 @@ impl StoredCounters {
         let Some(stored) = Self::read(data_dir, bounds, clock, tolerance)? else { return Ok(None) };
         let Some(local) = stored.ledger.local() else { return Ok(None) };
         let now = stored.ledger.local_now();
+        local.expire_reservations(now);
         let started_at = local.shards.first().map_or(now, |shard| shard.lock().started_at());
         let mut group = Replica::starting_at(started_at, ample_bounds(local.totals().keys));
         for shard in &local.shards {

@@ -114,6 +114,33 @@ fn journal_of_an_older_version_may_be_torn() {
 }
 
 #[test]
+fn older_version_leaves_no_hole_at_its_stop() {
+    let (dir, _) = killed();
+    let node = open(&dir).unwrap();
+    for client in 0..50 {
+        node.hit("monthly", &client.to_string());
+    }
+    node.stop();
+    for name in [path(&dir, END), dir.path().join("groups/0/counters-end")] {
+        fs::remove_file(name).unwrap();
+    }
+    let journal = &journals(&dir)[0];
+    let mut bytes = fs::read(journal).unwrap();
+    bytes[512..1_024].fill(0);
+    fs::write(journal, bytes).unwrap();
+    assert!(open(&dir).is_err());
+}
+
+#[test]
+fn empty_next_journal_excuses_no_missing_one() {
+    let (dir, _) = killed();
+    fs::write(path(&dir, "journal-2"), frames::MAGIC).unwrap();
+    assert!(read(&dir, Tolerance::None).is_ok());
+    fs::remove_file(path(&dir, "journal-1")).unwrap();
+    assert!(open(&dir).is_err());
+}
+
+#[test]
 fn saved_counters_of_another_run_are_dropped() {
     let (dir, _) = killed();
     open(&dir).unwrap().stop();

@@ -8,7 +8,7 @@ use std::path::Path;
 pub(super) const MAGIC: [u8; 4] = *b"TLC1";
 
 /// The length and the CRC-32, both little-endian.
-const HEADER: usize = 8;
+pub(super) const HEADER: usize = 8;
 
 /// Bytes read at once.
 const CHUNK: u64 = 1 << 20;

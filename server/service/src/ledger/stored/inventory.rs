@@ -137,18 +137,19 @@ impl Inventory {
         let bytes = read_small(&path)?;
         let found = bytes.as_deref().and_then(|bytes| bytes.try_into().ok());
         self.secret = self.end.map(|end| end.secret).or(found);
-        // A first start writes an empty journal, and then the secret.
-        let is_empty = |&number: &u64| {
-            let file = fs::metadata(journal_path(&self.dir, number));
-            file.is_ok_and(|file| file.len() <= frames::MAGIC.len() as u64)
-        };
         match bytes {
-            None if self.end.is_none() && self.journals.iter().all(is_empty) => {}
+            // A first start writes an empty journal, and then the secret.
+            None if self.end.is_none() && self.journals.iter().all(|it| self.is_empty(*it)) => {}
             None => self.report(&path, "is missing"),
             Some(_) if found.is_none() || found != self.secret => self.report(&path, "is damaged"),
             Some(_) => {}
         }
         Ok(())
+    }
+
+    fn is_empty(&self, journal: u64) -> bool {
+        let file = fs::metadata(journal_path(&self.dir, journal));
+        file.is_ok_and(|file| file.len() <= frames::MAGIC.len() as u64)
     }
 
     fn check_journals(&mut self) {
@@ -159,9 +160,15 @@ impl Inventory {
             return;
         };
         let needed = [end.previous.number, end.current.number];
+        // A later file's writer deletes the earlier ones once it has copied them. A kill can leave
+        // the next file empty, before that.
+        let next = end.current.number + 1;
+        let has_records = end.previous.written.bytes + end.current.written.bytes > 0;
+        let is_replaced = self.journals.last().is_some_and(|&last| {
+            last > next || last == next && !(has_records && self.is_empty(next))
+        });
         for number in needed {
-            // A later file's writer deletes the earlier ones once it has copied them.
-            if number > 0 && !self.journals.contains(&number) && !self.is_outrun() {
+            if number > 0 && !self.journals.contains(&number) && !is_replaced {
                 self.report(&journal_path(&self.dir, number), "is missing");
             }
         }

@@ -109,8 +109,9 @@ impl Journal {
     /// Writes the changes of a locked shard.
     #[inline(never)]
     pub(in crate::ledger) fn append_changes(&self, accounts: &mut Accounts) {
-        self.append(|buffer| {
+        self.append(|buffer, is_base_synced| {
             accounts.take_changes(|key, before, after| {
+                let before = before.filter(|_| is_base_synced);
                 frames::push(buffer, |buffer| JournalRecord::encode(key, before, after, buffer));
             });
         });
@@ -186,9 +187,10 @@ impl Journal {
         let Writer { end, compacted, .. } = *self.writer.lock();
         // The file that a start began has no copies yet, so it serves.
         if end.previous.number == 0 {
-            let allowance =
-                log_allowance(available_bytes(&self.dir).unwrap_or(u64::MAX), compacted);
-            if end.current.written.bytes < compacted + compacted.max(GROWTH_MIN).min(allowance) {
+            let available = available_bytes(&self.dir).unwrap_or(u64::MAX);
+            let growth = compacted.max(GROWTH_MIN).min(log_allowance(available, compacted));
+            // A copy that cannot fit would take the room that is left for changes.
+            if end.current.written.bytes < compacted + growth || available < compacted {
                 return Ok(());
             }
             self.start_file()?;
@@ -230,7 +232,7 @@ impl Journal {
             let (mut after, mut is_copied) = (None, false);
             while !is_copied {
                 let (shard, mut count) = (shard.lock(), 0);
-                self.append(|buffer| {
+                self.append(|buffer, _| {
                     for (key, counter) in shard.accounts().iter_after(after).take(COPIED_PER_LOCK) {
                         frames::push(buffer, |it| {
                             JournalRecord::encode(key, None, Some(counter), it);
@@ -293,10 +295,13 @@ impl Journal {
         older.try_for_each(|number| fs::remove_file(journal_path(&self.dir, number)))
     }
 
-    fn append(&self, write: impl FnOnce(&mut Vec<u8>)) {
+    /// Tells `write` whether a record may build on the file before: a power loss can cut that
+    /// file's unsynced tail, and still leave this one.
+    fn append(&self, write: impl FnOnce(&mut Vec<u8>, bool)) {
         let writer = &mut *self.writer.lock();
         writer.buffer.clear();
-        write(&mut writer.buffer);
+        let previous = &writer.end.previous;
+        write(&mut writer.buffer, previous.synced == previous.written);
         if let Err(error) = writer.write_buffer() {
             self.fail(writer, &error);
         }
@@ -344,5 +349,29 @@ impl Writer {
         change(&mut self.end);
         self.end.revision += 1;
         self.end_files.first().map_or(Ok(()), |file| self.end.write(file))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::{Node, START};
+    use super::*;
+
+    #[test]
+    fn no_record_builds_on_an_unsynced_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let node = Node::start(&dir, START, 1_000);
+        let journal = node.stored.ledger.journal().unwrap().1;
+        let is_next_record_partial = || {
+            node.hit("monthly", "acme");
+            let record = journal.writer.lock().buffer.split_off(frames::HEADER);
+            JournalRecord::decode(&record).unwrap().partial().is_some()
+        };
+        assert_eq!([is_next_record_partial(), is_next_record_partial()], [false, true]);
+        // As between the switch to a new file and the sync of the old one.
+        journal.writer.lock().end.previous.written.bytes = 1;
+        assert!(!is_next_record_partial());
+        journal.sync().unwrap();
+        assert!(is_next_record_partial());
     }
 }

@@ -15,8 +15,8 @@ use tollgate_proto::log::JournalRecord;
 
 use super::end::FileEnd;
 use super::frames::{Extent, Gap, Reader};
-use super::in_file;
 use super::inventory::{Inventory, journal_path};
+use super::{in_file, saved};
 use crate::ledger::LocalLedger;
 
 /// More than a counter with every bound reached.
@@ -69,6 +69,8 @@ impl Replay<'_> {
             let file = [end.previous, end.current].into_iter().find(|it| it.number == number)?;
             Some(if end.is_same_boot() { file.written } else { file.synced })
         });
+        // An orderly stop has synced all but a write that failed.
+        let was_stopped = self.files.dir.join(saved::NAME).exists();
         let mut reader = Reader::open(path, RECORD_BYTES_MAX)?;
         let mut has_required = required == Some(Extent::default());
         let mut dropped = 0;
@@ -82,7 +84,7 @@ impl Replay<'_> {
             if has_required && !is_damaged {
                 return Ok((reader.intact, path.metadata()?.len().saturating_sub(gap.at)));
             }
-            if required.is_none() && gap.is_torn {
+            if required.is_none() && gap.is_torn && (!was_stopped || reader.is_at_end()?) {
                 dropped += gap.bytes;
             } else {
                 is_damaged = true;

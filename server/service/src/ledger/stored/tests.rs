@@ -4,8 +4,10 @@ use std::fs;
 
 use tempfile::TempDir;
 use tollgate_config::ResponseOptions;
-use tollgate_core::descriptor::{Descriptor, Entry, Request};
-use tollgate_core::limit::{NAMED_DOMAIN, NAMED_KEY};
+use tollgate_core::command::{ChargeOp, HashSlot, HoldAction, HoldOp, HoldUpdate};
+use tollgate_core::descriptor::{Charge, Descriptor, Entry, Request};
+use tollgate_core::key::{DomainTag, Key, ReservationId};
+use tollgate_core::limit::{NAMED_DOMAIN, NAMED_KEY, Quota, Storage, Unit};
 use tollgate_core::time::{ManualClock, Wall};
 use tollgate_testing::block_on::BlockOn as _;
 
@@ -85,4 +87,33 @@ fn orderly_stop_keeps_all_counters_once() {
     }
     drop(Node::start(&dir, START, 1_000));
     assert!(!Node::start(&dir, START, 1_000).stored.is_restored);
+}
+
+#[test]
+fn export_charges_running_requests() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::create_dir_all(dir.path().join("groups/0")).unwrap();
+    fs::write(dir.path().join("identity"), "").unwrap();
+    let node = Node::start(&dir, START, 1_000);
+    let op = ChargeOp {
+        key: Key::from_halves(1, 1),
+        slot: HashSlot(0),
+        quota: Quota { storage: Storage::Durable, ..Quota::per_unit(100, Unit::Year) },
+        charge: Charge::Hits(7),
+        domain: DomainTag(1),
+        text: "tokens".into(),
+        shadow: false,
+        quota_mode: false,
+    };
+    let holds = [HoldOp { op, is_fixed: false, name: Some("tokens".into()) }];
+    let ledger = &node.stored.ledger;
+    let id = ReservationId::from_halves(1, 1);
+    let (local, clock) = (ledger.local().unwrap(), || ledger.local_now());
+    local.admit(id, &holds, &[], &clock).unwrap();
+    local
+        .update_hold(&HoldUpdate { id, action: HoldAction::Renew(Duration::from_secs(9)) }, &clock);
+    node.stop();
+    let clock = Arc::new(ManualClock::starting_at(START));
+    let exported = StoredCounters::export(dir.path(), clock, Tolerance::None).unwrap().unwrap();
+    assert_eq!(exported.group.bucket(holds[0].op.key).unwrap().account().unwrap().hits, 7);
 }
