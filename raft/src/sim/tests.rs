@@ -81,7 +81,7 @@ fn assert_caught(bug: InjectedBug, by: &[&str]) {
     // The seeds that have found the rare bugs go first, which only saves time.
     let first = match bug {
         InjectedBug::ForgottenVotes => 14,
-        InjectedBug::IgnoredIdentity => 17,
+        InjectedBug::IgnoredIdentity => 63,
         _ => 1,
     };
     let is_in_moves = matches!(bug, InjectedBug::EarlyDeletion | InjectedBug::ForgottenTombstones);

@@ -105,13 +105,13 @@ fn export_charges_running_requests() {
         shadow: false,
         quota_mode: false,
     };
-    let holds = [HoldOp { op, is_fixed: false, name: Some("tokens".into()) }];
+    let holds = [HoldOp { op, is_fixed: true, name: Some("tokens".into()) }];
     let ledger = &node.stored.ledger;
     let id = ReservationId::from_halves(1, 1);
     let (local, clock) = (ledger.local().unwrap(), || ledger.local_now());
     local.admit(id, &holds, &[], &clock).unwrap();
-    local
-        .update_hold(&HoldUpdate { id, action: HoldAction::Renew(Duration::from_secs(9)) }, &clock);
+    let action = HoldAction::Renew(Duration::from_secs(9));
+    local.update_hold(&HoldUpdate { id, action }, &clock);
     node.stop();
     let clock = Arc::new(ManualClock::starting_at(START));
     let exported = StoredCounters::export(dir.path(), clock, Tolerance::None).unwrap().unwrap();
