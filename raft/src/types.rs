@@ -16,6 +16,9 @@ use crate::runtime::Runtime;
 /// the one that wrote it.
 pub type NodeId = u64;
 
+/// The leader of the term of a recovery's snapshot. No node has this id, so an election follows.
+pub(crate) const NO_LEADER: NodeId = NodeId::MAX;
+
 /// The types of every group's log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TypeConfig;
@@ -96,6 +99,14 @@ pub type Membership = StoredMembershipOf<TypeConfig>;
 
 /// A snapshot's last log id and membership.
 pub type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
+
+/// Whether a log ends with a recovery's snapshot that no other replica can have. Its replica sends
+/// nothing before it is elected, and an election replaces the recovery's vote.
+pub(crate) fn is_unsent_recovery(vote: Option<RaftVote>, last: Option<LogId>) -> bool {
+    vote.zip(last).is_some_and(|(vote, last)| {
+        vote.leader_id.voted_for == NO_LEADER && vote.leader_id.term == last.leader_id.term
+    })
+}
 
 /// Names the entry at `index` that the leader of `term` wrote.
 pub fn log_id(term: u64, index: u64) -> LogId {

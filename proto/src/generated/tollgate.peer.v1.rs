@@ -401,9 +401,9 @@ pub struct StoredLog {
     /// The latest membership, committed or not.
     #[prost(message, optional, tag = "8")]
     pub members: ::core::option::Option<Membership>,
-    /// Whether `last` has set that membership, as the snapshot of a recovery does.
+    /// Whether `last` is a recovery's snapshot that no other replica can have yet.
     #[prost(bool, tag = "9")]
-    pub ends_with_members: bool,
+    pub is_unsent_recovery: bool,
 }
 /// A damaged or missing file of a Raft group.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

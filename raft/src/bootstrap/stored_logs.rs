@@ -38,6 +38,8 @@ pub(crate) struct StoredLog {
     pub(crate) term: u64,
     /// The latest membership, committed or not.
     pub(crate) members: Membership,
+    /// See [`crate::types::is_unsent_recovery`].
+    pub(crate) is_unsent_recovery: bool,
 }
 
 impl StoredLogs {
@@ -71,11 +73,6 @@ impl StoredLogs {
 }
 
 impl StoredLog {
-    /// Whether its last entry has set its membership, as the snapshot of a recovery does.
-    pub(crate) fn ends_with_members(&self) -> bool {
-        self.last.is_some() && *self.members.log_id() == self.last
-    }
-
     fn to_message(&self) -> message::StoredLog {
         let has_voters = self.members.voter_ids().next().is_some();
         message::StoredLog {
@@ -87,25 +84,22 @@ impl StoredLog {
             last: codec::some_log_id(self.last.as_ref()),
             term: self.term,
             members: has_voters.then(|| codec::membership(self.members.membership())),
-            ends_with_members: self.ends_with_members(),
+            is_unsent_recovery: self.is_unsent_recovery,
         }
     }
 
     fn from_message(log: message::StoredLog) -> Option<Self> {
         let members = log.members.map(codec::read_membership).transpose().ok()?;
-        let last = log.last.map(codec::read_log_id);
         Some(Self {
             cluster: ClusterId::from_bytes(&log.cluster)?,
             group: log.group,
             complete_for: log.complete_for,
             is_unsynced: log.is_unsynced,
             is_running: log.is_running,
-            last,
+            last: log.last.map(codec::read_log_id),
             term: log.term,
-            members: Membership::new(
-                last.filter(|_| log.ends_with_members),
-                members.unwrap_or_default(),
-            ),
+            members: Membership::new(None, members.unwrap_or_default()),
+            is_unsent_recovery: log.is_unsent_recovery,
         })
     }
 }

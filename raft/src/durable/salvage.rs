@@ -14,7 +14,7 @@ use super::{Durability, OpenError, RecoveryError, StorageOptions};
 use crate::log::Retention;
 use crate::machine::{NoopWatcher, SharedState, StateView};
 use crate::snapshot::{BlockingExecutor, GroupRef};
-use crate::types::{LogId, Membership};
+use crate::types::{LogId, Membership, is_unsent_recovery};
 
 /// Which losses a reader of stored files accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +41,8 @@ pub struct SalvagedGroup {
     pub term: u64,
     /// The latest membership in the log or the snapshot, committed or not.
     pub membership: Membership,
+    /// Whether the log ends with a recovery's snapshot that no other replica can have.
+    pub is_unsent_recovery: bool,
     /// The damage that was tolerated. Files are named without their directory.
     pub losses: Vec<String>,
 }
@@ -60,6 +62,7 @@ impl SalvagedGroup {
             view: snapshot.snapshot.into_view(),
             term: term.max(last.leader_id.term),
             membership: snapshot.meta.last_membership,
+            is_unsent_recovery: false,
             losses,
         }
     }
@@ -118,5 +121,8 @@ pub(super) fn read(
     let term = tail.vote.map_or(0, |vote| vote.leader_id.term);
     let losses =
         Vec::from_iter(lost_tail.map(|cause| format!("unsynced writes are lost: {cause}")));
-    Ok(machine.applied().map(|last| SalvagedGroup::new(owner, last, term, &machine, losses)))
+    Ok(machine.applied().map(|last| SalvagedGroup {
+        is_unsent_recovery: is_unsent_recovery(tail.vote, Some(last)),
+        ..SalvagedGroup::new(owner, last, term, &machine, losses)
+    }))
 }

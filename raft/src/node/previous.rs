@@ -19,7 +19,7 @@ use crate::events::{self, log};
 use crate::group::{Group, GroupId};
 use crate::machine::{GroupState, StateView};
 use crate::meta::{ClusterId, ClusterSpec, GROUPS_MAX, META_GROUP};
-use crate::types::{LogId, NodeId};
+use crate::types::{LogId, NodeId, is_unsent_recovery};
 
 /// The files of one earlier incarnation.
 #[derive(Debug, Default)]
@@ -122,6 +122,7 @@ impl NodeInner {
                 last,
                 term: salvaged.as_ref().map_or(0, |it| it.term),
                 members: salvaged.as_ref().map(|it| it.membership.clone()).unwrap_or_default(),
+                is_unsent_recovery: salvaged.as_ref().is_some_and(|it| it.is_unsent_recovery),
             });
             if let Some(SalvagedGroup { view: StateView::Meta(meta), .. }) = salvaged {
                 spec = meta.spec().cloned();
@@ -290,6 +291,7 @@ fn is_expected(
 
 fn running_log(running: &RunningGroups, group: &Group) -> StoredLog {
     let (last, members) = group.log_end();
+    let vote = group.log().vote();
     StoredLog {
         cluster: running.cluster,
         group: group.id(),
@@ -297,7 +299,8 @@ fn running_log(running: &RunningGroups, group: &Group) -> StoredLog {
         is_unsynced: false,
         is_running: true,
         last,
-        term: group.log().vote().map_or(0, |vote| vote.leader_id.term),
+        term: vote.map_or(0, |vote| vote.leader_id.term),
         members,
+        is_unsent_recovery: is_unsent_recovery(vote, last),
     }
 }

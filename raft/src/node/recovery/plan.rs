@@ -79,7 +79,8 @@ impl Survey<'_> {
         let is_durable = self.has_records
             || holders.iter().filter_map(|name| self.stored(name)).any(|it| it.is_durable);
         // A recovery names its voters before they have logs, and one may restart in between.
-        let is_interrupted = best.is_some_and(|(_, log)| log.ends_with_members());
+        let is_interrupted =
+            best.is_some_and(|(_, log)| log.is_unsent_recovery && log.complete_for.is_some());
         let is_lost = |id| {
             let name = name_of(members, id);
             let has_older_log = self.logs().any(|(of, log)| of == name && log.last.is_some());
@@ -155,6 +156,9 @@ impl Survey<'_> {
     fn loss(&self, name: &str) -> String {
         if let Some(reason) = self.damage(name) {
             return format!("member `{name}`: {reason}");
+        }
+        if self.logs().any(|(of, log)| of == name && log.last.is_some()) {
+            return format!("member `{name}` has only an old copy of its groups/{}", self.group);
         }
         let mut logs = self.stored(name).into_iter().flat_map(|it| &it.logs);
         match logs.find(|log| log.cluster != self.cluster && log.last.is_some()) {

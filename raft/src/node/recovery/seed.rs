@@ -15,10 +15,7 @@ use crate::machine::GroupState;
 use crate::meta::{ClusterSpec, Incarnation, MetaState, Names};
 use crate::node::inner::{InitialState, NodeInner};
 use crate::snapshot::SnapshotData;
-use crate::types::{Member, Membership, NodeId, RaftVote, SnapshotMeta, TypeConfig};
-
-/// The leader of the snapshot's term. No node has this id, so an election follows.
-const NO_LEADER: NodeId = NodeId::MAX;
+use crate::types::{Member, Membership, NO_LEADER, RaftVote, SnapshotMeta, TypeConfig};
 
 const STOPPED: &str = "this node runs no replica of the group";
 

@@ -90,6 +90,37 @@ fn recovery_survives_restarts_before_the_joins() {
 }
 
 #[test]
+fn earlier_incarnations_prove_no_lagging_log() {
+    let dir = Rc::new(tempfile::tempdir().unwrap());
+    simulate(62, durable_options(&dir), |nodes| async move {
+        nodes.wait_members(&NAMES).await;
+        let image = |name| dir.path().join(format!("image-{name}"));
+        for name in ["b", "c"] {
+            crash(&nodes, &[name]).await;
+            fs::rename(dir.path().join(name), image(name)).unwrap();
+            start(&nodes, &[name]);
+            advance(LONG).await;
+        }
+        // Like a recovery's snapshot, the last entry of `a` names the voters.
+        let (last, members) = nodes.group("a", 0).log_end();
+        assert_eq!(last, *members.log_id());
+        crash(&nodes, &["a"]).await;
+        nodes.wait_members(&["b", "c"]).await;
+        put(&nodes, "b").await;
+        crash(&nodes, &["b", "c"]).await;
+        for name in ["b", "c"] {
+            copy_dir(&image(name), &dir.path().join(name));
+        }
+        start(&nodes, &NAMES);
+        advance(LONG).await;
+        for name in NAMES {
+            assert_ne!(nodes.phase(name), Some(Phase::Member));
+            assert!(nodes.node(name).status().losses.concat().contains("groups/0"));
+        }
+    });
+}
+
+#[test]
 fn survivor_in_memory_keeps_the_records() {
     simulate(52, options, |nodes| async move {
         nodes.wait_members(&NAMES).await;
