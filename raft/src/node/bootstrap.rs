@@ -86,6 +86,8 @@ pub(super) async fn run_lifecycle(node: Arc<NodeInner>, identity_loaded: Cancell
             }
         };
         if is_member {
+            // Only a restore can guess a time that is ahead, and its run has stored that guess.
+            drop(node.keep_time_guess(&running).await);
             // Concurrently: an absent node's groups start late, and must not delay the rest.
             tokio::join!(init_counter_groups(&running), run_member(&node));
             return;

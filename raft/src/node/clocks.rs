@@ -2,15 +2,24 @@
 //!
 //! A group's time starts at their median and follows it slowly, so no single clock decides it.
 
+use std::fs::{self, File};
+use std::io::Read as _;
+use std::path::Path;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tollgate_core::time::{MajorityTime, Now, Wall};
 
 use super::Cluster;
+use super::data_dir::write_error;
+use super::groups::RunningGroups;
 use super::inner::NodeInner;
 use crate::bootstrap::ObservedTime;
+use crate::durable::write_atomic;
 use crate::meta::Incarnation;
+
+/// The file of a [`TimeGuess`]: its time in nanoseconds, and a CRC-32; both little-endian.
+const FILE: &str = "time-guess";
 
 /// Set if this node estimated an outage from one clock, or from clocks that disagree. It has the
 /// latest stored time, before which no correction may go.
@@ -55,10 +64,36 @@ impl Cluster {
         if let Some(running) = self.inner.running() {
             *running.time_guess.0.lock() = None;
         }
+        if let Some(data) = &self.inner.options.data {
+            // If the file stays, the next start only confirms the time again.
+            drop(fs::remove_file(data.dir.join(FILE)));
+        }
     }
 }
 
 impl NodeInner {
+    /// Takes over an earlier run's guess, or else stores this run's. Once a guessed time is in the
+    /// log, a later start cannot tell it from a true one.
+    pub(super) async fn keep_time_guess(&self, running: &RunningGroups) -> Result<(), String> {
+        let data = self.options.data.as_ref().filter(|_| self.is_durable() && !self.is_single());
+        let Some(dir) = data.map(|data| data.dir.clone()) else { return Ok(()) };
+        let own = *running.time_guess.0.lock();
+        let keep = move || {
+            let stored = read_guess(&dir);
+            let first = stored.into_iter().chain(own).min();
+            match first {
+                Some(time) if first != stored => {
+                    write_atomic(&dir, FILE, &encode(time)).map(|()| first)
+                }
+                _ => Ok(first),
+            }
+        };
+        if let Some(first) = self.executor.run(keep).await.map_err(write_error)? {
+            *running.time_guess.0.lock() = Some(first);
+        }
+        Ok(())
+    }
+
     fn majority_time(&self) -> Option<MajorityTime> {
         let spec = self.running()?.membership.spec();
         let own = self.clock.wall();
@@ -72,4 +107,17 @@ impl NodeInner {
         };
         MajorityTime::new(spec.members().iter().filter_map(read).collect(), spec.members().len())
     }
+}
+
+/// `None` if the file is missing or damaged. The status still warns of a wrong time then.
+fn read_guess(dir: &Path) -> Option<Wall> {
+    let mut content = [0; 12];
+    File::open(dir.join(FILE)).ok()?.read_exact(&mut content).ok()?;
+    let time = Wall::from_nanos(u64::from_le_bytes(*content.first_chunk()?));
+    (encode(time) == content).then_some(time)
+}
+
+fn encode(time: Wall) -> Vec<u8> {
+    let nanos = time.as_nanos().to_le_bytes();
+    [&nanos[..], &crc32fast::hash(&nanos).to_le_bytes()].concat()
 }

@@ -3,6 +3,7 @@
 //! ```text
 //! DIR/lock       held by the running process
 //! DIR/identity   the node that last ran here
+//! DIR/time-guess the last trusted time, until a majority confirms the clock: see `clocks`
 //! DIR/groups/0   each group's storage: see `durable`
 //! DIR/groups/3.deleted  the tombstone of a replica that has moved away
 //! DIR/groups/positions  how far the members' logs had reached: see `log_positions`

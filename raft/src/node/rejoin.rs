@@ -39,7 +39,7 @@ const BETTER_LOG_DELAY: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 ///
-/// If an operator must choose between two clusters.
+/// If an operator must choose between two clusters, or the data directory cannot be written.
 pub(super) async fn rejoin(node: &Arc<NodeInner>, running: &RunningGroups) -> Result<bool, String> {
     let local = node.local();
     let others = local.peers.keys().filter(|name| **name != local.name).cloned();
@@ -79,6 +79,7 @@ pub(super) async fn rejoin(node: &Arc<NodeInner>, running: &RunningGroups) -> Re
         set_phase(node, Phase::Resuming { missing: missing.collect() });
         tokio::time::sleep(HELLO_INTERVAL).await;
     }
+    node.keep_time_guess(running).await?;
     // Only now may the node be elected: leaders stamp entries with the recovered time.
     running.open();
     set_phase(node, Phase::Resuming { missing: Vec::new() });

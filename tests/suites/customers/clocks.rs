@@ -125,9 +125,16 @@ async fn one_wrong_clock_decides_nothing() -> anyhow::Result<()> {
     set_clocks(cluster.faults()?, [40, 0, 0])?;
     cluster.start_recovered("a", &backup).await?;
     charge_all(cluster.node("a")?.addresses().http, 3).await?;
+    // It still knows that its time is a guess after a restart.
+    cluster.kill("a")?;
+    cluster.start_all_again(&["a"]).await?;
+    charge_all(cluster.node("a")?.addresses().http, 4).await?;
     cluster.start_all_again(&["b", "c"]).await?;
     wait::until("the majority's time", TIMEOUT, async || {
-        match export(&cluster, "b").and_then(|export| expect_july(&export, 3)) {
+        match export(&cluster, "b").and_then(|export| expect_july(&export, 4)) {
+            Ok(()) if cluster.dir().join("data/a/time-guess").exists() => {
+                Probe::NotYet("the guess is still stored".into())
+            }
             Ok(()) => Probe::Ready(()),
             Err(error) => Probe::NotYet(error.to_string()),
         }

@@ -53,17 +53,14 @@ impl Decider {
     /// Never returns.
     pub async fn confirm_clock(&self) {
         let Some(clock) = self.ledger.cluster_clock() else { return std::future::pending().await };
-        let mut is_wrong = false;
         loop {
             tokio::time::sleep(CONFIRM_INTERVAL).await;
             if !clock.can_confirm() {
                 continue;
             }
-            let Ok(wall) = self.ledger.agreed_time() else { continue };
-            is_wrong |= self.ledger.farthest_time(wall).abs_diff(wall) > MajorityTime::TOLERANCE;
-            if is_wrong {
-                // The status warns of the clock until an attempt succeeds.
-                let Ok(repair) = self.repair_clock(false).await else { continue };
+            // Even with a right clock: an interrupted repair leaves wrong dates.
+            let Ok(repair) = self.repair_clock(false).await else { continue };
+            if repair.from != repair.to || repair.redated > 0 {
                 log!(
                     events::CLOCK_CORRECTED,
                     from = rfc3339(repair.from),
