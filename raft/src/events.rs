@@ -128,8 +128,8 @@ tollgate_runtime::declare_events! {
         /// The leader admitted a restarted node in place of its previous process, or an invited
         /// node.
         pub(crate) MEMBER_REPLACED = INFO "member_replaced" [name, id, instead_of],
-        /// The member cannot keep up with a leader that other members have, and fails its readiness
-        /// checks. Action: Check `reason`, and repair the disk or the network.
+        /// The member cannot keep up with a leader that other members have, or is fenced, and fails
+        /// its readiness checks. Action: Follow the advice in `reason`.
         pub(crate) MEMBER_UNREADY = WARN "member_unready" [reason],
         /// The leader committed a change of the membership.
         pub(crate) MEMBERS_CHANGED = INFO "members_changed" [change],

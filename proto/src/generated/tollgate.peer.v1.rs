@@ -303,10 +303,10 @@ pub struct HelloRequest {
     /// Another process with the callee's name. It may not join, because the callee is still running.
     #[prost(message, optional, tag = "5")]
     pub rival: ::core::option::Option<Member>,
-    /// Set if `cluster.members` does not list the caller, and it stores records or counters: the ID of
+    /// Set if the caller stores counters, or is not in `cluster.members` and stores records: the ID of
     /// the first cluster in their lineage.
     #[prost(bytes = "bytes", tag = "6")]
-    pub unlisted_origin: ::prost::bytes::Bytes,
+    pub stored_origin: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct HelloResponse {
@@ -499,9 +499,9 @@ pub struct JoinRequest {
     /// See HelloResponse.level.
     #[prost(uint32, tag = "3")]
     pub level: u32,
-    /// See HelloRequest.unlisted_origin.
+    /// See HelloRequest.stored_origin.
     #[prost(bytes = "bytes", tag = "4")]
-    pub unlisted_origin: ::prost::bytes::Bytes,
+    pub stored_origin: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct JoinResponse {
@@ -847,6 +847,9 @@ pub struct PingResponse {
     /// This node's wall clock, in nanoseconds since the Unix epoch; zero from earlier versions.
     #[prost(fixed64, tag = "20")]
     pub wall: u64,
+    /// Why other members' data fences this node's cluster; empty if it does not.
+    #[prost(string, tag = "21")]
+    pub conflict: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Settings {

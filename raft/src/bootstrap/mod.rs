@@ -37,9 +37,9 @@ pub(crate) struct LocalNode {
     pub(crate) id: NodeId,
     /// Every node's address by its name, its own too.
     pub(crate) peers: BTreeMap<String, String>,
-    /// The lineage of this node's stored data, if it is unlisted. The listed nodes do not know its
-    /// address, so it has to tell them.
-    pub(crate) unlisted_origin: Option<ClusterId>,
+    /// The lineage of this node's stored counters, or of an unlisted node's records. A cluster that
+    /// began without them may not know this node's address, so it has to be told.
+    pub(crate) stored_origin: Option<ClusterId>,
 }
 
 /// A node's response to a hello.

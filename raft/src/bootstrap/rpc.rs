@@ -102,7 +102,7 @@ pub(crate) async fn hello_one(
         expected_name: name.to_owned(),
         names: local.peers.keys().cloned().collect(),
         rival: rival.map(Incarnation::to_message),
-        unlisted_origin: origin_message(local),
+        stored_origin: origin_message(local),
     };
     let peer = peers.named(name, address).connections();
     let mut client = peer.control.clone();
@@ -134,7 +134,7 @@ pub(crate) async fn hello_one(
 }
 
 fn origin_message(local: &LocalNode) -> Bytes {
-    local.unlisted_origin.map_or_else(Bytes::new, |origin| origin.to_bytes().to_vec().into())
+    local.stored_origin.map_or_else(Bytes::new, |origin| origin.to_bytes().to_vec().into())
 }
 
 fn rpc_timeout(peers: &PeerPool) -> Duration {
@@ -279,7 +279,7 @@ pub(crate) async fn request_join(
             cluster: cluster.to_bytes().to_vec().into(),
             member: Some(start.to_message()),
             level,
-            unlisted_origin: origin_message(local),
+            stored_origin: origin_message(local),
         };
         let mut client = peers.named(name, address).control();
         async move {

@@ -6,7 +6,7 @@ use crate::types::log_id;
 fn local(name: &str) -> LocalNode {
     let id = u64::from(name.as_bytes()[0]);
     let peers = ["a", "b", "c"].map(|peer| (peer.to_owned(), format!("{peer}:7600")));
-    LocalNode { name: name.into(), id, peers: peers.into(), unlisted_origin: None }
+    LocalNode { name: name.into(), id, peers: peers.into(), stored_origin: None }
 }
 
 fn all() -> BTreeMap<String, PeerInfo> {

@@ -5,6 +5,7 @@
 //! Pure, like the counters' machine: the same entries in the same order make the same state.
 
 mod chunks;
+mod cluster_id;
 mod feature_level;
 mod layout;
 mod planner;
@@ -24,6 +25,7 @@ use tollgate_proto::peer::meta_entry::Kind;
 use crate::types::NodeId;
 
 pub(crate) use chunks::{MetaAssembler, MetaChunks};
+pub use cluster_id::ClusterId;
 pub use feature_level::{
     LEVEL_MAX, LEVEL_MIN, LEVEL_OF_ADMISSIONS, LEVEL_OF_BLOCKS, LEVEL_OF_CLOCK_REPAIRS,
     LEVEL_OF_COLD_STARTS, LEVEL_OF_CUSTOMERS, LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS,
@@ -34,9 +36,7 @@ pub(crate) use feature_level::{LEVEL_OF_CHANGE_SENDERS, LEVEL_OF_RESIZING, LEVEL
 pub use layout::{Layout, Names, Placement};
 pub(crate) use planner::{Health, Observed, next_layout};
 pub use records::{RECORDS_BYTES_MAX, RECORDS_MAX, RECORDS_SPARE, Record, Records};
-pub use spec::{
-    ClusterId, ClusterSpec, GROUPS_MAX, Incarnation, MEMBERS_MAX, NAME_BYTES_MAX, is_valid_name,
-};
+pub use spec::{ClusterSpec, GROUPS_MAX, Incarnation, MEMBERS_MAX, NAME_BYTES_MAX, is_valid_name};
 pub(crate) use spec::{NO_INCARNATION, group_of};
 pub use wire::SpecError;
 pub use write::{

@@ -7,6 +7,7 @@ use tollgate_core::command::{GroupBounds, HashSlot};
 use tollgate_core::key::KeySecret;
 use tollgate_core::replica::keys_ceiling;
 
+use super::cluster_id::ClusterId;
 use super::feature_level::{LEVEL_MIN, LEVEL_OF_REPLICAS};
 use super::layout::{Layout, Names, Placement};
 use crate::types::{Member, NodeId};
@@ -27,22 +28,6 @@ pub(crate) const NO_INCARNATION: NodeId = 0;
 pub fn is_valid_name(name: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     (1..=NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(is_allowed)
-}
-
-/// A cluster's unique id, generated randomly at bootstrap.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ClusterId(pub u128);
-
-impl fmt::Display for ClusterId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:032x}", self.0)
-    }
-}
-
-impl fmt::Debug for ClusterId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
 }
 
 /// A member: one incarnation of a node.

@@ -3,9 +3,10 @@
 use tollgate_core::command::GroupBounds;
 use tollgate_proto::peer as message;
 
+use super::cluster_id::ClusterId;
 use super::feature_level::LEVEL_MIN;
 use super::layout::Layout;
-use super::spec::{ClusterId, ClusterSpec, Incarnation};
+use super::spec::{ClusterSpec, Incarnation};
 use crate::types::Member;
 
 /// Why a message is not a valid [`ClusterSpec`].
@@ -23,18 +24,6 @@ pub enum SpecError {
              members or Raft groups is out of range"
     )]
     Members,
-}
-
-impl ClusterId {
-    /// Encodes the id.
-    pub fn to_bytes(self) -> [u8; 16] {
-        self.0.to_be_bytes()
-    }
-
-    /// Decodes an id; `None` unless `bytes` has 16 bytes.
-    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        Some(Self(u128::from_be_bytes(bytes.try_into().ok()?)))
-    }
 }
 
 impl ClusterSpec {

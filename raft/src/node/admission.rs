@@ -10,7 +10,7 @@ use tonic::Status;
 
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
-use super::{Phase, auto_join, unlisted_data};
+use super::{Phase, auto_join};
 use crate::bootstrap;
 use crate::events::{self, log};
 use crate::group::ProposeError;
@@ -76,7 +76,11 @@ pub(super) async fn admit(
     if ClusterId::from_bytes(&request.cluster) != Some(running.cluster) {
         return Err(misrouted("the receiving node belongs to a different cluster"));
     }
-    if let Some(refused) = unlisted_data::join_conflict(&running, &request) {
+    if let Some(refused) = node.join_conflict(&running, &request) {
+        // A refused node exits, and the fence would fall with it.
+        if let Some(reason) = node.update_fence() {
+            return Err(Status::unavailable(reason));
+        }
         node.conflicts.report_refusal(refused.clone(), node.clock.monotonic());
         return Ok(message::JoinResponse { spec: None, refused });
     }

@@ -238,17 +238,22 @@ fn unlisted_data_forbids_an_empty_bootstrap() {
 }
 
 #[test]
-fn late_unlisted_member_keeps_its_data() {
+fn late_unlisted_member_fences_all_members() {
     with_five(17, async |nodes, dir| {
         wipe(&nodes, &dir, &["a", "b", "c", "e"]);
         nodes.crash("d");
-        start(&nodes, &NAMES, &NAMES).await;
+        let empty = ["a", "b", "c", "e"];
+        start(&nodes, &empty, &empty).await;
+        let fenced = || empty.iter().filter(|name| nodes.node(name).is_fenced()).count();
         // The second start finds the files that the first one has set aside.
         for _ in 0..2 {
             nodes.bounce("d");
-            wait_refusal(&nodes, "d").await;
-            assert_eq!(member_count(&nodes), 3);
+            wait_until("the fence", || fenced() == empty.len()).await;
+            advance(REMOVE_AFTER).await;
+            assert_eq!((fenced(), member_count(&nodes)), (4, 4));
+            assert!(nodes.node("d").status().warnings.concat().contains("--recover-from"));
             nodes.crash("d");
+            wait_until("the end of the fence", || fenced() == 0).await;
         }
         assert!(dir.path().join("d/previous").exists());
     });

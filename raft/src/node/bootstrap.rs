@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
+use tollgate_core::time::{MajorityTime, Wall};
 
 use super::auto_join::remove_absent_loop;
 use super::group_reports::count_loop;
@@ -18,7 +19,7 @@ use super::readiness::readiness_loop;
 use super::recovery::join_unlisted;
 use super::rejoin::rejoin;
 use super::removal::{retire, wait_removed};
-use super::{Phase, unlisted_data};
+use super::{Phase, fencing};
 use crate::bootstrap::{
     self, BootstrapAction, BootstrapOutcome, JoinOutcome, LocalNode, PeerInfo, next_action,
     next_unlisted_action,
@@ -195,7 +196,7 @@ async fn discover(node: &Arc<NodeInner>) -> (Arc<RunningGroups>, StartRole) {
             );
         }
         let action = choose_action(node, &local, &responses);
-        let patience = node.peers.timing().timeout(unlisted_data::CALL_TIMEOUT);
+        let patience = node.peers.timing().timeout(fencing::CALL_TIMEOUT);
         if matches!(action, BootstrapAction::Bootstrap(_))
             && node.may_strand_unlisted()
             && node.clock.monotonic().since(started) < patience
@@ -226,7 +227,7 @@ async fn discover(node: &Arc<NodeInner>) -> (Arc<RunningGroups>, StartRole) {
             }
             BootstrapAction::Refused(reason) => Phase::Refused(reason),
             BootstrapAction::Bootstrap(ids) => {
-                match bootstrap_cluster(node, &local, ids, common_level(&responses)).await {
+                match bootstrap_cluster(node, &local, ids, &responses).await {
                     Ok(Some(running)) => return (running, StartRole::Bootstrapper),
                     Ok(None) => continue,
                     Err(reason) => Phase::Refused(reason),
@@ -271,9 +272,7 @@ fn choose_action(
         false => next_action(local, responses),
     };
     let checked = match &action {
-        BootstrapAction::Bootstrap(_) if node.may_strand_unlisted() => {
-            node.unlisted_data.check_empty_bootstrap(node.clock.monotonic())
-        }
+        BootstrapAction::Bootstrap(_) if node.may_strand_unlisted() => node.check_empty_bootstrap(),
         BootstrapAction::Bootstrap(_) => node.check_renamed().and(node.check_inherited(responses)),
         BootstrapAction::Join { cluster, reported_by } => {
             node.check_same_cluster(*cluster, reported_by)
@@ -289,14 +288,16 @@ async fn bootstrap_cluster(
     node: &Arc<NodeInner>,
     local: &LocalNode,
     ids: BTreeMap<String, NodeId>,
-    level: u32,
+    responses: &BTreeMap<String, PeerInfo>,
 ) -> Result<Option<Arc<RunningGroups>>, String> {
     let inherited = node.state.lock().inherited.clone();
     let after = inherited.map(|inherited| inherited.position);
-    let spec = new_spec(node, local, ids).map_err(|error| error.to_string())?;
+    let clocks = MajorityTime::new(responses.values().map(|peer| peer.wall).collect(), ids.len());
+    let now = clocks.map_or_else(|| node.clock.wall(), |clocks| clocks.earliest);
+    let spec = new_spec(node, local, ids, now).map_err(|error| error.to_string())?;
     let spec = spec
         .ok_or("the nodes that responded do not form a valid cluster; check `cluster.members`")?;
-    let spec = spec.with_level(level).unwrap_or(spec);
+    let spec = spec.with_level(common_level(responses)).unwrap_or(spec);
     let mut unreachable = String::new();
     for _ in 0..BOOTSTRAP_ATTEMPTS {
         match bootstrap::request_bootstrap(&node.peers, local, &spec, after).await {
@@ -321,6 +322,7 @@ fn new_spec(
     node: &NodeInner,
     local: &LocalNode,
     ids: BTreeMap<String, NodeId>,
+    now: Wall,
 ) -> Result<Option<ClusterSpec>, StartError> {
     let (mut cluster, mut key_secret) = ([0; 16], [0; 16]);
     (node.random)(&mut cluster)?;
@@ -330,7 +332,7 @@ fn new_spec(
         Some(Incarnation { id, member: Member { name, address } })
     };
     let members = ids.into_iter().filter_map(incarnation).collect();
-    let cluster = ClusterId(u128::from_be_bytes(cluster));
+    let cluster = ClusterId::new(cluster, now);
     let (groups, settings) = (node.options.groups, node.settings.lock());
     Ok(ClusterSpec::new(cluster, key_secret, groups, settings.bounds_of(groups), members))
 }

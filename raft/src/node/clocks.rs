@@ -94,7 +94,7 @@ impl NodeInner {
         Ok(())
     }
 
-    fn majority_time(&self) -> Option<MajorityTime> {
+    pub(super) fn majority_time(&self) -> Option<MajorityTime> {
         let spec = self.running()?.membership.spec();
         let own = self.clock.wall();
         let read = |one: &Incarnation| {

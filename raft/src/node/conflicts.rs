@@ -104,7 +104,7 @@ mod tests {
 
     fn own() -> LocalNode {
         let peers = ["a", "b"].map(|name| (name.to_owned(), format!("{name}:7600")));
-        LocalNode { name: "b".to_owned(), id: 2, peers: peers.into(), unlisted_origin: None }
+        LocalNode { name: "b".to_owned(), id: 2, peers: peers.into(), stored_origin: None }
     }
 
     fn hello(name: &str, id: u64, expected_name: &str) -> message::HelloRequest {

@@ -59,7 +59,7 @@ impl PeerHandler for NodeHandler {
     fn hello(&self, request: message::HelloRequest) -> message::HelloResponse {
         let local = self.0.local();
         self.0.conflicts.observe(&local, &request, self.0.clock.monotonic());
-        self.0.unlisted_data.observe(&request, self.0.clock.monotonic());
+        self.0.observe_claim(&request);
         let running = self.0.running();
         let inheritance = self.0.state.lock().inherited.clone().filter(|_| running.is_none());
         let positions = |of: NodeId| {
@@ -215,7 +215,7 @@ impl NodeInner {
         }
         self.check_renamed()?;
         if request.inherited.is_none() {
-            self.unlisted_data.check_empty_bootstrap(self.clock.monotonic())?;
+            self.check_empty_bootstrap()?;
         }
         if self.stored_logs().forbids_bootstrap() {
             return Err("the receiving node stores counters or damaged files, which a new cluster would discard; upgrade all members".into());

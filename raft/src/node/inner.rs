@@ -15,6 +15,7 @@ use super::admission::OnAdmitted;
 use super::conflicts::IdentityConflicts;
 use super::data_dir::DataDir;
 use super::data_dir::write_error;
+use super::fencing::Fence;
 use super::groups::{RunningGroups, StoredGroups};
 use super::inherited::InheritedState;
 use super::inspect::InspectHandler;
@@ -22,7 +23,6 @@ use super::options::{NodeOptions, Random, StartError};
 use super::previous::PreviousLogs;
 use super::recovery::RecoveryState;
 use super::settings::Settings;
-use super::unlisted_data::UnlistedData;
 use super::{ForwardHandler, Phase};
 use crate::bootstrap::LocalNode;
 use crate::events::{self, log};
@@ -52,7 +52,7 @@ pub(super) struct NodeInner {
     pub(super) shutdown: CancellationToken,
     pub(super) phase: watch::Sender<Phase>,
     pub(super) conflicts: IdentityConflicts,
-    pub(super) unlisted_data: UnlistedData,
+    pub(super) fence: Fence,
     /// Whether this node was removed from its cluster.
     pub(super) removed: AtomicBool,
     /// The process has begun its shutdown.
@@ -101,9 +101,9 @@ pub(super) fn new_id(random: &Random) -> Result<NodeId, StartError> {
 impl NodeInner {
     pub(super) fn local(&self) -> LocalNode {
         let NodeOptions { name, peers, .. } = &self.options;
-        let unlisted_origin = self.unlisted_origin();
+        let stored_origin = self.stored_origin();
         let id = self.state.lock().id;
-        LocalNode { name: name.clone(), id, peers: peers.clone(), unlisted_origin }
+        LocalNode { name: name.clone(), id, peers: peers.clone(), stored_origin }
     }
 
     /// [`NodeInner::local`], also with the members that joined after this node read its file.

@@ -20,6 +20,9 @@ pub(super) fn status(node: &NodeInner) -> ClusterStatus {
     let groups = member.iter().flat_map(|(it, spec)| it.slots.iter().map(|slot| slot.status(spec)));
     let mut warnings = node.conflicts.recent(node.clock.monotonic());
     warnings.extend(network_warnings(node));
+    if running.is_none() {
+        warnings.extend(node.reported_conflict());
+    }
     warnings.extend(running.iter().flat_map(|running| stalls::warnings(running)));
     if let Some(spec) = spec.as_ref().filter(|_| !node.is_single()) {
         warnings.extend(Poll::take(node, spec).warnings(spec));

@@ -21,6 +21,7 @@ mod cluster_tests;
 mod conflicts;
 mod data_dir;
 mod division;
+mod fencing;
 #[cfg(test)]
 pub(crate) mod fixture;
 mod freshness;
@@ -65,7 +66,6 @@ mod stalls;
 mod step_down;
 mod store_access;
 mod stranded;
-mod unlisted_data;
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -85,8 +85,8 @@ pub use self::auto_join::AutoJoin;
 use self::conflicts::IdentityConflicts;
 use self::data_dir::DataDir;
 pub use self::data_dir::DataOptions;
+use self::fencing::Fence;
 use self::handler::NodeHandler;
-use self::unlisted_data::UnlistedData;
 
 #[cfg(test)]
 use self::inner::InitialState;
@@ -168,7 +168,7 @@ impl Cluster {
             shutdown: shutdown.clone(),
             phase,
             conflicts: IdentityConflicts::default(),
-            unlisted_data: UnlistedData::default(),
+            fence: Fence::default(),
             removed: AtomicBool::new(false),
             draining: AtomicBool::new(false),
             forward_handler: OnceLock::new(),
@@ -248,7 +248,7 @@ impl Cluster {
         self.inner.running()?.slot(id).cloned()
     }
 
-    /// Why this member should get no calls, although other members can decide them.
+    /// Why this member should get no calls.
     pub fn unready_reason(&self) -> Option<String> {
         self.inner.running()?.unready.lock().clone()
     }

@@ -1,7 +1,7 @@
 //! Decides whether a running member should get calls.
 //!
-//! A member is unready only if another one would do better. Without any leader all stay ready, so
-//! that callers get the limits' `on_unavailable` instead of a load balancer's error.
+//! A member is unready only if it is fenced, or another one would do better. Without any leader all
+//! stay ready, so that callers get the limits' `on_unavailable` instead of a load balancer's error.
 
 use std::collections::BTreeMap;
 
@@ -41,9 +41,9 @@ pub(super) async fn readiness_loop(node: &NodeInner) {
         let has_healthy_peer =
             reports.iter().any(|peer| peer.disk_fault.is_empty() && !peer.leaders.is_empty());
         let disk_fault = running.disk_fault().filter(|_| has_healthy_peer);
-        let reason = disk_fault
-            .map(|error| format!("this node cannot write to its data directory: {error}"))
-            .or(cut_off);
+        let disk_fault = disk_fault
+            .map(|error| format!("this node cannot write to its data directory: {error}"));
+        let reason = node.update_fence().or(disk_fault).or(cut_off);
         match &reason {
             Some(reason) if !was_unready => {
                 log!(events::MEMBER_UNREADY, reason, "this member is no longer ready for requests");

@@ -52,8 +52,8 @@ pub enum WriteError {
     Full,
     /// This node is no member of its cluster any more.
     #[error(
-        "this node was removed from the cluster; use another member, or see `tollgate status` \
-             for how to rejoin"
+        "this node was removed from the cluster or is fenced; use another member, or see \
+         `tollgate status` for what to do"
     )]
     Removed,
     /// This node cannot write to its data directory.
@@ -82,7 +82,7 @@ pub(super) async fn write(node: &NodeInner, writes: Vec<RecordWrite>) -> Result<
     if !RecordWrite::are_valid(&writes) {
         return Err(WriteError::TooLong);
     }
-    if node.is_removed() {
+    if node.is_fenced() {
         return Err(WriteError::Removed);
     }
     let running = node.running().ok_or(WriteError::NoResponse)?;
@@ -115,7 +115,7 @@ pub(super) async fn write(node: &NodeInner, writes: Vec<RecordWrite>) -> Result<
 ///
 /// It commits a write whose precondition fails, which changes nothing and which every version reads.
 pub(super) async fn catch_up(node: &NodeInner) -> bool {
-    let Some(running) = node.running().filter(|_| !node.is_removed()) else { return false };
+    let Some(running) = node.running().filter(|_| !node.is_fenced()) else { return false };
     if node.is_single() || running.membership.spec().level() < LEVEL_OF_RECORDS {
         return true;
     }

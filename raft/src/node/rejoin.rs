@@ -58,8 +58,13 @@ pub(super) async fn rejoin(node: &Arc<NodeInner>, running: &RunningGroups) -> Re
             return Ok(false);
         }
         let other = |peer: &&PeerInfo| peer.cluster.is_some_and(|of| of != running.cluster);
-        if let Some(PeerInfo { name, cluster: Some(other), .. }) = responses.values().find(other) {
-            return Err(two_clusters(name, *other, running.cluster));
+        if let Some(peer @ PeerInfo { cluster: Some(other), .. }) = responses.values().find(other) {
+            // A new incarnation is refused too. But it waits for all members, so the old cluster
+            // cannot resume while the one that serves is restarting.
+            if !peer.is_leaderless && !node.options.is_unlisted(&local.name) {
+                return Ok(false);
+            }
+            return Err(two_clusters(&peer.name, *other, running.cluster));
         }
         // A late responder may reveal that this directory is a stale copy.
         let are_all = responses.len() == local.peers.len();

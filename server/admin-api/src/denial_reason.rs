@@ -46,7 +46,7 @@ fn summary(code: &str) -> Option<&'static str> {
         "no_limit" => "no limit applies to the request",
         "not_loaded" => "the node has no valid configuration yet",
         "overloaded" => "too many requests are waiting for the cluster",
-        "removed" => "the node was removed from the cluster",
+        "removed" => "the node was removed from the cluster or is fenced",
         "timed_out" => "the cluster did not respond in time",
         "unknown_domain" => "the rate-limit domain is not configured",
         _ => return None,

@@ -65,6 +65,9 @@ fn summary(view: &ClusterView, style: &Style) -> String {
         count => format!("tolerates {}", counted(count, "member failure")),
     });
     let (tone, state, detail) = match (view.is_whole, is_degraded(view)) {
+        (false, _) if view.groups.iter().all(|group| group.leader.is_some()) => {
+            (Tone::Bad, "unavailable", None)
+        }
         (false, _) => {
             (Tone::Bad, "unavailable", Some("a Raft group has no reachable leader".to_owned()))
         }

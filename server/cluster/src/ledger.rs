@@ -114,6 +114,10 @@ impl ReplicatedLedger {
         self.cluster.is_removed()
     }
 
+    pub(super) fn is_fenced(&self) -> bool {
+        self.cluster.is_fenced()
+    }
+
     /// Whether the cluster has removed this node, and admits it again after a restart.
     pub fn needs_restart(&self) -> bool {
         self.cluster.needs_restart()
@@ -232,7 +236,7 @@ impl ReplicatedStore for ReplicatedLedger {
         mut call: Call,
         deadline: Option<Monotonic>,
     ) -> BoxFuture<'static, Result<LedgerReply, LedgerError>> {
-        if self.is_removed() {
+        if self.is_fenced() {
             return Box::pin(std::future::ready(Err(LedgerError::Removed)));
         }
         let mut level = self.level.load(Ordering::Relaxed);
@@ -334,7 +338,7 @@ impl ReplicatedStore for ReplicatedLedger {
     }
 
     fn catch_up(&self, groups: Groups) -> BoxFuture<'_, Result<(), LedgerError>> {
-        if self.is_removed() {
+        if self.is_fenced() {
             return Box::pin(std::future::ready(Err(LedgerError::Removed)));
         }
         let each: Vec<_> = self.readers(groups).map(|it| it.catch_up(&self.gateway)).collect();

@@ -37,7 +37,9 @@ pub(super) fn cluster(ledger: &ReplicatedLedger, with_hashes: bool) -> ClusterVi
             election_seconds: status.election.as_secs_f64(),
             decision_seconds: status.decision_time.as_secs_f64(),
         }),
-        is_whole: !groups.is_empty() && groups.iter().all(|group| group.leader.is_some()),
+        is_whole: !ledger.is_fenced()
+            && !groups.is_empty()
+            && groups.iter().all(|group| group.leader.is_some()),
         members: members(&status, &groups),
         feature_level: status.level,
         invited: status.invited.clone(),

@@ -38,7 +38,7 @@ pub trait RecordStore: Send + Sync {
     /// Time since the records were last known to be complete.
     fn age(&self) -> Option<Duration>;
 
-    /// Whether the cluster has removed this node: it receives no changes, so nothing here counts.
+    /// Whether this node was removed or is fenced: it lacks changes, so nothing here counts.
     fn is_removed(&self) -> bool {
         false
     }
@@ -88,7 +88,7 @@ impl RecordStore for Cluster {
     }
 
     fn is_removed(&self) -> bool {
-        Self::is_removed(self)
+        self.is_fenced()
     }
 
     fn disk_fault(&self) -> Option<String> {

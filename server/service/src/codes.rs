@@ -32,8 +32,8 @@ declare_errors! {
         NOT_LOADED = 503 "not_loaded",
         /// The queue of calls to the cluster is full, or the call timed out in it.
         OVERLOADED = 503 "overloaded",
-        /// The node was removed from its cluster and makes no decisions, regardless of
-        /// `on_unavailable`. Call another node.
+        /// The node was removed from its cluster or is fenced, and makes no decisions, regardless of
+        /// `on_unavailable`. Call another node; `tollgate status` has the reason.
         REMOVED = 503 "removed",
         /// Open reservations, and requests that hold slots or estimates, have reached
         /// `counter_store.max_reservations`.

@@ -4,12 +4,14 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::ensure;
-use tollgate_tests::cluster::{Cluster, NAMES};
+use tollgate_tests::cluster::{Cluster, ClusterOptions, NAMES};
+use tollgate_tests::fault_injector::{FaultInjector, Faults};
 use tollgate_tests::held_port::HeldPort;
 use tollgate_tests::process::{Process, Signal};
 use tollgate_tests::wait::{self, Probe};
 use tollgate_tests::{http, startup};
 
+use crate::cluster::bootstrap::wait_logged;
 use crate::cluster::rejoin::durability_keys;
 use crate::cluster::{LIMITS, SECTIONS};
 
@@ -20,6 +22,24 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 const CHECK: &str =
     r#"{"subject": {"limit": {"name": "costly", "values": {"client": "c"}}}, "hits": 400}"#;
+
+/// Starts the listed members, and writes the file of an unlisted one with this peer port.
+async fn start(port: &HeldPort, faults: Option<FaultInjector>) -> anyhow::Result<Cluster> {
+    let auto_join = format!("  auto_join: {{address: \"{{name}}:{}\"}}\n", port.address()?.port());
+    let keys = durability_keys("os") + &auto_join;
+    let options = ClusterOptions {
+        keys: &keys,
+        limits: LIMITS,
+        sections: SECTIONS,
+        faults,
+        ..ClusterOptions::default()
+    };
+    let cluster = Cluster::start_with_options(options).await?;
+    let listed = fs::read_to_string(cluster.config_file("a"))?;
+    let lines: Vec<_> = listed.lines().filter(|line| !line.starts_with("  listen:")).collect();
+    fs::write(cluster.config_file(UNLISTED), lines.join("\n"))?;
+    Ok(cluster)
+}
 
 /// Starts the unlisted node, and returns the status of its first check.
 async fn join(cluster: &Cluster) -> anyhow::Result<(Process, u16)> {
@@ -44,12 +64,7 @@ async fn wait_member_count(cluster: &Cluster, count: usize) -> anyhow::Result<()
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unlisted_process_joins_and_leaves() -> anyhow::Result<()> {
     let port = HeldPort::any()?;
-    let auto_join = format!("  auto_join: {{address: \"{{name}}:{}\"}}\n", port.address()?.port());
-    let cluster =
-        Cluster::start_with(&(durability_keys("os") + &auto_join), LIMITS, SECTIONS).await?;
-    let listed = fs::read_to_string(cluster.config_file("a"))?;
-    let lines: Vec<_> = listed.lines().filter(|line| !line.starts_with("  listen:")).collect();
-    fs::write(cluster.config_file(UNLISTED), lines.join("\n"))?;
+    let cluster = start(&port, None).await?;
 
     let (mut process, first) = join(&cluster).await?;
     process.signal(Signal::Terminate)?;
@@ -65,6 +80,63 @@ async fn unlisted_process_joins_and_leaves() -> anyhow::Result<()> {
     ensure!(process.log_tail().contains("shutdown complete"), "{}", process.log_tail());
 
     let (_process, third) = join(&cluster).await?;
+    ensure!([first, second, third] == [200, 200, 429], "{first}, {second}, {third}");
+    Ok(())
+}
+
+fn wipe_listed(cluster: &mut Cluster) -> anyhow::Result<()> {
+    for name in NAMES {
+        cluster.kill(name)?;
+        fs::remove_dir_all(cluster.dir().join("data").join(name))?;
+    }
+    Ok(())
+}
+
+async fn check(cluster: &mut Cluster, name: &str) -> anyhow::Result<u16> {
+    let address = cluster.node(name)?.addresses().http;
+    Ok(http::post(address, "/v1/check", &[], CHECK).await?.status.as_u16())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn late_member_fences_only_a_new_cluster() -> anyhow::Result<()> {
+    let name = "cluster::auto_join::late_member_fences_only_a_new_cluster";
+    let Some(faults) = FaultInjector::or_skip(name)? else { return Ok(()) };
+    let port = HeldPort::any()?;
+    let mut cluster = start(&port, Some(faults)).await?;
+    let (mut process, first) = join(&cluster).await?;
+    // A report waits until its own member has every entry.
+    cluster.run_json(UNLISTED, &["usage", "--period", "all"])?;
+    wipe_listed(&mut cluster)?;
+    process.kill()?;
+    cluster.start_all_again(&NAMES).await?;
+
+    let mut process = cluster.launch(UNLISTED)?;
+    for name in NAMES {
+        wait_logged(cluster.node(name)?.process(), "member_unready", "--recover-from").await?;
+        ensure!(check(&mut cluster, name).await? == 503);
+        ensure!(cluster.run_json(name, &["usage", "--period", "all"]).is_err());
+        ensure!(cluster.run_json(name, &["keys", "list"]).is_err());
+    }
+    process.kill()?;
+
+    for name in NAMES {
+        cluster.kill(name)?;
+        cluster.faults()?.set(name, Faults { wall_seconds: 2 * 86_400, ..Faults::default() })?;
+    }
+    cluster.start_all_again(&NAMES).await?;
+    let mut process = cluster.launch(UNLISTED)?;
+    ensure!(!process.wait_exit(TIMEOUT).await?.success(), "{}", process.log_tail());
+    ensure!(check(&mut cluster, "a").await? == 200);
+
+    // Its files are whole, and a restore of them admits it.
+    wipe_listed(&mut cluster)?;
+    for name in NAMES {
+        cluster.faults()?.set(name, Faults::default())?;
+    }
+    cluster.start_recovered("a", &cluster.dir().join("data").join(UNLISTED)).await?;
+    cluster.start_all_again(&["b", "c"]).await?;
+    let (_process, second) = join(&cluster).await?;
+    let third = check(&mut cluster, "b").await?;
     ensure!([first, second, third] == [200, 200, 429], "{first}, {second}, {third}");
     Ok(())
 }

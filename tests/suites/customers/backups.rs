@@ -191,3 +191,34 @@ async fn changed_file_never_discards_credits() -> anyhow::Result<()> {
     ensure!(found["balance"] == 11, "{found}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn newer_data_fences_a_restored_member() -> anyhow::Result<()> {
+    let mut cluster =
+        Cluster::start_with("  durability: os\n  data_dir: data\n", LIMITS, SECTIONS).await?;
+    let [data, file] = ["data", "backup"].map(|name| cluster.dir().join(name));
+    cluster.run_json("a", &words(&top_up("c0")))?;
+    cluster.run_json("a", &["backup", text(&file)])?;
+    NAMES.into_iter().try_for_each(|name| cluster.kill(name))?;
+    fs::remove_dir_all(data.join("a"))?;
+    cluster.start_recovered("a", &file).await?;
+    let http = cluster.node("a")?.addresses().http;
+    for (name, status) in [("b", 200), ("c", 503)] {
+        ensure!(!cluster.launch(name)?.wait_exit(TIMEOUT).await?.success());
+        ensure!(check(http, ["tokens", "c0"], 1).await? == status, "after `{name}`");
+    }
+    wait_logged(cluster.node("a")?.process(), "member_unready", "--recover-from").await?;
+
+    // They have seen the restored cluster serve, so they do not resume in its absence.
+    cluster.node("a")?.pause()?;
+    for process in [cluster.launch("b")?, cluster.launch("c")?] {
+        wait_logged(&process, "cluster_resuming", "all members").await?;
+    }
+    cluster.node("a")?.resume()?;
+    for name in ["b", "c"] {
+        fs::remove_dir_all(data.join(name))?;
+    }
+    cluster.start_all_again(&["b", "c"]).await?;
+    ensure!(cluster.run_json("a", &words(&top_up("c0")))?["balance"] == 9);
+    Ok(())
+}

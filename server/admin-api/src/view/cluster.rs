@@ -12,7 +12,8 @@ pub struct ClusterView {
     pub id: String,
     /// The cluster ID, as 32 hexadecimal digits. Null until the cluster has bootstrapped.
     pub cluster: Option<String>,
-    /// Whether this node knows a leader for every Raft group, so that every counter can be charged.
+    /// Whether this node knows a leader for every Raft group and is not fenced, so that every counter
+    /// can be charged.
     pub is_whole: bool,
     /// How many members are up, and how long the network takes. Absent from older nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]

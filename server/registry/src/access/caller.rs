@@ -136,8 +136,8 @@ tollgate_core::declare_errors! {
         /// revoked. The status is 503.
         #[error(
             "cannot check whether the admin token was revoked: this node was removed from its \
-             cluster, or has been disconnected for longer than `authorization.max_staleness`; use \
-             another member or this node's admin socket"
+             cluster, is fenced, or has been disconnected for longer than \
+             `authorization.max_staleness`; use another member or this node's admin socket"
         )]
         Stale = 503 "stale",
         /// The connection's certificate has expired, or its CA is no longer trusted.

@@ -45,7 +45,7 @@ pub enum DecideError {
     NotSent,
     /// The node was removed from its cluster and decides nothing, regardless of `on_unavailable`.
     /// Call another node.
-    #[error("this node was removed from its cluster")]
+    #[error("this node was removed from its cluster or is fenced; see `tollgate status`")]
     Removed,
     /// The cluster did not respond in time. The call may have been executed.
     #[error("the request to the cluster timed out")]

@@ -163,7 +163,7 @@ pub enum LedgerError {
     #[error("the deadline expired before the request was sent to the leader")]
     NotSent,
     /// This node is no member of the cluster any more. Nothing was executed.
-    #[error("this node was removed from its cluster")]
+    #[error("this node was removed from its cluster or is fenced; see `tollgate status`")]
     Removed,
     /// No answer came in time. It may have been executed.
     #[error("the request to the cluster timed out")]
