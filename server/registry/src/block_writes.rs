@@ -60,12 +60,15 @@ impl Registry {
 
     /// Deletes ended blocks. That only frees memory, so a failure does not matter.
     async fn sweep_blocks(&self, now: Wall) {
-        let ended = self.blocks().list(None, SWEEP_MAX, |block| !block.is_active(now));
+        let has_passed = self.expiry_test(now);
+        let is_over =
+            |block: &Block| block.until.is_some_and(|until| has_passed(block.created, until));
+        let ended = self.blocks().list(None, SWEEP_MAX, is_over);
         let records = self.records();
         let stored =
             ended.iter().filter_map(|it| records.get(&record_key::block(&it.target.id().0)));
         // The record may be newer than the table was.
-        let has_ended = |value: &[u8]| Block::decode(value).is_some_and(|it| !it.is_active(now));
+        let has_ended = |value: &[u8]| Block::decode(value).is_some_and(|it| is_over(&it));
         let writes: Vec<_> = stored.filter(|it| has_ended(it.value())).map(deletion_of).collect();
         if !writes.is_empty() {
             let _ = self.write(writes).await;

@@ -35,6 +35,7 @@ mod rollouts;
 mod single_node;
 #[cfg(test)]
 mod single_node_tests;
+mod steady_clock;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -74,6 +75,7 @@ pub use self::rollout_ownership::Ownership;
 pub use self::rollout_reports::{EdgeReport, decode_stats, encode_stats};
 pub use self::rollouts::{RolloutRecord, RolloutsVersion};
 pub use self::single_node::SingleNode;
+use self::steady_clock::SteadyClock;
 pub use self::store::MemoryStore;
 use self::store::RecordStore;
 use crate::events::log;
@@ -104,6 +106,7 @@ pub struct Registry {
     /// The record store, once this node is a member.
     store: OnceLock<Box<dyn RecordStore>>,
     clock: Arc<dyn Clock>,
+    steady_clock: SteadyClock,
     /// When this node was last known to have every entry, as monotonic nanoseconds plus one; or
     /// [`NEVER`].
     synced_at: AtomicU64,
@@ -130,6 +133,7 @@ impl Registry {
             reports_ended_rollouts: AtomicBool::new(false),
             outdated_agents: OutdatedAgents::default(),
             store: OnceLock::new(),
+            steady_clock: SteadyClock::new(&*clock),
             clock,
             synced_at: AtomicU64::new(NEVER),
             is_durable,

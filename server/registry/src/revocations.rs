@@ -156,9 +156,10 @@ impl Registry {
         let rest = rest.take_while(|record| {
             RecordKind::from_key(record.key()) == Some(RecordKind::Revocation)
         });
+        let has_passed = self.expiry_test(now);
         let is_expired = |record: &&Record| {
-            let until = RevocationRecord::read(record).and_then(|revoked| revoked.until);
-            until.is_some_and(|until| until.plus(LEEWAY_MAX) <= now)
+            let Some(revoked) = RevocationRecord::read(record) else { return false };
+            revoked.until.is_some_and(|until| has_passed(revoked.created, until.plus(LEEWAY_MAX)))
         };
         rest.take(SWEEP_BATCH).filter(is_expired).map(deletion_of).collect()
     }

@@ -200,7 +200,8 @@ fn revokes_tokens_by_id_or_user() {
 
 #[test]
 fn expired_revocations_are_pruned() {
-    let registry = registry();
+    let clock = Arc::new(ManualClock::starting_at(NOW));
+    let registry = Registry::in_memory(Arc::clone(&clock) as _);
     let revoke = |number: u32, now| {
         let subject = Subject::Token(number.to_string());
         let until = Some(NOW.plus(Duration::from_secs(60)));
@@ -210,10 +211,13 @@ fn expired_revocations_are_pruned() {
     (0..500).for_each(|number| revoke(number, NOW));
     assert_eq!(registry.revocations(None, 1_000, |_| true).len(), 500);
     // Providers may accept a token a few minutes longer.
-    let after = NOW.plus(Duration::from_secs(61 + 600));
-    (500..600).for_each(|number| revoke(number, after));
-    let left = registry.revocations(None, 1_000, |revoked| revoked.created == NOW).len();
-    assert!(left < 100, "{left} are left");
+    let lifetime = Duration::from_secs(61 + 600);
+    let left = || registry.revocations(None, 1_000, |revoked| revoked.created == NOW).len();
+    revoke(500, NOW.plus(lifetime));
+    assert_eq!(left(), 500, "only the wall clock has moved");
+    clock.advance(lifetime);
+    (500..600).for_each(|number| revoke(number, NOW.plus(lifetime * 2)));
+    assert!(left() < 100, "{} are left", left());
 }
 
 #[test]

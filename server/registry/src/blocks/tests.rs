@@ -29,7 +29,10 @@ fn registry() -> Arc<Registry> {
 
 #[test]
 fn block_ends_and_is_swept() {
-    let (registry, end) = (registry(), NOW.plus(Duration::from_secs(60)));
+    let clock = Arc::new(ManualClock::starting_at(NOW));
+    let registry = Registry::in_memory(Arc::clone(&clock) as _);
+    let lifetime = Duration::from_secs(60);
+    let end = NOW.plus(lifetime);
     let timed = Block { until: Some(end), ..network("192.0.2.9/24") };
     registry.block(std::slice::from_ref(&timed), NOW).block_on().unwrap();
     let find = |text: &str, now| registry.blocks().for_address(text.parse().ok(), now);
@@ -40,6 +43,9 @@ fn block_ends_and_is_swept() {
         [None, None, None]
     );
     registry.block(&[network("2001:db8::/32")], end).block_on().unwrap();
+    assert!(find("192.0.2.1", NOW).is_some(), "only the wall clock has moved");
+    clock.advance(lifetime);
+    registry.block(&[network("2001:db8::/32")], end.plus(lifetime)).block_on().unwrap();
     assert_eq!(registry.blocks().len(), 1);
     assert!(find("2001:db8:1::1", end).is_some());
 }
