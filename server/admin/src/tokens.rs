@@ -120,11 +120,13 @@ pub(crate) async fn revoke(
     audit_token(actor, Action::TokenRevoked, &record, &describe(&record), NOTHING);
     access.publish_tokens().await.map_err(|error| {
         let risk = match access.replicates_tokens() {
-            true => "other members may accept it until replication succeeds",
-            false => "a restart restores it until the revocation is stored",
+            true => "other members may accept it, and a restart may undo the revocation",
+            false => "a restart would undo the revocation",
         };
-        let message =
-            format!("admin token `{id}` is revoked on this node, but {risk} (retrying): {error}");
+        let message = format!(
+            "admin token `{id}` is revoked on this node, but {risk}; repeat the command until \
+             it succeeds or the token is unknown: {error}"
+        );
         ApiError::new(codes::NOT_SHARED, message)
     })?;
     Ok(Revoked { revoked: row(&record, access.now()), dry_run })

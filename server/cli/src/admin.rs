@@ -68,7 +68,8 @@ that file does not revoke it.
 
 The command fails with `not_shared` if no leader accepted the revocation. This
 node already rejects the token then, and sends the revocation to the other
-members once a leader is elected.
+members once a leader is elected. Without a `tokens_file`, a restart before that
+undoes it, so repeat the command until it succeeds or the token is unknown.
 
 Examples:
   tollgate admin token revoke ID --dry-run  show the token first

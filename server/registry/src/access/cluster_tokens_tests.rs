@@ -48,8 +48,10 @@ fn published_changes_hold_on_every_member() {
     assert_eq!(b.list(NOW).len(), 1);
     b.revoke(&record.id, NOW).unwrap();
     assert!(a.find(text, NOW).is_ok());
+    b.revoke(&record.id, NOW).expect("a revocation can be repeated until it is stored");
     b.publish(NOW).block_on().unwrap();
     assert_eq!(a.find(text, NOW).unwrap_err(), AuthnError::Unknown);
+    assert!(matches!(b.revoke(&record.id, NOW), Err(TokenChangeError::Unknown(_))));
 }
 
 #[test]

@@ -170,7 +170,7 @@ impl TokenStore {
 
     /// Looks up a token by ID.
     pub(super) fn get(&self, id: &str, now: u64) -> Result<TokenRecord, TokenChangeError> {
-        find_record(&self.merged(now), id)
+        self.find_record(&self.merged(now), id)
     }
 
     /// Whether tokens outlive the node.
@@ -208,7 +208,7 @@ impl TokenStore {
         self.check_member()?;
         let _guard = self.write_lock.lock();
         let mut set = (*self.refresh(now)?).clone();
-        let record = find_record(&set, id)?;
+        let record = self.find_record(&set, id)?;
         set.revoke(&record);
         self.persist(set, now)?;
         Ok(record)
@@ -249,6 +249,16 @@ impl TokenStore {
         }
     }
 
+    /// Also finds a token whose revocation is not stored yet: "unknown" would pass for success.
+    fn find_record(&self, set: &TokenSet, id: &str) -> Result<TokenRecord, TokenChangeError> {
+        let stored = || match self.shared.as_ref()?.find(id)? {
+            TokenState::Active(record) => Some(record),
+            TokenState::Revoked => None,
+        };
+        let found = set.tokens.get(id).cloned().or_else(stored);
+        found.ok_or_else(|| TokenChangeError::Unknown(id.to_owned()))
+    }
+
     /// The local set merged with the cluster's.
     fn merged(&self, now: u64) -> TokenSet {
         let mut set = TokenSet::clone(&self.local.load());
@@ -271,10 +281,6 @@ impl TokenStore {
         self.local.store(Arc::clone(&all));
         Ok(all)
     }
-}
-
-fn find_record(set: &TokenSet, id: &str) -> Result<TokenRecord, TokenChangeError> {
-    set.tokens.get(id).cloned().ok_or_else(|| TokenChangeError::Unknown(id.to_owned()))
 }
 
 fn plan(
