@@ -5,6 +5,7 @@
 //! DIR/restoring/moved  all old files are in there, so those in DIR are the restore's
 //! DIR/replaced-N       the old files after a restore
 //! DIR/restored         the restore's sources, until a start without `--recover-from`
+//! DIR/restored.copy    the same, so that one damaged file does not repeat the restore
 //! ```
 
 use std::fs::{self, File};
@@ -16,12 +17,13 @@ use tollgate_runtime::private_fs;
 
 /// The entry of a data directory that marks an unfinished restore.
 pub const RESTORING: &str = "restoring";
-/// The entry of a data directory that names the sources of the latest restore.
-pub const RESTORED: &str = "restored";
+/// The files of a data directory that name the sources of the latest restore.
+pub const RESTORED: [&str; 2] = ["restored", "restored.copy"];
 const MOVED: &str = "moved";
 
 /// The entries that hold a node's data. Others, such as a backup, stay where they are.
-const DATA: [&str; 7] = ["identity", "groups", "counters", "previous", "lost", "unborn", RESTORED];
+const DATA: [&str; 8] =
+    ["identity", "groups", "counters", "previous", "lost", "unborn", RESTORED[0], RESTORED[1]];
 
 /// A restore into a directory that this process has locked.
 #[derive(Clone)]
@@ -62,7 +64,9 @@ impl Replacement {
 
     /// Makes the new files count, and returns the place of the old ones, if there were any.
     pub(crate) fn commit(&self, sources: &[PathBuf]) -> io::Result<Option<PathBuf>> {
-        private_fs::create(&self.0.join(RESTORED))?.write_all(&list(sources))?;
+        for name in RESTORED {
+            private_fs::create(&self.0.join(name))?.write_all(&list(sources))?;
+        }
         for name in DATA {
             sync_tree(&self.0.join(name))?;
         }
@@ -83,13 +87,20 @@ impl Replacement {
 ///
 /// If the directory cannot be read.
 pub fn is_restored_from(dir: &Path, sources: &[PathBuf]) -> io::Result<bool> {
-    if dir.join(RESTORING).try_exists()? || !dir.join(RESTORED).try_exists()? {
+    if dir.join(RESTORING).try_exists()? {
         return Ok(false);
     }
     let expected = list(sources);
-    let mut found = Vec::new();
-    File::open(dir.join(RESTORED))?.take(expected.len() as u64 + 1).read_to_end(&mut found)?;
-    Ok(found == expected)
+    for path in RESTORED.map(|name| dir.join(name)) {
+        let mut found = Vec::new();
+        if path.try_exists()? {
+            File::open(path)?.take(expected.len() as u64 + 1).read_to_end(&mut found)?;
+        }
+        if found == expected {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 fn list(sources: &[PathBuf]) -> Vec<u8> {

@@ -9,6 +9,8 @@ use std::sync::Arc;
 
 use tollgate_runtime::private_fs;
 
+use super::FileWatch;
+
 /// Held while the folder is in use: two processes that append to one log would corrupt it.
 const LOCK: &str = "lock";
 
@@ -36,6 +38,11 @@ pub(super) trait Dir: Send + Sync {
 
     /// Returns when all names are on the disk.
     fn sync(&self) -> io::Result<()>;
+
+    /// Watches an open file, if others can replace it.
+    fn watch(&self, _name: &str) -> Option<FileWatch> {
+        None
+    }
 
     /// The room on the volume, if it is known.
     fn available_bytes(&self) -> Option<u64> {
@@ -162,6 +169,10 @@ impl Dir for DiskDir {
 
     fn sync(&self) -> io::Result<()> {
         File::open(&self.path)?.sync_all()
+    }
+
+    fn watch(&self, name: &str) -> Option<FileWatch> {
+        FileWatch::new(self.path.join(name))
     }
 
     fn available_bytes(&self) -> Option<u64> {

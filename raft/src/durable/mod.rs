@@ -19,6 +19,7 @@
 
 mod dir;
 mod end;
+mod file_watch;
 mod frame;
 mod identity;
 mod listing;
@@ -46,12 +47,13 @@ use tollgate_core::time::Clock;
 use self::dir::{Dir, DiskDir, TEMP_SUFFIX};
 pub use self::dir::{DirLock, create_dir_synced, write_atomic};
 pub use self::end::{LogEnd, LogPosition};
+pub use self::file_watch::FileWatch;
 pub use self::identity::{FEATURE_LEVEL, IdentityError, NodeIdentity, boot_id, member_dirs};
 use self::listing::Listing;
 pub use self::log::DurableLog;
 pub use self::maintenance::{Maintenance, SYNC_INTERVAL, SnapshotThresholds};
 use self::replay::{RecoveredGroup, replay};
-pub use self::salvage::{SalvagedGroup, Tolerance, salvage};
+pub use self::salvage::{SalvagedGroup, Tolerance, salvage, stored_level};
 use self::segments::Segments;
 pub use self::snapshots::{SnapshotFileError, SnapshotFiles};
 pub(crate) use self::tombstone::Tombstone;

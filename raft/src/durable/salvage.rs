@@ -84,11 +84,26 @@ pub async fn salvage(
         return Ok(None);
     }
     let (path, clock) = (dir.to_owned(), Arc::clone(clock));
-    let read = executor.run(move || match DiskDir::open_to_read(&path)? {
-        Some(dir) => read(&dir, clock, executor, tolerance),
-        None => Err(RecoveryError::InUse),
-    });
+    let read = executor.run(move || read_path(&path, clock, executor, tolerance));
     read.await.map_err(|error| OpenError { dir: dir.to_owned(), reason: error })
+}
+
+/// The feature level in a folder of group 0, if that is readable. Blocks on the disk.
+pub fn stored_level(dir: &Path, clock: Arc<dyn Clock>) -> Option<u32> {
+    match read_path(dir, clock, BlockingExecutor::Inline, Tolerance::None).ok()??.view {
+        StateView::Meta(meta) => Some(meta.spec()?.level()),
+        StateView::Counters(_) => None,
+    }
+}
+
+fn read_path(
+    path: &Path,
+    clock: Arc<dyn Clock>,
+    executor: BlockingExecutor,
+    tolerance: Tolerance,
+) -> Result<Option<SalvagedGroup>, RecoveryError> {
+    let dir = DiskDir::open_to_read(path)?.ok_or(RecoveryError::InUse)?;
+    read(&dir, clock, executor, tolerance)
 }
 
 pub(super) fn read(

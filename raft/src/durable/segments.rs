@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
+use super::FileWatch;
 use super::dir::{Dir, TEMP_SUFFIX, WritableFile};
 use super::end::{LogEnd, LogPosition};
 use crate::disk_health::{DiskHealth, DiskOperation};
@@ -35,6 +36,7 @@ pub(super) struct Segments {
     /// The content of `end_file`, locked while that is written.
     end: Mutex<LogEnd>,
     end_file: Arc<dyn WritableFile>,
+    end_watch: Option<FileWatch>,
     is_end_unsynced: AtomicBool,
     /// Held during a sync: the kernel reports a failure to only one caller.
     syncing: Mutex<()>,
@@ -57,6 +59,7 @@ impl Segments {
         dir.rename(&temp, LogEnd::FILE)?;
         dir.sync()?;
         Ok(Self {
+            end_watch: dir.watch(LogEnd::FILE),
             folder: dir,
             list: Mutex::new(segments),
             health,
@@ -67,6 +70,11 @@ impl Segments {
             syncing: Mutex::default(),
             segment_bytes_max: AtomicU64::new(u64::MAX),
         })
+    }
+
+    /// Fails if the next start would read other files than these.
+    pub(super) fn check_in_place(&self) -> io::Result<()> {
+        self.end_watch.as_ref().map_or(Ok(()), FileWatch::check)
     }
 
     pub(super) fn add(&self, segment: Segment) {
@@ -158,6 +166,7 @@ impl Segments {
         };
         self.health.begin_sync();
         let synced = unsynced.iter().try_for_each(|file| file.sync()).and_then(|()| {
+            self.check_in_place()?;
             if end.synced.segment < end.written.segment {
                 self.folder.sync()?;
             }

@@ -81,6 +81,7 @@ impl SnapshotFiles {
     }
 
     fn write_blocking(&self, meta: &SnapshotMeta, data: SnapshotData) -> io::Result<()> {
+        self.segments.check_in_place()?;
         let previous = self.latest();
         let last = meta.last_log_id.ok_or_else(|| {
             io::Error::other("cannot write a snapshot that covers no Raft log entries")

@@ -106,6 +106,10 @@ impl SegmentWriter {
     ) -> io::Result<()> {
         let segments = Arc::clone(&self.segments);
         segments.health.write(|| {
+            // Otherwise the periodic sync checks it.
+            if self.options.is_synced {
+                segments.check_in_place()?;
+            }
             let written = self.write_all(records);
             // An empty segment is written again in place, so that retries create no files.
             if written.is_err() && self.has_records {

@@ -47,6 +47,10 @@ pub(super) async fn write_snapshot(node: &NodeInner, dir: PathBuf) -> Result<Vec
                 stale.extend((!is_current).then_some(group));
                 target.write(group, copy.meta, copy.snapshot).await?;
             }
+            None if let Some((last, view)) = read_kept(node, running.cluster, group).await => {
+                stale.push(group);
+                target.write_view(group, last, view).await?;
+            }
             None => {
                 missing.push(group.to_string());
                 target.write_view(group, log_id(1, 1), GroupState::for_group(group).view()).await?;
@@ -58,10 +62,24 @@ pub(super) async fn write_snapshot(node: &NodeInner, dir: PathBuf) -> Result<Vec
         return Ok(stale);
     }
     Err(format!(
-        "the snapshot is incomplete, and restores these Raft groups empty, because no member with a \
-         replica responds: {}",
+        "the snapshot is incomplete, and restores these Raft groups empty, because no member that \
+         responds runs a replica: {}; if a member still has their files, run the command there, or \
+         stop the members and use `tollgate salvage`",
         missing.join(", ")
     ))
+}
+
+/// The best log of a group that this node keeps from an earlier incarnation.
+async fn read_kept(
+    node: &NodeInner,
+    cluster: ClusterId,
+    group: GroupId,
+) -> Option<(LogId, StateView)> {
+    let logs = node.stored_logs().logs.into_iter();
+    let best = logs
+        .filter(|log| log.cluster == cluster && log.group == group)
+        .max_by_key(|log| log.last)?;
+    Some((best.last?, node.read_previous(&best).await.ok()?.view()))
 }
 
 /// Saves the files of a member that waits without running its groups.

@@ -44,8 +44,9 @@ pub(super) fn plan(
         Some(dir) if is_restored_from(&dir, &sources).with_context(|| cannot_use(&dir))? => {
             Some(format!(
                 "ignoring `--recover-from`, because an earlier start has restored from the same \
-                 path; omit the flag, or delete {} to restore again",
-                dir.join(RESTORED).display()
+                 path; omit the flag, or delete {} and {} to restore again",
+                dir.join(RESTORED[0]).display(),
+                dir.join(RESTORED[1]).display()
             ))
         }
         _ => {
@@ -81,10 +82,12 @@ fn forget_restore(dir: &Path) -> anyhow::Result<()> {
         dir.display()
     );
     // A process that runs there may still have the flag.
-    if dir.join(RESTORED).exists()
-        && let Ok(Some(_lock)) = DirLock::try_acquire(dir)
-    {
-        fs::remove_file(dir.join(RESTORED)).with_context(|| cannot_use(dir))?;
+    for path in RESTORED.map(|name| dir.join(name)) {
+        if path.exists()
+            && let Ok(Some(_lock)) = DirLock::try_acquire(dir)
+        {
+            fs::remove_file(path).with_context(|| cannot_use(dir))?;
+        }
     }
     Ok(())
 }
@@ -94,6 +97,15 @@ fn forget_restore(dir: &Path) -> anyhow::Result<()> {
 fn check_other_data(config: &Config, dir: &Path) -> anyhow::Result<Option<String>> {
     let is_member = config.cluster.is_some();
     let root = dir.parent().filter(|_| is_member || dir.ends_with(CHART_DIR)).unwrap_or(dir);
+    let has_run = dir.join("groups").exists() || dir.join("previous").exists();
+    if let Some(name) = owner(root).filter(|name| is_member && !has_run && name != SINGLE_NODE_NAME)
+    {
+        bail!(
+            "`cluster.data_dir` is {}, which has the data of member `{name}`; each member adds its \
+             name to that path, so set it to the directory above",
+            root.display()
+        );
+    }
     let member = member_dirs(root).into_values().next();
     let is_single = |it: &PathBuf| {
         it.join(StoredCounters::DIR).join("secret").exists()
@@ -108,7 +120,7 @@ fn check_other_data(config: &Config, dir: &Path) -> anyhow::Result<Option<String
     let at = other.display();
     let found = format!("{at} has the data of {kind}, which this node does not use");
     ensure!(
-        own.is_some() || dir.join("groups").exists() || dir.join("previous").exists(),
+        own.is_some() || has_run,
         "{found}; take it over with `tollgate serve --recover-from {at}`, or move it away"
     );
     Ok(Some(format!("{found}; if it has been restored, move it away")))

@@ -180,7 +180,7 @@ pub(super) fn start_single_node(
     let dir = config.node.data.clone();
     let has_data = dir.as_ref().is_some_and(|dir| dir.exists());
     if let (Some(dir), None) = (&dir, &restore) {
-        StoredCounters::verify(dir).context("node.data_dir")?;
+        StoredCounters::verify(dir, Arc::clone(clock)).context("node.data_dir")?;
     }
     let listener = || StartupListener::open(early, config, budget, clock, &JoinProgress::default());
     let listener = has_data.then(listener).transpose()?;

@@ -87,6 +87,7 @@ async fn single_node_restores_an_intact_backup_once() -> anyhow::Result<()> {
     ensure!(check(node.http_addr(), ["rate", "c1"], 1).await? == 429);
     ensure!(check(node.http_addr(), ["tokens", "c0"], 1).await? == 200);
     node.kill()?;
+    fs::write(data[0].join("restored"), "damaged")?;
     node.start_recovered(&file).await?;
     expect_books(|it| node.run_json(it), 6)?;
     node.stop().await?;
@@ -172,6 +173,11 @@ async fn changed_file_never_discards_credits() -> anyhow::Result<()> {
     let process = cluster.launch_with_config("a", "memory")?;
     wait_logged(&process, "cluster_refused", "data/a/groups").await?;
     drop(process);
+
+    fs::write(cluster.config_file("nested"), file.replace("data_dir: data", "data_dir: data/a"))?;
+    let mut process = cluster.launch_with_config("a", "nested")?;
+    ensure!(!process.wait_exit(TIMEOUT).await?.success());
+    ensure!(process.log_tail().contains("`cluster.data_dir`"), "{}", process.log_tail());
 
     let renames = [("a", "d"), ("b", "e"), ("c", "f")];
     let mut launched = Vec::new();

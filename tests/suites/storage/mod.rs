@@ -3,6 +3,7 @@
 mod books;
 mod crashes;
 mod damage;
+mod moved;
 mod released;
 mod site;
 

@@ -2,10 +2,11 @@
 
 use std::fs;
 
+use anyhow::ensure;
 use tollgate_tests::process::Process;
 use tollgate_tests::released;
 
-use super::site::{Site, stop};
+use super::site::{Site, TIMEOUT, remove, stop};
 
 #[tokio::test]
 #[ignore = "`cargo xtask released` runs it"]
@@ -28,6 +29,14 @@ async fn single_node_survives_upgrades_and_rollbacks() -> anyhow::Result<()> {
             node.sell(sales + 1).await?;
             if sales < 3 {
                 stop(vec![process]).await?;
+            }
+            if sales == 0 {
+                site.copy("data", "whole")?;
+                remove(&node.data.join("counters"))?;
+                let mut refused = node.launch()?;
+                ensure!(!refused.wait_exit(TIMEOUT).await?.success());
+                ensure!(refused.log_tail().contains("/counters"), "{}", refused.log_tail());
+                site.copy("whole", "data")?;
             }
         }
     }

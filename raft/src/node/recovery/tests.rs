@@ -163,6 +163,23 @@ fn damaged_majority_stops_only_its_group() {
 }
 
 #[test]
+fn snapshot_saves_a_kept_log() {
+    let dir = Rc::new(tempfile::tempdir().unwrap());
+    simulate(63, durable_options(&dir), |nodes| async move {
+        nodes.wait_members(&NAMES).await;
+        crash(&nodes, &NAMES).await;
+        for (group, name) in [(1, "a"), (1, "b"), (2, "c")] {
+            damage(dir.path(), name, group);
+        }
+        start(&nodes, &NAMES);
+        advance(LONG).await;
+        let failed = nodes.node("a").snapshot(dir.path().join("from-a")).await;
+        assert!(failed.unwrap_err().contains("salvage"));
+        assert_eq!(nodes.node("c").snapshot(dir.path().join("from-c")).await, Ok(vec![1]));
+    });
+}
+
+#[test]
 fn unlisted_member_recovers_the_listed_ones() {
     let dir = Rc::new(tempfile::tempdir().unwrap());
     simulate(61, joining_options(&dir), |nodes| async move {

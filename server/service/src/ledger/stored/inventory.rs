@@ -4,8 +4,11 @@ use std::fmt::Display;
 use std::fs::{self, File};
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use tollgate_raft::durable::{LogEnd, RecoveryError};
+use tollgate_core::time::Clock;
+use tollgate_raft::durable::{LogEnd, RecoveryError, stored_level};
+use tollgate_raft::meta::LEVEL_OF_CUSTOMERS;
 
 use super::end::{END, END_COPY, JournalEnd, RECORDS_DIR};
 use super::{StoredCounters, frames, in_file};
@@ -82,6 +85,17 @@ impl Inventory {
             Err(_) => self.report(&path, "is damaged"),
         }
         Ok(())
+    }
+
+    /// Checks that the counters are there if a version without `end` files has stored some.
+    pub(super) fn check_earlier_counters(&mut self, clock: Arc<dyn Clock>) {
+        let records = self.data_dir.join(RECORDS_DIR);
+        if self.is_new()
+            && !records.join(LogEnd::FILE).exists()
+            && stored_level(&records, clock) >= Some(LEVEL_OF_CUSTOMERS)
+        {
+            self.report(&self.dir.clone(), "is missing or empty");
+        }
     }
 
     pub(super) fn report(&mut self, path: &Path, what: impl Display) {

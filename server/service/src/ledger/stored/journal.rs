@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::{Mutex, MutexGuard};
 use tollgate_core::store::Accounts;
 use tollgate_proto::log::JournalRecord;
-use tollgate_raft::durable::{LogEnd, available_bytes, log_allowance};
+use tollgate_raft::durable::{FileWatch, LogEnd, available_bytes, log_allowance};
 use tollgate_runtime::private_fs;
 
 use super::end::{END, END_COPY, FileEnd, JournalEnd, RECORDS_DIR, RecordsEnd, this_boot};
@@ -55,6 +55,7 @@ struct Writer {
     end: JournalEnd,
     /// The file `end` and its copy; empty while a start would not read `file`.
     end_files: Arc<[File]>,
+    end_watch: Option<FileWatch>,
     /// The revision of `end` that is on the disk.
     synced_revision: u64,
     /// The file's bytes at the end of its compaction.
@@ -119,7 +120,13 @@ impl Journal {
 
     /// Flushes the file to the disk, and compacts it if it has grown or failed.
     pub(super) fn maintain(&self, ledger: &LocalLedger) {
-        let result = if self.has_fault() { self.rewrite(ledger) } else { self.compact(ledger) };
+        // A rewrite must not touch files that someone else has put there.
+        let watch = self.writer.lock().end_watch.clone();
+        let result = match watch.map_or(Ok(()), |watch| watch.check()) {
+            Ok(()) if self.has_fault() => self.rewrite(ledger),
+            Ok(()) => self.compact(ledger),
+            Err(error) => Err(error),
+        };
         if let Err(error) = result {
             self.fail(&mut self.writer.lock(), &error);
         }
@@ -281,7 +288,11 @@ impl Journal {
     fn publish_end(&self) -> io::Result<()> {
         self.follow_records()?;
         let end = self.writer.lock().end;
-        let mut files = vec![end.create(&self.dir, END)?];
+        let created = end.create(&self.dir, END);
+        // A failed attempt may have replaced the file too.
+        let watch = FileWatch::new(self.dir.join(END));
+        self.writer.lock().end_watch = watch;
+        let mut files = vec![created?];
         if self.records_dir.exists() {
             files.push(end.create(&self.records_dir, END_COPY)?);
         }

@@ -64,11 +64,12 @@ impl StoredCounters {
     ///
     /// # Errors
     /// A file is missing or damaged. The message names it, and the ways back.
-    pub fn verify(data_dir: &Path) -> io::Result<()> {
+    pub fn verify(data_dir: &Path, clock: Arc<dyn Clock>) -> io::Result<()> {
         // Opening the records reports a directory that is unusable or in use.
         let Ok(Some(_lock)) = DirLock::try_acquire(data_dir) else { return Ok(()) };
         let mut files = Inventory::read(data_dir)?;
         files.check_records()?;
+        files.check_earlier_counters(clock);
         files.require_intact()
     }
 
