@@ -12,6 +12,7 @@ use tollgate_admin_api::role::{Permission, Role};
 use tollgate_admin_api::tokens::is_valid_name;
 use tollgate_auth::ApiKeyStore as _;
 use tollgate_proto::records::AdminToken;
+use tollgate_raft::meta::LEVEL_OF_RECORDS;
 use tollgate_raft::node::WriteError;
 
 use super::token::Digest;
@@ -74,6 +75,12 @@ impl ClusterTokens {
     /// Whether the records survive a restart of all nodes.
     pub(super) fn is_durable(&self) -> bool {
         self.registry.is_durable()
+    }
+
+    /// Whether a version may run here that revokes a token by deleting it from the file. A record
+    /// would bring that token back. A cluster needs the records to share its tokens.
+    pub(super) fn may_roll_back_to_file(&self) -> bool {
+        self.is_single && self.registry.store.get().is_some_and(|it| it.level() <= LEVEL_OF_RECORDS)
     }
 
     /// All tokens and revocations.

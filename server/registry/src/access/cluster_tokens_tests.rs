@@ -172,3 +172,20 @@ fn unreadable_record_grants_nothing() {
         assert!(decode("0123456789", &invalid).is_none(), "{invalid:?}");
     }
 }
+
+#[tokio::test]
+async fn level_3_keeps_tokens_in_their_file() {
+    for (level, records) in [(3, 0), (4, 1)] {
+        let dir = tempfile::tempdir().unwrap();
+        let clock: Arc<dyn Clock> = Arc::new(tollgate_runtime::clock::SystemClock::start());
+        let registry = Arc::new(Registry::new(Arc::clone(&clock), true));
+        let node = crate::SingleNode::start(None, Some(level), &registry, &clock).unwrap();
+        let tokens = TokenStore::open(Some(TokensFile::new(dir.path().join("tokens")))).unwrap();
+        let tokens = tokens.with_cluster(ClusterTokens::single(Arc::clone(&registry)));
+        let (token, _) = tokens.create(&token_spec("t", None), NOW).unwrap();
+        tokens.publish(NOW).await.unwrap();
+        assert!(tokens.find(token.reveal().as_bytes(), NOW).is_ok());
+        assert_eq!(registry.admin_tokens().len(), records);
+        node.shutdown();
+    }
+}

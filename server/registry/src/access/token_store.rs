@@ -233,7 +233,11 @@ impl TokenStore {
     /// Writes what the cluster's records lack. Until all members support them, each has its file.
     pub(super) async fn publish(&self, now: u64) -> Result<(), WriteError> {
         let Some(shared) = &self.shared else { return Ok(()) };
-        match shared.publish(&self.local.load_full(), now).await {
+        let mut set = self.local.load_full();
+        if self.file.is_some() && shared.may_roll_back_to_file() {
+            Arc::make_mut(&mut set).tokens.clear();
+        }
+        match shared.publish(&set, now).await {
             Err(WriteError::LevelTooLow) => Ok(()),
             // The file has the change, and nobody waits for the record.
             Err(_) if shared.is_single && self.file.is_some() => Ok(()),
