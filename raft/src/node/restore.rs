@@ -13,6 +13,7 @@ use tollgate_core::replica::{Replica, View};
 use super::division::Division;
 use super::groups::{RunningGroups, StoredGroups};
 use super::inner::NodeInner;
+use super::stranded::needs_disk;
 use crate::backup::{self, Backup, DirReader, ReadNodeCounters, Replacement};
 use crate::bootstrap;
 use crate::events::{self, log};
@@ -138,6 +139,9 @@ impl NodeInner {
             return Ok((vec![Replica::new().view()], false));
         };
         let groups = std::mem::take(&mut backup.groups);
+        if !self.is_durable() && groups.iter().any(|view| view.totals().durable > 0) {
+            return Err(needs_disk("the backup"));
+        }
         let stored = groups.len() as u32;
         let wanted = self.options.groups;
         let mut division = Division { stored, wanted, secret: backup.secret, has_shared_counters };

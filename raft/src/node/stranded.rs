@@ -1,5 +1,6 @@
 //! Refuses the starts that would leave intact data unused, and serve as if it had never existed.
 
+use std::fmt::Display;
 use std::path::Path;
 
 use super::inner::NodeInner;
@@ -18,12 +19,7 @@ impl NodeInner {
             if let Ok(Some(SalvagedGroup { view: StateView::Counters(view), .. })) = salvaged
                 && view.totals().durable > 0
             {
-                return Err(format!(
-                    "{} has credits, quotas or usage totals, which `durability: memory` would \
-                     discard; set `cluster.durability` to `os` or `disk`, and run `tollgate \
-                     counters purge` first if you no longer need them",
-                    dir.display()
-                ));
+                return Err(needs_disk(dir.display()));
             }
         }
         Ok(())
@@ -56,6 +52,15 @@ impl NodeInner {
             _ => Ok(()),
         }
     }
+}
+
+/// Explains why `durability: memory` cannot take the counters of `source`.
+pub(super) fn needs_disk(source: impl Display) -> String {
+    format!(
+        "{source} has credits, quotas or usage totals, which `durability: memory` would discard; set \
+         `cluster.durability` to `os` or `disk`, and run `tollgate counters purge` first if you no \
+         longer need them"
+    )
 }
 
 /// Asks the operator to choose between a peer's cluster and this node's.

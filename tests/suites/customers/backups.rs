@@ -174,6 +174,12 @@ async fn changed_file_never_discards_credits() -> anyhow::Result<()> {
     wait_logged(&process, "cluster_refused", "data/a/groups").await?;
     drop(process);
 
+    fs::copy(cluster.config_file("memory"), cluster.config_file("a"))?;
+    let process = cluster.launch_recovered("a", &cluster.dir().join("data/b"))?;
+    wait_logged(&process, "cluster_refused", "`cluster.durability`").await?;
+    drop(process);
+    fs::write(cluster.config_file("a"), &file)?;
+
     fs::write(cluster.config_file("nested"), file.replace("data_dir: data", "data_dir: data/a"))?;
     let mut process = cluster.launch_with_config("a", "nested")?;
     ensure!(!process.wait_exit(TIMEOUT).await?.success());
