@@ -303,8 +303,7 @@ pub struct HelloRequest {
     /// Another process with the callee's name. It may not join, because the callee is still running.
     #[prost(message, optional, tag = "5")]
     pub rival: ::core::option::Option<Member>,
-    /// Set if the caller stores counters, or is not in `cluster.members` and stores records: the ID of
-    /// the first cluster in their lineage.
+    /// Set if the caller stores counters or records: the ID of the first cluster in their lineage.
     #[prost(bytes = "bytes", tag = "6")]
     pub stored_origin: ::prost::bytes::Bytes,
 }

@@ -134,8 +134,10 @@ impl DirReader {
         };
         add(groups, false);
         if dir.join("previous").is_dir() {
-            for entry in fs::read_dir(dir.join("previous"))? {
-                add(entry?.path(), true);
+            let paths = fs::read_dir(dir.join("previous"))?.map(|entry| Ok(entry?.path()));
+            // The newest first, because it names the member's cluster.
+            for path in paths.collect::<io::Result<BTreeSet<_>>>()?.into_iter().rev() {
+                add(path, true);
             }
         }
         Ok(())
@@ -238,6 +240,7 @@ impl DirReader {
 
     async fn search(&mut self, group: u32, skips_damage: bool) -> Result<Search, String> {
         let mut found = Search::default();
+        let mut seen = BTreeSet::new();
         for root in &self.roots {
             let dir = root.groups.join(group.to_string());
             let tolerance = if skips_damage { Tolerance::Damage } else { root.tolerance };
@@ -251,10 +254,11 @@ impl DirReader {
                 }
             };
             let at = dir.display();
+            let is_latest = seen.insert(&root.data_dir);
             let cluster = *self.cluster.get_or_insert(copy.owner.cluster);
             if copy.owner.cluster != cluster || copy.owner.group != group {
                 let defect = format!("{at} is not Raft group {group} of cluster {cluster}");
-                if group == META_GROUP && !root.is_previous {
+                if group == META_GROUP && is_latest {
                     return Err(format!("{defect}; name only directories of one cluster"));
                 }
                 found.defects.extend((!root.is_previous).then_some(defect));

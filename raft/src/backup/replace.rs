@@ -19,11 +19,22 @@ use tollgate_runtime::private_fs;
 pub const RESTORING: &str = "restoring";
 /// The files of a data directory that name the sources of the latest restore.
 pub const RESTORED: [&str; 2] = ["restored", "restored.copy"];
+/// The file that names the members whose data fences this one, one a line.
+pub(crate) const CLAIMANTS: &str = "claimants";
 const MOVED: &str = "moved";
 
 /// The entries that hold a node's data. Others, such as a backup, stay where they are.
-const DATA: [&str; 8] =
-    ["identity", "groups", "counters", "previous", "lost", "unborn", RESTORED[0], RESTORED[1]];
+const DATA: [&str; 9] = [
+    "identity",
+    "groups",
+    "counters",
+    "previous",
+    "lost",
+    "unborn",
+    RESTORED[0],
+    RESTORED[1],
+    CLAIMANTS,
+];
 
 /// A restore into a directory that this process has locked.
 #[derive(Clone)]

@@ -37,8 +37,8 @@ pub(crate) struct LocalNode {
     pub(crate) id: NodeId,
     /// Every node's address by its name, its own too.
     pub(crate) peers: BTreeMap<String, String>,
-    /// The lineage of this node's stored counters, or of an unlisted node's records. A cluster that
-    /// began without them may not know this node's address, so it has to be told.
+    /// The lineage of this node's stored counters or records. A cluster that began without them
+    /// may not know this node's address, so it has to be told.
     pub(crate) stored_origin: Option<ClusterId>,
 }
 

@@ -76,11 +76,7 @@ pub(super) async fn admit(
     if ClusterId::from_bytes(&request.cluster) != Some(running.cluster) {
         return Err(misrouted("the receiving node belongs to a different cluster"));
     }
-    if let Some(refused) = node.join_conflict(&running, &request) {
-        // A refused node exits, and the fence would fall with it.
-        if let Some(reason) = node.update_fence() {
-            return Err(Status::unavailable(reason));
-        }
+    if let Some(refused) = node.join_conflict(&running, &request)? {
         node.conflicts.report_refusal(refused.clone(), node.clock.monotonic());
         return Ok(message::JoinResponse { spec: None, refused });
     }

@@ -249,12 +249,22 @@ fn late_unlisted_member_fences_all_members() {
         for _ in 0..2 {
             nodes.bounce("d");
             wait_until("the fence", || fenced() == empty.len()).await;
-            advance(REMOVE_AFTER).await;
-            assert_eq!((fenced(), member_count(&nodes)), (4, 4));
+            advance(Duration::from_secs(2)).await;
             assert!(nodes.node("d").status().warnings.concat().contains("--recover-from"));
             nodes.crash("d");
-            wait_until("the end of the fence", || fenced() == 0).await;
+            advance(REMOVE_AFTER).await;
+            assert_eq!((fenced(), member_count(&nodes)), (4, 4));
         }
         assert!(dir.path().join("d/previous").exists());
+        assert!(nodes.node("a").snapshot(dir.path().join("copy")).await.is_err());
+        for name in NAMES {
+            nodes.crash(name);
+            nodes.bounce(name);
+        }
+        advance(REMOVE_AFTER).await;
+        assert_eq!(fenced(), empty.len());
+        wipe(&nodes, &dir, &["d"]);
+        start(&nodes, &["d"], &FIVE).await;
+        wait_until("the end of the fence", || fenced() == 0).await;
     });
 }

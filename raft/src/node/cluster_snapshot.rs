@@ -36,6 +36,9 @@ pub(super) async fn write_snapshot(node: &NodeInner, dir: PathBuf) -> Result<Vec
             dir.display()
         ));
     }
+    if let Some(reason) = node.update_fence().filter(|_| node.running().is_some()) {
+        return Err(reason);
+    }
     let Some(running) = node.running() else { return copy_stored(node, dir).await };
     let target = Target::open(node, dir, running.cluster)?;
     let mut survivors = Survivors::find(node, &running).await;

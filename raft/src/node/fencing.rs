@@ -5,28 +5,37 @@
 //! *fences* a cluster that has begun already: Raft runs on, but no member decides or reports.
 
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::Read as _;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tollgate_core::time::Monotonic;
 use tollgate_proto::peer as message;
+use tonic::Status;
 
 use super::Cluster;
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
+use super::options::NodeOptions;
 use super::recovery::REMEDY;
-use crate::meta::{ClusterId, MEMBERS_MAX, MetaState, is_valid_name};
+use crate::backup::CLAIMANTS;
+use crate::durable::write_atomic;
+use crate::meta::{ClusterId, MEMBERS_MAX, MetaState, NAME_BYTES_MAX, is_valid_name};
 
 /// How long an empty bootstrap waits for calls: a member without a leader calls four times a second.
 pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long an unlisted member's call counts, so that its restart lifts no fence.
+/// How long an unlisted member's call counts, unless it has fenced the cluster.
 const RETENTION: Duration = Duration::from_secs(12);
 
 /// The age up to which an unlisted member fences a cluster. An older cluster has bills of its own,
 /// and must not stop because it scales up onto a forgotten volume.
 const NEW_CLUSTER_AGE: Duration = Duration::from_hours(24);
+
+/// The origin of data that has not been read.
+pub(super) const UNKNOWN_ORIGIN: ClusterId = ClusterId(0);
 
 /// The data that other members have named, and whether it fences this node.
 #[derive(Debug, Default)]
@@ -35,6 +44,8 @@ pub(super) struct Fence {
     /// The conflict that `claims` show. Peers never pass it on, so it ends with its cause.
     conflict: Mutex<Option<String>>,
     is_up: AtomicBool,
+    /// The names in the file [`CLAIMANTS`].
+    stored: Mutex<Vec<String>>,
 }
 
 /// A member's stored data.
@@ -46,6 +57,23 @@ struct Claim {
 }
 
 impl Fence {
+    /// Begins with the claims that an earlier run has stored, unless this one restores.
+    pub(super) fn load(options: &NodeOptions) -> Self {
+        let mut text = String::new();
+        if let Some(data) = options.data.as_ref().filter(|_| options.recover_from.is_none())
+            && let Ok(file) = File::open(data.dir.join(CLAIMANTS))
+        {
+            drop(file.take((MEMBERS_MAX * (NAME_BYTES_MAX + 1)) as u64).read_to_string(&mut text));
+        }
+        let names = text.lines().filter(|name| {
+            options.peers.contains_key(*name) || options.is_unlisted(name) && is_valid_name(name)
+        });
+        let names: Vec<_> = names.map(str::to_owned).collect();
+        let claim = |name: &String| (name.clone(), Claim { origin: UNKNOWN_ORIGIN, expiry: None });
+        let claims = Mutex::new(names.iter().map(claim).collect());
+        Self { claims, stored: Mutex::new(names), ..Self::default() }
+    }
+
     pub(super) fn conflict(&self) -> Option<String> {
         self.conflict.lock().clone()
     }
@@ -69,8 +97,7 @@ impl NodeInner {
 
     /// See [`crate::bootstrap::LocalNode::stored_origin`].
     pub(super) fn stored_origin(&self) -> Option<ClusterId> {
-        let is_unlisted = self.options.is_unlisted(&self.options.name);
-        if !(self.is_durable() || is_unlisted && self.stores_records()) {
+        if !self.is_durable() && !self.stores_records() {
             return None;
         }
         let running = self.running().and_then(|running| read_meta(&running, MetaState::origin)?);
@@ -85,6 +112,9 @@ impl NodeInner {
             return;
         }
         let origin = ClusterId::from_bytes(&request.stored_origin);
+        if origin == Some(UNKNOWN_ORIGIN) {
+            return;
+        }
         let expiry = is_unlisted.then(|| self.clock.monotonic().plus(RETENTION));
         let mut claims = self.fence.claims.lock();
         let before = claims.remove(name).map(|claim| claim.origin);
@@ -117,10 +147,9 @@ impl NodeInner {
         let own = read_meta(running, MetaState::origin)??;
         let (unlisted, listed) = self.claimants(Some(own));
         if is_restored(running) {
-            let members = running.membership.spec().names();
-            let is_alone =
-                members.iter().all(|it| *it == self.options.name || self.options.is_unlisted(it));
-            return (is_alone && 2 * listed.len() >= self.options.peers.len()).then(|| {
+            let listed = if self.is_alone(running) { listed } else { Vec::new() };
+            self.store_claimants(&listed);
+            return (2 * listed.len() >= self.options.peers.len()).then(|| {
                 format!(
                     "member `{}` does not serve its restored data, because other members ({}) store \
                      data that may be newer; to keep the restored data, start them with empty data \
@@ -132,14 +161,20 @@ impl NodeInner {
             });
         }
         let is_new = || {
-            let now = self.majority_time().map_or_else(|| self.clock.wall(), |it| it.earliest);
-            own.is_created_within(NEW_CLUSTER_AGE, now)
+            let wall = self.majority_time().map_or_else(|| self.clock.wall(), |it| it.earliest);
+            // The groups' time does not follow a step of the machines' clocks.
+            let times = running.slots.iter().skip(1).filter_map(|slot| Some(slot.now()?.epoch));
+            times.chain([wall]).any(|now| own.is_created_within(NEW_CLUSTER_AGE, now))
         };
-        (!unlisted.is_empty() && (self.fence.is_up() || is_new())).then(|| {
+        let was_fenced = self.fence.is_up() || !self.fence.stored.lock().is_empty();
+        let is_fenced = !unlisted.is_empty() && (was_fenced || is_new());
+        self.store_claimants(if is_fenced { &unlisted } else { &[] });
+        is_fenced.then(|| {
             format!(
                 "the cluster does not serve, because it has started empty although unlisted members \
-                 ({}) store an earlier one; {REMEDY}; to go on without their data, stop them and \
-                 move their data directories away",
+                 ({}) store an earlier one; restore a backup or only their directories with `tollgate \
+                 serve --recover-from PATH`, or accept the loss by starting them with empty data \
+                 directories",
                 unlisted.join(", ")
             )
         })
@@ -148,8 +183,11 @@ impl NodeInner {
     /// The unlisted and the listed members whose data has another origin than `own`.
     fn claimants(&self, own: Option<ClusterId>) -> (Vec<String>, Vec<String>) {
         let now = self.clock.monotonic();
+        let stored = self.fence.stored.lock().clone();
         let mut claims = self.fence.claims.lock();
-        claims.retain(|_, claim| claim.expiry.is_none_or(|expiry| now < expiry));
+        claims.retain(|name, claim| {
+            stored.contains(name) || claim.expiry.is_none_or(|expiry| now < expiry)
+        });
         let others = claims
             .iter()
             .filter(|(name, claim)| **name != self.options.name && Some(claim.origin) != own);
@@ -176,23 +214,64 @@ impl NodeInner {
             && self.state.lock().inherited.is_none()
     }
 
-    /// Why an unlisted node may not join: it would discard data that this cluster never had. A
-    /// restore accepts that loss.
+    /// Why a node may not join: it would discard data that this cluster never had. A restore accepts
+    /// that loss once a second listed member has joined.
+    ///
+    /// # Errors
+    ///
+    /// If the node must wait instead.
     pub(super) fn join_conflict(
         &self,
         running: &RunningGroups,
         request: &message::JoinRequest,
-    ) -> Option<String> {
-        let theirs = ClusterId::from_bytes(&request.stored_origin)?;
-        let name = &request.member.as_ref().filter(|it| is_valid_name(&it.name))?.name;
-        let own = read_meta(running, MetaState::origin)??;
-        (self.options.is_unlisted(name) && own != theirs && !is_restored(running)).then(|| {
-            format!(
+    ) -> Result<Option<String>, Status> {
+        let theirs = ClusterId::from_bytes(&request.stored_origin);
+        let own = read_meta(running, MetaState::origin).flatten();
+        let Some((own, theirs)) = own.zip(theirs).filter(|(own, theirs)| own != theirs) else {
+            return Ok(None);
+        };
+        let name = request.member.as_ref().map(|it| &it.name).filter(|it| is_valid_name(it));
+        let Some(name) = name else { return Ok(None) };
+        match (is_restored(running), self.options.is_unlisted(name)) {
+            (true, _) if !self.is_alone(running) => Ok(None),
+            (true, true) => {
+                Err(Status::unavailable("the listed members must join a restored cluster first"))
+            }
+            (true, false) => Ok(Some(format!(
+                "member `{name}` stores data of cluster {theirs}, which may be newer than what member \
+                 `{}` has restored; move away the data directories of the cluster that you no longer \
+                 need",
+                self.options.name
+            ))),
+            // A refused node exits, and a listed member that is down now would not hear of it.
+            (false, true) if let Some(reason) = self.update_fence() => {
+                Err(Status::unavailable(reason))
+            }
+            (false, true) => Ok(Some(format!(
                 "member `{name}` stores data of cluster {theirs}, but the listed members have \
                  started cluster {own} without it; {REMEDY}; if you no longer need that data, move \
                  the data directory of `{name}` away"
-            )
-        })
+            ))),
+            (false, false) => Ok(None),
+        }
+    }
+
+    /// Whether no other listed node is a member.
+    fn is_alone(&self, running: &RunningGroups) -> bool {
+        let members = running.membership.spec().names();
+        members.iter().all(|it| *it == self.options.name || self.options.is_unlisted(it))
+    }
+
+    /// Keeps the claims that fence this node until their members withdraw them. It blocks on the
+    /// disk, but only when they change. After a failure, the next call tries again.
+    fn store_claimants(&self, names: &[String]) {
+        let Some(data) = &self.options.data else { return };
+        let mut stored = self.fence.stored.lock();
+        if *stored != names
+            && write_atomic(&data.dir, CLAIMANTS, names.join("\n").as_bytes()).is_ok()
+        {
+            *stored = names.to_vec();
+        }
     }
 }
 

@@ -154,6 +154,7 @@ impl Cluster {
         let shutdown = CancellationToken::new();
         let inner = Arc::new(NodeInner {
             settings: Mutex::new(options.settings.clone()),
+            fence: Fence::load(&options),
             options,
             config,
             clock,
@@ -168,7 +169,6 @@ impl Cluster {
             shutdown: shutdown.clone(),
             phase,
             conflicts: IdentityConflicts::default(),
-            fence: Fence::default(),
             removed: AtomicBool::new(false),
             draining: AtomicBool::new(false),
             forward_handler: OnceLock::new(),

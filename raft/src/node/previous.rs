@@ -100,11 +100,8 @@ impl NodeInner {
                 .as_ref()
                 .is_some_and(|it| it.owner.cluster != cluster || it.owner.group != group)
             {
-                let reason = format!(
-                    "{} and the identity file belong to different groups or clusters",
-                    path.display()
-                );
-                found.damage.insert(group, reason);
+                let reason = "and the identity file belong to different groups or clusters";
+                found.damage.insert(group, format!("{} {reason}", path.display()));
                 continue;
             }
             if let Err(reason) = &identity

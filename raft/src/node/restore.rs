@@ -11,6 +11,7 @@ use std::sync::Arc;
 use tollgate_core::replica::{Replica, View};
 
 use super::division::Division;
+use super::fencing::UNKNOWN_ORIGIN;
 use super::groups::{RunningGroups, StoredGroups};
 use super::inner::NodeInner;
 use super::stranded::needs_disk;
@@ -97,6 +98,8 @@ impl NodeInner {
     async fn check_peers(&self) -> Result<u32, String> {
         let mut local = self.local();
         local.peers.remove(&local.name);
+        // A call without data would lift the fence that this node's data has raised.
+        local.stored_origin = Some(UNKNOWN_ORIGIN);
         let responses = bootstrap::hello_all(&self.peers, &local).await;
         if let Some(other) = responses.values().find(|peer| peer.cluster.is_some()) {
             return Err(format!(

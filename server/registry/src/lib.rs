@@ -110,6 +110,7 @@ pub struct Registry {
     /// When this node was last known to have every entry, as monotonic nanoseconds plus one; or
     /// [`NEVER`].
     synced_at: AtomicU64,
+    is_fenced: AtomicBool,
     /// Whether the records survive a restart.
     is_durable: bool,
     /// The latest rollouts version, once the registry has synced.
@@ -136,6 +137,7 @@ impl Registry {
             steady_clock: SteadyClock::new(&*clock),
             clock,
             synced_at: AtomicU64::new(NEVER),
+            is_fenced: AtomicBool::new(false),
             is_durable,
             rollouts: watch::Sender::new(None),
             acme: watch::Sender::default(),
@@ -256,7 +258,9 @@ impl Registry {
     }
 
     fn update_age(&self) {
-        if let Some(age) = self.store.get().and_then(|store| store.age()) {
+        let Some(store) = self.store.get() else { return };
+        self.set_fenced(store.is_fenced());
+        if let Some(age) = store.age() {
             self.set_synced(self.clock.monotonic(), age);
         }
     }
@@ -305,6 +309,17 @@ impl Registry {
     /// Whether the cluster removed this node, which invalidates its records.
     pub fn is_removed(&self) -> bool {
         self.store.get().is_some_and(|store| store.is_removed())
+    }
+
+    /// Whether the records are known to be the wrong ones, so that no request may be judged by them.
+    #[inline]
+    pub fn is_fenced(&self) -> bool {
+        self.is_fenced.load(Ordering::Relaxed)
+    }
+
+    /// Takes that state from the cluster, or from an agent's node.
+    pub fn set_fenced(&self, is_fenced: bool) {
+        self.is_fenced.store(is_fenced, Ordering::Relaxed);
     }
 
     /// Why the records cannot be written to disk; `None` if they can.

@@ -43,6 +43,11 @@ pub trait RecordStore: Send + Sync {
         false
     }
 
+    /// Whether members store data that this node's cluster began without.
+    fn is_fenced(&self) -> bool {
+        false
+    }
+
     /// Why the records cannot be written to disk; `None` if they can.
     fn disk_fault(&self) -> Option<String> {
         None
@@ -88,7 +93,11 @@ impl RecordStore for Cluster {
     }
 
     fn is_removed(&self) -> bool {
-        self.is_fenced()
+        Self::is_fenced(self)
+    }
+
+    fn is_fenced(&self) -> bool {
+        Self::is_fenced(self) && !Self::is_removed(self)
     }
 
     fn disk_fault(&self) -> Option<String> {

@@ -119,8 +119,16 @@ async fn late_member_fences_only_a_new_cluster() -> anyhow::Result<()> {
     }
     process.kill()?;
 
+    NAMES.into_iter().try_for_each(|name| cluster.kill(name))?;
+    let mut salvage = cluster.command_line("a")?;
+    salvage
+        .current_dir(cluster.dir().join("data"))
+        .args(["salvage", "a", UNLISTED, "--output", "mixed"]);
+    ensure!(String::from_utf8(salvage.output()?.stderr)?.contains("one cluster"));
+
+    // The same cluster two days later, as if nobody had called.
     for name in NAMES {
-        cluster.kill(name)?;
+        fs::remove_file(cluster.dir().join("data").join(name).join("claimants"))?;
         cluster.faults()?.set(name, Faults { wall_seconds: 2 * 86_400, ..Faults::default() })?;
     }
     cluster.start_all_again(&NAMES).await?;
@@ -128,12 +136,16 @@ async fn late_member_fences_only_a_new_cluster() -> anyhow::Result<()> {
     ensure!(!process.wait_exit(TIMEOUT).await?.success(), "{}", process.log_tail());
     ensure!(check(&mut cluster, "a").await? == 200);
 
-    // Its files are whole, and a restore of them admits it.
+    // Its files are whole, and a restore of them admits it after the listed members.
     wipe_listed(&mut cluster)?;
     for name in NAMES {
         cluster.faults()?.set(name, Faults::default())?;
     }
     cluster.start_recovered("a", &cluster.dir().join("data").join(UNLISTED)).await?;
+    let early = cluster.launch(UNLISTED)?;
+    wait_logged(&early, "cluster_joining", UNLISTED).await?;
+    wait_member_count(&cluster, 1).await?;
+    drop(early);
     cluster.start_all_again(&["b", "c"]).await?;
     let (_process, second) = join(&cluster).await?;
     let third = check(&mut cluster, "b").await?;

@@ -6,9 +6,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
-use tollgate_tests::cluster::{Cluster, NAMES};
+use tollgate_tests::agent::Agent;
+use tollgate_tests::cluster::{Cluster, ClusterOptions, NAMES};
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::wait::{self, Probe};
+use tollgate_tests::{http, startup};
 
 use super::{TIMEOUT, check, items, words};
 use crate::cluster::LIMITS;
@@ -220,17 +222,74 @@ async fn newer_data_fences_a_restored_member() -> anyhow::Result<()> {
         ensure!(check(http, ["tokens", "c0"], 1).await? == status, "after `{name}`");
     }
     wait_logged(cluster.node("a")?.process(), "member_unready", "--recover-from").await?;
+    ensure!(!cluster.launch_recovered("b", &file)?.wait_exit(TIMEOUT).await?.success());
 
     // They have seen the restored cluster serve, so they do not resume in its absence.
-    cluster.node("a")?.pause()?;
+    cluster.kill("a")?;
     for process in [cluster.launch("b")?, cluster.launch("c")?] {
         wait_logged(&process, "cluster_resuming", "all members").await?;
     }
-    cluster.node("a")?.resume()?;
+    let mut restarted = cluster.launch("a")?;
+    ensure!(check(startup::ready(&mut restarted).await?.http, ["tokens", "c0"], 1).await? == 503);
     for name in ["b", "c"] {
         fs::remove_dir_all(data.join(name))?;
     }
-    cluster.start_all_again(&["b", "c"]).await?;
+    drop(restarted);
+    cluster.start_all_again(&NAMES).await?;
     ensure!(cluster.run_json("a", &words(&top_up("c0")))?["balance"] == 9);
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn newer_records_survive_a_forgotten_flag() -> anyhow::Result<()> {
+    let sections = "providers: {keys: {api_key: {}}}
+routes: [{id: open, match: {path: /}, auth: none}]";
+    let mut cluster = Cluster::start_with_options(ClusterOptions {
+        keys: "  data_dir: data\n",
+        limits: LIMITS,
+        sections,
+        decide_keys: ", permissions: [agent]",
+        has_fixed_decide: true,
+        ..ClusterOptions::default()
+    })
+    .await?;
+    let [data, file] = ["data/a", "backup"].map(|name| cluster.dir().join(name));
+    cluster.run_json("a", &["backup", text(&file)])?;
+    cluster.run_json("a", &words("keys create --client c0"))?;
+    expect_equal_replicas(&cluster).await?;
+    NAMES.into_iter().try_for_each(|name| cluster.kill(name))?;
+    fs::remove_dir_all(&data)?;
+    cluster.start_recovered("a", &file).await?;
+    let node = cluster.node("a")?.addresses().decide;
+    let keys = ", http: {address: '127.0.0.1:0', forward_auth: {proxies: [127.0.0.1]}}";
+    let agent = Agent::start(cluster.dir(), "agent", &[node], keys, sections).await?;
+    wait_verdict(&agent, 200).await?;
+    for name in ["b", "c"] {
+        ensure!(!cluster.launch(name)?.wait_exit(TIMEOUT).await?.success());
+    }
+    // The restored records may lack a block.
+    wait_verdict(&agent, 503).await?;
+    ensure!(cluster.run_json("a", &words("keys list")).is_err());
+    cluster.kill("a")?;
+    fs::remove_dir_all(&data)?;
+    cluster.start_all_again(&NAMES).await?;
+    ensure!(items(&cluster.run_json("a", &words("keys list"))?, "keys")?.len() == 1);
+    wait_verdict(&agent, 200).await
+}
+
+async fn wait_verdict(agent: &Agent, expected: u16) -> anyhow::Result<()> {
+    let address = agent.address("http")?;
+    let headers = [
+        ("x-forwarded-method", "GET"),
+        ("x-forwarded-host", "a"),
+        ("x-forwarded-uri", "/"),
+        ("x-forwarded-for", "192.0.2.1"),
+    ];
+    wait::until(&format!("status {expected}"), TIMEOUT, async || {
+        match http::get(address, "/auth/forward", &headers).await {
+            Ok(response) if response.status == expected => Probe::Ready(()),
+            other => Probe::NotYet(format!("{other:?}")),
+        }
+    })
+    .await
 }

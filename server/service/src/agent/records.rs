@@ -47,6 +47,7 @@ impl RecordFollower {
         let result = self.refresh(nodes, &connection).await;
         metrics::set_agent_connected(result.is_ok());
         let Err(status) = result else {
+            self.registry.set_fenced(false);
             nodes.node().into_iter().for_each(|node| node.health().set_failing(false));
             if std::mem::take(&mut self.failures) >= FAILURES_LOGGED {
                 nodes.set_problem(None);
@@ -54,6 +55,10 @@ impl RecordFollower {
             }
             return;
         };
+        // The cache has that node's records, until another node replaces them.
+        if status.code() == Code::DataLoss {
+            self.registry.set_fenced(true);
+        }
         nodes.leave(&connection);
         self.failures = self.failures.saturating_add(1);
         if self.failures == FAILURES_LOGGED {
@@ -61,6 +66,7 @@ impl RecordFollower {
                 Code::Unauthenticated | Code::PermissionDenied => {
                     "set `agent.token` to a token with the permission `agent`"
                 }
+                Code::DataLoss => "requests on routes are rejected meanwhile",
                 Code::Unimplemented => "upgrade the nodes to a version that supports agents",
                 _ => "limits follow `on_unavailable` once the agent's leases expire",
             };

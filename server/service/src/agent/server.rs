@@ -261,6 +261,9 @@ impl Agents for AgentService {
             Some(Peer::Address(address)) => address.ip().to_canonical().to_string(),
             _ => "Unix socket".to_owned(),
         });
+        if self.registry.is_fenced() {
+            return Err(Status::data_loss("the node is fenced; run `tollgate status` there"));
+        }
         let records = self.registry.read_records(request.get_ref()).ok_or_else(cut_off)?;
         let member = self.decisions.api().shared.decider.ledger().member();
         Ok(Response::new(ReadRecordsResponse { member, ..records }))

@@ -175,6 +175,9 @@ impl<'a> RequestLimits<'a> {
     /// Applies the blocks and limits that come before authentication.
     pub(super) async fn before_auth(&self, result: &mut LimitResult<'a>) {
         let authorization = &self.active.authorization;
+        if authorization.clients.as_ref().is_some_and(|records| records.is_fenced()) {
+            return result.denied = Some(LimitDenial::Unavailable(DecideError::Removed));
+        }
         if authorization.blocks.for_address(self.request.source, self.now).is_some() {
             return result.denied =
                 Some(LimitDenial::Refused(Denial::new(reasons::BLOCKED).into()));

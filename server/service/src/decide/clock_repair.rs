@@ -58,6 +58,12 @@ impl Decider {
             if !clock.can_confirm() {
                 continue;
             }
+            let is_right =
+                |wall| self.ledger.farthest_time(wall).abs_diff(wall) <= MajorityTime::TOLERANCE;
+            if !clock.can_set() && self.ledger.agreed_time().is_ok_and(is_right) {
+                clock.confirm();
+                continue;
+            }
             // Even with a right clock: an interrupted repair leaves wrong dates.
             let Ok(repair) = self.repair_clock(false).await else { continue };
             if repair.from != repair.to || repair.redated > 0 {

@@ -192,6 +192,8 @@ impl Journal {
     fn compact(&self, ledger: &LocalLedger) -> io::Result<()> {
         self.sync()?;
         let Writer { end, compacted, .. } = *self.writer.lock();
+        // If the file was deleted, the fault leads to a rewrite.
+        fs::metadata(journal_path(&self.dir, end.current.number))?;
         // The file that a start began has no copies yet, so it serves.
         if end.previous.number == 0 {
             let available = available_bytes(&self.dir).unwrap_or(u64::MAX);

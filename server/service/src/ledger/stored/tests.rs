@@ -90,6 +90,18 @@ fn orderly_stop_keeps_all_counters_once() {
 }
 
 #[test]
+fn deleted_journal_is_written_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(&dir, START, 1_000);
+    for file in journals(&dir) {
+        fs::remove_file(file).unwrap();
+    }
+    node.hit("monthly", "a");
+    node.stop();
+    assert_eq!(Node::start(&dir, START, 1_000).hit("monthly", "a"), 98);
+}
+
+#[test]
 fn export_charges_running_requests() {
     let dir = tempfile::tempdir().unwrap();
     fs::create_dir_all(dir.path().join("groups/0")).unwrap();
