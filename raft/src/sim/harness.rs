@@ -151,6 +151,11 @@ impl Harness {
         }
         let cluster = state.cluster.take();
         state.caller = None;
+        // Delayed removals may have left fewer members than replicas.
+        let is_sole_voter = cluster.as_ref().is_some_and(|cluster| {
+            let mut groups = (1..=GROUPS).filter_map(|group| cluster.group(group));
+            groups.any(|group| group.voter_count() == 1 && group.has_voter(cluster.id()))
+        });
         let is_intact = match survives {
             Survives::Written => self.durability != Durability::Memory,
             Survives::Synced => self.durability == Durability::Disk,
@@ -167,7 +172,7 @@ impl Harness {
         drop(state);
         history.event(format!("{} ends, and leaves: {survives:?}", host_name(host)));
         let replicas = self.shape.map_or(self.hosts.len(), |shape| shape.replicas as usize);
-        if self.hosts.len() - self.members().len() > replicas / 2 {
+        if is_sole_voter || self.hosts.len() - self.members().len() > replicas / 2 {
             history.stops.push(self.true_time.now());
         }
         drop(history);
