@@ -87,7 +87,7 @@ pub(super) async fn run_lifecycle(node: Arc<NodeInner>, identity_loaded: Cancell
             }
         };
         if is_member {
-            // Only a restore can guess a time that is ahead, and its run has stored that guess.
+            // A failed write is harmless: only a restore can guess ahead, and its run stored that.
             drop(node.keep_time_guess(&running).await);
             // Concurrently: an absent node's groups start late, and must not delay the rest.
             tokio::join!(init_counter_groups(&running), run_member(&node));

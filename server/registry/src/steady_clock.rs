@@ -1,6 +1,6 @@
 //! Tells whether a record's time has really passed, so that a clock that jumps ahead deletes none.
 //!
-//! A record that has ended stays without effect, and applies again when the clock is corrected.
+//! A block that has ended stays without effect, and applies again when the clock is corrected.
 
 use std::time::Duration;
 
