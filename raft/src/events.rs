@@ -114,6 +114,10 @@ tollgate_runtime::declare_events! {
         /// This node handed a group to a better leader. `reason` is `DiskFault`, `Unreachable`,
         /// `CutLink` or `Preference`.
         pub(crate) LEADERSHIP_TRANSFERRED = INFO "leadership_transferred" [group, to, reason],
+        /// Another program deleted or overwrote a Raft log or snapshot. The node replaces it.
+        /// Action: Exclude the data directory from log rotation and cleanup jobs. To restore a copy,
+        /// stop the node first.
+        pub(crate) DATA_FILE_LOST = WARN "data_file_lost" [file],
         /// Syncing a Raft log to disk failed. The node retries, and acknowledges no writes in this
         /// group meanwhile. Action: Repair the disk.
         pub(crate) LOG_NOT_SYNCED = ERROR "log_not_synced" [group, error],

@@ -9,8 +9,6 @@ use std::sync::Arc;
 
 use tollgate_runtime::private_fs;
 
-use super::FileWatch;
-
 /// Held while the folder is in use: two processes that append to one log would corrupt it.
 const LOCK: &str = "lock";
 
@@ -36,11 +34,18 @@ pub(super) trait Dir: Send + Sync {
 
     fn remove(&self, name: &str) -> io::Result<()>;
 
+    fn remove_if_exists(&self, name: &str) -> io::Result<()> {
+        match self.remove(name) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+            _ => Ok(()),
+        }
+    }
+
     /// Returns when all names are on the disk.
     fn sync(&self) -> io::Result<()>;
 
-    /// Watches an open file, if others can replace it.
-    fn watch(&self, _name: &str) -> Option<FileWatch> {
+    /// Where other programs can change the files.
+    fn path(&self) -> Option<&Path> {
         None
     }
 
@@ -171,8 +176,8 @@ impl Dir for DiskDir {
         File::open(&self.path)?.sync_all()
     }
 
-    fn watch(&self, name: &str) -> Option<FileWatch> {
-        FileWatch::new(self.path.join(name))
+    fn path(&self) -> Option<&Path> {
+        Some(&self.path)
     }
 
     fn available_bytes(&self) -> Option<u64> {

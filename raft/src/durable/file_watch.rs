@@ -1,6 +1,7 @@
 //! Notices that an open file was deleted or replaced: writes to it succeed, but no start reads them.
 //!
-//! It is enough to watch a log's `end`. While that stays, a start finds every other loss.
+//! It watches a log's `end`. While that stays, the directory is this process's, and it may rewrite
+//! the other files.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;

@@ -8,13 +8,15 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 use tollgate_core::time::{Clock, Monotonic};
 
+use super::rewrite::rewrite;
 use super::segments::Segments;
 use super::snapshots::SnapshotFiles;
-use super::write_queue::CloseReceiver;
+use super::write_queue::{CloseReceiver, WriteQueue};
 use super::writer::SEGMENT_BYTES;
 use super::{StorageOptions, log_allowance};
 use crate::events::{self, log};
 use crate::group::GroupId;
+use crate::log::MemoryLog;
 use crate::machine::SharedState;
 use crate::meta::META_GROUP;
 use crate::snapshot::BlockingExecutor;
@@ -83,8 +85,10 @@ pub struct Maintenance(Option<Inner>);
 
 struct Inner {
     machine: SharedState,
+    memory: MemoryLog,
     segments: Arc<Segments>,
     snapshots: Arc<SnapshotFiles>,
+    wake_writer: Box<dyn Fn() + Send + Sync>,
     closed: CloseReceiver,
     clock: Arc<dyn Clock>,
     executor: BlockingExecutor,
@@ -98,13 +102,25 @@ impl Maintenance {
     pub(super) fn new(
         options: &StorageOptions,
         machine: SharedState,
+        memory: MemoryLog,
         segments: Arc<Segments>,
         snapshots: Arc<SnapshotFiles>,
+        queue: &WriteQueue,
         closed: CloseReceiver,
     ) -> Self {
         let StorageOptions { ref clock, executor, .. } = *options;
         let clock = Arc::clone(clock);
-        Self(Some(Inner { machine, segments, snapshots, closed, clock, executor }))
+        let wake_writer = Box::new(queue.waker());
+        Self(Some(Inner {
+            machine,
+            memory,
+            segments,
+            snapshots,
+            wake_writer,
+            closed,
+            clock,
+            executor,
+        }))
     }
 
     /// Syncs the log and writes snapshots until the group shuts down. Groups that share
@@ -153,6 +169,26 @@ impl Maintenance {
         }
     }
 
+    /// Replaces the files that were lost in the last moments. Call it after [`Self::closed`].
+    ///
+    /// # Errors
+    ///
+    /// If the new files could not be written.
+    pub async fn repair(&self) -> io::Result<()> {
+        let Some(inner) = &self.0 else { return Ok(()) };
+        inner.check_files().await;
+        if inner.segments.has_failed() || inner.snapshots.is_lost() {
+            inner.write_snapshot().await?;
+        }
+        if !inner.segments.has_failed() {
+            return Ok(());
+        }
+        let segments = Arc::clone(&inner.segments);
+        let memory = inner.memory.clone();
+        let snapshot = inner.snapshots.latest().map(|file| file.last);
+        inner.executor.run(move || rewrite(&segments, &memory, snapshot)).await
+    }
+
     /// Waits for the final sync, which starts when openraft drops the log after `Raft::shutdown`.
     ///
     /// # Errors
@@ -197,8 +233,10 @@ impl Inner {
     ) {
         let mut since = self.clock.monotonic();
         let mut size = None;
+        self.check_files().await;
         loop {
             timing.sleep(PERIOD).await;
+            self.check_files().await;
             let has_grown = size.replace(self.segments.size()) != size;
             let is_crowded = has_grown && self.fit_to_volume().await;
             if !is_crowded && !self.is_due(limits, since) {
@@ -215,6 +253,26 @@ impl Inner {
                 tokio::time::sleep(RETRY_AFTER).await;
             }
         }
+    }
+
+    /// Looks for files that another program has changed.
+    async fn check_files(&self) {
+        let segments = Arc::clone(&self.segments);
+        let snapshots = Arc::clone(&self.snapshots);
+        let check = move || {
+            segments.check_files();
+            snapshots.check_file();
+        };
+        self.executor.run(check).await;
+        if self.segments.is_last_failed() && self.segments.health.fault().is_none() {
+            (self.wake_writer)();
+        }
+    }
+
+    /// Whether a snapshot would replace a file that a start cannot rely on.
+    fn needs_repair(&self) -> bool {
+        self.snapshots.is_lost()
+            || self.machine.applied().is_some_and(|last| self.segments.covers_failed(last))
     }
 
     /// Sizes the segments by the room on the volume. True if the log has outgrown its share.
@@ -249,12 +307,8 @@ impl Inner {
             self.machine.applied().map(|last| last.index) > latest.map(|file| file.last.index);
         let state = latest.map_or(0, |file| file.bytes);
         let age = self.clock.monotonic().since(since);
-        if !is_new {
-            return false;
-        }
         let (segments, log_bytes) = self.segments.size();
-        limits.is_exceeded(segments, log_bytes, state, age)
-            || self.machine.applied().is_some_and(|last| self.segments.covers_failed(last))
+        is_new && limits.is_exceeded(segments, log_bytes, state, age) || self.needs_repair()
     }
 }
 

@@ -27,10 +27,12 @@ mod log;
 mod maintenance;
 mod record;
 mod replay;
+mod rewrite;
 mod salvage;
 mod scavenge;
 mod segments;
 mod snapshots;
+mod tail_watch;
 mod tombstone;
 mod volume;
 mod write_queue;
@@ -56,6 +58,7 @@ use self::replay::{RecoveredGroup, replay};
 pub use self::salvage::{SalvagedGroup, Tolerance, salvage, stored_level};
 use self::segments::Segments;
 pub use self::snapshots::{SnapshotFileError, SnapshotFiles};
+pub use self::tail_watch::{TailWatch, WrittenFile};
 pub(crate) use self::tombstone::Tombstone;
 pub use self::volume::{available_bytes, log_allowance};
 use self::write_queue::WriteQueue;
@@ -289,7 +292,7 @@ fn open_in(
     let segments = Arc::new(Segments::new(dir, segments, found, Arc::clone(&health))?);
     let write_options = WriteOptions { is_synced: durability == Durability::Disk, segment_bytes };
     let writer =
-        SegmentWriter::resume_after(end, Arc::clone(&segments), owner, write_options, tail)?;
+        SegmentWriter::resume_after(end, Arc::clone(&segments), owner, write_options, tail, None)?;
     segments.sync()?;
     if let Some(snapshot) = snapshot {
         segments.remove_covered(snapshot.last)?;
@@ -297,7 +300,15 @@ fn open_in(
     let snapshots = Arc::new(SnapshotFiles::new(Arc::clone(&segments), owner, executor, snapshot));
     store.set_snapshot_store(Arc::<SnapshotFiles>::clone(&snapshots));
     let (queue, closed) = WriteQueue::start(writer, tail.committed, executor)?;
-    let maintenance = Maintenance::new(options, machine.clone(), segments, snapshots, closed);
+    let maintenance = Maintenance::new(
+        options,
+        machine.clone(),
+        memory.clone(),
+        segments,
+        snapshots,
+        &queue,
+        closed,
+    );
     let log = DurableLog::new(memory.clone(), queue);
     Ok(GroupStorage { log, store, memory, machine, maintenance, health })
 }

@@ -135,7 +135,13 @@ impl Replay<'_> {
             }
             self.read_segment(files, number, header.len)?;
             let bytes = self.end.offset;
-            self.segments.push_back(Segment { number, last: header.last, bytes, unsynced: None });
+            self.segments.push_back(Segment {
+                number,
+                last: header.last,
+                bytes,
+                checksum: None,
+                unsynced: None,
+            });
         }
         if self.end.segment < written.segment {
             return missing(written.segment);

@@ -2,15 +2,17 @@
 
 use std::collections::VecDeque;
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
-use super::FileWatch;
 use super::dir::{Dir, TEMP_SUFFIX, WritableFile};
 use super::end::{LogEnd, LogPosition};
+use super::{FileWatch, TailWatch, WrittenFile};
 use crate::disk_health::{DiskHealth, DiskOperation};
+use crate::events::{self, log};
 use crate::types::LogId;
 
 const SUFFIX: &str = ".log";
@@ -22,6 +24,8 @@ pub(super) struct Segment {
     pub(super) last: Option<LogId>,
     /// Bytes that are written.
     pub(super) bytes: u64,
+    /// Their CRC-32, if this process wrote them.
+    pub(super) checksum: Option<u32>,
     /// The file, while it may have unsynced data.
     pub(super) unsynced: Option<Arc<dyn WritableFile>>,
 }
@@ -37,6 +41,8 @@ pub(super) struct Segments {
     end: Mutex<LogEnd>,
     end_file: Arc<dyn WritableFile>,
     end_watch: Option<FileWatch>,
+    /// Locked while segments are checked or removed.
+    tails: Mutex<TailWatch>,
     is_end_unsynced: AtomicBool,
     /// Held during a sync: the kernel reports a failure to only one caller.
     syncing: Mutex<()>,
@@ -59,7 +65,8 @@ impl Segments {
         dir.rename(&temp, LogEnd::FILE)?;
         dir.sync()?;
         Ok(Self {
-            end_watch: dir.watch(LogEnd::FILE),
+            end_watch: dir.path().and_then(|path| FileWatch::new(path.join(LogEnd::FILE))),
+            tails: Mutex::default(),
             folder: dir,
             list: Mutex::new(segments),
             health,
@@ -77,12 +84,63 @@ impl Segments {
         self.end_watch.as_ref().map_or(Ok(()), FileWatch::check)
     }
 
+    /// The directory, unless it was moved or replaced: others' files must stay as they are.
+    pub(super) fn own_path(&self) -> Option<&Path> {
+        self.folder.path().filter(|_| self.check_in_place().is_ok())
+    }
+
+    /// Marks a segment that another program has deleted or overwritten as failed.
+    pub(super) fn check_files(&self) {
+        let Some(dir) = self.own_path() else { return };
+        let mut tails = self.tails.lock();
+        let list = self.list.lock();
+        let Some((first, last)) = list.front().zip(list.back()) else { return };
+        let (first, last) = (first.number, last.number);
+        let trusted = list.iter().filter(|it| !self.is_failed(it.number));
+        let files = Vec::from_iter(trusted.map(|it| WrittenFile {
+            path: dir.join(segment_name(it.number)),
+            range: it.checksum.map_or(it.bytes, |_| 0)..it.bytes,
+            checksum: it.checksum.unwrap_or(0),
+        }));
+        drop(list);
+        if let Some(file) = tails.find_lost(files) {
+            log_lost(&file);
+            self.mark_failed(last);
+        }
+        // An old copy brings back segments that the snapshot covers, and a start would find a gap.
+        for name in self.folder.list().unwrap_or_default() {
+            if segment_number(&name).is_some_and(|number| number < first)
+                && self.check_in_place().is_ok()
+            {
+                drop(self.folder.remove(&name));
+            }
+        }
+    }
+
+    pub(super) fn end(&self) -> LogEnd {
+        *self.end.lock()
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        self.list.lock().front().is_some_and(|first| self.is_failed(first.number))
+    }
+
+    /// Whether the log has yet to leave a failed segment.
+    pub(super) fn is_last_failed(&self) -> bool {
+        self.list.lock().back().is_some_and(|last| self.is_failed(last.number))
+    }
+
     pub(super) fn add(&self, segment: Segment) {
         self.list.lock().push_back(segment);
     }
 
     /// Records the end of the last segment, before what it holds is acknowledged.
-    pub(super) fn set_written(&self, written: LogPosition, is_synced: bool) -> io::Result<()> {
+    pub(super) fn set_written(
+        &self,
+        written: LogPosition,
+        checksum: u32,
+        is_synced: bool,
+    ) -> io::Result<()> {
         self.update_end(|end| {
             end.written = written;
             if is_synced {
@@ -91,6 +149,7 @@ impl Segments {
         })?;
         if let Some(last) = self.list.lock().back_mut() {
             last.bytes = written.offset;
+            last.checksum = Some(checksum);
         }
         Ok(())
     }
@@ -132,20 +191,26 @@ impl Segments {
     /// Removes, oldest first, the segments with nothing beyond `upto`, which a durable snapshot
     /// covers.
     pub(super) fn remove_covered(&self, upto: LogId) -> io::Result<()> {
+        self.remove_while(|list| is_first_covered(list, upto))
+    }
+
+    /// Removes the oldest segment for as long as the list shows that it is needless.
+    pub(super) fn remove_while(
+        &self,
+        is_needless: impl Fn(&VecDeque<Segment>) -> bool,
+    ) -> io::Result<()> {
         // The next segment's header takes over the vote, so it must be on the disk.
         let synced = self.end.lock().synced.segment;
+        let _tails = self.tails.lock();
         loop {
             let first = {
                 let list = self.list.lock();
-                if !is_first_covered(&list, upto) || list[0].number >= synced {
+                if !is_needless(&list) || list[0].number >= synced {
                     return Ok(());
                 }
                 list[0].number
             };
-            match self.folder.remove(&segment_name(first)) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-                _ => {}
-            }
+            self.folder.remove_if_exists(&segment_name(first))?;
             // Removals in another order would leave a gap, so one that failed is repeated first.
             self.folder.sync()?;
             self.list.lock().pop_front_if(|segment| segment.number == first);
@@ -205,6 +270,14 @@ impl Segments {
         is_first_covered(&list, upto)
             && list.front().is_some_and(|first| self.is_failed(first.number))
     }
+}
+
+pub(super) fn log_lost(file: &Path) {
+    log!(
+        events::DATA_FILE_LOST,
+        file = %file.display(),
+        "a file in use was deleted or overwritten; writing its data again from memory"
+    );
 }
 
 fn is_first_covered(list: &VecDeque<Segment>, upto: LogId) -> bool {

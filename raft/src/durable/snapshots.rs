@@ -5,14 +5,15 @@
 
 use std::io::{self, BufReader, Read};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 
-use super::RecoveryError;
 use super::dir::{Dir, TEMP_SUFFIX};
-use super::segments::Segments;
+use super::segments::{Segments, log_lost};
+use super::{RecoveryError, TailWatch, WrittenFile};
 use crate::disk_health::{DiskOperation, RETRY_INTERVAL};
 use crate::machine::SnapshotStore;
 use crate::snapshot::partial::PartialSnapshot;
@@ -44,8 +45,10 @@ pub struct SnapshotFiles {
     owner: GroupRef,
     executor: BlockingExecutor,
     latest: Mutex<Option<SnapshotInfo>>,
-    /// Held while one is written.
-    writing: Arc<tokio::sync::Mutex<()>>,
+    /// Whether another program has deleted or overwritten that one.
+    is_lost: AtomicBool,
+    /// Held while one is written or checked.
+    writing: Arc<tokio::sync::Mutex<TailWatch>>,
 }
 
 impl SnapshotFiles {
@@ -56,11 +59,37 @@ impl SnapshotFiles {
         latest: Option<SnapshotInfo>,
     ) -> Self {
         let writing = Arc::default();
-        Self { segments, owner, executor, latest: Mutex::new(latest), writing }
+        Self {
+            segments,
+            owner,
+            executor,
+            latest: Mutex::new(latest),
+            is_lost: false.into(),
+            writing,
+        }
     }
 
     pub(super) fn latest(&self) -> Option<SnapshotInfo> {
         *self.latest.lock()
+    }
+
+    pub(super) fn is_lost(&self) -> bool {
+        self.is_lost.load(Ordering::Relaxed)
+    }
+
+    /// Checks the newest snapshot's file, unless it is being replaced. Blocks on the disk.
+    pub(super) fn check_file(&self) {
+        let Ok(mut watch) = self.writing.try_lock() else { return };
+        let latest = self.latest().filter(|_| !self.is_lost());
+        let file = self.segments.own_path().zip(latest).map(|(dir, it)| WrittenFile {
+            path: dir.join(name(it.last.index)),
+            range: it.bytes..it.bytes,
+            checksum: 0,
+        });
+        if let Some(file) = watch.find_lost(file) {
+            log_lost(&file);
+            self.is_lost.store(true, Ordering::Relaxed);
+        }
     }
 
     /// Writes a snapshot in the background and waits until it is durable. The previous snapshot and
@@ -82,11 +111,11 @@ impl SnapshotFiles {
 
     fn write_blocking(&self, meta: &SnapshotMeta, data: SnapshotData) -> io::Result<()> {
         self.segments.check_in_place()?;
-        let previous = self.latest();
+        let previous = self.latest().map(|file| file.last.index);
         let last = meta.last_log_id.ok_or_else(|| {
             io::Error::other("cannot write a snapshot that covers no Raft log entries")
         })?;
-        if previous.is_none_or(|previous| previous.last.index < last.index) {
+        if previous < Some(last.index) || previous == Some(last.index) && self.is_lost() {
             let dir = &*self.segments.folder;
             let name = name(last.index);
             let temp = format!("{name}{TEMP_SUFFIX}");
@@ -101,8 +130,9 @@ impl SnapshotFiles {
             dir.rename(&temp, &name)?;
             dir.sync()?;
             *self.latest.lock() = Some(SnapshotInfo { last, bytes });
-            if let Some(previous) = previous {
-                dir.remove(&self::name(previous.last.index))?;
+            self.is_lost.store(false, Ordering::Relaxed);
+            if let Some(previous) = previous.filter(|index| *index < last.index) {
+                dir.remove_if_exists(&self::name(previous))?;
             }
             self.segments.set_snapshot(last.index)?;
         }

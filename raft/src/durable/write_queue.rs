@@ -110,6 +110,25 @@ impl WriteQueue {
         Ok((Self { mode, committed }, close_rx))
     }
 
+    /// Returns a function that makes an idle writer leave a failed segment. It does not keep the
+    /// log open.
+    pub(super) fn waker(&self) -> impl Fn() + Send + Sync + use<> {
+        let jobs = match &self.mode {
+            WriteMode::Thread(jobs) => Some(jobs.downgrade()),
+            WriteMode::Inline(..) => None,
+        };
+        move || {
+            let Some(jobs) = jobs.as_ref().and_then(mpsc::WeakSender::upgrade) else { return };
+            let completion = Completion::default();
+            // A full queue has the same effect.
+            drop(jobs.try_send(WriteJob {
+                record: LogRecord::Commit,
+                committed: None,
+                completion,
+            }));
+        }
+    }
+
     pub(super) fn commit(&self, committed: LogId) {
         *self.committed.lock() = Some(committed);
     }

@@ -65,6 +65,8 @@ pub(super) struct SegmentWriter {
     file: Option<Arc<dyn WritableFile>>,
     /// The offset of the next frame.
     at: u64,
+    /// The CRC-32 of the bytes before it.
+    checksum: u32,
     /// The file's length in bytes.
     len: u64,
     /// Whether the segment has more than its header.
@@ -73,13 +75,15 @@ pub(super) struct SegmentWriter {
 }
 
 impl SegmentWriter {
-    /// Goes on in a new segment after the one that ended at `end`.
+    /// Goes on in a new segment after the one that ended at `end`. The segment gets its name
+    /// only once it has the `first` record too.
     pub(super) fn resume_after(
         end: LogPosition,
         segments: Arc<Segments>,
         owner: GroupRef,
         options: WriteOptions,
         tail: LogTail,
+        first: Option<&LogRecord>,
     ) -> io::Result<Self> {
         let frames = Vec::new();
         let mut writer = Self {
@@ -90,11 +94,13 @@ impl SegmentWriter {
             number: end.segment,
             file: None,
             at: end.offset,
+            checksum: 0,
             len: 0,
             has_records: false,
             frames,
         };
-        writer.start_segment(0)?;
+        writer.encode(first.into_iter().map(|record| (record, None)))?;
+        writer.start_segment(writer.frames.len() as u64, first)?;
         Ok(writer)
     }
 
@@ -138,7 +144,7 @@ impl SegmentWriter {
         let is_full = self.at + self.frames.len() as u64 > self.len
             || self.at > self.segments.segment_bytes_max.load(Ordering::Relaxed);
         if is_full || self.segments.is_failed(self.number) {
-            self.start_segment(self.frames.len() as u64)?;
+            self.start_segment(self.frames.len() as u64, None)?;
             // A frame's checksum covers its offset.
             self.encode(records.clone())?;
         }
@@ -148,7 +154,11 @@ impl SegmentWriter {
                 file.sync()?;
             }
         }
-        self.set_written(self.at + self.frames.len() as u64)?;
+        let mut checksum = crc32fast::Hasher::new_with_initial(self.checksum);
+        checksum.update(&self.frames);
+        let checksum = checksum.finalize();
+        self.set_written(self.at + self.frames.len() as u64, checksum)?;
+        self.checksum = checksum;
         self.at += self.frames.len() as u64;
         self.has_records = true;
         self.frames.clear();
@@ -172,7 +182,7 @@ impl SegmentWriter {
     }
 
     /// Begins the next segment, with room for `capacity` bytes.
-    fn start_segment(&mut self, capacity: u64) -> io::Result<()> {
+    fn start_segment(&mut self, capacity: u64, first: Option<&LogRecord>) -> io::Result<()> {
         let Self { owner, at, tail: LogTail { last, vote, committed }, .. } = *self;
         let number = self.number + 1;
         let usual = (self.len * GROWTH).max(FIRST_BYTES).min(self.options.segment_bytes);
@@ -183,6 +193,10 @@ impl SegmentWriter {
             SegmentHeader { owner, len, previous_end: at, last, vote, committed, has_end: true };
         let mut frames = Vec::new();
         frame::push(&mut frames, number, 0, 0, &header.to_message())?;
+        if let Some(record) = first {
+            frame::push(&mut frames, number, 0, 0, &record.to_message(None))?;
+            self.tail.apply(record, None);
+        }
         let dir = &self.segments.folder;
         let name = segment_name(number);
         let temp = format!("{name}{TEMP_SUFFIX}");
@@ -200,15 +214,16 @@ impl SegmentWriter {
         }
         let bytes = frames.len() as u64;
         let unsynced = (!self.options.is_synced).then(|| Arc::clone(&file));
-        self.segments.add(Segment { number, last, bytes, unsynced });
+        self.checksum = crc32fast::hash(&frames);
+        self.segments.add(Segment { number, last, bytes, checksum: Some(self.checksum), unsynced });
         (self.number, self.file, self.at, self.len) = (number, Some(file), bytes, len);
         self.has_records = false;
-        self.set_written(bytes)
+        self.set_written(bytes, self.checksum)
     }
 
-    fn set_written(&self, offset: u64) -> io::Result<()> {
+    fn set_written(&self, offset: u64, checksum: u32) -> io::Result<()> {
         let written = LogPosition { segment: self.number, offset };
-        self.segments.set_written(written, self.options.is_synced)
+        self.segments.set_written(written, checksum, self.options.is_synced)
     }
 }
 

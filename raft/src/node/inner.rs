@@ -227,7 +227,7 @@ impl NodeInner {
                 "cannot close the data directory cleanly; the next start runs crash recovery"
             );
         }
-        // Nothing is lost if the process is ended meanwhile.
+        // Last, because it can take long, and intact logs do not need it.
         running.compact().await;
     }
 

@@ -2,7 +2,9 @@
 
 use std::fs::File;
 use std::io::{self, Read as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
+
+use tollgate_raft::durable::WrittenFile;
 
 /// Starts every file, and names its format.
 pub(super) const MAGIC: [u8; 4] = *b"TLC1";
@@ -29,6 +31,11 @@ impl Extent {
         checksum.update(frames);
         self.checksum = checksum.finalize();
         self.bytes += frames.len() as u64;
+    }
+
+    /// What the file at `path` holds if it has these frames.
+    pub(super) fn in_file(self, path: PathBuf) -> WrittenFile {
+        WrittenFile { path, range: MAGIC.len() as u64..self.file_bytes(), checksum: self.checksum }
     }
 
     /// The length of a file with these frames.

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::{Mutex, MutexGuard};
 use tollgate_core::store::Accounts;
 use tollgate_proto::log::JournalRecord;
-use tollgate_raft::durable::{FileWatch, LogEnd, available_bytes, log_allowance};
+use tollgate_raft::durable::{FileWatch, LogEnd, TailWatch, available_bytes, log_allowance};
 use tollgate_runtime::private_fs;
 
 use super::end::{END, END_COPY, FileEnd, JournalEnd, RECORDS_DIR, RecordsEnd, this_boot};
@@ -44,6 +44,7 @@ pub(in crate::ledger) struct Journal {
     writer: Mutex<Writer>,
     /// From a failed write until the end of the next compaction.
     has_fault: AtomicBool,
+    tails: Mutex<TailWatch>,
 }
 
 #[derive(Default)]
@@ -84,6 +85,7 @@ impl Journal {
             records_dir: files.data_dir.join(RECORDS_DIR),
             writer: Mutex::new(Writer { end, ..Writer::default() }),
             has_fault: AtomicBool::new(false),
+            tails: Mutex::default(),
         };
         let started = match only_file.filter(|file| file.written.bytes > 0) {
             Some(file) => journal.continue_after(file.number),
@@ -122,13 +124,22 @@ impl Journal {
     pub(super) fn maintain(&self, ledger: &LocalLedger) {
         // A rewrite must not touch files that someone else has put there.
         let watch = self.writer.lock().end_watch.clone();
-        let result = match watch.map_or(Ok(()), |watch| watch.check()) {
-            Ok(()) if self.has_fault() => self.rewrite(ledger),
-            Ok(()) => self.compact(ledger),
-            Err(error) => Err(error),
-        };
+        let result = watch.map_or(Ok(()), |watch| watch.check()).and_then(|()| {
+            self.check_file();
+            if self.has_fault() { self.rewrite(ledger) } else { self.compact(ledger) }
+        });
         if let Err(error) = result {
             self.fail(&mut self.writer.lock(), &error);
+        }
+    }
+
+    /// Fails a file that another program has changed, which leads to a rewrite.
+    pub(super) fn check_file(&self) {
+        let FileEnd { number, written, .. } = self.writer.lock().end.current;
+        let file = written.in_file(journal_path(&self.dir, number));
+        if let Some(lost) = self.tails.lock().find_lost([file]) {
+            let message = format!("{} was deleted or overwritten while in use", lost.display());
+            self.fail(&mut self.writer.lock(), &io::Error::other(message));
         }
     }
 
@@ -192,8 +203,6 @@ impl Journal {
     fn compact(&self, ledger: &LocalLedger) -> io::Result<()> {
         self.sync()?;
         let Writer { end, compacted, .. } = *self.writer.lock();
-        // If the file was deleted, the fault leads to a rewrite.
-        fs::metadata(journal_path(&self.dir, end.current.number))?;
         // The file that a start began has no copies yet, so it serves.
         if end.previous.number == 0 {
             let available = available_bytes(&self.dir).unwrap_or(u64::MAX);

@@ -176,6 +176,7 @@ impl StoredCounters {
             while stopped.recv_timeout(SYNC_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
                 journal.maintain(local);
             }
+            journal.check_file();
             if journal.has_fault() {
                 journal.maintain(local);
             }
