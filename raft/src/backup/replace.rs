@@ -19,12 +19,12 @@ use tollgate_runtime::private_fs;
 pub const RESTORING: &str = "restoring";
 /// The files of a data directory that name the sources of the latest restore.
 pub const RESTORED: [&str; 2] = ["restored", "restored.copy"];
-/// The file that names the members whose data fences this one, one a line.
-pub(crate) const CLAIMANTS: &str = "claimants";
+/// The files that name the members whose data fences this one.
+pub(crate) const CLAIMANTS: [&str; 2] = ["claimants", "claimants.copy"];
 const MOVED: &str = "moved";
 
 /// The entries that hold a node's data. Others, such as a backup, stay where they are.
-const DATA: [&str; 9] = [
+const DATA: [&str; 10] = [
     "identity",
     "groups",
     "counters",
@@ -33,7 +33,8 @@ const DATA: [&str; 9] = [
     "unborn",
     RESTORED[0],
     RESTORED[1],
-    CLAIMANTS,
+    CLAIMANTS[0],
+    CLAIMANTS[1],
 ];
 
 /// A restore into a directory that this process has locked.

@@ -143,8 +143,7 @@ async fn assign_slot(
                 return Err(not_leader());
             }
             if let Err(refused) = auto_join::check_room(&node.options, &spec, name) {
-                // A new cluster gets its layout, and with it more room, in a moment.
-                if spec.layout().is_none() && node.settings.lock().replicas.is_some() {
+                if expects_room(node, running, &spec) {
                     return Err(Status::unavailable(refused));
                 }
                 return Ok(Err(refused));
@@ -185,6 +184,12 @@ async fn assign_slot(
         "admitted a new or restarted member to the cluster"
     );
     Ok(Ok(spec))
+}
+
+/// A new cluster gets more room with its layout, and a restored one with its listed members.
+fn expects_room(node: &NodeInner, running: &RunningGroups, spec: &ClusterSpec) -> bool {
+    let awaits_layout = spec.layout().is_none() && node.settings.lock().replicas.is_some();
+    awaits_layout || node.awaits_listed(running)
 }
 
 /// Whether this exact incarnation responds; the probe also names its rival. A partitioned one may

@@ -271,8 +271,11 @@ fn choose_action(
         true => next_unlisted_action(local, responses),
         false => next_action(local, responses),
     };
+    let lacks_data = node.options.requires_data && node.state.lock().inherited.is_none();
     let checked = match &action {
-        BootstrapAction::Bootstrap(_) if node.may_strand_unlisted() => node.check_empty_bootstrap(),
+        BootstrapAction::Bootstrap(_) if lacks_data || node.may_strand_unlisted() => {
+            node.check_empty_bootstrap()
+        }
         BootstrapAction::Bootstrap(_) => node.check_renamed().and(node.check_inherited(responses)),
         BootstrapAction::Join { cluster, reported_by } => {
             node.check_same_cluster(*cluster, reported_by)

@@ -4,7 +4,7 @@
 //! DIR/lock       held by the running process
 //! DIR/identity   the node that last ran here
 //! DIR/time-guess the last trusted time, until a majority confirms the clock: see `clocks`
-//! DIR/claimants  the members whose data fences this one: see `fencing`
+//! DIR/claimants  the members whose data fences this one: see `claimants`
 //! DIR/groups/0   each group's storage: see `durable`
 //! DIR/groups/3.deleted  the tombstone of a replica that has moved away
 //! DIR/groups/positions  how far the members' logs had reached: see `log_positions`

@@ -5,8 +5,6 @@
 //! *fences* a cluster that has begun already: Raft runs on, but no member decides or reports.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::Read as _;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -15,14 +13,12 @@ use tollgate_core::time::Monotonic;
 use tollgate_proto::peer as message;
 use tonic::Status;
 
-use super::Cluster;
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
-use super::options::NodeOptions;
+use super::options::{NodeOptions, StartError};
 use super::recovery::REMEDY;
-use crate::backup::CLAIMANTS;
-use crate::durable::write_atomic;
-use crate::meta::{ClusterId, MEMBERS_MAX, MetaState, NAME_BYTES_MAX, is_valid_name};
+use super::{Cluster, claimants};
+use crate::meta::{ClusterId, MEMBERS_MAX, MetaState, is_valid_name};
 
 /// How long an empty bootstrap waits for calls: a member without a leader calls four times a second.
 pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -44,7 +40,7 @@ pub(super) struct Fence {
     /// The conflict that `claims` show. Peers never pass it on, so it ends with its cause.
     conflict: Mutex<Option<String>>,
     is_up: AtomicBool,
-    /// The names in the file [`CLAIMANTS`].
+    /// The names that [`claimants`] has stored.
     stored: Mutex<Vec<String>>,
 }
 
@@ -58,20 +54,16 @@ struct Claim {
 
 impl Fence {
     /// Begins with the claims that an earlier run has stored, unless this one restores.
-    pub(super) fn load(options: &NodeOptions) -> Self {
-        let mut text = String::new();
-        if let Some(data) = options.data.as_ref().filter(|_| options.recover_from.is_none())
-            && let Ok(file) = File::open(data.dir.join(CLAIMANTS))
-        {
-            drop(file.take((MEMBERS_MAX * (NAME_BYTES_MAX + 1)) as u64).read_to_string(&mut text));
-        }
-        let names = text.lines().filter(|name| {
-            options.peers.contains_key(*name) || options.is_unlisted(name) && is_valid_name(name)
-        });
-        let names: Vec<_> = names.map(str::to_owned).collect();
+    pub(super) fn load(options: &NodeOptions) -> Result<Self, StartError> {
+        let Some(data) = options.data.as_ref().filter(|_| options.recover_from.is_none()) else {
+            return Ok(Self::default());
+        };
+        let mut names = claimants::load(&data.dir)
+            .map_err(|error| StartError::Dir(data.dir.display().to_string(), error))?;
+        names.retain(|name| options.peers.contains_key(name) || options.is_unlisted(name));
         let claim = |name: &String| (name.clone(), Claim { origin: UNKNOWN_ORIGIN, expiry: None });
         let claims = Mutex::new(names.iter().map(claim).collect());
-        Self { claims, stored: Mutex::new(names), ..Self::default() }
+        Ok(Self { claims, stored: Mutex::new(names), ..Self::default() })
     }
 
     pub(super) fn conflict(&self) -> Option<String> {
@@ -194,8 +186,13 @@ impl NodeInner {
         others.map(|(name, _)| name.clone()).partition(|name| self.options.is_unlisted(name))
     }
 
-    /// Refuses a bootstrap without inherited state while an unlisted member has data.
+    /// Refuses a bootstrap without inherited state if the operator or an unlisted member knows of data.
     pub(super) fn check_empty_bootstrap(&self) -> Result<(), String> {
+        if self.options.requires_data {
+            return Err("`node.require_data` is set, but no listed member has data; mount their \
+                 volumes, restore a backup with `tollgate serve --recover-from FILE`, or remove the \
+                 setting to start empty".into());
+        }
         let (unlisted, _) = self.claimants(None);
         if unlisted.is_empty() {
             return Ok(());
@@ -256,6 +253,11 @@ impl NodeInner {
         }
     }
 
+    /// Whether this node has restored a cluster that no other listed node has joined yet.
+    pub(super) fn awaits_listed(&self, running: &RunningGroups) -> bool {
+        self.options.peers.len() > 1 && is_restored(running) && self.is_alone(running)
+    }
+
     /// Whether no other listed node is a member.
     fn is_alone(&self, running: &RunningGroups) -> bool {
         let members = running.membership.spec().names();
@@ -267,9 +269,7 @@ impl NodeInner {
     fn store_claimants(&self, names: &[String]) {
         let Some(data) = &self.options.data else { return };
         let mut stored = self.fence.stored.lock();
-        if *stored != names
-            && write_atomic(&data.dir, CLAIMANTS, names.join("\n").as_bytes()).is_ok()
-        {
+        if *stored != names && claimants::store(&data.dir, names).is_ok() {
             *stored = names.to_vec();
         }
     }

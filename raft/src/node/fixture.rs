@@ -103,6 +103,7 @@ pub(super) fn options(name: &str) -> NodeOptions {
         preferred_leaders: Vec::new(),
         data: None,
         recover_from: None,
+        requires_data: false,
         level_max: None,
     }
 }

@@ -14,6 +14,7 @@ mod backup;
 mod bootstrap;
 #[cfg(test)]
 mod change_tests;
+mod claimants;
 mod clocks;
 mod cluster_snapshot;
 #[cfg(test)]
@@ -154,7 +155,7 @@ impl Cluster {
         let shutdown = CancellationToken::new();
         let inner = Arc::new(NodeInner {
             settings: Mutex::new(options.settings.clone()),
-            fence: Fence::load(&options),
+            fence: Fence::load(&options)?,
             options,
             config,
             clock,

@@ -48,6 +48,8 @@ pub struct NodeOptions {
     pub preferred_leaders: Vec<String>,
     /// Where the node persists state; `None` keeps everything in memory.
     pub data: Option<DataOptions>,
+    /// Whether this node takes no part in the bootstrap of an empty cluster.
+    pub requires_data: bool,
     /// The newest feature level that this node agrees to; all that it knows, if absent.
     pub level_max: Option<u32>,
     /// A backup to restore as a new cluster, initially of this node only.

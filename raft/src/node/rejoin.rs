@@ -98,6 +98,8 @@ pub(super) async fn rejoin(node: &Arc<NodeInner>, running: &RunningGroups) -> Re
                 "rejoined the cluster with the data stored on disk"
             );
         }
+        // A stored fence must be up before the first request.
+        node.update_fence();
         node.phase.send_replace(Phase::Member);
     }
     Ok(is_member)

@@ -280,6 +280,7 @@ impl Harness {
             preferred_leaders: Vec::new(),
             data: Some(self.hosts[host].disk.data()),
             recover_from: None,
+            requires_data: false,
             level_max: None,
         }
     }

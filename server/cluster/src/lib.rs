@@ -161,6 +161,7 @@ fn options(
         timers: cluster.timers,
         preferred_leaders: cluster.preferred_leaders.clone(),
         data: cluster.data.as_ref().map(|data| DataOptions { dir: data.dir.join(name), ..*data }),
+        requires_data: config.node.requires_data,
         recover_from: None,
         level_max: cluster.feature_level_max,
     })

@@ -132,6 +132,8 @@ pub struct Node {
     pub drain_notice: Duration,
     /// Where a single node stores its records and counters; in memory without it.
     pub data: Option<PathBuf>,
+    /// Whether a single node or a cluster refuses to start empty.
+    pub requires_data: bool,
 }
 
 impl Node {

@@ -153,6 +153,7 @@ async fn start(
         timers: TIMERS,
         preferred_leaders: Vec::new(),
         data: dir.map(|dir| DataOptions { dir, durability: Durability::Disk }),
+        requires_data: false,
         recover_from,
         level_max,
     };

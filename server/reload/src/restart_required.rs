@@ -15,6 +15,7 @@ pub(super) fn keys(started: &Config, new: &Config) -> Vec<&'static str> {
     let values = differing!(
         started, new,
         "node.workers": node.workers,
+        "node.require_data": node.requires_data,
         "node.shutdown_delay": node.drain_notice,
         "listeners.grpc.address": listeners.decide,
         "listeners.grpc.socket": listeners.decide_socket,

@@ -39,7 +39,9 @@ pub(super) fn plan(
         }
         Some(dir) if sources.is_empty() => {
             forget_restore(&dir)?;
-            check_other_data(config, &dir)?
+            let warning = check_other_data(config, &dir)?;
+            check_required_data(config, &dir)?;
+            warning
         }
         Some(dir) if is_restored_from(&dir, &sources).with_context(|| cannot_use(&dir))? => {
             Some(format!(
@@ -124,6 +126,20 @@ fn check_other_data(config: &Config, dir: &Path) -> anyhow::Result<Option<String
         "{found}; take it over with `tollgate serve --recover-from {at}`, or move it away"
     );
     Ok(Some(format!("{found}; if it has been restored, move it away")))
+}
+
+/// An empty member may join, so a cluster checks the setting at its bootstrap instead.
+fn check_required_data(config: &Config, dir: &Path) -> anyhow::Result<()> {
+    // With any of these, the start reports the missing rest as damage.
+    let has_data =
+        || ["identity", "groups/0/end", "counters/secret"].iter().any(|it| dir.join(it).exists());
+    ensure!(
+        !config.node.requires_data || config.cluster.is_some() || has_data(),
+        "`node.require_data` is set, but the directory {} has no data; mount its volume, restore a \
+         backup with `tollgate serve --recover-from FILE`, or remove the setting to start empty",
+        dir.display()
+    );
+    Ok(())
 }
 
 fn owner(dir: &Path) -> Option<String> {

@@ -85,7 +85,7 @@ pub(super) async fn serve(
     let mut signals = start.early_exit.listen()?;
     let shutdown = Shutdown::default();
     let state = shutdown.state.clone();
-    let health = initial_health(start.health, &decider, &state).await;
+    let health = initial_health(start.health, &decider, start.cluster.as_deref(), &state).await;
     let Sockets { decide, http, admin, edge, admin_socket, addresses, hot_restart } = sockets;
     let budget = start.budget;
     let attached = Arc::<AttachedEdges>::default();
@@ -244,12 +244,18 @@ async fn accept_operators(
 }
 
 /// The initial health status.
-async fn initial_health(rule: HealthPolicy, decider: &Decider, state: &HealthState) -> Health {
+async fn initial_health(
+    rule: HealthPolicy,
+    decider: &Decider,
+    cluster: Option<&ReplicatedLedger>,
+    state: &HealthState,
+) -> Health {
+    state.set_out_of_sync(cluster.is_some_and(|cluster| !cluster.is_ready()));
     if rule == HealthPolicy::OnceLoaded && !decider.active().is_loaded() {
         state.force_unhealthy(true);
         return Health::not_ready().await;
     }
-    Health::serving().await
+    if state.is_out_of_sync() { Health::not_ready().await } else { Health::serving().await }
 }
 
 fn announce(state: &HealthState, addresses: &Addresses) {

@@ -128,7 +128,9 @@ async fn late_member_fences_only_a_new_cluster() -> anyhow::Result<()> {
 
     // The same cluster two days later, as if nobody had called.
     for name in NAMES {
-        fs::remove_file(cluster.dir().join("data").join(name).join("claimants"))?;
+        for file in ["claimants", "claimants.copy"] {
+            fs::remove_file(cluster.dir().join("data").join(name).join(file))?;
+        }
         cluster.faults()?.set(name, Faults { wall_seconds: 2 * 86_400, ..Faults::default() })?;
     }
     cluster.start_all_again(&NAMES).await?;

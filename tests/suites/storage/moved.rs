@@ -1,11 +1,13 @@
-//! Nodes stop acknowledging changes that go to files which no start would read.
+//! Files that are moved, deleted or overwritten under a node, or are missing at its start.
 
 use std::fs;
+use std::process::Command;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use serde_json::json;
+use tollgate_tests::process::Process;
 
-use super::site::{Site, charge, retry};
+use super::site::{Site, TIMEOUT, charge, remove, retry, stop};
 
 #[tokio::test]
 async fn replaced_directory_stops_all_writes() -> anyhow::Result<()> {
@@ -32,6 +34,75 @@ async fn replaced_directory_stops_all_writes() -> anyhow::Result<()> {
         node.sell(2).await?;
         drop(processes);
         site.start(2).await?;
+    }
+    Ok(())
+}
+
+/// A cleanup job, log rotation, and a restore without a stop.
+const ACCIDENTS: [&str; 4] = [
+    "find data -name '*.log' -delete -o -name 'journal-*' -delete",
+    "find data -name '*.snapshot' -delete",
+    "for file in data/*/groups/*/*.log; do : > $file; done",
+    "cp -R old/. data",
+];
+
+#[tokio::test]
+async fn running_nodes_replace_lost_files() -> anyhow::Result<()> {
+    for durability in [None, Some("os")] {
+        let site = Site::new(durability)?;
+        let node = &site.nodes[0];
+        let mut processes = site.start(0).await?;
+        for (sale, accident) in (1..).zip(ACCIDENTS) {
+            retry("a copy", async || site.copy("data", "old")).await?;
+            node.sell(sale).await?;
+            shell(&site, accident)?;
+            stop(processes).await?;
+            processes = site.start(sale).await.context(accident)?;
+        }
+        // Idle nodes do not wait for their stop.
+        shell(&site, "rm data/*/groups/*/*.log data/*/groups/*/*.snapshot")?;
+        let is_repaired = "for group in data/*/groups/[0-9]; do \
+            [ -f $group/*.snapshot ] && [ -f $group/*.log ] || exit; done 2> /dev/null";
+        retry("new files", async || shell(&site, is_repaired)).await?;
+        drop(processes);
+        site.start(ACCIDENTS.len() as u64).await?;
+    }
+    Ok(())
+}
+
+fn shell(site: &Site, script: &str) -> anyhow::Result<()> {
+    let status = Command::new("sh").args(["-c", script]).current_dir(&site.dir).status()?;
+    ensure!(status.success(), "`{script}` failed");
+    Ok(())
+}
+
+#[tokio::test]
+async fn require_data_forbids_only_an_empty_start() -> anyhow::Result<()> {
+    for durability in [None, Some("os")] {
+        let site = Site::new(durability)?;
+        let first = &site.nodes[0];
+        let processes = site.start(0).await?;
+        first.sell(1).await?;
+        stop(processes).await?;
+        for node in &site.nodes {
+            let config = fs::read_to_string(&node.config)?;
+            fs::write(&node.config, config.replace("node: {", "node: {require_data: true, "))?;
+        }
+        if durability.is_some() {
+            remove(&first.data)?;
+        }
+        stop(site.start(1).await?).await?;
+
+        fs::rename(site.dir.path().join("data"), site.dir.path().join("old"))?;
+        // The first attempt must leave nothing that passes for data.
+        for _ in 0..2 {
+            let process = &mut site.launch()?[0];
+            ensure!(!process.wait_exit(TIMEOUT).await?.success());
+            ensure!(process.log_tail().contains("node.require_data"), "{}", process.log_tail());
+        }
+        let old = site.dir.path().join("old/a");
+        let _process = Process::start("a", first.serve(None)?.arg("--recover-from").arg(old))?;
+        first.expect_sales(1).await?;
     }
     Ok(())
 }

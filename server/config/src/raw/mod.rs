@@ -281,6 +281,11 @@ pub(super) struct RawNode {
     /// Without it, they are lost when the node stops. Cluster members must use `cluster.data_dir`
     /// instead.
     pub(super) data_dir: String,
+    /// Whether a single node or a cluster refuses to start empty. Default: false.
+    ///
+    /// Set it after the first start, so that lost or unmounted volumes do not pass for a new
+    /// installation. A restore still works, and an empty member still joins its cluster.
+    pub(super) require_data: bool,
 }
 
 impl Default for RawNode {
@@ -289,6 +294,7 @@ impl Default for RawNode {
             workers: 0,
             shutdown_delay: HumanDuration(Duration::from_secs(5)),
             data_dir: String::new(),
+            require_data: false,
         }
     }
 }

@@ -56,3 +56,12 @@ fn webhook_needs_a_safe_url_and_a_referenced_secret() {
         );
     }
 }
+
+#[test]
+fn require_data_needs_a_directory() {
+    assert_issues(
+        &errors_in("node: {require_data: true}"),
+        &["node.require_data: `node.data_dir`"],
+    );
+    assert_issues(&errors_in("node: {require_data: true, data_dir: data}"), &[""; 0]);
+}

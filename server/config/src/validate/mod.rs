@@ -193,10 +193,22 @@ fn node(root: &Field<'_>, config: &RawConfig, base_dir: &Path) -> Node {
             .key("data_dir")
             .reject("`node.data_dir` cannot be used in a cluster", "use `cluster.data_dir`");
     }
+    let has_dir = data.is_some() || !config.cluster.data_dir.is_empty();
+    if raw.require_data && !has_dir && !config.is_for_other_processes() {
+        section.key("require_data").reject(
+            "`node.require_data` needs a data directory",
+            "set `node.data_dir`, or `cluster.data_dir` in a cluster",
+        );
+    }
     let workers = section.key("workers").integer(raw.workers, raw::WORKERS);
     let max = raw::DRAIN_NOTICE_MAX;
     let drain_notice = section.key("shutdown_delay").duration(raw.shutdown_delay, max);
-    Node { workers: NonZeroUsize::new(workers), drain_notice, data }
+    Node {
+        workers: NonZeroUsize::new(workers),
+        drain_notice,
+        data,
+        requires_data: raw.require_data,
+    }
 }
 
 fn bounds(root: &Field<'_>, raw: &raw::RawBounds) -> SizeLimits {

@@ -65,7 +65,12 @@ fn an_empty_file_is_every_default() {
     assert_eq!(config.listeners, expected);
     assert_eq!(
         config.node,
-        Node { workers: None, drain_notice: Duration::from_secs(5), data: None }
+        Node {
+            workers: None,
+            drain_notice: Duration::from_secs(5),
+            data: None,
+            requires_data: false
+        }
     );
     let Ledger { keys_max, bytes_max, reservations_max, .. } = config.ledger;
     assert_eq!((keys_max, bytes_max, reservations_max), (1_000_000, 512 << 20, 100_000));
