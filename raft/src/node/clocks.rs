@@ -45,6 +45,13 @@ impl Cluster {
         self.inner.majority_time()
     }
 
+    /// This machine's time, unless the majority contradicts it.
+    pub fn correct_time(&self, own: Wall) -> Wall {
+        let running = self.inner.running();
+        let now = running.and_then(|it| it.slots.iter().skip(1).find_map(|slot| slot.now()));
+        self.majority_time().map_or(own, |it| it.correct(own, now.map_or(own, |now| now.epoch)))
+    }
+
     /// Reads [`Self::majority_time`] without keeping the node alive.
     pub(crate) fn clocks(&self) -> Arc<dyn Fn() -> Option<MajorityTime> + Send + Sync> {
         let node = Arc::downgrade(&self.inner);

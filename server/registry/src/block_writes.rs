@@ -12,7 +12,7 @@ use crate::record_key;
 use crate::store::{deletion, deletion_of};
 
 /// Blocks at once. Every node and agent holds all of them, at about 250 bytes each.
-pub const BLOCKS_MAX: usize = 500_000;
+pub const BLOCKS_MAX: usize = if cfg!(test) { 50_000 } else { 500_000 };
 
 /// Ended blocks that one write deletes. Others wait for the next.
 const SWEEP_MAX: usize = 2_000;
@@ -34,11 +34,15 @@ impl Registry {
     /// # Errors
     /// [`BlockError`].
     pub async fn block(&self, blocks: &[Block], now: Wall) -> Result<(), BlockError> {
-        self.sweep_blocks(now).await;
+        self.sweep_blocks(now, false).await;
         let by_id: BTreeMap<_, _> = blocks.iter().map(|block| (block.target.id(), block)).collect();
-        let added = by_id.keys().filter(|id| self.blocks().find(**id).is_none()).count();
-        if self.blocks().len() + added > BLOCKS_MAX {
-            return Err(BlockError::Full);
+        let added = || by_id.keys().filter(|id| self.blocks().find(**id).is_none()).count();
+        while self.blocks().len() + added() > BLOCKS_MAX {
+            let before = self.blocks().len();
+            self.sweep_blocks(now, true).await;
+            if self.blocks().len() >= before {
+                return Err(BlockError::Full);
+            }
         }
         let write = |(id, block): (BlockId, &Block)| RecordWrite {
             key: record_key::block(&id.0),
@@ -59,8 +63,8 @@ impl Registry {
     }
 
     /// Deletes ended blocks. That only frees memory, so a failure does not matter.
-    async fn sweep_blocks(&self, now: Wall) {
-        let has_passed = self.expiry_test(now);
+    async fn sweep_blocks(&self, now: Wall, needs_room: bool) {
+        let has_passed = self.expiry_test(now, needs_room);
         let is_over =
             |block: &Block| block.until.is_some_and(|until| has_passed(block.created, until));
         let ended = self.blocks().list(None, SWEEP_MAX, is_over);

@@ -156,7 +156,7 @@ impl Registry {
         let rest = rest.take_while(|record| {
             RecordKind::from_key(record.key()) == Some(RecordKind::Revocation)
         });
-        let has_passed = self.expiry_test(now);
+        let has_passed = self.expiry_test(now, false);
         let is_expired = |record: &&Record| {
             let Some(revoked) = RevocationRecord::read(record) else { return false };
             revoked.until.is_some_and(|until| has_passed(revoked.created, until.plus(LEEWAY_MAX)))

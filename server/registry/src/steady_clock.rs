@@ -6,14 +6,15 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tollgate_core::time::{Clock, MajorityTime, Monotonic, Wall};
+use tollgate_raft::meta::RECORDS_SPARE;
 
-use crate::{BLOCKS_MAX, Registry};
-
-/// With more records, the wall clock alone decides: nodes that restart often would never get room.
-const CROWDED_RECORDS: usize = BLOCKS_MAX / 2;
+use crate::Registry;
 
 /// Notices steps of the wall clock.
-pub(crate) struct SteadyClock(Mutex<Reading>);
+pub(crate) struct SteadyClock {
+    start: (Wall, Monotonic),
+    last: Mutex<Reading>,
+}
 
 struct Reading {
     wall: Wall,
@@ -24,12 +25,13 @@ struct Reading {
 impl SteadyClock {
     pub(crate) fn new(clock: &dyn Clock) -> Self {
         let at = clock.monotonic();
-        Self(Mutex::new(Reading { wall: clock.wall(), at, steady_since: at }))
+        let wall = clock.wall();
+        Self { start: (wall, at), last: Mutex::new(Reading { wall, at, steady_since: at }) }
     }
 
     /// How long the wall clock has run without a step.
     fn observe(&self, wall: Wall, at: Monotonic) -> Duration {
-        let mut last = self.0.lock();
+        let mut last = self.last.lock();
         let has_stepped =
             wall.abs_diff(last.wall.plus(at.since(last.at))) > MajorityTime::TOLERANCE;
         *last =
@@ -41,9 +43,23 @@ impl SteadyClock {
 impl Registry {
     /// Tests whether a record with this start and end may be deleted. If the clock has been steady
     /// for that long, the record is either older or was timed by the same clock.
-    pub(crate) fn expiry_test(&self, now: Wall) -> impl Fn(Wall, Wall) -> bool + use<> {
-        let steady = self.steady_clock.observe(now, self.clock.monotonic());
-        let is_crowded = self.records().len() > CROWDED_RECORDS;
-        move |created, until| until <= now && (is_crowded || until.since(created) <= steady)
+    ///
+    /// Nodes that restart more often would fill up. So a write that `needs_room` also trusts the
+    /// clock of the start, but no step since.
+    pub(crate) fn expiry_test(
+        &self,
+        now: Wall,
+        needs_room: bool,
+    ) -> impl Fn(Wall, Wall) -> bool + use<> {
+        let at = self.clock.monotonic();
+        let steady = self.steady_clock.observe(now, at);
+        let (wall, started) = self.steady_clock.start;
+        let without_steps = wall.plus(at.since(started));
+        // With a margin, because creating an API key sweeps nothing.
+        let needs_room =
+            needs_room || self.store.get().is_some_and(|it| it.is_full_with(RECORDS_SPARE));
+        move |created, until| {
+            until <= now && (until.since(created) <= steady || needs_room && until <= without_steps)
+        }
     }
 }

@@ -7,6 +7,7 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::time::Sleep;
 use tollgate_core::command::GroupBounds;
+use tollgate_core::time::Wall;
 use tollgate_raft::machine::ApplyWatcher;
 use tollgate_raft::meta::{
     ClusterId, ClusterSpec, Incarnation, LEVEL_MAX, MetaState, Precondition, Record, RecordWrite,
@@ -33,6 +34,11 @@ pub trait RecordStore: Send + Sync {
     /// The feature level that all members support.
     fn level(&self) -> u32 {
         LEVEL_MAX
+    }
+
+    /// This machine's time, unless most members contradict it.
+    fn correct_time(&self, own: Wall) -> Wall {
+        own
     }
 
     /// Time since the records were last known to be complete.
@@ -86,6 +92,10 @@ impl RecordStore for Cluster {
 
     fn level(&self) -> u32 {
         self.spec().map_or(0, |spec| spec.level())
+    }
+
+    fn correct_time(&self, own: Wall) -> Wall {
+        Self::correct_time(self, own)
     }
 
     fn age(&self) -> Option<Duration> {

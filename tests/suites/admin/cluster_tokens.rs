@@ -14,14 +14,14 @@ use crate::cluster::{LIMITS, SECTIONS};
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The admin listener's configuration, without and with a tokens file.
-const ADMIN: &str = "admin: {address: \"127.0.0.1:0\"}";
-const WITH_TOKENS: &str = "admin: {address: \"127.0.0.1:0\", tokens_file: tokens.json}";
+pub(crate) const ADMIN: &str = "admin: {address: \"127.0.0.1:0\"}";
+pub(crate) const WITH_TOKENS: &str = "admin: {address: \"127.0.0.1:0\", tokens_file: tokens.json}";
 
 /// Emulates a version whose cluster stores no records.
 const OLD: &str = "  max_feature_level: 2\n";
 
 /// A new token for admins, and its ID.
-fn create_token(node: &Node) -> anyhow::Result<(String, String)> {
+pub(crate) fn create_token(node: &Node) -> anyhow::Result<(String, String)> {
     let created = node.run_json(&[
         "admin",
         "token",
@@ -44,7 +44,11 @@ async fn status(node: &Node, token: &str) -> anyhow::Result<u16> {
 }
 
 /// Waits until every node returns this status for the token.
-async fn wait_status(cluster: &Cluster, token: &str, expected: u16) -> anyhow::Result<()> {
+pub(crate) async fn wait_status(
+    cluster: &Cluster,
+    token: &str,
+    expected: u16,
+) -> anyhow::Result<()> {
     for node in cluster.nodes() {
         let what = format!("{expected} from {}", node.name());
         wait::until(&what, PROPAGATION_TIMEOUT, async || match status(node, token).await {
@@ -72,11 +76,11 @@ async fn expect_refused(cluster: &Cluster, revoked: &str) -> anyhow::Result<()> 
 }
 
 /// Edits every node's configuration for its next start.
-fn edit_all(cluster: &Cluster, from: &str, to: &str) -> anyhow::Result<()> {
+pub(crate) fn edit_all(cluster: &Cluster, from: &str, to: &str) -> anyhow::Result<()> {
     NAMES.iter().try_for_each(|name| cluster.edit_config(name, from, to))
 }
 
-async fn restart_all(cluster: &mut Cluster) -> anyhow::Result<()> {
+pub(crate) async fn restart_all(cluster: &mut Cluster) -> anyhow::Result<()> {
     for name in NAMES {
         cluster.stop(name).await?;
     }

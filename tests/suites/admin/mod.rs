@@ -5,7 +5,7 @@ mod access_fixture;
 mod access_table;
 mod activity;
 mod certificates;
-mod cluster_tokens;
+pub(crate) mod cluster_tokens;
 mod command_line;
 mod dashboard;
 mod dashboard_customers;

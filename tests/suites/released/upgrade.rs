@@ -17,6 +17,9 @@ use tollgate_tests::wait::{self, Probe};
 use tollgate_tests::{binary, http, startup};
 
 use super::records::{summary, wait_everywhere};
+use crate::admin::cluster_tokens::{
+    ADMIN, WITH_TOKENS, create_token, edit_all, restart_all, wait_status,
+};
 use crate::cluster::LIMITS;
 use crate::cluster::callers::{BackgroundLoad, Callers, TIMEOUT};
 use crate::cluster::faults::hits;
@@ -178,6 +181,29 @@ async fn upgrade_and_rollback_count_hits_exactly() -> anyhow::Result<()> {
     let newest_level = versions.last().context("no version")?.feature_level()?;
     for version in versions {
         upgrade_cluster(&version, newest_level).await.with_context(|| version.name)?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "`cargo xtask released` runs it"]
+async fn token_revoked_during_a_rollback_stays_revoked() -> anyhow::Result<()> {
+    for version in versions()? {
+        let pin = pin(&version)?;
+        let mut cluster =
+            Cluster::start_with(&(durability_keys("disk") + &pin), LIMITS, SECTIONS).await?;
+        edit_all(&cluster, ADMIN, WITH_TOKENS)?;
+        restart_all(&mut cluster).await?;
+        let (kept, _) = create_token(cluster.node("a")?)?;
+        let (revoked, id) = create_token(cluster.node("a")?)?;
+        cluster.set_binary(Some(&version.binary()));
+        restart_all(&mut cluster).await?;
+        cluster.run_json("b", &["admin", "token", "revoke", &id, "--yes"])?;
+        edit_all(&cluster, &pin, "")?;
+        cluster.set_binary(None);
+        restart_all(&mut cluster).await?;
+        wait_status(&cluster, &kept, 200).await?;
+        wait_status(&cluster, &revoked, 401).await.with_context(|| version.name)?;
     }
     Ok(())
 }

@@ -53,7 +53,7 @@ pub(crate) async fn explain(decider: &Decider, body: &[u8]) -> ApiResult<Explain
         normalized: None,
     };
     let active = decider.active();
-    let (authorizer, now) = (&active.authorization.authorizer, decider.clock().wall());
+    let (authorizer, now) = (&active.authorization.authorizer, decider.ledger().request_time());
     let assumed = input.caller.as_ref().map(caller::identity).transpose()?.map(Arc::new);
     let mut verdict = match &assumed {
         Some(identity) => authorizer.authorize_as(identity, &auth, now).await,

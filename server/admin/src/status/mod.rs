@@ -155,7 +155,7 @@ impl LocalNode {
         })
     }
 
-    /// A member checks the expiry of credentials by its own clock.
+    /// A member checks TLS certificates and dates its logs by its own clock.
     fn wrong_clock(&self) -> Option<String> {
         let agreed = self.decider.ledger().agreed_time().ok()?;
         let own = self.decider.clock().wall();

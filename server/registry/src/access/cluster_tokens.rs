@@ -6,11 +6,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tollgate_admin_api::role::{Permission, Role};
 use tollgate_admin_api::tokens::is_valid_name;
 use tollgate_auth::ApiKeyStore as _;
+use tollgate_core::time::Wall;
 use tollgate_proto::records::AdminToken;
 use tollgate_raft::meta::LEVEL_OF_RECORDS;
 use tollgate_raft::node::WriteError;
@@ -18,6 +20,7 @@ use tollgate_raft::node::WriteError;
 use super::token::Digest;
 use super::token_set::{TOMBSTONE_SECONDS, TokenSet, is_tombstone_expired};
 use super::token_store::TokenRecord;
+use crate::codec::seconds;
 use crate::{AdminTokenWrite, Registry};
 
 /// The records and their staleness bound.
@@ -27,6 +30,7 @@ pub struct ClusterTokens {
     staleness_max: Box<dyn Fn() -> Option<Duration> + Send + Sync>,
     /// Whether no other node reads the records.
     pub(super) is_single: bool,
+    confirmed_second: AtomicU64,
 }
 
 /// The record of one token.
@@ -42,7 +46,12 @@ impl ClusterTokens {
         registry: Arc<Registry>,
         staleness_max: impl Fn() -> Option<Duration> + Send + Sync + 'static,
     ) -> Self {
-        Self { registry, staleness_max: Box::new(staleness_max), is_single: false }
+        Self {
+            registry,
+            staleness_max: Box::new(staleness_max),
+            is_single: false,
+            confirmed_second: 0.into(),
+        }
     }
 
     /// Stores a single node's tokens in `registry`, which is never stale.
@@ -77,10 +86,23 @@ impl ClusterTokens {
         self.registry.is_durable()
     }
 
-    /// Whether a version may run here that revokes a token by deleting it from the file. A record
-    /// would bring that token back. A cluster needs the records to share its tokens.
-    pub(super) fn may_roll_back_to_file(&self) -> bool {
-        self.is_single && self.registry.store.get().is_some_and(|it| it.level() <= LEVEL_OF_RECORDS)
+    /// Whether a version that revokes by deleting from the file can still run here; `None` until
+    /// the feature level is known.
+    pub(super) fn may_roll_back_to_file(&self) -> Option<bool> {
+        let level = self.registry.store.get()?.level();
+        (level > 0).then_some(level <= LEVEL_OF_RECORDS)
+    }
+
+    /// Asking the members takes locks, so their confirmation of this clock lasts for its second.
+    pub(super) fn correct_time(&self, own: Wall) -> Wall {
+        if self.confirmed_second.load(Ordering::Relaxed) == seconds(own) {
+            return own;
+        }
+        let time = self.registry.store.get().map_or(own, |store| store.correct_time(own));
+        if time == own {
+            self.confirmed_second.store(seconds(own), Ordering::Relaxed);
+        }
+        time
     }
 
     /// All tokens and revocations.

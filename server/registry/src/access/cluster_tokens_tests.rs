@@ -174,18 +174,30 @@ fn unreadable_record_grants_nothing() {
 }
 
 #[tokio::test]
-async fn level_3_keeps_tokens_in_their_file() {
-    for (level, records) in [(3, 0), (4, 1)] {
+async fn deleting_from_the_file_revokes_only_at_level_3() {
+    for (level, is_revoked) in [(3, true), (4, false)] {
         let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("a");
         let clock: Arc<dyn Clock> = Arc::new(tollgate_runtime::clock::SystemClock::start());
         let registry = Arc::new(Registry::new(Arc::clone(&clock), true));
         let node = crate::SingleNode::start(None, Some(level), &registry, &clock).unwrap();
-        let tokens = TokenStore::open(Some(TokensFile::new(dir.path().join("tokens")))).unwrap();
-        let tokens = tokens.with_cluster(ClusterTokens::single(Arc::clone(&registry)));
-        let (token, _) = tokens.create(&token_spec("t", None), NOW).unwrap();
-        tokens.publish(NOW).await.unwrap();
-        assert!(tokens.find(token.reveal().as_bytes(), NOW).is_ok());
-        assert_eq!(registry.admin_tokens().len(), records);
+        let before = member(dir.path(), "a", &registry);
+        before.create(&token_spec("kept", None), NOW).unwrap();
+        let without = std::fs::read(&file).unwrap();
+        let (token, _) = before.create(&token_spec("deleted", None), NOW).unwrap();
+        before.publish(NOW).await.unwrap();
+        // A lost file revokes nothing.
+        std::fs::remove_file(&file).unwrap();
+        before.sync(NOW).unwrap();
+        assert_eq!(before.list(NOW).len(), 2);
+
+        std::fs::write(&file, without).unwrap();
+        let after = member(dir.path(), "a", &registry);
+        assert_eq!(after.find(token.reveal().as_bytes(), NOW).is_err(), is_revoked);
+        after.sync(NOW).unwrap();
+        after.publish(NOW).await.unwrap();
+        let other = member(dir.path(), "b", &registry);
+        assert_eq!(other.list(NOW).len(), if is_revoked { 1 } else { 2 });
         node.shutdown();
     }
 }

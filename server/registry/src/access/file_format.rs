@@ -52,6 +52,17 @@ pub(super) fn encode_tokens(set: &TokenSet) -> serde_json::Result<Vec<u8>> {
     serde_json::to_vec_pretty(&Tokens { version: VERSION, tokens })
 }
 
+/// The text of the file that lists the tokens' IDs and expiries.
+pub(super) fn encode_known(set: &TokenSet) -> serde_json::Result<Vec<u8>> {
+    let known = set.tokens.values().map(|record| (&*record.id, record.expires));
+    serde_json::to_vec_pretty(&BTreeMap::from_iter(known))
+}
+
+/// Reads that file.
+pub(super) fn read_known(bytes: &[u8]) -> Result<BTreeMap<Arc<str>, Option<u64>>, String> {
+    check_ids(parse(bytes)?, "the file")
+}
+
 /// The text of the file of revocations.
 pub(super) fn encode_revoked(set: &TokenSet) -> serde_json::Result<Vec<u8>> {
     let revoked = set.revoked.iter().map(|(id, expiry)| (id.to_string(), *expiry)).collect();
@@ -83,11 +94,15 @@ pub(super) fn read_tokens(bytes: &[u8]) -> Result<BTreeMap<Arc<str>, TokenRecord
 pub(super) fn read_revoked(bytes: &[u8]) -> Result<BTreeMap<Arc<str>, Option<u64>>, String> {
     let Revocations { version, revoked } = parse(bytes)?;
     check_version(version)?;
-    check_count(revoked.len())?;
-    match revoked.keys().all(|id| is_id(id)) {
-        true => Ok(revoked.into_iter().map(|(id, expiry)| (Arc::from(id), expiry)).collect()),
-        false => Err("invalid token ID in `revoked`: expected 10 letters or digits".to_owned()),
+    check_ids(revoked, "`revoked`")
+}
+
+fn check_ids<T>(by_id: BTreeMap<String, T>, place: &str) -> Result<BTreeMap<Arc<str>, T>, String> {
+    check_count(by_id.len())?;
+    if !by_id.keys().all(|id| is_id(id)) {
+        return Err(format!("invalid token ID in {place}: expected 10 letters or digits"));
     }
+    Ok(by_id.into_iter().map(|(id, value)| (Arc::from(id), value)).collect())
 }
 
 fn parse<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, String> {

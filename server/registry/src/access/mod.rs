@@ -293,7 +293,7 @@ impl AccessControl {
 
     /// Whole seconds since the UNIX epoch.
     pub fn now(&self) -> u64 {
-        self.clock.wall().as_nanos() / NANOS_PER_SECOND
+        self.tokens.correct_time(self.clock.wall()).as_nanos() / NANOS_PER_SECOND
     }
 
     fn caller_from_token(&self, credential: &HeaderValue) -> Result<Caller, AuthnError> {

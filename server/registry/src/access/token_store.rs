@@ -10,6 +10,7 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use tollgate_admin_api::role::{PermissionSet, Role};
 use tollgate_admin_api::tokens::{InvalidName, TTL_MAX, is_valid_name};
+use tollgate_core::time::Wall;
 use tollgate_raft::node::WriteError;
 
 use super::caller::AuthnError;
@@ -17,6 +18,7 @@ use super::cluster_tokens::{ClusterTokens, TokenState};
 use super::token::{Digest, Token};
 use super::token_set::{TOKEN_SET_MAX, TokenSet};
 use super::tokens_file::{TokensFile, TokensFileError};
+use crate::events::{self, log};
 
 /// The most tokens, expired ones included: far more than people and services.
 pub(crate) const TOKENS_MAX: usize = 1_000;
@@ -114,6 +116,9 @@ impl TokenStore {
         let mut set = TokenSet::default();
         // Time 0, so that no tombstone has expired.
         set.merge(&read, 0);
+        if let Some(file) = &file {
+            set.merge(&file.deleted()?, 0);
+        }
         Ok(Self { local: ArcSwap::from_pointee(set), file, ..Self::in_memory() })
     }
 
@@ -171,6 +176,11 @@ impl TokenStore {
     /// Looks up a token by ID.
     pub(super) fn get(&self, id: &str, now: u64) -> Result<TokenRecord, TokenChangeError> {
         self.find_record(&self.merged(now), id)
+    }
+
+    /// This machine's time, unless most members contradict it.
+    pub(super) fn correct_time(&self, own: Wall) -> Wall {
+        self.shared.as_ref().map_or(own, |shared| shared.correct_time(own))
     }
 
     /// Whether tokens outlive the node.
@@ -233,11 +243,7 @@ impl TokenStore {
     /// Writes what the cluster's records lack. Until all members support them, each has its file.
     pub(super) async fn publish(&self, now: u64) -> Result<(), WriteError> {
         let Some(shared) = &self.shared else { return Ok(()) };
-        let mut set = self.local.load_full();
-        if self.file.is_some() && shared.may_roll_back_to_file() {
-            Arc::make_mut(&mut set).tokens.clear();
-        }
-        match shared.publish(&set, now).await {
+        match shared.publish(&self.local.load_full(), now).await {
             Err(WriteError::LevelTooLow) => Ok(()),
             // The file has the change, and nobody waits for the record.
             Err(_) if shared.is_single && self.file.is_some() => Ok(()),
@@ -277,12 +283,20 @@ impl TokenStore {
         self.persist(self.merged(now), now)
     }
 
-    fn persist(&self, set: TokenSet, now: u64) -> Result<Arc<TokenSet>, TokensFileError> {
-        let all = Arc::new(match &self.file {
-            Some(file) => file.merge(&set, now)?,
-            None => set,
-        });
+    fn persist(&self, mut set: TokenSet, now: u64) -> Result<Arc<TokenSet>, TokensFileError> {
+        if let Some(file) = &self.file {
+            let deleted = file.deleted()?;
+            set.merge(&deleted, now);
+            set = file.merge(&set, now)?;
+            for id in deleted.revoked.keys() {
+                log!(events::TOKEN_DELETED_FROM_FILE, %id, "revoked an admin token that was deleted from `tokens_file`");
+            }
+        }
+        let all = Arc::new(set);
         self.local.store(Arc::clone(&all));
+        if let Some(file) = &self.file {
+            file.track(self.shared.as_ref().and_then(ClusterTokens::may_roll_back_to_file))?;
+        }
         Ok(all)
     }
 }

@@ -7,6 +7,7 @@
 //! others added.
 
 use std::fs::{self, File, TryLockError};
+use std::io::ErrorKind::{NotFound, PermissionDenied, ReadOnlyFilesystem};
 use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -31,6 +32,9 @@ const FILE_BYTES_MAX: usize = TOKEN_SET_MAX * RECORD_BYTES_MAX;
 
 /// The suffix of the revocations file.
 const REVOKED_SUFFIX: &str = ".revoked";
+
+/// The suffix of the list of IDs by which [`TokensFile::deleted`] finds missing tokens.
+const KNOWN_SUFFIX: &str = ".known";
 
 /// The suffix of the writers' lock file.
 const LOCK_SUFFIX: &str = ".lock";
@@ -93,6 +97,10 @@ impl TokensFile {
         // Another process may have written before we locked.
         let stored = self.read()?;
         let all = merged(&stored);
+        if !target.exists() {
+            // The new file may lack tokens that nobody has deleted.
+            drop(fs::remove_file(with_suffix(&target, KNOWN_SUFFIX)));
+        }
         // After a crash or failure between the writes, the token is gone here and returns from any
         // other copy; the revocation was never acknowledged.
         if !all.has_same_tokens(&stored) {
@@ -107,15 +115,57 @@ impl TokensFile {
         Ok(all)
     }
 
+    /// Tombstones for the tracked tokens that the file has lost. Versions up to feature level 3
+    /// revoke by deleting, and the records would bring such a token back after a rollback.
+    pub(super) fn deleted(&self) -> Result<TokenSet, TokensFileError> {
+        let target = self.resolve().map_err(|error| file_error(&self.path, unreadable(&error)))?;
+        let mut deleted = TokenSet::default();
+        // In this order, a token that another process adds meanwhile does not look deleted.
+        if let Some(known) = read(&with_suffix(&target, KNOWN_SUFFIX), file_format::read_known)?
+            && let Some(tokens) = read(&self.path, file_format::read_tokens)?
+        {
+            deleted.revoked.extend(known.into_iter().filter(|(id, _)| !tokens.contains_key(id)));
+        }
+        Ok(deleted)
+    }
+
+    /// Starts, ends or (with `None`) continues to track the file's tokens. Merge
+    /// [`Self::deleted`] first.
+    pub(super) fn track(&self, is_needed: Option<bool>) -> Result<(), TokensFileError> {
+        let target = self.resolve().map_err(|error| file_error(&self.path, unreadable(&error)))?;
+        let path = with_suffix(&target, KNOWN_SUFFIX);
+        let known = read(&path, file_format::read_known)?;
+        let set =
+            if is_needed.unwrap_or(known.is_some()) { self.read()? } else { TokenSet::default() };
+        if known.unwrap_or_default().keys().eq(set.tokens.keys()) {
+            return Ok(());
+        }
+        let written = lock(&with_suffix(&target, LOCK_SUFFIX)).and_then(|_lock| {
+            if set.tokens.is_empty() {
+                return fs::remove_file(&path);
+            }
+            replace_atomically(&path, &file_format::encode_known(&set)?)
+        });
+        match written {
+            // No version can revoke in a directory that it cannot write.
+            Err(error)
+                if !matches!(error.kind(), NotFound | PermissionDenied | ReadOnlyFilesystem) =>
+            {
+                Err(file_error(&path, format!("cannot write the file: {error}")))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// The path with all symlinks resolved.
     fn resolve(&self) -> io::Result<PathBuf> {
         match fs::canonicalize(&self.path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) if error.kind() == NotFound => {}
             found => return found,
         }
         match fs::symlink_metadata(&self.path) {
             // Tokens stored at the link's target would be lost silently.
-            Ok(_) => Err(io::Error::new(io::ErrorKind::NotFound, "the path is a dangling symlink")),
+            Ok(_) => Err(io::Error::new(NotFound, "the path is a dangling symlink")),
             Err(_) => Ok(self.path.clone()),
         }
     }
@@ -144,7 +194,7 @@ fn read<T>(
     let failed = |error: io::Error| file_error(path, unreadable(&error));
     let file = match open_regular(path) {
         Ok(file) => file,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) if error.kind() == NotFound => return Ok(None),
         Err(error) => return Err(failed(error)),
     };
     let metadata = file.metadata().map_err(failed)?;
@@ -184,7 +234,7 @@ fn replace_atomically(target: &Path, text: &[u8]) -> io::Result<()> {
     let dir = File::open(dir.unwrap_or(Path::new(".")))?;
     // Remove a crashed writer's leftover; creating a new file follows no symlink.
     match fs::remove_file(&new) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        Err(error) if error.kind() != NotFound => return Err(error),
         _ => {}
     }
     let file = private_fs::create_new(&new)?;

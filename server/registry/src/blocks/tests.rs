@@ -7,7 +7,7 @@ use std::time::Duration;
 use proptest::prelude::*;
 use serde_json::json;
 use tollgate_auth::Identity;
-use tollgate_core::time::ManualClock;
+use tollgate_core::time::{Clock as _, ManualClock};
 use tollgate_testing::block_on::BlockOn as _;
 
 use super::*;
@@ -110,4 +110,23 @@ proptest! {
         }
         prop_assert_eq!(table.digest() == 0, model.is_empty());
     }
+}
+
+#[test]
+fn full_table_makes_room_by_time_but_not_by_a_step() {
+    let day = Duration::from_hours(24);
+    let clock = Arc::new(ManualClock::starting_at(NOW.plus(day)));
+    let registry = Registry::in_memory(Arc::clone(&clock) as _);
+    let until = NOW.plus(day * 2);
+    let timed =
+        |n: usize| Block { until: Some(until), ..block(BlockTarget::Client(n.to_string().into())) };
+    for part in Vec::from_iter((0..crate::BLOCKS_MAX).map(timed)).chunks(1_000) {
+        registry.block(part, clock.wall()).block_on().unwrap();
+    }
+    let add = || registry.block(&[network("192.0.2.0/24")], until).block_on();
+    assert_eq!(add(), Err(crate::BlockError::Full));
+    assert_eq!(registry.blocks().len(), crate::BLOCKS_MAX);
+    // The node has run for only half of their lifetime.
+    clock.advance(day);
+    assert_eq!(add(), Ok(()));
 }

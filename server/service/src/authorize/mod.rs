@@ -232,7 +232,7 @@ impl AuthzService {
         respond: impl FnOnce(AuthzResult<'_>) -> R,
     ) -> (R, Option<Delay>) {
         let (observation, deadline) = (self.begin(call.parent), call.deadline);
-        let (now, previous) = (self.decider.clock().wall(), version.previous());
+        let (now, previous) = (self.decider.ledger().request_time(), version.previous());
         let (decider, preview) = (&*self.decider, None);
         let limits = RequestLimits { decider, active, previous, request, deadline, now, preview };
         let mut verdict;

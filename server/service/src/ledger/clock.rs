@@ -21,8 +21,16 @@ impl Ledger {
         let Some(majority) = self.cluster_clock().and_then(ReplicatedClock::majority) else {
             return own;
         };
-        let time = majority.nearest(self.now().epoch);
-        if time.abs_diff(own) <= MajorityTime::TOLERANCE { own } else { time }
+        majority.correct(own, self.now().epoch)
+    }
+
+    /// [`Self::wall`] for a request: it takes no lock while this machine agrees with the counters.
+    #[inline]
+    pub fn request_time(&self) -> Wall {
+        let own = self.clock.wall();
+        let is_in_doubt = matches!(self.backend, Backend::Replicated(_))
+            && self.now().epoch.abs_diff(own) > MajorityTime::TOLERANCE;
+        if is_in_doubt { self.wall() } else { own }
     }
 
     /// The counters' time; in a cluster, that of the group which is farthest from `wall`.
