@@ -169,18 +169,19 @@ impl Maintenance {
         }
     }
 
-    /// Replaces the files that were lost in the last moments. Call it after [`Self::closed`].
+    /// Replaces the files that were lost in the last moments, if the log is [closed](Self::closed).
     ///
     /// # Errors
     ///
     /// If the new files could not be written.
     pub async fn repair(&self) -> io::Result<()> {
-        let Some(inner) = &self.0 else { return Ok(()) };
+        let is_closed = |inner: &&Inner| matches!(*inner.closed.borrow(), Some(Ok(())));
+        let Some(inner) = self.0.as_ref().filter(is_closed) else { return Ok(()) };
         inner.check_files().await;
-        if inner.segments.has_failed() || inner.snapshots.is_lost() {
+        if inner.segments.has_lost() || inner.snapshots.is_lost() {
             inner.write_snapshot().await?;
         }
-        if !inner.segments.has_failed() {
+        if !inner.segments.has_lost() {
             return Ok(());
         }
         let segments = Arc::clone(&inner.segments);

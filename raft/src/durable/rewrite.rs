@@ -1,7 +1,8 @@
 //! Replaces all segments of a closed log from memory.
 //!
 //! A running group waits until a snapshot covers its failed segments. A stopped one cannot, because
-//! its last entries may never be committed.
+//! its last entries may never be committed. A crash meanwhile can leave a gap, so this is only for a
+//! log that has lost a file anyway.
 
 use std::io;
 use std::sync::Arc;

@@ -37,6 +37,8 @@ pub(super) struct Segments {
     pub(super) health: Arc<DiskHealth>,
     /// The last segment whose write or sync failed; zero if none did.
     last_failed: AtomicU64,
+    /// The last segment at the time when one was found lost.
+    last_lost: AtomicU64,
     /// The content of `end_file`, locked while that is written.
     end: Mutex<LogEnd>,
     end_file: Arc<dyn WritableFile>,
@@ -71,6 +73,7 @@ impl Segments {
             list: Mutex::new(segments),
             health,
             last_failed: AtomicU64::new(0),
+            last_lost: AtomicU64::new(0),
             end: Mutex::new(end),
             end_file,
             is_end_unsynced: AtomicBool::new(false),
@@ -105,6 +108,7 @@ impl Segments {
         drop(list);
         if let Some(file) = tails.find_lost(files) {
             log_lost(&file);
+            self.last_lost.store(last, Ordering::Relaxed);
             self.mark_failed(last);
         }
         // An old copy brings back segments that the snapshot covers, and a start would find a gap.
@@ -121,8 +125,10 @@ impl Segments {
         *self.end.lock()
     }
 
-    pub(super) fn has_failed(&self) -> bool {
-        self.list.lock().front().is_some_and(|first| self.is_failed(first.number))
+    /// Whether a segment may be left that another program has changed.
+    pub(super) fn has_lost(&self) -> bool {
+        let last_lost = self.last_lost.load(Ordering::Relaxed);
+        self.list.lock().front().is_some_and(|first| first.number <= last_lost)
     }
 
     /// Whether the log has yet to leave a failed segment.

@@ -264,22 +264,25 @@ impl RunningGroups {
         }
     }
 
-    /// Snapshots the groups that have lost a file, and group 0 if the next start would be slow
-    /// otherwise. After [`RunningGroups::stop`].
-    pub(super) async fn compact(&self) {
-        let all = self.replica_tasks.lock().clone();
-        for (group, tasks) in all {
-            let written = match tasks.maintenance.repair().await {
-                Ok(()) if group == META_GROUP => tasks.maintenance.compact().await,
-                repaired => repaired,
-            };
-            if let Err(error) = written {
-                log!(
-                    events::SNAPSHOT_NOT_WRITTEN.minor(),
-                    %error,
-                    "cannot write a Raft snapshot to the data directory"
-                );
+    /// Replaces the files that stopped groups have lost.
+    pub(super) async fn repair(&self) {
+        let all: Vec<_> = self.replica_tasks.lock().values().cloned().collect();
+        for tasks in all {
+            if let Err(error) = tasks.maintenance.repair().await {
+                log!(events::SNAPSHOT_NOT_WRITTEN, %error, "cannot replace a lost file in the data directory");
             }
+        }
+    }
+
+    /// Snapshots group 0 if the next start would be slow otherwise. After [`RunningGroups::stop`].
+    pub(super) async fn compact(&self) {
+        let Some(meta) = self.replica_tasks.lock().get(&META_GROUP).cloned() else { return };
+        if let Err(error) = meta.maintenance.compact().await {
+            log!(
+                events::SNAPSHOT_NOT_WRITTEN.minor(),
+                %error,
+                "cannot write a Raft snapshot to the data directory"
+            );
         }
     }
 }

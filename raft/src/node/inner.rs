@@ -206,6 +206,7 @@ impl NodeInner {
     pub(super) async fn stop(&self) {
         let Some(running) = self.running() else { return };
         let is_clean = running.stop().await;
+        running.repair().await;
         // A stop during `abandon` must not bring the identity back.
         let is_current =
             |files: &Arc<DataDir>| files.has_run() && running.outdated_groups.lock().is_empty();
@@ -227,7 +228,7 @@ impl NodeInner {
                 "cannot close the data directory cleanly; the next start runs crash recovery"
             );
         }
-        // Last, because it can take long, and intact logs do not need it.
+        // Nothing is lost if the process is ended meanwhile.
         running.compact().await;
     }
 

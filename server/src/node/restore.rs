@@ -44,6 +44,7 @@ pub(super) fn plan(
             warning
         }
         Some(dir) if is_restored_from(&dir, &sources).with_context(|| cannot_use(&dir))? => {
+            check_required_data(config, &dir)?;
             Some(format!(
                 "ignoring `--recover-from`, because an earlier start has restored from the same \
                  path; omit the flag, or delete {} and {} to restore again",

@@ -284,7 +284,9 @@ impl Journal {
     }
 
     fn create_partial(&self) -> io::Result<(Arc<File>, FileEnd)> {
-        let number = list_journals(&self.dir)?.last().map_or(1, |last| last + 1);
+        // A lost file may come back, and must not pass for a newer one.
+        let current = self.writer.lock().end.current.number;
+        let number = list_journals(&self.dir)?.into_iter().fold(current, u64::max) + 1;
         let mut file = private_fs::create(&self.dir.join(PARTIAL_NAME))?;
         file.write_all(&frames::MAGIC)?;
         file.sync_data()?;
@@ -375,25 +377,5 @@ impl Writer {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::super::tests::{Node, START};
-    use super::*;
-
-    #[test]
-    fn no_record_builds_on_an_unsynced_file() {
-        let dir = tempfile::tempdir().unwrap();
-        let node = Node::start(&dir, START, 1_000);
-        let journal = node.stored.ledger.journal().unwrap().1;
-        let is_next_record_partial = || {
-            node.hit("monthly", "acme");
-            let record = journal.writer.lock().buffer.split_off(frames::HEADER);
-            JournalRecord::decode(&record).unwrap().partial().is_some()
-        };
-        assert_eq!([is_next_record_partial(), is_next_record_partial()], [false, true]);
-        // As between the switch to a new file and the sync of the old one.
-        journal.writer.lock().end.previous.written.bytes = 1;
-        assert!(!is_next_record_partial());
-        journal.sync().unwrap();
-        assert!(is_next_record_partial());
-    }
-}
+#[path = "journal_tests.rs"]
+mod tests;
