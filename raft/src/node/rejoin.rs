@@ -75,7 +75,13 @@ pub(super) async fn rejoin(node: &Arc<NodeInner>, running: &RunningGroups) -> Re
         let has_waited = is_majority
             && now.since(*majority_since.get_or_insert(now))
                 >= node.peers.timing().timeout(RETRY_TIMEOUT);
-        if (are_all || has_waited) && restore_time(running, &members, newest.len()) {
+        // The others need a leader of group 0 to become members again, but their clocks count now.
+        let clocks = if !is_majority && are_all && can_elect_meta_leader(running, &members) {
+            responses.values().collect()
+        } else {
+            members.clone()
+        };
+        if (are_all || has_waited) && restore_time(running, &clocks, newest.len()) {
             yield_to_better_logs(node, running, &members);
             break;
         }
@@ -103,6 +109,12 @@ pub(super) async fn rejoin(node: &Arc<NodeInner>, running: &RunningGroups) -> Re
         node.phase.send_replace(Phase::Member);
     }
     Ok(is_member)
+}
+
+/// Whether these are most voters of group 0. With a layout, a minority of the members can be.
+fn can_elect_meta_leader(running: &RunningGroups, members: &[&PeerInfo]) -> bool {
+    let voters = members.iter().filter(|member| running.meta.has_voter(member.id)).count();
+    running.membership.spec().layout().is_some() && 2 * voters > running.meta.voter_count()
 }
 
 /// Makes the best log win the first election after an outage. Any log that can win has all committed

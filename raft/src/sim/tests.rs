@@ -58,6 +58,14 @@ fn seeds_break_nothing() {
     assert!(count < SEEDS_DEFAULT || succeeded * 3 > calls, "{succeeded} of {calls}");
 }
 
+/// In these runs, most voters of group 0 return from an outage, but most members must join again.
+#[test]
+fn voters_resume_without_most_members() {
+    for seed in [424, 1336] {
+        assert!(run(seed, None).violations.is_empty(), "seed {seed}");
+    }
+}
+
 #[test]
 fn same_seed_gives_same_run() {
     let [one, other] = [1, 2].map(|seed| {
