@@ -24,7 +24,7 @@ pub(super) struct Segment {
     pub(super) last: Option<LogId>,
     /// Bytes that are written.
     pub(super) bytes: u64,
-    /// Their CRC-32, if this process wrote them.
+    /// The CRC-32 of the written bytes, if this process wrote the segment.
     pub(super) checksum: Option<u32>,
     /// The file, while it may have unsynced data.
     pub(super) unsynced: Option<Arc<dyn WritableFile>>,

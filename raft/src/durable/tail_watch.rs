@@ -17,7 +17,7 @@ const NEW_BYTES_MAX: u64 = 64 << 20;
 
 const READ_BYTES: u64 = 64 << 10;
 
-/// What a file must hold.
+/// A file, with the length and the checksum of the bytes written to it.
 pub struct WrittenFile {
     /// Where a start looks for it.
     pub path: PathBuf,
