@@ -143,6 +143,9 @@ declare_errors! {
         NOT_JUDGED = 500 "not_judged",
         /// The evaluation panicked. Report a bug.
         PANIC = 500 "panic",
+        /// The verdict depends on the time, and no majority of the clocks agrees on it. Check
+        /// `tollgate status`.
+        CLOCKS_DISAGREE = 503 "clocks_disagree",
         /// The issuer did not answer for this token; a node's event `introspection_failed` has the
         /// cause. A standalone edge calls no issuer.
         INTROSPECTION_FAILED = 503 "introspection_failed",

@@ -35,5 +35,6 @@ pub mod route;
 pub mod store;
 pub mod text;
 pub mod time;
+pub mod time_range;
 pub mod trace;
 pub mod traffic;

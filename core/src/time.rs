@@ -122,13 +122,6 @@ impl MajorityTime {
         (self.latest.since(self.earliest) <= Self::TOLERANCE).then_some(self.earliest)
     }
 
-    /// A machine's `own` time, unless the majority contradicts it. Of clocks that disagree, the
-    /// nearer to `reference` counts; that one itself may lack the length of an outage.
-    pub fn correct(self, own: Wall, reference: Wall) -> Wall {
-        let time = std::cmp::min_by_key(self.earliest, self.latest, |it| it.abs_diff(reference));
-        if time.abs_diff(own) <= Self::TOLERANCE { own } else { time }
-    }
-
     /// The time in the range that is nearest to `time`.
     pub fn nearest(self, time: Wall) -> Wall {
         time.max(self.earliest).min(self.latest)

@@ -142,6 +142,5 @@ fn one_clock_decides_no_majority_time() {
         assert_eq!(of(&[5, wrong, 5, 5], 4).unwrap().agreed(), Some(hour(5)));
         let split = of(&[5, wrong], 3).unwrap();
         assert_eq!((split.agreed(), split.nearest(hour(5))), (None, hour(5)));
-        assert_eq!([5, wrong].map(|own| split.correct(hour(own), hour(4))), [hour(5); 2]);
     }
 }

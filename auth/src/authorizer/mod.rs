@@ -12,6 +12,7 @@
 mod authorized;
 mod client_record;
 mod describe;
+mod entry;
 mod opaque_token;
 mod provider;
 #[cfg(test)]
@@ -130,38 +131,6 @@ impl Authorizer {
     /// The limits of the route of this name; none if there is no such route.
     pub fn limits(&self, route: &str) -> &[RouteLimit] {
         self.by_id.get(route).map_or(&[], |rule| &rule.limits)
-    }
-
-    /// Authorizes a request that the proxy forwards unchanged. Waits only for a provider's keys or
-    /// its issuer.
-    pub async fn authorize<'a>(&'a self, request: &AuthRequest<'a>, now: Wall) -> AuthVerdict<'a> {
-        self.authorize_with(self, request, now).await
-    }
-
-    /// Authorizes with these routes and the same-named providers of a newer configuration. Keys and
-    /// revocations are thus always current, and credentials of a removed provider are refused.
-    pub async fn authorize_with<'a>(
-        &'a self,
-        newer: &'a Self,
-        request: &AuthRequest<'a>,
-        now: Wall,
-    ) -> AuthVerdict<'a> {
-        let mut verdict = AuthVerdict::undecided();
-        verdict.outcome = self.run_checks(newer, request, None, now, &mut verdict).await;
-        verdict
-    }
-
-    /// Authorizes a request as if its credentials had proved `identity`. For diagnostics only: no
-    /// credential is checked.
-    pub async fn authorize_as<'a>(
-        &'a self,
-        identity: &Arc<Identity>,
-        request: &AuthRequest<'a>,
-        now: Wall,
-    ) -> AuthVerdict<'a> {
-        let mut verdict = AuthVerdict::undecided();
-        verdict.outcome = self.run_checks(self, request, Some(identity), now, &mut verdict).await;
-        verdict
     }
 
     async fn run_checks<'a>(

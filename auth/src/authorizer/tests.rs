@@ -312,8 +312,11 @@ fn old_route_uses_newest_keys() {
     let outcome = |newer: &Authorizer, path, authorization: &str| {
         let lines = vec![("authorization", authorization.as_bytes())];
         let request = AuthRequest { headers: Headers::merged(lines), ..request(path) };
-        let verdict =
-            older.authorizer.authorize_with(newer, &request, at(NOW)).now_or_never().unwrap();
+        let verdict = older
+            .authorizer
+            .authorize_with(newer, &request, at(NOW).into())
+            .now_or_never()
+            .unwrap();
         verdict.outcome.map_or_else(|denied| (denied.kind.status(), denied.reason), |_| (200, ""))
     };
     let [old, new] = [&older, &newer].map(|fixture| fixture.corp(&claims()));

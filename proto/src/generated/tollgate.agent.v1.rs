@@ -197,6 +197,20 @@ pub struct ReadRecordsResponse {
     /// The ID by which `DecideResponse.leader` names this node; 0 outside a cluster.
     #[prost(fixed64, tag = "8")]
     pub member: u64,
+    /// The time by which credentials and blocks expire. Older nodes omit it.
+    #[prost(message, optional, tag = "9")]
+    pub time: ::core::option::Option<NodeTime>,
+}
+/// Nanoseconds since the UNIX epoch. The two differ while no majority of the members' clocks agrees.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeTime {
+    #[prost(fixed64, tag = "1")]
+    pub earliest: u64,
+    #[prost(fixed64, tag = "2")]
+    pub latest: u64,
+    /// Whether this is one machine's clock, which does not overrule the agent's.
+    #[prost(bool, tag = "3")]
+    pub is_single: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Record {

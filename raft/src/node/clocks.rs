@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tollgate_core::time::{MajorityTime, Now, Wall};
+use tollgate_core::time_range::TimeRange;
 
 use super::Cluster;
 use super::data_dir::write_error;
@@ -45,11 +46,21 @@ impl Cluster {
         self.inner.majority_time()
     }
 
-    /// This machine's time, unless the majority contradicts it.
-    pub fn correct_time(&self, own: Wall) -> Wall {
-        let running = self.inner.running();
-        let now = running.and_then(|it| it.slots.iter().skip(1).find_map(|slot| slot.now()));
-        self.majority_time().map_or(own, |it| it.correct(own, now.map_or(own, |now| now.epoch)))
+    /// This machine's time, unless other members contradict it. Takes no lock once it is known.
+    pub fn time_range(&self) -> TimeRange {
+        if self.inner.time.is_unknown() {
+            self.refresh_time();
+        }
+        self.inner.time.now(&*self.inner.clock)
+    }
+
+    /// Updates [`Self::time_range`] from the members' clocks. Call it once a second.
+    pub fn refresh_time(&self) {
+        if self.spec().is_some_and(|spec| spec.members().len() == 1) {
+            self.inner.time.use_own_clock();
+        } else if let Some(MajorityTime { earliest, latest, .. }) = self.majority_time() {
+            self.inner.time.update(TimeRange { earliest, latest }, self.inner.clock.monotonic());
+        }
     }
 
     /// Reads [`Self::majority_time`] without keeping the node alive.

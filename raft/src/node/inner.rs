@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tollgate_core::time::Clock;
+use tollgate_core::time_range::SharedTime;
 
 use super::admission::OnAdmitted;
 use super::conflicts::IdentityConflicts;
@@ -53,6 +54,7 @@ pub(super) struct NodeInner {
     pub(super) phase: watch::Sender<Phase>,
     pub(super) conflicts: IdentityConflicts,
     pub(super) fence: Fence,
+    pub(super) time: SharedTime,
     /// Whether this node was removed from its cluster.
     pub(super) removed: AtomicBool,
     /// The process has begun its shutdown.

@@ -156,6 +156,7 @@ impl Cluster {
         let inner = Arc::new(NodeInner {
             settings: Mutex::new(options.settings.clone()),
             fence: Fence::load(&options)?,
+            time: Default::default(),
             options,
             config,
             clock,

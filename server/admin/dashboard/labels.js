@@ -48,6 +48,7 @@ export const REASONS = {
   client_ip: "client address not allowed",
   client_provider: "client's record does not accept this provider",
   client_suspended: "client suspended",
+  clocks_disagree: "clocks disagree on the time",
   control_character: "control character or space in the path",
   credential_in_query: "credential must be in a header, not the query",
   deadline_exceeded: "deadline exceeded",

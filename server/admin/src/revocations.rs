@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use tollgate_admin_api::view::{RevocationChanged, RevocationRow, Revocations};
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
+use tollgate_core::time_range::TimeRange;
 use tollgate_raft::node::WriteError;
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
@@ -84,8 +85,8 @@ impl RevocationHandler<'_> {
         Write { actor, dry_run }: Write<'_>,
         request: RevokeRequest,
     ) -> ApiResult<RevocationChanged> {
-        let now = self.decider.ledger().wall();
-        let seconds = now.as_nanos() / NANOS_PER_SECOND;
+        let TimeRange { earliest: now, latest } = self.decider.ledger().time_range();
+        let seconds = latest.as_nanos() / NANOS_PER_SECOND;
         // Tokens issued in the current second are revoked too.
         let before = request.issued_before.unwrap_or(seconds.saturating_add(1));
         let issued_before = Wall::from_nanos(before.saturating_mul(NANOS_PER_SECOND));
@@ -94,10 +95,10 @@ impl RevocationHandler<'_> {
         }
         let subject = subject(&request.issuer, &request.token, &request.user, issued_before)?;
         let expires = Duration::from_secs(request.expires_seconds);
-        let until = (request.expires_seconds > 0).then(|| now.plus(expires));
+        let until = (request.expires_seconds > 0).then(|| latest.plus(expires));
         let warnings = [
             warnings::issuer(&self.decider.active(), "revocations", &request.issuer),
-            request.issued_before.and_then(|seconds| warnings::issued_before(seconds, now)),
+            request.issued_before.and_then(|seconds| warnings::issued_before(seconds, latest)),
             warnings::lifetime(request.expires_seconds),
         ];
         let warnings = warnings.into_iter().flatten().collect();

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
 use tollgate_core::time::{Clock, LogTime, MajorityTime, Now, Wall};
+use tollgate_core::time_range::TimeRange;
 use tollgate_raft::gateway::Gateway;
 use tollgate_raft::group::GroupSlot;
 use tollgate_raft::meta::LEVEL_OF_CLOCK_REPAIRS;
@@ -56,6 +57,7 @@ impl ClusterClock {
 
     /// Reads the groups' time again. Where they differ, the nearest to the majority's counts.
     pub(super) fn refresh(&self) {
+        self.cluster.refresh_time();
         let wall = self.majority().map_or_else(|| self.machine.wall(), |it| it.earliest);
         let nearest = self.running_times().min_by_key(|now| now.epoch.abs_diff(wall));
         let now = nearest.unwrap_or(Now { log: LogTime::from_nanos(wall.as_nanos()), epoch: wall });
@@ -87,6 +89,10 @@ impl ClusterClock {
 impl ReplicatedClock for ClusterClock {
     fn majority(&self) -> Option<MajorityTime> {
         self.cluster.majority_time()
+    }
+
+    fn time_range(&self) -> TimeRange {
+        self.cluster.time_range()
     }
 
     fn farthest_from(&self, wall: Wall) -> Option<Wall> {

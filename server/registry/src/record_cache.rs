@@ -152,7 +152,7 @@ impl Registry {
             has_revocations: has(Revocation),
             has_clients: has(Client),
             blocks_digest: self.blocks().digest(),
-            member: 0,
+            ..ReadRecordsResponse::default()
         })
     }
 }

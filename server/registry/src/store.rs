@@ -7,7 +7,7 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::time::Sleep;
 use tollgate_core::command::GroupBounds;
-use tollgate_core::time::Wall;
+use tollgate_core::time_range::TimeRange;
 use tollgate_raft::machine::ApplyWatcher;
 use tollgate_raft::meta::{
     ClusterId, ClusterSpec, Incarnation, LEVEL_MAX, MetaState, Precondition, Record, RecordWrite,
@@ -36,9 +36,9 @@ pub trait RecordStore: Send + Sync {
         LEVEL_MAX
     }
 
-    /// This machine's time, unless most members contradict it.
-    fn correct_time(&self, own: Wall) -> Wall {
-        own
+    /// The time by the members' clocks; `None` without a cluster.
+    fn time_range(&self) -> Option<TimeRange> {
+        None
     }
 
     /// Time since the records were last known to be complete.
@@ -94,8 +94,8 @@ impl RecordStore for Cluster {
         self.spec().map_or(0, |spec| spec.level())
     }
 
-    fn correct_time(&self, own: Wall) -> Wall {
-        Self::correct_time(self, own)
+    fn time_range(&self) -> Option<TimeRange> {
+        Some(Self::time_range(self))
     }
 
     fn age(&self) -> Option<Duration> {

@@ -10,8 +10,7 @@ use http::Method;
 use serde_json::json;
 use tollgate_tests::agent::Agent;
 use tollgate_tests::cluster::{Cluster, ClusterOptions};
-use tollgate_tests::fault_injector::{FaultInjector, Faults};
-use tollgate_tests::http::{connect_from, get, send_over};
+use tollgate_tests::http::{connect_from, send_over};
 use tollgate_tests::issuer::{AUDIENCE, ISSUER, Issuer};
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::wait::{self, Probe};
@@ -22,7 +21,7 @@ use crate::edge::standalone::{StandaloneEdge, config_dir_with};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-const SECTIONS: &str = "providers: {keys: {api_key: {}}}
+pub(super) const SECTIONS: &str = "providers: {keys: {api_key: {}}}
 routes:
   - {id: open, auth: none, direct_response: {body: open}}
   - {id: keys, match: {path: /keys}, auth: keys, direct_response: {body: keys}}
@@ -32,13 +31,13 @@ const CLIENT: Ipv4Addr = Ipv4Addr::new(127, 0, 1, 2);
 
 /// Where a client's requests are decided.
 #[derive(Clone, Copy, Debug)]
-enum Door {
+pub(super) enum Door {
     Edge(SocketAddr),
     ForwardAuth(SocketAddr),
 }
 
 impl Door {
-    async fn status(self, path: &str, credential: (&str, &str)) -> anyhow::Result<u16> {
+    pub(super) async fn status(self, path: &str, credential: (&str, &str)) -> anyhow::Result<u16> {
         let forwarded = [
             credential,
             ("x-forwarded-for", "127.0.1.2"),
@@ -56,7 +55,12 @@ impl Door {
     }
 }
 
-async fn wait_status(doors: &[Door], path: &str, key: &str, status: u16) -> anyhow::Result<()> {
+pub(super) async fn wait_status(
+    doors: &[Door],
+    path: &str,
+    key: &str,
+    status: u16,
+) -> anyhow::Result<()> {
     for door in doors {
         let what = format!("{status} for {path} at {door:?}");
         wait::until(&what, TIMEOUT, async || match door.status(path, ("x-api-key", key)).await {
@@ -164,33 +168,5 @@ async fn new_features_need_their_feature_level() -> anyhow::Result<()> {
     }
     let status = cluster.run_json("a", &["status"])?;
     ensure!(status.to_string().contains("`wait`"), "{status}");
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_wrong_clock_ends_no_block_or_credential() -> anyhow::Result<()> {
-    let name = "auth::blocks::one_wrong_clock_ends_no_block_or_credential";
-    let Some(faults) = FaultInjector::or_skip(name)? else { return Ok(()) };
-    let options = ClusterOptions {
-        limits: LIMITS,
-        sections: SECTIONS,
-        listeners: "  edge: {address: '127.0.0.1:0'}\n",
-        faults: Some(faults),
-        ..ClusterOptions::default()
-    };
-    let cluster = Cluster::start_with_options(options).await?;
-    wait_level(&cluster, NEW).await?;
-    let a = &cluster.nodes()[0];
-    let create = |words: &str| a.run_json(&Vec::from_iter(words.split(' ')));
-    let key = create("keys create --client acme --expires 1h")?;
-    let token = create("admin token create --name t --role viewer --expires 1h")?;
-    create("blocks create --client acme --reason test --for 1h")?;
-    cluster.faults()?.set("a", Faults { wall_seconds: 86_400, ..Faults::default() })?;
-
-    let credential = ("x-api-key", key["key"].as_str().context("no key")?);
-    ensure!(Door::Edge(a.edge_addr()?).status("/keys", credential).await? == 403);
-    let bearer = format!("Bearer {}", token["token"].as_str().context("no token")?);
-    let status = get(a.addresses().admin, "/v1/status", &[("authorization", &bearer)]).await?;
-    ensure!(status.text().contains("this machine's clock"), "{}", status.text());
     Ok(())
 }

@@ -6,6 +6,7 @@ mod attacks;
 mod blocks;
 mod browser_login;
 mod claims;
+mod clocks;
 mod combined;
 pub(crate) mod ext_authz;
 pub(crate) mod fixture;

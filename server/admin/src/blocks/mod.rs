@@ -70,7 +70,8 @@ impl BlockHandler<'_> {
         let active = self.decider.snapshot();
         let target = request::target(ip, user, issuer, client)?;
         let target = request::refuse_proxies(target, &active.authorization)?;
-        let block = request::terms(reason, *expires_seconds, self.now())?(target);
+        let now = self.decider.ledger().time_range();
+        let block = request::terms(reason, *expires_seconds, now)?(target);
         let earlier = self.find(block.target.id());
         let warnings = [
             earlier.map(|it| format!("this replaces an earlier block: {}", terms_text(&it))),
@@ -96,7 +97,8 @@ impl BlockHandler<'_> {
             let message = format!("`targets` must have at most {ROWS_MAX} entries, found {count}");
             return Err(ApiError::bad_request(message));
         }
-        let block = request::terms(&body.reason, body.expires_seconds, self.now())?;
+        let now = self.decider.ledger().time_range();
+        let block = request::terms(&body.reason, body.expires_seconds, now)?;
         let (active, mut blocks, mut refused) = (self.decider.snapshot(), Vec::new(), Vec::new());
         for (index, entry) in body.targets.iter().enumerate() {
             let target = request::listed_target(entry);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use tollgate_config::excerpt;
 use tollgate_core::plan::is_unprintable;
-use tollgate_core::time::Wall;
+use tollgate_core::time_range::TimeRange;
 use tollgate_registry::{Block, BlockTarget};
 use tollgate_service::snapshot::Authorization;
 
@@ -103,7 +103,7 @@ pub(super) fn network(text: &str) -> ApiResult<BlockTarget> {
 pub(super) fn terms(
     reason: &str,
     expires_seconds: u64,
-    now: Wall,
+    now: TimeRange,
 ) -> ApiResult<impl Fn(BlockTarget) -> Block + use<>> {
     if reason.trim().is_empty() {
         return Err(ApiError::bad_request(
@@ -116,8 +116,9 @@ pub(super) fn terms(
         return Err(ApiError::bad_request(message));
     }
     let reason = text("reason", reason)?;
-    let until = (expires_seconds > 0).then(|| now.plus(Duration::from_secs(expires_seconds)));
-    Ok(move |target| Block { target, reason: reason.clone(), created: now, until })
+    let until =
+        (expires_seconds > 0).then(|| now.latest.plus(Duration::from_secs(expires_seconds)));
+    Ok(move |target| Block { target, reason: reason.clone(), created: now.earliest, until })
 }
 
 /// Why a valid target is probably not what its author meant.

@@ -53,14 +53,14 @@ pub(crate) async fn explain(decider: &Decider, body: &[u8]) -> ApiResult<Explain
         normalized: None,
     };
     let active = decider.active();
-    let (authorizer, now) = (&active.authorization.authorizer, decider.ledger().request_time());
+    let (authorizer, now) = (&active.authorization.authorizer, decider.ledger().time_range());
     let assumed = input.caller.as_ref().map(caller::identity).transpose()?.map(Arc::new);
     let mut verdict = match &assumed {
         Some(identity) => authorizer.authorize_as(identity, &auth, now).await,
         None => authorizer.authorize(&auth, now).await,
     };
     let providers = match verdict.route.filter(|_| assumed.is_none()) {
-        Some(route) => authorizer.explain(route, &auth, now).await,
+        Some(route) => authorizer.explain(route, &auth, now.latest).await,
         None => Vec::new(),
     };
     let route = active.authorization.table.routes.iter();
@@ -75,7 +75,8 @@ pub(crate) async fn explain(decider: &Decider, body: &[u8]) -> ApiResult<Explain
     let service = upstreams::selected(table, &auth, &verdict, decider.clock().monotonic());
     let legs = upstreams::legs(table, &auth, &verdict, decider.clock().monotonic());
     let mut omissions = omissions(&verdict, route);
-    omissions.extend(assumed.iter().flat_map(|identity| assumptions(&active, identity, now)));
+    omissions
+        .extend(assumed.iter().flat_map(|identity| assumptions(&active, identity, now.earliest)));
     let counts_address = |counter: &PreviewedCounter| {
         let mut named = active.authorization.named.iter().filter(|one| *one.name == counter.limit);
         named.any(|limit| limit.is_keyed_by(&LimitAttribute::Ip))

@@ -155,9 +155,18 @@ impl LocalNode {
         })
     }
 
-    /// A member checks TLS certificates and dates its logs by its own clock.
+    /// An overruled clock matters too: it still checks TLS certificates and dates the logs.
     fn wrong_clock(&self) -> Option<String> {
-        let agreed = self.decider.ledger().agreed_time().ok()?;
+        let time = self.decider.ledger().time_range();
+        if time.is_in_doubt() {
+            return Some(format!(
+                "the clocks disagree on whether it is {} or {}, so requests that depend on it get \
+                 503; correct the wrong clock, or start the missing nodes",
+                time_format::rfc3339(time.earliest),
+                time_format::rfc3339(time.latest)
+            ));
+        }
+        let agreed = time.earliest;
         let own = self.decider.clock().wall();
         (own.abs_diff(agreed) > CALENDAR_SHIFT_MAX).then(|| {
             format!(

@@ -6,13 +6,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tollgate_admin_api::role::{Permission, Role};
 use tollgate_admin_api::tokens::is_valid_name;
 use tollgate_auth::ApiKeyStore as _;
-use tollgate_core::time::Wall;
+use tollgate_core::time_range::TimeRange;
 use tollgate_proto::records::AdminToken;
 use tollgate_raft::meta::LEVEL_OF_RECORDS;
 use tollgate_raft::node::WriteError;
@@ -20,7 +19,6 @@ use tollgate_raft::node::WriteError;
 use super::token::Digest;
 use super::token_set::{TOMBSTONE_SECONDS, TokenSet, is_tombstone_expired};
 use super::token_store::TokenRecord;
-use crate::codec::seconds;
 use crate::{AdminTokenWrite, Registry};
 
 /// The records and their staleness bound.
@@ -30,7 +28,6 @@ pub struct ClusterTokens {
     staleness_max: Box<dyn Fn() -> Option<Duration> + Send + Sync>,
     /// Whether no other node reads the records.
     pub(super) is_single: bool,
-    confirmed_second: AtomicU64,
 }
 
 /// The record of one token.
@@ -46,12 +43,7 @@ impl ClusterTokens {
         registry: Arc<Registry>,
         staleness_max: impl Fn() -> Option<Duration> + Send + Sync + 'static,
     ) -> Self {
-        Self {
-            registry,
-            staleness_max: Box::new(staleness_max),
-            is_single: false,
-            confirmed_second: 0.into(),
-        }
+        Self { registry, staleness_max: Box::new(staleness_max), is_single: false }
     }
 
     /// Stores a single node's tokens in `registry`, which is never stale.
@@ -93,16 +85,8 @@ impl ClusterTokens {
         (level > 0).then_some(level <= LEVEL_OF_RECORDS)
     }
 
-    /// Asking the members takes locks, so their confirmation of this clock lasts for its second.
-    pub(super) fn correct_time(&self, own: Wall) -> Wall {
-        if self.confirmed_second.load(Ordering::Relaxed) == seconds(own) {
-            return own;
-        }
-        let time = self.registry.store.get().map_or(own, |store| store.correct_time(own));
-        if time == own {
-            self.confirmed_second.store(seconds(own), Ordering::Relaxed);
-        }
-        time
+    pub(super) fn time_range(&self) -> Option<TimeRange> {
+        self.registry.store.get()?.time_range()
     }
 
     /// All tokens and revocations.

@@ -28,6 +28,7 @@ use tollgate_admin_api::role::{ListenerPermissions, Permission};
 use tollgate_config::CertificateRole;
 use tollgate_core::plan::is_unprintable;
 use tollgate_core::time::{Clock, NANOS_PER_SECOND};
+use tollgate_core::time_range::TimeRange;
 use tollgate_listen::call_peer;
 use tollgate_listen::tls::San;
 use tollgate_raft::node::WriteError;
@@ -115,7 +116,8 @@ impl AccessControl {
         while self.tokens.is_shared() {
             let this = Arc::clone(&self);
             // A hung volume must not block other tasks.
-            let synced = tokio::task::spawn_blocking(move || this.tokens.sync(this.now())).await;
+            let synced =
+                tokio::task::spawn_blocking(move || this.tokens.sync(this.earliest())).await;
             if let Ok(Err(error)) = synced
                 && let Some(number) = throttle.count()
             {
@@ -134,7 +136,7 @@ impl AccessControl {
 
     /// Writes tokens and revocations that the cluster's records lack.
     pub async fn publish_tokens(&self) -> Result<(), WriteError> {
-        self.tokens.publish(self.now()).await
+        self.tokens.publish(self.earliest()).await
     }
 
     /// No tokens, no roles and no persistence.
@@ -257,12 +259,12 @@ impl AccessControl {
 
     /// All tokens, the oldest first.
     pub fn tokens(&self) -> Vec<TokenRecord> {
-        self.tokens.list(self.now())
+        self.tokens.list(self.earliest())
     }
 
     /// One token.
     pub fn token(&self, id: &str) -> Result<TokenRecord, TokenChangeError> {
-        self.tokens.get(id, self.now())
+        self.tokens.get(id, self.earliest())
     }
 
     /// Whether tokens outlive the node.
@@ -277,23 +279,32 @@ impl AccessControl {
 
     /// A dry run of [`AccessControl::create_token`].
     pub fn plan_token(&self, spec: &TokenSpec) -> Result<TokenRecord, TokenChangeError> {
-        Ok(self.tokens.plan(spec, self.now())?.1)
+        Ok(self.tokens.plan(spec, self.earliest())?.1)
     }
 
     /// Creates a token, which other members accept after [`AccessControl::publish_tokens`]. Blocks
     /// on the disk.
     pub fn create_token(&self, spec: &TokenSpec) -> Result<(Token, TokenRecord), TokenChangeError> {
-        self.tokens.create(spec, self.now())
+        self.tokens.create(spec, self.earliest())
     }
 
     /// Revokes a token, likewise.
     pub fn revoke_token(&self, id: &str) -> Result<TokenRecord, TokenChangeError> {
-        self.tokens.revoke(id, self.now())
+        self.tokens.revoke(id, self.earliest())
     }
 
-    /// Whole seconds since the UNIX epoch.
+    /// The time by which credentials expire, in whole seconds since the UNIX epoch.
     pub fn now(&self) -> u64 {
-        self.tokens.correct_time(self.clock.wall()).as_nanos() / NANOS_PER_SECOND
+        self.time_range().latest.as_nanos() / NANOS_PER_SECOND
+    }
+
+    /// The time that dates new tokens and ends tombstones, so a fast clock prolongs no token.
+    fn earliest(&self) -> u64 {
+        self.time_range().earliest.as_nanos() / NANOS_PER_SECOND
+    }
+
+    fn time_range(&self) -> TimeRange {
+        self.tokens.time_range().unwrap_or_else(|| self.clock.wall().into())
     }
 
     fn caller_from_token(&self, credential: &HeaderValue) -> Result<Caller, AuthnError> {

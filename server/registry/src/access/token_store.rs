@@ -10,7 +10,7 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use tollgate_admin_api::role::{PermissionSet, Role};
 use tollgate_admin_api::tokens::{InvalidName, TTL_MAX, is_valid_name};
-use tollgate_core::time::Wall;
+use tollgate_core::time_range::TimeRange;
 use tollgate_raft::node::WriteError;
 
 use super::caller::AuthnError;
@@ -178,9 +178,9 @@ impl TokenStore {
         self.find_record(&self.merged(now), id)
     }
 
-    /// This machine's time, unless most members contradict it.
-    pub(super) fn correct_time(&self, own: Wall) -> Wall {
-        self.shared.as_ref().map_or(own, |shared| shared.correct_time(own))
+    /// The time by the members' clocks; `None` without a cluster.
+    pub(super) fn time_range(&self) -> Option<TimeRange> {
+        self.shared.as_ref()?.time_range()
     }
 
     /// Whether tokens outlive the node.

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use tokio::time::sleep;
+use tollgate_core::time::{Monotonic, Wall};
+use tollgate_core::time_range::TimeRange;
 use tollgate_proto::agent::{RECORDS_MAX, ReadRecordsRequest, ReadRecordsResponse};
 use tollgate_registry::Registry;
 use tollgate_telemetry::metrics;
@@ -106,6 +108,7 @@ impl RecordFollower {
             (self.decider.clock().monotonic(), ReadRecordsRequest::new(Vec::new()));
         let status = nodes.read_records(&probe, timeout).await?;
         let age = checked_age(&status, connection)?;
+        self.follow_time(nodes, &status, sent_at);
         cache.store(&probe, &status);
         for records in cache.unconfirmed(status.revision).chunks(RECORDS_MAX) {
             let request = ReadRecordsRequest::new(records.to_vec());
@@ -122,6 +125,16 @@ impl RecordFollower {
         }
         self.registry.set_synced(sent_at, age);
         Ok(())
+    }
+
+    fn follow_time(&self, nodes: &NodeClient, status: &ReadRecordsResponse, sent_at: Monotonic) {
+        let Some(time) = &status.time else { return nodes.time.use_own_clock() };
+        let clock = self.decider.clock();
+        let now = clock.monotonic();
+        // The node read its clock at some point of the call.
+        let latest = Wall::from_nanos(time.latest).plus(now.since(sent_at));
+        let range = TimeRange::from(Wall::from_nanos(time.earliest)).including(latest);
+        nodes.time.update(if time.is_single { range.including(clock.wall()) } else { range }, now);
     }
 }
 

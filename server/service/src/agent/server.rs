@@ -13,8 +13,9 @@ use tollgate_listen::call_peer;
 use tollgate_proto::RequestBounds;
 use tollgate_proto::agent::agents_server::Agents;
 use tollgate_proto::agent::{
-    self, DecideRequest, DecideResponse, RECORDS_MAX, ReadBlocksRequest, ReadBlocksResponse,
-    ReadRecordsRequest, ReadRecordsResponse, RenewRequest, RenewResponse, RenewResult,
+    self, DecideRequest, DecideResponse, NodeTime, RECORDS_MAX, ReadBlocksRequest,
+    ReadBlocksResponse, ReadRecordsRequest, ReadRecordsResponse, RenewRequest, RenewResponse,
+    RenewResult,
 };
 use tollgate_proto::v1::RENEWALS_MAX;
 use tollgate_registry::Registry;
@@ -265,8 +266,14 @@ impl Agents for AgentService {
             return Err(Status::data_loss("the node is fenced; run `tollgate status` there"));
         }
         let records = self.registry.read_records(request.get_ref()).ok_or_else(cut_off)?;
-        let member = self.decisions.api().shared.decider.ledger().member();
-        Ok(Response::new(ReadRecordsResponse { member, ..records }))
+        let ledger = self.decisions.api().shared.decider.ledger();
+        let now = ledger.time_range();
+        let time = Some(NodeTime {
+            earliest: now.earliest.as_nanos(),
+            latest: now.latest.as_nanos(),
+            is_single: ledger.voters() == 1,
+        });
+        Ok(Response::new(ReadRecordsResponse { member: ledger.member(), time, ..records }))
     }
 
     async fn read_blocks(

@@ -23,7 +23,8 @@ impl AuthzService {
         deadline: Option<Monotonic>,
     ) -> AuthVerdict<'a> {
         for _ in 0..ROUNDS_MAX {
-            let evaluation = routes.authorize_with(newest, request, self.decider.clock().wall());
+            let evaluation =
+                routes.authorize_with(newest, request, self.decider.ledger().time_range());
             let (verdict, missing) = RecordCache::track_misses(evaluation).await;
             if missing.records.is_empty() {
                 return verdict;

@@ -232,7 +232,8 @@ impl AuthzService {
         respond: impl FnOnce(AuthzResult<'_>) -> R,
     ) -> (R, Option<Delay>) {
         let (observation, deadline) = (self.begin(call.parent), call.deadline);
-        let (now, previous) = (self.decider.ledger().request_time(), version.previous());
+        let time = self.decider.ledger().time_range();
+        let (now, previous) = (time.earliest, version.previous());
         let (decider, preview) = (&*self.decider, None);
         let limits = RequestLimits { decider, active, previous, request, deadline, now, preview };
         let mut verdict;
@@ -249,7 +250,7 @@ impl AuthzService {
                 let newest = &active.authorization.authorizer;
                 let routes = previous.map_or(newest, |previous| &previous.authorization.authorizer);
                 let authorized = match self.decider.nodes() {
-                    None => routes.authorize_with(newest, request, now).await,
+                    None => routes.authorize_with(newest, request, time).await,
                     Some(nodes) => {
                         out_of_line(|| {
                             self.authorize_cached(nodes, routes, newest, request, deadline)

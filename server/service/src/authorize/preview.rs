@@ -64,7 +64,7 @@ pub async fn preview_limits(
 ) -> Result<LimitPreview, DecideError> {
     let log = PreviewLog::default();
     let (previous, deadline, preview) = (None, None, Some(&log));
-    let (now, blocks) = (decider.ledger().request_time(), &active.authorization.blocks);
+    let (now, blocks) = (decider.ledger().wall(), &active.authorization.blocks);
     let block = blocks.for_address(request.source, now);
     let block = block.or_else(|| blocks.for_identity(verdict.identity.as_deref(), now));
     deny_blocked(&active.authorization, verdict, now);

@@ -14,6 +14,7 @@ use tollgate_core::command::{HoldUpdate, UpdateResult};
 use tollgate_core::lease::Grant;
 use tollgate_core::limit::Quota;
 use tollgate_core::time::{Clock, Monotonic};
+use tollgate_core::time_range::SharedTime;
 use tollgate_edge::{Node, Service};
 use tollgate_proto::agent::agents_client::AgentsClient;
 use tollgate_proto::agent::{
@@ -57,6 +58,8 @@ pub struct NodeClient {
     /// `None` only without any node.
     current: ArcSwapOption<NodeConnection>,
     pub(crate) leaders: LeaderHints<NodeConnection>,
+    /// The nodes' time, as of the last poll.
+    pub(crate) time: SharedTime,
     problem: Mutex<Option<String>>,
     /// When a caller's deadline was last shorter than the round trip, and that deadline.
     short_deadline: Mutex<Option<(Monotonic, Duration)>>,
@@ -85,6 +88,7 @@ impl NodeClient {
             clock,
             current: ArcSwapOption::empty(),
             leaders: LeaderHints::default(),
+            time: SharedTime::default(),
             problem: Mutex::default(),
             short_deadline: Mutex::default(),
         };

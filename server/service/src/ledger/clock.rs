@@ -1,6 +1,7 @@
 //! Compares the counters' clock with the machines', and sets it.
 
 use tollgate_core::time::{MajorityTime, Wall};
+use tollgate_core::time_range::TimeRange;
 
 use super::{Backend, ClockError, Ledger, ReplicatedClock};
 
@@ -14,23 +15,18 @@ impl Ledger {
         clock.majority().and_then(MajorityTime::agreed).ok_or(ClockError::NoMajority)
     }
 
-    /// The time that dates and expires records: this machine's, unless the majority contradicts it.
-    /// Between clocks that disagree, the counters' clock decides.
-    pub fn wall(&self) -> Wall {
-        let own = self.clock.wall();
-        let Some(majority) = self.cluster_clock().and_then(ReplicatedClock::majority) else {
-            return own;
-        };
-        majority.correct(own, self.now().epoch)
+    /// The time for credentials and blocks: this machine's, unless other machines contradict it.
+    #[inline]
+    pub fn time_range(&self) -> TimeRange {
+        if let Some(nodes) = self.nodes() {
+            return nodes.time.now(&*self.clock);
+        }
+        self.cluster_clock().map_or_else(|| self.clock.wall().into(), ReplicatedClock::time_range)
     }
 
-    /// [`Self::wall`] for a request: it takes no lock while this machine agrees with the counters.
-    #[inline]
-    pub fn request_time(&self) -> Wall {
-        let own = self.clock.wall();
-        let is_in_doubt = matches!(self.backend, Backend::Replicated(_))
-            && self.now().epoch.abs_diff(own) > MajorityTime::TOLERANCE;
-        if is_in_doubt { self.wall() } else { own }
+    /// The time that dates records: the earliest of [`Self::time_range`].
+    pub fn wall(&self) -> Wall {
+        self.time_range().earliest
     }
 
     /// The counters' time; in a cluster, that of the group which is farthest from `wall`.

@@ -8,6 +8,7 @@ use tollgate_core::command::{Call, CommandError, HashSlot, Reply};
 use tollgate_core::key::ReservationId;
 use tollgate_core::replica::{Replica, Selection};
 use tollgate_core::time::{MajorityTime, Monotonic, Now, Wall};
+use tollgate_core::time_range::TimeRange;
 use tollgate_telemetry::statistics::Totals;
 
 use super::error::ClockError;
@@ -89,6 +90,9 @@ pub trait ReplicatedStore: Send + Sync {
 pub trait ReplicatedClock: Send + Sync {
     /// The time by the members' wall clocks; `None` until a majority of them is known.
     fn majority(&self) -> Option<MajorityTime>;
+
+    /// This machine's time, unless other members contradict it.
+    fn time_range(&self) -> TimeRange;
 
     /// The time of the group that is farthest from `wall`.
     fn farthest_from(&self, wall: Wall) -> Option<Wall>;

@@ -1,0 +1,69 @@
+//! The calls that authorize a request, at one time or at both ends of a time that is in doubt.
+
+use std::sync::Arc;
+
+use tollgate_core::time_range::TimeRange;
+use tollgate_runtime::boxed::out_of_line;
+
+use super::Authorizer;
+use crate::{AuthRequest, AuthVerdict, Denial, Identity, reasons};
+
+impl Authorizer {
+    /// Authorizes a request that the proxy forwards unchanged. Waits only for a provider's keys or
+    /// its issuer.
+    pub async fn authorize<'a>(
+        &'a self,
+        request: &AuthRequest<'a>,
+        now: impl Into<TimeRange>,
+    ) -> AuthVerdict<'a> {
+        self.evaluate(self, request, None, now.into()).await
+    }
+
+    /// Authorizes with these routes and the same-named providers of a newer configuration. Keys and
+    /// revocations are thus always current, and credentials of a removed provider are refused.
+    pub fn authorize_with<'a>(
+        &'a self,
+        newer: &'a Self,
+        request: &AuthRequest<'a>,
+        now: TimeRange,
+    ) -> impl Future<Output = AuthVerdict<'a>> {
+        self.evaluate(newer, request, None, now)
+    }
+
+    /// Authorizes a request as if its credentials had proved `identity`. For diagnostics only: no
+    /// credential is checked.
+    pub async fn authorize_as<'a>(
+        &'a self,
+        identity: &Arc<Identity>,
+        request: &AuthRequest<'a>,
+        now: TimeRange,
+    ) -> AuthVerdict<'a> {
+        self.evaluate(self, request, Some(identity), now).await
+    }
+
+    async fn evaluate<'a>(
+        &'a self,
+        newer: &'a Self,
+        request: &AuthRequest<'a>,
+        assumed: Option<&Arc<Identity>>,
+        now: TimeRange,
+    ) -> AuthVerdict<'a> {
+        let mut verdict = AuthVerdict::undecided();
+        verdict.outcome = self.run_checks(newer, request, assumed, now.latest, &mut verdict).await;
+        if now.earliest == now.latest {
+            return verdict;
+        }
+        let reason = |it: &AuthVerdict<'_>| it.outcome.as_ref().err().map(|denial| denial.reason);
+        let is_same_earlier = out_of_line(|| async {
+            let mut early = AuthVerdict::undecided();
+            early.outcome =
+                self.run_checks(newer, request, assumed, now.earliest, &mut early).await;
+            reason(&early) == reason(&verdict) && early.identity == verdict.identity
+        });
+        if is_same_earlier.await {
+            return verdict;
+        }
+        let outcome = Err(Denial::new(reasons::CLOCKS_DISAGREE));
+        AuthVerdict { route: verdict.route, outcome, ..AuthVerdict::undecided() }
+    }
+}
