@@ -221,6 +221,8 @@ reasons! {
     Internal = "internal", "INTERNAL";
     /// The node is draining, or the stream was idle for too long. The check was not executed.
     StreamEnded = "stream_ended", "STREAM_ENDED";
+    /// The cluster's clocks disagree on the day or window of the hit.
+    UnknownDate = "unknown_date", "UNKNOWN_DATE";
 }
 
 impl Reason {
@@ -241,6 +243,7 @@ impl Reason {
                 | Self::NotLoaded
                 | Self::Internal
                 | Self::StreamEnded
+                | Self::UnknownDate
         )
     }
 }

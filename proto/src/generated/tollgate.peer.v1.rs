@@ -849,6 +849,9 @@ pub struct PingResponse {
     /// Why other members' data fences this node's cluster; empty if it does not.
     #[prost(string, tag = "21")]
     pub conflict: ::prost::alloc::string::String,
+    /// Whether this node guessed the length of an outage, and no majority has confirmed the time yet.
+    #[prost(bool, tag = "22")]
+    pub is_time_guessed: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Settings {

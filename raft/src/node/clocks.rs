@@ -28,6 +28,10 @@ const FILE: &str = "time-guess";
 pub(super) struct TimeGuess(Mutex<Option<Wall>>);
 
 impl TimeGuess {
+    pub(super) fn is_set(&self) -> bool {
+        self.0.lock().is_some()
+    }
+
     /// Notes the arguments of a call to [`recover_time`](crate::bootstrap::recover_time).
     pub(super) fn note(&self, last: Now, reports: &[(Wall, Option<ObservedTime>)], members: usize) {
         let clocks = MajorityTime::new(reports.iter().map(|(wall, _)| *wall).collect(), members);
@@ -67,6 +71,16 @@ impl Cluster {
     pub(crate) fn clocks(&self) -> Arc<dyn Fn() -> Option<MajorityTime> + Send + Sync> {
         let node = Arc::downgrade(&self.inner);
         Arc::new(move || node.upgrade()?.majority_time())
+    }
+
+    /// Whether the groups' time may be a guess, by this member or another.
+    pub fn is_time_guessed(&self) -> bool {
+        let peers = self.inner.known_peers().into_values();
+        let reports = peers.filter_map(|peer| peer.report());
+        let others = Vec::from_iter(reports.filter(|it| it.name != self.inner.options.name));
+        self.inner.running().is_some_and(|running| running.time_guess.is_set())
+            || others.is_empty()
+            || others.iter().any(|report| report.is_time_guessed)
     }
 
     /// Whether this node had to guess the time at its start, and a majority can tell it now.

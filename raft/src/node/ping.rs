@@ -249,6 +249,7 @@ pub(super) fn report(node: &NodeInner) -> PingResponse {
         revision: acted_on.unwrap_or(u64::MAX),
         disk_fault: running.disk_fault().unwrap_or_default(),
         conflict: node.fence.conflict().unwrap_or_default(),
+        is_time_guessed: running.time_guess.is_set(),
         is_ready,
         is_draining,
         knows_leaders: running

@@ -48,6 +48,7 @@ fn summary(code: &str) -> Option<&'static str> {
         "overloaded" => "too many requests are waiting for the cluster",
         "removed" => "the node was removed from the cluster or is fenced",
         "timed_out" => "the cluster did not respond in time",
+        "unknown_date" => "the members' clocks disagree on the date",
         "unknown_domain" => "the rate-limit domain is not configured",
         _ => return None,
     })

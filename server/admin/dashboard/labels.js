@@ -141,6 +141,7 @@ export const REASONS = {
   too_costly: "policy exceeded its evaluation budget",
   type: "JWT type not allowed, or type error in the policy",
   undecided: "edge cannot reach a node",
+  unknown_date: "clocks disagree on the date",
   unknown_domain: "unknown rate-limit domain",
   unknown_issuer: "unknown JWT issuer",
   unknown_key: "unknown API key or JWT signing key",

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
-use tollgate_core::time::{Clock, LogTime, MajorityTime, Now, Wall};
+use tollgate_core::time::{Clock, LogTime, MajorityTime, Now, Wall, saturating_nanos};
 use tollgate_core::time_range::TimeRange;
 use tollgate_raft::gateway::Gateway;
 use tollgate_raft::group::GroupSlot;
@@ -25,6 +25,8 @@ pub(super) struct ClusterClock {
     /// The two times less the monotonic clock, in wrapping nanoseconds.
     log_offset: AtomicU64,
     epoch_offset: AtomicU64,
+    /// How far a guessed time may be behind, in nanoseconds; zero if it is not.
+    guess_lag: AtomicU64,
 }
 
 impl ClusterClock {
@@ -41,6 +43,7 @@ impl ClusterClock {
             machine,
             log_offset: 0.into(),
             epoch_offset: 0.into(),
+            guess_lag: 0.into(),
         };
         clock.refresh();
         clock
@@ -68,6 +71,26 @@ impl ClusterClock {
         let monotonic = self.machine.monotonic().as_nanos();
         self.log_offset.store(now.log.as_nanos().wrapping_sub(monotonic), Ordering::Relaxed);
         self.epoch_offset.store(now.epoch.as_nanos().wrapping_sub(monotonic), Ordering::Relaxed);
+        self.guess_lag.store(self.find_guess_lag().map_or(0, saturating_nanos), Ordering::Relaxed);
+    }
+
+    /// The range from the groups' time to the latest possible one, if a guess has left them apart.
+    pub(super) fn guessed_range(&self) -> Option<TimeRange> {
+        let lag = self.guess_lag.load(Ordering::Relaxed);
+        let latest = (lag > 0).then(|| self.time_range().latest)?;
+        Some(TimeRange {
+            earliest: Wall::from_nanos(latest.as_nanos().saturating_sub(lag)),
+            latest,
+        })
+    }
+
+    fn find_guess_lag(&self) -> Option<Duration> {
+        let time = self.time_range();
+        let slowest = self.running_times().map(|now| now.epoch).min().unwrap_or(time.earliest);
+        let lag = time.latest.since(slowest);
+        // Below the feature level, no repair would end the refusals once the clocks agree.
+        let can_end = time.is_in_doubt() || self.has_level();
+        (lag > MajorityTime::TOLERANCE && can_end && self.cluster.is_time_guessed()).then_some(lag)
     }
 
     /// The groups' times, without those that may stand still: a report without a leader, and an

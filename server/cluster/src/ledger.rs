@@ -258,6 +258,11 @@ impl ReplicatedStore for ReplicatedLedger {
             }
             levels::downgrade(level, &self.secret, &mut call.command);
         }
+        if let Some(time) = self.clock.guessed_range()
+            && let Err(error) = crate::dates::check(time, &mut call.command)
+        {
+            return Box::pin(std::future::ready(Err(error)));
+        }
         let reply = Arc::clone(&self.gateway).execute_boxed(call, deadline);
         Box::pin(async move {
             let reply = reply.await.map_err(map_unavailable)?;

@@ -5,6 +5,7 @@
 //! queues.
 
 mod clock;
+mod dates;
 mod diagnostics;
 mod dialer;
 pub mod events;

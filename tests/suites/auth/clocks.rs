@@ -95,7 +95,8 @@ async fn clocks_without_a_majority_open_no_route() -> anyhow::Result<()> {
     }
     ensure!(get(admin, "/v1/status", &[("authorization", &bearer)]).await?.status == 401);
     ensure!(run(&cluster, "status")?.to_string().contains("the clocks disagree"));
-    run(&cluster, "blocks create --client acme --reason test --for 1h")?;
+    let created = run(&cluster, "blocks create --client acme --reason test --for 1h")?;
+    ensure!(created.to_string().contains("may end late"), "{created}");
 
     cluster.start_all_again(&["c"]).await?;
     wait_status(doors, "/keys", &expired, 401).await?;

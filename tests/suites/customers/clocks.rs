@@ -143,6 +143,30 @@ async fn one_wrong_clock_decides_nothing() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn slow_clock_bills_no_past_month() -> anyhow::Result<()> {
+    let name = "customers::clocks::slow_clock_bills_no_past_month";
+    let Some(faults) = FaultInjector::or_skip(name)? else { return Ok(()) };
+    let mut cluster = start(faults, [-20; 3]).await?;
+    charge_all(cluster.node("a")?.addresses().http, 0).await?;
+    // The outage lasts from June into July, but not by the clock of `a`.
+    NAMES.into_iter().try_for_each(|name| cluster.kill(name))?;
+    set_clocks(cluster.faults()?, [-20, 0, 0])?;
+    cluster.start_all_again(&["a", "b"]).await?;
+    for name in ["a", "b"] {
+        let http = cluster.node(name)?.addresses().http;
+        wait_brief_window(http).await?;
+        ensure!(check(http, ["monthly", "c0"], 1).await? == 503);
+    }
+    // This member has guessed nothing itself, and is ready before the repair.
+    cluster.start_all_again(&["c"]).await?;
+    charge_all(cluster.node("c")?.addresses().http, 1).await?;
+    let export = export(&cluster, "c")?;
+    let totals = items(&export, "totals")?;
+    ensure!(totals.len() == 2 * CLIENTS && totals.iter().all(|it| it["used"] == 1), "{export}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cluster_returns_from_the_future() -> anyhow::Result<()> {
     let name = "customers::clocks::cluster_returns_from_the_future";
     let Some(faults) = FaultInjector::or_skip(name)? else { return Ok(()) };

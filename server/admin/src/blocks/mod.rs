@@ -79,6 +79,7 @@ impl BlockHandler<'_> {
                 .filter(|it| !it.is_empty())
                 .and_then(|it| warnings::issuer(&active, "blocks", it)),
             request::doubt(&block.target).map(str::to_owned),
+            block.until.and(warnings::clocks(self.decider, "this block may end late")),
             self.volatility(),
         ];
         self.store(write, Action::BlockCreated, std::slice::from_ref(&block)).await?;

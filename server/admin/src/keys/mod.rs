@@ -234,7 +234,9 @@ impl KeyHandler<'_> {
     /// Warnings about the tier and the lifetime that a request sets; empty and 0 set none.
     fn request_warnings(&self, tier: &str, expires_seconds: u64) -> Vec<String> {
         let tier = non_empty(tier).and_then(|tier| warnings::tier(&self.decider.active(), tier));
-        tier.into_iter().chain(warnings::lifetime(expires_seconds)).collect()
+        let clocks = warnings::clocks(self.decider, "this key may expire early");
+        let clocks = clocks.filter(|_| expires_seconds > 0);
+        tier.into_iter().chain(warnings::lifetime(expires_seconds)).chain(clocks).collect()
     }
 }
 

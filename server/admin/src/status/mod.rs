@@ -21,7 +21,7 @@ use tollgate_telemetry::time_format;
 
 pub use self::listeners::{ListenerInfo, ListenerRegistry};
 use crate::cluster::ClusterAdmin;
-use crate::upstreams;
+use crate::{upstreams, warnings};
 
 /// How far the counters' clock may be from the machine's without a warning.
 const CALENDAR_SHIFT_MAX: Duration = Duration::from_secs(60);
@@ -157,16 +157,10 @@ impl LocalNode {
 
     /// An overruled clock matters too: it still checks TLS certificates and dates the logs.
     fn wrong_clock(&self) -> Option<String> {
-        let time = self.decider.ledger().time_range();
-        if time.is_in_doubt() {
-            return Some(format!(
-                "the clocks disagree on whether it is {} or {}, so requests that depend on it get \
-                 503; correct the wrong clock, or start the missing nodes",
-                time_format::rfc3339(time.earliest),
-                time_format::rfc3339(time.latest)
-            ));
+        if let Some(doubt) = warnings::clocks(&self.decider, "requests that depend on it fail") {
+            return Some(doubt);
         }
-        let agreed = time.earliest;
+        let agreed = self.decider.ledger().wall();
         let own = self.decider.clock().wall();
         (own.abs_diff(agreed) > CALENDAR_SHIFT_MAX).then(|| {
             format!(

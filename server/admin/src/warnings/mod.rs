@@ -8,7 +8,9 @@ use tollgate_config::{LEEWAY_MAX, did_you_mean, excerpt, truncate};
 use tollgate_core::limit::Unit;
 use tollgate_core::plan::INLINE_LABEL;
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
+use tollgate_service::decide::Decider;
 use tollgate_service::snapshot::ActiveConfig;
+use tollgate_telemetry::time_format::rfc3339;
 
 /// Names that a warning lists when none is a close match.
 const LISTED_MAX: usize = 5;
@@ -21,6 +23,19 @@ const LIFETIME_YEARS_MAX: u64 = 10;
 
 /// September 2001. A smaller number is a duration rather than a Unix time.
 const UNIX_SECONDS_MIN: u64 = 1_000_000_000;
+
+/// Warns that the time is in doubt, which has this `effect`.
+pub(crate) fn clocks(decider: &Decider, effect: &str) -> Option<String> {
+    let time = decider.ledger().time_range();
+    time.is_in_doubt().then(|| {
+        format!(
+            "the clocks disagree on whether it is {} or {}, so {effect}; correct the wrong clock, \
+             or start the missing nodes",
+            rfc3339(time.earliest),
+            rfc3339(time.latest)
+        )
+    })
+}
 
 /// Warns of a tier without quotas. Policies and upstreams may still use it.
 pub(crate) fn tier(active: &ActiveConfig, tier: &str) -> Option<String> {

@@ -54,6 +54,7 @@ pub(super) fn node_error(
         NotSent,
         Removed,
         TimedOut,
+        DecideError::UnknownDate,
     ];
     let permission = Permission::ALL.into_iter().find(|one| one.name() == permission);
     let access = permission.into_iter().flat_map(|permission| -> [AccessError; 3] {

@@ -37,6 +37,12 @@ pub enum DecideError {
          current replica of Raft group {0}; retry, use another member, or see `tollgate cluster status`"
     )]
     Unreadable(u8),
+    /// The day or window of a hit depends on which member's clock is wrong. Nothing was executed.
+    #[error(
+        "the members' clocks disagree on the day or window of this hit; correct the wrong clock, \
+         or start the missing members"
+    )]
+    UnknownDate,
     /// The agent reaches no node that serves it.
     #[error("the agent cannot connect to any node")]
     NoNode,
@@ -110,6 +116,7 @@ impl DecideError {
             Self::Overloaded
                 | Self::NoLeader
                 | Self::Unreadable(_)
+                | Self::UnknownDate
                 | Self::NoNode
                 | Self::NotSent
                 | Self::TimedOut
@@ -140,6 +147,7 @@ impl DecideError {
         match self {
             Self::LedgerFull => codes::LEDGER_FULL,
             Self::DiskFault => codes::DISK_FAULT,
+            Self::UnknownDate => codes::UNKNOWN_DATE,
             Self::NotLoaded => codes::NOT_LOADED,
             Self::Overloaded => codes::OVERLOADED,
             Self::NoLeader | Self::Unreadable(_) => codes::NO_LEADER,
@@ -177,6 +185,7 @@ impl From<LedgerError> for DecideError {
             LedgerError::Removed => Self::Removed,
             LedgerError::TimedOut => Self::TimedOut,
             LedgerError::DiskFault => Self::DiskFault,
+            LedgerError::UnknownDate => Self::UnknownDate,
             LedgerError::Unsupported => Self::FeatureLevel,
             LedgerError::Rejected(rejection) => rejection.into(),
         }

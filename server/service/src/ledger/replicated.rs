@@ -178,6 +178,9 @@ pub enum LedgerError {
     /// A single node cannot write its journal. It may have been executed.
     #[error("the node cannot write to its data directory")]
     DiskFault,
+    /// The day or window of a hit depends on which member's clock is wrong. Nothing was executed.
+    #[error("the members' clocks disagree on the date")]
+    UnknownDate,
     /// The current state of the Raft group with this ID cannot be read.
     #[error("cannot read Raft group {0}")]
     Unreadable(u8),

@@ -1,0 +1,39 @@
+//! Keeps hits off a day or window that may be over, while the counters' time is a guess.
+//!
+//! A repair of the clock moves hits back from the future, but cannot pick them out of a past total.
+
+use tollgate_core::command::{ChargeOp, Command};
+use tollgate_core::descriptor::Charge;
+use tollgate_core::limit::{Day, Quota};
+use tollgate_core::time_range::TimeRange;
+use tollgate_service::ledger::LedgerError;
+
+/// Refuses new hits whose date depends on which end of `time` is right. Admitted hits still settle.
+pub(super) fn check(time: TimeRange, command: &mut Command) -> Result<(), LedgerError> {
+    let is_undated =
+        |op: &ChargeOp| matches!(op.charge, Charge::Hits(1..)) && spans_boundary(&op.quota, time);
+    let is_refused = match command {
+        Command::Charge { charges, .. } => charges.iter().any(is_undated),
+        Command::Hold { holds, .. } => holds.iter().any(|it| spans_boundary(&it.op.quota, time)),
+        Command::Admit { holds, charges, .. } => {
+            holds.iter().any(|it| spans_boundary(&it.op.quota, time))
+                || charges.iter().any(is_undated)
+        }
+        Command::Renew { leases } => {
+            // The renewal must go on, because it returns unspent hits.
+            for lease in leases.iter_mut().filter(|it| spans_boundary(&it.op.quota, time)) {
+                lease.renewal.want = 0;
+            }
+            false
+        }
+        _ => false,
+    };
+    if is_refused { Err(LedgerError::UnknownDate) } else { Ok(()) }
+}
+
+fn spans_boundary(quota: &Quota, TimeRange { earliest, latest }: TimeRange) -> bool {
+    let day = |at| Day::at(at, quota.period.utc_offset);
+    let has_long_windows = quota.is_long_term() && quota.length().is_some();
+    quota.is_metered && day(earliest) != day(latest)
+        || has_long_windows && quota.window_at(earliest).end <= latest
+}
