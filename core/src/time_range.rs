@@ -51,17 +51,8 @@ impl SharedTime {
     const UNKNOWN: u64 = 0;
     const OWN_CLOCK: u64 = 1;
 
-    /// Stores a reading. If clocks that agreed have jumped apart, the steady one keeps counting.
-    pub fn update(&self, mut range: TimeRange, at: Monotonic) {
-        // Clocks that drift apart pass through the gap below this, and stay in doubt.
-        if range.latest.since(range.earliest) > 2 * TOLERANCE
-            && self.fresh_until.load(Ordering::Acquire) > Self::OWN_CLOCK
-            && let Some(steady) = [range.earliest, range.latest]
-                .into_iter()
-                .find(|end| !self.reading(at).including(*end).is_in_doubt())
-        {
-            range = steady.into();
-        }
+    /// Stores the reading that was taken `at` that time.
+    pub fn update(&self, range: TimeRange, at: Monotonic) {
         for (offset, end) in self.offsets.iter().zip([range.earliest, range.latest]) {
             offset.store(end.as_nanos().wrapping_sub(at.as_nanos()), Ordering::Relaxed);
         }
@@ -120,23 +111,16 @@ mod tests {
 
     #[test]
     fn one_clock_decides_only_while_it_is_alone() {
-        let cases: [(_, &[_], _); 9] = [
-            ("alone", &[], [500, 500]),
-            ("confirmed", &[[498, 501]], [500, 500]),
-            ("overruled", &[[900, 901]], [900, 900]),
-            ("beside a slow clock", &[[100, 500]; 2], [100, 500]),
-            ("beside a fast clock", &[[500, 900]; 2], [500, 900]),
-            ("the other steps", &[[500, 500], [100, 500], [500, 900]], [500, 500]),
-            ("this one steps", &[[900, 900], [500, 900]], [900, 900]),
-            ("both step", &[[300, 300], [500, 900]], [500, 900]),
-            ("they drift", &[[496, 500], [492, 500], [488, 500]], [488, 500]),
-        ];
         let clock = ManualClock::starting_at(range([500, 500]).earliest);
-        for (case, readings, expected) in cases {
-            let time = SharedTime::default();
-            for reading in readings {
-                time.update(range(*reading), clock.monotonic());
-            }
+        let time = SharedTime::default();
+        assert_eq!(time.now(&clock), range([500, 500]));
+        for (case, reading, expected) in [
+            ("confirmed", [498, 501], [500, 500]),
+            ("beside a slow clock", [100, 500], [100, 500]),
+            ("beside a fast clock", [500, 900], [500, 900]),
+            ("overruled", [900, 901], [900, 900]),
+        ] {
+            time.update(range(reading), clock.monotonic());
             assert_eq!(time.now(&clock), range(expected), "{case}");
         }
     }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tollgate_core::time::{MajorityTime, Now, Wall};
 use tollgate_core::time_range::TimeRange;
+use tollgate_proto::peer::PingResponse;
 
 use super::Cluster;
 use super::data_dir::write_error;
@@ -22,7 +23,7 @@ use crate::meta::Incarnation;
 /// The file of a [`TimeGuess`]: its time in nanoseconds, and a CRC-32; both little-endian.
 const FILE: &str = "time-guess";
 
-/// Set if this node estimated an outage from one clock, or from clocks that disagree. It has the
+/// Set if this node started with only its own clock, or with clocks that disagree. It has the
 /// latest stored time, before which no correction may go.
 #[derive(Debug, Default)]
 pub(super) struct TimeGuess(Mutex<Option<Wall>>);
@@ -36,8 +37,8 @@ impl TimeGuess {
     pub(super) fn note(&self, last: Now, reports: &[(Wall, Option<ObservedTime>)], members: usize) {
         let clocks = MajorityTime::new(reports.iter().map(|(wall, _)| *wall).collect(), members);
         let is_agreed = members > 1 && clocks.and_then(MajorityTime::agreed).is_some();
-        let is_observed = members > 1 && reports.iter().any(|(_, observed)| observed.is_some());
-        if !is_agreed && !is_observed {
+        // A time that another member has observed may be that member's guess.
+        if !is_agreed {
             let mut stored = self.0.lock();
             *stored = (*stored).max(Some(last.epoch));
         }
@@ -60,9 +61,14 @@ impl Cluster {
 
     /// Updates [`Self::time_range`] from the members' clocks. Call it once a second.
     pub fn refresh_time(&self) {
-        if self.spec().is_some_and(|spec| spec.members().len() == 1) {
+        let Some(members) = self.spec().map(|spec| spec.members().len()) else { return };
+        // The clocks of silent members are only estimates, so a member that is cut off lets them age.
+        let is_current = self.inner.time.is_unknown() || self.peer_reports().count() >= members / 2;
+        if members == 1 {
             self.inner.time.use_own_clock();
-        } else if let Some(MajorityTime { earliest, latest, .. }) = self.majority_time() {
+        } else if is_current
+            && let Some(MajorityTime { earliest, latest, .. }) = self.majority_time()
+        {
             self.inner.time.update(TimeRange { earliest, latest }, self.inner.clock.monotonic());
         }
     }
@@ -73,14 +79,16 @@ impl Cluster {
         Arc::new(move || node.upgrade()?.majority_time())
     }
 
-    /// Whether the groups' time may be a guess, by this member or another.
+    /// Whether the groups' time may be a guess, which only a ready peer can rule out.
     pub fn is_time_guessed(&self) -> bool {
-        let peers = self.inner.known_peers().into_values();
-        let reports = peers.filter_map(|peer| peer.report());
-        let others = Vec::from_iter(reports.filter(|it| it.name != self.inner.options.name));
         self.inner.running().is_some_and(|running| running.time_guess.is_set())
-            || others.is_empty()
-            || others.iter().any(|report| report.is_time_guessed)
+            || self.peer_reports().any(|report| report.is_time_guessed)
+            || !self.peer_reports().any(|report| report.is_ready)
+    }
+
+    fn peer_reports(&self) -> impl Iterator<Item = Arc<PingResponse>> {
+        let reports = self.inner.known_peers().into_values().filter_map(|peer| peer.report());
+        reports.filter(|report| report.name != self.inner.options.name)
     }
 
     /// Whether this node had to guess the time at its start, and a majority can tell it now.

@@ -100,7 +100,11 @@ impl RevocationHandler<'_> {
             warnings::issuer(&self.decider.active(), "revocations", &request.issuer),
             request.issued_before.and_then(|seconds| warnings::issued_before(seconds, latest)),
             warnings::lifetime(request.expires_seconds),
-            warnings::clocks(self.decider, "this revocation counts from the later time"),
+            warnings::clocks(
+                self.decider,
+                "this revocation may reject new tokens too, until you delete it",
+            )
+            .filter(|_| !request.user.is_empty()),
         ];
         let warnings = warnings.into_iter().flatten().collect();
         let mut revoked = RevocationRecord::new(request.issuer, subject, now, until);

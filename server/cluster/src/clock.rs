@@ -1,7 +1,7 @@
 //! The cluster's time on this member, by which it chooses calendar windows, and its repair.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
@@ -25,8 +25,9 @@ pub(super) struct ClusterClock {
     /// The two times less the monotonic clock, in wrapping nanoseconds.
     log_offset: AtomicU64,
     epoch_offset: AtomicU64,
-    /// How far a guessed time may be behind, in nanoseconds; zero if it is not.
-    guess_lag: AtomicU64,
+    /// How far a guess may have left each group behind, in nanoseconds.
+    lags: Vec<AtomicU64>,
+    has_lag: AtomicBool,
 }
 
 impl ClusterClock {
@@ -39,11 +40,12 @@ impl ClusterClock {
         let clock = Self {
             cluster,
             gateway,
+            lags: groups.iter().map(|_| 0.into()).collect(),
             groups,
             machine,
             log_offset: 0.into(),
             epoch_offset: 0.into(),
-            guess_lag: 0.into(),
+            has_lag: false.into(),
         };
         clock.refresh();
         clock
@@ -71,42 +73,53 @@ impl ClusterClock {
         let monotonic = self.machine.monotonic().as_nanos();
         self.log_offset.store(now.log.as_nanos().wrapping_sub(monotonic), Ordering::Relaxed);
         self.epoch_offset.store(now.epoch.as_nanos().wrapping_sub(monotonic), Ordering::Relaxed);
-        self.guess_lag.store(self.find_guess_lag().map_or(0, saturating_nanos), Ordering::Relaxed);
+        self.refresh_lags();
     }
 
-    /// The range from the groups' time to the latest possible one, if a guess has left them apart.
-    pub(super) fn guessed_range(&self) -> Option<TimeRange> {
-        let lag = self.guess_lag.load(Ordering::Relaxed);
-        let latest = (lag > 0).then(|| self.time_range().latest)?;
-        Some(TimeRange {
-            earliest: Wall::from_nanos(latest.as_nanos().saturating_sub(lag)),
-            latest,
-        })
+    /// Whether [`Self::guessed_range`] has a result for any group.
+    pub(super) fn has_lag(&self) -> bool {
+        self.has_lag.load(Ordering::Acquire)
     }
 
-    fn find_guess_lag(&self) -> Option<Duration> {
-        let time = self.time_range();
-        let slowest = self.running_times().map(|now| now.epoch).min().unwrap_or(time.earliest);
-        let lag = time.latest.since(slowest);
-        // Below the feature level, no repair would end the refusals once the clocks agree.
-        let can_end = time.is_in_doubt() || self.has_level();
-        (lag > MajorityTime::TOLERANCE && can_end && self.cluster.is_time_guessed()).then_some(lag)
+    /// The range from a group's time to the latest possible one, if a guess has left them apart.
+    pub(super) fn guessed_range(&self, group: usize) -> Option<TimeRange> {
+        let lag = self.lags.get(group)?.load(Ordering::Relaxed);
+        let latest = self.time_range().latest;
+        let earliest = Wall::from_nanos(latest.as_nanos().saturating_sub(lag));
+        Some(TimeRange { earliest, latest }).filter(|range| range.is_in_doubt())
     }
 
-    /// The groups' times, without those that may stand still: a report without a leader, and an
-    /// empty group under a leader of an earlier version, which writes no time.
+    fn refresh_lags(&self) {
+        let TimeRange { earliest, latest } = self.time_range();
+        let has_level = self.has_level();
+        for (group, lag) in self.groups.iter().zip(&self.lags) {
+            let nanos = match running_time(group, has_level) {
+                Some(now) => saturating_nanos(latest.since(now.epoch)),
+                // The group may resume at any moment, with the time that it had.
+                None => lag.load(Ordering::Relaxed).max(saturating_nanos(latest.since(earliest))),
+            };
+            lag.store(nanos, Ordering::Relaxed);
+        }
+        let is_behind = (0..self.groups.len()).any(|group| self.guessed_range(group).is_some());
+        self.has_lag.store(is_behind && self.cluster.is_time_guessed(), Ordering::Release);
+    }
+
     fn running_times(&self) -> impl Iterator<Item = Now> {
         let has_level = self.has_level();
-        let is_running = move |group: &&Arc<GroupSlot>| {
-            (group.has_leader() || group.voter().is_some())
-                && (has_level || group.totals().durable > 0)
-        };
-        self.groups.iter().filter(is_running).filter_map(|group| group.now())
+        self.groups.iter().filter_map(move |group| running_time(group, has_level))
     }
 
     fn has_level(&self) -> bool {
         self.cluster.spec().is_some_and(|spec| spec.level() >= LEVEL_OF_CLOCK_REPAIRS)
     }
+}
+
+/// A group's time, unless it may stand still: in a report without a leader, or in an empty group
+/// under a leader of an earlier version, which writes no time.
+fn running_time(group: &GroupSlot, has_level: bool) -> Option<Now> {
+    let is_running = (group.has_leader() || group.voter().is_some())
+        && (has_level || group.totals().durable > 0);
+    group.now().filter(|_| is_running)
 }
 
 impl ReplicatedClock for ClusterClock {

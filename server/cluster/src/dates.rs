@@ -2,26 +2,30 @@
 //!
 //! A repair of the clock moves hits back from the future, but cannot pick them out of a past total.
 
-use tollgate_core::command::{ChargeOp, Command};
+use tollgate_core::command::{ChargeOp, Command, HashSlot};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::limit::{Day, Quota};
 use tollgate_core::time_range::TimeRange;
 use tollgate_service::ledger::LedgerError;
 
-/// Refuses new hits whose date depends on which end of `time` is right. Admitted hits still settle.
-pub(super) fn check(time: TimeRange, command: &mut Command) -> Result<(), LedgerError> {
+/// Refuses new hits whose date depends on which end of their group's range is right. Admitted hits
+/// still settle.
+pub(super) fn check(
+    command: &mut Command,
+    time_of: impl Fn(HashSlot) -> Option<TimeRange>,
+) -> Result<(), LedgerError> {
     let is_undated =
-        |op: &ChargeOp| matches!(op.charge, Charge::Hits(1..)) && spans_boundary(&op.quota, time);
+        |op: &ChargeOp| time_of(op.slot).is_some_and(|it| spans_boundary(&op.quota, it));
+    let spends_undated = |op: &ChargeOp| matches!(op.charge, Charge::Hits(1..)) && is_undated(op);
     let is_refused = match command {
-        Command::Charge { charges, .. } => charges.iter().any(is_undated),
-        Command::Hold { holds, .. } => holds.iter().any(|it| spans_boundary(&it.op.quota, time)),
+        Command::Charge { charges, .. } => charges.iter().any(spends_undated),
+        Command::Hold { holds, .. } => holds.iter().any(|hold| is_undated(&hold.op)),
         Command::Admit { holds, charges, .. } => {
-            holds.iter().any(|it| spans_boundary(&it.op.quota, time))
-                || charges.iter().any(is_undated)
+            holds.iter().any(|hold| is_undated(&hold.op)) || charges.iter().any(spends_undated)
         }
         Command::Renew { leases } => {
             // The renewal must go on, because it returns unspent hits.
-            for lease in leases.iter_mut().filter(|it| spans_boundary(&it.op.quota, time)) {
+            for lease in leases.iter_mut().filter(|lease| is_undated(&lease.op)) {
                 lease.renewal.want = 0;
             }
             false

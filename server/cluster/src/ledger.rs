@@ -258,8 +258,9 @@ impl ReplicatedStore for ReplicatedLedger {
             }
             levels::downgrade(level, &self.secret, &mut call.command);
         }
-        if let Some(time) = self.clock.guessed_range()
-            && let Err(error) = crate::dates::check(time, &mut call.command)
+        let time_of = |slot| self.clock.guessed_range(self.group_of(slot));
+        if self.clock.has_lag()
+            && let Err(error) = crate::dates::check(&mut call.command, time_of)
         {
             return Box::pin(std::future::ready(Err(error)));
         }

@@ -40,8 +40,8 @@ declare_errors! {
         RESERVATIONS_FULL = 503 "reservations_full",
         /// The cluster did not respond in time. The call may have been executed.
         TIMED_OUT = 503 "timed_out",
-        /// After an outage, the members' clocks disagree on the day or window of a hit. Correct the
-        /// wrong clock, or start the missing members.
+        /// After an outage, the cluster's clocks disagree on the day or window of a hit. Check
+        /// `tollgate status`.
         UNKNOWN_DATE = 503 "unknown_date",
     }
 }

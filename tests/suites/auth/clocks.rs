@@ -6,16 +6,24 @@ use tollgate_tests::agent::Agent;
 use tollgate_tests::cluster::{Cluster, ClusterOptions, NAMES};
 use tollgate_tests::fault_injector::{FaultInjector, Faults};
 use tollgate_tests::http::get;
+use tollgate_tests::issuer::now;
 
 use super::blocks::{Door, SECTIONS, wait_status};
 use crate::cluster::LIMITS;
 use crate::cluster::feature_levels::{NEW, wait_level};
 
 async fn start(faults: FaultInjector) -> anyhow::Result<Cluster> {
+    // This route's limit applies only from the next hour on.
+    let sections = format!(
+        "{SECTIONS}  - {{id: peak, match: {{path: /peak}}, auth: none, limits: [peak], \
+         direct_response: {{body: peak}}}}\n\
+         limits: {{peak: {{by: [ip], rate: 100/s, when: 'request.time > {}'}}}}\n",
+        now() + 3_600
+    );
     let options = ClusterOptions {
         keys: "  data_dir: data\n  durability: os\n",
         limits: LIMITS,
-        sections: SECTIONS,
+        sections: &sections,
         listeners: "  edge: {address: '127.0.0.1:0'}\n",
         decide_keys: ", permissions: [agent, lease]",
         faults: Some(faults),
@@ -93,6 +101,7 @@ async fn clocks_without_a_majority_open_no_route() -> anyhow::Result<()> {
             ensure!(status == expected, "{status} instead of {expected} at {door:?}");
         }
     }
+    ensure!(doors[0].status("/peak", ("accept", "*/*")).await? == 503);
     ensure!(get(admin, "/v1/status", &[("authorization", &bearer)]).await?.status == 401);
     ensure!(run(&cluster, "status")?.to_string().contains("the clocks disagree"));
     let created = run(&cluster, "blocks create --client acme --reason test --for 1h")?;
@@ -102,6 +111,7 @@ async fn clocks_without_a_majority_open_no_route() -> anyhow::Result<()> {
     wait_status(doors, "/keys", &expired, 401).await?;
     wait_status(doors, "/keys", &blocked, 200).await?;
     wait_status(doors, "/keys", &valid, 403).await?;
+    wait_status(&doors[..1], "/peak", "", 200).await?;
     ensure!(agent.run_json(&["status"])?.to_string().contains("this machine's clock"));
     Ok(())
 }

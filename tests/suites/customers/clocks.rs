@@ -157,6 +157,10 @@ async fn slow_clock_bills_no_past_month() -> anyhow::Result<()> {
         wait_brief_window(http).await?;
         ensure!(check(http, ["monthly", "c0"], 1).await? == 503);
     }
+    // Neither depends on the other to know that the time is a guess.
+    ensure!(
+        ["a", "b"].iter().all(|it| cluster.dir().join("data").join(it).join("time-guess").exists())
+    );
     // This member has guessed nothing itself, and is ready before the repair.
     cluster.start_all_again(&["c"]).await?;
     charge_all(cluster.node("c")?.addresses().http, 1).await?;

@@ -143,7 +143,9 @@ impl KeyHandler<'_> {
             audit::track(rotated, KeyError::may_be_written, unknown).await?;
         audit_key(audit::write, actor, action, &key, [&NOTHING, &after]);
         self.note_in_trail(actor, action, &key).await;
-        Ok(self.issued(self.row(&key, now), Some(text)))
+        let mut row = self.row(&key, now);
+        row.warnings.extend(warnings::clocks(self.decider, "the previous secret may expire early"));
+        Ok(self.issued(row, Some(text)))
     }
 
     pub(crate) async fn update(

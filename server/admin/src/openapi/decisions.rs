@@ -95,7 +95,7 @@ impl OperationBuilder<'_> {
                  for counters, reservations, idempotency keys (100,000) or request memory. \
                  `overloaded`, `no_leader` or `timed_out`: the cluster is unavailable. `removed`: \
                  this node was removed from its cluster. `feature_level`: the cluster's feature \
-                 level is too low for the request.",
+                 level is too low for the request. `unknown_date`: its clocks disagree on the date.",
             )
     }
 }

@@ -271,7 +271,7 @@ impl Agents for AgentService {
         let time = Some(NodeTime {
             earliest: now.earliest.as_nanos(),
             latest: now.latest.as_nanos(),
-            is_single: ledger.voters() == 1,
+            is_single: !ledger.has_majority_time(),
         });
         Ok(Response::new(ReadRecordsResponse { member: ledger.member(), time, ..records }))
     }

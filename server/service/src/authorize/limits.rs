@@ -15,9 +15,11 @@ use tollgate_core::decision::{Code, Decision};
 use tollgate_core::descriptor::Request;
 use tollgate_core::limit::{HeaderStyle, NAMED_DOMAIN, headers as names};
 use tollgate_core::time::{Monotonic, Wall};
+use tollgate_core::time_range::TimeRange;
 use tollgate_proto::limit_headers::{self, DEFAULT_NAMES, LimitState, Retry};
 use tollgate_runtime::boxed::out_of_line;
 
+use super::applied::LimitReport;
 use super::context_keys::MAY_WAIT_KEY;
 use super::matched_limits::{AppliedLimit, MatchedLimits};
 use super::own_quotas;
@@ -353,16 +355,28 @@ impl<'a> RequestLimits<'a> {
     }
 }
 
-/// Denies a verdict whose user or client is blocked, whatever its policies say.
+/// Denies a verdict whose user or client is blocked, whatever its policies say, or whose limits
+/// depend on which clock is right.
 #[inline]
-pub(super) fn deny_blocked(
+pub(super) fn overrule(
     authorization: &Authorization,
+    request: &AuthRequest<'_>,
     verdict: &mut AuthVerdict<'_>,
-    now: Wall,
+    TimeRange { earliest, latest }: TimeRange,
 ) {
-    if authorization.blocks.for_identity(verdict.identity.as_deref(), now).is_some() {
-        (verdict.outcome, verdict.limits) = (Err(Denial::new(reasons::BLOCKED)), &[]);
-    }
+    let limits_at = |now| LimitReport::summary(authorization, request, verdict, now);
+    let block = authorization.blocks.for_identity(verdict.identity.as_deref(), earliest);
+    let reason = if block.is_some() {
+        reasons::BLOCKED
+    } else if earliest != latest
+        && verdict.outcome.is_ok()
+        && limits_at(earliest) != limits_at(latest)
+    {
+        reasons::CLOCKS_DISAGREE
+    } else {
+        return;
+    };
+    (verdict.outcome, verdict.limits) = (Err(Denial::new(reason)), &[]);
 }
 
 #[cfg(test)]

@@ -51,7 +51,7 @@ pub(crate) use self::envoy::{
     denied as envoy_denial, parse_request as parse_envoy_request, response,
 };
 pub(crate) use self::forward_auth::ProxyKind;
-use self::limits::{Headers, LimitResult, RequestLimits, deny_blocked};
+use self::limits::{Headers, LimitResult, RequestLimits, overrule};
 pub use self::passthrough::HttpAuthz;
 use self::passthrough::Passthrough;
 pub use self::preview::{LimitPreview, PreviewedCounter, preview_limits};
@@ -259,7 +259,7 @@ impl AuthzService {
                     }
                 };
                 verdict = self.passthrough.enforce(request, authorized);
-                deny_blocked(authorization, &mut verdict, now);
+                overrule(authorization, request, &mut verdict, time);
                 limits.after_auth(&verdict, &mut limited).await;
             }
             let mut headers = limited.headers();

@@ -14,7 +14,7 @@ use tollgate_core::limit::{Excess, NAMED_DOMAIN, Quota};
 use tollgate_registry::Block;
 
 use super::applied::LimitReport;
-use super::limits::{LimitDenial, LimitResult, RequestLimits, deny_blocked};
+use super::limits::{LimitDenial, LimitResult, RequestLimits, overrule};
 use crate::decide::{CallOptions, CheckResult, DecideError, Decider, PreviewResult};
 use crate::snapshot::ActiveConfig;
 
@@ -64,10 +64,11 @@ pub async fn preview_limits(
 ) -> Result<LimitPreview, DecideError> {
     let log = PreviewLog::default();
     let (previous, deadline, preview) = (None, None, Some(&log));
-    let (now, blocks) = (decider.ledger().wall(), &active.authorization.blocks);
+    let time = decider.ledger().time_range();
+    let (now, blocks) = (time.earliest, &active.authorization.blocks);
     let block = blocks.for_address(request.source, now);
     let block = block.or_else(|| blocks.for_identity(verdict.identity.as_deref(), now));
-    deny_blocked(&active.authorization, verdict, now);
+    overrule(&active.authorization, request, verdict, time);
     let limits = RequestLimits { decider, active, previous, request, deadline, now, preview };
     let mut result = LimitResult::default();
     limits.before_auth(&mut result).await;

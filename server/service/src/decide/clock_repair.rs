@@ -65,7 +65,14 @@ impl Decider {
                 continue;
             }
             // Even with a right clock: an interrupted repair leaves wrong dates.
-            let Ok(repair) = self.repair_clock(false).await else { continue };
+            let Ok(repair) = self.repair_clock(false).await else {
+                // A step forward needs no redating, so healthy groups need not wait for a lost one.
+                let is_behind = |wall: Wall| wall.since(self.now().epoch) > MajorityTime::TOLERANCE;
+                if clock.can_set() && self.ledger.agreed_time().is_ok_and(is_behind) {
+                    let _ = clock.set().await;
+                }
+                continue;
+            };
             if repair.from != repair.to || repair.redated > 0 {
                 log!(
                     events::CLOCK_CORRECTED,

@@ -39,8 +39,7 @@ pub enum DecideError {
     Unreadable(u8),
     /// The day or window of a hit depends on which member's clock is wrong. Nothing was executed.
     #[error(
-        "the members' clocks disagree on the day or window of this hit; correct the wrong clock, \
-         or start the missing members"
+        "the cluster's clocks disagree on the day or window of this hit; see `tollgate status`"
     )]
     UnknownDate,
     /// The agent reaches no node that serves it.
