@@ -79,11 +79,11 @@ impl Cluster {
         Arc::new(move || node.upgrade()?.majority_time())
     }
 
-    /// Whether the groups' time may be a guess, which only a ready peer can rule out.
-    pub fn is_time_guessed(&self) -> bool {
-        self.inner.running().is_some_and(|running| running.time_guess.is_set())
-            || self.peer_reports().any(|report| report.is_time_guessed)
-            || !self.peer_reports().any(|report| report.is_ready)
+    /// Whether the groups' time is a guess; `None` while no ready peer rules that out.
+    pub fn is_time_guessed(&self) -> Option<bool> {
+        let is_guessed = self.inner.running().is_some_and(|running| running.time_guess.is_set())
+            || self.peer_reports().any(|report| report.is_time_guessed);
+        (is_guessed || self.peer_reports().any(|report| report.is_ready)).then_some(is_guessed)
     }
 
     fn peer_reports(&self) -> impl Iterator<Item = Arc<PingResponse>> {

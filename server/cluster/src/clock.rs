@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
-use tollgate_core::time::{Clock, LogTime, MajorityTime, Now, Wall, saturating_nanos};
+use tollgate_core::time::{Clock, LogTime, MajorityTime, Now, Wall};
 use tollgate_core::time_range::TimeRange;
 use tollgate_raft::gateway::Gateway;
 use tollgate_raft::group::GroupSlot;
@@ -25,9 +25,7 @@ pub(super) struct ClusterClock {
     /// The two times less the monotonic clock, in wrapping nanoseconds.
     log_offset: AtomicU64,
     epoch_offset: AtomicU64,
-    /// How far a guess may have left each group behind, in nanoseconds.
-    lags: Vec<AtomicU64>,
-    has_lag: AtomicBool,
+    may_be_guessed: AtomicBool,
 }
 
 impl ClusterClock {
@@ -40,12 +38,11 @@ impl ClusterClock {
         let clock = Self {
             cluster,
             gateway,
-            lags: groups.iter().map(|_| 0.into()).collect(),
             groups,
             machine,
             log_offset: 0.into(),
             epoch_offset: 0.into(),
-            has_lag: false.into(),
+            may_be_guessed: false.into(),
         };
         clock.refresh();
         clock
@@ -73,35 +70,28 @@ impl ClusterClock {
         let monotonic = self.machine.monotonic().as_nanos();
         self.log_offset.store(now.log.as_nanos().wrapping_sub(monotonic), Ordering::Relaxed);
         self.epoch_offset.store(now.epoch.as_nanos().wrapping_sub(monotonic), Ordering::Relaxed);
-        self.refresh_lags();
+        self.may_be_guessed.store(self.cluster.is_time_guessed() != Some(false), Ordering::Release);
     }
 
-    /// Whether [`Self::guessed_range`] has a result for any group.
-    pub(super) fn has_lag(&self) -> bool {
-        self.has_lag.load(Ordering::Acquire)
+    /// Whether a hit needs [`Self::guessed_range`], which takes locks.
+    pub(super) fn may_be_guessed(&self) -> bool {
+        self.may_be_guessed.load(Ordering::Acquire)
     }
 
     /// The range from a group's time to the latest possible one, if a guess has left them apart.
     pub(super) fn guessed_range(&self, group: usize) -> Option<TimeRange> {
-        let lag = self.lags.get(group)?.load(Ordering::Relaxed);
-        let latest = self.time_range().latest;
-        let earliest = Wall::from_nanos(latest.as_nanos().saturating_sub(lag));
-        Some(TimeRange { earliest, latest }).filter(|range| range.is_in_doubt())
-    }
-
-    fn refresh_lags(&self) {
-        let TimeRange { earliest, latest } = self.time_range();
-        let has_level = self.has_level();
-        for (group, lag) in self.groups.iter().zip(&self.lags) {
-            let nanos = match running_time(group, has_level) {
-                Some(now) => saturating_nanos(latest.since(now.epoch)),
-                // The group may resume at any moment, with the time that it had.
-                None => lag.load(Ordering::Relaxed).max(saturating_nanos(latest.since(earliest))),
-            };
-            lag.store(nanos, Ordering::Relaxed);
-        }
-        let is_behind = (0..self.groups.len()).any(|group| self.guessed_range(group).is_some());
-        self.has_lag.store(is_behind && self.cluster.is_time_guessed(), Ordering::Release);
+        let group = self.groups.get(group)?;
+        let is_unheard = || group.voter().is_none() && self.cluster.is_time_guessed() == Some(true);
+        let time = self.time_range();
+        let of_group = match running_time(group, self.has_level()) {
+            Some(now) => now.epoch,
+            // The hit would wait for a leader, whose time may be any.
+            None if is_unheard() => Wall::default(),
+            None => time.earliest,
+        };
+        // The hit's calendar was chosen by `now`, which follows a step a little later.
+        let range = TimeRange { earliest: of_group.min(self.now().epoch), ..time };
+        range.is_in_doubt().then_some(range)
     }
 
     fn running_times(&self) -> impl Iterator<Item = Now> {

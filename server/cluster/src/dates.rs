@@ -14,8 +14,9 @@ pub(super) fn check(
     command: &mut Command,
     time_of: impl Fn(HashSlot) -> Option<TimeRange>,
 ) -> Result<(), LedgerError> {
-    let is_undated =
-        |op: &ChargeOp| time_of(op.slot).is_some_and(|it| spans_boundary(&op.quota, it));
+    let is_undated = |op: &ChargeOp| {
+        op.quota.is_long_term() && time_of(op.slot).is_some_and(|it| spans_boundary(&op.quota, it))
+    };
     let spends_undated = |op: &ChargeOp| matches!(op.charge, Charge::Hits(1..)) && is_undated(op);
     let is_refused = match command {
         Command::Charge { charges, .. } => charges.iter().any(spends_undated),
@@ -37,7 +38,6 @@ pub(super) fn check(
 
 fn spans_boundary(quota: &Quota, TimeRange { earliest, latest }: TimeRange) -> bool {
     let day = |at| Day::at(at, quota.period.utc_offset);
-    let has_long_windows = quota.is_long_term() && quota.length().is_some();
     quota.is_metered && day(earliest) != day(latest)
-        || has_long_windows && quota.window_at(earliest).end <= latest
+        || quota.length().is_some() && quota.window_at(earliest).end <= latest
 }

@@ -259,7 +259,7 @@ impl ReplicatedStore for ReplicatedLedger {
             levels::downgrade(level, &self.secret, &mut call.command);
         }
         let time_of = |slot| self.clock.guessed_range(self.group_of(slot));
-        if self.clock.has_lag()
+        if self.clock.may_be_guessed()
             && let Err(error) = crate::dates::check(&mut call.command, time_of)
         {
             return Box::pin(std::future::ready(Err(error)));
