@@ -39,7 +39,8 @@ pub use self::api_key::{
 };
 pub use self::authn_result::{AuthnResult, CredentialError};
 pub use self::authorizer::{
-    AuthVerdict, Authorized, Authorizer, Provider, ProviderKind, ROUTE_KEY, RouteAccess, Rule,
+    AuthVerdict, Authorized, Authorizer, EdgeGuards, FORM_METHODS_KEY, Provider, ProviderKind,
+    ROUTE_KEY, RouteAccess, Rule, RuleTable,
 };
 pub use self::certificate::{
     CertificateSettings, CertificateSource, Certificates, Fingerprint, NamePart, TrustedNameError,

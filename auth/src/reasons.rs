@@ -51,6 +51,12 @@ declare_errors! {
         /// The path has segments such as `..` or `//` that the proxy would forward. In Envoy, set
         /// `normalize_path` and `merge_slashes`.
         NOT_CANONICAL = 400 "not_canonical",
+        /// An upstream may take the request for another route, whose limits or edits cannot be
+        /// added, or for one that does not exist. See `docs/routes.md#other-spellings`.
+        AMBIGUOUS_ROUTE = 400 "ambiguous_route",
+        /// With `authorization.form_methods`, a form was not read, and its path does not allow the
+        /// caller every method.
+        UNREAD_FORM = 400 "unread_form",
         /// The client sent an identity header or another reserved header that this proxy cannot
         /// strip. See `listeners.http.forward_auth.reserved_headers`.
         RESERVED_HEADER = 400 "reserved_header",

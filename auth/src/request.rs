@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::net::IpAddr;
 
 use tollgate_core::path::NormalizedPath;
-use tollgate_core::route::HeaderLookup;
+use tollgate_core::route::{HeaderLookup, RouteRequest};
 
 /// A request to authorize. All fields are as the client sent them, borrowed from the proxy's
 /// message.
@@ -34,6 +34,28 @@ pub struct AuthRequest<'a> {
 }
 
 impl<'a> AuthRequest<'a> {
+    /// The text after `?`, or empty.
+    pub fn query(&self) -> &'a str {
+        self.target.split_once('?').map_or("", |(_, query)| query)
+    }
+
+    /// The request as routes match it, with its normalized host and path.
+    #[inline]
+    pub(crate) fn to_route_request<'r>(
+        &'r self,
+        host: &'r str,
+        path: &'r NormalizedPath<'_>,
+    ) -> RouteRequest<'r> {
+        RouteRequest {
+            host,
+            path: path.matched(),
+            method: self.method,
+            query: path.query.unwrap_or_default(),
+            headers: &self.headers,
+            source: self.source,
+        }
+    }
+
     /// The context's value for a key.
     pub fn context_value(&self, key: &str) -> Option<&'a str> {
         self.context.iter().find(|(name, _)| *name == key).map(|(_, value)| *value)

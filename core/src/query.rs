@@ -1,6 +1,18 @@
-//! Percent-decoding of query names and values.
+//! Reads the names and values of a query.
 
 use std::borrow::Cow;
+
+use crate::lenient_name::is_read_as;
+
+/// The values that some server finds for a parameter, whether or not it also splits at `;`.
+pub fn values_read_as<'a>(query: &'a str, name: &str) -> impl Iterator<Item = Cow<'a, str>> {
+    let pairs = query.split('&').flat_map(|pair| {
+        let parts = pair.contains(';').then(|| pair.split(';'));
+        std::iter::once(pair).chain(parts.into_iter().flatten())
+    });
+    let pairs = pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")));
+    pairs.filter(move |(sent, _)| is_read_as(&decode(sent), name)).map(|(_, value)| decode(value))
+}
 
 /// Decodes a query name or value; `+` is a space, as in forms. Invalid escapes are left as they
 /// are, and invalid UTF-8 becomes U+FFFD. Not for paths, where `+` is literal.

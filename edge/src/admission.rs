@@ -6,10 +6,12 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::HeaderMap;
 use http::header::CONTENT_TYPE;
+use http::{HeaderMap, Method};
 use http_body::Body as _;
 use tokio::time::sleep;
+use tollgate_core::method_override::Form;
+use tollgate_core::route::HeaderLookup as _;
 use tollgate_json::{Json, Pointer};
 use tollgate_runtime::boxed::out_of_line;
 use tollgate_usage::{RequestSize, request_size};
@@ -19,6 +21,7 @@ use crate::codes;
 use crate::decide::{AdmissionState, BodyValues, Decide, EdgeVerdict};
 use crate::exchange::{Edge, Exchange, RequestParts};
 use crate::failure::EdgeError;
+use crate::headers::HeaderLines;
 use crate::meter::Meter;
 use crate::route_table::{Action, Admission};
 use crate::routing::RoutedRequest;
@@ -44,11 +47,15 @@ impl<D: Decide> Edge<D> {
         parts: &mut RequestParts,
         exchange: &mut Exchange<'_, D::Snapshot>,
     ) -> Result<EdgeVerdict, EdgeError> {
-        let body = if admission.body_members.is_empty() && admission.size_key.is_none() {
+        let mut body = if admission.body_members.is_empty() && admission.size_key.is_none() {
             Vec::new()
         } else {
             out_of_line(|| self.read_values(admission, ctx, parts, exchange)).await?
         };
+        if let Some(key) = admission.form_key.as_ref().filter(|_| ctx.method == Method::POST) {
+            let values = out_of_line(|| self.read_form_methods(ctx, parts, exchange)).await?;
+            body.push(BodyValues { key: Arc::clone(key), values });
+        }
         // Taken first, because a booked hit cannot be turned into a denial.
         let permit = admission.queues.then(|| self.admission.waiting.try_acquire().ok()).flatten();
         let state = AdmissionState {
@@ -132,6 +139,30 @@ impl<D: Decide> Edge<D> {
         pending().await
     }
 
+    /// The methods that a form names; `None` if the body is no form, or too long to read ahead.
+    async fn read_form_methods(
+        &self,
+        ctx: &RoutedRequest<'_>,
+        parts: &mut RequestParts,
+        exchange: &mut Exchange<'_, D::Snapshot>,
+    ) -> Result<Option<Vec<String>>, EdgeError> {
+        let Some(body) = &exchange.unread else { return Ok(None) };
+        // No upstream gets the body of a route without this bound.
+        let Some(max) = ctx.route.action.body_bytes_max().filter(|_| !body.is_end_stream()) else {
+            return Ok(Some(Vec::new()));
+        };
+        let is_readable = body.size_hint().exact().is_some_and(|length| length <= BODY_BYTES_MAX)
+            && matches!(Encoding::from_headers(&parts.headers), Ok(Encoding::Identity));
+        let headers = HeaderLines(&parts.headers);
+        let form =
+            Form::from_content_type(&headers.header_value("content-type").unwrap_or_default());
+        let Some(form) = form.filter(|_| is_readable) else { return Ok(None) };
+        let buffered = self.read_upload(&self.admission.buffers, exchange, max).await?;
+        let methods = form.methods(&buffered.bytes);
+        parts.edited = Some(Upload::from_bytes(buffered.into()));
+        Ok(Some(methods).filter(|all| is_short(all)))
+    }
+
     /// Reads the members that limits count by. The upstream gets the body as it was sent.
     async fn read_values(
         &self,
@@ -160,6 +191,10 @@ impl<D: Decide> Edge<D> {
     }
 }
 
+fn is_short(values: &[String]) -> bool {
+    values.iter().map(|value| value.len() + 1).sum::<usize>() <= VALUE_BYTES_MAX
+}
+
 fn shutting_down() -> EdgeError {
     let message = "the gateway is shutting down; retry later";
     EdgeError { retry_after: Some(1), ..EdgeError::new(codes::SHUTTING_DOWN, message) }
@@ -186,12 +221,12 @@ impl Admission {
         let text = body.filter(|_| !self.body_members.is_empty());
         let text = text.map(|body| if body.is_empty() { b"{}" } else { body });
         let mut json = text.and_then(|text| Json::parse(str::from_utf8(text).ok()?).ok());
-        let is_short = |all: &Vec<String>| {
-            all.iter().map(|value| value.len() + 1).sum::<usize>() <= VALUE_BYTES_MAX
-        };
         let read = |(key, pointer): &(Arc<str>, Pointer)| BodyValues {
             key: Arc::clone(key),
-            values: json.as_mut().and_then(|json| json.scalars(pointer)).filter(is_short),
+            values: json
+                .as_mut()
+                .and_then(|json| json.scalars(pointer))
+                .filter(|all| is_short(all)),
         };
         let size = |key: &Arc<str>| {
             let texts = |RequestSize { bytes, output_cap, choices, model }| {

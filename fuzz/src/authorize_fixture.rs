@@ -50,7 +50,7 @@ fn authorizer() -> Authorizer {
     let config = Config::parse("authorization.yaml", ROUTES, Path::new("")).expect("routes");
     let config = config.authorization;
     let providers = config.providers.iter().map(provider).collect();
-    Authorizer::new(config.routes.clone(), providers, config.tolerated).expect("no route twice")
+    Authorizer::new(config.rules.clone(), providers, config.tolerated)
 }
 
 fn provider(provider: &authorization::Provider) -> Provider {

@@ -20,6 +20,8 @@ pub struct ExtAuthz {
     pub encode_raw_headers: bool,
     /// Uses the HTTP service at this address.
     pub http: Option<SocketAddr>,
+    /// The token for a gRPC listener that is closed to anonymous callers.
+    pub token: Option<String>,
 }
 
 impl ExtAuthz {
@@ -42,6 +44,10 @@ impl ExtAuthz {
         } else {
             let service = json!({"cluster_name": TOLLGATE_CLUSTER});
             config["grpc_service"] = json!({"envoy_grpc": service, "timeout": timeout});
+            if let Some(token) = &self.token {
+                let header = json!({"key": "authorization", "value": format!("Bearer {token}")});
+                config["grpc_service"]["initial_metadata"] = json!([header]);
+            }
         }
         json!({"name": EXT_AUTHZ_FILTER, "typed_config": config})
     }

@@ -17,8 +17,13 @@ use crate::{process, setup};
 
 /// These packages drive the browser, check accessibility in it, and serve as an upstream and an
 /// issuer.
-const NODE_PACKAGES: [&str; 4] =
-    ["playwright-core@1.66.1", "axe-core@4.14.1", "express@5.3.0", "oidc-provider@9.16.1"];
+const NODE_PACKAGES: [&str; 5] = [
+    "playwright-core@1.66.1",
+    "axe-core@4.14.1",
+    "express@5.3.0",
+    "method-override@3.0.0",
+    "oidc-provider@9.16.1",
+];
 
 /// These packages check the dashboard's JavaScript. ESLint 10 has dependencies that need Node 22.
 const LINT_PACKAGES: [&str; 4] =

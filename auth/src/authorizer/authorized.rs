@@ -7,12 +7,15 @@ use smallvec::SmallVec;
 use tollgate_core::name_set::NameSet;
 
 use super::rule::Rule;
+use super::table::Route;
 use crate::{AuthRequest, Carrier, HeaderMutations, HeaderSource, Identity, RouteLimit, cookies};
 
 /// An allowed request.
 #[derive(Debug)]
 pub struct Authorized<'a> {
     pub(super) rule: &'a Rule,
+    pub(super) route: &'a Route,
+    pub(super) fails_open: bool,
     pub(super) identity: Arc<Identity>,
     pub(super) stripped: Vec<Carrier<'a>>,
     pub(super) carriers: &'a NameSet,
@@ -20,14 +23,14 @@ pub struct Authorized<'a> {
 }
 
 impl<'a> Authorized<'a> {
-    /// The limits to charge.
+    /// The route's own limits, which include all that the request holds.
     pub fn limits(&self) -> &'a [RouteLimit] {
         &self.rule.limits
     }
 
     /// Whether the request passes when the ledger is unavailable.
     pub fn fails_open(&self) -> bool {
-        self.rule.fails_open
+        self.fails_open
     }
 
     /// Whether the response lists the caller's quotas.

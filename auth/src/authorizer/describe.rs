@@ -11,7 +11,7 @@ impl Authorizer {
 
     /// The credentials that a route requires: `none`, `deny`, or providers, as in `keys or users`.
     pub fn describe_access(&self, route: &str) -> String {
-        match self.by_id.get(route).map(|rule| &rule.access) {
+        match self.table.by_id.get(route).map(|rule| &rule.access) {
             Some(RouteAccess::Public) => "none".to_owned(),
             Some(RouteAccess::Required { requirement, .. }) => self.describe(requirement, false),
             Some(RouteAccess::Deny) | None => "deny".to_owned(),

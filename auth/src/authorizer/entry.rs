@@ -50,6 +50,12 @@ impl Authorizer {
     ) -> AuthVerdict<'a> {
         let mut verdict = AuthVerdict::undecided();
         verdict.outcome = self.run_checks(newer, request, assumed, now.latest, &mut verdict).await;
+        if let Some(all) = self.readings(request, &mut verdict) {
+            out_of_line(|| {
+                self.check_readings(newer, request, all, assumed, now.latest, &mut verdict)
+            })
+            .await;
+        }
         if now.earliest == now.latest {
             return verdict;
         }
@@ -58,6 +64,9 @@ impl Authorizer {
             let mut early = AuthVerdict::undecided();
             early.outcome =
                 self.run_checks(newer, request, assumed, now.earliest, &mut early).await;
+            if let Some(all) = self.readings(request, &mut early) {
+                self.check_readings(newer, request, all, assumed, now.earliest, &mut early).await;
+            }
             reason(&early) == reason(&verdict) && early.identity == verdict.identity
         });
         if is_same_earlier.await {

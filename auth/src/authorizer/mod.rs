@@ -7,37 +7,45 @@
 //! credentials     those that the route requires (400, 401, 503)
 //! client record   not suspended, and open to this provider (403)
 //! scopes, policy  whether this identity is authorized (403)
+//! lookalikes      the same for each route that an upstream may take the request for
 //! ```
 
 mod authorized;
 mod client_record;
 mod describe;
 mod entry;
+mod guards;
+mod lookalikes;
 mod opaque_token;
 mod provider;
 #[cfg(test)]
 mod provider_tests;
+mod readings;
 mod rule;
 #[cfg(test)]
 mod strip_tests;
+mod table;
 #[cfg(test)]
 mod tests;
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use foldhash::HashMap;
 use futures_util::future::join_all;
 use tollgate_core::name_set::NameSet;
 use tollgate_core::path::{NormalizedPath, PathError, PathOptions, normalize};
-use tollgate_core::route::{self, RouteRequest, Routes};
+use tollgate_core::route;
 use tollgate_core::time::Wall;
 use tollgate_runtime::boxed::out_of_line;
 
 pub use self::authorized::Authorized;
+pub use self::guards::EdgeGuards;
 use self::provider::{AuthnAttempt, Peers, carriers_to_strip, deduplicate};
 pub use self::provider::{Provider, ProviderKind};
+pub use self::readings::FORM_METHODS_KEY;
 pub use self::rule::{RouteAccess, Rule};
+use self::table::Route;
+pub use self::table::RuleTable;
 use crate::denial::{Denial, DenialKind};
 use crate::reasons;
 use crate::{
@@ -51,9 +59,7 @@ pub const ROUTE_KEY: &str = "route";
 /// Authorizes requests under one immutable configuration.
 #[derive(Default)]
 pub struct Authorizer {
-    routes: Routes<Arc<Rule>>,
-    by_index: Vec<Arc<Rule>>,
-    by_id: HashMap<Arc<str>, Arc<Rule>>,
+    table: Arc<RuleTable>,
     providers: Vec<Provider>,
     /// Headers that may carry credentials.
     carriers: NameSet,
@@ -75,8 +81,8 @@ pub struct AuthVerdict<'a> {
     pub identity: Option<Arc<Identity>>,
     /// The shadow policy's result, if any, for logs and metrics.
     pub shadow: Option<PolicyResult>,
-    /// The route's limits, if the request is authorized. They may still deny it.
-    pub limits: &'a [RouteLimit],
+    /// The limits to charge, if the request is authorized. They may still deny it.
+    pub limits: Cow<'a, [RouteLimit]>,
     /// Allowed or denied.
     pub outcome: Result<Authorized<'a>, Denial>,
 }
@@ -85,36 +91,24 @@ impl AuthVerdict<'_> {
     #[inline]
     fn undecided() -> Self {
         let outcome = Err(Denial::new(reasons::NOT_JUDGED));
-        Self { route: None, identity: None, shadow: None, limits: &[], outcome }
+        Self { route: None, identity: None, shadow: None, limits: Cow::Borrowed(&[]), outcome }
+    }
+
+    /// Denies the request, which then spends none of its route's limits.
+    #[cold]
+    pub fn deny(&mut self, denial: Denial) {
+        self.outcome = Err(denial);
+        self.limits = Cow::Borrowed(&[]);
     }
 }
 
 impl Authorizer {
     /// Creates an authorizer. Rules reference providers by index.
-    ///
-    /// # Errors
-    /// [`route::UnreachableRoute`] if a route can never match.
-    pub fn new(
-        routes: Vec<(route::Match, Arc<Rule>)>,
-        providers: Vec<Provider>,
-        tolerated: PathOptions,
-    ) -> Result<Self, route::UnreachableRoute> {
-        let by_id = routes.iter().map(|(_, rule)| (Arc::clone(&rule.id), Arc::clone(rule)));
-        let by_id = by_id.collect();
-        let by_index = routes.iter().map(|(_, rule)| Arc::clone(rule)).collect();
+    pub fn new(table: Arc<RuleTable>, providers: Vec<Provider>, tolerated: PathOptions) -> Self {
         let carriers = CARRIERS.into_iter().chain(providers.iter().flat_map(Provider::headers));
         let carriers = carriers.map(Into::into).collect();
-        let (routes, anonymous) = (Routes::new(routes)?, Arc::new(Identity::anonymous(None)));
-        Ok(Self {
-            by_index,
-            by_id,
-            routes,
-            providers,
-            carriers,
-            tolerated,
-            anonymous,
-            clients: None,
-        })
+        let anonymous = Arc::new(Identity::anonymous(None));
+        Self { table, providers, carriers, tolerated, anonymous, clients: None }
     }
 
     /// Applies the records of `clients` to every identity.
@@ -125,12 +119,12 @@ impl Authorizer {
 
     /// Whether nothing at all is allowed, because there are no routes.
     pub fn is_empty(&self) -> bool {
-        self.by_id.is_empty()
+        self.table.by_id.is_empty()
     }
 
     /// The limits of the route of this name; none if there is no such route.
     pub fn limits(&self, route: &str) -> &[RouteLimit] {
-        self.by_id.get(route).map_or(&[], |rule| &rule.limits)
+        self.table.by_id.get(route).map_or(&[], |rule| &rule.limits)
     }
 
     async fn run_checks<'a>(
@@ -150,7 +144,8 @@ impl Authorizer {
             }
         };
         let readings = path.alternatives().map_err(deny_ambiguous)?;
-        let rule = self.find_rule(request, host, path, &readings)?;
+        let route = self.find_rule(request, host, path, &readings)?;
+        let rule = &*route.rule;
         verdict.route = Some(&rule.id);
         if !rule.allows_source(request.source) {
             return Err(Denial::new(reasons::CLIENT_IP));
@@ -185,9 +180,17 @@ impl Authorizer {
             }
         }
         let first = rule.first.iter().find(|(_, policy)| evaluate(policy).is_allowed());
-        verdict.limits = &rule.limits;
+        verdict.limits = Cow::Borrowed(&rule.limits);
         let preferred_version = first.map(|(service, _)| service);
-        Ok(Authorized { rule, identity, stripped, carriers: &self.carriers, preferred_version })
+        Ok(Authorized {
+            rule,
+            route,
+            fails_open: rule.fails_open,
+            identity,
+            stripped,
+            carriers: &self.carriers,
+            preferred_version,
+        })
     }
 
     /// The host and the path of a request that its proxy forwards as it is.
@@ -215,7 +218,7 @@ impl Authorizer {
         request: &AuthRequest<'a>,
         now: Wall,
     ) -> Vec<(&'a str, AuthnResult)> {
-        let Some(rule) = self.by_id.get(route) else { return Vec::new() };
+        let Some(rule) = self.table.by_id.get(route) else { return Vec::new() };
         let RouteAccess::Required { providers, .. } = &rule.access else { return Vec::new() };
         let Ok(results) = self.run_providers(providers, self, request, now).await else {
             return Vec::new();
@@ -268,8 +271,8 @@ impl Authorizer {
 
     /// The rule of a route that the edge matched. The id is compared so that a position from
     /// another configuration cannot select another route's rule.
-    fn rule_at(&self, index: usize, id: &str) -> Option<&Arc<Rule>> {
-        self.by_index.get(index).filter(|rule| *rule.id == *id)
+    fn rule_at(&self, index: usize, id: &str) -> Option<&Arc<Route>> {
+        self.table.by_index.get(index).filter(|rule| *rule.id == *id)
     }
 
     fn find_rule(
@@ -278,26 +281,21 @@ impl Authorizer {
         host: &str,
         path: &NormalizedPath<'_>,
         readings: &[String],
-    ) -> Result<&Rule, Denial> {
+    ) -> Result<&Route, Denial> {
         let mut named = request.context.iter().filter(|(key, _)| *key == ROUTE_KEY);
         let found = match named.next() {
             Some((_, id)) if let Some(target) = request.normalized => {
                 self.rule_at(target.route_index, id).ok_or(reasons::UNKNOWN_ROUTE)
             }
             // An unknown id is an operator error; do not fall back to another route.
-            Some((_, id)) => self.by_id.get(*id).ok_or(reasons::UNKNOWN_ROUTE),
+            Some((_, id)) => self.table.by_id.get(*id).ok_or(reasons::UNKNOWN_ROUTE),
             None => {
-                let query = RouteRequest {
-                    host,
-                    path: path.matched(),
-                    method: request.method,
-                    query: path.query.unwrap_or_default(),
-                    headers: &request.headers,
-                    source: request.source,
-                };
+                let query = request.to_route_request(host, path);
                 let found =
-                    self.routes.find_unambiguous(&query, readings).map_err(deny_ambiguous)?;
-                found.map(|(_, rule)| rule).ok_or(reasons::NO_ROUTE)
+                    self.table.routes.find_unambiguous(&query, readings).map_err(deny_ambiguous)?;
+                found
+                    .and_then(|(_, index)| self.table.by_index.get(*index))
+                    .ok_or(reasons::NO_ROUTE)
             }
         };
         found.map(|rule| &**rule).map_err(Denial::new)

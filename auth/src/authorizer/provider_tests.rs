@@ -32,8 +32,8 @@ fn certificate_header_requires_trusted_proxy() {
     };
     let providers = vec![Provider { name: "mesh".into(), kind }];
     let rule = rule("all", require(Requirement::Provider(0)));
-    let routes = vec![(Match::default(), Arc::new(rule))];
-    let authorizer = Authorizer::new(routes, providers, PathOptions::default()).unwrap();
+    let routes = [(Match::default(), Arc::new(rule))];
+    let authorizer = super::tests::authorizer(&routes, providers);
     let value = &b"Hash=1;URI=spiffe://prod/billing"[..];
     for (principal, source, is_allowed) in [
         (Some("spiffe://prod/gateway"), "192.0.2.1", true),
@@ -85,8 +85,8 @@ async fn providers_await_keys_concurrently() {
     };
     let providers = ["a", "b", "c"].map(provider).into();
     let any = Requirement::Any((0..3).map(Requirement::Provider).collect());
-    let routes = vec![(Match::default(), Arc::new(rule("all", require(any))))];
-    let authorizer = Authorizer::new(routes, providers, PathOptions::default()).unwrap();
+    let routes = [(Match::default(), Arc::new(rule("all", require(any))))];
+    let authorizer = super::tests::authorizer(&routes, providers);
     let token = format!("Bearer {}", unknown.token(&claims()));
     let headers = Headers::merged(vec![("authorization", token.as_bytes())]);
     let request = AuthRequest { headers, ..request("/") };

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 
+use super::guards::EdgeGuards;
 use crate::{HeaderPolicy, Policy, Requirement, RouteLimit, network_contains};
 
 const BEARER: &str = "Bearer";
@@ -37,6 +38,8 @@ pub struct Rule {
     pub shows_quotas: bool,
     /// Early access to service versions; the first matching policy wins.
     pub first: Box<[(Arc<str>, Arc<Policy>)]>,
+    /// The guards that the edge applies.
+    pub edge_guards: EdgeGuards,
 }
 
 /// The authentication that a route requires.
@@ -73,6 +76,7 @@ impl Rule {
             fails_open: false,
             shows_quotas: false,
             first: Box::default(),
+            edge_guards: EdgeGuards::default(),
         }
     }
 

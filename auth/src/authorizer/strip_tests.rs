@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
-use tollgate_core::path::PathOptions;
 use tollgate_core::route::Match;
 
 use super::*;
@@ -22,6 +21,7 @@ fn authorizer(providers: Vec<ProviderKind>, is_optional: bool) -> Authorizer {
     let requirement =
         if is_optional { Requirement::Optional(Box::new(any), anonymous) } else { any };
     let rule = Rule {
+        edge_guards: crate::EdgeGuards::default(),
         metadata_url: None,
         id: "all".into(),
         access: RouteAccess::Required { requirement, providers: indexes, schemes: Box::default() },
@@ -37,8 +37,7 @@ fn authorizer(providers: Vec<ProviderKind>, is_optional: bool) -> Authorizer {
     };
     let named = |(at, kind): (usize, ProviderKind)| Provider { name: at.to_string().into(), kind };
     let providers = providers.into_iter().enumerate().map(named).collect();
-    Authorizer::new(vec![(Match::default(), Arc::new(rule))], providers, PathOptions::default())
-        .unwrap()
+    super::tests::authorizer(&[(Match::default(), Arc::new(rule))], providers)
 }
 
 fn jwt_provider(

@@ -51,6 +51,11 @@ fn optional(requirement: Requirement) -> Requirement {
     Requirement::Optional(Box::new(requirement), anonymous)
 }
 
+pub(super) fn authorizer(routes: &[(Match, Arc<Rule>)], providers: Vec<Provider>) -> Authorizer {
+    let table = RuleTable::new(routes, route::Spellings::default()).unwrap();
+    Authorizer::new(table.into(), providers, PathOptions::default())
+}
+
 pub(super) fn rule(id: &str, access: RouteAccess) -> Rule {
     let user = Injection::new("x-user-id", HeaderSource::User, false).unwrap();
     let header_policy = HeaderPolicy::new(&ReservedHeaders::default(), vec![user]).unwrap();
@@ -106,8 +111,7 @@ impl Fixture {
             let path = PathPattern::parse(path).unwrap();
             (Match { path, ..Match::default() }, Arc::new(rule))
         });
-        let authorizer = Authorizer::new(routes.collect(), providers, PathOptions::default());
-        Self { corp, partner, authorizer: authorizer.unwrap() }
+        Self { corp, partner, authorizer: authorizer(&Vec::from_iter(routes), providers) }
     }
 
     fn authorize<'a>(&'a self, request: &AuthRequest<'a>) -> AuthVerdict<'a> {

@@ -46,6 +46,8 @@ pub enum LimitAttribute {
     Value(Arc<ValueSource>),
     /// A value that only callers of the decision API and of rate-limit files supply.
     Supplied,
+    /// The value that one request has on another route, which it resembles.
+    Resolved(Arc<String>),
 }
 
 impl LimitAttribute {
@@ -139,6 +141,7 @@ impl LimitAttribute {
             Self::Method => Cow::Borrowed(request.method),
             Self::Key => text(&identity.key).ok_or(ValueFault::Missing)?,
             Self::Value(source) => return source.value(input),
+            Self::Resolved(value) => Cow::Borrowed(value),
             Self::Supplied => return Err(ValueFault::Unavailable),
         })
     }

@@ -3,10 +3,11 @@
 use std::borrow::Cow;
 
 use tollgate_core::path::{NormalizedPath, PathOptions, normalize};
-use tollgate_core::route::normalize_host;
+use tollgate_core::route::{Spellings, normalize_host};
 use tollgate_core::time::Wall;
 
-use crate::{AuthRequest, Identity, PolicyContext};
+use crate::policy::Terms;
+use crate::{AuthRequest, Identity, Policy, PolicyContext, PolicyResult};
 
 /// A request, its caller and its route.
 #[derive(Clone, Copy, Debug)]
@@ -28,6 +29,19 @@ impl<'a> LimitInput<'a> {
             Some(target) => Some(Cow::Borrowed(target.path)),
             None => normalize(self.request.target, PathOptions::ALL).ok().map(Cow::Owned),
         }
+    }
+
+    /// Whether a condition is also false for the other spellings of the request that it names. For
+    /// a route's limits, the authorizer tries those.
+    pub(super) fn is_false_when_respelled(&self, condition: &Policy) -> bool {
+        let Some(path) = self.path() else { return false };
+        let spellings = Spellings { path_suffixes: true, ..Spellings::default() };
+        let terms = Terms::new([condition].into_iter());
+        terms.respell(path.matched(), self.request.query(), spellings).iter().all(|target| {
+            let request = &AuthRequest { target, normalized: None, ..self.request.clone() };
+            let results = LimitInput { request, ..*self }.evaluate(|it| condition.evaluate(it));
+            results.iter().all(|result| *result == PolicyResult::Deny)
+        })
     }
 
     /// The results of an expression for each way in which an upstream may read the path, the usual

@@ -5,6 +5,7 @@ mod attribute;
 mod canonical;
 mod hold;
 mod input;
+mod merge;
 mod quotas;
 mod response_cost;
 mod source;
@@ -21,6 +22,7 @@ use tollgate_core::limit::{NAMED_KEY, Quota};
 pub use self::attribute::{FALLBACK_PREFIXES, LimitAttribute};
 pub use self::hold::{HoldSettings, REPORTS_END_KEY, REQUEST_SIZE_KEY};
 pub use self::input::LimitInput;
+pub(crate) use self::merge::{Surcharge, merge_limits};
 pub use self::quotas::Tier;
 pub use self::response_cost::{CostBasis, Estimate, ResponseCost, UsageSource};
 use self::source::ValueFault;
@@ -191,6 +193,12 @@ impl RouteLimit {
         }
     }
 
+    /// The expressions that decide whether a request counts, and how much.
+    pub(crate) fn expressions(&self) -> impl Iterator<Item = &Policy> {
+        let cost = if let Cost::Expression(cost) = &self.cost { Some(&cost.0) } else { None };
+        self.when.iter().chain(&self.route_when).map(|when| &**when).chain(cost)
+    }
+
     fn is_unconditional(&self) -> bool {
         self.exempt.is_empty() && self.when.is_none() && self.route_when.is_none()
     }
@@ -203,7 +211,9 @@ impl RouteLimit {
         // Only a plain `false` lifts a limit, or a client could do so by causing an error.
         let is_false = |condition: &Arc<Policy>| {
             let results = input.evaluate(|context| condition.evaluate(context));
-            !results.is_empty() && results.iter().all(|result| *result == PolicyResult::Deny)
+            !results.is_empty()
+                && results.iter().all(|result| *result == PolicyResult::Deny)
+                && (!input.route.is_empty() || input.is_false_when_respelled(condition))
         };
         if self.when.iter().chain(&self.route_when).any(is_false) {
             return Err(Uncounted::Skipped("when"));

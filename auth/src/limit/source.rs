@@ -5,8 +5,8 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use tollgate_core::lenient_name::is_read_as;
-use tollgate_core::query::decode;
+use tollgate_core::mcp;
+use tollgate_core::query::values_read_as;
 use tollgate_core::route::{Match, PathPattern};
 
 use super::canonical::{canonical, label};
@@ -113,7 +113,7 @@ impl ValueSource {
         let request = input.request;
         let value = match &self.location {
             Location::Header(name) => self.header(request, name)?,
-            Location::Query(name) => self.agreed(parameters(request.target, name))?,
+            Location::Query(name) => self.agreed(values_read_as(request.query(), name))?,
             Location::Cookie(name) => self.agreed(cookies::read_as(&request.headers, name))?,
             Location::Path => {
                 let path = input.path().ok_or(ValueFault::Invalid)?;
@@ -122,6 +122,10 @@ impl ValueSource {
             Location::Capture { name, patterns } => {
                 let path = input.path().ok_or(ValueFault::Invalid)?;
                 let pattern = patterns.iter().find(|pattern| pattern.matches(path.matched()));
+                if pattern.is_none() && request.normalized.is_some() {
+                    // The path only resembles the route's.
+                    return Err(ValueFault::Invalid);
+                }
                 let captured = pattern.and_then(|pattern| pattern.capture(name, path.matched()));
                 self.spelling(captured.unwrap_or_default().to_owned().into())
             }
@@ -164,7 +168,12 @@ impl ValueSource {
         let lines = request.headers.iter().filter(|(sent, _)| is_named(sent));
         let is_list = || !self.is_exact && !COMMA_HEADERS.contains(&name);
         let members = lines.flat_map(|(_, line)| line.split(|byte| *byte == b',' && is_list()));
-        self.agreed(members.map(String::from_utf8_lossy))
+        let values = members.map(String::from_utf8_lossy);
+        if name.starts_with("mcp-") {
+            let decoded: Option<Vec<_>> = values.map(|value| mcp::decode(name, value)).collect();
+            return self.agreed(decoded.ok_or(ValueFault::Invalid)?.into_iter());
+        }
+        self.agreed(values)
     }
 
     /// Servers differ in whether they ignore repeated and trailing slashes.
@@ -215,15 +224,4 @@ impl ValueSource {
 /// member, or `null` if the body is unreadable.
 pub fn body_context_value(values: Option<&[String]>) -> String {
     serde_json::Value::from(values).to_string()
-}
-
-/// The values of a query parameter, both for servers that also split at `;` and for the others.
-fn parameters<'a>(target: &'a str, name: &str) -> impl Iterator<Item = Cow<'a, str>> {
-    let query = target.split_once('?').map_or("", |(_, query)| query);
-    let pairs = query.split('&').flat_map(|pair| {
-        let parts = pair.contains(';').then(|| pair.split(';'));
-        std::iter::once(pair).chain(parts.into_iter().flatten())
-    });
-    let pairs = pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")));
-    pairs.filter(move |(sent, _)| is_read_as(&decode(sent), name)).map(|(_, value)| decode(value))
 }

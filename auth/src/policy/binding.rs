@@ -37,6 +37,8 @@ pub(super) struct BoundExpr {
     pub(super) inputs: Inputs,
     /// The variables that it reads.
     pub(super) variables: BTreeSet<String>,
+    /// Its string literals and patterns.
+    pub(super) texts: Vec<Box<str>>,
 }
 
 /// Which entries of a table an expression can see.
@@ -71,10 +73,10 @@ impl BoundExpr {
         let ParsedExpr { mut tree, source } = parsed;
         let mut binder = Binder::new(&source);
         binder.node(&mut tree)?;
-        let Binder { patterns, selection, variables, .. } = binder;
+        let Binder { patterns, selection, variables, texts, .. } = binder;
         let mut inputs = Inputs::default();
         variables.iter().for_each(|variable| inputs.add(variable));
-        Ok(Self { tree, patterns, selection, inputs, variables })
+        Ok(Self { tree, patterns, selection, inputs, variables, texts })
     }
 
     pub(super) fn expression(&self) -> &IdedExpr {
@@ -94,6 +96,7 @@ impl BoundExpr {
 pub(super) struct Binder<'s> {
     source: &'s SourceInfo,
     pub(super) patterns: Vec<Opaque<Regex>>,
+    pub(super) texts: Vec<Box<str>>,
     selection: [Selection; Table::COUNT],
     variables: BTreeSet<String>,
     /// The variables of the loops around the node, the innermost last.
@@ -105,8 +108,8 @@ pub(super) struct Binder<'s> {
 impl<'s> Binder<'s> {
     fn new(source: &'s SourceInfo) -> Self {
         let selection = [const { Selection::Named(Vec::new()) }; Table::COUNT];
-        let (patterns, loops, variables) = Default::default();
-        Self { source, patterns, selection, variables, loops, nodes: 0, depth: 0 }
+        let (patterns, texts, loops, variables) = Default::default();
+        Self { source, patterns, texts, selection, variables, loops, nodes: 0, depth: 0 }
     }
 
     pub(super) fn error(&self, id: u64, error: ErrorKind) -> PolicyError {
@@ -124,6 +127,10 @@ impl<'s> Binder<'s> {
         }
         self.depth += 1;
         node.expr = match mem::take(&mut node.expr) {
+            Expr::Literal(LiteralValue::String(text)) => {
+                self.texts.push(text.inner().into());
+                Expr::Literal(LiteralValue::String(text))
+            }
             literal @ Expr::Literal(_) => literal,
             Expr::Ident(name) => self.name(node.id, name)?,
             Expr::Select(select) => self.select(node.id, select)?,

@@ -3,7 +3,7 @@
 use cel::IdedExpr;
 use cel::common::ast::{CallExpr, Expr, LiteralValue, operators as op};
 use cel::common::types::CelBool;
-use regex::RegexBuilder;
+use tollgate_core::re2;
 
 use super::binding::{Binder, call, meter};
 use super::cel_env::{ADD, CONTAINS_IP, MATCHES, Opaque};
@@ -129,13 +129,9 @@ impl Binder<'_> {
         let Some(source) = string_literal(pattern) else {
             return Err(self.error(pattern.id, ErrorKind::Pattern));
         };
-        let compiled = RegexBuilder::new(source).size_limit(PATTERN_BYTES_MAX).build();
-        let compiled = compiled.map_err(|error| {
-            // The last line is the message; earlier lines mark the position.
-            let message = error.to_string();
-            let last = message.lines().last().unwrap_or_default();
-            self.error(pattern.id, ErrorKind::Regex(excerpt(last.trim_start_matches("error: "))))
-        })?;
+        let compiled = re2::compile(source, PATTERN_BYTES_MAX)
+            .map_err(|cause| self.error(pattern.id, ErrorKind::Regex(excerpt(&cause))))?;
+        self.texts.push(source.into());
         pattern.expr = Expr::Ident(format!("@{}", self.patterns.len()));
         self.patterns.push(Opaque(compiled));
         self.node(searched)?;

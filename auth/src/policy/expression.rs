@@ -7,7 +7,7 @@ use super::{EvalError, Policy, PolicyContext, PolicyError};
 
 /// A compiled expression with a result other than true or false. It has the bounds of a [`Policy`].
 #[derive(Debug, PartialEq)]
-pub struct Expression(pub(super) Policy);
+pub struct Expression(pub(crate) Policy);
 
 /// The use of an expression's result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

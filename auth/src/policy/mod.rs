@@ -21,6 +21,7 @@ mod parsing;
 mod policy_tests;
 mod response;
 mod samples;
+mod terms;
 mod values;
 mod variables;
 
@@ -40,6 +41,7 @@ pub use self::error::PolicyError;
 pub(crate) use self::expression::EvaluationError;
 pub use self::expression::{Expression, Inputs, ResultType};
 pub(crate) use self::response::round_up;
+pub(crate) use self::terms::Terms;
 pub(crate) use self::variables::Values;
 use self::variables::Variables;
 use crate::reasons;

@@ -8,6 +8,7 @@ use cel::common::types::{
 };
 use cel::common::value::Val;
 use serde_json::Value;
+use tollgate_core::mcp;
 use tollgate_core::query::decode;
 
 use super::binding::Selection;
@@ -40,10 +41,15 @@ pub(super) fn texts(all: &[Box<str>]) -> SizedValue<'_> {
 pub(super) fn headers<'a>(headers: &Headers<'a>, selection: &Selection) -> SizedValue<'a> {
     let mut lists = MultiMap::default();
     for (name, line) in headers.iter().filter(|(name, _)| selection.has(name)) {
-        lists.add(name.into(), String::from_utf8_lossy(line));
+        // The authorizer refuses a malformed encoding.
+        let decoded = |value: &'a [u8]| {
+            let text = || String::from_utf8_lossy(value);
+            mcp::decode(name, text()).unwrap_or_else(text)
+        };
+        lists.add(name.into(), decoded(line));
         if line.contains(&b',') {
             for member in line.split(|byte| *byte == b',') {
-                lists.add(name.into(), String::from_utf8_lossy(member.trim_ascii()));
+                lists.add(name.into(), decoded(member.trim_ascii()));
             }
         }
     }

@@ -4,23 +4,52 @@ use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::ops::Range;
 
-use regex::{Regex, RegexBuilder};
+use regex::Regex;
 
 use crate::path::{hex_pair, is_pchar, push_encoded};
+use crate::re2;
 
 /// Maximum compiled size: a short pattern can yield a large automaton.
 const SIZE_MAX: usize = 256 * 1024;
 
 /// A regex that matches a whole text in linear time. Equality compares the source.
 #[derive(Clone, Debug)]
-pub struct AnchoredRegex(Regex);
+pub struct AnchoredRegex {
+    source: Box<str>,
+    regex: Regex,
+}
 
 impl AnchoredRegex {
     /// Compiles a regex; `None` if it is invalid or too large.
     pub fn parse(text: &str) -> Option<Self> {
         // Compile it bare first: `)(` would be valid inside the group.
-        RegexBuilder::new(text).size_limit(SIZE_MAX).build().ok()?;
-        RegexBuilder::new(&format!("^(?:{text})$")).size_limit(SIZE_MAX).build().ok().map(Self)
+        re2::compile(text, SIZE_MAX).ok()?;
+        Self::anchor(text, SIZE_MAX)
+    }
+
+    fn anchor(text: &str, size_max: usize) -> Option<Self> {
+        let regex = re2::compile(&format!("^(?:{text})$"), size_max).ok()?;
+        Some(Self { source: text.into(), regex })
+    }
+
+    /// The same regex for both cases of its literal letters.
+    pub(super) fn fold_literals(&self) -> Self {
+        // A letter becomes a class of two, so the size stays in proportion.
+        let folded = re2::fold_literals(&self.source).and_then(|it| Self::anchor(&it, usize::MAX));
+        folded.unwrap_or_else(|| self.clone())
+    }
+
+    /// Whether the regex ends with a slash that follows a wildcard.
+    pub(super) fn names_trailing_slash(&self) -> bool {
+        let before = self.source.trim_end_matches(['$', '+']).strip_suffix('/');
+        before
+            .map(|it| it.trim_end_matches(')'))
+            .is_some_and(|it| it.ends_with(".*") || it.ends_with(".+"))
+    }
+
+    /// The anchored pattern in the syntax of the `regex` crate.
+    pub(super) fn compiled_source(&self) -> &str {
+        self.regex.as_str()
     }
 
     /// Compiles a regex for paths as
@@ -32,17 +61,17 @@ impl AnchoredRegex {
 
     /// Whether the whole text matches.
     pub fn is_match(&self, text: &str) -> bool {
-        self.0.is_match(text)
+        self.regex.is_match(text)
     }
 
     /// The names of the capture groups.
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
-        self.0.capture_names().flatten()
+        self.regex.capture_names().flatten()
     }
 
     /// The range of a named capture in `text`.
     pub(super) fn capture_range(&self, name: &str, text: &str) -> Option<Range<usize>> {
-        self.0.captures(text)?.name(name).map(|found| found.range())
+        self.regex.captures(text)?.name(name).map(|found| found.range())
     }
 }
 
@@ -103,16 +132,13 @@ fn normalize_literals(text: &str) -> String {
 
 impl fmt::Display for AnchoredRegex {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let whole = self.0.as_str();
-        f.write_str(
-            whole.strip_prefix("^(?:").and_then(|text| text.strip_suffix(")$")).unwrap_or(whole),
-        )
+        f.write_str(&self.source)
     }
 }
 
 impl PartialEq for AnchoredRegex {
     fn eq(&self, other: &Self) -> bool {
-        self.0.as_str() == other.0.as_str()
+        self.source == other.source
     }
 }
 
@@ -120,6 +146,6 @@ impl Eq for AnchoredRegex {}
 
 impl Hash for AnchoredRegex {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.0.as_str().hash(state);
+        self.source.hash(state);
     }
 }

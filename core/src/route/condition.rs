@@ -4,7 +4,23 @@ use std::borrow::Cow;
 use std::fmt;
 
 use super::AnchoredRegex;
-use crate::query::decode;
+use crate::lenient_name::is_read_as;
+use crate::mcp;
+use crate::query::{decode, values_read_as};
+
+/// Beside `Accept*`, the headers in which ordinary clients send commas.
+const LIST_HEADERS: [&str; 7] = [
+    "cache-control",
+    "connection",
+    "forwarded",
+    "sec-websocket-protocol",
+    "user-agent",
+    "via",
+    "x-forwarded-for",
+];
+
+/// Express and PHP ignore the parameters after this many.
+const PARAMETERS_READ: usize = 1000;
 
 /// Headers of a request that is matched.
 pub trait HeaderLookup: fmt::Debug {
@@ -63,6 +79,83 @@ impl Condition {
     pub(super) fn matches(&self, value: Option<Cow<'_, str>>) -> bool {
         value.is_some_and(|value| self.value.matches(&value))
     }
+
+    pub(super) fn matches_header(&self, headers: &dyn HeaderLookup) -> bool {
+        self.matches(headers.header_value(&self.name).and_then(|it| mcp::decode(&self.name, it)))
+    }
+
+    /// An upstream may read one line of a repeated header, or a name with `_` for `-`.
+    pub(super) fn header_fit(&self, headers: &dyn HeaderLookup, folds_case: bool) -> Fit {
+        if self.matches_header(headers) {
+            return Fit::Always;
+        }
+        let is_match = |value: &str| {
+            let decoded = mcp::decode(&self.name, value.trim().into());
+            let Some(value) = decoded else { return true };
+            // MCP's servers compare numbers by value, and `.` does not match a decoded line break.
+            let as_parameter = || match value.parse::<f64>() {
+                Ok(number) => number.to_string(),
+                Err(_) => value.replace('\n', " "),
+            };
+            self.resembles(&value, folds_case)
+                || self.name.starts_with("mcp-") && self.resembles(&as_parameter(), folds_case)
+        };
+        let is_list = self.name.starts_with("accept") || LIST_HEADERS.contains(&&*self.name);
+        let names = [&*self.name, &self.name.replace('-', "_")];
+        let mut lines = names.into_iter().filter_map(|name| headers.header_value(name));
+        let is_possible =
+            lines.any(|line| is_match(&line) || !is_list && line.split(',').any(is_match));
+        if is_possible { Fit::Sometimes } else { Fit::Never }
+    }
+
+    pub(super) fn query_fit(&self, query: &str, folds_case: bool) -> Fit {
+        let is_read = query.split('&').nth(PARAMETERS_READ).is_none();
+        match self.fit(parameter(query, &self.name), values_read_as(query, &self.name), folds_case)
+        {
+            Fit::Always if !is_read => Fit::Sometimes,
+            fit => fit,
+        }
+    }
+
+    pub(super) fn cookie_fit(&self, line: &str, folds_case: bool) -> Fit {
+        let pairs = line.split([';', ',']).filter_map(|pair| pair.split_once('='));
+        let named = pairs.filter(|(name, _)| is_read_as(&decode(name.trim()), &self.name));
+        let values = named.map(|(_, value)| match value.trim() {
+            value if self.value.matches(value) => value.into(),
+            value => decode(value.trim_matches('"')),
+        });
+        self.fit(cookie(line, &self.name).map(Cow::Borrowed), values, folds_case)
+    }
+
+    /// Routing reads the `first` value, and an upstream any of `all`.
+    fn fit<'a>(
+        &self,
+        first: Option<Cow<'a, str>>,
+        mut all: impl Iterator<Item = Cow<'a, str>>,
+        folds_case: bool,
+    ) -> Fit {
+        match self.matches(first) {
+            true if all.all(|value| self.value.matches(&value)) => Fit::Always,
+            false if !all.any(|value| self.resembles(&value, folds_case)) => Fit::Never,
+            _ => Fit::Sometimes,
+        }
+    }
+
+    fn resembles(&self, value: &str, folds_case: bool) -> bool {
+        match &self.value {
+            _ if self.value.matches(value) => true,
+            ValueMatch::Exact(text) => folds_case && text.eq_ignore_ascii_case(value),
+            other => folds_case && other.matches(&value.to_ascii_lowercase()),
+        }
+    }
+}
+
+/// Whether a request meets a condition, over all the ways in which upstreams read it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Fit {
+    Never,
+    Sometimes,
+    Always,
 }
 
 /// The first value of a query parameter, decoded.

@@ -1,15 +1,20 @@
 //! Route matching, shared by ext_authz, forward-auth and the edge.
 //!
-//! Of all routes that match, the most specific one wins, whatever their order in the file: the
-//! order of Gateway API's HTTPRoute (host, exact path, longest path, method, headers, query), and
-//! between equals the first one. Hosts and paths are canonical: see [`crate::path`] and [`normalize_host`].
+//! Of the matching routes with the highest priority, the most specific one wins: the order of
+//! Gateway API's HTTPRoute (host, exact path, longest path, method, headers, query), and between
+//! equals the first one. Hosts and paths are canonical: see [`crate::path`] and [`normalize_host`].
 
 mod anchored_regex;
 mod condition;
+mod coverage;
 mod host;
+mod lookalikes;
+mod overlaps;
 mod pattern;
 mod segment;
+mod spellings;
 mod table;
+mod template;
 
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -20,7 +25,10 @@ use ipnet::IpNet;
 pub use self::anchored_regex::AnchoredRegex;
 pub use self::condition::{Condition, HeaderLookup, ValueMatch, cookie};
 pub use self::host::{HostPattern, normalize_host};
+pub use self::lookalikes::{Lookalike, Lookalikes, Resemblance};
+pub use self::overlaps::{CoveredRoute, Overlap};
 pub use self::pattern::{PathPattern, PatternError};
+pub use self::spellings::{Spellings, lower_case};
 pub use self::table::{Routes, UnreachableRoute};
 
 /// The conditions under which a route matches a request.
@@ -40,6 +48,8 @@ pub struct Match {
     pub query: Vec<Condition>,
     /// Any of these source networks; all if empty.
     pub sources: Vec<IpNet>,
+    /// A higher one wins, however specific the others are.
+    pub priority: i64,
 }
 
 /// The parts of a request that routes match.
@@ -79,7 +89,7 @@ impl Match {
     /// Whether a request matches, ignoring host and method.
     fn matches_except_method(&self, request: &RouteRequest<'_>) -> bool {
         self.path.matches(request.path)
-            && self.headers.iter().all(|one| one.matches(request.headers.header_value(&one.name)))
+            && self.headers.iter().all(|one| one.matches_header(request.headers))
             && (self.cookies.is_empty() || self.matches_cookies(request))
             && self
                 .query
@@ -90,8 +100,7 @@ impl Match {
 
     /// The conditions on headers, cookies and the query that a request does not meet.
     pub fn mismatches<'a>(&'a self, request: &RouteRequest<'_>) -> Vec<Mismatch<'a>> {
-        let headers =
-            self.headers.iter().filter(|one| !one.matches(request.headers.header_value(&one.name)));
+        let headers = self.headers.iter().filter(|one| !one.matches_header(request.headers));
         let mut mismatches: Vec<_> = headers.map(|one| Mismatch::Header(&one.name)).collect();
         let parameter = |one: &Condition| condition::parameter(request.query, &one.name);
         if !self.matches_cookies(request)
@@ -102,7 +111,9 @@ impl Match {
         mismatches
     }
 
-    fn matches_method(&self, method: &str) -> bool {
+    /// Whether the route takes this method.
+    #[inline]
+    pub fn matches_method(&self, method: &str) -> bool {
         self.methods.is_empty() || self.methods.iter().any(|allowed| **allowed == *method)
     }
 
@@ -123,5 +134,7 @@ impl Match {
 mod condition_tests;
 #[cfg(test)]
 mod encoding_tests;
+#[cfg(test)]
+mod lookalike_tests;
 #[cfg(test)]
 mod route_tests;

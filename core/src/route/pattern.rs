@@ -1,7 +1,9 @@
 //! Path patterns.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::fmt;
+use std::ops::Range;
 
 use super::AnchoredRegex;
 use super::segment::Segment;
@@ -12,10 +14,10 @@ const SEGMENTS_MAX: usize = 64;
 
 /// Matches paths by segment, so that `/orders` never matches `/orders2`, or by regex.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct PathPattern(Pattern);
+pub struct PathPattern(pub(super) Pattern);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Pattern {
+pub(super) enum Pattern {
     Segments { segments: Vec<Segment>, is_prefix: bool },
     Regex(AnchoredRegex),
 }
@@ -58,8 +60,9 @@ impl fmt::Display for PatternError {
                  expression must start with `~`"
             }
             Self::Brackets => {
-                "unexpected bracket in the path: write a parameter as `/users/:id`, start a \
-                 regular expression with `~`, or percent-encode a literal bracket (`{` is `%7B`)"
+                "unexpected bracket in the path: write a parameter as `/users/:id` or \
+                 `/calls/{id}.json`, with text between two parameters; start a regular expression \
+                 with `~`; or percent-encode a literal bracket (`{` is `%7B`)"
             }
             Self::Query => {
                 "the path must not contain `?`: match query parameters with `match.query`, or \
@@ -67,8 +70,8 @@ impl fmt::Display for PatternError {
             }
             Self::DuplicateName => "duplicate path parameter: give each `:name` a different name",
             Self::Name => {
-                "invalid path parameter: expected a whole segment such as `:user_id`, with only \
-                 letters, digits and `_` in the name"
+                "invalid path parameter: expected a whole segment such as `:user_id`, or a part \
+                 of one such as `{id}.json`, with only letters, digits and `_` in the name"
             }
             Self::Kind => {
                 "unknown path parameter type: expected `:name`, `:name(int)`, `:name(uuid)` or \
@@ -99,9 +102,9 @@ impl Default for PathPattern {
 
 impl PathPattern {
     /// Reads a pattern: `/orders` is this path, with or without a slash at its end; `/users/:id`
-    /// has any segment in the place of `:id`, and `/users/:id(int)` a number; `/static/*` is
-    /// `/static` and all below; `~/a/[0-9]+` is an expression. `/a+b` and `/a%2Bb` are the same
-    /// pattern.
+    /// has any segment in the place of `:id`, and `/users/:id(int)` a number; `/calls/{id}.json`
+    /// has a parameter within a segment; `/static/*` is `/static` and all below; `~/a/[0-9]+` is an
+    /// expression. `/a+b` and `/a%2Bb` are the same pattern.
     ///
     /// # Errors
     /// [`PatternError`].
@@ -118,11 +121,10 @@ impl PathPattern {
             None => (rest.strip_suffix('/').unwrap_or(rest), false),
         };
         let mut segments = Vec::new();
+        let mut names = BTreeSet::new();
         for segment in rest.split('/').filter(|_| !rest.is_empty()) {
             let segment = Segment::parse(segment)?;
-            let is_duplicate =
-                |name: &str| segments.iter().any(|one: &Segment| one.name() == Some(name));
-            if segment.name().is_some_and(is_duplicate) {
+            if !segment.names().iter().all(|name| names.insert(name.clone())) {
                 return Err(PatternError::DuplicateName);
             }
             segments.push(segment);
@@ -151,31 +153,34 @@ impl PathPattern {
         name: &str,
         path: &'a NormalizedPath<'_>,
     ) -> Option<&'a str> {
-        match &self.0 {
-            // Both forms of a path have the same segments.
-            Pattern::Segments { .. } => self.capture(name, &path.path),
-            Pattern::Regex(expression) => expression
-                .capture_range(name, path.matched())
-                .map(|part| path.forwarded_slice(part)),
-        }
+        Some(path.forwarded_slice(self.capture_range(name, path.matched())?))
     }
 
     /// A named capture in the form of [`NormalizedPath::matched`], independent of its encoding.
     pub fn capture<'a>(&self, name: &str, path: &'a str) -> Option<&'a str> {
-        match &self.0 {
-            Pattern::Segments { segments: expected, .. } => {
-                let mut both = expected.iter().zip(segments(path));
-                both.find_map(|(one, found)| (one.name() == Some(name)).then_some(found))
+        path.get(self.capture_range(name, path)?)
+    }
+
+    fn capture_range(&self, name: &str, path: &str) -> Option<Range<usize>> {
+        let expected = match &self.0 {
+            Pattern::Segments { segments, .. } => segments,
+            Pattern::Regex(expression) => return expression.capture_range(name, path),
+        };
+        let mut start = usize::from(path.starts_with('/'));
+        for (one, found) in expected.iter().zip(segments(path)) {
+            if let Some(part) = one.capture(name, found) {
+                return Some(start + part.start..start + part.end);
             }
-            Pattern::Regex(expression) => path.get(expression.capture_range(name, path)?),
+            start += found.len() + 1;
         }
+        None
     }
 
     /// Whether the pattern defines this capture.
     pub fn has_name(&self, name: &str) -> bool {
         match &self.0 {
             Pattern::Segments { segments, .. } => {
-                segments.iter().any(|segment| segment.name() == Some(name))
+                segments.iter().flat_map(Segment::names).any(|own| **own == *name)
             }
             Pattern::Regex(expression) => expression.names().any(|group| group == name),
         }
@@ -223,6 +228,31 @@ impl PathPattern {
             },
             Pattern::Regex(_) => None,
         }
+    }
+
+    /// The pattern as a lenient upstream has it: typed parameters take other notations. If it
+    /// `folds_case`, it is for paths in lower case.
+    pub(super) fn lenient(&self, folds_case: bool) -> Self {
+        Self(match &self.0 {
+            Pattern::Segments { segments, is_prefix } => Pattern::Segments {
+                segments: segments.iter().map(|segment| segment.lenient(folds_case)).collect(),
+                is_prefix: *is_prefix,
+            },
+            Pattern::Regex(expression) if folds_case => Pattern::Regex(expression.fold_literals()),
+            Pattern::Regex(_) => self.0.clone(),
+        })
+    }
+
+    /// A path that matches leniently, with this pattern's spelling of the literal segments.
+    pub(super) fn respell(&self, path: &str) -> String {
+        let Pattern::Segments { segments, .. } = &self.0 else { return path.to_owned() };
+        let mut parts: Vec<_> = path.split('/').collect();
+        for (part, segment) in parts.iter_mut().skip(1).zip(segments) {
+            if let Segment::Literal(literal) = segment {
+                *part = literal;
+            }
+        }
+        parts.join("/")
     }
 
     /// The pattern with parameter names erased.

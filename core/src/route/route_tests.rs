@@ -54,7 +54,7 @@ fn invalid_patterns_are_refused() {
         ("/%zz", PatternError::NotCanonical),
         ("/%", PatternError::NotCanonical),
         ("/a%00", PatternError::NotCanonical),
-        ("/{id}", PatternError::Brackets),
+        ("/{id", PatternError::Brackets),
         ("/<id>", PatternError::Brackets),
         ("/a?b=c", PatternError::Query),
         ("/a*", PatternError::Star),

@@ -53,6 +53,7 @@ impl<T> Routes<T> {
             let matcher = &routes[entry.route].0;
             let conditions = matcher.headers.len() + matcher.cookies.len();
             (
+                Reverse(matcher.priority),
                 Reverse(entry.host.as_ref().map_or(0, HostPattern::specificity)),
                 matcher.path.precedence(),
                 matcher.methods.is_empty(),
@@ -144,6 +145,11 @@ impl<T> Routes<T> {
         routes.map(|(one, value)| (one, value))
     }
 
+    /// Like [`Self::iter`], with each route's host and its position in the list.
+    pub(super) fn by_host(&self) -> impl Iterator<Item = (Option<&HostPattern>, &Match, usize)> {
+        self.entries.iter().map(|it| (it.host.as_ref(), &self.routes[it.route].0, it.route))
+    }
+
     fn by_first_segment(&self, request: &RouteRequest<'_>) -> &[usize] {
         let first = segments(request.path).next().and_then(|first| self.by_first.get(first));
         first.map_or(&[], Vec::as_slice)
@@ -163,8 +169,8 @@ fn host_routes(route: usize, matcher: &Match) -> Vec<HostRoute> {
     matcher.hosts.iter().map(|host| HostRoute { host: Some(host.clone()), route }).collect()
 }
 
-/// Only a route with the same host and path can take all of another's requests; any other that
-/// precedes it is more specific.
+/// Finds a duplicate: a route whose requests all go to another with the same host and path. See
+/// [`CoveredRoute`](super::CoveredRoute) for different paths.
 fn check_reachable<T>(
     routes: &[(Match, T)],
     entries: &[HostRoute],
@@ -189,7 +195,7 @@ fn check_reachable<T>(
 }
 
 /// Whether `one` matches everything `other` does, given the same host and path.
-fn subsumes(one: &Match, other: &Match) -> bool {
+pub(super) fn subsumes(one: &Match, other: &Match) -> bool {
     let has_all = |one: &[_], other: &[_]| one.iter().all(|condition| other.contains(condition));
     let methods = one.methods.is_empty()
         || !other.methods.is_empty()

@@ -115,6 +115,8 @@ pub struct Admission {
     pub response: Option<Arc<ResponseSelection>>,
     /// The decider's name for the body's size and output cap, if an estimate needs them.
     pub size_key: Option<Arc<str>>,
+    /// The decider's name for the methods that a form names, if they can change the decision.
+    pub form_key: Option<Arc<str>>,
 }
 
 impl Route {

@@ -110,6 +110,8 @@ export const REASONS = {
   not_access_token: "not an access token",
   not_ascii: "non-ASCII character in the path",
   not_bool: "policy did not return a boolean",
+  ambiguous_route: "request resembles another route",
+  unread_form: "form may override the method",
   not_canonical: "path is not normalized",
   not_configured: "edge has no decision service",
   not_judged: "internal error (no decision)",

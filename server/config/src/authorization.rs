@@ -10,7 +10,8 @@ use rustls::ClientConfig;
 use tollgate_auth::jwks::{self, StaticKeys};
 use tollgate_auth::jwt::{self, Revocation};
 use tollgate_auth::{
-    ApiKeySettings, Certificates, CredentialSource, RouteLimit, Rule, TrustedProxy, introspection,
+    ApiKeySettings, Certificates, CredentialSource, RouteLimit, Rule, RuleTable, TrustedProxy,
+    introspection,
 };
 use tollgate_core::path::PathOptions;
 use tollgate_core::route::Match;
@@ -26,6 +27,8 @@ pub struct Authorization {
     pub providers: Vec<Provider>,
     /// No two are for the same requests.
     pub routes: Vec<(Match, Arc<Rule>)>,
+    /// The authorizer's view of the routes.
+    pub rules: Arc<RuleTable>,
     /// The edge's view of the routes: their actions and upstreams.
     pub table: Arc<RouteTable>,
     /// The networks of all proxies that are trusted to name their clients.

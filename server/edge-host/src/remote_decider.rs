@@ -114,6 +114,8 @@ impl RemoteDecider {
     ) -> EdgeVerdict {
         let (auth, authorizer) = (auth_request(request, &[]), &snapshot.0.authorization.authorizer);
         match authorizer.authorize(&auth, self.clock.wall()).await.outcome {
+            // The request resembles a route that needs a node.
+            Ok(allowed) if !allowed.fails_open() => unavailable(request, reasons::UNDECIDED),
             Ok(allowed) => {
                 let degraded = HeaderName::try_from(DEGRADED).ok();
                 let degraded = degraded.map(|name| (name, HeaderValue::from_static("1")));

@@ -98,9 +98,6 @@ tollgate_runtime::declare_events! {
         /// minutes per edge and route. Action: Deploy the same routes to edges and nodes.
         /// `authorization.on_route_mismatch: reject` rejects such requests.
         pub(crate) ROUTE_MISMATCH = WARN "route_mismatch" [edge, route],
-        /// Conflicting routes passed validation, so all requests are denied. Action: Remove one of
-        /// the routes in `same`, and report a bug.
-        pub(crate) ROUTES_REFUSED = ERROR "routes_refused" [same],
         /// A reload removed a tier that API keys still use. `key` is one of them. Action: Restore
         /// the tier in `tiers`, or move the keys with `tollgate keys update`.
         pub(crate) TIER_REMOVED = WARN "tier_removed" [tier, key, client],

@@ -9,10 +9,12 @@ use tollgate_admin_api::view::{
     MetCounter, ProviderSays,
 };
 use tollgate_auth::{
-    AuthRequest, AuthVerdict, AuthnResult, CredentialError, Fingerprint, Headers, Identity,
-    LimitAttribute, ROUTE_KEY, Uncounted, body_context_value,
+    AuthRequest, AuthVerdict, AuthnResult, CredentialError, FORM_METHODS_KEY, Fingerprint, Headers,
+    Identity, LimitAttribute, ROUTE_KEY, Uncounted, body_context_value,
 };
 use tollgate_core::limit::NAMED_DOMAIN;
+use tollgate_core::method_override::Form;
+use tollgate_core::route::HeaderLookup as _;
 use tollgate_core::time::Wall;
 use tollgate_edge::{BodyValues, Route};
 use tollgate_service::authorize::{
@@ -40,7 +42,7 @@ pub(crate) async fn explain(decider: &Decider, body: &[u8]) -> ApiResult<Explain
         let message = "invalid `certificate`: expected a PEM certificate or a SHA-256 fingerprint";
         return Err(ApiError::bad_request(message));
     }
-    let auth = AuthRequest {
+    let mut auth = AuthRequest {
         method: if input.method.is_empty() { "GET" } else { &input.method },
         scheme,
         host,
@@ -53,6 +55,8 @@ pub(crate) async fn explain(decider: &Decider, body: &[u8]) -> ApiResult<Explain
         normalized: None,
     };
     let active = decider.active();
+    let form = form_methods(&active, &auth, input.body.as_deref());
+    auth.context.extend(form.as_deref().map(|methods| (FORM_METHODS_KEY, methods)));
     let (authorizer, now) = (&active.authorization.authorizer, decider.ledger().time_range());
     let assumed = input.caller.as_ref().map(caller::identity).transpose()?.map(Arc::new);
     let mut verdict = match &assumed {
@@ -63,9 +67,8 @@ pub(crate) async fn explain(decider: &Decider, body: &[u8]) -> ApiResult<Explain
         Some(route) => authorizer.explain(route, &auth, now.latest).await,
         None => Vec::new(),
     };
-    let route = active.authorization.table.routes.iter();
-    let mut route = route.filter(|(_, route)| Some(&route.id) == verdict.route);
-    let route = route.next().map(|(_, route)| route);
+    let mut routes = active.authorization.table.routes.iter().map(|(_, route)| route);
+    let route = routes.find(|route| Some(&route.id) == verdict.route);
     let limits =
         preview_at_edge(decider, &active, &auth, &mut verdict, route, input.body.as_deref())
             .await?;
@@ -96,6 +99,19 @@ pub(crate) async fn explain(decider: &Decider, body: &[u8]) -> ApiResult<Explain
     let keys: Vec<_> = limits.counters.iter().map(|counter| counter.key).collect();
     let ledger = decider.ledger().read_keys(Groups::ALL, keys).await.map_err(DecideError::from)?;
     Ok(apply_limits(decider, &ledger, explained, limits))
+}
+
+/// The methods that the edge would find in the request's form, if it reads forms.
+fn form_methods(
+    active: &ActiveConfig,
+    request: &AuthRequest<'_>,
+    body: Option<&str>,
+) -> Option<String> {
+    let routes = active.authorization.table.routes.iter();
+    routes.filter_map(|(_, route)| route.admission.as_ref()).find(|it| it.form_key.is_some())?;
+    let content_type = request.headers.header_value("content-type").unwrap_or_default();
+    let methods = Form::from_content_type(&content_type)?.methods(body.unwrap_or("").as_bytes());
+    Some(body_context_value(Some(&methods)))
 }
 
 /// Notes on an identity that the operator describes.
@@ -239,7 +255,7 @@ fn explain_verdict(
         };
         mutations.set.iter().map(header).collect::<Vec<_>>()
     });
-    let limits = verdict.outcome.iter().flat_map(|allowed| allowed.limits());
+    let limits = verdict.limits.iter().filter(|_| verdict.outcome.is_ok());
     ExplainedRequest {
         allowed: denied.is_none(),
         status: denied.map_or(200, |denied| denied.kind.status()),

@@ -27,3 +27,6 @@ node:
   data_dir: .tollgate/data
 authorization:
   api_keys: {peppers: ["${file:.tollgate/pepper}"]}   # secret for hashing keys
+  # Set these to false if your API does neither (docs/routes.md#other-spellings).
+  path_suffixes: true                 # it may read /admin.json as /admin
+  form_methods: true                  # it may take the method from a form's `_method`

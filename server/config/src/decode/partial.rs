@@ -69,6 +69,17 @@ impl PartialDocument<'_> {
         keys.iter().try_fold(root, |node, key| Some(node.non_null_entry(key)?.1)).is_some()
     }
 
+    /// Whether the file has this key, even without a value.
+    pub(crate) fn is_written(&self, key_path: &KeyPath<'_>) -> bool {
+        let mut steps = key_path.steps().into_iter();
+        let found = steps.try_fold(&self.document.root, |node, step| match (*step, &node.kind) {
+            (KeyPath::Key(_, name), _) => Some(node.entry(name)?.1),
+            (KeyPath::Index(_, at), Kind::Sequence(all)) => all.get(self.source_index(node, at)),
+            _ => None,
+        });
+        found.is_some()
+    }
+
     /// Like [`Document::locate`], but also returns the path.
     fn locate(&self, key_path: &KeyPath<'_>) -> (String, Position) {
         let mut path = String::new();

@@ -38,6 +38,25 @@ pub(crate) struct RawAuthorization {
     /// `double_encoding` and `empty_segments`, policies must allow every interpretation of the
     /// path.
     pub(crate) allow_path_forms: Vec<RawPathTolerance>,
+    /// Whether all upstreams tell `/Admin` from `/admin`. Otherwise a request must also pass the
+    /// guards of a route that it matches but for letter case. Default: false.
+    ///
+    /// See `docs/routes.md#other-spellings`.
+    pub(crate) case_sensitive: bool,
+    /// Whether an upstream may read `/admin.json` as `/admin`, as Rails does. Such a request must
+    /// then pass the guards of both routes. Default: false.
+    ///
+    /// If the key is absent and a suffix would evade a guard, `tollgate check` warns.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "bool"))]
+    pub(crate) path_suffixes: Option<bool>,
+    /// Whether an upstream may take a `POST`'s method from the form field `_method`, as Rails does.
+    /// The request must then pass the guards of that method too. Default: false.
+    ///
+    /// If the key is absent and the field would evade a guard, `tollgate check` warns.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "bool"))]
+    pub(crate) form_methods: Option<bool>,
     /// Named limits charged for every request, before routing and authentication. They cannot read
     /// the identity, the route, path parameters or the body. Default: none. Range: at most 16
     /// entries.
@@ -92,6 +111,9 @@ impl Default for RawAuthorization {
             headers: headers.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
             reserved_headers: vec!["x-auth-*".to_owned()],
             allow_path_forms: Vec::new(),
+            case_sensitive: false,
+            path_suffixes: None,
+            form_methods: None,
             limits: Vec::new(),
             failed_limits: Vec::new(),
             exempt: Vec::new(),

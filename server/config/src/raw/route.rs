@@ -30,6 +30,10 @@ pub(crate) struct RawRoute {
     /// See `docs/routes.md#precedence`.
     #[serde(default, rename = "match")]
     pub(crate) matches: RawMatch,
+    /// Of the routes that match a request, those with the highest priority win, however specific
+    /// the others are. It can be negative. Default: 0.
+    #[serde(default)]
+    pub(crate) priority: i64,
     /// Name of a provider or requirement, `none` to allow all requests, or `deny` to deny all.
     /// Required unless it is inherited. Default: `route_defaults.auth`.
     #[cfg_attr(test, schemars(default, skip_serializing_if = "String::is_empty"))]
@@ -234,9 +238,9 @@ pub(crate) struct RawMatch {
     /// Host names without ports. `*.example.com` matches all subdomains. An empty list matches
     /// every host. Default: none.
     pub(crate) hosts: Vec<String>,
-    /// Path pattern: exact (`/orders`), with parameters (`/users/:id`), a prefix (`/static/*`), or
-    /// a regular expression after `~`. A list of up to 64 patterns matches any of them. Default:
-    /// `/*`.
+    /// Path pattern: exact (`/orders`), with parameters (`/users/:id`, `/calls/{id}.json`), a prefix
+    /// (`/static/*`), or a regular expression after `~`. A list of up to 64 patterns matches any of
+    /// them. Default: `/*`.
     ///
     /// See `docs/routes.md#matching`.
     ///
@@ -256,10 +260,10 @@ pub(crate) struct RawMatch {
     /// header that an external proxy does not send to Tollgate counts as absent.
     pub(crate) headers: BTreeMap<String, String>,
     /// Query parameters that must all match, with values as in `headers`. The first occurrence of a
-    /// repeated parameter is used. Default: none.
+    /// repeated parameter selects the route. Default: none.
     pub(crate) query: BTreeMap<String, String>,
     /// Cookies that must all match, with values as in `headers`. The first occurrence of a repeated
-    /// cookie is used. Default: none.
+    /// cookie selects the route. Default: none.
     pub(crate) cookies: BTreeMap<String, String>,
     /// Client addresses and networks. An empty list matches every client. Default: none.
     ///

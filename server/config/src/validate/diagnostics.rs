@@ -103,6 +103,11 @@ impl<'a> Field<'a> {
         last.unwrap_or_default()
     }
 
+    /// Whether the file has this key, even without a value.
+    pub(super) fn is_written(&self) -> bool {
+        self.document().is_written(&self.path)
+    }
+
     /// Whether decoding failed at, below or above this field.
     pub(super) fn is_reported(&self) -> bool {
         self.document().is_reported(&self.path)

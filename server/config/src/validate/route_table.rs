@@ -5,8 +5,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tollgate_auth::{BODY_KEY, REQUEST_SIZE_KEY, ResponseCost, RouteLimit, Rule};
-use tollgate_core::path::PathOptions;
+use tollgate_auth::{
+    BODY_KEY, FORM_METHODS_KEY, REQUEST_SIZE_KEY, ResponseCost, RouteLimit, Rule, RuleTable,
+};
 use tollgate_core::route::{Match, Routes};
 use tollgate_edge::{
     Admission, ClientFrom, NodeSettings, Protocol, Route, RouteTable, Service, TrustedProxies,
@@ -33,7 +34,7 @@ pub(super) fn validate(
     routes: &[(Match, Arc<Rule>)],
     published: Vec<Route>,
     before_auth: &[RouteLimit],
-    tolerated: PathOptions,
+    rules: &RuleTable,
     inputs: &mut Inputs,
 ) -> (RouteTable, Arc<[Rollout]>) {
     let mut services = services(root, &raw.upstreams, inputs);
@@ -65,6 +66,10 @@ pub(super) fn validate(
         if let Some((_, rule)) = first {
             drop_identity_edits(&field, route, &mut one, rule.header_policy.reserved());
             one.admission = admission(&rule.limits, before_auth, &raw.listeners.edge);
+            let reads_forms = raw.authorization.form_methods == Some(true) && route.has_action();
+            if reads_forms && rules.is_open_to_forms(&route.id) {
+                one.admission.get_or_insert_default().form_key = Some(FORM_METHODS_KEY.into());
+            }
         }
         built.insert(Arc::clone(&one.id), one);
     }
@@ -81,12 +86,12 @@ pub(super) fn validate(
     let route_table = RouteTable {
         // Unreachable routes were already reported.
         routes: Routes::new(all).unwrap_or_default(),
-        tolerated,
         proxies: proxies(&edge, &raw.listeners.edge),
         decided_by: decided_by(&edge.key("decision_service"), raw, &services),
         services: services.into_values().collect(),
         rollouts: rollouts.edge,
         has_response_edits,
+        ..RouteTable::default()
     };
     (route_table, rollouts.plans.into())
 }
@@ -107,6 +112,7 @@ fn admission(
         size_key: costs()
             .any(|cost| cost.is_estimated_from_request)
             .then(|| REQUEST_SIZE_KEY.into()),
+        form_key: None,
         body_members: keys.into_iter().filter_map(member).collect(),
         queues: limits.iter().any(|limit| !limit.wait.is_zero()),
         is_logged: !edge.access_log.is_empty()

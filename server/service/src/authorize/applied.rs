@@ -54,7 +54,7 @@ impl LimitReport {
         verdict: &AuthVerdict<'_>,
         now: Wall,
     ) -> Option<String> {
-        if authorization.before.iter().chain(verdict.limits).all(RouteLimit::is_plain) {
+        if authorization.before.iter().chain(&*verdict.limits).all(RouteLimit::is_plain) {
             return None;
         }
         let all = Self::all(authorization, request, verdict, now);

@@ -34,16 +34,7 @@ pub fn authorization(
     let revoked: Arc<dyn Revocations> =
         Arc::new(CombinedRevocations { listed, registry, staleness_max: config.staleness_max });
     let providers = config.providers.iter().map(|one| provider(one, sources, &revoked)).collect();
-    let authorizer = Authorizer::new(config.routes.clone(), providers, config.tolerated);
-    let authorizer = authorizer.unwrap_or_else(|same| {
-        // Configurations are validated beforehand; one that was not denies everything.
-        log!(
-            events::ROUTES_REFUSED,
-            ?same,
-            "denying all requests because two routes conflict; remove one and report this bug"
-        );
-        Authorizer::default()
-    });
+    let authorizer = Authorizer::new(Arc::clone(&config.rules), providers, config.tolerated);
     let authorizer = authorizer.with_clients(Arc::clone(&sources.registry) as _);
     let mut events = config.webhooks.iter().flat_map(|webhook| &webhook.events);
     sources.registry.report_ended_rollouts(events.any(|it| *it == WebhookEvent::RolloutEnded));

@@ -41,8 +41,7 @@ fn envoy_action(reply: &CheckResponse) -> EnvoyAction {
 fn authorizer() -> Authorizer {
     let text = "routes: [{id: open, match: {path: /open}, require: none}, {id: shut, match: {path: /shut}, require: deny}]";
     let config = Config::parse("t.yaml", text, std::path::Path::new("")).unwrap();
-    Authorizer::new(config.authorization.routes.clone(), Vec::new(), config.authorization.tolerated)
-        .unwrap()
+    Authorizer::new(config.authorization.rules.clone(), Vec::new(), config.authorization.tolerated)
 }
 
 fn respond(request: &AuthRequest<'_>, verdict: AuthVerdict<'_>) -> CheckResponse {

@@ -71,6 +71,11 @@ impl ProxyKind {
         let headers =
             if self == Self::Envoy { Headers::merged(lines) } else { Headers::by_line(lines) };
         let header = |name| single_header(&headers, name);
+        let mut context = Vec::new();
+        if head.headers.contains_key(http::header::CONTENT_LENGTH) {
+            // That is the length of the proxy's call, and says nothing about the client's form.
+            context.push((tollgate_auth::FORM_METHODS_KEY, "null"));
+        }
         if self == Self::Envoy {
             let target = head.uri.path_and_query().map_or("", |target| target.as_str());
             let target = target.strip_prefix("/auth/envoy").unwrap_or_default();
@@ -82,6 +87,7 @@ impl ProxyKind {
                 target,
                 source: client_ip(&headers),
                 headers,
+                context,
                 ..AuthRequest::default()
             });
         }
@@ -92,6 +98,7 @@ impl ProxyKind {
             target: header("x-forwarded-uri")?.ok_or(reasons::NO_URI)?,
             source: client_ip(&headers),
             headers,
+            context,
             ..AuthRequest::default()
         })
     }

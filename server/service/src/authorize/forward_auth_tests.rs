@@ -98,9 +98,8 @@ fn proxies_get_only_supported_statuses() {
 fn responses(lines: Vec<(&str, &[u8])>) -> [FullResponse; 3] {
     let text = "routes: [{id: open, require: none}]";
     let config = Config::parse("t.yaml", text, std::path::Path::new("")).unwrap();
-    let routes = config.authorization.routes.clone();
-    let authorizer =
-        tollgate_auth::Authorizer::new(routes, Vec::new(), Default::default()).unwrap();
+    let routes = config.authorization.rules.clone();
+    let authorizer = tollgate_auth::Authorizer::new(routes, Vec::new(), Default::default());
     let headers = Headers::by_line(lines);
     let request = AuthRequest { host: "a", target: "/", headers, ..AuthRequest::default() };
     [ProxyKind::Envoy, ProxyKind::Forward, ProxyKind::Nginx].map(|proxy| {

@@ -207,7 +207,7 @@ impl<'a> RequestLimits<'a> {
         result: &mut LimitResult<'a>,
     ) {
         let allowed = match &verdict.outcome {
-            Ok(allowed) if allowed.limits().is_empty() && !allowed.shows_quotas() => return,
+            Ok(allowed) if verdict.limits.is_empty() && !allowed.shows_quotas() => return,
             Ok(allowed) => allowed,
             Err(denied) => {
                 *result = LimitResult::default();
@@ -221,7 +221,7 @@ impl<'a> RequestLimits<'a> {
             }
         };
         let route = verdict.route.map_or("", |route| &**route);
-        let (limits, identity) = (allowed.limits(), &**allowed.identity());
+        let (limits, identity) = (&*verdict.limits, &**allowed.identity());
         let limits = LimitUse { limits, identity, route, is_peek: false, is_route: true };
         match self.previous {
             None => self.charge(limits, limits.limits, result).await,
@@ -376,7 +376,7 @@ pub(super) fn overrule(
     } else {
         return;
     };
-    (verdict.outcome, verdict.limits) = (Err(Denial::new(reason)), &[]);
+    verdict.deny(Denial::new(reason));
 }
 
 #[cfg(test)]

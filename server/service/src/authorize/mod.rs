@@ -26,6 +26,7 @@ mod shared_state;
 #[allow(clippy::unwrap_used, reason = "a test fixture")]
 pub mod testing;
 
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -338,5 +339,11 @@ async fn after_delay<R>(response: R, delay: Option<Delay>) -> R {
 
 /// The verdict for a request denied before evaluation.
 const fn early_denial(denied: Denial) -> AuthVerdict<'static> {
-    AuthVerdict { route: None, identity: None, shadow: None, limits: &[], outcome: Err(denied) }
+    AuthVerdict {
+        route: None,
+        identity: None,
+        shadow: None,
+        limits: Cow::Borrowed(&[]),
+        outcome: Err(denied),
+    }
 }

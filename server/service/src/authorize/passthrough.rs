@@ -153,8 +153,8 @@ authorization:
   reserved_headers: [x-auth-*, x-forwarded-*]
 routes: [{id: open, require: none}]";
         let config = Config::parse("t.yaml", text, Path::new("")).unwrap();
-        let routes = config.authorization.routes.clone();
-        let authorizer = Authorizer::new(routes, Vec::new(), Default::default()).unwrap();
+        let routes = config.authorization.rules.clone();
+        let authorizer = Authorizer::new(routes, Vec::new(), Default::default());
         let lines = lines.iter().map(|(name, value)| (*name, value.as_bytes())).collect();
         let headers = Headers::by_line(lines);
         let request = AuthRequest { host: "a", target: "/", headers, ..AuthRequest::default() };

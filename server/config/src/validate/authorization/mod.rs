@@ -12,6 +12,7 @@ mod limit_response;
 mod limit_sources;
 mod limit_tiers;
 mod limit_warnings;
+mod overlaps;
 mod requirements;
 mod resources;
 mod route_limits;
@@ -84,11 +85,13 @@ pub(super) fn validate(
         double_encoding: is_tolerated(RawPathTolerance::DoubleEncoding),
         empty_segments: is_tolerated(RawPathTolerance::EmptySegments),
     };
+    let rules = overlaps::rule_table(root, raw, &routes);
     let (table, rollouts) =
-        route_table::validate(root, raw, &routes, published, &before, tolerated, inputs);
+        route_table::validate(root, raw, &routes, published, &before, &rules, inputs);
     Authorization {
         trusted_proxies: trusted_proxies(listeners, &table),
-        table: Arc::new(table),
+        table: Arc::new(RouteTable { tolerated, ..table }),
+        rules: Arc::new(rules),
         rollouts,
         providers,
         routes,

@@ -69,6 +69,7 @@ pub(super) fn publish(
 ) -> Vec<Route> {
     let (section, own) = (root.key("routes"), routes.clone());
     let mut published = Vec::new();
+    let priority = own.iter().map(|(matches, _)| matches.priority).max().unwrap_or(0);
     for (resource, found) in collect(&section, raw, providers, &own) {
         let field = section.index(found.index);
         let field = field.key("resource");
@@ -88,8 +89,13 @@ pub(super) fn publish(
         }
         for (at, hosts) in hosts.into_iter().enumerate() {
             let methods = ["GET", "HEAD"].map(Into::into).into();
-            let matches =
-                Match { hosts: hosts.to_vec(), path: path.clone(), methods, ..Match::default() };
+            let matches = Match {
+                hosts: hosts.to_vec(),
+                path: path.clone(),
+                methods,
+                priority,
+                ..Match::default()
+            };
             let rivals = routes.iter().filter(|(other, _)| other.path == path);
             let rivals =
                 rivals.map(|(other, _)| (other.clone(), ())).chain([(matches.clone(), ())]);

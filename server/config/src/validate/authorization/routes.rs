@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ipnet::IpNet;
 use tollgate_auth::{
     CredentialSource, HeaderError, HeaderPolicy, HeaderSource, Injection, Policy, ReservedHeaders,
     RouteAccess, Rule,
@@ -16,9 +15,10 @@ use super::challenges::challenges;
 use super::expressions::Expressions;
 use super::jwt::check_claim_path;
 use super::limit_sources::credential_sources;
+use super::overlaps::edge_guards;
 use super::requirements::is_declared;
 use super::resources::metadata_url;
-use super::route_limits::{NamedLimits, network_list};
+use super::route_limits::NamedLimits;
 use super::{Field, Requirements, check_name};
 use crate::authorization::Provider;
 use crate::is_header_name;
@@ -27,7 +27,7 @@ use crate::report::{ISSUES_MAX, excerpt};
 use crate::validate::actions::reject_header_name;
 use crate::validate::hints;
 use crate::validate::inputs::trim_newlines;
-use crate::validate::listeners::networks;
+use crate::validate::listeners::{allow_from, networks};
 
 /// Maximum method length; no real one is longer.
 const METHOD_BYTES_MAX: usize = 32;
@@ -57,7 +57,7 @@ pub(super) fn validate(
             field.key("id").error(format!("duplicate route ID `{}`", route.id));
         }
         let issues = root.error_count();
-        let mut matches = route_matches(&field.key("match"), &route.matches);
+        let mut matches = route_matches(&field.key("match"), &route.matches, route.priority);
         // With its invalid parts dropped, a route would match other routes' requests.
         if root.error_count() != issues || field.key("match").is_reported() {
             matches.clear();
@@ -78,7 +78,7 @@ pub(super) fn validate(
         ];
         let shadow = expressions.policy(&field.key("shadow_allow"), &route.shadow_allow);
         let first = version_policies(&field, raw, route, expressions);
-        let allow_from = allow_from(&field.key("allow_from"), raw, route).into();
+        let allow_from = allow_from(&field, &route.allow_from).into();
         let (Some(access), Some(header_policy)) = (access, header_policy) else { continue };
         let rule = Arc::new(Rule {
             id: route.id.as_str().into(),
@@ -93,6 +93,7 @@ pub(super) fn validate(
             shows_quotas: route.show_quotas,
             fails_open: route.on_unavailable == RawRouteUnavailable::Allow,
             first,
+            edge_guards: edge_guards(route),
         });
         routes.extend(matches.into_iter().map(|matches| (index, matches, Arc::clone(&rule))));
     }
@@ -104,16 +105,6 @@ pub(super) fn validate(
     refuse_unreachable(&section, raw, all);
     warn_of_forgeable_headers(&section, raw, &reserved);
     routes.into_iter().map(|(_, matches, rule)| (matches, rule)).collect()
-}
-
-fn allow_from(field: &Field<'_>, raw: &RawConfig, route: &RawRoute) -> Vec<IpNet> {
-    if route.allow_from.is_empty() && route.inherit && !raw.route_defaults.allow_from.is_empty() {
-        field.warn(
-            "the empty list replaces `route_defaults.allow_from`, and allows all addresses",
-            "write `[0.0.0.0/0, \"::/0\"]` if you mean that, or remove the key",
-        );
-    }
-    network_list(field, &route.allow_from)
 }
 
 /// Reports each route, given with its index in the file, whose requests all go to another
@@ -140,7 +131,7 @@ fn refuse_unreachable(section: &Field<'_>, raw: &RawConfig, mut left: Vec<(usize
 }
 
 /// One set of conditions for each valid path.
-fn route_matches(field: &Field<'_>, raw: &RawMatch) -> Vec<Match> {
+fn route_matches(field: &Field<'_>, raw: &RawMatch, priority: i64) -> Vec<Match> {
     let mut hosts = Vec::new();
     for (field, text) in field.key("hosts").items(&raw.hosts) {
         match HostPattern::parse(text) {
@@ -166,7 +157,7 @@ fn route_matches(field: &Field<'_>, raw: &RawMatch) -> Vec<Match> {
     let query = conditions(&field.key("query"), &raw.query, false);
     let cookies = conditions(&field.key("cookies"), &raw.cookies, false);
     let path = PathPattern::default();
-    let others = Match { hosts, path, methods, headers, cookies, query, sources };
+    let others = Match { hosts, path, methods, headers, cookies, query, sources, priority };
     paths.into_iter().map(|path| Match { path, ..others.clone() }).collect()
 }
 

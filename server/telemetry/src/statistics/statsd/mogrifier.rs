@@ -1,7 +1,8 @@
 //! Rewriting names: what the reference calls mogrifiers. A pattern takes a name apart, and a new
 //! name and tags are made of the parts.
 
-use regex::{Captures, Regex, RegexBuilder};
+use regex::{Captures, Regex};
+use tollgate_core::re2;
 
 /// Bytes that a compiled pattern may take. Patterns are the operator's, and short.
 const PATTERN_BYTES_MAX: usize = 1 << 20;
@@ -45,14 +46,7 @@ impl Mogrifier {
                 return Err(MogrifierError::Empty(what));
             }
         }
-        let compiled = RegexBuilder::new(pattern).size_limit(PATTERN_BYTES_MAX).build();
-        // The library's text marks the position over several lines; the last one says what is
-        // wrong.
-        let last = |error: regex::Error| {
-            let text = error.to_string();
-            text.lines().last().unwrap_or_default().trim().to_owned()
-        };
-        let pattern = compiled.map_err(|error| MogrifierError::Pattern(last(error)))?;
+        let pattern = re2::compile(pattern, PATTERN_BYTES_MAX).map_err(MogrifierError::Pattern)?;
         Ok(Self { pattern, name: name.to_owned(), tags })
     }
 

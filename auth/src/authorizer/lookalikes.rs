@@ -1,0 +1,140 @@
+//! Applies the guards of the routes that an allowed request resembles.
+//!
+//! The request keeps its route, and so its upstream. It must pass each other route's checks, and
+//! spends that route's limits too. If a guard cannot be added, the request is refused.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use tollgate_core::path::{PathOptions, normalize};
+use tollgate_core::route::{RouteRequest, normalize_host};
+use tollgate_core::time::Wall;
+
+use super::readings::{Cause, Reading};
+use super::table::Route;
+use super::{AuthVerdict, Authorizer, ROUTE_KEY};
+use crate::limit::{Surcharge, merge_limits};
+use crate::{AuthRequest, Denial, DenialKind, Identity, LimitInput, NormalizedTarget, reasons};
+
+impl Authorizer {
+    /// The readings that an allowed request must also pass, if there are any. Denies a request
+    /// that has one without a route.
+    #[inline]
+    pub(super) fn readings<'a>(
+        &'a self,
+        request: &AuthRequest<'a>,
+        verdict: &mut AuthVerdict<'a>,
+    ) -> Option<Vec<Reading<'a>>> {
+        let route = verdict.outcome.as_ref().ok()?.route;
+        if !route.has_readings {
+            return None;
+        }
+        let found = self.find_readings(route, request).map_err(|denial| verdict.deny(denial));
+        found.ok().filter(|readings| !readings.is_empty())
+    }
+
+    #[inline(never)]
+    fn find_readings<'a>(
+        &'a self,
+        route: &'a Route,
+        request: &AuthRequest<'a>,
+    ) -> Result<Vec<Reading<'a>>, Denial> {
+        let parsed;
+        let (host, path) = match request.normalized {
+            Some(NormalizedTarget { host, path, .. }) => (host, path),
+            None => {
+                parsed = self.normalize(request)?;
+                (&*parsed.0, &parsed.1)
+            }
+        };
+        let sent = request.to_route_request(host, path);
+        let mut readings = self.table.readings(route, request, &sent)?;
+        for path in &path.alternatives().unwrap_or_default() {
+            readings.extend(self.table.readings(route, request, &RouteRequest { path, ..sent })?);
+        }
+        Ok(readings)
+    }
+
+    /// Authorizes each reading as a request of its own, and adds the results to `verdict`.
+    pub(super) async fn check_readings<'a>(
+        &'a self,
+        newer: &'a Self,
+        request: &AuthRequest<'a>,
+        readings: Vec<Reading<'a>>,
+        assumed: Option<&Arc<Identity>>,
+        now: Wall,
+        verdict: &mut AuthVerdict<'a>,
+    ) {
+        let host = &*normalize_host(request.host).unwrap_or_default();
+        for Reading { route, method, target, cause } in readings {
+            let Ok(path) = &normalize(&target, PathOptions::ALL) else {
+                return verdict.deny(cause.refusal());
+            };
+            let normalized = Some(NormalizedTarget { host, path, route_index: route.index });
+            let mut read = AuthRequest { method, target: &target, normalized, ..request.clone() };
+            read.context.retain(|(key, _)| *key != ROUTE_KEY);
+            read.context.push((ROUTE_KEY, &route.id));
+            let mut other = AuthVerdict::undecided();
+            let outcome = self.run_checks(newer, &read, assumed, now, &mut other).await;
+            let mut result = outcome.map(|allowed| allowed.identity);
+            if let (Ok(identity), Ok(own)) = (&result, &mut verdict.outcome)
+                && !identity.is_anonymous
+                && *identity != own.identity
+            {
+                // Blocks, limits and caches know one caller for each request.
+                if own.identity.is_anonymous {
+                    own.identity = Arc::clone(verdict.identity.insert(Arc::clone(identity)));
+                    own.fails_open = false;
+                    let credentials = self.authenticate(route, newer, request, now).await;
+                    own.stripped.extend(credentials.into_iter().flat_map(|(_, carriers)| carriers));
+                } else {
+                    result = Err(cause.refusal());
+                }
+            }
+            if let Err(denial) =
+                result.and_then(|_| add_guards(verdict, request, route, &read, cause, now))
+            {
+                // The log then names the route whose guard has failed.
+                verdict.route = Some(&route.id);
+                let is_guess = cause == Cause::UnreadForm && denial.kind != DenialKind::Unavailable;
+                let is_wrong_key = denial.is_wrong_key;
+                return verdict.deny(if is_guess && !is_wrong_key {
+                    cause.refusal()
+                } else {
+                    denial
+                });
+            }
+        }
+    }
+}
+
+/// Adds the limits of `route`, on which an upstream may take `request` for `read`.
+fn add_guards(
+    verdict: &mut AuthVerdict<'_>,
+    request: &AuthRequest<'_>,
+    route: &Route,
+    read: &AuthRequest<'_>,
+    cause: Cause,
+    now: Wall,
+) -> Result<(), Denial> {
+    let Ok(allowed) = &mut verdict.outcome else { return Ok(()) };
+    let guards = &allowed.rule.edge_guards;
+    if route.edge_guards.rejects && !guards.rejects {
+        return Err(Denial::new(reasons::ROUTE));
+    }
+    if cause >= Cause::Spelling && route.edge_guards.has_edit_beyond(guards) {
+        return Err(cause.refusal());
+    }
+    let surcharge = match cause {
+        Cause::Covered | Cause::Head => Surcharge::Unbilled,
+        Cause::Spelling if request.method == "HEAD" && read.method == "GET" => Surcharge::Unbilled,
+        Cause::Spelling => Surcharge::All,
+        Cause::UnreadForm => Surcharge::None,
+    };
+    let own = LimitInput { request, identity: &allowed.identity, route: &allowed.rule.id, now };
+    let other = LimitInput { request: read, route: &route.id, ..own };
+    let is_complete = merge_limits(&mut verdict.limits, &own, &route.limits, &other, surcharge);
+    allowed.fails_open &= route.fails_open || matches!(verdict.limits, Cow::Borrowed(_));
+    // `check` warns of a covered route. Refusing its requests would be an outage.
+    if is_complete || cause == Cause::Covered { Ok(()) } else { Err(cause.refusal()) }
+}

@@ -1,0 +1,112 @@
+//! The routes of one configuration, and what each has to fear from the others.
+
+use std::collections::BTreeSet;
+use std::ops::Deref;
+use std::sync::Arc;
+
+use foldhash::HashMap;
+use tollgate_core::route::{
+    CoveredRoute, Lookalikes, Match, Overlap, Routes, Spellings, UnreachableRoute,
+};
+
+use super::Rule;
+use crate::RouteLimit;
+use crate::policy::Terms;
+
+/// The methods that frameworks accept as an override.
+const METHODS: [&str; 9] =
+    ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "LINK", "UNLINK"];
+
+/// Finds rules by request, position or ID.
+#[derive(Debug, Default)]
+pub struct RuleTable {
+    pub(super) routes: Routes<usize>,
+    pub(super) lookalikes: Lookalikes,
+    pub(super) by_index: Vec<Arc<Route>>,
+    pub(super) by_id: HashMap<Arc<str>, Arc<Route>>,
+    /// The methods that an override can name. Other values are the application's own.
+    pub(super) methods: BTreeSet<Arc<str>>,
+}
+
+/// One path of a route.
+#[derive(Debug)]
+pub(super) struct Route {
+    pub(super) rule: Arc<Rule>,
+    pub(super) index: usize,
+    pub(super) matcher: Match,
+    /// Of all paths of the route.
+    pub(super) overlap: Overlap,
+    pub(super) terms: Terms,
+    /// Whether any other spelling of a request can change the decision.
+    pub(super) has_readings: bool,
+}
+
+impl RuleTable {
+    /// A table of these routes, each once for every one of its paths.
+    ///
+    /// # Errors
+    /// [`UnreachableRoute`] if a route can never match.
+    pub fn new(all: &[(Match, Arc<Rule>)], spellings: Spellings) -> Result<Self, UnreachableRoute> {
+        let routes =
+            Routes::new(all.iter().map(|(matcher, _)| matcher.clone()).zip(0..).collect())?;
+        let lookalikes = Lookalikes::new(&routes, spellings);
+        let is_stricter = |one: usize, other: usize| all[one].1.has_guard_beyond(&all[other].1);
+        let mut overlaps = HashMap::<&str, Overlap>::default();
+        for ((_, rule), of_path) in all.iter().zip(lookalikes.overlaps(all.len(), &is_stricter)) {
+            let overlap = overlaps.entry(&rule.id).or_default();
+            overlap.by_spelling |= of_path.by_spelling;
+            overlap.by_method |= of_path.by_method;
+        }
+        let methods = METHODS.map(Arc::from).into();
+        let mut table = Self { routes, lookalikes, methods, ..Self::default() };
+        for (index, (matcher, rule)) in all.iter().enumerate() {
+            let of_limits = rule.limits.iter().flat_map(RouteLimit::expressions);
+            let terms = Terms::new(rule.allow.iter().map(|policy| &**policy).chain(of_limits));
+            let overlap = overlaps[&*rule.id];
+            let route = Arc::new(Route {
+                rule: Arc::clone(rule),
+                index,
+                matcher: matcher.clone(),
+                has_readings: overlap != Overlap::default() || terms != Terms::default(),
+                overlap,
+                terms,
+            });
+            table.methods.extend(matcher.methods.iter().cloned());
+            table.methods.extend(route.terms.methods.iter().map(|method| Arc::from(&**method)));
+            table.by_id.insert(Arc::clone(&rule.id), Arc::clone(&route));
+            table.by_index.push(route);
+        }
+        Ok(table)
+    }
+
+    /// The positions of the routes, by request.
+    pub const fn routes(&self) -> &Routes<usize> {
+        &self.routes
+    }
+
+    /// The routes that other routes cover.
+    pub fn covered(&self) -> &[CoveredRoute] {
+        self.lookalikes.covered()
+    }
+
+    /// Whether the route takes `POST`, and another method can change the decision.
+    pub fn is_open_to_forms(&self, id: &str) -> bool {
+        self.by_id
+            .get(id)
+            .is_some_and(|it| it.depends_on_method() && it.matcher.matches_method("POST"))
+    }
+}
+
+impl Route {
+    pub(super) const fn depends_on_method(&self) -> bool {
+        self.overlap.by_method || self.terms.reads_method
+    }
+}
+
+impl Deref for Route {
+    type Target = Rule;
+
+    fn deref(&self) -> &Rule {
+        &self.rule
+    }
+}

@@ -1,0 +1,86 @@
+//! The places in which a request can ask its upstream to run it as another method.
+//!
+//! Rack, Spring, ASP.NET and Express's `method-override` read them.
+
+use std::borrow::Cow;
+
+use crate::query::values_read_as;
+
+const HEADERS: [&str; 3] = ["x-http-method-override", "x-http-method", "x-method-override"];
+
+const FIELD: &str = "_method";
+
+/// The encodings of HTML forms.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Form {
+    /// Like a query.
+    UrlEncoded,
+    /// RFC 7578.
+    Multipart,
+}
+
+impl Form {
+    /// The form that a body of this `Content-Type` is. Rack also parses a body without a type.
+    pub fn from_content_type(value: &str) -> Option<Self> {
+        let value = value.to_ascii_lowercase();
+        let is_untyped = value.split([';', ',']).next().is_none_or(|it| it.trim().is_empty());
+        if value.contains("multipart/") {
+            return Some(Self::Multipart);
+        }
+        (is_untyped || value.contains("x-www-form-urlencoded")).then_some(Self::UrlEncoded)
+    }
+
+    /// The values of the form's `_method` fields.
+    pub fn methods(self, body: &[u8]) -> Vec<String> {
+        let text = String::from_utf8_lossy(body);
+        // Rack reads a multipart type without a boundary as a query.
+        let mut methods: Vec<_> = in_query(&text).map(Cow::into_owned).collect();
+        if self == Self::Multipart {
+            // Parsers differ in quoting, so any head of a part that has the name counts.
+            let blocks = || text.split("\r\n\r\n");
+            for (head, content) in blocks().zip(blocks().skip(1)) {
+                let head = head.replace('\\', "");
+                let mut words = head.split(|c: char| !c.is_alphanumeric() && c != '_');
+                if words.any(|word| word.eq_ignore_ascii_case(FIELD)) {
+                    methods.extend(content.lines().next().map(str::to_owned));
+                }
+            }
+        }
+        methods
+    }
+}
+
+/// Whether a header, by its name in lower case, overrides the method. CGI reads `_` as `-`.
+#[inline]
+pub fn is_header(name: &str) -> bool {
+    let dash = |byte: u8| if byte == b'_' { b'-' } else { byte };
+    HEADERS.iter().any(|it| it.len() == name.len() && name.bytes().map(dash).eq(it.bytes()))
+}
+
+/// The methods that a query names.
+pub fn in_query(query: &str) -> impl Iterator<Item = Cow<'_, str>> {
+    // Each spelling of the name has this letter, or an escape.
+    let may_have = query.bytes().any(|byte| matches!(byte, b'h' | b'H' | b'%'));
+    may_have.then(|| values_read_as(query, FIELD)).into_iter().flatten()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn forms_name_their_methods() {
+        let methods = |content_type, body: &str| {
+            Form::from_content_type(content_type)
+                .map(|form| form.methods(body.as_bytes()).join(" "))
+        };
+        assert_eq!(methods("", "a=1&%5Fmethod=put&payment_method=x").unwrap(), "put");
+        assert_eq!(methods("application/json", "_method=put"), None);
+        for (name, expected) in [("_method", "put"), (r"_me\thod", "put"), ("pay_method", "")] {
+            let body = format!(
+                "--b\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\nput\r\n--b--"
+            );
+            assert_eq!(methods("Multipart/form-data; boundary=b", &body).unwrap(), expected);
+        }
+    }
+}

@@ -1,0 +1,200 @@
+//! Compares a table's routes with each other, once, so that most requests need no search for
+//! lookalikes.
+
+use std::collections::HashMap;
+
+use super::lookalikes::{Entry, Lookalikes};
+use super::pattern::Pattern;
+use super::segment::Segment;
+use super::table::subsumes;
+use super::{HostPattern, Match};
+
+/// Overlapping routes that are compared with one route. Further ones count as stricter.
+const RIVALS_MAX: usize = 256;
+
+/// Earlier routes that are tested for covering one route. Each test builds two automata.
+const COVERS_MAX: usize = 16;
+
+/// A route whose paths all match a route that precedes it, although that one is not more specific.
+/// Both are positions in their list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CoveredRoute {
+    /// The route that loses.
+    pub route: usize,
+    /// The route that wins.
+    pub by: usize,
+    /// Whether no request is left. Otherwise `by` has conditions that some requests do not meet.
+    pub is_complete: bool,
+}
+
+/// What can make a route's request resemble a stricter route, or no route.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Overlap {
+    /// Its path, headers or query.
+    pub by_spelling: bool,
+    /// Another method.
+    pub by_method: bool,
+}
+
+/// A path pattern that is quick to compare: a number for each literal, and 0 for any segment.
+struct Outline {
+    segments: Vec<usize>,
+    is_prefix: bool,
+}
+
+impl Lookalikes {
+    /// The routes that other routes cover.
+    pub fn covered(&self) -> &[CoveredRoute] {
+        &self.covered
+    }
+
+    /// The overlap of each of `count` routes. `is_stricter(one, other)` says whether `one` has a
+    /// guard that `other` lacks.
+    pub fn overlaps(
+        &self,
+        count: usize,
+        is_stricter: &dyn Fn(usize, usize) -> bool,
+    ) -> Vec<Overlap> {
+        let mut numbers = HashMap::new();
+        let outlines: Vec<_> =
+            self.entries.iter().map(|it| Outline::new(it, &mut numbers)).collect();
+        let has_methods = self.entries.iter().any(|it| !it.matcher.methods.is_empty());
+        let mut overlaps = vec![Overlap::default(); count];
+        for (index, entry) in self.entries.iter().enumerate() {
+            let Match { methods, query, cookies, .. } = &entry.matcher;
+            let overlap = &mut overlaps[entry.route];
+            overlap.by_method |= !methods.is_empty();
+            let own = &outlines[index];
+            let earlier = outlines[..index].iter().zip(&self.entries);
+            let earlier = earlier.filter(|(outline, _)| outline.intersects(own)).map(|(_, it)| it);
+            let rivals = earlier
+                .chain([entry])
+                .filter(|it| share_host(it, entry))
+                .flat_map(|it| it.covers.iter().map(|index| &self.entries[*index]).chain([it]));
+            for (seen, rival) in rivals.chain(self.twins(entry)).enumerate() {
+                if seen == RIVALS_MAX {
+                    *overlap = Overlap { by_spelling: true, by_method: has_methods };
+                    break;
+                }
+                if is_stricter(rival.route, entry.route) {
+                    overlap.by_spelling |= share_method(&rival.matcher, &entry.matcher);
+                    overlap.by_method |= !rival.matcher.methods.is_empty();
+                }
+            }
+            // Such a request may fall through to any later route.
+            if !query.is_empty() || !cookies.is_empty() {
+                overlap.by_spelling = true;
+                overlap.by_method |= has_methods;
+            }
+        }
+        overlaps
+    }
+
+    pub(super) fn link_twins(&mut self) {
+        if self.spellings.is_case_sensitive {
+            return;
+        }
+        let mut groups = HashMap::<_, Vec<usize>>::new();
+        for (index, entry) in self.entries.iter().enumerate() {
+            let text = entry.lenient_path.shape().to_string().to_ascii_lowercase();
+            groups.entry((entry.host.clone(), text)).or_default().push(index);
+        }
+        for group in groups.values() {
+            let shape = |index: usize| self.entries[index].matcher.path.shape();
+            if group.windows(2).any(|pair| shape(pair[0]) != shape(pair[1])) {
+                for pair in group.windows(2) {
+                    self.entries[pair[0]].twin = Some(pair[1]);
+                }
+            }
+        }
+    }
+
+    pub(super) fn find_covered(&mut self) {
+        for index in 0..self.entries.len() {
+            let covers = self.covering(index);
+            let entry = &self.entries[index];
+            let takes_all = |matcher: &Match| {
+                covers.iter().any(|by| subsumes(&self.entries[*by].matcher, matcher))
+            };
+            let takes_method =
+                |method| takes_all(&Match { methods: vec![method], ..entry.matcher.clone() });
+            let is_complete = match &*entry.matcher.methods {
+                [] => takes_all(&entry.matcher),
+                methods => methods.iter().cloned().all(takes_method),
+            };
+            let route = entry.route;
+            for by in covers {
+                let by = &mut self.entries[by];
+                self.covered.push(CoveredRoute { route, by: by.route, is_complete });
+                by.covers.extend(is_complete.then_some(index));
+            }
+        }
+    }
+
+    /// The earlier entries with other paths that match all paths of this one.
+    fn covering(&self, index: usize) -> Vec<usize> {
+        let entry = &self.entries[index];
+        let Match { path, priority, .. } = &entry.matcher;
+        // Among other patterns of one priority, the narrower one comes first.
+        let is_regex = matches!(path.0, Pattern::Regex(_));
+        if !is_regex && self.entries[0].matcher.priority == *priority {
+            return Vec::new();
+        }
+        let Some(example) = path.example() else { return Vec::new() };
+        let may_cover = |by: &usize| {
+            let Entry { host, matcher, .. } = &self.entries[*by];
+            let is_rival = match matcher.priority == *priority {
+                true => is_regex && *host == entry.host && matcher.path != *path,
+                false => includes_host(host.as_ref(), entry.host.as_ref()),
+            };
+            is_rival && share_method(matcher, &entry.matcher) && matcher.path.matches(&example)
+        };
+        let earlier = self.candidates_for(&example).into_iter().take_while(|by| *by < index);
+        let likely = earlier.filter(may_cover).take(COVERS_MAX);
+        likely.filter(|by| self.entries[*by].matcher.path.covers(path)).collect()
+    }
+}
+
+impl Outline {
+    fn new<'a>(entry: &'a Entry, numbers: &mut HashMap<&'a str, usize>) -> Self {
+        let Pattern::Segments { segments, is_prefix } = &entry.lenient_path.0 else {
+            return Self { segments: Vec::new(), is_prefix: true };
+        };
+        let number = |segment: &'a Segment| {
+            let Segment::Literal(literal) = segment else { return 0 };
+            // A stem may end at any of these.
+            let start = literal.split(['.', ';', '%']).next().unwrap_or_default();
+            let next = numbers.len() + 1;
+            *numbers.entry(start).or_insert(next)
+        };
+        Self { segments: segments.iter().map(number).collect(), is_prefix: *is_prefix }
+    }
+
+    fn intersects(&self, other: &Self) -> bool {
+        let reaches =
+            |one: &Self, other: &Self| one.is_prefix || one.segments.len() >= other.segments.len();
+        let mut both = self.segments.iter().zip(&other.segments);
+        both.all(|(one, other)| one == other || *one == 0 || *other == 0)
+            && reaches(self, other)
+            && reaches(other, self)
+    }
+}
+
+fn share_method(one: &Match, other: &Match) -> bool {
+    one.methods.is_empty() || one.methods.iter().any(|method| other.matches_method(method))
+}
+
+fn share_host(one: &Entry, other: &Entry) -> bool {
+    includes_host(one.host.as_ref(), other.host.as_ref())
+        || includes_host(other.host.as_ref(), one.host.as_ref())
+}
+
+/// Whether `one` matches all hosts of `other`; `None` is every host.
+fn includes_host(one: Option<&HostPattern>, other: Option<&HostPattern>) -> bool {
+    match (one, other) {
+        (Some(pattern), Some(HostPattern::Exact(name) | HostPattern::Suffix(name))) => {
+            one == other || pattern.matches(name)
+        }
+        (one, _) => one.is_none(),
+    }
+}

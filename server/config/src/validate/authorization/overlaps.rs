@@ -1,0 +1,263 @@
+//! Compares the routes with each other, and warns of guards that requests can pass by.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+use tollgate_auth::{EdgeGuards, RouteAccess, Rule, RuleTable};
+use tollgate_core::route::{CoveredRoute, HostPattern, Match, RouteRequest, Spellings};
+
+use super::Field;
+use crate::raw::{RawConfig, RawRoute};
+
+/// Paths for which a warning looks up another request. Each lookup can scan all routes.
+const LOOKUPS_MAX: usize = 1000;
+
+/// Builds the authorizer's table from routes that are valid one by one.
+pub(super) fn rule_table(
+    root: &Field<'_>,
+    raw: &RawConfig,
+    routes: &[(Match, Arc<Rule>)],
+) -> RuleTable {
+    let settings = &raw.authorization;
+    let spellings = Spellings {
+        is_case_sensitive: settings.case_sensitive,
+        path_suffixes: settings.path_suffixes == Some(true),
+        form_methods: settings.form_methods == Some(true),
+    };
+    // Unreachable routes were already reported.
+    let table = RuleTable::new(routes, spellings).unwrap_or_default();
+    let positions = raw.routes.iter().enumerate().map(|(index, route)| (&*route.id, index));
+    let section = root.key("routes");
+    let all = Comparison {
+        section: &section,
+        raw,
+        routes,
+        table: &table,
+        positions: positions.collect(),
+    };
+    all.warn_of_dead_paths();
+    all.warn_of_unchecked_mcp_headers();
+    if settings.path_suffixes.is_none() {
+        all.warn_of_suffixes();
+    }
+    if settings.form_methods.is_none() {
+        all.warn_of_forms();
+    }
+    table
+}
+
+/// The guards of a route that the edge applies after the decision.
+pub(super) fn edge_guards(route: &RawRoute) -> EdgeGuards {
+    let headers = &route.request_headers;
+    let sections = [
+        json!(["request_body", route.request_body]),
+        json!(["request_query", route.request_query]),
+        json!(["response_body", route.response_body]),
+    ];
+    let edits = sections.into_iter().filter(|section| section[1] != Value::Null);
+    let edits = edits
+        .chain(headers.remove.iter().map(|name| json!(["remove", name])))
+        .chain(headers.set.iter().map(|header| json!(["set", header])))
+        .chain(route.identity_headers.iter().map(|header| json!(["identity", header])));
+    EdgeGuards {
+        rejects: route.direct_response.as_ref().is_some_and(|reply| reply.status >= 400),
+        edits: edits.map(|edit| edit.to_string()).collect(),
+    }
+}
+
+struct Comparison<'a> {
+    section: &'a Field<'a>,
+    raw: &'a RawConfig,
+    routes: &'a [(Match, Arc<Rule>)],
+    table: &'a RuleTable,
+    /// The position of each route in the file.
+    positions: HashMap<&'a str, usize>,
+}
+
+impl Comparison<'_> {
+    fn warn_of_dead_paths(&self) {
+        let mut reported = BTreeSet::new();
+        for &CoveredRoute { route, by, is_complete } in self.table.covered() {
+            let (matcher, rule) = &self.routes[route];
+            let (winner, other) = &self.routes[by];
+            let is_meant = winner.priority != matcher.priority || !rule.has_guard_beyond(other);
+            if rule.id == other.id || !is_complete && is_meant || !reported.insert(route) {
+                continue;
+            }
+            let subject = format!("route `{}`", rule.id);
+            let cover = format!("`{}` of route `{}`", winner.path, other.id);
+            let raise =
+                format!("set `priority: {}` on this route", winner.priority.saturating_add(1));
+            let (message, help) = match is_complete {
+                true => (
+                    format!(
+                        "{subject} never matches `{}`, because {cover} comes first",
+                        matcher.path
+                    ),
+                    format!(
+                        "{raise}, or remove it; meanwhile its access rules and rate limits apply to \
+                         those requests, but not its action, edits, slots or bills"
+                    ),
+                ),
+                false => (
+                    format!("{subject} does not guard the requests that {cover} takes first"),
+                    format!("{raise}, or a lower one if you mean that"),
+                ),
+            };
+            self.warn(rule, Key::Path, message, help);
+        }
+        for (matcher, rule) in self.routes.iter().filter(|(it, _)| it.path.is_impossible()) {
+            self.warn(
+                rule,
+                Key::Path,
+                format!("no path matches `{}` of route `{}`", matcher.path, rule.id),
+                "a regular expression must match the whole path, from its `/` and without the \
+                 query, as in `~.*[.]php`",
+            );
+        }
+    }
+
+    /// Servers compare these headers with the body only since protocol version 2026-07-28.
+    fn warn_of_unchecked_mcp_headers(&self) {
+        const VERSION: &str = "mcp-protocol-version";
+        let is_copy = |text: &str| {
+            ["mcp-name", "mcp-method", "mcp-param-"].iter().any(|it| text.contains(it))
+        };
+        let checks_version =
+            |rule: &Rule| rule.allow.iter().any(|it| it.source().contains(VERSION));
+        for (matcher, rule) in self.routes.iter().take(LOOKUPS_MAX) {
+            let keys = rule.limits.iter().flat_map(|limit| &limit.by).map(|(key, _)| &**key);
+            let reads_copy = rule.allow.iter().map(|it| it.source()).chain(keys).any(is_copy);
+            let headers = || matcher.headers.iter().map(|header| &*header.name);
+            let open = if headers().any(is_copy) {
+                self.weaker_route(matcher, rule, "").map(|(_, weaker)| weaker)
+            } else {
+                (reads_copy && !headers().any(|name| name == VERSION)).then_some(&**rule)
+            };
+            if let Some(open) = open.filter(|open| !checks_version(open)) {
+                self.warn(
+                    rule,
+                    Key::Headers,
+                    format!(
+                        "an older MCP client can omit or forge the header that route `{}` reads",
+                        rule.id
+                    ),
+                    format!(
+                        "add `{VERSION}: \"2026-07-28\"` to `match.headers` of route `{}`",
+                        open.id
+                    ),
+                );
+            }
+        }
+    }
+
+    fn warn_of_suffixes(&self) {
+        for (matcher, rule) in self.routes.iter().take(LOOKUPS_MAX) {
+            let Some((path, weaker)) = self.weaker_route(matcher, rule, ".json") else { continue };
+            if !matcher.path.matches(&path) && !path.ends_with("/.json") {
+                return self.warn(
+                    rule,
+                    Key::Match,
+                    format!(
+                        "`{path}` gets route `{}`, without the guards of route `{}`",
+                        weaker.id, rule.id
+                    ),
+                    "set `authorization.path_suffixes` to `true` if an upstream ignores such a \
+                     suffix, as Rails does, and otherwise to `false`",
+                );
+            }
+        }
+    }
+
+    fn warn_of_forms(&self) {
+        let mut rules = self.routes.iter().map(|(_, rule)| rule);
+        if let Some(rule) =
+            rules.find(|it| self.forwards(it) && self.table.is_open_to_forms(&it.id))
+        {
+            self.warn(
+                rule,
+                Key::Id,
+                format!("a form with the field `_method` passes route `{}` as a POST", rule.id),
+                "set `authorization.form_methods` to `true` if an upstream takes the method from \
+                 that field, as Rails does, and otherwise to `false`",
+            );
+        }
+    }
+
+    /// A path of `matcher` with a suffix, and the route that forwards it without a guard of `rule`
+    /// if the request has no headers.
+    fn weaker_route(&self, matcher: &Match, rule: &Rule, suffix: &str) -> Option<(String, &Rule)> {
+        let path = matcher.path.example()? + suffix;
+        let host = match matcher.hosts.first() {
+            Some(HostPattern::Exact(name)) => name.to_string(),
+            Some(HostPattern::Suffix(suffix)) => format!("a{suffix}"),
+            None => String::new(),
+        };
+        let method = matcher.methods.first().map_or("POST", |method| method);
+        let (_, index) = self.table.routes().find(&RouteRequest::new(&host, &path, method))?;
+        let other = &*self.routes[*index].1;
+        (self.forwards(other) && rule.has_guard_beyond(other)).then_some((path, other))
+    }
+
+    /// Whether an upstream gets the route's requests as they were sent.
+    fn forwards(&self, rule: &Rule) -> bool {
+        let route = self.positions.get(&*rule.id).map(|index| &self.raw.routes[*index]);
+        rule.access != RouteAccess::Deny
+            && route.is_some_and(|it| it.upstream.is_some() || !it.has_action())
+    }
+
+    fn warn(&self, rule: &Rule, key: Key, message: String, help: impl Into<String>) {
+        let Some(index) = self.positions.get(&*rule.id) else { return };
+        let route = self.section.index(*index);
+        let conditions = route.key("match");
+        let field = match key {
+            Key::Id => route.key("id"),
+            Key::Match => conditions,
+            Key::Path => conditions.key("path"),
+            Key::Headers => conditions.key("headers"),
+        };
+        field.warn(message, help);
+    }
+}
+
+/// The key of a route at which a warning points. Each position shows only one warning.
+#[derive(Clone, Copy)]
+enum Key {
+    Id,
+    Match,
+    Path,
+    Headers,
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::validate::testing::{assert_issues, parse_in};
+
+    #[test]
+    fn guards_without_effect_are_reported() {
+        let stated = "path_suffixes: false, form_methods: false";
+        for (settings, keys, expected) in [
+            (
+                stated,
+                "match: {path: '~/api/.*/admin'}",
+                &["routes[1].match.path: api, priority"][..],
+            ),
+            (stated, "match: {path: '~/api/.*/admin'}, priority: 1", &[]),
+            (stated, "match: {path: /api/admin}, priority: -1", &["routes[1].match.path: api"]),
+            (stated, "match: {path: '~[.]php'}", &["routes[1].match.path"]),
+            (stated, "match: {path: /a}, allow_from: []", &["routes[1].allow_from"]),
+            (stated, "match: {path: /api, headers: {mcp-name: a}}", &["routes[1].match.headers"]),
+            (stated, "match: {path: /api/admin, methods: [PUT]}", &[]),
+            ("", "match: {path: /api/admin}", &["routes[1].match: path_suffixes"]),
+            ("", "match: {path: '/api/:id', methods: [PUT]}", &["routes[0].id: form_methods"]),
+            ("", "match: {path: /admin, methods: [PUT]}", &[]),
+        ] {
+            let text = format!(
+                "authorization: {{{settings}}}\nroutes:\n\
+                 - {{id: api, match: {{path: /api/*}}, auth: none}}\n- {{id: b, auth: deny, {keys}}}"
+            );
+            assert_issues(&parse_in(&text, "".as_ref()).unwrap().warnings, expected);
+        }
+    }
+}
