@@ -98,6 +98,20 @@ impl HeaderPolicy {
         Ok(Self { injections, reserved, always_remove, all_spellings, logged })
     }
 
+    /// Also strips the client's values of these headers. Unlike those of [`Self::reserved`], a
+    /// route's header edits may write them.
+    ///
+    /// # Errors
+    /// [`HeaderError`], with the first name that cannot be reserved.
+    pub fn stripping(mut self, names: &[&str]) -> Result<Self, HeaderError> {
+        let known = self.reserved.exact().count();
+        self.reserved = self.reserved.with(names)?;
+        let added = self.reserved.exact().skip(known).flat_map(spellings);
+        let all = self.always_remove.iter().map(Into::into).chain(added).collect();
+        self.always_remove = Arc::new(all);
+        Ok(self)
+    }
+
     /// Every spelling of every name that is reserved without a wildcard.
     pub fn reserved(&self) -> &Arc<NameSet> {
         &self.all_spellings

@@ -23,5 +23,6 @@ mod request_heads;
 mod retries;
 mod route_versions;
 mod shared_caches;
+mod shared_headers;
 pub(crate) mod standalone;
 mod upstreams;

@@ -185,6 +185,8 @@ pub(crate) struct RawRoute {
     pub(crate) tiers: RawTiers,
     /// Identity headers for this route, merged with `authorization.headers`. An empty value omits
     /// that header. Default: none.
+    ///
+    /// Clients cannot send these names on any route that can reach the same upstream.
     #[serde(default)]
     pub(crate) identity_headers: BTreeMap<String, String>,
 }

@@ -94,6 +94,15 @@ pub(super) fn drop_identity_edits(
                 section.key(key).key(name).warn(message, help);
             }
         }
+        for (from, to) in &raw.rename {
+            if identity.contains(&to.to_ascii_lowercase()) {
+                let message = format!(
+                    "the renamed header is removed because `{}` is reserved for identity headers",
+                    excerpt(to)
+                );
+                section.key("rename").key(from).warn(message, "use another header name");
+            }
+        }
     };
     warn(field, &raw.request_headers);
     for (index, leg) in raw.compose.iter().flat_map(|compose| &compose.requests).enumerate() {

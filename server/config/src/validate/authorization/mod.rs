@@ -17,6 +17,7 @@ mod requirements;
 mod resources;
 mod route_limits;
 mod routes;
+mod shared_headers;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -19,6 +19,7 @@ use super::overlaps::edge_guards;
 use super::requirements::is_declared;
 use super::resources::metadata_url;
 use super::route_limits::NamedLimits;
+use super::shared_headers::SharedHeaders;
 use super::{Field, Requirements, check_name};
 use crate::authorization::Provider;
 use crate::is_header_name;
@@ -49,6 +50,7 @@ pub(super) fn validate(
     if !section.check_len(raw.routes.len(), ROUTES_MAX) {
         return Vec::new();
     }
+    let mut shared = SharedHeaders::new(&section, raw, reserved);
     let (mut routes, mut ids) = (Vec::new(), BTreeSet::new());
     let defaults = root.key("route_defaults");
     for (index, route) in raw.routes.iter().enumerate() {
@@ -63,7 +65,7 @@ pub(super) fn validate(
             matches.clear();
         }
         let access = route_access(&field.key("auth"), &route.auth, by_name, providers);
-        let header_policy = header_policy(&field, raw, route, &reserved);
+        let header_policy = header_policy(&field, raw, route, &mut shared);
         let patterns = matches.iter().map(|it| it.path.clone()).collect();
         let mut limits = limits.of_route(&field, route, access.as_ref(), patterns).into_vec();
         if route.show_quotas && route.inherit {
@@ -103,7 +105,6 @@ pub(super) fn validate(
     }
     let all = routes.iter().map(|(index, matches, _)| (*index, matches)).collect();
     refuse_unreachable(&section, raw, all);
-    warn_of_forgeable_headers(&section, raw, &reserved);
     routes.into_iter().map(|(_, matches, rule)| (matches, rule)).collect()
 }
 
@@ -262,11 +263,11 @@ fn reserved_headers(root: &Field<'_>, raw: &RawConfig) -> ReservedHeaders {
 }
 
 /// A route's upstream headers: the global ones, with the route's overrides.
-fn header_policy(
+fn header_policy<'a>(
     field: &Field<'_>,
     raw: &RawConfig,
-    route: &RawRoute,
-    reserved: &ReservedHeaders,
+    route: &'a RawRoute,
+    shared: &mut SharedHeaders<'a>,
 ) -> Option<HeaderPolicy> {
     let section = field.section("authorization");
     let (global, here) = (section.key("headers"), field.key("identity_headers"));
@@ -298,36 +299,7 @@ fn header_policy(
             }
         }
     }
-    here.check(reserved.with(&removed).and_then(|all| HeaderPolicy::new(&all, injections)))
-}
-
-/// Warns of an identity header that another route forwards as its client sent it. Stripping it
-/// there would break routes whose clients have their own use for the name.
-fn warn_of_forgeable_headers(section: &Field<'_>, raw: &RawConfig, reserved: &ReservedHeaders) {
-    let mut seen: BTreeSet<_> =
-        raw.authorization.headers.keys().map(|name| name.to_ascii_lowercase()).collect();
-    let forwards = |route: &&RawRoute| {
-        let responds = route.direct_response.is_some() || route.redirect.is_some();
-        !responds && !route.show_quotas && route.auth != "deny"
-    };
-    let forwarding: Vec<_> = raw.routes.iter().filter(forwards).collect();
-    for (index, route) in raw.routes.iter().enumerate() {
-        for (name, source) in &route.identity_headers {
-            if source.is_empty() || reserved.has(name) || !seen.insert(name.to_ascii_lowercase()) {
-                continue;
-            }
-            let open = forwarding.iter().find(|other| {
-                let edits = &other.request_headers;
-                let names = other.identity_headers.keys().chain(edits.set.keys());
-                !names.chain(&edits.remove).any(|own| own.eq_ignore_ascii_case(name))
-            });
-            let Some(open) = open else { continue };
-            section.index(index).key("identity_headers").key(name).warn(
-                format!("clients can send `{}` on route `{}`", excerpt(name), excerpt(&open.id)),
-                "add the name to `authorization.reserved_headers`, which applies to all routes",
-            );
-        }
-    }
+    here.check(shared.policy(route, &removed, injections))
 }
 
 /// Headers in which providers look for credentials.

@@ -241,21 +241,3 @@ fn foreign_claim_syntax_is_a_warning() {
         assert_eq!(warned, is_warned, "{path}");
     }
 }
-
-#[test]
-fn identity_header_that_another_route_forwards_is_a_warning() {
-    let warnings = |top: &str, other: &str| {
-        let text = format!(
-            "{top}providers: {{keys: {{api_key: {{}}}}}}
-routes:
-  - {{id: a, match: {{path: /a}}, auth: keys, identity_headers: {{X-Org: identity.client}}}}
-  - {{id: b, match: {{path: /b}}, {other}}}"
-        );
-        let config = crate::Config::parse("t.yaml", &text, std::path::Path::new("")).unwrap();
-        config.warnings.iter().filter(|it| it.message.contains("`X-Org` on route `b`")).count()
-    };
-    assert_eq!(warnings("", "auth: none"), 1);
-    assert_eq!(warnings("", "auth: deny"), 0);
-    assert_eq!(warnings("", "auth: none, identity_headers: {x-org: ''}"), 0);
-    assert_eq!(warnings("authorization: {reserved_headers: [x-org]}\n", "auth: none"), 0);
-}
