@@ -52,7 +52,9 @@ impl<D: Decide> Edge<D> {
         let limit_headers = allowed.limit_headers.clone();
         let charged = |error| finalize_error(error, ctx, &limit_headers);
         if let Some(edits) = &transform.request {
-            let edited = self.transform_request(&mut message, edits, forward, &vars, &mut exchange);
+            let method = forward.method.as_ref().unwrap_or(ctx.method);
+            let edited =
+                self.transform_request(&mut message, edits, forward, method, &vars, &mut exchange);
             edited.await.map_err(charged)?;
         }
         // Some servers reject the member, and report their usage without it.
@@ -104,30 +106,42 @@ impl<D: Decide> Edge<D> {
         message: &mut RequestParts,
         edits: &BodyEdits,
         forward: &Forward,
+        method: &Method,
         vars: &TemplateVars<'_>,
         exchange: &mut Exchange<'_, D::Snapshot>,
     ) -> Result<(), EdgeError> {
         let is_empty = message.edited.is_none()
             && exchange.unread.as_ref().is_none_or(http_body::Body::is_end_stream);
-        if is_empty || !is_json(&message.headers) && edits.passes_non_json {
+        let fills_empty = edits.fills_empty(method);
+        if is_empty && !fills_empty || !is_json(&message.headers) && edits.passes_non_json {
             return Ok(());
+        }
+        if is_empty {
+            // Many clients declare a form, or an encoding, although they send nothing.
+            strip_body_headers(&mut message.headers);
+            if json_request_type(&message.headers).is_none() {
+                message.headers.remove(CONTENT_TYPE);
+            }
+            // A handshake would leave without the body.
+            message.upgrade = None;
         }
         let content_type = json_request_type(&message.headers).ok_or(NOT_JSON)?;
-        let encoding = Encoding::from_headers(&message.headers);
-        let encoding =
-            encoding.map_err(|error| TransformError::Buffer(error).to_request_error())?;
+        let failed = |error| TransformError::Buffer(error).to_request_error();
+        let encoding = Encoding::from_headers(&message.headers).map_err(failed)?;
         let max = edits.bytes_max.min(forward.body_bytes_max);
         let buffered = self.read_request(message.edited.take(), exchange, max).await?;
-        if buffered.bytes.is_empty() {
+        if buffered.bytes.is_empty() && !fills_empty {
             return Ok(());
         }
-        let changed = decompress(buffered, encoding, edits.bytes_max)
-            .map_err(TransformError::Buffer)
-            .and_then(|buffered| edits.apply(buffered, vars));
-        let changed = changed.map_err(TransformError::to_request_error)?;
+        let mut buffered = decompress(buffered, encoding, edits.bytes_max).map_err(failed)?;
+        let is_filled = fills_empty && buffered.bytes.is_empty();
+        if is_filled {
+            buffered = buffered.replace(b"{}".to_vec()).map_err(failed)?;
+        }
+        let changed = edits.apply(buffered, vars).map_err(TransformError::to_request_error)?;
         strip_body_headers(&mut message.headers);
         // With `others: pass`, a body without a type need not be JSON.
-        if !edits.passes_non_json || message.headers.contains_key(CONTENT_TYPE) {
+        if is_filled || !edits.passes_non_json || message.headers.contains_key(CONTENT_TYPE) {
             message.headers.insert(CONTENT_TYPE, content_type);
         }
         message.edited = Some(Upload::from_bytes(changed.into()));

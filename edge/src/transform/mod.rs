@@ -13,7 +13,7 @@ use std::sync::Arc;
 use http::header::{
     ACCEPT_ENCODING, ACCEPT_RANGES, CONTENT_ENCODING, CONTENT_LENGTH, HeaderMap, IF_RANGE, RANGE,
 };
-use http::{HeaderName, HeaderValue};
+use http::{HeaderName, HeaderValue, Method};
 use tollgate_json::{EditError, Edits, Json, JsonError, quote, trim};
 
 pub use self::error_format::ErrorFormat;
@@ -101,6 +101,13 @@ impl BodyEdits {
     /// Whether an edit inserts a value that identifies the caller.
     pub(crate) fn is_personal(&self) -> bool {
         self.edits.set.iter().any(|(_, value)| value.is_personal())
+    }
+
+    /// Whether an empty request body is edited as `{}`, so that a client cannot omit what `set`
+    /// adds. `method` is the upstream's; some give a body no meaning (RFC 9110 §9.3).
+    pub(crate) fn fills_empty(&self, method: &Method) -> bool {
+        !self.edits.set.is_empty()
+            && !matches!(*method, Method::GET | Method::HEAD | Method::DELETE | Method::OPTIONS)
     }
 
     /// A body as it is after the changes.

@@ -13,6 +13,7 @@ mod cors;
 mod counting;
 mod edit_evasion;
 mod edited_requests;
+mod empty_bodies;
 mod error_escaping;
 mod forwarding;
 mod httproute;

@@ -215,6 +215,9 @@ pub(crate) struct RawBodyEdits {
     /// Strings can contain `{identity.NAME}`, `{claims.NAME}`, `{query.NAME}` and the placeholders
     /// of header edits, and remain strings. In a response, an array or string in the way of a new
     /// member stays unchanged.
+    ///
+    /// With `set`, an empty request body is edited as `{}`, unless the upstream's method is `GET`,
+    /// `HEAD`, `DELETE` or `OPTIONS`. Other empty bodies pass unedited.
     pub(crate) set: BTreeMap<String, Value>,
     /// JSON pointer at which the body is placed in a new object. Default: none.
     pub(crate) wrap: String,
@@ -226,7 +229,7 @@ pub(crate) struct RawBodyEdits {
     /// (`overflow`).
     #[cfg_attr(test, schemars(range(min = TRANSFORM_BYTES.min, max = TRANSFORM_BYTES.max)))]
     pub(crate) max_body_size: ByteSize,
-    /// Handling of bodies that are not JSON. Empty bodies always pass. Default: `reject`.
+    /// Handling of bodies that are not JSON. Default: `reject`.
     ///
     /// `reject` also rejects a request with 400 (`json_shape`) if its structure would evade an
     /// edit, such as an array in place of an object. Do not use `pass` if security depends on an
