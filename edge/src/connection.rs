@@ -21,6 +21,7 @@ use crate::framing::{InterimWriter, ReadTimeouts, ReadTimer};
 use crate::headers::forwarded::ForwardedInfo;
 use crate::http2::{PING_INTERVAL, PING_TIMEOUT};
 use crate::protocol::Protocol;
+use crate::upstream::Logins;
 use crate::{http1, http2};
 
 /// How connections are served.
@@ -85,6 +86,7 @@ pub async fn serve<D: Decide>(
         head_bytes_max,
         draining,
         interim,
+        logins: Logins::default(),
         tunnel,
     });
     let stalled = if protocol == Protocol::Http2 { settings.http2 } else { STALL_TIMEOUTS };

@@ -8,7 +8,7 @@ use tollgate_runtime::drain::DrainSignal;
 use crate::client::Downstream;
 use crate::framing::InterimWriter;
 use crate::headers::forwarded::ForwardedInfo;
-use crate::upstream::Tunnel;
+use crate::upstream::{Logins, Tunnel};
 
 /// One connection, as its requests see it.
 #[derive(Debug)]
@@ -24,6 +24,8 @@ pub(crate) struct ConnectionContext {
     pub(crate) draining: DrainSignal,
     /// Sends interim responses to the client.
     pub(crate) interim: InterimWriter,
+    /// The upstream connections that the client has authenticated.
+    pub(crate) logins: Logins,
     /// The tunnel after a protocol upgrade.
     pub(crate) tunnel: RefCell<Option<Box<Tunnel>>>,
 }

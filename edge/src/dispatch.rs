@@ -21,7 +21,7 @@ use crate::response::ResponseBody;
 use crate::route_table::{Fallback, Forward, ResponseTimeout};
 use crate::traffic_split::{Sender, VersionSample};
 use crate::upstream::{
-    AttemptLog, BreakerPermit, Call, Caller, CircuitBreaker, HasBreaker as _, NotCounted,
+    AttemptLog, BreakerPermit, Call, Caller, CircuitBreaker, HasBreaker as _, Logins, NotCounted,
     RequestHead, RouteCircuit, TimeoutSource, Upload, UpstreamError,
 };
 
@@ -36,6 +36,7 @@ pub(crate) struct Dispatch<'a> {
     pub(crate) trailers: bool,
     /// Where interim responses go, if the client gets them.
     pub(crate) interim: Option<&'a InterimSender<'a>>,
+    pub(crate) logins: &'a Logins,
 }
 
 impl<'a> Dispatch<'a> {
@@ -58,6 +59,7 @@ impl<'a> Dispatch<'a> {
             interim,
             has_fallback,
             sticky_endpoint: None,
+            logins: Some(self.logins),
         }
     }
 }

@@ -66,11 +66,11 @@ impl<D: Decide> Edge<D> {
             .map_err(|error| finalize_error(error, ctx, &allowed.limit_headers))?;
         let deadline = find(&headers, GRPC_TIMEOUT).and_then(grpc_timeout);
         let edit = |headers: &mut HeaderMap| edit_interim(headers, ctx);
-        let interim = InterimSender { writer: &exchange.conn.interim, edit: &edit };
-        let (caller, meter, interim) =
-            (allowed.caller(ctx.client), &*exchange.meter, Some(&interim));
+        let interim = Some(&InterimSender { writer: &exchange.conn.interim, edit: &edit });
+        let (caller, meter) = (allowed.caller(ctx.client), &*exchange.meter);
         let trailers = hop_options.trailers || meter.as_deref().is_some_and(Meter::reads_trailers);
-        let dispatch = Dispatch { forward, caller, deadline, trailers, interim };
+        let logins = &exchange.conn.logins;
+        let dispatch = Dispatch { forward, caller, deadline, trailers, interim, logins };
         let affinity = Affinity::new(forward, service, ctx, &headers);
         self.set_upstream_headers(&mut headers, ctx, &exchange.conn.forwarded, forward, &allowed);
         let mut head = request_head(ctx, forward, service, uri, headers);

@@ -134,7 +134,14 @@ impl<D: Decide> Edge<D> {
             allowed: &allowed,
             headers,
             body,
-            dispatch: Dispatch { forward, caller, deadline: None, trailers, interim: None },
+            dispatch: Dispatch {
+                forward,
+                caller,
+                deadline: None,
+                trailers,
+                interim: None,
+                logins: &exchange.conn.logins,
+            },
             tolerated: table.tolerated,
             // The client's upload time does not count against the legs.
             started: self.clock.monotonic(),

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use siphasher::sip::SipHasher13;
 
-use super::Service;
+use super::{Logins, Service};
 use crate::framing::InterimSender;
 
 /// A request for a service.
@@ -28,6 +28,8 @@ pub(crate) struct Call<'a> {
     pub(crate) has_fallback: bool,
     /// The endpoint that the client's cookie names.
     pub(crate) sticky_endpoint: Option<u64>,
+    /// The logins of the client's connection. Without them, a login ends with its request.
+    pub(crate) logins: Option<&'a Logins>,
 }
 
 /// The sender of a request.
@@ -64,6 +66,7 @@ impl<'a> Call<'a> {
             interim: None,
             has_fallback: false,
             sticky_endpoint: None,
+            logins: None,
         }
     }
 

@@ -23,6 +23,7 @@ mod http2;
 mod in_flight;
 mod latency;
 mod load_balancer;
+mod logins;
 mod maglev;
 mod node;
 mod node_check;
@@ -74,10 +75,11 @@ pub use self::health_check::{HealthCheck, HealthCheckKind};
 use self::http1::Http1Connection;
 pub use self::http1::{Decoded, ResponseDecoder, ResponseError};
 pub use self::load_balancer::Balance;
+pub(crate) use self::logins::Logins;
 pub use self::node::{Node, NodeSettings};
 pub use self::node_check::check_nodes;
 pub(crate) use self::pool::SharedClock;
-use self::pool::{Pools, Reuse};
+use self::pool::{Pool, Pools, Reuse};
 pub(crate) use self::request_body::{ReplayBody, Upload};
 pub(crate) use self::response_body::{BodyError, StreamBody, UpstreamBody};
 pub use self::retry_on::RetryOn;
@@ -85,7 +87,6 @@ pub use self::route_breaker::RouteBreaker;
 pub(crate) use self::route_breaker::RouteCircuit;
 pub use self::service::{EndpointStatus, Service, UpstreamTls};
 pub(crate) use self::tunnel::{Tunnel, UpgradeResponse};
-use crate::framing::InterimSender;
 use crate::protocol::Protocol;
 
 /// Connections of one core to all upstreams.
@@ -151,7 +152,7 @@ impl RequestHead {
     /// The request for an HTTP/2 upstream.
     fn to_http2(&self, body: ReplayBody, attempt: &Attempt<'_>) -> Request<ReplayBody> {
         let Self { method, uri, mut headers } = self.clone();
-        if attempt.trailers {
+        if attempt.call.trailers {
             headers.insert(TE, HeaderValue::from_static("trailers"));
         }
         // The client's framing applied only to its own connection.
@@ -164,7 +165,7 @@ impl RequestHead {
         let host = headers.remove(HOST).unwrap_or_else(|| HeaderValue::from_static(""));
         let mut parts = uri.clone().into_parts();
         parts.authority = host.to_str().ok().and_then(|host| host.parse().ok());
-        parts.scheme = Some(attempt.service.scheme());
+        parts.scheme = Some(attempt.call.service.scheme());
         let mut request = Request::new(body);
         *request.method_mut() = method;
         *request.uri_mut() = Uri::from_parts(parts).unwrap_or(uri);
@@ -189,16 +190,12 @@ impl RequestHead {
 /// One attempt at one endpoint.
 #[derive(Clone, Copy)]
 struct Attempt<'a> {
-    service: &'a Service,
+    call: &'a Call<'a>,
     endpoint: &'a Arc<Endpoint>,
     /// Which connections the attempt may go over.
     reuse: Reuse,
     /// Whether the response timeout is off.
     no_timeout: bool,
-    /// Whether the client takes trailers.
-    trailers: bool,
-    /// Where interim responses go, if the client gets them.
-    interim: Option<&'a InterimSender<'a>>,
     started: Monotonic,
 }
 
@@ -225,28 +222,38 @@ impl Upstreams {
         head: &RequestHead,
         body: ReplayBody,
     ) -> (Result<Response<UpstreamBody>, AttemptError>, bool) {
-        let Attempt { service, endpoint, reuse, .. } = attempt;
-        let pool = self.pools.get(endpoint, service.idle_max);
-        if service.protocol == Protocol::Http2 {
-            return out_of_line(|| async {
-                let is_fresh = |used| pool.is_fresh(used, attempt.started);
-                match pool.http2.take(reuse, is_fresh, || connect(service, endpoint)).await {
-                    Ok(stream) => stream.send(head.to_http2(body, &attempt), attempt.interim).await,
-                    Err(error) => (Err(error), false),
-                }
-            })
-            .await;
+        let Attempt { call, endpoint, reuse, .. } = attempt;
+        if call.is_private(head) {
+            return out_of_line(|| self.send_private(&attempt, head, body)).await;
+        }
+        let pool = self.pools.get(endpoint, call.service.idle_max);
+        if call.service.protocol == Protocol::Http2 {
+            return out_of_line(|| send_http2(&pool, &attempt, head, body)).await;
         }
         let mut conn = match (reuse == Reuse::Any).then(|| pool.take(attempt.started)).flatten() {
             Some(conn) => conn,
-            None => match out_of_line(|| connect(service, endpoint)).await {
+            None => match out_of_line(|| connect(call.service, endpoint)).await {
                 Ok(transport) => Http1Connection::new(transport, false),
                 Err(error) => return (Err(error), false),
             },
         };
         conn.no_timeout = attempt.no_timeout;
         let was_reused = conn.was_reused();
-        (conn.send(head, body, pool, attempt.interim).await, was_reused)
+        (conn.send(head, body, pool, call.interim).await, was_reused)
+    }
+}
+
+async fn send_http2(
+    pool: &Pool,
+    attempt: &Attempt<'_>,
+    head: &RequestHead,
+    body: ReplayBody,
+) -> (Result<Response<UpstreamBody>, AttemptError>, bool) {
+    let Attempt { call, endpoint, reuse, .. } = *attempt;
+    let is_fresh = |used| pool.is_fresh(used, attempt.started);
+    match pool.http2.take(reuse, is_fresh, || connect(call.service, endpoint)).await {
+        Ok(stream) => stream.send(head.to_http2(body, attempt), call.interim).await,
+        Err(error) => (Err(error), false),
     }
 }
 

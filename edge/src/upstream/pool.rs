@@ -35,6 +35,8 @@ pub(super) enum Reuse {
 #[derive(Debug)]
 pub(super) struct Pools {
     all: RefCell<HashMap<usize, PoolEntry>>,
+    /// The pools that logins own.
+    private: RefCell<Vec<Weak<Pool>>>,
     /// The task that closes idle connections.
     sweeper: RefCell<JoinSet<()>>,
     /// Connections over HTTP/2 that were opened so far.
@@ -50,6 +52,7 @@ type PoolEntry = (sync::Weak<Endpoint>, Rc<Pool>);
 pub(super) struct Pool {
     /// Used LIFO, so that the others can expire.
     http1: RefCell<Vec<Box<Http1Connection>>>,
+    http1_max: usize,
     pub(super) http2: Http2Pool,
     /// The idle timeout.
     idle_max: Cell<Duration>,
@@ -80,7 +83,7 @@ impl fmt::Debug for SharedClock {
 impl Pools {
     pub(super) fn new(clock: Arc<dyn Clock>) -> Self {
         let (all, sweeper, opened) = Default::default();
-        Self { all, sweeper, opened, clock: SharedClock::new(clock) }
+        Self { all, private: RefCell::default(), sweeper, opened, clock: SharedClock::new(clock) }
     }
 
     pub(super) const fn clock(&self) -> &SharedClock {
@@ -98,22 +101,32 @@ impl Pools {
             pool.idle_max.set(idle_max);
             return Rc::clone(pool);
         }
+        let pool = self.new_pool(IDLE_MAX, idle_max);
+        // The weak handle keeps the address from being reused while the pool exists.
+        self.all.borrow_mut().insert(key, (Arc::downgrade(endpoint), Rc::clone(&pool)));
+        pool
+    }
+
+    /// A pool for one connection, which closes when the pool is dropped or idle.
+    pub(super) fn new_private(self: &Rc<Self>, idle_max: Duration) -> Rc<Pool> {
+        let pool = self.new_pool(1, idle_max);
+        self.private.borrow_mut().push(Rc::downgrade(&pool));
+        pool
+    }
+
+    #[cold]
+    fn new_pool(self: &Rc<Self>, http1_max: usize, idle_max: Duration) -> Rc<Pool> {
         let mut sweeper = self.sweeper.borrow_mut();
         if sweeper.is_empty() {
             sweeper.spawn_local(sweep(Rc::downgrade(self)));
         }
-        let mut all = self.all.borrow_mut();
-        let pool = || {
-            Rc::new(Pool {
-                http1: RefCell::default(),
-                http2: Http2Pool::new(Rc::clone(&self.opened), self.clock.clone()),
-                idle_max: Cell::new(idle_max),
-                clock: self.clock.clone(),
-            })
-        };
-        // The weak handle keeps the address from being reused while the pool exists.
-        let (_, pool) = all.entry(key).or_insert_with(|| (Arc::downgrade(endpoint), pool()));
-        Rc::clone(pool)
+        Rc::new(Pool {
+            http1: RefCell::default(),
+            http1_max,
+            http2: Http2Pool::new(Rc::clone(&self.opened), self.clock.clone()),
+            idle_max: Cell::new(idle_max),
+            clock: self.clock.clone(),
+        })
     }
 }
 
@@ -126,6 +139,9 @@ async fn sweep(pools: Weak<Pools>) {
         let mut all = pools.all.borrow_mut();
         all.retain(|_, (endpoint, _)| endpoint.strong_count() > 0);
         all.values().for_each(|(_, pool)| pool.sweep(now));
+        let mut private = pools.private.borrow_mut();
+        private.retain(|pool| pool.strong_count() > 0);
+        private.iter().filter_map(Weak::upgrade).for_each(|pool| pool.sweep(now));
     }
 }
 
@@ -145,7 +161,7 @@ impl Pool {
     pub(super) fn put(&self, mut conn: Box<Http1Connection>) {
         conn.last_used = self.clock.now();
         let mut http1 = self.http1.borrow_mut();
-        if http1.len() < IDLE_MAX && !self.idle_max.get().is_zero() {
+        if http1.len() < self.http1_max && !self.idle_max.get().is_zero() {
             http1.push(conn);
         }
     }

@@ -191,9 +191,8 @@ impl Upstreams {
                 let is_any = state.reuse == Reuse::Any && pick.pass.is_probe;
                 let reuse =
                     if is_any { Reuse::NewerThan(self.pools.opened()) } else { state.reuse };
-                let (endpoint, Call { trailers, interim, .. }) = (&pick.endpoint, *call);
                 let attempt =
-                    Attempt { service, endpoint, reuse, no_timeout, trailers, interim, started };
+                    Attempt { call, endpoint: &pick.endpoint, reuse, no_timeout, started };
                 let sent =
                     pin!(self.send_once(attempt, traced.as_deref().unwrap_or(head), upload.body()));
                 let deadlines = &mut state.deadlines;
@@ -320,7 +319,8 @@ impl Upstreams {
             _ => None,
         };
         let (has_fallback, tried) = (call.has_fallback, &*failures.endpoints);
-        let (random, sticky) = (self.next_random(), call.sticky_endpoint);
+        let random = self.next_random();
+        let sticky = call.login_endpoint(head).or(call.sticky_endpoint);
         let ctx = PickContext { now, random, key, sticky, has_fallback, tried };
         let pick = call.service.choose(&ctx).map_err(|error| match error {
             PickError::Open(open) if attempts.count == 0 => {

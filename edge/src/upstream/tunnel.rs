@@ -171,6 +171,9 @@ impl Upstreams {
         endpoint: &Arc<Endpoint>,
         head: &RequestHead,
     ) -> Result<UpgradeResponse, AttemptError> {
+        if call.is_private(head) {
+            return self.upgrade_private(call, endpoint, head).await;
+        }
         let conn = Http1Connection::new(connect(call.service, endpoint).await?, true);
         let pool = self.pools.get(endpoint, call.service.idle_max);
         conn.upgrade(head, Upload::empty().body(), pool, call.interim).await

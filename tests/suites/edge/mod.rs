@@ -18,6 +18,7 @@ mod error_escaping;
 mod forwarding;
 mod httproute;
 mod listeners;
+mod logins;
 mod mirror;
 mod queues;
 mod request_heads;
