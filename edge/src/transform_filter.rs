@@ -140,7 +140,7 @@ impl<D: Decide> Edge<D> {
         }
         let changed = edits.apply(buffered, vars).map_err(TransformError::to_request_error)?;
         strip_body_headers(&mut message.headers);
-        // With `others: pass`, a body without a type need not be JSON.
+        // With `on_non_json: pass`, a body without a type need not be JSON.
         if is_filled || !edits.passes_non_json || message.headers.contains_key(CONTENT_TYPE) {
             message.headers.insert(CONTENT_TYPE, content_type);
         }

@@ -249,7 +249,7 @@ impl<D: Decide> Edge<D> {
             return null();
         }
         let keeps = is_referenced && !edits.edits.is_empty();
-        // With `others: pass`, the body may not be JSON.
+        // With `on_non_json: pass`, the body may not be JSON.
         let is_json = |text: &[u8]| str::from_utf8(text).is_ok_and(|it| Json::parse(it).is_ok());
         let original = Some(trim(&buffered.bytes))
             .filter(|text| keeps && (!edits.passes_non_json || is_json(text)));

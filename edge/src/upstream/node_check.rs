@@ -1,6 +1,6 @@
 //! Checks the health of an agent's or a standalone edge's nodes, and measures their round trips.
 //!
-//! Unlike an upstream's `health`, these checks need no setting, keep their connection, and act on
+//! Unlike a `health_check`, these checks need no setting, keep their connection, and act on
 //! the first result: a node's drain notice is short.
 
 use std::sync::Arc;

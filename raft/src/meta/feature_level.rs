@@ -9,7 +9,7 @@
 /// | level | brought |
 /// |---|---|
 /// | 1 | everything that is not below |
-/// | 2 | limits that begin spent (`cold_start: spent`) |
+/// | 2 | limits that begin spent (`initial_state: exhausted`) |
 /// | 3 | records of group 0 |
 /// | 4 | some more records, for what must be written even when they are full |
 /// | 5 | noted requests; shares of limits in a full ledger; changes that name their sender |

@@ -72,7 +72,7 @@ impl Default for Traffic<'_> {
     }
 }
 
-/// The breaker of `breaker: {}`.
+/// The breaker of `circuit_breaker: {}`.
 pub(super) fn breaker() -> BreakerConfig {
     let rate = ErrorRate { percent: 50.0, requests_min: 20, window: Duration::from_secs(10) };
     let half_open = HalfOpen::OneProbe { lease: Duration::from_secs(17) };

@@ -46,7 +46,7 @@ pub(crate) struct RawListeners {
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawDecideListener {
-    /// IP address and port. `off` disables the listener. Default: `[::]:8081`.
+    /// IP address and port. `off` disables the listener. Default: `"[::]:8081"`.
     pub(crate) address: String,
     /// Addresses and networks that may connect, such as `10.0.0.0/8`. Other connections are closed
     /// at once. An empty list allows all. Default: none. Range: at most 1000 entries.
@@ -99,7 +99,7 @@ impl Default for RawDecideListener {
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawHttpListener {
-    /// IP address and port. `off` disables the listener. Default: `[::]:8080`.
+    /// IP address and port. `off` disables the listener. Default: `"[::]:8080"`.
     pub(crate) address: String,
     /// Addresses and networks that may connect, such as `10.0.0.0/8`. Other connections are closed
     /// at once. An empty list allows all. Default: none. Range: at most 1000 entries.

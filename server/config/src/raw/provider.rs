@@ -117,7 +117,7 @@ pub(crate) struct RawJwt {
     /// from the request. Default: false.
     #[serde(default)]
     pub(crate) forward: bool,
-    /// Accepted values of the `typ` header. List only access-token types. Default: `[target+jwt,
+    /// Accepted values of the `typ` header. List only access-token types. Default: `[at+jwt,
     /// JWT]`. Range: at most 64 entries.
     #[serde(default = "types")]
     pub(crate) types: Vec<String>,

@@ -258,6 +258,6 @@ pub(crate) enum RawHealthCheckKind {
     Http,
     /// The endpoint must accept a TCP connection.
     Tcp,
-    /// `grpc.health_check.v1.Health/Check` must return `SERVING`. Needs `protocol: http2`.
+    /// `grpc.health.v1.Health/Check` must return `SERVING`. Needs `protocol: http2`.
     Grpc,
 }

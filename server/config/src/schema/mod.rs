@@ -87,6 +87,9 @@ fn section(schema: &Value) -> Option<(&Value, &'static str)> {
 }
 
 #[cfg(test)]
+mod defaults_tests;
+
+#[cfg(test)]
 mod spelling_tests;
 
 #[cfg(test)]

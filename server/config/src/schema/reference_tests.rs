@@ -4,14 +4,12 @@
 //! A key's doc comment in `raw/` has a summary, then `Default: X.` or `Required.`, then
 //! `Range: Y.` Further paragraphs become notes under the table.
 
-use serde::Deserialize as _;
 use serde_json::Value;
 use tollgate_testing::generated::assert_current;
 use tollgate_testing::markdown::Page;
 
 use super::section;
 use super::tests::{EXAMPLE, schema_value};
-use crate::quantity::HumanDuration;
 use crate::spelling::aliases;
 
 const INTRODUCTION: &str = "\
@@ -45,15 +43,15 @@ const COLUMNS: usize = 100;
 
 /// The parts of a key's doc comment.
 #[derive(Debug, PartialEq, Eq)]
-struct Description<'a> {
+pub(super) struct Description<'a> {
     summary: &'a str,
-    default: &'a str,
+    pub(super) default: &'a str,
     range: &'a str,
     notes: &'a str,
 }
 
 impl<'a> Description<'a> {
-    fn of(schema: &'a Value) -> Self {
+    pub(super) fn of(schema: &'a Value) -> Self {
         let text = schema["description"].as_str().unwrap_or_default();
         let (first, notes) = text.split_once("\n\n").unwrap_or((text, ""));
         let (first, range) = first.rsplit_once(" Range: ").unwrap_or((first, ""));
@@ -66,7 +64,7 @@ impl<'a> Description<'a> {
     }
 }
 
-fn keys(schema: &Value) -> impl Iterator<Item = (&String, &Value)> {
+pub(super) fn keys(schema: &Value) -> impl Iterator<Item = (&String, &Value)> {
     schema["properties"].as_object().into_iter().flatten()
 }
 
@@ -89,7 +87,7 @@ fn nested_path(parent: &str, key: &str, suffix: &str) -> String {
 }
 
 /// Every mapping below `schema`, with its path.
-fn sections<'a>(path: &str, schema: &'a Value) -> Vec<(String, &'a Value)> {
+pub(super) fn sections<'a>(path: &str, schema: &'a Value) -> Vec<(String, &'a Value)> {
     let mut found = Vec::new();
     for (key, schema) in keys(schema) {
         if let Some((nested, suffix)) = section(schema) {
@@ -227,30 +225,12 @@ fn description_splits_into_its_parts() {
     assert_eq!(Description::of(&schema), parts);
 }
 
-/// Whether the text means the value, as `36h` means `1d12h`.
-fn is_same(value: &Value, text: &str) -> bool {
-    let duration = |value: &Value| HumanDuration::deserialize(value).ok().map(|parsed| parsed.0);
-    match value {
-        Value::Number(number) => number.as_f64() == text.parse().ok(),
-        Value::Bool(flag) => text.parse() == Ok(*flag),
-        _ => {
-            value == text || duration(value).is_some_and(|own| Some(own) == duration(&text.into()))
-        }
-    }
-}
-
 /// The columns come from doc comments, so compare them with the values that the loader uses.
 #[test]
-fn documented_values_match_the_schema() {
+fn documented_ranges_match_the_schema() {
     fn check(path: &str, schema: &Value, wrong: &mut Vec<String>) {
-        let Description { default, range, .. } = Description::of(schema);
+        let range = Description::of(schema).range;
         let number = |text: &str| text.replace([',', '`'], "");
-        let actual = &schema["default"];
-        // An empty text stands for a behaviour, which the column describes in words.
-        let is_value = actual.is_number() || actual.is_boolean() || actual.is_string();
-        if is_value && actual != "" && !is_same(actual, &number(default)) {
-            wrong.push(format!("{path}: the default is {actual}, not {default}"));
-        }
         let (minimum, maximum) = (&schema["minimum"], &schema["maximum"]);
         let actual = format!("{minimum} to {maximum}");
         if schema["type"] == "integer" && maximum.is_u64() && !number(range).starts_with(&actual) {

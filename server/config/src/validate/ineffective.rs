@@ -18,6 +18,7 @@ pub(super) fn warn_of_ineffective(root: &Field<'_>, raw: &RawConfig, inputs: &In
     warn_of_revocations(root, raw, inputs);
     warn_of_unknown_tiers(root, raw);
     warn_of_empty_audiences(root, raw);
+    warn_of_misprinted_type(root, raw);
     warn_of_endpoints(root, raw);
     warn_of_decision_timeout(root, raw);
     super::sticky_cookie::warn_of_shared_names(root, raw);
@@ -39,6 +40,18 @@ pub(super) fn warn_of_ineffective(root: &Field<'_>, raw: &RawConfig, inputs: &In
         warn_of_removed_cookie(&field, route, raw);
         if route.auth == "none" {
             warn_of_missing_identity(&field, route);
+        }
+    }
+}
+
+/// Released examples have `target+jwt` in place of `at+jwt`.
+fn warn_of_misprinted_type(root: &Field<'_>, raw: &RawConfig) {
+    for (name, provider) in &raw.providers {
+        if provider.jwt.iter().flat_map(|jwt| &jwt.types).any(|it| it == "target+jwt") {
+            root.key("providers").key(name).key("jwt").key("types").warn(
+                "`target+jwt` is not a type of JWT",
+                "write `at+jwt`, the type of access tokens (RFC 9068)",
+            );
         }
     }
 }
