@@ -2,6 +2,7 @@
 
 pub mod denial_reason;
 pub mod keys;
+pub mod networks;
 pub mod openapi;
 pub mod placeholder;
 pub mod query;

@@ -170,3 +170,18 @@ async fn new_features_need_their_feature_level() -> anyhow::Result<()> {
     ensure!(status.to_string().contains("`wait`"), "{status}");
     Ok(())
 }
+
+#[tokio::test]
+async fn public_list_spares_local_callers() -> anyhow::Result<()> {
+    let node = Tollgate::builder().sections(SECTIONS).edge("").start().await?;
+    let door = Door::Edge(node.edge_addr()?);
+    let file = node.dir().join("list.netset");
+    fs::write(&file, "127.0.0.0/8\n192.0.2.1-192.0.2.3\n224.0.0.0/3\n")?;
+    let import = ["blocks", "import", &file.to_string_lossy(), "--reason", "list"];
+    let result = node.run_json(&import)?;
+    ensure!(result["imported"] == 2, "{result}");
+    ensure!(door.status("/", ("accept", "*/*")).await? == 200);
+    let result = node.run_json(&[&import[..], &["--allow-private"]].concat())?;
+    ensure!(result["warnings"].to_string().contains("127.0.0.0/8"), "{result}");
+    wait_status(&[door], "/", "none", 403).await
+}

@@ -87,7 +87,7 @@ impl BlockHandler<'_> {
         Ok(BlockCreated { block: row(&block), dry_run: write.dry_run, warnings })
     }
 
-    /// Blocks the valid targets. Public lists often have a few that are not, such as private ranges.
+    /// Blocks the valid targets. Public lists often have a few that are not.
     pub(crate) async fn import(
         &self,
         write: Write<'_>,
@@ -121,7 +121,8 @@ impl BlockHandler<'_> {
             let old = self.find(new.target.id()).filter(|old| old.reason != new.reason)?;
             Some(format!("this replaces a shorter block of {}: {}", old.target, terms_text(&old)))
         });
-        let warnings = self.volatility().into_iter().chain(replaced.take(LISTED_MAX)).collect();
+        let warnings = self.volatility().into_iter().chain(request::reach_warning(&blocks));
+        let warnings = warnings.chain(replaced.take(LISTED_MAX)).collect();
         if !blocks.is_empty() {
             self.store(write, Action::BlocksImported, &blocks).await?;
         }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde::Deserialize;
+use tollgate_admin_api::networks::{is_huge, is_private};
 use tollgate_config::excerpt;
 use tollgate_core::plan::is_unprintable;
 use tollgate_core::time_range::TimeRange;
@@ -127,6 +128,9 @@ pub(super) fn doubt(target: &BlockTarget) -> Option<&'static str> {
         BlockTarget::Network(network) if network.prefix_len() == 0 => {
             "this blocks every address of its IP version"
         }
+        BlockTarget::Network(network) if is_huge(network) => {
+            "this blocks a large part of all addresses; check the prefix length"
+        }
         BlockTarget::Network(network) if network.prefix_len() > 64 => {
             "an IPv6 client can usually choose any address of its /64; block that network"
         }
@@ -142,6 +146,17 @@ pub(super) fn doubt(target: &BlockTarget) -> Option<&'static str> {
             _ => return None,
         },
     })
+}
+
+/// Warns of the networks of an import that may have the operator's own callers.
+pub(super) fn reach_warning(blocks: &[Block]) -> Option<String> {
+    let example = blocks.iter().map(|block| &block.target).find(|target| {
+        matches!(target, BlockTarget::Network(network) if is_huge(network) || is_private(network))
+    })?;
+    Some(format!(
+        "the list blocks private or very large networks, such as {example}; check that your own \
+         callers and load balancers are outside them"
+    ))
 }
 
 /// Refuses a network with a trusted proxy, whose block could deny all of that proxy's clients.

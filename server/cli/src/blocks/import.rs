@@ -8,20 +8,30 @@ use tollgate_admin_api::view::{BlocksImported, RefusedBlock};
 use tollgate_core::text::counted;
 
 use super::Terms;
+use super::list::{AllowedNetworks, BlockList};
 use crate::client::AdminClient;
 use crate::error::{CliError, CliResult, next};
 use crate::exit::{Cause, Exit};
+use crate::importers::read_text;
 use crate::output::{JsonOutput, Style, print_warnings};
 
 /// Targets of one call.
 const BATCH: usize = 1_000;
 
+/// Bytes of a file: enough for as many blocks as a node stores.
+const BYTES_MAX: u64 = 32 << 20;
+
 /// Refused lines, and other warnings, that are printed.
 const SHOWN_MAX: usize = 20;
 
 const HELP: &str = "\
-Each line has an address, a network, `user:NAME` or `client:NAME`. `#` starts a
-comment, and so does `;` after a network. The file can have up to 4 MiB.
+Each line has an address, a network, a range `FIRST-LAST`, `user:NAME` or
+`client:NAME`. `#` starts a comment, and so does `;` after a network. The lists
+of FireHOL, Spamhaus (text or JSON), IPsum and DShield work as published. The
+file can have up to 32 MiB.
+
+The command skips these with a warning: very large networks, private networks in
+a list that also has public ones, and markers such as `NULL`.
 
 The command reports each line that it cannot block, blocks the others, and then
 exits with 1. Importing again renews the blocks, so a list with `--for` can be
@@ -39,6 +49,8 @@ pub(super) struct ImportArgs {
     file: PathBuf,
     #[command(flatten)]
     terms: Terms,
+    #[command(flatten)]
+    allowed: AllowedNetworks,
 }
 
 impl ImportArgs {
@@ -46,17 +58,24 @@ impl ImportArgs {
         let file = self.file.display();
         let path = if self.file == Path::new("-") { Path::new("/dev/stdin") } else { &self.file };
         let fail = |message| CliError::new(Cause::Other, message, next::BLOCKS);
-        let text = tollgate_config::read_text(path).map_err(|report| {
-            fail(report.issues().iter().map(tollgate_config::Issue::to_line).collect::<String>())
-        })?;
-        let entries = entries(&text);
+        let list =
+            read_text(path, BYTES_MAX).and_then(|text| BlockList::parse(&text, self.allowed));
+        let BlockList { targets: entries, warnings } =
+            list.map_err(|reason| fail(format!("{file}: {reason}")))?;
+        let mut skipped: Vec<_> =
+            warnings.iter().take(SHOWN_MAX).map(|it| format!("{file}:{it}")).collect();
+        if warnings.len() > SHOWN_MAX {
+            skipped
+                .push(format!("{} not shown", counted(warnings.len() - SHOWN_MAX, "more warning")));
+        }
+        print_warnings(&skipped);
         if entries.is_empty() {
             return Err(fail(format!("{file} lists nothing to block")));
         }
         let mut all = BlocksImported { dry_run: self.terms.dry_run, ..BlocksImported::default() };
         let path = format!("/v1/blocks/import?dry_run={}", all.dry_run);
         for (number, batch) in entries.chunks(BATCH).enumerate() {
-            let targets: Vec<_> = batch.iter().map(|(_, target)| target).collect();
+            let targets: Vec<_> = batch.iter().map(|target| &target.text).collect();
             let response = client.post(&path, &self.terms.added_to(json!({"targets": targets})));
             let done = counted(all.imported, "target");
             let partial = |message: &str| format!("{message} (after {done}; it is safe to repeat)");
@@ -70,12 +89,17 @@ impl ImportArgs {
             let offset = |it: RefusedBlock| RefusedBlock { index: number * BATCH + it.index, ..it };
             all.refused.extend(refused.into_iter().map(offset));
         }
-        let line = |it: &RefusedBlock| entries.get(it.index).map_or(0, |(line, _)| *line);
+        let line = |it: &RefusedBlock| entries.get(it.index).map_or(0, |target| target.line);
         print_warnings(&all.warnings);
         let shown = all.refused.iter().take(SHOWN_MAX);
         print_warnings(
             &shown.map(|it| format!("{file}:{}: {}", line(it), it.message)).collect::<Vec<_>>(),
         );
+        all.warnings.extend(skipped);
+        for refused in &mut all.refused {
+            refused.index = entries.get(refused.index).map_or(0, |target| target.index);
+        }
+        all.refused.dedup_by_key(|refused| refused.index);
         client.print(&JsonOutput::from_value(&all)?, |_: &BlocksImported| Vec::new(), summary)?;
         if all.refused.is_empty() {
             return Ok(Exit::Success);
@@ -84,30 +108,7 @@ impl ImportArgs {
     }
 }
 
-/// The targets, each with its line number.
-fn entries(text: &str) -> Vec<(usize, &str)> {
-    let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim).zip(1..);
-    let entries = lines.map(|(line, number)| {
-        // A name may contain these characters, as in `auth0|ann#2`.
-        let is_name = line.starts_with("user:") || line.starts_with("client:");
-        let end = if is_name { line.find(" #") } else { line.find(['#', ';']) };
-        (number, line[..end.unwrap_or(line.len())].trim())
-    });
-    entries.filter(|(_, target)| !target.is_empty()).collect()
-}
-
 fn summary(all: &BlocksImported, _: &Style) -> String {
     let verb = if all.dry_run { "Would block" } else { "Blocked" };
     format!("{verb} {}\n", counted(all.imported, "target"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::entries;
-
-    #[test]
-    fn comments_and_blank_lines_are_skipped() {
-        let text = "\u{feff}; list\r\n192.0.2.0/24 ; SBL1\r\n\r\n  ::1#x\nuser:a#b # note\n# end";
-        assert_eq!(entries(text), [(2, "192.0.2.0/24"), (4, "::1"), (5, "user:a#b")]);
-    }
 }

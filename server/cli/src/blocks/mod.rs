@@ -1,6 +1,8 @@
 //! `tollgate blocks`: denies all requests of networks, users and clients.
 
 mod import;
+mod line;
+mod list;
 
 use std::time::Duration;
 

@@ -6,7 +6,8 @@ use std::path::Path;
 
 use tollgate_config::{Issue, Issues, Report, did_you_mean, excerpt};
 
-use super::keys::{KEYS_MAX, KeyEntry, KeyFile, KeyMetadata, validate_key};
+use super::keys::{KEYS_MAX, KeyEntry, KeyFile, KeyMetadata};
+use super::missing::may_be_missing;
 use super::restriction::{Restriction, Validity};
 
 /// Bytes of a file.
@@ -26,7 +27,7 @@ const HEADINGS: [&str; 8] =
 /// Everything that is wrong, by line; never with a key.
 pub(crate) fn csv_keys(file: &Path, allow_placeholders: bool, now: u64) -> Result<KeyFile, Report> {
     let source = file.display().to_string();
-    let text = read_text(file).map_err(|reason| Issue::with_file(&source, reason))?;
+    let text = read_text(file, BYTES_MAX).map_err(|reason| Issue::with_file(&source, reason))?;
     let (delimiter, start) = detect_delimiter(&text);
     let mut counter = LineCounter::new(&text);
     let top = counter.line(start as u64);
@@ -55,9 +56,7 @@ pub(crate) fn csv_keys(file: &Path, allow_placeholders: bool, now: u64) -> Resul
         let line = record.position().map_or(0, |at| counter.line(start as u64 + at.byte()));
         let added = parse_row(&headings, &record).and_then(|key| {
             let key = restrict(KeyEntry { line, ..key }, &others, &record, now, &mut imported)?;
-            key.into_iter().try_for_each(|key| {
-                validate_key(&key, allow_placeholders).map(|()| imported.keys.push(key))
-            })
+            key.into_iter().try_for_each(|key| imported.add(key, allow_placeholders))
         });
         if let Err(reason) = added {
             issues.push_with(|| Issue::with_file(&source, format!("line {line}: {reason}")));
@@ -121,6 +120,10 @@ fn restrict(
                 format!("column `{heading}` spans several lines; check for an unclosed quote");
             imported.notes.push(key.note(&note));
         }
+        if *restriction == Some(Restriction::Enabling) && may_be_missing(value) {
+            let note = format!("`{value}` in `{heading}` is read as empty, so the key is active");
+            imported.note_once(key.line, note);
+        }
         match restriction.map_or(Ok(Validity::Active), |it| it.validity(value, now)) {
             Ok(Validity::Active) => {}
             Ok(Validity::ActiveFor(seconds)) => key.expire_within(seconds),
@@ -144,17 +147,17 @@ fn restrict(
 }
 
 /// Reads a file or pipe. A BOM may declare UTF-16, which some spreadsheets write.
-fn read_text(file: &Path) -> Result<String, String> {
+pub(crate) fn read_text(file: &Path, bytes_max: u64) -> Result<String, String> {
     let mut bytes = Vec::new();
-    let read = File::open(file).and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes));
+    let read = File::open(file).and_then(|file| file.take(bytes_max + 1).read_to_end(&mut bytes));
     read.map_err(|error| format!("cannot read the file: {error}"))?;
-    if bytes.len() as u64 > BYTES_MAX {
-        return Err(format!("the file is larger than the maximum of {} MiB", BYTES_MAX >> 20));
+    if bytes.len() as u64 > bytes_max {
+        return Err(format!("the file is larger than the maximum of {} MiB", bytes_max >> 20));
     }
     let units = |of: fn([u8; 2]) -> u16| {
         let units = bytes[2..].chunks_exact(2).map(|pair| of([pair[0], pair[1]]));
         let text = char::decode_utf16(units).collect::<Result<String, _>>();
-        text.map_err(|_| "invalid UTF-16; save the file as `CSV UTF-8`".to_owned())
+        text.map_err(|_| "invalid UTF-16; save the file as UTF-8 text or `CSV UTF-8`".to_owned())
     };
     match bytes.as_slice() {
         [0xff, 0xfe, ..] => units(u16::from_le_bytes),
@@ -168,7 +171,7 @@ fn utf8(bytes: &[u8]) -> Result<String, String> {
     std::str::from_utf8(bytes).map(str::to_owned).map_err(|error| {
         let before = &bytes[..error.valid_up_to()];
         let line = before.iter().filter(|byte| **byte == b'\n').count() + 1;
-        format!("line {line}: invalid UTF-8; save the file as `CSV UTF-8`")
+        format!("line {line}: invalid UTF-8; save the file as UTF-8 text or `CSV UTF-8`")
     })
 }
 
@@ -230,7 +233,7 @@ fn parse_row(headings: &[String], record: &csv::StringRecord) -> Result<KeyEntry
                 error =
                     Some(format!("`{heading}` contains a line break; check for an unclosed quote"));
             }
-            "expires_seconds" if value.is_empty() => {}
+            "expires_seconds" if value.is_empty() || may_be_missing(value) => {}
             "expires_seconds" => match seconds(value) {
                 Some(seconds) => metadata.expires_seconds = seconds,
                 None => error = Some("`expires_seconds` must be a whole number".to_owned()),

@@ -214,3 +214,29 @@ secret-1,a,,
     let report = read(b"key,client,expires_at\nsecret-1,a,1700000060000\n").unwrap_err();
     assert!(report.contains("line 2: `expires_at`"), "{report}");
 }
+
+#[test]
+fn missing_value_markers_are_empty() {
+    let expected = KeyMetadata { client: "acme".into(), ..KeyMetadata::default() };
+    for marker in ["NULL", "null", "\\N", "(null)", "[NULL]", "None", "NaN", "#N/A"] {
+        let cells = format!(",{marker}").repeat(6);
+        let text = format!(
+            "key,client,name,user,tier,roles,scopes,expires_seconds\n\
+             secret-1,acme{cells}\nsecret-2,acme{cells}\n"
+        );
+        let KeyFile { keys, notes, .. } = read(text.as_bytes()).unwrap();
+        assert_eq!(keys[1].metadata, expected);
+        assert_eq!(notes.len(), 5, "{notes:?}");
+        for row in [format!("secret-1,{marker}"), format!("{marker},acme")] {
+            let error = read(format!("key,client\n{row}").as_bytes()).unwrap_err();
+            assert!(error.contains("line 2") && error.contains(marker), "{error}");
+        }
+    }
+}
+
+#[test]
+fn possible_name_is_kept_with_a_note() {
+    let KeyFile { keys, notes, .. } = read(b"key,client,tier\nsecret-1,acme,none").unwrap();
+    assert_eq!(keys[0].metadata.tier, "none");
+    assert_eq!(notes.len(), 1);
+}

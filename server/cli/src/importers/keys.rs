@@ -7,6 +7,8 @@ use tollgate_admin_api::keys::{validate_count, validate_field, validate_key_text
 use tollgate_admin_api::placeholder::Placeholder;
 use tollgate_config::{Issue, Issues, Report, excerpt};
 
+use super::missing::{is_missing, may_be_missing};
+
 /// Keys of one file.
 pub(super) const KEYS_MAX: usize = 1_000_000;
 
@@ -18,9 +20,58 @@ pub(crate) struct KeyFile {
     pub(crate) notes: Vec<String>,
     /// The texts of blocked and expired keys.
     inactive: BTreeSet<String>,
+    /// The notes that are given only for their first line.
+    noted: BTreeSet<String>,
 }
 
 impl KeyFile {
+    /// Adds an active key, without the markers for missing values.
+    ///
+    /// # Errors
+    /// As for [`validate_key`].
+    pub(super) fn add(
+        &mut self,
+        mut key: KeyEntry,
+        allow_placeholders: bool,
+    ) -> Result<(), String> {
+        let KeyMetadata { client, name, user, tier, roles, scopes, .. } = &mut key.metadata;
+        for (field, text) in [("key", &key.key), ("client", &*client)] {
+            if is_missing(text) && !allow_placeholders {
+                return Err(format!(
+                    "`{field}` is `{text}`, which marks a missing value; fill it in, or remove the \
+                     entry"
+                ));
+            }
+        }
+        let mut is_kept = |field: &str, text: &str| {
+            let is_kept = field == "client" || !is_missing(text);
+            if may_be_missing(text) {
+                let effect =
+                    if is_kept { "a name; remove it if it marks a missing value" } else { "empty" };
+                self.note_once(key.line, format!("`{text}` in `{field}` is read as {effect}"));
+            }
+            is_kept
+        };
+        for (field, text) in [("client", client), ("name", name), ("user", user), ("tier", tier)] {
+            if !is_kept(field, text) {
+                text.clear();
+            }
+        }
+        roles.retain(|role| is_kept("roles", role));
+        scopes.retain(|scope| is_kept("scopes", scope));
+        validate_key(&key, allow_placeholders)?;
+        self.keys.push(key);
+        Ok(())
+    }
+
+    /// Adds a note that may hold for many lines.
+    pub(super) fn note_once(&mut self, line: u64, note: String) {
+        if !self.noted.contains(&note) {
+            self.notes.push(format!("line {line} and below: {note}"));
+            self.noted.insert(note);
+        }
+    }
+
     /// Notes that a key is not imported, because it did not work in the other system.
     pub(super) fn skip(&mut self, key: KeyEntry, reason: &str) {
         self.notes.push(key.note(&format!("skipped key: {reason}")));
@@ -136,7 +187,7 @@ fn validate_all(source: &str, keys: &[KeyEntry], issues: &mut Issues) {
 ///
 /// # Errors
 /// The reason and the key's client, never the key.
-pub(super) fn validate_key(key: &KeyEntry, allow_placeholders: bool) -> Result<(), String> {
+fn validate_key(key: &KeyEntry, allow_placeholders: bool) -> Result<(), String> {
     validate_key_text(&key.key, allow_placeholders)
         .and_then(|()| validate_metadata(&key.metadata, allow_placeholders))
         .map_err(|reason| key.metadata.with_client(&reason))

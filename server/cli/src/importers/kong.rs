@@ -8,8 +8,9 @@ use std::path::Path;
 use tollgate_config::{Document, Issue, Issues, KeyPath, Report, excerpt, read_document};
 
 use super::Field;
-use super::keys::{KeyEntry, KeyFile, KeyMetadata, validate_key};
+use super::keys::{KeyEntry, KeyFile, KeyMetadata};
 use super::kong_plugins::{ACL, Plugin, Scope, group_names, plugins};
+use super::missing::is_missing;
 use super::restriction::{Restriction, UNIX_SECONDS_MIN, Validity, unix_seconds};
 
 /// The fields that are imported, reported one by one, or only Kong's bookkeeping.
@@ -147,6 +148,9 @@ impl<'a> KongReader<'a> {
         let text = |field: Field<'_>| field.text().unwrap_or_default().to_owned();
         let (client, name) = match text(username) {
             username if username.is_empty() => (text(custom_id), username),
+            username if is_missing(&username) && custom_id.text().is_some() => {
+                (text(custom_id), username)
+            }
             username => (username, text(custom_id)),
         };
         self.note_others("consumer field", path, consumer, &CONSUMER_FIELDS);
@@ -264,9 +268,7 @@ impl<'a> KongReader<'a> {
                 return Ok(());
             }
         }
-        validate_key(&entry, self.allow_placeholders)?;
-        self.imported.keys.push(entry);
-        Ok(())
+        self.imported.add(entry, self.allow_placeholders)
     }
 
     /// A key's remaining lifetime, from its `ttl`. Kong's own export has the time of expiry there.

@@ -8,6 +8,7 @@ mod jwt_rules;
 mod keys;
 mod kong;
 mod kong_plugins;
+pub(crate) mod missing;
 mod restriction;
 #[cfg(test)]
 mod tests;
@@ -18,7 +19,7 @@ use serde_json::{Value, json};
 use tollgate_config::{Config, Issue, Report, read_tree};
 use tollgate_core::text::counted;
 
-pub(crate) use self::csv_file::csv_keys;
+pub(crate) use self::csv_file::{csv_keys, read_text};
 use self::field::{Field, skipped_fields};
 pub(crate) use self::keys::{KeyEntry, KeyFile};
 pub(crate) use self::kong::kong_keys;

@@ -6,6 +6,8 @@
 use time::format_description::well_known::Iso8601;
 use time::{Date, OffsetDateTime, PrimitiveDateTime};
 
+use super::missing::may_be_missing;
+
 /// Flags that must be true.
 const ENABLING: [&str; 6] = ["active", "enabled", "enable", "valid", "approved", "activated"];
 
@@ -31,9 +33,6 @@ const BLOCKING_STATES: [&str; 4] = ["pending", "rejected", "terminated", "closed
 
 const TRUE: [&str; 7] = ["true", "t", "yes", "y", "1", "on", "ok"];
 const FALSE: [&str; 6] = ["false", "f", "no", "n", "0", "off"];
-
-/// How exports write an absent value.
-const ABSENT: [&str; 7] = ["", "null", "nil", "none", "\\n", "n/a", "-"];
 
 /// September 2001. A smaller number is not a Unix time.
 pub(super) const UNIX_SECONDS_MIN: u64 = 1_000_000_000;
@@ -105,7 +104,7 @@ impl Restriction {
         let word = &*value.to_ascii_lowercase();
         let is_in = |lists: &[&[&str]]| lists.iter().any(|list| list.contains(&word));
         let is_blocked = match self {
-            _ if ABSENT.contains(&word) => false,
+            _ if value.is_empty() || may_be_missing(value) => false,
             Self::Enabling => !is_in(&[&TRUE, &ENABLING]),
             Self::Blocking => !FALSE.contains(&word),
             Self::PossibleState => is_in(&[&BLOCKING, &BLOCKING_STATES]),

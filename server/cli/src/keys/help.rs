@@ -101,6 +101,9 @@ it as inactive, if `not_before` is in the future, or if it has `allowed_ips`.
 A column such as `expires_at` or `valid_until` sets the expiry, as a date (UTC
 unless it has an offset) or a Unix time in seconds.
 
+Markers for missing values, such as `NULL`, `\\N`, `None` and `#N/A`, are read as
+empty. In `key` and `client`, they count as placeholders.
+
 In a spreadsheet, format the key column as text: a number loses its leading
 zeros and all digits after the 15th. A key such as `1.23457E+15` is an error.
 
