@@ -18,33 +18,15 @@ use tollgate_listen::tls::{Protocol, Tls, TlsAcceptor};
 use tollgate_registry::access::AccessControl;
 use tollgate_runtime::clock::SystemClock;
 
+const FATAL: &str = "startup would fail on this machine";
+
 /// What would stop a process with `config` on this machine, or keep it from serving.
 pub fn inspect_host(config: &Config) -> Vec<HostProblem> {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::start());
-    let listeners = &config.listeners;
-    let log = match &listeners.edge_connection.log {
-        Some(LogTarget::File { path, .. }) => Some(path),
-        Some(LogTarget::Stdout) | None => None,
-    };
-    let cluster_data = config.cluster.as_ref().and_then(|cluster| cluster.data.as_ref());
-    let tokens = listeners.tokens_file.as_ref();
-    let tokens_error = AccessControl::open(tokens.cloned(), Vec::new(), Arc::clone(&clock)).err();
-    let mut fatal = vec![
-        ("node.data_dir", config.node.data.as_deref().and_then(data_dir)),
-        ("cluster.data_dir", cluster_data.and_then(|data| data_dir(&data.dir))),
-        ("listeners.grpc.socket", listeners.decide_socket.as_deref().and_then(socket)),
-        ("agent.socket", config.agent.socket.as_deref().and_then(socket)),
-        ("listeners.edge.access_log", log.and_then(|path| log_file(path))),
-        ("listeners.admin.tokens_file", tokens_error.map(|error| error.to_string())),
-    ];
-    fatal.extend(addresses(config).into_iter().map(|(key, address)| (key, foreign(address))));
-    let fatal = fatal.into_iter().filter_map(|(key, reason)| {
-        Some((Some(key), format!("startup would fail on this machine: {}", reason?)))
-    });
-    let unwritable = tokens.filter(|path| !path.exists()).and_then(|path| parent_dir(path));
-    let unwritable = unwritable.map(|reason| {
-        (Some("listeners.admin.tokens_file"), format!("cannot store admin tokens: {reason}"))
-    });
+    let tokens = config.listeners.tokens_file.clone();
+    let tokens = AccessControl::open(tokens, Vec::new(), Arc::clone(&clock)).err();
+    let tokens =
+        tokens.map(|error| (Some("listeners.admin.tokens_file"), format!("{FATAL}: {error}")));
     let expired =
         certificates(config).filter(|(_, tls)| is_expired(tls, &clock)).map(|(key, _)| {
             (
@@ -55,7 +37,37 @@ pub fn inspect_host(config: &Config) -> Vec<HostProblem> {
         });
     let otlp = tollgate_otlp::Settings::from_env();
     let otlp = otlp.warnings.into_iter().map(|warning| (None, warning));
-    let all = fatal.chain(unwritable).chain(expired).chain(otlp);
+    let mut problems = inspect_paths_and_addresses(config);
+    let others = tokens.into_iter().chain(expired).chain(otlp);
+    problems.extend(others.map(|(key, message)| HostProblem { key, message }));
+    problems
+}
+
+/// The part of [`inspect_host`] for a running process, which watches its tokens and certificates.
+pub(crate) fn inspect_paths_and_addresses(config: &Config) -> Vec<HostProblem> {
+    let listeners = &config.listeners;
+    let log = match &listeners.edge_connection.log {
+        Some(LogTarget::File { path, .. }) => Some(path),
+        Some(LogTarget::Stdout) | None => None,
+    };
+    let cluster_data = config.cluster.as_ref().and_then(|cluster| cluster.data.as_ref());
+    let tokens = listeners.tokens_file.as_ref();
+    let mut fatal = vec![
+        ("node.data_dir", config.node.data.as_deref().and_then(data_dir)),
+        ("cluster.data_dir", cluster_data.and_then(|data| data_dir(&data.dir))),
+        ("listeners.grpc.socket", listeners.decide_socket.as_deref().and_then(socket)),
+        ("agent.socket", config.agent.socket.as_deref().and_then(socket)),
+        ("listeners.edge.access_log", log.and_then(|path| log_file(path))),
+    ];
+    fatal.extend(addresses(config).into_iter().map(|(key, address)| (key, foreign(address))));
+    let fatal = fatal
+        .into_iter()
+        .filter_map(|(key, reason)| Some((Some(key), format!("{FATAL}: {}", reason?))));
+    let unwritable = tokens.filter(|path| !path.exists()).and_then(|path| parent_dir(path));
+    let unwritable = unwritable.map(|reason| {
+        (Some("listeners.admin.tokens_file"), format!("cannot store admin tokens: {reason}"))
+    });
+    let all = fatal.chain(unwritable);
     all.map(|(key, message)| HostProblem { key, message }).collect()
 }
 

@@ -15,6 +15,7 @@ mod check;
 pub mod cluster;
 mod decode;
 mod document;
+mod empty_file;
 pub mod environment;
 mod exposure;
 mod foreign_formats;
@@ -55,6 +56,7 @@ pub use self::calendar::ZonedCalendar;
 pub use self::check::{FileKind, Summary, check};
 pub use self::cluster::Cluster;
 pub use self::document::{Document, KeyPath};
+pub use self::empty_file::EmptyFile;
 pub use self::exposure::{Remedy, SERVES_NOBODY, nodes_without_tls};
 pub use self::listeners::{EdgeConnectionConfig, EdgeListenerConfig, Listeners, LogTarget};
 pub use self::preflight::{HostProblem, InspectHost};
@@ -117,6 +119,10 @@ pub struct Config {
     pub limits: Rules,
     /// Valid settings that are unsafe or have no effect.
     pub warnings: Vec<Issue>,
+    /// Warnings about listeners, members and agents, which a process may also find for itself.
+    pub deployment_warnings: Vec<Issue>,
+    /// This file or those that it refers to, if they have no content.
+    pub empty_files: Vec<EmptyFile>,
     /// References without a value. A process must call [`Config::require`] before it serves.
     pub unresolved: Vec<UnresolvedReference>,
     /// The files that `${file:…}` names and that a reload reads again. They may hold secrets.
@@ -208,15 +214,34 @@ impl Config {
     /// # Errors
     /// Everything that is wrong, at once.
     pub fn parse(source: &str, text: &str, base_dir: &Path) -> Result<Self, Report> {
-        let mut document = foreign_formats::parse(source, text)?;
-        let result = validate::config(&mut document, base_dir);
-        result.map(|(config, _)| config).map_err(|report| report.with_text(&document.text))
+        let mut document = foreign_formats::parse(source, text).map_err(snippet::redact_report)?;
+        Self::from_document(&mut document, base_dir).map(|(config, _)| config)
     }
 
-    /// Every default and no limit: what an empty file says.
+    /// Serves `check` and all processes, so they have the same diagnostics, without secrets.
+    fn from_document(
+        document: &mut Document,
+        base_dir: &Path,
+    ) -> Result<(Self, spelling::UsedAliases), Report> {
+        let (mut config, aliases) = validate::config(document, base_dir)
+            .map_err(|report| snippet::redact_report(report.with_text(&document.text)))?;
+        config.empty_files = empty_file::find(document, &config.referenced_files);
+        config.warnings = snippet::redact(&config.warnings);
+        let warnings = check::deployment_warnings(document, &config).into_iter();
+        let warnings: Vec<_> = warnings.map(|warning| aliases.restore(warning)).collect();
+        config.deployment_warnings = snippet::redact(&warnings);
+        let unresolved: Vec<_> = config.unresolved.iter().map(|one| one.issue.clone()).collect();
+        for (reference, issue) in config.unresolved.iter_mut().zip(snippet::redact(&unresolved)) {
+            reference.issue = issue;
+        }
+        Ok((config, aliases))
+    }
+
+    /// Every default and no limit: what the file `{}` says.
     #[expect(clippy::expect_used, reason = "constant text; a test proves that it is valid")]
     pub fn empty() -> Self {
-        Self::parse("empty.yaml", "", Path::new("")).expect("an empty file is valid")
+        let config = Self::parse("empty.yaml", "{}", Path::new("")).expect("`{}` is valid");
+        Self { deployment_warnings: Vec::new(), ..config }
     }
 
     /// The configuration of a node that was started without one; `fill` inserts the demo's values
@@ -225,7 +250,7 @@ impl Config {
     pub fn embedded(fill: impl FnOnce(&str) -> String) -> Self {
         let config = Self::parse(EMBEDDED_SOURCE, &fill(EMBEDDED), Path::new(""));
         let config = config.expect("the embedded configuration is valid");
-        Self { node: Node { data: None, ..config.node }, ..config }
+        Self { node: Node { data: None, ..config.node }, deployment_warnings: Vec::new(), ..config }
     }
 
     /// Every domain with its rules: that of the named limits, if there are any, and those of the
@@ -243,12 +268,15 @@ impl Config {
     /// As for [`Self::domains`].
     pub fn read_files(&self) -> Result<ratelimit::LoadedFiles, Report> {
         let options = ratelimit::Options { merge_domains: self.merge_domains };
-        let mut loaded = ratelimit::read(&self.ratelimit_files, options, Some(&self.limits))?;
+        let mut loaded = ratelimit::read(&self.ratelimit_files, options, Some(&self.limits))
+            .map_err(snippet::redact_report)?;
+        loaded.notes = snippet::redact(&loaded.notes);
         loaded.domains.extend(self.named_domain());
         let mut unreachable = Issues::default();
         ratelimit::warn_of_bounds(&loaded.domains, &self.bounds, &mut unreachable);
         loaded.notes.extend(unreachable.into_warnings());
         loaded.notes.extend(self.warnings.iter().cloned());
+        loaded.notes.extend(self.empty_files.iter().map(EmptyFile::issue));
         Ok(loaded)
     }
 
@@ -274,16 +302,8 @@ pub fn read_tree(path: &Path) -> Result<serde_json::Value, Report> {
     Ok(read_document(path)?.root.to_json())
 }
 
-/// Reads a text file of at most 4 MiB, in UTF-8 or in UTF-16 with a byte order mark.
-///
-/// # Errors
-/// The file cannot be read.
-pub fn read_text(path: &Path) -> Result<String, Report> {
-    Ok(document::read(path)?)
-}
-
 /// Like [`read_tree`], with source positions.
 pub fn read_document(path: &Path) -> Result<Document, Report> {
     let text = document::read(path)?;
-    document::parse(&path.display().to_string(), &text)
+    document::parse(&path.display().to_string(), &text).map_err(snippet::redact_report)
 }

@@ -1,7 +1,6 @@
 //! Problems that keep a valid file from running as a certain member, an edge or an agent.
 //!
-//! A file can serve other processes despite these, so `check` reports them as warnings. A running
-//! process has disproved those that concern it.
+//! A file can serve other processes despite these, so they are warnings.
 
 use std::net::SocketAddr;
 

@@ -101,7 +101,8 @@ impl Reload {
         let status = origin.report_load(publisher, &*clock);
         let orphaned = orphans::warnings(decider, &config.authorization);
         orphaned.iter().for_each(|warning| log!(events::COUNTERS_ORPHANED, "{warning}"));
-        status.set_warnings([process.log_warnings(config, &origin.warnings), orphaned].concat());
+        let warnings = process.log_warnings(config, &origin.warnings, &process.warnings);
+        status.set_warnings([warnings, orphaned].concat());
         let mut client = None;
         if let Some(settings) = origin.xds.clone() {
             let options = ratelimit::Options { merge_domains: config.merge_domains };

@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 
 use tollgate_config::cluster::MemberError;
 use tollgate_config::ratelimit::LoadedFiles;
-use tollgate_config::{Component, Config, Domains, EMBEDDED, HealthPolicy, Issue, Report, xds};
+use tollgate_config::{
+    Component, Config, Domains, EMBEDDED, HealthPolicy, Issue, Report, environment, xds,
+};
 
 use super::content_hash::ContentHash;
 
@@ -305,7 +307,12 @@ fn read_file(file: &Path) -> Result<LoadedConfig, LoadError> {
 
 /// Reads the files that `config`, which is in no file, lists.
 fn read_listed(config: &Config) -> Result<LoadedConfig, LoadError> {
-    read_files(config.clone(), Origin::new(Source::Environment, content_hash(None, config)))
+    let origin = Origin::new(Source::Environment, content_hash(None, config));
+    let mut loaded = read_files(config.clone(), origin)?;
+    if loaded.domains.is_empty() {
+        loaded.origin.warnings.push(environment::no_files_warning(config));
+    }
+    Ok(loaded)
 }
 
 /// Reads the rate-limit files of `config`; `origin` has their hash from before.

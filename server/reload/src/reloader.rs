@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use tollgate_config::{Component, Config, Domains, Issue, Report};
+use tollgate_config::{Component, Config, Domains, EmptyFile, InspectHost, Issue, Report};
 use tollgate_core::time::Clock;
 use tollgate_registry::access::AccessControl;
 use tollgate_service::authorize::{SharedAuthState, authorization};
@@ -13,7 +13,7 @@ use tollgate_service::snapshot::{FileConfig, Publisher, Update};
 use super::content_hash::ContentHash;
 use super::load::{self, EdgeConfigError, LoadError, LoadedConfig, Origin, Source};
 use super::status::ConfigStatus;
-use super::{orphans, restart_required, warnings};
+use super::{orphans, restart_required};
 use crate::events::{self, log};
 
 /// Consecutive re-reads of invalid content that changes while being read, before it is refused: it
@@ -36,14 +36,11 @@ pub struct Process {
     pub components: &'static [Component],
     /// The warnings about its listeners and environment.
     pub warnings: Vec<String>,
+    /// Finds what would keep it from starting again.
+    pub inspect_host: InspectHost,
 }
 
 impl Process {
-    /// Logs the warnings of a configuration, and returns them with those of the process.
-    pub(super) fn log_warnings(&self, config: &Config, issues: &[Issue]) -> Vec<String> {
-        [self.warnings.clone(), warnings::log(config, issues)].concat()
-    }
-
     /// Refuses a configuration with which this process would not have started.
     fn admit(&self, config: &Config, source: &Source) -> Result<(), Report> {
         let calls_nodes = !self.components.contains(&Component::Authorizer);
@@ -64,6 +61,8 @@ pub(super) struct Reloader {
     referenced: Vec<PathBuf>,
     /// The referenced files of a newer configuration that lacks a value.
     awaited: Vec<PathBuf>,
+    /// The files that are empty in the active configuration.
+    empty_files: Vec<EmptyFile>,
     /// Hash of the active configuration, if certain.
     active: Option<ContentHash>,
     /// The hash and errors of the content last refused.
@@ -106,6 +105,7 @@ impl Reloader {
             listed: node.config.watched_paths(),
             referenced: node.config.referenced_files.clone(),
             awaited: Vec::new(),
+            empty_files: node.config.empty_files.clone(),
             active: node.content,
             refused: node.refused.take(),
             node,
@@ -154,6 +154,9 @@ impl Reloader {
 
     fn admit(&self, config: &Config) -> Result<(), Report> {
         let ReloadContext { process, source, decider, .. } = &self.node;
+        if let Some(emptied) = config.empty_files.iter().find(|it| !self.empty_files.contains(it)) {
+            return Err(emptied.issue().into());
+        }
         process.admit(config, source)?;
         orphans::refuse(decider, &config.authorization, &source.to_string())
     }
@@ -165,6 +168,7 @@ impl Reloader {
         self.listed = config.watched_paths();
         self.referenced.clone_from(&config.referenced_files);
         self.awaited.clear();
+        self.empty_files.clone_from(&config.empty_files);
         self.active = is_stable.then_some(content);
         self.unstable_reads = 0;
         if is_new {
@@ -175,7 +179,7 @@ impl Reloader {
             self.node.access.replace_roles(&config.listeners.admin_roles);
             (self.on_applied)(&config);
             self.refused = None;
-            let mut warnings = self.node.process.log_warnings(&config, &warnings);
+            let mut warnings = self.node.process.log_warnings(&config, &warnings, &[]);
             warnings.extend(self.warn_of_restart(&config));
             self.node.status.set_warnings(warnings);
             let now = self.node.clock.wall();

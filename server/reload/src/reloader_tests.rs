@@ -46,7 +46,11 @@ impl Fixture {
         let reloader = Reloader::new(ReloadContext {
             source: origin.source,
             config,
-            process: Process { components: &[Component::Authorizer], warnings: Vec::new() },
+            process: Process {
+                components: &[Component::Authorizer],
+                warnings: Vec::new(),
+                inspect_host: |_| Vec::new(),
+            },
             content: origin.is_stable.then_some(origin.content),
             refused: None,
             publisher,
@@ -82,6 +86,33 @@ fn the_same_content_replaces_nothing() {
     fixture.write("limits/.a.yaml.swp", BAD);
     assert_eq!(*fixture.reload(), *status);
     assert!(Arc::ptr_eq(&fixture.active(), &active));
+}
+
+#[test]
+fn emptied_files_change_nothing() {
+    const CONFIG: &str = "ratelimit_files: [limits]
+providers:
+  a: {jwt: {issuer: a, audiences: ['${file:aud}'], algorithms: [HS256], keys: {secret: '${file:key}'}}}";
+
+    let mut fixture = Fixture::new();
+    let key = "0123456789abcdef".repeat(4);
+    let files = [("tollgate.yaml", CONFIG), ("limits/a.yaml", GOOD), ("aud", "a"), ("key", &key)];
+    files.iter().for_each(|(name, text)| fixture.write(name, text));
+    assert_eq!(fixture.reload().error, None);
+    let active = fixture.active();
+    for (name, content) in files {
+        let blanks = ["", &" ".repeat(64), &"\0".repeat(64), "\u{feff}\r\n", "null\n"];
+        let yaml = ["# a\n", "---\n", "---\n# a\n...\n", "~"].into_iter();
+        for empty in yaml.filter(|_| name.ends_with("yaml")).chain(blanks) {
+            fixture.write(name, empty);
+            assert!(fixture.reload().error.is_some(), "{name}: {empty:?}");
+            fixture.write(name, content);
+            assert_eq!(fixture.reload().error, None);
+        }
+    }
+    assert!(Arc::ptr_eq(&fixture.active(), &active));
+    fixture.write("tollgate.yaml", "{}");
+    assert_eq!(fixture.reload().error, None);
 }
 
 #[test]
@@ -233,7 +264,11 @@ fn recovers_from_failed_first_load() {
     fixture.status = origin.report_load(&publisher, &*fixture.clock);
     fixture.reloader = Reloader::new(ReloadContext {
         config,
-        process: Process { components: &[Component::Authorizer], warnings: Vec::new() },
+        process: Process {
+            components: &[Component::Authorizer],
+            warnings: Vec::new(),
+            inspect_host: |_| Vec::new(),
+        },
         content: None,
         refused: origin.failure.map(|report| (origin.content, report.to_string())),
         source: origin.source,

@@ -95,7 +95,8 @@ fn start_and_serve(
     let config = local_config(&file, member, role);
     let mut warnings = startup_warnings::log(&config, &origin, role, &greeting);
     let restore = restore::plan(&config, member, role, recover_from, &mut warnings)?;
-    let process = Process { components: role.components(&file, member), warnings };
+    let inspect_host = crate::preflight::inspect_paths_and_addresses;
+    let process = Process { components: role.components(&file, member), warnings, inspect_host };
     let (metrics, clock) = (metrics::install(), Arc::new(SystemClock::start()));
     let budget = MemoryBudget::new(config.bounds.in_flight_bytes_max);
     let mut inherited = inherit_sockets(&config, role)?;

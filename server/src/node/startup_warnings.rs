@@ -15,7 +15,8 @@ pub(super) fn log(
     role: Role,
     greeting: &Greeting,
 ) -> Vec<String> {
-    let mut warnings = Vec::new();
+    // The exporter logs these when it starts.
+    let mut warnings = tollgate_otlp::Settings::from_env().warnings;
     if let Some(warning) = config.listeners.warning() {
         log!(events::ADMIN_WITHOUT_TLS, "{warning}");
         warnings.push(warning);
@@ -68,7 +69,10 @@ fn log_lost_counters(config: &Config, is_by_file: bool) -> Option<String> {
 
 /// Warns of variables that do nothing here.
 fn log_ignored() -> Option<String> {
-    let names = Some(environment::ignored(&value).join(", ")).filter(|names| !names.is_empty())?;
+    let ignored = environment::ignored(&value);
+    let mut unused = environment::unused(value);
+    unused.retain(|name| !ignored.contains(name));
+    let names = Some([ignored, unused].concat().join(", ")).filter(|names| !names.is_empty())?;
     log!(
         events::ENVIRONMENT_IGNORED,
         names,

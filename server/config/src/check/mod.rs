@@ -4,7 +4,7 @@
 //! together, whether the directory is named or each of them, as a shell's `limits/*` does it;
 //! nothing is started and nothing is changed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -20,8 +20,8 @@ use super::preflight::{self, InspectHost};
 use super::ratelimit::{self, LoadedFiles, Options};
 use super::report::{Issue, Issues, Report};
 use super::{
-    Cluster, Component, Config, Document, Listeners, document, environment, foreign_formats,
-    validate,
+    Cluster, Component, Config, Document, EmptyFile, Listeners, document, environment,
+    foreign_formats,
 };
 
 /// The kind of a checked file, detected from its content.
@@ -78,12 +78,8 @@ pub fn check(
     inspect_host: InspectHost,
 ) -> Vec<(PathBuf, Result<Summary, Report>)> {
     let single: Vec<_> = paths.iter().map(|path| check_one(path, options, inspect_host)).collect();
-    let roles =
-        || single.iter().zip(paths).filter_map(|(one, path)| Some((&one.as_ref().ok()?.1, path)));
     let merges =
-        options.merge_domains || roles().any(|(role, _)| matches!(role, FileRole::Merging));
-    let with_limits = roles().filter(|(role, _)| matches!(role, FileRole::Limits(..)));
-    let dirs: BTreeSet<_> = with_limits.filter_map(|(_, path)| parent_dir(path)).collect();
+        options.merge_domains || single.iter().any(|one| matches!(one, Ok((_, FileRole::Merging))));
     let mut first_by_domain = BTreeMap::new();
     let mut results = Vec::new();
     for (path, one) in paths.iter().zip(single) {
@@ -92,7 +88,6 @@ pub fn check(
                 let first = *first_by_domain.entry((dir, domain)).or_insert(path);
                 if first == path { Ok(summary) } else { Err(duplicate.into()) }
             }
-            (FileRole::Empty(report), Some(dir)) if dirs.contains(&dir) => Err(report),
             _ => Ok(summary),
         });
         results.push((path.clone(), result));
@@ -104,8 +99,6 @@ pub fn check(
 enum FileRole {
     /// A limits file, with its domain and the error to report if that is a duplicate.
     Limits(Arc<str>, Issue),
-    /// Empty, which is an error among limits files.
-    Empty(Report),
     /// A configuration by which files of one domain make one tree.
     Merging,
     /// Unrelated.
@@ -141,24 +134,18 @@ fn check_one(
         });
         return Ok((summary(FileKind::Ratelimit, loaded), role));
     }
-    let (config, aliases) = validate::config(&mut document, path.parent().unwrap_or(Path::new("")))
-        .map_err(|report| report.with_text(&document.text))?;
+    if document.root.is_null() {
+        return Err(EmptyFile::Config(document.source.to_string()).issue().into());
+    }
+    let base_dir = path.parent().unwrap_or(Path::new(""));
+    let (config, aliases) = Config::from_document(&mut document, base_dir)?;
     let mut loaded = config.read_files()?;
     loaded.notes.extend(check_references(&document, &config)?);
-    loaded.notes.extend(preflight::warnings(&document, &config));
+    loaded.notes.extend(config.deployment_warnings.iter().cloned());
     if config.uses_xds {
         loaded.notes.extend(environment::xds_warnings(|name| std::env::var(name).ok()));
     }
     loaded.notes.extend(inspect_host(&config).into_iter().map(|problem| problem.locate(&document)));
-    loaded.notes.extend(config.listeners.warning().map(|warning| {
-        let trail = KeyPath::Root;
-        document.issue(&trail.key("listeners").key("admin").key("address"), warning)
-    }));
-    loaded.notes.extend(exposure_warnings(&document, &config));
-    loaded.notes.extend(config.cluster.as_ref().and_then(Cluster::warning).map(|warning| {
-        let trail = KeyPath::Root;
-        document.issue(&trail.key("cluster").key("tls"), warning)
-    }));
     loaded.notes.extend(config.unbounded_limits().iter().map(|limit| {
         let trail = KeyPath::Root;
         let issue = document.issue(
@@ -168,13 +155,7 @@ fn check_one(
         issue.with_help(UnboundedLimit::HELP)
     }));
     loaded.notes = loaded.notes.into_iter().map(|note| aliases.restore(note)).collect();
-    let role = if config.merge_domains {
-        FileRole::Merging
-    } else if document.root.is_null() {
-        ratelimit::read_document(&document, options).err().map_or(FileRole::Other, FileRole::Empty)
-    } else {
-        FileRole::Other
-    };
+    let role = if config.merge_domains { FileRole::Merging } else { FileRole::Other };
     // A route has one entry for each of its paths.
     let routes = config.authorization.routes.chunk_by(|one, next| one.1.id == next.1.id).count();
     let upstreams = config.authorization.table.services.len();
@@ -190,6 +171,20 @@ fn check_references(document: &Document, config: &Config) -> Result<Vec<Issue>, 
     let mut warnings = Issues::default();
     config.unresolved.iter().for_each(|one| warnings.push_once(one.issue.clone()));
     Ok(warnings.into_warnings())
+}
+
+/// The warnings about listeners, members and agents.
+pub(crate) fn deployment_warnings(document: &Document, config: &Config) -> Vec<Issue> {
+    let root = KeyPath::Root;
+    let mut warnings = preflight::warnings(document, config);
+    if let Some(warning) = config.listeners.warning() {
+        warnings.push(document.issue(&root.key("listeners").key("admin").key("address"), warning));
+    }
+    warnings.extend(exposure_warnings(document, config));
+    if let Some(warning) = config.cluster.as_ref().and_then(Cluster::warning) {
+        warnings.push(document.issue(&root.key("cluster").key("tls"), warning));
+    }
+    warnings
 }
 
 /// Warnings about unintended exposure.

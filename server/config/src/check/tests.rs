@@ -201,8 +201,14 @@ fn errors_by_file(files: &[(&str, &str)]) -> Vec<String> {
 fn sibling_files_are_validated_together() {
     let twice = "a.yaml~:2:9: domain: duplicate domain 'd' in config file";
     assert_eq!(errors_by_file(&[("a.yaml", RATELIMIT), ("a.yaml~", RATELIMIT)]), [twice]);
-    let empty = "a.yaml:1:1: config file cannot have empty domain";
-    assert_eq!(errors_by_file(&[("a.yaml", "# later\n"), ("b.yaml", RATELIMIT)]), [empty]);
+}
+
+#[test]
+fn file_without_settings_is_invalid() {
+    for text in ["", " \n", "# later\n", "---\n", "null\n", "\0\0"] {
+        assert_eq!(errors_by_file(&[("a.yaml", text)]).len(), 1, "{text:?}");
+    }
+    assert_eq!(errors_by_file(&[("a.yaml", "{}")]), [""; 0]);
 }
 
 #[test]
@@ -210,7 +216,6 @@ fn unrelated_files_may_share_domain() {
     let none = [""; 0];
     assert_eq!(errors_by_file(&[("x/a.yaml", RATELIMIT), ("y/a.yaml", RATELIMIT)]), none);
     assert_eq!(errors_by_file(&[("a.yaml", RATELIMIT), ("a.yaml", RATELIMIT)]), none);
-    assert_eq!(errors_by_file(&[("empty.yaml", "# later\n")]), none);
     let merging = ("tollgate.yaml", "ratelimit: {merge_domains: true}");
     let files = [("a.yaml", RATELIMIT), ("b.yaml", "domain: d"), merging];
     assert_eq!(errors_by_file(&files), none);

@@ -58,21 +58,36 @@ pub fn check(
 
 /// A missing directory is only a warning: a sidecar may create it after the node has started.
 fn file_warnings(config: &Config) -> Result<Vec<Issue>, Report> {
-    let dirs = config.ratelimit_files.iter().flat_map(|source| ratelimit::dirs(source));
-    let dir = dirs.take(1).collect::<std::path::PathBuf>();
+    let dir = runtime_dir(config);
     let files = ratelimit::files(&config.ratelimit_files);
-    let problem = if !dir.exists() && files.iter().all(|file| *file == dir) {
-        format!("directory `{}` does not exist, so all rate-limit requests fail", dir.display())
-    } else {
-        let loaded = config.read_files()?;
-        if !loaded.domains.is_empty() {
-            return Ok(loaded.notes);
-        }
-        format!("directory `{}` has no rate-limit files, so nothing is limited", dir.display())
-    };
-    let issue = Issue::with_file("RUNTIME_ROOT", problem);
-    let help = "files are read from RUNTIME_ROOT/RUNTIME_SUBDIRECTORY/RUNTIME_APPDIRECTORY";
-    Ok(vec![issue.with_help(help)])
+    if !dir.exists() && files.iter().all(|file| *file == dir) {
+        return Ok(vec![dir_warning(config, "does not exist, so all rate-limit requests fail")]);
+    }
+    let loaded = config.read_files()?;
+    Ok(if loaded.domains.is_empty() { vec![no_files_warning(config)] } else { loaded.notes })
+}
+
+/// The warning for a configuration from the environment that has no domains.
+pub fn no_files_warning(config: &Config) -> Issue {
+    dir_warning(config, "has no rate-limit files, so nothing is limited")
+}
+
+fn dir_warning(config: &Config, problem: &str) -> Issue {
+    let message = format!("directory `{}` {problem}", runtime_dir(config).display());
+    Issue::with_file("RUNTIME_ROOT", message)
+        .with_help("files are read from RUNTIME_ROOT/RUNTIME_SUBDIRECTORY/RUNTIME_APPDIRECTORY")
+}
+
+fn runtime_dir(config: &Config) -> std::path::PathBuf {
+    config.ratelimit_files.iter().flat_map(|source| ratelimit::dirs(source)).take(1).collect()
+}
+
+/// The supported variables that are set, but do nothing because of the others.
+pub fn unused(env: impl Fn(&str) -> Option<String>) -> Vec<&'static str> {
+    let Ok(settings) = read(&env) else { return Vec::new() };
+    let is_set = |name: &&str| env(name).is_some_and(|value| !value.is_empty());
+    let names = variables().map(|variable| variable.name).filter(is_set);
+    names.filter(|name| unused_reason(name, &settings).is_some()).collect()
 }
 
 /// Why a supported variable does nothing with these settings.

@@ -18,7 +18,7 @@ mod xds;
 
 use std::path::Path;
 
-pub use self::check::check;
+pub use self::check::{check, no_files_warning, unused};
 pub use self::settings::{Settings, read};
 pub use self::variables::{Effect, Variable, variables};
 pub use self::xds::xds_for_file;

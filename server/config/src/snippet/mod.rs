@@ -1,6 +1,6 @@
 //! The source lines that diagnostics quote, with everything redacted that may be a secret.
 //!
-//! The output of `tollgate check` ends up in CI logs, and an invalid file may have a secret
+//! Diagnostics end up in logs and on open pages, and an invalid file may have a secret
 //! anywhere. So text is hidden unless `policy` knows it to be harmless. Nothing is printed here.
 
 mod policy;
@@ -11,7 +11,7 @@ use std::ops::Range;
 
 use self::redacted_file::RedactedFile;
 pub use self::render::Severity;
-use crate::report::Issue;
+use crate::report::{Issue, Report};
 
 /// Stands for hidden text.
 const REDACTED: &str = "<redacted>";
@@ -45,6 +45,17 @@ pub fn annotate(issues: &[Issue]) -> Vec<AnnotatedIssue> {
         }));
     }
     annotated
+}
+
+/// Removes the secrets from issues before they leave this crate, so that no printer has to.
+pub(crate) fn redact(issues: &[Issue]) -> Vec<Issue> {
+    annotate(issues).into_iter().map(|one| one.issue).collect()
+}
+
+/// As [`redact`], for errors.
+pub(crate) fn redact_report(report: Report) -> Report {
+    let mut redacted = redact(report.issues()).into_iter();
+    report.filter_map(|_| redacted.next())
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@
 //! keys are shown.
 
 use std::ops::Range;
+use std::sync::LazyLock;
 
 use saphyr_parser::{Event, Marker, Parser, ScalarStyle, Span};
 use tollgate_core::plan::is_unprintable;
@@ -14,6 +15,8 @@ use crate::report::{Issue, excerpt};
 
 /// The characters of a line that are shown on each side of a position.
 const CONTEXT_CHARS: usize = 100;
+
+static KEYS: LazyLock<KnownKeys> = LazyLock::new(KnownKeys::new);
 
 /// A file whose lines can be quoted.
 pub(super) struct RedactedFile {
@@ -60,12 +63,11 @@ impl RedactedFile {
         let lines = [0].into_iter().chain(breaks.map(|(at, _)| at + 1)).collect();
         let classes = vec![Class::Syntax; chars.len()];
         let mut file = Self { chars, classes, lines, scalars: Vec::new() };
-        let keys = KnownKeys::new();
-        if text.contains('\0') || file.classify_scalars(&text, &keys).is_none() {
+        if text.contains('\0') || file.classify_scalars(&text, &KEYS).is_none() {
             file.classes.fill(Class::Syntax);
             file.scalars.clear();
         }
-        file.classify_rest(&keys);
+        file.classify_rest(&KEYS);
         file
     }
 

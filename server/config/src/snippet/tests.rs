@@ -126,6 +126,21 @@ fn no_message_shows_a_secret() {
 }
 
 #[test]
+fn loaders_return_no_secret() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("t.yaml");
+    for text in WITH_SECRETS {
+        std::fs::write(&path, text).unwrap();
+        let shown = format!("{:?}", Config::load(&path).unwrap_err());
+        assert!(!shown.contains("hunter2"), "{shown}");
+    }
+    std::fs::write(&path, "domain: d\ndescriptors: [{key: k, value:hunter2}]").unwrap();
+    let config = Config::parse("a.yaml", "ratelimit_files: [t.yaml]", dir.path()).unwrap();
+    let shown = format!("{:?}", config.read_files().unwrap_err());
+    assert!(!shown.contains("hunter2"), "{shown}");
+}
+
+#[test]
 fn references_are_not_secrets() {
     let text = "cluster: {secret: '${file:run/a-b}'}";
     assert_eq!(lines(text, 1)[0].text, text);

@@ -180,6 +180,8 @@ fn sections(root: &Field<'_>, raw: &RawConfig, inputs: &mut Inputs) -> Config {
         authorization,
         limits,
         warnings: Vec::new(),
+        deployment_warnings: Vec::new(),
+        empty_files: Vec::new(),
         unresolved: mem::take(&mut inputs.unresolved),
         referenced_files: mem::take(&mut inputs.files).into_iter().collect(),
     }
