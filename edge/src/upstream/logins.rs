@@ -25,6 +25,9 @@ use crate::protocol::Protocol;
 /// The schemes of Windows authentication.
 const SCHEMES: [&[u8]; 4] = [b"ntlm", b"negotiate", b"nego2", b"kerberos"];
 
+const PROXY_HEADERS: [&str; 5] =
+    ["x-forwarded-for", "x-forwarded-proto", "x-real-ip", "forwarded", "via"];
+
 /// Logins of one client connection, each with a socket: enough for every leg of a route.
 const LOGINS_MAX: usize = 16;
 
@@ -34,7 +37,7 @@ pub(crate) struct Logins {
     all: RefCell<Vec<Login>>,
     /// Whether the client is a proxy. Its next request may be another user's, even with the same
     /// address, so a login lasts only until its handshake is complete.
-    pub(crate) is_proxy: Cell<bool>,
+    is_proxy: Cell<bool>,
 }
 
 /// One caller's connection to a service.
@@ -45,9 +48,28 @@ struct Login {
     service: Arc<str>,
     endpoint: Arc<Endpoint>,
     pool: Rc<Pool>,
+    /// Whether the handshake is over.
+    is_complete: bool,
 }
 
 impl Logins {
+    /// Notes whether a request comes from a proxy, trusted or not.
+    #[inline]
+    pub(crate) fn begin_request(&self, is_trusted_proxy: bool, headers: &HeaderMap) {
+        self.is_proxy.set(is_trusted_proxy);
+        if !self.all.borrow().is_empty() {
+            self.end_if_forwarded(headers);
+        }
+    }
+
+    #[cold]
+    fn end_if_forwarded(&self, headers: &HeaderMap) {
+        if PROXY_HEADERS.iter().any(|name| headers.contains_key(*name)) {
+            self.is_proxy.set(true);
+            self.all.borrow_mut().retain(|login| !login.is_complete);
+        }
+    }
+
     /// The position of the login that a request continues.
     #[inline]
     fn position(&self, call: &Call<'_>, head: &RequestHead) -> Option<usize> {
@@ -86,9 +108,10 @@ impl Login {
     }
 
     /// Leaves the login with the client's connection, if its next request may use it.
-    fn keep(self, call: &Call<'_>, response: &Response<UpstreamBody>) {
+    fn keep(mut self, call: &Call<'_>, response: &Response<UpstreamBody>) {
         let Some(logins) = call.logins else { return };
-        if logins.is_proxy.get() && !continues_handshake(response) {
+        self.is_complete = !continues_handshake(response);
+        if logins.is_proxy.get() && self.is_complete {
             return;
         }
         let mut all = logins.all.borrow_mut();
@@ -152,6 +175,7 @@ impl Upstreams {
                 subject: call.caller.subject.cloned(),
                 service: Arc::clone(&call.service.name),
                 endpoint: Arc::clone(endpoint),
+                is_complete: false,
                 pool: self.pools.new_private(call.service.idle_max),
             },
         }

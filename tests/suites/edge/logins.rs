@@ -212,6 +212,16 @@ async fn login_through_proxy_serves_one_request() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+async fn unlisted_proxy_shares_no_login() -> anyhow::Result<()> {
+    let mut fixture = Fixture::start("", "").await?;
+    let via = ("via", "1.1 balancer");
+    let mut proxy = fixture.connect(false).await?;
+    ensure!(proxy.get("/", &[via, TICKET]).await? == 200);
+    ensure!(proxy.get("/", &[via]).await? == 401);
+    fixture.wait_closed(1).await
+}
+
+#[tokio::test]
 async fn idle_login_is_closed() -> anyhow::Result<()> {
     let mut fixture = Fixture::start("", "idle_timeout: 100ms").await?;
     let mut client = fixture.connect(false).await?;
