@@ -126,7 +126,7 @@ fn add_guards(
         return Err(cause.refusal());
     }
     let surcharge = match cause {
-        Cause::Covered | Cause::Head => Surcharge::Unbilled,
+        Cause::Ordinary => Surcharge::Unbilled,
         Cause::Spelling if request.method == "HEAD" && read.method == "GET" => Surcharge::Unbilled,
         Cause::Spelling => Surcharge::All,
         Cause::UnreadForm => Surcharge::None,
@@ -135,6 +135,5 @@ fn add_guards(
     let other = LimitInput { request: read, route: &route.id, ..own };
     let is_complete = merge_limits(&mut verdict.limits, &own, &route.limits, &other, surcharge);
     allowed.fails_open &= route.fails_open || matches!(verdict.limits, Cow::Borrowed(_));
-    // `check` warns of a covered route. Refusing its requests would be an outage.
-    if is_complete || cause == Cause::Covered { Ok(()) } else { Err(cause.refusal()) }
+    if is_complete || cause == Cause::Ordinary { Ok(()) } else { Err(cause.refusal()) }
 }

@@ -8,7 +8,7 @@ use tollgate_core::method_override::{self, Form};
 use tollgate_core::route::{HeaderLookup as _, Lookalike, Match, Resemblance, RouteRequest};
 
 use super::ROUTE_KEY;
-use super::table::{Route, RuleTable};
+use super::table::{Route, RuleTable, UNNAMED_METHOD};
 use crate::policy::Terms;
 use crate::{AuthRequest, Denial, reasons};
 
@@ -31,10 +31,9 @@ pub(super) struct Reading<'a> {
 /// Why a request has a reading. Of two causes, the later one counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Cause {
-    /// The request matches a covered route. Its sender can do nothing about that.
-    Covered,
-    /// Upstreams run the handler of `GET` for `HEAD`.
-    Head,
+    /// An ordinary request has it: it is a `HEAD`, or matches a covered route. The reading never
+    /// changes the bill, and a guard that cannot be added is left to `check`.
+    Ordinary,
     /// The request's spelling, or its method override.
     Spelling,
     /// The request's form may name any method.
@@ -50,11 +49,7 @@ impl Cause {
                 "cannot check this form for a `_method` field; send another Content-Type, such as \
                  application/json",
             ),
-            Self::Head => Denial::with_message(
-                reasons::AMBIGUOUS_ROUTE,
-                "HEAD is not supported for this path; use GET",
-            ),
-            Self::Covered | Self::Spelling => Denial::with_message(
+            Self::Ordinary | Self::Spelling => Denial::with_message(
                 reasons::AMBIGUOUS_ROUTE,
                 "the request resembles another route; spell its path, method and parameters \
                  exactly, and send each only once",
@@ -77,11 +72,26 @@ impl RuleTable {
             Vec::new()
         };
         let mut readings = Vec::new();
+        if own.counts_suffix
+            && let Some((stem, _)) = sent
+                .path
+                .rsplit_once('.')
+                .filter(|(_, end)| !end.trim_end_matches('/').contains('/'))
+            && own.matcher.path.matches(stem)
+        {
+            let target = format!("{stem}?{}", sent.query);
+            readings.push(Reading {
+                route: own,
+                method: request.method,
+                target,
+                cause: Cause::Ordinary,
+            });
+        }
         if others.is_empty() && !own.overlap.by_spelling && !own.terms.has_spellings() {
             return Ok(readings);
         }
         let matcher = self.matcher(own, request, sent);
-        for (method, cause) in [(request.method, Cause::Covered)].into_iter().chain(others) {
+        for (method, cause) in [(request.method, Cause::Ordinary)].into_iter().chain(others) {
             let read = RouteRequest { method, ..*sent };
             let found = match matcher.filter(|_| own.overlap.by_spelling || method != sent.method) {
                 Some(matcher) => {
@@ -102,7 +112,12 @@ impl RuleTable {
                 let respelled = cause.max(Cause::Spelling);
                 let cause = if resemblance == Resemblance::Spelling { respelled } else { cause };
                 let may_differ = match route.id == own.id {
-                    true if cause == Cause::Head && !own.terms.overlooks_head => continue,
+                    true if cause == Cause::Ordinary
+                        && method != sent.method
+                        && !own.terms.overlooks_head =>
+                    {
+                        continue;
+                    }
                     true => method != sent.method && own.terms.reads_method,
                     false => route.has_guard_beyond(own) || route.terms != Terms::default(),
                 };
@@ -166,7 +181,11 @@ impl RuleTable {
             }
         };
         for (_, value) in request.headers.iter().filter(|(it, _)| method_override::is_header(it)) {
-            add(&String::from_utf8_lossy(value), Cause::Spelling);
+            for name in String::from_utf8_lossy(value).split(',').map(str::trim) {
+                // ASP.NET takes any method from the header.
+                let is_named = name.is_empty() || self.methods.contains(&*name.to_uppercase());
+                add(if is_named { name } else { UNNAMED_METHOD }, Cause::Spelling);
+            }
         }
         // A preflight has the URL of the request that it announces.
         for value in method_override::in_query(query).filter(|_| request.method != "OPTIONS") {
@@ -174,7 +193,7 @@ impl RuleTable {
         }
         match request.method {
             "GET" | "POST" => {}
-            "HEAD" => add("HEAD", Cause::Head),
+            "HEAD" => add("HEAD", Cause::Ordinary),
             // Flask and ASP.NET ignore a method's case.
             other if other.bytes().any(|byte| byte.is_ascii_lowercase()) => {
                 add(other, Cause::Spelling);

@@ -13,9 +13,12 @@ use super::Rule;
 use crate::RouteLimit;
 use crate::policy::Terms;
 
+/// Stands for each method that no route or expression names.
+pub(super) const UNNAMED_METHOD: &str = "UNNAMED";
+
 /// The methods that frameworks accept as an override.
-const METHODS: [&str; 9] =
-    ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "LINK", "UNLINK"];
+const METHODS: [&str; 10] =
+    ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "LINK", "UNLINK", UNNAMED_METHOD];
 
 /// Finds rules by request, position or ID.
 #[derive(Debug, Default)]
@@ -37,6 +40,8 @@ pub(super) struct Route {
     /// Of all paths of the route.
     pub(super) overlap: Overlap,
     pub(super) terms: Terms,
+    /// Whether `/users/7.json` must also spend the counter of `/users/7`.
+    pub(super) counts_suffix: bool,
     /// Whether any other spelling of a request can change the decision.
     pub(super) has_readings: bool,
 }
@@ -63,11 +68,16 @@ impl RuleTable {
             let of_limits = rule.limits.iter().flat_map(RouteLimit::expressions);
             let terms = Terms::new(rule.allow.iter().map(|policy| &**policy).chain(of_limits));
             let overlap = overlaps[&*rule.id];
+            let counts_suffix =
+                spellings.path_suffixes && rule.limits.iter().any(RouteLimit::counts_by_path);
             let route = Arc::new(Route {
                 rule: Arc::clone(rule),
                 index,
                 matcher: matcher.clone(),
-                has_readings: overlap != Overlap::default() || terms != Terms::default(),
+                counts_suffix,
+                has_readings: counts_suffix
+                    || overlap != Overlap::default()
+                    || terms != Terms::default(),
                 overlap,
                 terms,
             });

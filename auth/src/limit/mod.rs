@@ -193,6 +193,14 @@ impl RouteLimit {
         }
     }
 
+    /// Whether the path, or a part of it, selects the counter.
+    pub(crate) fn counts_by_path(&self) -> bool {
+        self.by.iter().any(|(_, by)| {
+            matches!(by, LimitAttribute::Value(source)
+                if !source.is_exact && matches!(source.location, Location::Path | Location::Capture { .. }))
+        })
+    }
+
     /// The expressions that decide whether a request counts, and how much.
     pub(crate) fn expressions(&self) -> impl Iterator<Item = &Policy> {
         let cost = if let Cost::Expression(cost) = &self.cost { Some(&cost.0) } else { None };

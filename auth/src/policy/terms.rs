@@ -28,6 +28,8 @@ pub(crate) struct Terms {
     /// Those that are compared with the end of the path.
     endings: Vec<Box<str>>,
     parameters: Vec<Box<str>>,
+    /// The literals that may be values of those.
+    values: Vec<Box<str>>,
     /// Whether one reads only the first value of a parameter.
     reads_first_value: bool,
 }
@@ -47,6 +49,7 @@ impl Terms {
             terms.reads_mcp_header |= headers.iter().any(|name| name.starts_with("mcp-"));
             let parameters = bound.selection(Table::Query).names();
             terms.reads_first_value |= !parameters.is_empty() && source.contains("[0]");
+            terms.values.extend(texts().filter(|_| !parameters.is_empty()).cloned());
             terms.parameters.extend_from_slice(parameters);
             if bound.variables.contains("request.path") {
                 // Beside paths, a literal without punctuation is a role or a method.
@@ -88,7 +91,7 @@ impl Terms {
 
     /// The other targets that an upstream may take this one for, and that the expressions name.
     pub(crate) fn respell(&self, path: &str, query: &str, spellings: Spellings) -> Vec<String> {
-        let queries = self.other_queries(query);
+        let queries = self.other_queries(query, spellings);
         let mut targets: Vec<_> = queries.iter().map(|query| format!("{path}?{query}")).collect();
         if self.fragments.is_empty() {
             return targets;
@@ -134,8 +137,8 @@ impl Terms {
         has_changed.then_some(path)
     }
 
-    /// The query with the expressions' names for its parameters, and with the last values first.
-    fn other_queries(&self, query: &str) -> Vec<String> {
+    /// The query with the expressions' spelling of its parameters, and with the last values first.
+    fn other_queries(&self, query: &str, spellings: Spellings) -> Vec<String> {
         if self.parameters.is_empty() {
             return Vec::new();
         }
@@ -143,7 +146,14 @@ impl Terms {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             let name = decode(name);
             let alike = self.parameters.iter().find(|own| is_read_as(&name, own))?;
-            self.parameters.iter().all(|own| **own != *name).then(|| format!("{alike}={value}"))
+            let own_name = self.parameters.iter().find(|own| ***own == *name).unwrap_or(alike);
+            let decoded = decode(value);
+            let is_exact =
+                spellings.is_case_sensitive || self.values.iter().any(|own| **own == *decoded);
+            let recased =
+                self.values.iter().find(|own| !is_exact && own.eq_ignore_ascii_case(&decoded));
+            let own_value = recased.map_or(value, |own| own);
+            (**own_name != *name || recased.is_some()).then(|| format!("{own_name}={own_value}"))
         };
         let pairs = || query.split('&').map(|pair| rename(pair).unwrap_or_else(|| pair.to_owned()));
         let mut queries = Vec::new();
@@ -174,6 +184,7 @@ mod tests {
             ("request.path.matches('^/items/$')", "/items/", ""),
             ("request.path.matches('^/public/.*$')", "/public/", ""),
             ("request.query['n'][0] == '1'", "/?n=1&n=9", "/?n=9&n=1"),
+            ("request.query['do'] != ['drop']", "/?do=Drop&id=Drop", "/?do=drop&id=Drop"),
             ("request.query['n'] == ['1']", "/?n=1&N[]=9", "/?n=1&n=9"),
         ] {
             let terms = Terms::new([&Policy::compile(source).unwrap()].into_iter());

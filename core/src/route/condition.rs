@@ -80,6 +80,15 @@ impl Condition {
         value.is_some_and(|value| self.value.matches(&value))
     }
 
+    /// Whether each value that meets `other` meets this condition.
+    pub(super) fn includes(&self, other: &Self) -> bool {
+        self.name == other.name
+            && match &other.value {
+                ValueMatch::Exact(text) => self.value.matches(text),
+                other => self.value == ValueMatch::Any || self.value == *other,
+            }
+    }
+
     pub(super) fn matches_header(&self, headers: &dyn HeaderLookup) -> bool {
         self.matches(headers.header_value(&self.name).and_then(|it| mcp::decode(&self.name, it)))
     }

@@ -35,7 +35,7 @@ fn other_spellings_resemble_a_route() {
             "/admins /admin.a/x",
         ),
         ("/Café", "/caf%C3%A9 /CAF%C3%89.a.b/", "/cafe"),
-        ("/u/:id(int)", "/u/+7 /u/7.0 /U/0x1F /u/00000000000000000007", "/u/7a /u/inf"),
+        ("/u/:id(int)", "/u/+7 /u/7-a /u/7.0 /U/0x1F /u/00000000000000000007", "/u/a7 /u/inf"),
         ("/u/:id(uuid)", "/u/%7B0123456789abcdef0123456789ABCDEF%7D", "/u/0123"),
         ("/c/{id}.json", "/c/Ab.JSON", "/c/Ab.xml"),
         ("~/getAll/[0-9]+", "/GETALL/7 /getAll/7/ /getall/7.xml", "/getAll/x"),
@@ -92,13 +92,26 @@ fn covered_routes_are_found() {
         ("/api/*", -1, "~/api/.*/admin", false),
     ] {
         let routes = table([Match { priority, ..path(first) }, path(second)]);
-        let expected = expected.then_some(CoveredRoute { route: 1, by: 0, is_complete: true });
+        let expected = expected.then_some(CoveredRoute { route: 1, by: 0, cover: Cover::Wider });
         let found = Lookalikes::new(&routes, SUFFIXES);
         assert_eq!(found.covered(), expected.as_slice(), "{first} {second}");
     }
     let routes = table(["/api/*", "~/api/.*/admin", "/api/open/*"].map(path));
     assert_eq!(others(&routes, SUFFIXES, "/api/shop/admin"), Some(vec![1]));
     assert_eq!(others(&routes, SUFFIXES, "/api/open/admin"), Some(vec![]));
+    let covers = |all: &[Match]| {
+        let found = Lookalikes::new(&table(all.to_vec()), SUFFIXES);
+        Vec::from_iter(found.covered().iter().map(|it| it.cover))
+    };
+    assert_eq!(covers(&["/v1/*", "/v2/*", "~/v[12]/admin"].map(path)), [Cover::Wider; 2]);
+    assert_eq!(covers(&["/a", "/b", "~/[ab]"].map(path)), [Cover::Narrower; 2]);
+    assert_eq!(covers(&["/api/*", "~.*/admin"].map(path)), [Cover::Partial]);
+    let methods =
+        |all: &str| Match { methods: all.split(' ').map(Into::into).collect(), ..path("/") };
+    assert_eq!(covers(&["GET", "PUT", "GET PUT"].map(methods)), [Cover::Narrower; 2]);
+    let condition = |text| Condition { name: "do".into(), value: ValueMatch::parse(text).unwrap() };
+    let query = |text| Match { query: vec![condition(text)], ..path("/") };
+    assert_eq!(covers(&["*", "drop"].map(query)), [Cover::Wider]);
     assert!(path(r"~\.php$").path.is_impossible() && !path("~.*a.{30}").path.is_impossible());
 }
 

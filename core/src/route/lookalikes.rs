@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use smallvec::SmallVec;
 
 use super::condition::Fit;
-use super::overlaps::CoveredRoute;
+use super::covered::CoveredRoute;
 use super::pattern::{Pattern, segments};
 use super::spellings::{Spellings, lower_case};
 use super::{HostPattern, Match, PathPattern, RouteRequest, Routes};
@@ -54,7 +54,7 @@ pub struct Lookalike {
 pub enum Resemblance {
     /// The request matches, however it is read.
     Exact,
-    /// The request matches, but another route covers this one.
+    /// The request or another spelling matches, but another route covers this one.
     Covered,
     /// Another spelling of the request matches.
     Spelling,
@@ -71,7 +71,7 @@ impl Lookalikes {
     pub fn new(routes: &Routes<usize>, spellings: Spellings) -> Self {
         let mut all = Self { spellings, ..Self::default() };
         for (index, (host, matcher, route)) in routes.by_host().enumerate() {
-            let lenient_path = matcher.path.lenient(!spellings.is_case_sensitive);
+            let lenient_path = matcher.path.lenient(spellings);
             match lenient_path.first() {
                 Some(first) => all.by_first.entry(first.into()).or_default().push(index),
                 None => all.others.push(index),
@@ -113,12 +113,11 @@ impl Lookalikes {
             let is_last = one.resemblance == Resemblance::Exact;
             found.push(one);
             for covered in entry.covers.iter().map(|index| &self.entries[*index]) {
-                match self.resemble(covered, request, &stems) {
-                    Some(one) if one.resemblance == Resemblance::Exact => {
-                        found.push(Lookalike { resemblance: Resemblance::Covered, ..one });
-                        break;
-                    }
-                    other => found.extend(other),
+                let Some(one) = self.resemble(covered, request, &stems) else { continue };
+                let is_exact = one.resemblance == Resemblance::Exact;
+                found.push(Lookalike { resemblance: Resemblance::Covered, ..one });
+                if is_exact {
+                    break;
                 }
             }
             if is_last {

@@ -6,10 +6,11 @@
 
 mod anchored_regex;
 mod condition;
-mod coverage;
+mod covered;
 mod host;
 mod lookalikes;
 mod overlaps;
+mod path_set;
 mod pattern;
 mod segment;
 mod spellings;
@@ -24,9 +25,10 @@ use ipnet::IpNet;
 
 pub use self::anchored_regex::AnchoredRegex;
 pub use self::condition::{Condition, HeaderLookup, ValueMatch, cookie};
+pub use self::covered::{Cover, CoveredRoute};
 pub use self::host::{HostPattern, normalize_host};
 pub use self::lookalikes::{Lookalike, Lookalikes, Resemblance};
-pub use self::overlaps::{CoveredRoute, Overlap};
+pub use self::overlaps::Overlap;
 pub use self::pattern::{PathPattern, PatternError};
 pub use self::spellings::{Spellings, lower_case};
 pub use self::table::{Routes, UnreachableRoute};

@@ -6,26 +6,10 @@ use std::collections::HashMap;
 use super::lookalikes::{Entry, Lookalikes};
 use super::pattern::Pattern;
 use super::segment::Segment;
-use super::table::subsumes;
 use super::{HostPattern, Match};
 
 /// Overlapping routes that are compared with one route. Further ones count as stricter.
 const RIVALS_MAX: usize = 256;
-
-/// Earlier routes that are tested for covering one route. Each test builds two automata.
-const COVERS_MAX: usize = 16;
-
-/// A route whose paths all match a route that precedes it, although that one is not more specific.
-/// Both are positions in their list.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct CoveredRoute {
-    /// The route that loses.
-    pub route: usize,
-    /// The route that wins.
-    pub by: usize,
-    /// Whether no request is left. Otherwise `by` has conditions that some requests do not meet.
-    pub is_complete: bool,
-}
 
 /// What can make a route's request resemble a stricter route, or no route.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -43,11 +27,6 @@ struct Outline {
 }
 
 impl Lookalikes {
-    /// The routes that other routes cover.
-    pub fn covered(&self) -> &[CoveredRoute] {
-        &self.covered
-    }
-
     /// The overlap of each of `count` routes. `is_stricter(one, other)` says whether `one` has a
     /// guard that `other` lacks.
     pub fn overlaps(
@@ -108,51 +87,6 @@ impl Lookalikes {
             }
         }
     }
-
-    pub(super) fn find_covered(&mut self) {
-        for index in 0..self.entries.len() {
-            let covers = self.covering(index);
-            let entry = &self.entries[index];
-            let takes_all = |matcher: &Match| {
-                covers.iter().any(|by| subsumes(&self.entries[*by].matcher, matcher))
-            };
-            let takes_method =
-                |method| takes_all(&Match { methods: vec![method], ..entry.matcher.clone() });
-            let is_complete = match &*entry.matcher.methods {
-                [] => takes_all(&entry.matcher),
-                methods => methods.iter().cloned().all(takes_method),
-            };
-            let route = entry.route;
-            for by in covers {
-                let by = &mut self.entries[by];
-                self.covered.push(CoveredRoute { route, by: by.route, is_complete });
-                by.covers.extend(is_complete.then_some(index));
-            }
-        }
-    }
-
-    /// The earlier entries with other paths that match all paths of this one.
-    fn covering(&self, index: usize) -> Vec<usize> {
-        let entry = &self.entries[index];
-        let Match { path, priority, .. } = &entry.matcher;
-        // Among other patterns of one priority, the narrower one comes first.
-        let is_regex = matches!(path.0, Pattern::Regex(_));
-        if !is_regex && self.entries[0].matcher.priority == *priority {
-            return Vec::new();
-        }
-        let Some(example) = path.example() else { return Vec::new() };
-        let may_cover = |by: &usize| {
-            let Entry { host, matcher, .. } = &self.entries[*by];
-            let is_rival = match matcher.priority == *priority {
-                true => is_regex && *host == entry.host && matcher.path != *path,
-                false => includes_host(host.as_ref(), entry.host.as_ref()),
-            };
-            is_rival && share_method(matcher, &entry.matcher) && matcher.path.matches(&example)
-        };
-        let earlier = self.candidates_for(&example).into_iter().take_while(|by| *by < index);
-        let likely = earlier.filter(may_cover).take(COVERS_MAX);
-        likely.filter(|by| self.entries[*by].matcher.path.covers(path)).collect()
-    }
 }
 
 impl Outline {
@@ -180,7 +114,7 @@ impl Outline {
     }
 }
 
-fn share_method(one: &Match, other: &Match) -> bool {
+pub(super) fn share_method(one: &Match, other: &Match) -> bool {
     one.methods.is_empty() || one.methods.iter().any(|method| other.matches_method(method))
 }
 
@@ -190,7 +124,7 @@ fn share_host(one: &Entry, other: &Entry) -> bool {
 }
 
 /// Whether `one` matches all hosts of `other`; `None` is every host.
-fn includes_host(one: Option<&HostPattern>, other: Option<&HostPattern>) -> bool {
+pub(super) fn includes_host(one: Option<&HostPattern>, other: Option<&HostPattern>) -> bool {
     match (one, other) {
         (Some(pattern), Some(HostPattern::Exact(name) | HostPattern::Suffix(name))) => {
             one == other || pattern.matches(name)

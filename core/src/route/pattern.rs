@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
 
-use super::AnchoredRegex;
 use super::segment::Segment;
+use super::{AnchoredRegex, Spellings};
 use crate::path::NormalizedPath;
 
 /// Segments of a pattern, at most.
@@ -230,12 +230,13 @@ impl PathPattern {
         }
     }
 
-    /// The pattern as a lenient upstream has it: typed parameters take other notations. If it
-    /// `folds_case`, it is for paths in lower case.
-    pub(super) fn lenient(&self, folds_case: bool) -> Self {
+    /// The pattern as a lenient upstream has it: typed parameters take other notations. Unless
+    /// upstreams tell the cases apart, it is for paths in lower case.
+    pub(super) fn lenient(&self, spellings: Spellings) -> Self {
+        let folds_case = !spellings.is_case_sensitive;
         Self(match &self.0 {
             Pattern::Segments { segments, is_prefix } => Pattern::Segments {
-                segments: segments.iter().map(|segment| segment.lenient(folds_case)).collect(),
+                segments: segments.iter().map(|segment| segment.lenient(spellings)).collect(),
                 is_prefix: *is_prefix,
             },
             Pattern::Regex(expression) if folds_case => Pattern::Regex(expression.fold_literals()),

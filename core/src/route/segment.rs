@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::{fmt, slice};
 
 use super::PatternError;
-use super::spellings::lower_case;
+use super::spellings::{Spellings, lower_case};
 use super::template::Template;
 use crate::path;
 
@@ -31,6 +31,8 @@ pub(super) enum Kind {
     Slug,
     /// What some server parses as an `Int`, such as `+7`, `7.0` or `0x7`.
     LikeInt,
+    /// Also a number with any suffix: Rails reads `7-title` as 7.
+    SuffixedInt,
     /// What some server parses as a `Uuid`, such as one without hyphens or in braces.
     LikeUuid,
 }
@@ -55,13 +57,17 @@ impl Kind {
                 !word.is_empty() && word.bytes().all(is_allowed)
             }),
             Self::LikeInt => is_like_int(segment),
+            Self::SuffixedInt => {
+                bytes.find(|byte| *byte != b'+').is_some_and(|it| it.is_ascii_digit())
+                    || is_like_int(segment)
+            }
             Self::LikeUuid => is_like_uuid(segment),
         }
     }
 
     fn regex(self) -> &'static str {
         match self {
-            Self::Any | Self::LikeInt | Self::LikeUuid => "[^/]+",
+            Self::Any | Self::LikeInt | Self::SuffixedInt | Self::LikeUuid => "[^/]+",
             Self::Int => "[0-9]{1,19}",
             Self::Uuid => "[[:xdigit:]]{8}(-[[:xdigit:]]{4}){4}[[:xdigit:]]{8}",
             Self::Slug => "(?-i:[a-z0-9]+(-[a-z0-9]+)*)",
@@ -155,9 +161,13 @@ impl Segment {
     }
 
     /// See [`PathPattern::lenient`](super::PathPattern::lenient).
-    pub(super) fn lenient(&self, folds_case: bool) -> Self {
+    pub(super) fn lenient(&self, spellings: Spellings) -> Self {
+        let folds_case = !spellings.is_case_sensitive;
         let mut lenient = self.clone();
         match &mut lenient {
+            Self::Named(_, kind @ Kind::Int) if spellings.path_suffixes => {
+                *kind = Kind::SuffixedInt
+            }
             Self::Named(_, kind @ Kind::Int) => *kind = Kind::LikeInt,
             Self::Named(_, kind @ Kind::Uuid) => *kind = Kind::LikeUuid,
             Self::Literal(literal) if folds_case => *literal = lower_case(literal).into(),

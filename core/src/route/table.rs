@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::ptr;
 
 use super::pattern::segments;
-use super::{HostPattern, Match, RouteRequest};
+use super::{Condition, HostPattern, Match, RouteRequest};
 use crate::path::PathError;
 
 /// Routes, each with an associated value.
@@ -181,7 +181,8 @@ fn check_reachable<T>(
     for entry in entries {
         let matcher = &routes[entry.route].0;
         let before = alike.entry((entry.host.clone(), matcher.path.shape())).or_default();
-        let by = before.iter().find(|before| subsumes(&routes[**before].0, matcher));
+        let by =
+            before.iter().find(|before| subsumes_by(&routes[**before].0, matcher, Condition::eq));
         let (left, instead) =
             shadowed.entry(entry.route).or_insert((matcher.hosts.len().max(1), 0));
         if let Some(by) = by {
@@ -195,8 +196,14 @@ fn check_reachable<T>(
 }
 
 /// Whether `one` matches everything `other` does, given the same host and path.
-pub(super) fn subsumes(one: &Match, other: &Match) -> bool {
-    let has_all = |one: &[_], other: &[_]| one.iter().all(|condition| other.contains(condition));
+pub(super) fn subsumes_by(
+    one: &Match,
+    other: &Match,
+    includes: impl Fn(&Condition, &Condition) -> bool,
+) -> bool {
+    let has_all = |one: &[_], other: &[_]| {
+        one.iter().all(|condition| other.iter().any(|it| includes(condition, it)))
+    };
     let methods = one.methods.is_empty()
         || !other.methods.is_empty()
             && other.methods.iter().all(|method| one.methods.contains(method));

@@ -105,7 +105,7 @@ async fn guards_of_both_routes_apply() -> anyhow::Result<()> {
             bill -= cost;
             assert_eq!(remaining(line).await?, bill, "{line}");
         }
-        for line in ["GET /login/ann", "GET /Login/ANN", "HEAD /login/ann"] {
+        for line in ["GET /login/ann", "GET /Login/ANN", "HEAD /login/ann", "GET /login/ann.xml"] {
             tries -= 1;
             assert_eq!(remaining(line).await?, tries, "{line}");
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 use tollgate_auth::{EdgeGuards, RouteAccess, Rule, RuleTable};
-use tollgate_core::route::{CoveredRoute, HostPattern, Match, RouteRequest, Spellings};
+use tollgate_core::route::{Cover, CoveredRoute, HostPattern, Match, RouteRequest, Spellings};
 
 use super::Field;
 use crate::raw::{RawConfig, RawRoute};
@@ -37,6 +37,7 @@ pub(super) fn rule_table(
         positions: positions.collect(),
     };
     all.warn_of_dead_paths();
+    all.warn_of_head();
     all.warn_of_unchecked_mcp_headers();
     if settings.path_suffixes.is_none() {
         all.warn_of_suffixes();
@@ -78,33 +79,35 @@ struct Comparison<'a> {
 impl Comparison<'_> {
     fn warn_of_dead_paths(&self) {
         let mut reported = BTreeSet::new();
-        for &CoveredRoute { route, by, is_complete } in self.table.covered() {
+        for &CoveredRoute { route, by, cover } in self.table.covered() {
             let (matcher, rule) = &self.routes[route];
             let (winner, other) = &self.routes[by];
             let is_meant = winner.priority != matcher.priority || !rule.has_guard_beyond(other);
-            if rule.id == other.id || !is_complete && is_meant || !reported.insert(route) {
+            if rule.id == other.id || cover == Cover::Partial && is_meant || !reported.insert(route)
+            {
                 continue;
             }
-            let subject = format!("route `{}`", rule.id);
-            let cover = format!("`{}` of route `{}`", winner.path, other.id);
-            let raise =
-                format!("set `priority: {}` on this route", winner.priority.saturating_add(1));
-            let (message, help) = match is_complete {
-                true => (
-                    format!(
-                        "{subject} never matches `{}`, because {cover} comes first",
-                        matcher.path
-                    ),
-                    format!(
-                        "{raise}, or remove it; meanwhile its access rules and rate limits apply to \
-                         those requests, but not its action, edits, slots or bills"
-                    ),
+            let first = format!("`{}` of route `{}`", winner.path, other.id);
+            let message = match cover {
+                Cover::Partial => format!(
+                    "route `{}` does not guard the requests that {first} takes first",
+                    rule.id
                 ),
-                false => (
-                    format!("{subject} does not guard the requests that {cover} takes first"),
-                    format!("{raise}, or a lower one if you mean that"),
+                Cover::Narrower | Cover::Wider => format!(
+                    "route `{}` never matches `{}`, because {first} comes first",
+                    rule.id, matcher.path
                 ),
             };
+            let otherwise = match cover {
+                Cover::Partial => "a negative one if you mean that",
+                Cover::Narrower => "remove it",
+                Cover::Wider => {
+                    "remove it; meanwhile its access rules and rate limits apply to those \
+                     requests, but not its action, edits, slots or bills"
+                }
+            };
+            let priority = winner.priority.saturating_add(1);
+            let help = format!("set `priority: {priority}` on this route, or {otherwise}");
             self.warn(rule, Key::Path, message, help);
         }
         for (matcher, rule) in self.routes.iter().filter(|(it, _)| it.path.is_impossible()) {
@@ -131,7 +134,10 @@ impl Comparison<'_> {
             let reads_copy = rule.allow.iter().map(|it| it.source()).chain(keys).any(is_copy);
             let headers = || matcher.headers.iter().map(|header| &*header.name);
             let open = if headers().any(is_copy) {
-                self.weaker_route(matcher, rule, "").map(|(_, weaker)| weaker)
+                matcher
+                    .path
+                    .example()
+                    .and_then(|path| self.weaker_route(matcher, rule, "POST", &path))
             } else {
                 (reads_copy && !headers().any(|name| name == VERSION)).then_some(&**rule)
             };
@@ -152,10 +158,38 @@ impl Comparison<'_> {
         }
     }
 
+    /// Only a request's own route can end its holds, and refusing `HEAD` would hurt honest clients.
+    fn warn_of_head(&self) {
+        let only_get = self
+            .routes
+            .iter()
+            .filter(|(it, _)| it.matches_method("GET") && !it.matches_method("HEAD"));
+        for (matcher, rule) in only_get.take(LOOKUPS_MAX) {
+            if let Some(limit) = rule.limits.iter().find(|limit| limit.hold.is_some())
+                && let Some(path) = matcher.path.example()
+                && let Some(weaker) = self.weaker_route(matcher, rule, "HEAD", &path)
+                && !weaker.limits.contains(limit)
+            {
+                let message = format!(
+                    "`HEAD {path}` gets route `{}`, without the limit `{}`",
+                    weaker.id, limit.name
+                );
+                self.warn(rule, Key::Methods, message, "add `HEAD` to `methods`");
+            }
+        }
+    }
+
     fn warn_of_suffixes(&self) {
         for (matcher, rule) in self.routes.iter().take(LOOKUPS_MAX) {
-            let Some((path, weaker)) = self.weaker_route(matcher, rule, ".json") else { continue };
-            if !matcher.path.matches(&path) && !path.ends_with("/.json") {
+            let path = match matcher.path.example().as_deref() {
+                None | Some("/") => continue,
+                Some(path) if let Some(bare) = path.strip_suffix('/') => bare.to_owned(),
+                Some(path) => format!("{path}.json"),
+            };
+            let method = matcher.methods.first().map_or("GET", |method| method);
+            if !matcher.path.matches(&path)
+                && let Some(weaker) = self.weaker_route(matcher, rule, method, &path)
+            {
                 return self.warn(
                     rule,
                     Key::Match,
@@ -185,19 +219,22 @@ impl Comparison<'_> {
         }
     }
 
-    /// A path of `matcher` with a suffix, and the route that forwards it without a guard of `rule`
-    /// if the request has no headers.
-    fn weaker_route(&self, matcher: &Match, rule: &Rule, suffix: &str) -> Option<(String, &Rule)> {
-        let path = matcher.path.example()? + suffix;
+    /// The route that forwards a request for the host of `matcher`, if it lacks a guard of `rule`.
+    fn weaker_route(
+        &self,
+        matcher: &Match,
+        rule: &Rule,
+        method: &str,
+        path: &str,
+    ) -> Option<&Rule> {
         let host = match matcher.hosts.first() {
             Some(HostPattern::Exact(name)) => name.to_string(),
             Some(HostPattern::Suffix(suffix)) => format!("a{suffix}"),
             None => String::new(),
         };
-        let method = matcher.methods.first().map_or("POST", |method| method);
-        let (_, index) = self.table.routes().find(&RouteRequest::new(&host, &path, method))?;
+        let (_, index) = self.table.routes().find(&RouteRequest::new(&host, path, method))?;
         let other = &*self.routes[*index].1;
-        (self.forwards(other) && rule.has_guard_beyond(other)).then_some((path, other))
+        (self.forwards(other) && rule.has_guard_beyond(other)).then_some(other)
     }
 
     /// Whether an upstream gets the route's requests as they were sent.
@@ -215,6 +252,7 @@ impl Comparison<'_> {
             Key::Id => route.key("id"),
             Key::Match => conditions,
             Key::Path => conditions.key("path"),
+            Key::Methods => conditions.key("methods"),
             Key::Headers => conditions.key("headers"),
         };
         field.warn(message, help);
@@ -228,6 +266,7 @@ enum Key {
     Match,
     Path,
     Headers,
+    Methods,
 }
 
 #[cfg(test)]

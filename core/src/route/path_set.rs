@@ -1,6 +1,6 @@
-//! Whether one path pattern matches every path of another.
+//! Compares path patterns as sets of paths.
 //!
-//! Both become automata, and a search walks them side by side for a path that only one accepts.
+//! They become automata, and a search walks them side by side for a path that only one accepts.
 //! This runs when a configuration is loaded, never for a request.
 
 use std::collections::{HashSet, VecDeque};
@@ -20,7 +20,7 @@ const ALPHABET: &[u8] =
 const STATES_MAX: usize = 4096;
 
 /// The patterns are too complex to compare.
-struct TooComplex;
+pub(super) struct TooComplex;
 
 impl PathPattern {
     /// A short path that matches.
@@ -31,20 +31,39 @@ impl PathPattern {
                     segments.iter().map(super::segment::Segment::example).collect();
                 Some(format!("/{}", examples.join("/")))
             }
-            Pattern::Regex(regex) => find_path(regex.compiled_source(), "^$").ok()?,
+            Pattern::Regex(regex) => find_path(regex.compiled_source(), &[]).ok()?,
         }
     }
 
     /// Whether no path matches, as with a regex that lacks the leading slash.
     pub fn is_impossible(&self) -> bool {
         let Pattern::Regex(regex) = &self.0 else { return false };
-        matches!(find_path(regex.compiled_source(), "^$"), Ok(None))
+        matches!(find_path(regex.compiled_source(), &[]), Ok(None))
     }
 
-    /// Whether this pattern matches all paths of `other`. Its literal segments count in either
-    /// case, because `/api/*` leaves no honest request to `~(?i)/api/admin`.
+    /// Whether this pattern matches all paths of `other`.
     pub(super) fn covers(&self, other: &Self) -> bool {
-        matches!(find_path(&other.to_regex("", ""), &self.to_regex("(?i)", "/*")), Ok(None))
+        matches!(other.example_outside(&[self]), Ok(None))
+    }
+
+    /// A path that matches this pattern and none of `others`. Their literal segments count in
+    /// either case, because `/api/*` leaves no honest request to `~(?i)/api/admin`.
+    pub(super) fn example_outside(&self, others: &[&Self]) -> Result<Option<String>, TooComplex> {
+        if others.iter().any(|other| other.shape() == self.shape()) {
+            return Ok(None);
+        }
+        let outside: Vec<_> = others.iter().map(|other| other.to_regex("(?i)", "/*")).collect();
+        find_path(&self.to_regex("", ""), &outside)
+    }
+
+    /// A test of whether a path that matches can begin with some text.
+    pub(super) fn start_test(&self) -> Option<impl FnMut(&str) -> bool> {
+        let mut automaton = Automaton::new(&[self.to_regex("", "")]).ok()?;
+        let root = automaton.root().ok()?;
+        Some(move |start: &str| {
+            let step = |state, byte| automaton.next(state, byte).ok().filter(|it| !it.is_dead());
+            start.bytes().skip(1).try_fold(root, step).is_some()
+        })
     }
 
     fn to_regex(&self, flags: &str, end: &str) -> String {
@@ -61,8 +80,8 @@ impl PathPattern {
 }
 
 /// The shortest path without empty segments that matches `inside`, and does not match `outside`.
-fn find_path(inside: &str, outside: &str) -> Result<Option<String>, TooComplex> {
-    let mut inside = Automaton::new(inside)?;
+fn find_path(inside: &str, outside: &[String]) -> Result<Option<String>, TooComplex> {
+    let mut inside = Automaton::new(&[inside.to_owned()])?;
     let mut outside = Automaton::new(outside)?;
     let mut queue = VecDeque::from([(inside.root()?, outside.root()?, "/".to_owned())]);
     let mut seen = HashSet::new();
@@ -93,10 +112,10 @@ struct Automaton {
 }
 
 impl Automaton {
-    fn new(pattern: &str) -> Result<Self, TooComplex> {
+    fn new(patterns: &[String]) -> Result<Self, TooComplex> {
         // Clearing the cache would invalidate the states that the search has saved.
         let config = DFA::config().minimum_cache_clear_count(Some(0));
-        let dfa = DFA::builder().configure(config).build(pattern).map_err(|_| TooComplex)?;
+        let dfa = DFA::builder().configure(config).build_many(patterns).map_err(|_| TooComplex)?;
         Ok(Self { cache: dfa.create_cache(), dfa })
     }
 
