@@ -31,11 +31,11 @@ const LIST_HELP: &str = "\
 `ADDRESS` is the IP address of a caller without credentials. Only the node that
 received the call knows it, so use `--address` on that node.
 
-The role `viewer` can list reservation IDs. An ID is enough to commit or cancel
-the reservation on the gRPC and HTTP listeners.
+`ID` is an alias, which cannot commit, cancel or extend the reservation.
+`release` takes it, or the ID that the caller received.
 
 `HOLDER` is `request` for the slots and estimates of a route's running request.
-Its ID works only with `release`. An edge renews it until the request ends.
+An edge renews it until the request ends.
 
 Examples:
   tollgate reservations list user=alice

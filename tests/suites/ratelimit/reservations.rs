@@ -92,7 +92,7 @@ async fn expect_released(
     let id = reserved["reservation"].as_str().context("no reservation")?;
     let row = wait::until("the reservation to be listed", PROPAGATION_TIMEOUT, async || {
         match operator(&["reservations", "list", "user=bob"]) {
-            Ok(found) if found["reservations"][0]["id"] == id => {
+            Ok(found) if found["reservations"][0]["id"].is_string() => {
                 Probe::Ready(found["reservations"][0].clone())
             }
             other => Probe::NotYet(format!("{other:?}")),
@@ -100,6 +100,13 @@ async fn expect_released(
     });
     let row = row.await?;
     ensure!(row["holds"][0]["hits"] == 100, "{row}");
+    for (path, body) in [
+        ("/v1/commit", json!({"reservation": row["id"], "hits": 0})),
+        ("/v1/cancel", json!({"reservation": row["id"]})),
+    ] {
+        let (status, response) = post_from(OTHER, held_at, path, None, body).await?;
+        ensure!(status == 404, "{path}: {response}");
+    }
     let displayed = operator(&["reservations", "release", id, "--dry-run"])?;
     ensure!(displayed["dry_run"] == true && displayed["released"][0]["id"] == id, "{displayed}");
     ensure!(!passes(checked_at, "bob").await?, "a dry run released it");
@@ -165,7 +172,8 @@ async fn a_counter_reset_names_held_reservations() -> anyhow::Result<()> {
     let found = node.run_json(&["counters", "find", "eve"])?;
     let counter = &found["counters"][0];
     ensure!(counter["held"] == 99, "{found}");
-    ensure!(counter["reservations"] == json!([reserved["reservation"]]), "{found}");
+    let alias = &counter["reservations"][0];
+    ensure!(alias.is_string() && *alias != reserved["reservation"], "{found}");
     let key = counter["key"].as_str().context("no key")?;
     let reset = node.command_line()?.args(["counters", "reset", key, "--yes"]).output()?;
     let reset = String::from_utf8(reset.stdout)?;
@@ -174,7 +182,7 @@ async fn a_counter_reset_names_held_reservations() -> anyhow::Result<()> {
     // One hit is not held; it makes the counter that the next reset is about.
     ensure!(passes(at, "eve").await? && !passes(at, "eve").await?);
     let reset = node.run_json(&["counters", "reset", key, "--release", "--yes"])?;
-    ensure!(reset["released"][0]["id"] == reserved["reservation"], "{reset}");
+    ensure!(reset["released"][0]["id"] == *alias, "{reset}");
     let (status, response) = post_from(ONE, at, "/v1/reserve", None, hits_body("eve", 100)).await?;
     ensure!(status == 200, "all of it is free: {response}");
     Ok(())

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ReservationRow {
-    /// The ID that the caller received, as 32 hexadecimal digits.
+    /// An alias of the caller's ID, as 32 hexadecimal digits. It works only in the admin API.
     pub id: String,
     /// Time until the reservation expires.
     pub ends_after_seconds: f64,
@@ -16,8 +16,7 @@ pub struct ReservationRow {
     pub address: Option<String>,
     /// The hits held on each counter.
     pub holds: Vec<HoldRow>,
-    /// Whether a route's running request holds it. `id` is then an alias for the admin API, which
-    /// cannot settle the request.
+    /// Whether a route's running request holds it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub request: bool,
 }

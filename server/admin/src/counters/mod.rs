@@ -32,6 +32,7 @@ use self::slot_copy::SlotCopy;
 use crate::codes;
 use crate::error::ApiError;
 use crate::request::Write;
+use crate::reservations::listed_id;
 use crate::top_k::TopK;
 
 /// The most reservations listed in a counter's row; `reservations` lists all.
@@ -210,7 +211,8 @@ impl CounterHandler<'_> {
             let row = row::build(&active, &copy.slot(), held, numbers.as_slice(), now);
             let max = if held > 0 { HOLDERS_MAX + 1 } else { 0 };
             let holders = ledger.holders(copy.key, max, now);
-            let reservations = holders.iter().take(HOLDERS_MAX).map(ToString::to_string).collect();
+            let listed = holders.iter().take(HOLDERS_MAX).map(|id| listed_id(self.decider, *id));
+            let reservations = listed.map(|id| id.to_string()).collect();
             let row = CounterRow {
                 reservations,
                 requests: copy.holders.map_or(0, |holders| holders.requests),

@@ -13,7 +13,7 @@ use tollgate_admin_api::view::{HoldRow, ReservationRow, Reservations, Reservatio
 use tollgate_core::key::{Key, ReservationId};
 use tollgate_core::plan::Label;
 use tollgate_core::replica::Selection;
-use tollgate_core::reservation::{Reservation, ReservationKind};
+use tollgate_core::reservation::ReservationKind;
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent};
 use tollgate_service::decide::{CallOptions, DecideError, Decider, Origin, SettleError};
@@ -41,7 +41,8 @@ const TTL_SECONDS_MAX: usize = 3_600;
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct ReleaseRequest {
-    /// The IDs to release, at most 1,000. Cannot be combined with filters.
+    /// The IDs to release, as listed or as their callers received them; at most 1,000. Cannot be
+    /// combined with filters.
     pub(crate) ids: Vec<String>,
     /// Matches reservations on a counter whose label contains this text.
     pub(crate) contains: String,
@@ -88,7 +89,7 @@ pub(crate) async fn find(decider: &Decider, search: &Search) -> Result<Reservati
     let ledger = decider.ledger().read(Selection::Reservations).await?;
     let mut first = TopK::new(search.limit);
     ledger.visit_reservations(|one| {
-        let id = listed_id(decider, one.reservation);
+        let id = listed_id(decider, one.reservation.id);
         if search.after.is_none_or(|after| id > after) {
             first.offer(id, || search.matches(decider, one).then_some(id));
         }
@@ -98,13 +99,9 @@ pub(crate) async fn find(decider: &Decider, search: &Search) -> Result<Reservati
     Ok(Reservations { reservations: rows(decider, &ledger, &ids.into_iter().collect()), next })
 }
 
-/// The ID that operators see. That of an admission is the permission to settle it, so it gets an
-/// alias, which is the same on every member. Pages are in that order, or `after` would reveal it.
-fn listed_id(decider: &Decider, reservation: &Reservation) -> ReservationId {
-    let id = reservation.id;
-    if reservation.kind == ReservationKind::Api {
-        return id;
-    }
+/// The ID that operators see. The real one is the permission to settle, so they get an alias, which
+/// is the same on every member. Pages are in its order, or `after` would reveal the real one.
+pub(crate) fn listed_id(decider: &Decider, id: ReservationId) -> ReservationId {
     let hash =
         decider.secret().fingerprint([id.high(), id.low()].map(u64::to_le_bytes).as_flattened());
     ReservationId::from_halves(hash.high(), hash.low())
@@ -119,7 +116,7 @@ async fn release_rows(
     let listed = rows.iter().filter_map(|row| row.id.parse().ok());
     let mut ids: BTreeMap<ReservationId, _> = listed.map(|id| (id, id)).collect();
     decider.ledger().read(Selection::Reservations).await?.visit_reservations(|one| {
-        ids.entry(listed_id(decider, one.reservation)).and_modify(|id| *id = one.reservation.id);
+        ids.entry(listed_id(decider, one.reservation.id)).and_modify(|id| *id = one.reservation.id);
     });
     let mut released = Vec::with_capacity(rows.len());
     for rows in rows.chunks(RELEASE_BATCH) {
@@ -290,7 +287,8 @@ fn parse_origin(text: &str) -> ApiResult<Origin> {
     })
 }
 
-/// The rows of those that are open, with the holds of all groups merged.
+/// The rows of those that are open, with the holds of all groups merged. Each has the ID, listed or
+/// real, by which `ids` names it.
 fn rows(
     decider: &Decider,
     ledger: &LedgerView<'_>,
@@ -299,10 +297,8 @@ fn rows(
     let mut rows: BTreeMap<ReservationId, ReservationRow> = BTreeMap::new();
     ledger.visit_reservations(|one| {
         let (reservation, now) = (one.reservation, one.now);
-        let id = listed_id(decider, reservation);
-        if !ids.contains(&id) {
-            return;
-        }
+        let names = [listed_id(decider, reservation.id), reservation.id];
+        let Some(id) = names.into_iter().find(|name| ids.contains(name)) else { return };
         let row = rows.entry(id).or_insert_with(|| ReservationRow {
             id: id.to_string(),
             ends_after_seconds: time_format::seconds(reservation.expiry.since(now.log)),

@@ -45,7 +45,7 @@ fn reserve(decider: &Decider, users: &[&str], hits: u32, hold_for: Duration) -> 
         let origin = Origin::from(IpAddr::from([192, 0, 2, 1]));
         let reserved =
             decider.reserve_from(origin, &active, request, hold_for, CallOptions::default());
-        reserved.block_on().unwrap().id.unwrap().to_string()
+        listed_id(decider, reserved.block_on().unwrap().id.unwrap()).to_string()
     })
 }
 
