@@ -171,6 +171,9 @@ declare_errors! {
         NO_NODE = 503 "no_node",
         /// Calls in flight have exhausted `bounds.max_in_flight_size`.
         NO_ROOM = 503 "no_room",
+        /// The listener has `anonymous: false`, and does not accept the credential of the proxy or
+        /// standalone edge. `tollgate status` on the node has the cause.
+        PROXY_REFUSED = 503 "proxy_refused",
         /// The standalone edge has no `listeners.edge.decision_service`.
         NOT_CONFIGURED = 503 "not_configured",
         /// The edge's version of the route is unknown, and `authorization.on_route_mismatch` is

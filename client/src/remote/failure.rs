@@ -126,9 +126,12 @@ impl Failure {
     }
 
     /// Adapts the failure for a check sent on an accepted stream: only the node's own end-of-stream
-    /// reason proves that pending checks were not executed.
+    /// reasons prove that pending checks were not executed. A revoked token is no outage.
     pub(super) fn on_stream(mut self, address: &str) -> Self {
-        if matches!(self.error, Error::Refused { reason: Reason::StreamEnded, .. }) {
+        use Reason::{StaleTokens, StreamEnded, Unauthenticated};
+        if let Error::Refused { reason: StreamEnded | Unauthenticated | StaleTokens, .. } =
+            self.error
+        {
             return self;
         }
         self.is_free = false;

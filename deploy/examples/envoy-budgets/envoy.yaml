@@ -1,5 +1,6 @@
 # Envoy 1.40 proxies a language model on localhost:3000. Tollgate, on localhost:8081, admits each
 # request and holds its estimated cost. When the request ends, Envoy reports the real cost.
+# Replace PROXY_TOKEN with a token of the role `caller`: see docs/proxies.md.
 #
 # A chat stream has usage only if the client sets `stream_options.include_usage`. Otherwise it is
 # charged its estimate, or one token for each event with text if that costs more.
@@ -34,7 +35,10 @@ static_resources:
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.ext_authz.v3.ExtAuthz
               transport_api_version: V3
-              grpc_service: {envoy_grpc: {cluster_name: tollgate}, timeout: 1s}
+              grpc_service:
+                envoy_grpc: {cluster_name: tollgate}
+                timeout: 1s
+                initial_metadata: [{key: authorization, value: "Bearer PROXY_TOKEN"}]
           - name: envoy.filters.http.ratelimit
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
@@ -43,7 +47,9 @@ static_resources:
               failure_mode_deny: true
               rate_limit_service:
                 transport_api_version: V3
-                grpc_service: {envoy_grpc: {cluster_name: tollgate}}
+                grpc_service:
+                  envoy_grpc: {cluster_name: tollgate}
+                  initial_metadata: [{key: authorization, value: "Bearer PROXY_TOKEN"}]
               rate_limits:
               - actions: # confirms that the request runs
                 - metadata: {descriptor_key: start, metadata_key: {key: envoy.filters.http.ext_authz, path: [key: hold]}}

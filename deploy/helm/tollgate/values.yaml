@@ -15,7 +15,8 @@ imagePullSecrets: []
 
 # The content of tollgate.yaml: limits, providers, routes and so on. The chart adds the addresses,
 # members, directories and secrets. Without limits or rate-limit files, it adds the limit `example`.
-# Edges take only `edge` from `listeners`.
+# Edges take only `edge` from `listeners`. With a metered or credit limit, set `anonymous: false`
+# in `listeners.grpc` and `listeners.http`: see docs/kubernetes.md.
 config: {}
 # Further files beside tollgate.yaml, by name, such as rate-limit files or a JWKS.
 files: {}

@@ -22,6 +22,8 @@ pub struct Listeners {
     pub decide_tls: Option<Tls>,
     /// How old connections of the gRPC listener may become.
     pub decide_age: ConnectionAge,
+    /// Whether the gRPC listener serves callers without credentials.
+    pub decide_anonymous: bool,
     /// Public permissions on the gRPC listener.
     pub decide_permissions: PermissionSet,
     /// The gRPC listener's allowlist; empty allows all.
@@ -32,6 +34,8 @@ pub struct Listeners {
     pub http: Option<SocketAddr>,
     /// TLS of the HTTP listener.
     pub http_tls: Option<Tls>,
+    /// Whether the HTTP listener serves callers without credentials.
+    pub http_anonymous: bool,
     /// Public permissions on the HTTP listener.
     pub http_permissions: PermissionSet,
     /// The HTTP listener's allowlist.

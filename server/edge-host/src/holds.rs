@@ -15,6 +15,8 @@ use tollgate_service::decide::Decider;
 use tollgate_service::holds::{Hold, Holder, Ticket};
 use tollgate_service::snapshot::ActiveConfig;
 
+use super::DecidedBy;
+
 const PATH: &str = "/tollgate.edge.v1.Holds/Update";
 
 /// Runs the holder on a thread of its own, which outlives the cores and their last requests.
@@ -31,22 +33,25 @@ struct RequestHold {
 }
 
 impl HolderThread {
-    pub(super) fn start(decider: &Arc<Decider>, is_standalone: bool) -> anyhow::Result<Self> {
+    pub(super) fn start(decider: &Arc<Decider>, decided_by: DecidedBy) -> anyhow::Result<Self> {
         let mut secret = [0; 16];
         getrandom::fill(&mut secret)
             .context("cannot generate random bytes for the IDs of holds")?;
-        let local = (!is_standalone && !decider.may_wait()).then(|| Arc::clone(decider));
+        let local = (matches!(decided_by, DecidedBy::Local) && !decider.may_wait())
+            .then(|| Arc::clone(decider));
         let holder =
             Arc::new(Holder::new(local, Arc::clone(decider.clock()), KeySecret::new(secret)));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (own, decider) = (Arc::clone(&holder), Arc::clone(decider));
         let run = async move || {
-            if !is_standalone {
+            let DecidedBy::Nodes(credentials) = decided_by else {
                 return own.run(async |updates| decider.update_holds(updates, None).await).await;
-            }
+            };
             let nodes = GrpcClient::new(Arc::clone(decider.clock()));
-            own.run(async |updates| send(&nodes, &decider, &updates).await.unwrap_or_default())
-                .await;
+            own.run(async |updates| {
+                send(&nodes, &credentials, &decider, &updates).await.unwrap_or_default()
+            })
+            .await;
         };
         let thread = std::thread::Builder::new().name("holds".to_owned());
         let thread =
@@ -105,6 +110,7 @@ impl Completion for RequestHold {
 
 async fn send(
     nodes: &GrpcClient,
+    credentials: &HeaderMap,
     decider: &Decider,
     updates: &[HoldUpdate],
 ) -> Option<Vec<UpdateResult>> {
@@ -112,5 +118,5 @@ async fn send(
     let message = HoldUpdates::from(updates).encode_to_vec();
     let decode = |bytes| UpdateResults::decode(bytes).ok()?.try_into().ok();
     let is_failure = |all: &Vec<UpdateResult>| all.iter().all(|one| *one == UpdateResult::Failed);
-    nodes.call(&service, PATH, &HeaderMap::new(), &message, decode, is_failure).await.ok()
+    nodes.call(&service, PATH, credentials, &message, decode, is_failure).await.ok()
 }

@@ -19,6 +19,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use http::HeaderMap;
 use ipnet::IpNet;
 use tollgate_auth::Fingerprint;
 use tollgate_config::{EdgeConnectionConfig, EdgeListenerConfig};
@@ -44,12 +45,12 @@ use self::recorder::RequestRecorder;
 use self::remote_decider::RemoteDecider;
 
 /// Where the edge's decisions are made.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub enum DecidedBy {
     /// This process.
     Local,
-    /// The nodes that its configuration names.
-    Nodes,
+    /// The nodes that its configuration names, which this metadata admits it to.
+    Nodes(HeaderMap),
 }
 
 /// The names of the edge's addresses in the log, metrics and the status, in order.
@@ -89,21 +90,22 @@ impl EdgeServer {
         let authorize = AuthzService::new(Arc::clone(decider), Api::Edge).with_full_delay();
         let addresses = addresses(all, draining);
         let (clock, name) = (Arc::clone(decider.clock()), host_name());
-        let holds = HolderThread::start(decider, decided_by == DecidedBy::Nodes)?;
+        let holds = HolderThread::start(decider, decided_by.clone())?;
         let holder = Arc::clone(&holds.holder);
-        let decide = move || match decided_by {
+        let decide = move || match &decided_by {
             DecidedBy::Local => EdgeDecider::Local(LocalDecider {
                 authorize: authorize.clone(),
                 holder: Arc::clone(&holder),
             }),
-            DecidedBy::Nodes => {
+            DecidedBy::Nodes(credentials) => {
                 let (clock, name) = (Arc::clone(&clock), Arc::clone(&name));
-                EdgeDecider::Remote(RemoteDecider::new(
+                EdgeDecider::Remote(Box::new(RemoteDecider::new(
                     authorize.clone(),
                     Arc::clone(&holder),
                     clock,
                     name,
-                ))
+                    credentials.clone(),
+                )))
             }
         };
         let mut secret = [0; 16];

@@ -50,6 +50,8 @@ pub(super) struct RemoteDecider {
     holder: Arc<Holder>,
     caller: GrpcClient,
     streams: CheckStreams,
+    /// The metadata that admits this edge.
+    credentials: HeaderMap,
     clock: Arc<dyn Clock>,
     /// The name that nodes report for this edge.
     name: Arc<str>,
@@ -62,10 +64,11 @@ impl RemoteDecider {
         holder: Arc<Holder>,
         clock: Arc<dyn Clock>,
         name: Arc<str>,
+        credentials: HeaderMap,
     ) -> Self {
-        let (caller, streams) =
-            (GrpcClient::new(Arc::clone(&clock)), CheckStreams::new(Arc::clone(&clock)));
-        Self { local, holder, caller, streams, clock, name }
+        let caller = GrpcClient::new(Arc::clone(&clock));
+        let streams = CheckStreams::new(Arc::clone(&clock), credentials.clone());
+        Self { local, holder, caller, streams, credentials, clock, name }
     }
 
     async fn check(
@@ -78,7 +81,14 @@ impl RemoteDecider {
         {
             earlier.await;
         }
-        let metadata = self.local.tracer().call_metadata(request.headers);
+        let mut traced = self.local.tracer().call_metadata(request.headers);
+        let is_traced = !traced.is_empty();
+        let metadata = if is_traced {
+            traced.extend(self.credentials.clone());
+            &traced
+        } else {
+            &self.credentials
+        };
         let decode = |bytes| CheckResponse::decode(bytes).ok();
         let is_failure = |response: &CheckResponse| {
             metadata_text(response, "reason").is_some_and(|reason| NODE_FAILURES.contains(&reason))
@@ -87,9 +97,9 @@ impl RemoteDecider {
             // Cancels what a node may have held, if the client leaves or the node fails.
             let expected = request.holds().then(|| self.holder.expect(request.client));
             let message = check_request(request, &self.name, expected.as_ref()).encode_to_vec();
-            let single = self.caller.call(service, PATH, &metadata, &message, decode, is_failure);
-            // A stream has no metadata, and cannot tell a node that the client has left.
-            let result = match attempt == 0 && metadata.is_empty() && expected.is_none() {
+            let single = self.caller.call(service, PATH, metadata, &message, decode, is_failure);
+            // A stream has no trace context, and cannot tell a node that the client has left.
+            let result = match attempt == 0 && !is_traced && expected.is_none() {
                 true => self.streams.call(service, &message, decode, is_failure, single).await,
                 false => single.await,
             };

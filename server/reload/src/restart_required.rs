@@ -26,6 +26,8 @@ pub(super) fn keys(started: &Config, new: &Config) -> Vec<&'static str> {
         "listeners.http.address": listeners.http,
         "listeners.admin.address": listeners.admin,
         "listeners.grpc.allow_from": listeners.decide_allow_from,
+        "listeners.grpc.anonymous": listeners.decide_anonymous,
+        "listeners.http.anonymous": listeners.http_anonymous,
         "listeners.grpc.lease_from": listeners.lease_from,
         "listeners.http.allow_from": listeners.http_allow_from,
         "listeners.http.forward_auth.certificate_header": listeners.certificate_header,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use http::HeaderMap;
 use parking_lot::Mutex;
 use tollgate_core::time::{Clock, Monotonic};
 use tollgate_edge::{GrpcError, Node, Service};
@@ -35,6 +36,7 @@ impl StreamCall for Check {
 /// One core's stream to one of the nodes.
 pub struct CheckStreams {
     clock: Arc<dyn Clock>,
+    credentials: HeaderMap,
     current: Mutex<Option<Arc<Target>>>,
 }
 
@@ -47,8 +49,8 @@ struct Target {
 
 impl CheckStreams {
     /// Connects once calls overlap.
-    pub fn new(clock: Arc<dyn Clock>) -> Self {
-        Self { clock, current: Mutex::default() }
+    pub fn new(clock: Arc<dyn Clock>, credentials: HeaderMap) -> Self {
+        Self { clock, credentials, current: Mutex::default() }
     }
 
     /// Makes a call over the stream, or else awaits `single`. The other arguments and the errors are
@@ -68,7 +70,9 @@ impl CheckStreams {
         let Some(target) = self.target(service, started) else { return single.await };
         let _call = target.streams.enter(|checks| {
             let mut client = ChecksClient::new(target.channel.clone());
-            async move { client.exchange(checks).await }
+            let mut request = tonic::Request::new(checks);
+            request.metadata_mut().as_mut().clone_from(&self.credentials);
+            async move { client.exchange(request).await }
         });
         let check = Check { id: 0, message: message.to_vec() };
         let response =

@@ -277,7 +277,7 @@ fn start_edge(
         &config.listeners.edge_connection,
         options("edge", config.node.worker_count(), parts.shares.edge),
         &parts.decider,
-        parts.decided_by,
+        parts.decided_by.clone(),
         &parts.callers,
     )?;
     Ok(Some(server))

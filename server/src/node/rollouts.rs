@@ -6,11 +6,12 @@ use futures_util::future::LocalBoxFuture;
 use http::HeaderValue;
 use tollgate_config::cluster::PeerSecret;
 use tollgate_config::{BearerToken, Config};
+use tollgate_edge_host::DecidedBy;
 use tollgate_registry::Registry;
 use tollgate_reload::Role;
 use tollgate_service::decide::Decider;
 use tollgate_service::edge_control::rollouts::RolloutController;
-use tollgate_service::edge_control::{AttachedEdges, ControlClient};
+use tollgate_service::edge_control::{AttachedEdges, ControlClient, edge_credentials};
 
 /// How a process takes part in rollouts.
 pub(super) enum RolloutRole {
@@ -32,6 +33,12 @@ impl RolloutRole {
             }
             Role::Agent => Self::None,
         }
+    }
+
+    /// Where the edge of such a process gets its decisions.
+    pub(super) fn decided_by(&self) -> DecidedBy {
+        let Self::Edge(secret, token) = self else { return DecidedBy::Local };
+        DecidedBy::Nodes(edge_credentials(token.clone(), secret.as_ref()))
     }
 
     /// Waits for the state of the rollouts, which the process needs before it takes requests.

@@ -12,7 +12,6 @@ use tollgate_admin::Api;
 use tollgate_cluster::ReplicatedLedger;
 use tollgate_config::{Config, HealthPolicy};
 use tollgate_edge::RouteTable;
-use tollgate_edge_host::DecidedBy;
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::state::HealthState;
 use tollgate_listen::tls::{self, ManagedCert};
@@ -109,7 +108,7 @@ pub(super) async fn serve(
         operators: shutdown.operators.watch(),
         admin_socket: shutdown.admin_socket.watch(),
         managed: start.certificate.0,
-        decided_by: if start.role == Role::Node { DecidedBy::Local } else { DecidedBy::Nodes },
+        decided_by: start.rollouts.decided_by(),
     };
     let listeners = Listeners::start(config, parts, &addresses, admin_socket)?;
     let Listeners { callers, operators, acceptors, api, renewals } = listeners;

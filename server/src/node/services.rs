@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tollgate_config::Config;
+use tollgate_config::{Cluster, Config};
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::state::HealthState;
 use tollgate_listen::tls::TlsAcceptor;
@@ -42,7 +42,9 @@ pub(super) fn decide_http(
     let (statistics, clock) = (decider.statistics(), decider.clock());
     let authorize =
         AuthzService::new(Arc::clone(decider), Api::ForwardAuth).with_registry(registry);
+    let gate = (!config.listeners.http_anonymous).then(|| decision_api.gate(Arc::default()));
     DecideHttp {
+        gate,
         rate_limit: RateLimit::beside(&decision_api, Api::Json),
         stopwatch: statistics.json.stopwatch(Arc::clone(clock)),
         decision_api: DecisionApiHttp::new(
@@ -79,6 +81,10 @@ pub(super) fn decide(
     let authorization = ExtAuthz::new(authorization.with_registry(Arc::clone(&registry)));
     let leases =
         LeaseService::new(decision_api.clone(), config.listeners.lease_from.clone().into());
+    let secrets = config.cluster.iter().flat_map(Cluster::secrets);
+    let edge_tokens = secrets.filter_map(|secret| edge_control::edge_token(secret.as_bytes()));
+    let gate =
+        (!config.listeners.decide_anonymous).then(|| decision_api.gate(edge_tokens.collect()));
     let services =
         Services { rate_limit, authorization, decision_api, leases, registry, edges, health };
     let (statistics, clock) = (Arc::clone(decider.statistics()), Arc::clone(decider.clock()));
@@ -90,7 +96,7 @@ pub(super) fn decide(
         };
         let (draining, acceptor) = (draining.clone(), acceptor.clone());
         let router = Router::new(services.clone(), body_bytes_max, draining.clone(), stopwatches);
-        GrpcServer { router, bounds: Http2Bounds::default(), budget, acceptor, age, draining }
-            .boxed()
+        let bounds = Http2Bounds::default();
+        GrpcServer { router, gate: gate.clone(), bounds, budget, acceptor, age, draining }.boxed()
     }
 }

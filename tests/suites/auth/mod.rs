@@ -18,6 +18,7 @@ mod jwt_differential;
 mod lookalikes;
 mod oidc_provider;
 mod proxy_configs;
+mod proxy_tokens;
 mod recipes;
 mod route_limits;
 mod spellings;

@@ -26,7 +26,7 @@ const CONFIG: &str = r#"{
 }"#;
 
 /// Arguments of `--set`, each on top of [`CONFIG`].
-const VARIANTS: [&str; 7] = [
+const VARIANTS: [&str; 8] = [
     "replicas=3",
     "replicas=5,edge.enabled=true,edge.autoscaling.enabled=true,edge.service.type=LoadBalancer,\
      agent.namespaces={a,b},metrics.dashboards.enabled=true,commonLabels.team=api",
@@ -39,6 +39,8 @@ const VARIANTS: [&str; 7] = [
     "replicas=9,config.cluster.replicas=3,failureDomain=zone,edge.enabled=true",
     "secret.clusterKeys={next.secret,cluster.secret},edge.enabled=true,tls.peerSecretName=b,\
      config.cluster.tls.plaintext=send",
+    "config.listeners.grpc.anonymous=false,config.listeners.http.anonymous=false,\
+     config.limits.plan.metered=true,edge.enabled=true,agent.namespaces={a}",
 ];
 
 struct Chart {
@@ -120,7 +122,8 @@ fn expect_valid(config: &str, mounted: &[&str]) -> anyhow::Result<()> {
     fs::write(&file, within(&within(config, "/run/secrets"), "/var/lib/tollgate"))?;
     let output = binary::command()?.arg("check").arg(file).output()?;
     let notes = String::from_utf8_lossy(&output.stderr);
-    let is_clean = !notes.contains(OPEN_LISTENER) && !notes.contains("would fail");
+    let is_clean =
+        ![OPEN_LISTENER, "would fail", "billed limit"].iter().any(|it| notes.contains(it));
     ensure!(output.status.success() && is_clean, "{config}\n{notes}");
     ensure!(config.contains("5000000000") && config.contains("{{ a }}"), "{config}");
     Ok(())
@@ -239,6 +242,7 @@ fn ineffective_values_are_rejected() -> anyhow::Result<()> {
         ("replicas=16,config.cluster.replicas=3", "found 16"),
         ("replicas=4,config.cluster.replicas=5", "`replicas` is 4"),
         ("mode=single,replicas=5", "mode: cluster"),
+        ("mode=single,edge.enabled=true,config.listeners.grpc.anonymous=false", "tokenSecretName"),
         ("replicaCount=5", "replicaCount"),
         ("edge.enable=true", "enable"),
         ("config.listeners.http.address=:80", "config.listeners.http.address"),
@@ -257,6 +261,8 @@ fn notes_warn_of_values_without_effect() -> anyhow::Result<()> {
     for (values, expected) in [
         ("replicas=3", None),
         (VARIANTS[3], None),
+        (VARIANTS[7], None),
+        ("config.limits.plan.metered=true", Some("grpc.anonymous")),
         ("config.node.shutdown_delay=15s", None),
         ("config.node.shutdown_delay=1m30s", Some("at least 120")),
         ("edge.service.type=LoadBalancer", Some("edge.enabled")),

@@ -1,7 +1,6 @@
 //! Envoy with the manual's recipe, at a node and at an agent; and proxies that report no end.
 
 use anyhow::ensure;
-use tollgate_tests::agent::Agent;
 use tollgate_tests::envoy::{self, Envoy};
 use tollgate_tests::http;
 use tollgate_tests::tollgate::Tollgate;
@@ -9,6 +8,7 @@ use tollgate_tests::tollgate::Tollgate;
 use super::costs::{BUDGET, ENDS, HELD, expect_costs, sections};
 use super::model::{Model, TOKENS};
 use super::{TIMEOUT, open, remaining, wait_remaining};
+use crate::listeners::closed::{create_token, start_agent};
 
 const RECIPE: &str = include_str!("../../../deploy/examples/envoy-budgets/envoy.yaml");
 
@@ -19,11 +19,11 @@ async fn envoy_holds_and_settles() -> anyhow::Result<()> {
     };
     let model = Model::start().await?;
     let sections = sections(model.address, model.address);
-    let node =
-        Tollgate::builder().sections(&sections).decide("permissions: [agent]").start().await?;
-    let agent = Agent::start(node.dir(), "agent", &[node.decide_addr()], "", &sections).await?;
+    let node = Tollgate::builder().sections(&sections).decide("anonymous: false").start().await?;
+    let token = create_token(&node, "caller")?.text;
+    let agent = start_agent(&node, &sections).await?;
     for decider in [node.decide_addr(), agent.address("decide")?] {
-        let mut text = RECIPE.replace("timeout: 1s", "timeout: 20s");
+        let mut text = RECIPE.replace("timeout: 1s", "timeout: 20s").replace("PROXY_TOKEN", &token);
         for (written, free) in [(8081, decider.port()), (3_000, model.address.port()), (10_000, 0)]
         {
             text =

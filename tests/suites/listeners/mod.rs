@@ -1,6 +1,7 @@
 //! A node's listeners: TLS, draining, and their bounds under attack.
 
 pub(crate) mod attack_fixture;
+pub(crate) mod closed;
 mod connection_limits;
 mod drain;
 pub(crate) mod envoy_load;

@@ -18,6 +18,9 @@
 {{- if or .Values.tls.peerSecretName .Values.config.cluster -}}
 {{- fail "`tls.peerSecretName` and `config.cluster` need `mode: cluster`" -}}
 {{- end -}}
+{{- if and .Values.edge.enabled (not .Values.edge.tokenSecretName) (not (dig "listeners" "grpc" "anonymous" true .Values.config)) -}}
+{{- fail "the edges of a single node with `anonymous: false` need `edge.tokenSecretName`; install without edges first, and create their token" -}}
+{{- end -}}
 {{- end -}}
 {{- if and (not .Values.edge.enabled) (dig "listeners" "edge" nil .Values.config) -}}
 {{- fail "`config.listeners.edge` needs `edge.enabled: true`" -}}
@@ -55,6 +58,15 @@ the values under `edge` have no effect without `edge.enabled: true`
 {{- end }}
 {{- if and (ne .Values.failureDomain "machine") (not (dig "cluster" "replicas" 0 .Values.config)) }}
 `failureDomain` has no effect without `config.cluster.replicas`
+{{- end }}
+{{- $billed := "" }}
+{{- range $name, $limit := .Values.config.limits }}
+{{- if and (kindIs "map" $limit) (or $limit.metered (eq (toString $limit.window) "never")) }}{{ $billed = $name }}{{ end }}
+{{- end }}
+{{- range list "grpc" "http" }}
+{{- if and $billed (dig "listeners" . "anonymous" true $.Values.config) (ne (dig "listeners" . "tls" "client_auth" "" $.Values.config) "require") }}
+anonymous callers can spend the billed limit `{{ $billed }}`; give your callers tokens, and set `config.listeners.{{ . }}.anonymous: false`
+{{- end }}
 {{- end }}
 {{- $node := .Values.config.node | default dict }}
 {{- $delay := $node.shutdown_delay | default $node.drain_notice | default "5s" | toString }}
@@ -152,6 +164,8 @@ cluster:
 
 {{- define "tollgate.edgeDefaults" -}}
 listeners:
+  grpc: {address: "off"}
+  http: {address: "off"}
   admin: {address: "[::]:6070"}
   edge:
     decision_service: tollgate-nodes

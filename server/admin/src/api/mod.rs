@@ -85,6 +85,7 @@ impl Api {
             cluster: parts.cluster,
             attached: parts.attached,
             listeners: ListenerRegistry::default(),
+            access: Arc::clone(&parts.access),
         });
         let feed = Arc::new(Feed::new(Arc::clone(&node)));
         let backup_turn = Arc::new(Semaphore::new(1));

@@ -43,11 +43,11 @@ fn build(schemas: &mut Schemas, path: &str, verb: Verb) -> Operation {
             .settles()
             .error(429, "`address_full`: anonymous callers at this address hold too much."),
         Verb::Commit => builder
-            .post::<request::Commit, response::Commit<'static>>("commit", Security::Public)
+            .post::<request::Commit, response::Commit<'static>>("commit", Security::OptionalToken)
             .settles()
             .idempotent(),
         Verb::Cancel => builder
-            .post::<request::Cancel, response::Cancel<'static>>("cancel", Security::Public)
+            .post::<request::Cancel, response::Cancel<'static>>("cancel", Security::OptionalToken)
             .settles()
             .idempotent(),
         Verb::Refund => builder
@@ -97,13 +97,6 @@ impl OperationBuilder<'_> {
                  this node was removed from its cluster. `feature_level`: the cluster's feature \
                  level is too low for the request. `unknown_date`: its clocks disagree on the date.",
             )
-    }
-}
-
-impl Operation {
-    /// Adds the errors of operations that take a subject.
-    fn with_subject(self) -> Self {
-        self.error(404, "`unknown_limit`: no named limit has this name.")
             .error(
                 401,
                 "`unauthenticated`: a required token is missing, or the token is invalid or \
@@ -111,6 +104,13 @@ impl Operation {
             )
             .error(403, "`permission_denied`: the caller lacks the required permission.")
             .error(503, STALE_TOKENS)
+    }
+}
+
+impl Operation {
+    /// Adds the errors of operations that take a subject.
+    fn with_subject(self) -> Self {
+        self.error(404, "`unknown_limit`: no named limit has this name.")
     }
 
     /// Adds the 429 response and the rate-limit headers.

@@ -27,7 +27,7 @@ pub(super) struct Error {
 pub(super) enum Security {
     /// Everybody.
     Public,
-    /// Anyone; a token allows more.
+    /// Anyone, unless the listener has `anonymous: false`; a token allows more.
     OptionalToken,
     /// A token is required.
     Token,

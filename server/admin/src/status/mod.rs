@@ -13,6 +13,7 @@ use tollgate_admin_api::view::{
 use tollgate_core::time::Monotonic;
 use tollgate_listen::state::HealthState;
 use tollgate_registry::Registry;
+use tollgate_registry::access::AccessControl;
 use tollgate_reload::{ConfigStatus, ServerState};
 use tollgate_service::decide::Decider;
 use tollgate_service::edge_control::{AttachedEdges, EdgeInfo};
@@ -43,6 +44,7 @@ pub(crate) struct LocalNode {
     pub(crate) cluster: Option<Arc<dyn ClusterAdmin>>,
     pub(crate) attached: Arc<AttachedEdges>,
     pub(crate) listeners: ListenerRegistry,
+    pub(crate) access: Arc<AccessControl>,
 }
 
 impl LocalNode {
@@ -54,6 +56,7 @@ impl LocalNode {
         let mismatches = mismatches.recent(self.decider.clock().wall());
         let bounds = self.cluster.as_ref().and_then(|cluster| cluster.store_bounds());
         let (keys_max, bytes_max) = bounds.unwrap_or((self.ledger.keys_max, self.ledger.bytes_max));
+        let refusal = self.access.refusal_warning();
         Status {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             pid: std::process::id(),
@@ -74,7 +77,7 @@ impl LocalNode {
                 loads_failed: config.loads_failed,
                 failed_at: config.error.as_ref().map(|error| time_format::rfc3339(error.at)),
                 failure: config.error.as_ref().map(|error| error.report.clone()),
-                warnings: config.warnings.clone(),
+                warnings: config.warnings.iter().cloned().chain(refusal).collect(),
                 domains: active.limits.domains().len(),
                 limits: active.limits.limit_count(),
                 server: config.server.as_ref().map(server),

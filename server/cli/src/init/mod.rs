@@ -25,10 +25,10 @@ use super::output::{self, sanitize};
 const AFTER_HELP: &str = "\
 The command writes `tollgate.yaml` and prints the commands that lead to the
 first 429. All listeners bind to loopback. The edge uses port 8000, or 8080 if
-your API has that port.
+your API has that port. Callers of the gRPC and HTTP listeners need a token.
 
-For `edge` and `proxy`, it also creates the directory `.tollgate`, which git
-ignores. It holds a random secret for hashing API keys, and the node's data.
+It also creates the directory `.tollgate`, which git ignores. That holds the
+node's data, and for `edge` and `proxy` a random secret for hashing API keys.
 
 Nothing is overwritten. The command fails if `tollgate.yaml` exists, and keeps
 an existing secret.
@@ -97,10 +97,10 @@ fn write(dir: &Path, template: Template, upstream: &str) -> anyhow::Result<Vec<P
     );
     let mut files = NewFiles::default();
     files.create_dir_all(dir)?;
+    let private = dir.join(PRIVATE_DIR);
+    files.create_private_dir(&private)?;
+    write_gitignore(&mut files, &private.join(".gitignore"))?;
     if template.has_api_keys() {
-        let private = dir.join(PRIVATE_DIR);
-        files.create_private_dir(&private)?;
-        write_gitignore(&mut files, &private.join(".gitignore"))?;
         write_secret(&mut files, &private.join("pepper"))?;
     }
     let text = template.render(upstream);

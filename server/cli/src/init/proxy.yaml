@@ -1,12 +1,15 @@
 # Tollgate behind Envoy, nginx, Traefik, Caddy or HAProxy (docs/proxies.md).
 # Validate your edits with `tollgate check tollgate.yaml`.
 
-# The grpc and http listeners do not authenticate their callers. Set `allow_from`
-# or `tls.client_ca` on them before you bind them to another address.
+# With `anonymous: false`, every call needs a token. Add `tls` before you bind
+# a listener to another address (docs/security.md).
 listeners:
-  grpc: {address: "127.0.0.1:8081"}   # ext_authz for Envoy
+  grpc:                               # ext_authz for Envoy
+    address: "127.0.0.1:8081"
+    anonymous: false
   http:                               # forward auth for the other proxies
     address: "127.0.0.1:8080"
+    anonymous: false
     forward_auth: {proxies: [127.0.0.1]}
   admin: {address: "127.0.0.1:6070"}  # dashboard, metrics and health checks
 

@@ -23,6 +23,9 @@ const CREATE_KEY: &str = "\
 In another terminal, create an API key:
   KEY=$(tollgate keys create --client acme -o name)";
 
+const CREATE_TOKEN: &str = r"  TOKEN=$(tollgate admin token create --name my-service --role caller \
+    --expires never -o name)";
+
 const SIX_REQUESTS: &str = r"  for i in 1 2 3 4 5 6; do
     curl -s -o /dev/null -w '%{http_code}\n'";
 
@@ -38,7 +41,7 @@ pub(super) enum Template {
 }
 
 impl Template {
-    /// Whether the configuration needs a secret and a data directory.
+    /// Whether the configuration needs a secret.
     pub(super) fn has_api_keys(self) -> bool {
         self != Self::Api
     }
@@ -68,8 +71,12 @@ A 502 means that your API is unreachable. To add tiers and JWTs: docs/start.md"#
             Self::Proxy => format!(
                 r#"{CREATE_KEY}
 
+Create a token for your proxy:
+{CREATE_TOKEN}
+
 Send six requests as your proxy would. Five get 200, and the sixth gets 429:
 {SIX_REQUESTS} http://127.0.0.1:8080/auth/forward \
+      -H "x-tollgate-token: $TOKEN" \
       -H "x-api-key: $KEY" -H 'x-forwarded-method: GET' \
       -H 'x-forwarded-host: localhost' -H 'x-forwarded-uri: /'
   done
@@ -77,8 +84,12 @@ Send six requests as your proxy would. Five get 200, and the sixth gets 429:
 To connect Envoy, nginx, Traefik, Caddy or HAProxy: docs/proxies.md"#
             ),
             Self::Api => format!(
-                r#"In another terminal, send six checks. Five get 200, and the sixth gets 429:
+                r#"In another terminal, create a token for your code:
+{CREATE_TOKEN}
+
+Send six checks. Five get 200, and the sixth gets 429:
 {SIX_REQUESTS} http://127.0.0.1:8080/v1/check \
+      -H "authorization: Bearer $TOKEN" \
       -d '{{"subject":{{"limit":{{"name":"plan","values":{{"user":"ann"}}}}}}}}'
   done
 

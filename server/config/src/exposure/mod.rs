@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use ipnet::IpNet;
 use tollgate_edge::Service;
 use tollgate_listen::tls::ClientAuth;
 
@@ -21,6 +22,13 @@ pub enum Remedy {
     Environment,
 }
 
+/// A decision listener that other machines can call without credentials.
+pub(crate) struct OpenListener<'a> {
+    pub(crate) name: &'static str,
+    pub(crate) address: SocketAddr,
+    allow_from: &'a [IpNet],
+}
+
 impl Listeners {
     /// A warning if the admin listener is exposed without TLS.
     pub fn warning(&self) -> Option<String> {
@@ -37,23 +45,16 @@ impl Listeners {
     /// The listeners on which everybody of a network can spend and block the quota of any client,
     /// each with its warning.
     pub fn open_to_all(&self, remedy: Remedy) -> Vec<(&'static str, String)> {
-        let decide = self.decide.filter(|_| self.decide_socket.is_none());
-        let all = [
-            ("grpc", decide, &self.decide_tls, &self.decide_allow_from),
-            ("http", self.http, &self.http_tls, &self.http_allow_from),
-        ];
         let mut open = Vec::new();
-        for (name, address, tls, allow_from) in all {
-            let Some(address) = address.filter(|address| !is_loopback(*address)) else { continue };
-            let clients = tls.as_ref().and_then(|tls| tls.clients.as_ref());
-            let is_closed = clients.is_some_and(|clients| clients.auth == ClientAuth::Require);
-            if is_closed || !allow_from.is_empty() {
+        for OpenListener { name, address, allow_from } in self.open_beyond_loopback() {
+            if !allow_from.is_empty() {
                 continue;
             }
             let remedy = match remedy {
                 Remedy::File => format!(
                     "list your callers' networks in `listeners.{name}.allow_from`, such as \
-                     `[10.0.0.0/8]`, or disable the listener with `address: off`"
+                     `[10.0.0.0/8]`, require tokens with `anonymous: false`, or disable the \
+                     listener with `address: off`"
                 ),
                 Remedy::Environment => "set `TOLLGATE_ALLOW_FROM` to your callers' networks, such \
                                         as `10.0.0.0/8,127.0.0.1`"
@@ -66,6 +67,26 @@ impl Listeners {
                      client's quota; {remedy}"
                 ),
             ));
+        }
+        open
+    }
+
+    pub(crate) fn open_beyond_loopback(&self) -> Vec<OpenListener<'_>> {
+        let decide = self.decide.filter(|_| self.decide_anonymous && self.decide_socket.is_none());
+        let http = self.http.filter(|_| self.http_anonymous);
+        let all = [
+            ("grpc", decide, &self.decide_tls, &self.decide_allow_from),
+            ("http", http, &self.http_tls, &self.http_allow_from),
+        ];
+        let mut open = Vec::new();
+        for (name, address, tls, allow_from) in all {
+            let Some(address) = address.filter(|address| !is_loopback(*address)) else { continue };
+            let clients = tls.as_ref().and_then(|tls| tls.clients.as_ref());
+            let is_closed = clients.is_some_and(|clients| clients.auth == ClientAuth::Require);
+            let is_local = !allow_from.is_empty() && allow_from.iter().all(is_loopback_network);
+            if !is_closed && !is_local {
+                open.push(OpenListener { name, address, allow_from });
+            }
         }
         open
     }
@@ -97,6 +118,10 @@ pub(super) fn is_local(address: &str) -> bool {
 /// Whether only this machine reaches it.
 pub(super) fn is_loopback(address: SocketAddr) -> bool {
     address.ip().to_canonical().is_loopback()
+}
+
+fn is_loopback_network(network: &IpNet) -> bool {
+    [network.network(), network.broadcast()].iter().all(|end| end.to_canonical().is_loopback())
 }
 
 #[cfg(test)]

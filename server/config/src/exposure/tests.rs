@@ -23,6 +23,7 @@ fn listeners_that_everybody_reaches_are_named() {
         ("grpc: {address: '127.0.0.1:1'}, http: {address: '[::1]:1'}", &[]),
         ("grpc: {address: '[::ffff:127.0.0.1]:1'}, http: {address: '10.0.0.1:1'}", &["http"]),
         ("grpc: {allow_from: [10.0.0.0/8]}, http: {address: off}", &[]),
+        ("grpc: {anonymous: false}", &["http"]),
         ("grpc: {socket: rls.sock}", &["http"]),
         ("grpc: {address: off}, http: {allow_from: ['0.0.0.0/0', '::/0']}", &[]),
     ] {
@@ -84,4 +85,26 @@ fn plaintext_remote_nodes_cause_warning() {
         assert_eq!(warning.is_some(), has_warning, "{address}");
         assert!(warning.is_none_or(|text| text.contains(address)));
     }
+}
+
+#[test]
+fn billed_limit_beyond_loopback_is_reported() {
+    let count = |limit: &str, rest: &str| {
+        let text = format!("limits: {{a: {{by: [client], limit: 1, {limit}}}}}\n{rest}");
+        let warnings = Config::parse("t.yaml", &text, Path::new("")).unwrap().warnings;
+        warnings.iter().filter(|it| it.message.contains("anonymous")).count()
+    };
+    for (listeners, expected) in [
+        ("", 2),
+        ("grpc: {allow_from: [10.0.0.0/8]}, http: {allow_from: [127.0.0.0/8, '::1']}", 1),
+        ("grpc: {anonymous: false}, http: {anonymous: true}", 1),
+        ("grpc: {socket: s}, http: {address: '127.0.0.1:1'}", 0),
+        ("grpc: {address: off}, http: {anonymous: false}", 0),
+    ] {
+        let node = format!("node: {{data_dir: d}}\nlisteners: {{{listeners}}}");
+        assert_eq!(count("window: never", &node), expected, "{listeners}");
+        assert_eq!(count("window: month, metered: true", &node), expected, "{listeners}");
+        assert_eq!(count("window: month", &node), 0, "{listeners}");
+    }
+    assert_eq!(count("window: never", "agent: {nodes: ['127.0.0.1:1']}"), 0);
 }

@@ -102,7 +102,8 @@ pub(crate) struct RawEdgeListener {
     /// `timeout`.
     pub(crate) decision_service: String,
     /// Admin token with the permission `edge`, as `${file:PATH}` or `${env:NAME}`. A standalone
-    /// edge uses it to follow rollouts and to get ACME certificates. Default: none.
+    /// edge uses it to follow rollouts, to get ACME certificates, and to call nodes with
+    /// `anonymous: false`. Default: none.
     ///
     /// Without it, the edge authenticates with `cluster.secret`. An edge that the nodes do not
     /// accept sends all requests to the old version.

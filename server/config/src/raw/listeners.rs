@@ -20,13 +20,12 @@ pub(crate) const ALLOW_FROM_MAX: usize = 1_000;
 pub(crate) struct RawListeners {
     /// The gRPC listener: rate-limit service, `ext_authz`, decision API and health checks.
     ///
-    /// Decisions need no credentials, so any caller that reaches this listener can spend any
-    /// client's quota. Restrict it with `allow_from`, `socket`, a loopback address or client
-    /// certificates.
+    /// By default, any caller that reaches this listener can spend any client's quota. Restrict it
+    /// with `anonymous: false`, `allow_from`, `socket` or a loopback address.
     pub(crate) grpc: RawDecideListener,
     /// The HTTP listener: `/json`, `/healthcheck`, decision API and forward auth.
     ///
-    /// Decisions need no credentials here either. Restrict this listener, or turn it off.
+    /// This listener is open by default too. Restrict it, or turn it off.
     pub(crate) http: RawHttpListener,
     /// The listener for probes, metrics, the admin API and the dashboard. Keep it on loopback, or
     /// enable TLS.
@@ -62,6 +61,11 @@ pub(crate) struct RawDecideListener {
     pub(crate) socket: String,
     /// TLS for the address or the socket.
     pub(crate) tls: RawTls,
+    /// Whether callers without credentials are served. With `false`, every call except health
+    /// checks needs an admin token or a client certificate. Default: true.
+    ///
+    /// See `docs/security.md#close-the-listeners`.
+    pub(crate) anonymous: bool,
     /// Permissions granted to every caller of this listener. Other permissions need an admin token.
     /// Decisions need no permission. Default: none.
     pub(crate) permissions: Vec<Permission>,
@@ -87,6 +91,7 @@ impl Default for RawDecideListener {
             socket: String::new(),
             tls: RawTls::default(),
             lease_from: Vec::new(),
+            anonymous: true,
             permissions: Vec::new(),
             max_connection_age: HumanDuration(Duration::from_secs(24 * 60 * 60)),
             max_connection_age_grace: HumanDuration(Duration::from_secs(60 * 60)),
@@ -106,6 +111,11 @@ pub(crate) struct RawHttpListener {
     pub(crate) allow_from: Vec<String>,
     /// TLS for this listener.
     pub(crate) tls: RawTls,
+    /// Whether callers without credentials are served. With `false`, every call except health
+    /// checks needs an admin token or a client certificate. Default: true.
+    ///
+    /// See `docs/security.md#close-the-listeners`.
+    pub(crate) anonymous: bool,
     /// Permissions granted to every caller of this listener. Other permissions need an admin token.
     /// Decisions need no permission. Default: none.
     pub(crate) permissions: Vec<Permission>,
@@ -119,6 +129,7 @@ impl Default for RawHttpListener {
             address: "[::]:8080".to_owned(),
             allow_from: Vec::new(),
             tls: RawTls::default(),
+            anonymous: true,
             permissions: Vec::new(),
             forward_auth: RawForwardAuth::default(),
         }

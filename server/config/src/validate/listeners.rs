@@ -52,11 +52,13 @@ pub(super) fn validate(root: &Field<'_>, raw: &raw::RawListeners, base_dir: &Pat
         decide_socket,
         decide_tls: listener_tls(&section.key("grpc"), &raw.grpc.tls, base_dir),
         decide_age: connection_age(&section.key("grpc"), raw),
+        decide_anonymous: raw.grpc.anonymous,
         decide_permissions: raw.grpc.permissions.iter().copied().collect(),
         decide_allow_from: allow_from(&section.key("grpc"), &raw.grpc.allow_from),
         lease_from: bounded_networks(&section.key("grpc").key("lease_from"), &raw.grpc.lease_from),
         http,
         http_tls: listener_tls(&section.key("http"), &raw.http.tls, base_dir),
+        http_anonymous: raw.http.anonymous,
         http_permissions: raw.http.permissions.iter().copied().collect(),
         http_allow_from: allow_from(&section.key("http"), &raw.http.allow_from),
         authorizing_proxies: networks(

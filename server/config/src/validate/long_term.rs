@@ -1,5 +1,6 @@
 //! Validates what calendar windows, credits and metering add to a named limit.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tollgate_auth::LimitAttribute;
@@ -7,6 +8,7 @@ use tollgate_core::limit::{Algorithm, Alignment, Calendar, Quota, Storage, Unit}
 use tollgate_raft::meta::LEVEL_OF_CUSTOMERS;
 
 use super::{Field, Inputs};
+use crate::Config;
 use crate::calendar::ZonedCalendar;
 use crate::raw::{
     RawColdStart, RawConfig, RawDurability, RawLimit, RawMode, RawOnUnavailable,
@@ -58,6 +60,38 @@ pub(super) fn warn_of_volatile_months(root: &Field<'_>, config: &RawConfig) {
     if let Some((_, help)) = missing_storage(config).filter(|_| config.ratelimit.calendar_month) {
         let message = "a restart erases the counters of monthly limits";
         root.key("ratelimit").key("calendar_month").warn(message, help);
+    }
+}
+
+/// Warns of each listener on which other machines can change a bill without credentials.
+pub(super) fn warn_of_open_bills(root: &Field<'_>, raw: &RawConfig, config: &Config) {
+    let mut limits = config.authorization.named.iter();
+    let Some(billed) = limits.find(|it| it.quota.is_some_and(|quota| quota.is_billed())) else {
+        return;
+    };
+    // Edges and agents do not open these listeners.
+    if raw.is_for_other_processes() && missing_storage(raw).is_some() {
+        return;
+    }
+    let members = config.cluster.iter().flat_map(|cluster| cluster.members.values());
+    let mut nodes: Vec<_> = members.map(|member| member.listeners(&config.listeners)).collect();
+    if nodes.is_empty() {
+        nodes.push(config.listeners.clone());
+    }
+    let open = nodes.iter().flat_map(|node| node.open_beyond_loopback());
+    let open: BTreeMap<_, _> = open.map(|listener| (listener.name, listener.address)).collect();
+    for (name, address) in open {
+        root.key("listeners").key(name).warn(
+            format!(
+                "the billed limit `{}` is open: anonymous callers of the `{name}` listener \
+                 ({address}) can read and spend any client's quota",
+                excerpt(&billed.name)
+            ),
+            format!(
+                "give your callers tokens, and set `listeners.{name}.anonymous: false`; see \
+                 docs/security.md#close-the-listeners"
+            ),
+        );
     }
 }
 

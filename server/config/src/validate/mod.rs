@@ -106,7 +106,9 @@ fn normalized_config(
         let root = diagnostics.root();
         inputs.expand_authentication(&root, &mut raw);
         ineffective::warn_of_ineffective(&root, &raw, &inputs);
-        sections(&root, &raw, &mut inputs)
+        let config = sections(&root, &raw, &mut inputs);
+        long_term::warn_of_open_bills(&root, &raw, &config);
+        config
     });
     match (diagnostics.finish(), config) {
         (Ok(warnings), Some(config)) => Ok(Config { warnings, ..config }),

@@ -42,6 +42,8 @@ fn an_empty_file_is_every_default() {
             max: Some(Duration::from_secs(86_400)),
             grace: Some(Duration::from_secs(3_600)),
         },
+        decide_anonymous: true,
+        http_anonymous: true,
         decide_permissions: PermissionSet::NONE,
         http: "[::]:8080".parse().ok(),
         http_allow_from: Vec::new(),

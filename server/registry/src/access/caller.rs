@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use tollgate_admin_api::role::{Permission, PermissionSet, Role};
 
+use super::token_store::TokenRecord;
+
 /// A caller and its privileges.
 ///
 /// A gRPC service behind the admin listener finds it in its request's extensions.
@@ -78,6 +80,13 @@ impl Caller {
     }
 }
 
+impl From<TokenRecord> for Caller {
+    fn from(TokenRecord { id, name, role, permissions, .. }: TokenRecord) -> Self {
+        let permissions = role.map_or(permissions, |role| permissions.union(role.permissions()));
+        Self { actor: Actor::Token { id, name }, role, permissions }
+    }
+}
+
 impl Actor {
     /// The caller as named in a sentence. `Display` has the stable form, for the field `who`.
     pub fn describe(&self) -> String {
@@ -122,6 +131,13 @@ tollgate_core::declare_errors! {
             "a bearer token with the permission `{0}` is required"
         )]
         MissingFor(Permission) = 401 "missing",
+        /// The call has no credential, and its listener has `anonymous: false`.
+        #[error(
+            "this listener has `anonymous: false`: send a token from `tollgate admin token create \
+             --role caller` as `Authorization: Bearer TOKEN` (in forward auth, as \
+             `X-Tollgate-Token: TOKEN`), or present a client certificate"
+        )]
+        Anonymous = 401 "missing",
         /// `Authorization` is not `Bearer` with a well-formed admin token.
         #[error("malformed admin token: expected one complete token, sent as `Authorization: \
             Bearer TOKEN`")]
@@ -174,6 +190,9 @@ pub enum ForbiddenError {
     /// This role is required.
     #[error("this operation requires the role `{0}`")]
     Role(Role),
+    /// A viewer has called a listener with `anonymous: false`.
+    #[error("the role `viewer` cannot request decisions; use a token with the role `caller`")]
+    ReadOnly,
 }
 
 /// Why access is denied.

@@ -3,12 +3,13 @@
 //!
 //! It authenticates callers ([`AccessControl::authenticate`], `AccessControl::authenticate_admin`)
 //! and authorizes them ([`Caller::require`], [`Caller::require_role`]). Adapters use it only for
-//! calls that need a permission or a role, so ordinary decisions cost nothing here.
+//! calls that need a permission or a role, and on listeners with a [`Gate`].
 
 mod caller;
 mod cluster_tokens;
 mod denial_throttle;
 mod file_format;
+mod gate;
 mod sessions;
 mod sign_in;
 mod token;
@@ -38,6 +39,7 @@ use tollgate_telemetry::metrics;
 pub use self::caller::{AccessError, Actor, AuthnError, Caller, ForbiddenError};
 pub use self::cluster_tokens::ClusterTokens;
 use self::denial_throttle::{DenialCounts, DenialThrottle};
+pub use self::gate::{Gate, TOKEN_HEADER};
 use self::sessions::Sessions;
 pub use self::sessions::{LINK_TTL, SESSION_COOKIE, SESSION_HEADER, SESSION_TTL, SessionSecret};
 pub use self::sign_in::{SignIn, SignInError};
@@ -85,6 +87,7 @@ pub struct AccessControl {
     roles: ArcSwap<Vec<CertificateRole>>,
     clock: Arc<dyn Clock>,
     denials: DenialThrottle,
+    last_refusal: parking_lot::Mutex<Option<gate::Refusal>>,
     sessions: Sessions,
 }
 
@@ -147,6 +150,7 @@ impl AccessControl {
             roles,
             clock,
             denials: DenialThrottle::default(),
+            last_refusal: parking_lot::Mutex::default(),
             sessions: Sessions::default(),
         }
     }
@@ -368,13 +372,6 @@ impl AccessControl {
             suppressed,
             "{message}"
         );
-    }
-}
-
-impl From<TokenRecord> for Caller {
-    fn from(TokenRecord { id, name, role, permissions, .. }: TokenRecord) -> Self {
-        let permissions = role.map_or(permissions, |role| permissions.union(role.permissions()));
-        Self { actor: Actor::Token { id, name }, role, permissions }
     }
 }
 

@@ -1,6 +1,7 @@
 //! In an agent, calls of the decision API that need the ledger go to a node as they are.
 //!
-//! They carry their caller's credentials, not the agent's, so the node checks permissions.
+//! The node checks permissions by their caller's credentials. The agent's token only admits them to
+//! a closed listener.
 
 use futures_util::future::BoxFuture;
 use tollgate_proto::v1::decisions_client::DecisionsClient;
@@ -10,6 +11,7 @@ use tollgate_proto::v1::{
     CommitResponse, ExtendRequest, ExtendResponse, PeekRequest, RefundRequest, ReserveRequest,
     ReserveResponse, ResetRequest, ResetResponse, to_duration,
 };
+use tollgate_registry::access::TOKEN_HEADER;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 use tonic_types::StatusExt as _;
@@ -78,6 +80,9 @@ impl DecisionApi {
         let timeout = nodes.timeout(call.deadline.map(|Deadline(end)| end));
         let send = move |channel, mut request: Request<M>| {
             request.set_timeout(timeout);
+            if let Some(token) = &nodes.token {
+                request.metadata_mut().as_mut().insert(TOKEN_HEADER, token.clone());
+            }
             M::send(channel, request)
         };
         Some(Box::pin(async move {

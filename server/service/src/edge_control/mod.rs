@@ -16,6 +16,7 @@ mod tests;
 mod upstream_status;
 
 pub use self::attached_edges::{AttachedEdges, EdgeInfo, KnownEdge};
+pub use self::challenge::{edge_credentials, edge_token};
 pub use self::client::ControlClient;
 pub use self::server::{ControlService, ControlState};
 pub use self::upstream_status::upstream_status;

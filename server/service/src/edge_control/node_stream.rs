@@ -19,7 +19,7 @@ use tollgate_registry::RolloutRecord;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Status, Streaming};
 
-use super::challenge::prove;
+use super::challenge::{edge_credentials, prove};
 
 /// Timeout for connecting, authenticating and the first records, on a fast network.
 const ATTACH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -117,6 +117,7 @@ impl NodeStream {
         send(&outgoing, FromEdge::Hello(hello))?;
         let mut call =
             tonic::Request::new(stream::poll_fn(move |context| queue.poll_recv(context)));
+        *call.metadata_mut().as_mut() = edge_credentials(edge.token.clone(), edge.secret.as_ref());
         if let Some(token) = &edge.token {
             call.metadata_mut().as_mut().insert(http::header::AUTHORIZATION, token.clone());
         }

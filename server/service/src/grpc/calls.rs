@@ -5,6 +5,7 @@
 
 use std::pin::pin;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
@@ -17,15 +18,18 @@ use http::request::Parts;
 use http::{Request, Response};
 use tollgate_listen::budget::MeteredBody;
 use tollgate_proto::grpc::reject_non_grpc;
+use tollgate_registry::access::Gate;
 use tollgate_runtime::boxed::pin_in_place;
 use tonic::Status;
 use tonic::body::Body;
 
 use super::Router;
 use super::executor::{CallExecutor, CallTask, CallTimeout};
-use super::fail_closed::refuser_for;
+use super::fail_closed::{refuse_caller, refuser_for};
+use super::gated_body::GatedBody;
 use super::recv_body::RecvBody;
 use super::responder::{Interrupted, Responder};
+use super::router::HEALTH;
 use super::unary::{UnaryMethod, UnaryServices};
 use crate::origin::Origin;
 
@@ -50,6 +54,8 @@ struct Handlers {
     executor: CallExecutor,
     /// The address of a connection without other credentials.
     origin: Option<Origin>,
+    /// Absent if anonymous callers are served.
+    gate: Option<Arc<Gate>>,
 }
 
 /// A call whose head has arrived.
@@ -60,9 +66,14 @@ struct Call {
 }
 
 impl Calls {
-    pub(super) fn new(router: Router, executor: CallExecutor, origin: Option<Origin>) -> Self {
+    pub(super) fn new(
+        router: Router,
+        executor: CallExecutor,
+        origin: Option<Origin>,
+        gate: Option<Arc<Gate>>,
+    ) -> Self {
         let unary = router.unary_services();
-        let handlers = Handlers { router, unary, executor, origin };
+        let handlers = Handlers { router, unary, executor, origin, gate };
         Self { handlers: Rc::new(handlers), unary: FuturesUnordered::new() }
     }
 
@@ -77,6 +88,11 @@ impl Calls {
                 "the request has more than {FIELDS_MAX} headers"
             ));
             return handlers.refuse(call, status);
+        }
+        if let Some(gate) = &handlers.gate
+            && let Some(response) = refusal(gate, &call.head)
+        {
+            return handlers.send(call.responder, response);
         }
         handlers.executor.touch_connection();
         let method = UnaryMethod::for_head(&call.head);
@@ -98,6 +114,20 @@ impl Calls {
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) {
         while let Poll::Ready(Some(())) = self.unary.poll_next_unpin(cx) {}
     }
+}
+
+/// The response to a call that the gate refuses. Probes cannot send credentials, so they pass.
+fn refusal(gate: &Gate, head: &Parts) -> Option<Response<Body>> {
+    let path = head.uri.path();
+    if path.starts_with(HEALTH) {
+        return None;
+    }
+    // A gRPC error has the status 200, which would allow a misdirected forward-auth request.
+    if let Some(response) = reject_non_grpc(&head.method, &head.headers) {
+        return Some(response);
+    }
+    let error = gate.admit(Gate::token(&head.headers)).err()?;
+    Some(refuse_caller(path, error))
 }
 
 /// Answers a call whose body is complete, or routes it if `answer` declines.
@@ -144,7 +174,14 @@ impl Handlers {
             CallTimeout::Idle(_) => MeteredBody::grpc_stream(body, budget),
             CallTimeout::Fixed | CallTimeout::Never => MeteredBody::grpc(body, budget),
         };
-        let handler = self.router.call(Request::from_parts(head, body));
+        let handler = match &self.gate {
+            Some(gate) if matches!(timeout, CallTimeout::Idle(_)) => {
+                let token = Gate::token(&head.headers).cloned();
+                let body = GatedBody { body, gate: Arc::clone(gate), token };
+                self.router.call(Request::from_parts(head, body))
+            }
+            _ => self.router.call(Request::from_parts(head, body)),
+        };
         let handlers = Rc::clone(&self);
         let call = async move {
             let response = responder.run_handler(pin!(handler), &handlers.executor).await;

@@ -5,6 +5,7 @@
 use std::cell::Cell;
 use std::future::{Future, poll_fn};
 use std::io;
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::drain::{CloseTriggers, ConnectionAge, unless_drained, until_drained};
 use tollgate_listen::tls::TlsAcceptor;
+use tollgate_registry::access::Gate;
 use tollgate_runtime::connections::Connection;
 use tollgate_runtime::cores::{BoxServe, Serve};
 use tollgate_runtime::drain::DrainSignal;
@@ -79,6 +81,8 @@ impl Default for Http2Bounds {
 pub struct GrpcServer {
     /// The services.
     pub router: Router,
+    /// Absent if anonymous callers are served.
+    pub gate: Option<Arc<Gate>>,
     /// The bounds of each connection.
     pub bounds: Http2Bounds,
     /// The process-wide memory budget for pending calls.
@@ -110,12 +114,15 @@ impl Serve for GrpcServer {
         let shutdown = CloseTriggers::new(handle.draining(&self.draining), self.age);
         let executor =
             CallExecutor::for_connection(self.budget, bounds.wait_max, Some(peer), handle);
+        let gate = self.gate.clone();
         async move {
-            let accepted = unless_drained(acceptor.accept(stream, peer), &shutdown.draining).await;
+            let accepted =
+                unless_drained(acceptor.clone().accept(stream, peer), &shutdown.draining).await;
             let Some(io) = accepted else { return };
             let origin = io.anonymous_address(peer).map(Origin::from);
-            let (calls, is_closing) =
-                (Calls::new(router, executor.clone(), origin), Cell::new(false));
+            let gate = gate.map(|gate| gate.for_connection(&acceptor, &io, peer));
+            let calls = Calls::new(router, executor.clone(), origin, gate);
+            let is_closing = Cell::new(false);
             until_drained(
                 serve(TimeoutStream::new(io, bounds.io_timeouts), &bounds, calls, &is_closing),
                 |_| is_closing.set(true),

@@ -10,12 +10,14 @@ use http_body_util::{BodyExt as _, Full};
 use tollgate_auth::Denial;
 use tollgate_auth::reasons;
 use tollgate_proto::Encoder;
+use tollgate_registry::access::AccessError;
 use tollgate_telemetry::metrics;
 use tonic::body::Body;
 use tonic::{Code, Status};
 
 use super::frame::{self, FrameBuffer, STATUS};
 use crate::authorize::envoy_denial;
+use crate::decision_api::DecisionApiError;
 
 /// Envoy's external authorization.
 pub(super) const AUTHORIZATION: &str = "/envoy.service.auth.v3.Authorization/";
@@ -32,6 +34,15 @@ pub(super) fn refuser_for(path: &str) -> RefuseFn {
     }
 }
 
+/// The response to a caller that a closed listener does not admit.
+pub(super) fn refuse_caller(path: &str, error: AccessError) -> Response<Body> {
+    if path.starts_with(AUTHORIZATION) {
+        deny(&Denial::new(reasons::PROXY_REFUSED))
+    } else {
+        Status::from(DecisionApiError::from(error)).into_http()
+    }
+}
+
 /// Passes an ext_authz response through, replacing an error with a denial.
 pub(super) fn deny_on_error(response: Response<Body>) -> Response<Body> {
     let status = response.headers().get(STATUS).map(|status| Code::from_bytes(status.as_bytes()));
@@ -41,9 +52,13 @@ pub(super) fn deny_on_error(response: Response<Body>) -> Response<Body> {
         Some(Code::ResourceExhausted | Code::Unavailable) => Denial::new(reasons::NO_ROOM),
         Some(_) => Denial::new(reasons::UNREADABLE_REQUEST),
     };
+    deny(&denied)
+}
+
+fn deny(denied: &Denial) -> Response<Body> {
     metrics::count_unevaluated(denied.kind);
     let trailers = async { Some(Ok(frame::ok_trailers())) };
-    let body = Full::new(denial_frame(&denied)).with_trailers(trailers);
+    let body = Full::new(denial_frame(denied)).with_trailers(trailers);
     frame::response_head(HeaderMap::new()).map(|()| Body::new(body))
 }
 

@@ -12,6 +12,7 @@ mod fail_closed;
 #[cfg(test)]
 mod fixture;
 mod frame;
+mod gated_body;
 mod health;
 mod keepalive;
 #[cfg(test)]

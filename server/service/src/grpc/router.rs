@@ -48,6 +48,9 @@ use crate::holds::HoldService;
 use tollgate_proto::edge::Check;
 use tollgate_proto::edge::checks_server::ChecksServer;
 
+/// The standard health service.
+pub(super) const HEALTH: &str = "/grpc.health.v1.Health/";
+
 /// Maximum size of an edge's report: a hundred rollouts, or a batch of settlements.
 const EDGE_MESSAGE_BYTES_MAX: usize = 128 << 10;
 
@@ -242,7 +245,7 @@ fn health_route(
     registry: Arc<Registry>,
     draining: DrainSignal,
 ) -> Route {
-    Route::new("/grpc.health.v1.Health/", move |request| {
+    Route::new(HEALTH, move |request| {
         let (call, draining) = (server.clone().call(request), draining.clone());
         let is_cut_off = registry.has_store() && registry.is_stale(CUT_OFF_AFTER);
         Box::pin(call.map_ok(move |mut response| {

@@ -12,7 +12,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tollgate_listen::budget::{BudgetError, MemoryBudget, MeteredBody, MeteredError};
 use tollgate_listen::drain::{CloseTriggers, ConnectionAge, unless_drained, until_drained};
-use tollgate_listen::tls::TlsAcceptor;
+use tollgate_listen::tls::{MaybeTlsStream, TlsAcceptor};
 use tollgate_runtime::connections::Connection;
 use tollgate_runtime::cores::Serve;
 use tollgate_runtime::drain::DrainSignal;
@@ -70,6 +70,9 @@ impl Http1Bounds {
 
 /// Answers whole requests.
 pub trait Handler: Clone + 'static {
+    /// Prepares a connection's copy of the handler, before its first request.
+    fn connect(&mut self, _tls: &TlsAcceptor, _io: &MaybeTlsStream, _peer: Peer) {}
+
     /// Answers a request whose head is given and whose body can be read within bounds.
     fn handle(&self, head: http::request::Parts, body: Body) -> impl Future<Output = FullResponse>;
 }
@@ -151,13 +154,15 @@ impl<H: Handler> Serve for HttpServer<H> {
         peer: Peer,
         handle: Connection,
     ) -> impl Future<Output = ()> + 'static {
-        let (handler, acceptor) = (self.handler.clone(), self.acceptor.clone());
+        let (mut handler, acceptor) = (self.handler.clone(), self.acceptor.clone());
         let (bounds, budget) = (self.bounds, self.budget);
         let shutdown =
             CloseTriggers::new(handle.draining(&self.draining), ConnectionAge::UNBOUNDED);
         async move {
-            let accepted = unless_drained(acceptor.accept(stream, peer), &shutdown.draining).await;
+            let accepted =
+                unless_drained(acceptor.clone().accept(stream, peer), &shutdown.draining).await;
             let Some(io) = accepted else { return };
+            handler.connect(&acceptor, &io, peer);
             let origin = io.anonymous_address(peer).map(Origin::from);
             let service = service_fn(move |request: Request<Incoming>| {
                 let (handler, in_use) = (handler.clone(), handle.start_request());

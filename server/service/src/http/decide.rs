@@ -12,8 +12,10 @@ use tollgate_auth::reasons;
 use tollgate_auth::{Denial, network_contains};
 use tollgate_listen::call_peer;
 use tollgate_listen::state::HealthState;
+use tollgate_listen::tls::{MaybeTlsStream, TlsAcceptor};
 use tollgate_proto::json;
 use tollgate_proto::rls::rate_limit_response::Code;
+use tollgate_registry::access::{Gate, TOKEN_HEADER};
 use tollgate_runtime::cores::BoxServe;
 use tollgate_runtime::stream::Peer;
 use tollgate_telemetry::catch_panic::catch_panic_async;
@@ -25,6 +27,7 @@ use super::connection::{Body, BodyError, Handler, HttpServer};
 use crate::authorize::{HttpAuthz, ProxyKind};
 use crate::call_info::CallInfo;
 use crate::codes;
+use crate::decision_api;
 use crate::error::CallError;
 use crate::grpc::RateLimit;
 use crate::respond::{self, FullResponse};
@@ -44,10 +47,21 @@ pub struct DecideHttp {
     pub authorize: HttpAuthz,
     /// The proxies allowed to use forward auth.
     pub proxies: Arc<[IpNet]>,
+    /// Absent if anonymous callers are served.
+    pub gate: Option<Arc<Gate>>,
 }
 
 impl Handler for DecideHttp {
-    async fn handle(&self, head: Parts, body: Body) -> FullResponse {
+    fn connect(&mut self, tls: &TlsAcceptor, io: &MaybeTlsStream, peer: Peer) {
+        self.gate = self.gate.take().map(|gate| gate.for_connection(tls, io, peer));
+    }
+
+    async fn handle(&self, mut head: Parts, body: Body) -> FullResponse {
+        if let Some(gate) = &self.gate
+            && let Some(response) = refusal(gate, &mut head)
+        {
+            return response;
+        }
         let mut response = match (head.uri.path(), &head.method) {
             // Any method, as the reference service takes it.
             ("/json", _) => with_peer(&head, self.decide(&head, body)).await,
@@ -165,6 +179,22 @@ impl DecideHttp {
         }
         respond::text(StatusCode::OK, "OK")
     }
+}
+
+/// The response to a request that the gate refuses.
+fn refusal(gate: &Gate, head: &mut Parts) -> Option<FullResponse> {
+    let path = head.uri.path();
+    if matches!(path, "/healthcheck" | openapi::PATH) {
+        return None;
+    }
+    let Some(form) = ProxyKind::from_path(path) else {
+        let error = gate.admit(Gate::token(&head.headers)).err()?;
+        return Some(decision_api::json::refuse(&error.into()));
+    };
+    // The other headers are the client's, and no policy or limit must read this one.
+    gate.admit(head.headers.remove(TOKEN_HEADER).as_ref()).err()?;
+    // The client gets this response, and a 401 would blame its credential.
+    Some(form.refuse(&Denial::new(reasons::PROXY_REFUSED)))
 }
 
 /// Lets the logs of a call name its peer.

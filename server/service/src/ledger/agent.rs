@@ -48,7 +48,7 @@ const WARNING_PERIOD: Duration = Duration::from_secs(60);
 /// Calls the nodes. The poll of the records moves it to the best node.
 pub struct NodeClient {
     nodes: Arc<Service>,
-    token: Option<HeaderValue>,
+    pub(crate) token: Option<HeaderValue>,
     staleness_max: Option<Duration>,
     /// Chooses among equally good nodes.
     seed: u64,
@@ -311,7 +311,8 @@ impl NodeClient {
         timeout: Duration,
     ) -> Option<Vec<UpdateResult>> {
         let send = async |channel, request| HoldsClient::new(channel).update(request).await;
-        self.call(&HoldUpdates::from(updates), None, timeout, send).await.ok()?.try_into().ok()
+        let message = HoldUpdates::from(updates);
+        self.call(&message, self.token.as_ref(), timeout, send).await.ok()?.try_into().ok()
     }
 
     /// Reads records.

@@ -1,0 +1,127 @@
+//! Admits the callers of a decision listener that has `anonymous: false`.
+//!
+//! Transports check every call here before they route it, so a new service is closed too. Nothing
+//! is cached, so a revocation applies to the next call. Admission grants no permission.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use aws_lc_rs::constant_time::verify_slices_are_equal;
+use http::header::AUTHORIZATION;
+use http::{HeaderMap, HeaderName, HeaderValue};
+use tollgate_admin_api::role::{PermissionSet, Role};
+use tollgate_core::time::Monotonic;
+use tollgate_listen::call_peer;
+use tollgate_listen::tls::{MaybeTlsStream, PeerCertificate, TlsAcceptor};
+use tollgate_runtime::stream::Peer;
+
+use super::{AccessControl, AccessError, AuthnError, ForbiddenError, bearer};
+
+/// Carries the token of a proxy, an edge or an agent, whose `Authorization` may be its client's.
+pub const TOKEN_HEADER: HeaderName = HeaderName::from_static("x-tollgate-token");
+
+/// How long the status reports a refusal.
+const WARNING_PERIOD: Duration = Duration::from_secs(5 * 60);
+
+/// The admission check of a listener, or of one of its connections.
+#[derive(Debug)]
+pub struct Gate {
+    access: Arc<AccessControl>,
+    listener: &'static str,
+    edge_tokens: Arc<[HeaderValue]>,
+    peer: Option<Peer>,
+    certificate: Option<PeerCertificate>,
+}
+
+/// A call that a gate has refused.
+#[derive(Clone, Copy)]
+pub(super) struct Refusal {
+    at: Monotonic,
+    listener: &'static str,
+    peer: Option<Peer>,
+    error: AccessError,
+}
+
+impl Gate {
+    /// A listener's gate. Besides admin tokens it accepts `edge_tokens`, which standalone edges
+    /// derive from the cluster's secrets.
+    pub fn new(
+        access: Arc<AccessControl>,
+        listener: &'static str,
+        edge_tokens: Arc<[HeaderValue]>,
+    ) -> Arc<Self> {
+        Arc::new(Self { access, listener, edge_tokens, peer: None, certificate: None })
+    }
+
+    /// The gate of a connection, which also accepts its client certificate.
+    pub fn for_connection(&self, tls: &TlsAcceptor, io: &MaybeTlsStream, peer: Peer) -> Arc<Self> {
+        Arc::new(Self {
+            access: Arc::clone(&self.access),
+            listener: self.listener,
+            edge_tokens: Arc::clone(&self.edge_tokens),
+            peer: Some(peer),
+            certificate: tls.peer_certificate(io, self.access.now()),
+        })
+    }
+
+    /// The token of any call but forward auth.
+    pub fn token(headers: &HeaderMap) -> Option<&HeaderValue> {
+        headers.get(TOKEN_HEADER).or_else(|| headers.get(AUTHORIZATION))
+    }
+
+    /// Admits a call by its connection's certificate, or else by its token.
+    ///
+    /// # Errors
+    /// [`AccessError`], which has been logged.
+    pub fn admit(&self, token: Option<&HeaderValue>) -> Result<(), AccessError> {
+        let Err(error) = self.verify(token) else { return Ok(()) };
+        let Self { listener, peer, .. } = *self;
+        call_peer::sync_scope(peer, || match error {
+            AccessError::Unauthenticated(error) => {
+                self.access.refuse(error, listener);
+            }
+            AccessError::Forbidden(error) => self.access.log_forbidden(None, listener, &error),
+        });
+        let at = self.access.clock.monotonic();
+        *self.access.last_refusal.lock() = Some(Refusal { at, listener, peer, error });
+        Err(error)
+    }
+
+    fn verify(&self, token: Option<&HeaderValue>) -> Result<(), AccessError> {
+        let now = self.access.now();
+        let missing = match &self.certificate {
+            Some(certificate) if certificate.is_valid(now) => return Ok(()),
+            Some(_) => AuthnError::CertificateExpired,
+            None => AuthnError::Anonymous,
+        };
+        let token = token.ok_or(missing)?.as_bytes();
+        let is_equal = |own: &HeaderValue| verify_slices_are_equal(own.as_bytes(), token).is_ok();
+        if self.edge_tokens.iter().any(is_equal) {
+            return Ok(());
+        }
+        let record = self.access.tokens.find(bearer(token).unwrap_or(token), now)?;
+        // A viewer that was given a permission is meant to call.
+        if record.role == Some(Role::Viewer) && record.permissions == PermissionSet::NONE {
+            return Err(ForbiddenError::ReadOnly.into());
+        }
+        Ok(())
+    }
+}
+
+impl AccessControl {
+    /// A warning about a gate's recent refusal. Envoy's rate-limit filter hides one by default: it
+    /// forwards the request.
+    pub fn refusal_warning(&self) -> Option<String> {
+        let Refusal { at, listener, peer, error } = (*self.last_refusal.lock())?;
+        let age = self.clock.monotonic().since(at);
+        let listener = if listener == "decide" { "grpc" } else { listener };
+        let source = peer.map(|peer| format!(" from {peer}")).unwrap_or_default();
+        (age < WARNING_PERIOD).then(|| {
+            format!(
+                "the `{listener}` listener refused a call{source} {}s ago, which a proxy that \
+                 fails open forwards uncounted; {error}",
+                age.as_secs()
+            )
+        })
+    }
+}
