@@ -9,7 +9,7 @@ use super::remote_decider::RemoteDecider;
 /// One type for both, because the whole edge, with hyper and h2, is compiled for each type.
 pub(super) enum EdgeDecider {
     Local(LocalDecider),
-    Remote(Box<RemoteDecider>),
+    Remote(RemoteDecider),
 }
 
 impl Decide for EdgeDecider {

@@ -50,7 +50,7 @@ pub enum DecidedBy {
     /// This process.
     Local,
     /// The nodes that its configuration names, which this metadata admits it to.
-    Nodes(HeaderMap),
+    Nodes(Arc<HeaderMap>),
 }
 
 /// The names of the edge's addresses in the log, metrics and the status, in order.
@@ -99,13 +99,13 @@ impl EdgeServer {
             }),
             DecidedBy::Nodes(credentials) => {
                 let (clock, name) = (Arc::clone(&clock), Arc::clone(&name));
-                EdgeDecider::Remote(Box::new(RemoteDecider::new(
+                EdgeDecider::Remote(RemoteDecider::new(
                     authorize.clone(),
                     Arc::clone(&holder),
                     clock,
                     name,
-                    credentials.clone(),
-                )))
+                    Arc::clone(credentials),
+                ))
             }
         };
         let mut secret = [0; 16];

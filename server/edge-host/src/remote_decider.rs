@@ -51,7 +51,7 @@ pub(super) struct RemoteDecider {
     caller: GrpcClient,
     streams: CheckStreams,
     /// The metadata that admits this edge.
-    credentials: HeaderMap,
+    credentials: Arc<HeaderMap>,
     clock: Arc<dyn Clock>,
     /// The name that nodes report for this edge.
     name: Arc<str>,
@@ -64,10 +64,10 @@ impl RemoteDecider {
         holder: Arc<Holder>,
         clock: Arc<dyn Clock>,
         name: Arc<str>,
-        credentials: HeaderMap,
+        credentials: Arc<HeaderMap>,
     ) -> Self {
         let caller = GrpcClient::new(Arc::clone(&clock));
-        let streams = CheckStreams::new(Arc::clone(&clock), credentials.clone());
+        let streams = CheckStreams::new(Arc::clone(&clock), Arc::clone(&credentials));
         Self { local, holder, caller, streams, credentials, clock, name }
     }
 
@@ -84,10 +84,10 @@ impl RemoteDecider {
         let mut traced = self.local.tracer().call_metadata(request.headers);
         let is_traced = !traced.is_empty();
         let metadata = if is_traced {
-            traced.extend(self.credentials.clone());
+            traced.extend(HeaderMap::clone(&self.credentials));
             &traced
         } else {
-            &self.credentials
+            &*self.credentials
         };
         let decode = |bytes| CheckResponse::decode(bytes).ok();
         let is_failure = |response: &CheckResponse| {

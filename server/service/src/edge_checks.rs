@@ -36,7 +36,7 @@ impl StreamCall for Check {
 /// One core's stream to one of the nodes.
 pub struct CheckStreams {
     clock: Arc<dyn Clock>,
-    credentials: HeaderMap,
+    credentials: Arc<HeaderMap>,
     current: Mutex<Option<Arc<Target>>>,
 }
 
@@ -49,7 +49,7 @@ struct Target {
 
 impl CheckStreams {
     /// Connects once calls overlap.
-    pub fn new(clock: Arc<dyn Clock>, credentials: HeaderMap) -> Self {
+    pub fn new(clock: Arc<dyn Clock>, credentials: Arc<HeaderMap>) -> Self {
         Self { clock, credentials, current: Mutex::default() }
     }
 

@@ -38,7 +38,7 @@ impl RolloutRole {
     /// Where the edge of such a process gets its decisions.
     pub(super) fn decided_by(&self) -> DecidedBy {
         let Self::Edge(secret, token) = self else { return DecidedBy::Local };
-        DecidedBy::Nodes(edge_credentials(token.clone(), secret.as_ref()))
+        DecidedBy::Nodes(edge_credentials(token.clone(), secret.as_ref()).into())
     }
 
     /// Waits for the state of the rollouts, which the process needs before it takes requests.

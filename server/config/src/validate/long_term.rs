@@ -81,7 +81,7 @@ pub(super) fn warn_of_open_bills(root: &Field<'_>, raw: &RawConfig, config: &Con
     let open = nodes.iter().flat_map(|node| node.open_beyond_loopback());
     let open: BTreeMap<_, _> = open.map(|listener| (listener.name, listener.address)).collect();
     for (name, address) in open {
-        root.key("listeners").key(name).warn(
+        root.key("listeners").key(name).warn_of_default(
             format!(
                 "the billed limit `{}` is open: anonymous callers of the `{name}` listener \
                  ({address}) can read and spend any client's quota",
