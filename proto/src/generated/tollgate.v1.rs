@@ -1617,7 +1617,7 @@ pub struct ReleaseReservationsResponse {
 /// An open reservation.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Reservation {
-    /// The ID that Reserve returned: 32 hexadecimal digits.
+    /// An alias of the ID that Reserve returned: 32 hexadecimal digits. It works only in this API.
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
     /// The time until the reservation expires.
@@ -1630,8 +1630,7 @@ pub struct Reservation {
     /// The hits reserved on each counter.
     #[prost(message, repeated, tag = "4")]
     pub holds: ::prost::alloc::vec::Vec<Hold>,
-    /// Whether a route's running request holds it. `id` is then an alias for the admin API, which
-    /// cannot settle the request.
+    /// Whether a route's running request holds it.
     #[prost(bool, tag = "5")]
     pub request: bool,
 }
