@@ -25,6 +25,7 @@ pub mod listener;
 #[cfg(test)]
 mod openapi;
 mod request;
+mod reservation_alias;
 mod reservations;
 mod revocations;
 mod rollouts;

@@ -32,7 +32,7 @@ use self::slot_copy::SlotCopy;
 use crate::codes;
 use crate::error::ApiError;
 use crate::request::Write;
-use crate::reservations::listed_id;
+use crate::reservation_alias::listed_id;
 use crate::top_k::TopK;
 
 /// The most reservations listed in a counter's row; `reservations` lists all.

@@ -24,6 +24,7 @@ use crate::codes;
 use crate::counters::{format_key, label_contains};
 use crate::error::{ApiError, ApiResult};
 use crate::request::{Query, ROWS_MAX, Write, non_empty, parse_counter_key};
+use crate::reservation_alias::listed_id;
 use crate::top_k::TopK;
 
 /// Reservations released concurrently, so that a cluster batches them.
@@ -97,14 +98,6 @@ pub(crate) async fn find(decider: &Decider, search: &Search) -> Result<Reservati
     let (ids, has_more) = first.finish();
     let next = ids.last().filter(|_| has_more).map(ToString::to_string);
     Ok(Reservations { reservations: rows(decider, &ledger, &ids.into_iter().collect()), next })
-}
-
-/// The ID that operators see. The real one is the permission to settle, so they get an alias, which
-/// is the same on every member. Pages are in its order, or `after` would reveal the real one.
-pub(crate) fn listed_id(decider: &Decider, id: ReservationId) -> ReservationId {
-    let hash =
-        decider.secret().fingerprint([id.high(), id.low()].map(u64::to_le_bytes).as_flattened());
-    ReservationId::from_halves(hash.high(), hash.low())
 }
 
 /// Releases reservations, a batch at a time, and returns those that were still open.
