@@ -22,7 +22,7 @@ pub enum CredentialSource {
     Cookie(Box<str>),
 }
 
-/// Multiple credentials are ambiguous: an upstream could pick any of them.
+/// Different credentials are ambiguous: an upstream could pick any of them.
 const MULTIPLE: CredentialError = CredentialError::Malformed(reasons::SEVERAL_CREDENTIALS);
 
 impl CredentialSource {
@@ -35,7 +35,7 @@ impl CredentialSource {
     /// it, is no credential, and neither is a scheme by itself.
     ///
     /// # Errors
-    /// [`CredentialError::Malformed`] if there are several, or it cannot be read in one way.
+    /// [`CredentialError::Malformed`] if there are different ones, or it cannot be read in one way.
     pub fn find<'a>(
         &self,
         request: &AuthRequest<'a>,
@@ -47,15 +47,12 @@ impl CredentialSource {
                 let values =
                     values.filter(|value| !value.is_empty() && !value.eq_ignore_ascii_case(bare));
                 let Some(value) = at_most_one(values)? else { return Ok(None) };
-                let Some(scheme) = scheme else { return parse_header(value).map(Some) };
-                let found = strip_scheme(value, scheme);
-                if found.is_none() && has_folded_scheme(value, scheme) {
-                    return Err(MULTIPLE);
-                }
-                found.map(parse_header).transpose()
+                let scheme = scheme.as_deref();
+                parse_line(value, scheme).or_else(|_| parse_joined(value, scheme))
             }
-            Self::Query(name) => at_most_one(parameters(request, name).map(|(_, value)| value))?
-                .map(parse_query)
+            // The names must be spelled alike too, because proxies strip one spelling.
+            Self::Query(name) => at_most_one(parameters(request, name))?
+                .map(|(_, value)| parse_query(value))
                 .transpose(),
             Self::Cookie(name) => {
                 let values = cookies::values_of(&request.headers, name);
@@ -122,11 +119,36 @@ fn parameters<'a, 'n>(
     pairs.filter(|(key, _)| percent_encoding::percent_decode_str(key).eq(name.bytes()))
 }
 
-fn at_most_one<T>(mut all: impl Iterator<Item = T>) -> Result<Option<T>, CredentialError> {
-    match (all.next(), all.next()) {
-        (_, Some(_)) => Err(MULTIPLE),
-        (first, None) => Ok(first),
+/// The one value, however often it is repeated.
+fn at_most_one<T: PartialEq>(
+    mut all: impl Iterator<Item = T>,
+) -> Result<Option<T>, CredentialError> {
+    let Some(first) = all.next() else { return Ok(None) };
+    if all.all(|other| other == first) { Ok(Some(first)) } else { Err(MULTIPLE) }
+}
+
+#[inline]
+fn parse_line<'a>(
+    value: &'a [u8],
+    scheme: Option<&str>,
+) -> Result<Option<Cow<'a, str>>, CredentialError> {
+    let Some(scheme) = scheme else { return parse_header(value).map(Some) };
+    let found = strip_scheme(value, scheme);
+    if found.is_none() && has_folded_scheme(value, scheme) {
+        return Err(MULTIPLE);
     }
+    found.map(parse_header).transpose()
+}
+
+/// Reads equal lines that a proxy has joined with commas.
+#[cold]
+fn parse_joined<'a>(
+    value: &'a [u8],
+    scheme: Option<&str>,
+) -> Result<Option<Cow<'a, str>>, CredentialError> {
+    let line = at_most_one(value.split(|byte| *byte == b',').map(<[u8]>::trim_ascii))?;
+    let found = parse_line(line.unwrap_or_default(), scheme)?;
+    found.filter(|text| !text.is_empty()).map(Some).ok_or(MULTIPLE)
 }
 
 /// The text after the scheme; `None` for a different scheme.

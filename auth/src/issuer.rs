@@ -13,12 +13,23 @@ pub struct Issuer {
     text: Box<str>,
     /// The offsets of the tenant placeholder's braces.
     tenant: Option<(usize, usize)>,
+    is_unnamed: bool,
 }
 
 impl Issuer {
     /// Parses an issuer. Braces without a name are literal.
     pub fn new(text: &str) -> Self {
-        Self { text: text.into(), tenant: placeholder(text) }
+        Self { text: text.into(), tenant: placeholder(text), is_unnamed: false }
+    }
+
+    /// Whoever holds the keys of a provider without `issuer`. Revocations use the provider's name.
+    pub fn unnamed(provider: &str) -> Self {
+        Self { text: provider.into(), tenant: None, is_unnamed: true }
+    }
+
+    /// Whether tokens must name this issuer in `iss`.
+    pub const fn is_named(&self) -> bool {
+        !self.is_unnamed
     }
 
     /// The issuer, verbatim.

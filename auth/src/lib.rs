@@ -43,8 +43,8 @@ pub use self::authorizer::{
     ROUTE_KEY, RouteAccess, Rule, RuleTable,
 };
 pub use self::certificate::{
-    CertificateSettings, CertificateSource, Certificates, Fingerprint, NamePart, TrustedNameError,
-    XfccElement, XfccKey,
+    CertificateNames, CertificateSettings, CertificateSource, Certificates, Fingerprint, NameKind,
+    NamePart, TrustedNameError, XfccElement, XfccKey,
 };
 pub use self::claim::{Claims, ValueError, has_stray_bracket};
 pub use self::credential::{Carrier, CredentialSource};

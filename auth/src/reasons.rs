@@ -11,13 +11,13 @@ declare_errors! {
         CERTIFICATE_NAME_CONTROL = 400 "certificate_name_control",
         /// The client certificate's name is too long.
         CERTIFICATE_NAME_TOO_LONG = 400 "certificate_name_too_long",
-        /// `Client-Cert` is not base64 between colons (RFC 9440).
+        /// `Client-Cert` is neither base64 (RFC 9440) nor percent-encoded PEM.
         CERTIFICATE_NOT_BASE64 = 400 "certificate_not_base64",
         /// The header with the client certificate is not UTF-8.
         CERTIFICATE_NOT_UTF8 = 400 "certificate_not_utf8",
         /// `Client-Cert` is not a valid X.509 certificate.
         CERTIFICATE_NOT_X509 = 400 "certificate_not_x509",
-        /// The request has several `Client-Cert` headers.
+        /// The request has `Client-Cert` headers that differ.
         CERTIFICATE_REPEATED = 400 "certificate_repeated",
         /// The header with the client certificate is too long.
         CERTIFICATE_TOO_LONG = 400 "certificate_too_long",
@@ -60,7 +60,7 @@ declare_errors! {
         /// The client sent an identity header or another reserved header that this proxy cannot
         /// strip. See `listeners.http.forward_auth.reserved_headers`.
         RESERVED_HEADER = 400 "reserved_header",
-        /// The request has several credentials where only one is allowed.
+        /// The request has different credentials where only one is allowed.
         SEVERAL_CREDENTIALS = 400 "several_credentials",
         /// Envoy's check request is undecodable or exceeds `bounds.max_message_size`. Leave
         /// `with_request_body` unset.
@@ -70,9 +70,9 @@ declare_errors! {
         UNREADABLE_CREDENTIAL = 400 "unreadable_credential",
         /// A header in which the proxy describes the request is not UTF-8.
         UNREADABLE_HEADER = 400 "unreadable_header",
-        /// The client certificate's name matches nothing in the provider's `trust`.
+        /// The client certificate has no name that matches the provider's `trust`.
         CERTIFICATE_NOT_TRUSTED = 401 "certificate_not_trusted",
-        /// The client certificate has no URI or DNS subject alternative name.
+        /// The client certificate has no URI, DNS name or subject.
         CERTIFICATE_WITHOUT_NAME = 401 "certificate_without_name",
         /// The API key has expired. `tollgate keys update` changes its expiry.
         EXPIRED_KEY = 401 "expired_key",
@@ -93,7 +93,7 @@ declare_errors! {
         /// The API key is too long.
         KEY_TOO_LONG = 401 "long",
         /// The request has no credential that the route accepts. Check the route's `auth` and
-        /// the provider's `from`.
+        /// the provider's `from`. With `allow_missing`, `scopes` or `allow` denied anonymous access.
         NO_CREDENTIALS = 401 "nothing_shown",
         /// The request was routed by an earlier configuration, whose provider has since been
         /// removed.

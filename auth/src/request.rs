@@ -25,7 +25,7 @@ pub struct AuthRequest<'a> {
     /// The client certificate's identity, verified by the proxy: a URI, a DNS name or a subject.
     pub principal: Option<&'a str>,
     /// The certificate of the client's connection, in a form that
-    /// [`Fingerprint::parse`](crate::Fingerprint::parse) reads. Only bound tokens need it.
+    /// [`Fingerprint::parse`](crate::Fingerprint::parse) reads. It has the other names, and binds tokens.
     pub certificate: Option<&'a str>,
     /// Route context set by the proxy's operator, never by the client; unordered.
     pub context: Vec<(&'a str, &'a str)>,

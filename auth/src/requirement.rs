@@ -39,6 +39,15 @@ pub struct AuthnOutcome {
     pub result: AuthnResult,
     /// The credential comes from the connection, not the request.
     pub is_ambient: bool,
+    /// A certificate matched only by a wildcard, or by another name than its principal.
+    pub is_indirect: bool,
+}
+
+impl AuthnOutcome {
+    /// The outcome for a credential in the request.
+    pub const fn new(result: AuthnResult) -> Self {
+        Self { result, is_ambient: false, is_indirect: false }
+    }
 }
 
 impl Requirement {
@@ -65,33 +74,56 @@ impl Requirement {
     pub fn evaluate(&self, outcome_of: &dyn Fn(usize) -> AuthnOutcome) -> AuthnOutcome {
         match self {
             Self::Provider(provider) => outcome_of(*provider),
-            Self::Any(each) => any(each.iter().map(|one| one.evaluate(outcome_of))),
+            Self::Any(each) => any(each, outcome_of),
             Self::All(each) => all(each.iter().map(|one| one.evaluate(outcome_of)), &[]),
             Self::AllFrom(each, from) => all(each.iter().map(|it| it.evaluate(outcome_of)), from),
             Self::Optional(one, anonymous) => match one.evaluate(outcome_of) {
-                AuthnOutcome { result: AuthnResult::Missing, is_ambient } => AuthnOutcome {
-                    result: AuthnResult::Verified(Arc::clone(anonymous)),
-                    is_ambient,
-                },
+                missing @ AuthnOutcome { result: AuthnResult::Missing, .. } => {
+                    AuthnOutcome { result: AuthnResult::Verified(Arc::clone(anonymous)), ..missing }
+                }
                 other => other,
             },
         }
     }
 }
 
-fn any(each: impl Iterator<Item = AuthnOutcome>) -> AuthnOutcome {
+fn any(branches: &[Requirement], outcome_of: &dyn Fn(usize) -> AuthnOutcome) -> AuthnOutcome {
+    let each = branches.iter().map(|one| one.evaluate(outcome_of));
     let is_present = |one: &AuthnOutcome| one.result != AuthnResult::Missing;
     let (ambient, presented): (Vec<_>, Vec<_>) =
         each.filter(is_present).partition(|one| one.is_ambient);
     if presented.len() > 1 {
-        let result = AuthnResult::Invalid(CredentialError::Malformed(reasons::SEVERAL_CREDENTIALS));
-        return AuthnOutcome { result, is_ambient: false };
+        return covering_branch(branches, outcome_of);
     }
-    // Among connection certificates, the first valid one wins.
-    let is_verified = |one: &AuthnOutcome| matches!(one.result, AuthnResult::Verified(_));
-    let verified = ambient.iter().position(is_verified).unwrap_or(0);
-    let best = presented.into_iter().next().or_else(|| ambient.into_iter().nth(verified));
-    best.unwrap_or(AuthnOutcome { result: AuthnResult::Missing, is_ambient: false })
+    let best = presented.into_iter().next().or_else(|| ambient.into_iter().min_by_key(preference));
+    best.unwrap_or(AuthnOutcome::new(AuthnResult::Missing))
+}
+
+/// Branches may share providers. One that examines every credential leaves nothing ambiguous.
+#[cold]
+fn covering_branch(
+    branches: &[Requirement],
+    outcome_of: &dyn Fn(usize) -> AuthnOutcome,
+) -> AuthnOutcome {
+    let is_presented = |one: &AuthnOutcome| !one.is_ambient && one.result != AuthnResult::Missing;
+    let mut presented: Vec<_> = branches.iter().flat_map(Requirement::providers).collect();
+    presented.retain(|provider| is_presented(&outcome_of(*provider)));
+    let covering = branches.iter().filter(|branch| {
+        let own = branch.providers();
+        presented.iter().all(|provider| own.contains(provider))
+    });
+    let outcomes = covering.map(|branch| branch.evaluate(outcome_of)).filter(is_presented);
+    let several = CredentialError::Malformed(reasons::SEVERAL_CREDENTIALS);
+    outcomes.min_by_key(preference).unwrap_or(AuthnOutcome::new(AuthnResult::Invalid(several)))
+}
+
+/// The first valid outcome wins, but a certificate's listed principal comes before its other names.
+const fn preference(outcome: &AuthnOutcome) -> u8 {
+    match outcome.result {
+        AuthnResult::Verified(_) if !outcome.is_indirect => 0,
+        AuthnResult::Verified(_) => 1,
+        _ => 2,
+    }
 }
 
 fn all(
@@ -106,7 +138,7 @@ fn all(
         Some(AuthnResult::Verified(_)) => AuthnResult::Verified(merge_identities(&each, sources)),
         Some(worst) => worst.clone(),
     };
-    AuthnOutcome { result, is_ambient }
+    AuthnOutcome { result, is_ambient, is_indirect: each.iter().any(|one| one.is_indirect) }
 }
 
 const fn severity(result: &AuthnResult) -> u8 {
@@ -149,7 +181,11 @@ mod tests {
 
     fn resolve(requirement: &Requirement, results: &[AuthnResult]) -> AuthnResult {
         requirement
-            .evaluate(&|at| AuthnOutcome { result: results[at].clone(), is_ambient: false })
+            .evaluate(&|at| AuthnOutcome {
+                is_indirect: false,
+                result: results[at].clone(),
+                is_ambient: false,
+            })
             .result
     }
 
@@ -237,7 +273,11 @@ mod tests {
         let evaluate = |token: AuthnResult| {
             let results = [verified("service"), token];
             either
-                .evaluate(&|at| AuthnOutcome { result: results[at].clone(), is_ambient: at == 0 })
+                .evaluate(&|at| AuthnOutcome {
+                    is_indirect: false,
+                    result: results[at].clone(),
+                    is_ambient: at == 0,
+                })
                 .result
         };
         assert_eq!(evaluate(AuthnResult::Missing), verified("service"));

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use ipnet::{IpNet, Ipv4Net};
 
-use crate::AuthRequest;
+use crate::{AuthRequest, CertificateNames, NameKind};
 
 /// Prefix length of IPv4-mapped IPv6 addresses.
 const V4_MAPPED_PREFIX: u8 = 96;
@@ -35,7 +35,17 @@ impl TrustedProxy {
             Self::Network(network) => {
                 request.source.is_some_and(|source| network_contains(network, source))
             }
-            Self::Principal(name) => request.principal == Some(name),
+            Self::Principal(name) => {
+                // Without a principal, nobody has verified the certificate.
+                let Some(principal) = request.principal else { return false };
+                if principal == &**name {
+                    return true;
+                }
+                let kind = NameKind::of(name);
+                let name = kind.normalize(name);
+                let names = request.certificate.map(CertificateNames::parse).unwrap_or_default();
+                names.by_preference().chain([principal]).any(|own| kind.normalize(own) == name)
+            }
         }
     }
 }

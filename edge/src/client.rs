@@ -22,7 +22,7 @@ pub struct Downstream {
     pub port: u16,
     /// The principal of its verified client certificate, if any.
     pub principal: Option<Arc<str>>,
-    /// The SHA-256 fingerprint of that certificate, in hexadecimal.
+    /// The SHA-256 fingerprint of that certificate, with its names if it has several.
     pub certificate: Option<Arc<str>>,
     /// The hosts that the client may request; `None` means all.
     pub names: Option<CertificateHosts>,

@@ -38,6 +38,7 @@ pub struct IssuedCert {
     /// The private key.
     pub key: String,
     der: CertificateDer<'static>,
+    serial: rcgen::SerialNumber,
 }
 
 impl TestCa {
@@ -98,11 +99,36 @@ impl TestCa {
         self.sign(&params)
     }
 
+    /// A CRL in PEM that revokes these certificates, and is past its next update.
+    ///
+    /// # Errors
+    /// When it cannot be made.
+    pub fn crl(&self, revoked: &[&IssuedCert]) -> anyhow::Result<String> {
+        let entries = revoked.iter().map(|certificate| rcgen::RevokedCertParams {
+            serial_number: certificate.serial.clone(),
+            revocation_time: date_time_ymd(2000, 1, 1),
+            reason_code: None,
+            invalidity_date: None,
+        });
+        let params = rcgen::CertificateRevocationListParams {
+            this_update: date_time_ymd(2000, 1, 1),
+            next_update: date_time_ymd(2001, 1, 1),
+            crl_number: 1.into(),
+            issuing_distribution_point: None,
+            revoked_certs: entries.collect(),
+            key_identifier_method: rcgen::KeyIdMethod::Sha256,
+        };
+        Ok(params.signed_by(&self.issuer)?.pem()?)
+    }
+
     fn sign(&self, params: &CertificateParams) -> anyhow::Result<IssuedCert> {
         let key = KeyPair::generate()?;
+        let serial = rcgen::SerialNumber::from_slice(&key.public_key_raw()[..16]);
+        let mut params = params.clone();
+        params.serial_number = Some(serial.clone());
         let cert = params.signed_by(&key, &self.issuer)?;
         let der = cert.der().clone();
-        Ok(IssuedCert { cert: cert.pem(), key: key.serialize_pem(), der })
+        Ok(IssuedCert { cert: cert.pem(), key: key.serialize_pem(), der, serial })
     }
 
     /// The certificate that the server at `address` presents without SNI.

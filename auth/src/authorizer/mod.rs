@@ -46,7 +46,7 @@ pub use self::readings::FORM_METHODS_KEY;
 pub use self::rule::{RouteAccess, Rule};
 use self::table::Route;
 pub use self::table::RuleTable;
-use crate::denial::{Denial, DenialKind};
+use crate::denial::Denial;
 use crate::reasons;
 use crate::{
     AuthRequest, AuthnResult, Carrier, ClientStore, CredentialError, Identity, NormalizedTarget,
@@ -156,11 +156,7 @@ impl Authorizer {
         };
         let identity = self.apply_record(identity, assumed.is_some(), verdict)?;
         if !rule.scopes.iter().all(|scope| identity.scopes.contains(scope)) {
-            let challenges = rule.scope_challenges();
-            return Err(Denial {
-                challenges,
-                ..Denial::with_kind(DenialKind::Scope, reasons::SCOPE)
-            });
+            return Err(rule.forbid(&identity, reasons::SCOPE));
         }
         let context = PolicyContext {
             request,
@@ -175,8 +171,8 @@ impl Authorizer {
         for policy in &rule.allow {
             match evaluate(policy) {
                 PolicyResult::Allow => {}
-                PolicyResult::Deny => return Err(Denial::new(reasons::POLICY)),
-                PolicyResult::Error(reason) => return Err(Denial::new(reason)),
+                PolicyResult::Deny => return Err(rule.forbid(&identity, reasons::POLICY)),
+                PolicyResult::Error(reason) => return Err(rule.forbid(&identity, reason)),
             }
         }
         let first = rule.first.iter().find(|(_, policy)| evaluate(policy).is_allowed());
@@ -315,7 +311,7 @@ impl Authorizer {
             RouteAccess::Required { requirement, providers, .. } => (requirement, providers),
         };
         let results = self.run_providers(providers, newer, request, now).await?;
-        let missing = || crate::AuthnOutcome { result: AuthnResult::Missing, is_ambient: false };
+        let missing = || crate::AuthnOutcome::new(AuthnResult::Missing);
         let outcome = requirement.evaluate(&|index| {
             let at = providers.binary_search(&index).ok();
             at.and_then(|at| results.get(at))
@@ -329,9 +325,7 @@ impl Authorizer {
                 };
                 Denial::from(CredentialError::Token(jwt::JwtError::UnusableClaim(claim)))
             }
-            AuthnResult::Missing => {
-                Denial { challenges: rule.challenges(None), ..Denial::new(reasons::NO_CREDENTIALS) }
-            }
+            AuthnResult::Missing => Denial::new(reasons::NO_CREDENTIALS),
             AuthnResult::Invalid(invalid) => {
                 // Where a header may carry either, text without a token's form was meant as a key.
                 let is_no_token =
@@ -342,12 +336,7 @@ impl Authorizer {
             }
             AuthnResult::Unavailable(unavailable) => Denial::from(unavailable),
         };
-        let is_refused = denied.kind == DenialKind::Unauthenticated && denied.challenges.is_empty();
-        let challenges = match is_refused {
-            true => rule.challenges(Some("invalid_token")),
-            false => denied.challenges,
-        };
-        Err(Denial { challenges, ..denied })
+        Err(rule.challenge(denied))
     }
 }
 

@@ -84,27 +84,34 @@ pub(super) struct AuthnAttempt<'a> {
     /// The credential is invalid as an API key, even if another provider's result prevails.
     pub(super) is_wrong_key: bool,
     carrier: Option<Carrier<'a>>,
-    /// Whether the upstream gets that, too.
+    /// Further carriers of the same credential.
+    copies: Box<[Carrier<'a>]>,
+    /// Whether the upstream gets them, too.
     is_forwarded: bool,
 }
 
 impl<'a> AuthnAttempt<'a> {
     fn new(result: AuthnResult) -> Self {
         let is_wrong_key = matches!(result, AuthnResult::Invalid(CredentialError::Key(_)));
-        let outcome = AuthnOutcome { result, is_ambient: false };
+        let outcome = AuthnOutcome::new(result);
         Self {
             outcome,
             credential: None,
             is_foreign: false,
             is_wrong_key,
             carrier: None,
+            copies: Box::default(),
             is_forwarded: false,
         }
     }
 
     fn with_credential(found: Credential<'a>, result: AuthnResult, is_foreign: bool) -> Self {
-        let Credential { text, carrier, .. } = found;
-        Self { credential: Some(text), is_foreign, carrier, ..Self::new(result) }
+        let Credential { text, carrier, copies, .. } = found;
+        Self { credential: Some(text), is_foreign, carrier, copies, ..Self::new(result) }
+    }
+
+    fn carriers(&self) -> impl Iterator<Item = &Carrier<'a>> {
+        self.carrier.iter().chain(&self.copies)
     }
 }
 
@@ -210,9 +217,13 @@ fn identify_certificate<'a>(
     let is_trusted = !certificates.is_in_header()
         || trusted_proxies.iter().any(|proxy| proxy.is_sender(request));
     // A header from an untrusted peer is ignored and stripped.
-    let result = if is_trusted { certificates.identify(request) } else { AuthnResult::Missing };
+    let outcome = if is_trusted {
+        certificates.authenticate(request)
+    } else {
+        AuthnOutcome::new(AuthnResult::Missing)
+    };
     AuthnAttempt {
-        outcome: AuthnOutcome { result, is_ambient: true },
+        outcome: AuthnOutcome { is_ambient: true, ..outcome },
         carrier: certificates.header().map(Carrier::Header),
         is_forwarded: is_trusted && certificates.is_forwarded(),
         ..AuthnAttempt::new(AuthnResult::Missing)
@@ -225,16 +236,26 @@ pub(super) fn carriers_to_strip<'a>(attempts: &[AuthnAttempt<'a>]) -> Vec<Carrie
     let is_retained = |carrier: Carrier<'_>| {
         let decides =
             |one: &AuthnAttempt<'_>| matches!(one.outcome.result, AuthnResult::Verified(_));
-        attempts.iter().any(|one| one.is_forwarded && one.carrier == Some(carrier) && decides(one))
+        attempts.iter().any(|one| {
+            one.is_forwarded && one.carriers().any(|own| *own == carrier) && decides(one)
+        })
     };
-    let carriers = attempts.iter().filter(|one| !one.is_forwarded).filter_map(|one| one.carrier);
-    carriers.filter(|carrier| !is_retained(*carrier)).collect()
+    let mut stripped = Vec::new();
+    for attempt in attempts.iter().filter(|one| !one.is_forwarded) {
+        for carrier in attempt.carriers() {
+            if !is_retained(*carrier) {
+                stripped.push(*carrier);
+            }
+        }
+    }
+    stripped
 }
 
 /// A credential, and what carries it.
 struct Credential<'a> {
     text: Cow<'a, str>,
     carrier: Option<Carrier<'a>>,
+    copies: Box<[Carrier<'a>]>,
     source: &'a CredentialSource,
 }
 
@@ -243,15 +264,19 @@ fn find<'a>(
     sources: &'a [CredentialSource],
     request: &AuthRequest<'a>,
 ) -> Result<Credential<'a>, AuthnResult> {
-    let mut found = None;
+    let mut found: Option<Credential<'a>> = None;
     for source in sources {
-        if let Some(text) = source.find(request).map_err(AuthnResult::Invalid)? {
-            if found.is_some() {
-                return Err(AuthnResult::Invalid(CredentialError::Malformed(
-                    reasons::SEVERAL_CREDENTIALS,
-                )));
+        let Some(text) = source.find(request).map_err(AuthnResult::Invalid)? else { continue };
+        let carrier = source.carrier(request);
+        match &mut found {
+            None => found = Some(Credential { text, carrier, copies: Box::default(), source }),
+            Some(first) if first.text == text => {
+                first.copies = first.copies.iter().copied().chain(carrier).collect();
             }
-            found = Some(Credential { text, carrier: source.carrier(request), source });
+            Some(_) => {
+                let several = CredentialError::Malformed(reasons::SEVERAL_CREDENTIALS);
+                return Err(AuthnResult::Invalid(several));
+            }
         }
     }
     found.ok_or(AuthnResult::Missing)
@@ -345,8 +370,12 @@ const fn rank(attempt: &AuthnAttempt<'_>) -> u8 {
     match &attempt.outcome.result {
         _ if attempt.is_foreign => 0,
         AuthnResult::Missing => 0,
+        // Only a provider that the token is meant for gets this far.
+        AuthnResult::Invalid(CredentialError::Token(
+            jwt::JwtError::Expired | jwt::JwtError::Revoked,
+        )) => 2,
         AuthnResult::Invalid(_) => 1,
-        AuthnResult::Unavailable(_) => 2,
-        AuthnResult::Verified(_) => 3,
+        AuthnResult::Unavailable(_) => 3,
+        AuthnResult::Verified(_) => 4,
     }
 }

@@ -13,7 +13,10 @@ use crate::jwks::{KeySet, KeyStore};
 use crate::jwt::test_issuer::{NOW, SigningKey, at, claims, key_set, test_settings};
 use crate::jwt::{RevocationList, Settings};
 use crate::reasons;
-use crate::{Algorithm, CertificateSettings, Certificates, CredentialSource, Headers, Requirement};
+use crate::{
+    Algorithm, CertificateSettings, Certificates, CredentialSource, DenialKind, Headers,
+    Requirement,
+};
 
 /// E15: the header is ignored from untrusted peers.
 #[test]

@@ -5,9 +5,14 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ipnet::IpNet;
+use tollgate_core::error_code::ErrorCode;
 
 use super::guards::EdgeGuards;
-use crate::{HeaderPolicy, Policy, Requirement, RouteLimit, network_contains};
+use crate::jwt::JwtError;
+use crate::{
+    Denial, DenialKind, HeaderPolicy, Identity, Policy, Requirement, RouteLimit, network_contains,
+    reasons,
+};
 
 const BEARER: &str = "Bearer";
 
@@ -87,30 +92,52 @@ impl Rule {
         self.allow_from.is_empty() || source.is_some_and(is_listed)
     }
 
-    /// The `WWW-Authenticate` values of a 401. A missing credential gets no error code (RFC 6750
-    /// §3.1).
-    pub(super) fn challenges(&self, error: Option<&str>) -> Vec<Cow<'static, str>> {
+    /// Adds the `WWW-Authenticate` values to a 401. A missing credential gets no error code (RFC
+    /// 6750 §3.1).
+    pub(super) fn challenge(&self, denial: Denial) -> Denial {
+        if denial.kind != DenialKind::Unauthenticated {
+            return denial;
+        }
+        let error = (denial.reason != reasons::NO_CREDENTIALS.name()).then_some("invalid_token");
+        // Clients look for the words of RFC 6750 §3. The token's holder can read `exp` anyway.
+        let is_expired = denial.token == Some(JwtError::Expired);
+        let description = is_expired.then_some("The access token expired");
         let challenge = |scheme: &Cow<'static, str>| match &**scheme {
-            BEARER => self.bearer(error, self.metadata_url.is_some()),
+            BEARER => self.bearer(error, description, self.metadata_url.is_some()),
             _ => scheme.clone(),
         };
-        self.schemes().iter().map(challenge).collect()
+        Denial { challenges: self.schemes().iter().map(challenge).collect(), ..denial }
     }
 
-    /// The challenge for insufficient scope, if the route takes bearer tokens (RFC 6750 §3.1).
-    pub(super) fn scope_challenges(&self) -> Vec<Cow<'static, str>> {
+    /// The denial by a scope or a policy. An anonymous caller is asked for a credential, if the
+    /// route takes one (RFC 9110 §15.5.2); that is no failed authentication.
+    #[cold]
+    pub(super) fn forbid(&self, identity: &Identity, reason: ErrorCode) -> Denial {
+        if identity.is_anonymous && !self.schemes().is_empty() {
+            return self.challenge(Denial::new(reasons::NO_CREDENTIALS));
+        }
+        if reason != reasons::SCOPE {
+            return Denial::new(reason);
+        }
         let bearer = self.schemes().iter().filter(|scheme| *scheme == BEARER);
-        bearer.map(|_| self.bearer(Some("insufficient_scope"), true)).collect()
+        let challenges = bearer.map(|_| self.bearer(Some("insufficient_scope"), None, true));
+        Denial { challenges: challenges.collect(), ..Denial::with_kind(DenialKind::Scope, reason) }
     }
 
     fn schemes(&self) -> &[Cow<'static, str>] {
         if let RouteAccess::Required { schemes, .. } = &self.access { schemes } else { &[] }
     }
 
-    fn bearer(&self, error: Option<&str>, names_scopes: bool) -> Cow<'static, str> {
+    fn bearer(
+        &self,
+        error: Option<&str>,
+        description: Option<&str>,
+        names_scopes: bool,
+    ) -> Cow<'static, str> {
         let scopes = (names_scopes && !self.scopes.is_empty()).then(|| self.scopes.join(" "));
         let parameters = [
             ("error", error),
+            ("error_description", description),
             ("scope", scopes.as_deref()),
             ("resource_metadata", self.metadata_url.as_deref()),
         ];

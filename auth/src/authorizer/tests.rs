@@ -10,8 +10,8 @@ use super::*;
 use crate::jwt::test_issuer::{ISSUER, Idp, NOW, SigningKey, at, claims, test_settings, with};
 use crate::jwt::{Settings, TokenCache};
 use crate::{
-    Algorithm, CertificateSettings, Certificates, CredentialSource, HeaderPolicy, HeaderSource,
-    Headers, Injection, Requirement, ReservedHeaders,
+    Algorithm, CertificateSettings, Certificates, CredentialSource, DenialKind, HeaderPolicy,
+    HeaderSource, Headers, Injection, Requirement, ReservedHeaders,
 };
 
 const OTHER: &str = "https://partner.example";

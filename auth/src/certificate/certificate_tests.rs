@@ -9,13 +9,16 @@ use rcgen::{CertificateParams, KeyPair, SanType};
 
 use super::*;
 
-fn certificates(source: CertificateSource, trusted: &[&str]) -> Certificates {
+pub(super) fn certificates(source: CertificateSource, trusted: &[&str]) -> Certificates {
     let trusted = trusted.iter().map(|name| (*name).to_owned()).collect();
     let settings = CertificateSettings::new("mesh".into(), trusted);
     Certificates::new(CertificateSettings { source, client: NamePart::Rest, ..settings }).unwrap()
 }
 
-fn request<'a>(principal: Option<&'a str>, lines: Vec<(&'a str, &'a [u8])>) -> AuthRequest<'a> {
+pub(super) fn request<'a>(
+    principal: Option<&'a str>,
+    lines: Vec<(&'a str, &'a [u8])>,
+) -> AuthRequest<'a> {
     AuthRequest {
         method: "GET",
         scheme: "https",
@@ -31,7 +34,7 @@ fn request<'a>(principal: Option<&'a str>, lines: Vec<(&'a str, &'a [u8])>) -> A
 }
 
 /// User and client, or the error reason.
-fn summary(result: &AuthnResult) -> (String, String) {
+pub(super) fn summary(result: &AuthnResult) -> (String, String) {
     match result {
         AuthnResult::Verified(identity) => {
             let text = |part: &Option<Box<str>>| part.as_deref().unwrap_or_default().to_owned();
@@ -134,7 +137,7 @@ fn principal_prefers_uri_then_dns() {
 }
 
 #[test]
-fn client_cert_uses_first_name() {
+fn client_cert_uses_trusted_name() {
     let certificates = certificates(CertificateSource::ClientCert, &["spiffe://prod/", "d"]);
     let header = |names| {
         let mut params = CertificateParams::default();
@@ -147,9 +150,9 @@ fn client_cert_uses_first_name() {
     for (value, expected) in [
         (header(vec![dns("d"), uri("spiffe://prod/a")]), "a"),
         (header(vec![dns("d"), dns("e")]), "d"),
-        (header(vec![dns("e"), dns("d")]), "certificate_not_trusted"),
-        (header(vec![]), "certificate_without_name"),
-        (header(vec![dns("d")]).replace(':', ""), "certificate_not_base64"),
+        (header(vec![dns("e"), dns("d")]), "d"),
+        (header(vec![]), "certificate_not_trusted"),
+        (header(vec![dns("d")]).replace(':', "!"), "certificate_not_base64"),
         (String::new(), ""),
         ("::".to_owned(), ""),
         (":AAAA:".to_owned(), "certificate_not_x509"),
@@ -157,7 +160,9 @@ fn client_cert_uses_first_name() {
         let line = ("client-cert", value.as_bytes());
         assert_eq!(summary(&certificates.identify(&request(None, vec![line]))).1, expected);
         let twice = certificates.identify(&request(None, vec![line, line]));
-        assert_eq!(summary(&twice).1, "certificate_repeated");
+        assert_eq!(summary(&twice).1, expected);
+        let two = certificates.identify(&request(None, vec![line, ("client-cert", b":BBBB:")]));
+        assert_eq!(summary(&two).1, "certificate_repeated");
     }
 }
 

@@ -28,7 +28,7 @@ impl Fingerprint {
     /// a fingerprint in hexadecimal; or a value of `x-forwarded-client-cert`.
     pub fn parse(text: &str) -> Option<Self> {
         let text = Some(text.trim()).filter(|text| text.len() <= HEADER_BYTES_MAX)?;
-        if text.starts_with("By=") || text.starts_with("Hash=") {
+        if is_xfcc(text) {
             return Self::from_xfcc(text);
         }
         Self::from_hex(text).or_else(|| Self::from_certificate(text))
@@ -45,15 +45,8 @@ impl Fingerprint {
         &self.0
     }
 
-    pub(super) fn from_certificate(text: &str) -> Option<Self> {
-        let text = percent_decode_str(text).decode_utf8().ok()?;
-        let encoded = match text.split_once("-----BEGIN CERTIFICATE-----") {
-            Some((_, rest)) => rest.split_once("-----END")?.0,
-            // RFC 9440 puts it between colons, and Traefik appends the chain with commas.
-            None => text.split(',').next()?.trim().trim_matches(':'),
-        };
-        let der = STANDARD.decode(encoded.split_ascii_whitespace().collect::<String>()).ok()?;
-        (!der.is_empty()).then(|| Self::from_der(&der))
+    fn from_certificate(text: &str) -> Option<Self> {
+        decode(text).map(|der| Self::from_der(&der))
     }
 
     fn from_hex(text: &str) -> Option<Self> {
@@ -70,6 +63,22 @@ impl fmt::Display for Fingerprint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
     }
+}
+
+pub(super) fn is_xfcc(text: &str) -> bool {
+    text.starts_with("By=") || text.starts_with("Hash=")
+}
+
+/// The DER of the first certificate in PEM or base64, which may be percent-encoded.
+pub(super) fn decode(text: &str) -> Option<Vec<u8>> {
+    let text = percent_decode_str(text).decode_utf8().ok()?;
+    let encoded = match text.split_once("-----BEGIN CERTIFICATE-----") {
+        Some((_, rest)) => rest.split_once("-----END")?.0,
+        // RFC 9440 puts it between colons, and Traefik appends the chain with commas.
+        None => text.split(',').next()?.trim().trim_matches(':'),
+    };
+    let der = STANDARD.decode(encoded.split_ascii_whitespace().collect::<String>()).ok()?;
+    (!der.is_empty()).then_some(der)
 }
 
 #[cfg(test)]

@@ -6,8 +6,11 @@
 
 #[cfg(test)]
 mod certificate_tests;
-mod client_cert;
 mod fingerprint;
+mod names;
+#[cfg(test)]
+mod names_tests;
+mod subject;
 mod trusted_name;
 mod xfcc;
 
@@ -15,11 +18,12 @@ use std::str;
 use std::sync::Arc;
 
 pub use self::fingerprint::Fingerprint;
+pub use self::names::{CertificateNames, NameKind};
 use self::trusted_name::TrustedName;
 pub use self::trusted_name::TrustedNameError;
 pub use self::xfcc::{XfccElement, XfccKey};
 use crate::reasons;
-use crate::{AuthRequest, AuthnResult, CredentialError, Headers, Identity};
+use crate::{AuthRequest, AuthnOutcome, AuthnResult, CredentialError, Headers, Identity};
 
 /// Bytes of the name that a certificate is for: no SPIFFE ID is longer.
 const NAME_BYTES_MAX: usize = 2_048;
@@ -37,7 +41,7 @@ pub struct CertificateSettings {
     pub provider: Arc<str>,
     /// Where the proxy reports the certificate.
     pub source: CertificateSource,
-    /// Trusted names, matched exactly: a URI, a DNS name, or a subject as Envoy writes it. A URI
+    /// Trusted names, maybe with `*`: a URI, a DNS name, or a subject as Envoy writes it. A URI
     /// that ends in `/` stands for all below it: `spiffe://prod/` is a trust domain. At least one.
     pub trusted: Vec<String>,
     /// The part of the name that becomes the user; by default the whole name.
@@ -71,6 +75,9 @@ pub enum CertificateSource {
     /// In the check request: the certificate of the client's own connection.
     #[default]
     Principal,
+    /// As `Principal`, or else in the header of a forward-auth proxy. That is no default, because a
+    /// proxy need not verify the certificates that it reports for bound tokens (RFC 8705 §6.2).
+    ForwardAuth,
     /// In `x-forwarded-client-cert`, as Envoy writes it.
     ///
     /// Each proxy on the way adds an element at the end. The last one counts: it was added by the
@@ -123,7 +130,7 @@ impl Certificates {
     /// The header that carries the certificate, if the source is a header.
     pub fn header(&self) -> Option<&'static str> {
         match self.settings.source {
-            CertificateSource::Principal => None,
+            CertificateSource::Principal | CertificateSource::ForwardAuth => None,
             CertificateSource::Xfcc => Some(XFCC),
             CertificateSource::ClientCert => Some(CLIENT_CERT),
         }
@@ -138,87 +145,132 @@ impl Certificates {
     ///
     /// An untrusted certificate is `Invalid`, not `Missing`, so it never becomes anonymous.
     pub fn identify(&self, request: &AuthRequest<'_>) -> AuthnResult {
-        let found = match self.settings.source {
-            CertificateSource::Principal => {
-                let principal = request.principal.filter(|principal| !principal.is_empty());
-                principal.map(|principal| self.identity_for(principal)).transpose()
-            }
-            CertificateSource::Xfcc => self.identify_xfcc(&request.headers),
-            CertificateSource::ClientCert => self.identify_client_cert(&request.headers),
-        };
-        match found {
-            Ok(Some(identity)) => AuthnResult::Verified(Arc::new(identity)),
-            Ok(None) => AuthnResult::Missing,
-            Err(invalid) => AuthnResult::Invalid(invalid),
+        self.authenticate(request).result
+    }
+
+    pub(crate) fn authenticate(&self, request: &AuthRequest<'_>) -> AuthnOutcome {
+        match self.find_identity(request) {
+            Ok(Some(outcome)) => outcome,
+            Ok(None) => AuthnOutcome::new(AuthnResult::Missing),
+            Err(invalid) => AuthnOutcome::new(AuthnResult::Invalid(invalid)),
         }
+    }
+
+    /// The positions of the trusted names that can match nothing, each with advice.
+    pub fn unmatchable(&self) -> impl Iterator<Item = (usize, &'static str)> {
+        // Other proxies than Envoy write this header too, with subjects in forms of their own.
+        let has_proxy_subjects = self.settings.source == CertificateSource::Xfcc;
+        let entries = self.trusted.iter().enumerate();
+        entries.filter_map(move |(index, name)| Some((index, name.advice(has_proxy_subjects)?)))
     }
 
     /// The fingerprint of the certificate in its header, whatever its name is. Call only if the
     /// reporting peer is trusted.
     pub(crate) fn forwarded_fingerprint(&self, headers: &Headers<'_>) -> Option<Fingerprint> {
         match self.settings.source {
-            CertificateSource::Principal => None,
+            CertificateSource::Principal | CertificateSource::ForwardAuth => None,
             CertificateSource::Xfcc => {
                 Fingerprint::from_xfcc(header_text(headers.all(XFCC).last()?).ok()?)
             }
             CertificateSource::ClientCert => {
-                // A comma would join a client's own line with the proxy's.
-                let text = client_cert_header(headers).ok()?.filter(|text| !text.contains(','));
-                Fingerprint::from_certificate(text?)
+                Some(Fingerprint::from_der(&client_cert(headers).ok()??))
             }
         }
     }
 
-    fn identify_xfcc(&self, headers: &Headers<'_>) -> Result<Option<Identity>, CredentialError> {
-        // Lines of one name are one list (RFC 9110 §5.3): the last element is in the last line.
-        let Some(line) = headers.all(XFCC).last() else { return Ok(None) };
-        let element = XfccElement::parse_last(header_text(line)?)?;
-        // An element without a name is what Envoy writes of a client without a certificate.
-        let principal = element.as_ref().and_then(XfccElement::principal);
-        principal.map(|principal| self.identity_for(principal)).transpose()
-    }
-
-    fn identify_client_cert(
+    fn find_identity(
         &self,
-        headers: &Headers<'_>,
-    ) -> Result<Option<Identity>, CredentialError> {
-        let Some(text) = client_cert_header(headers)? else { return Ok(None) };
-        self.identity_for(&client_cert::principal(text)?).map(Some)
+        request: &AuthRequest<'_>,
+    ) -> Result<Option<AuthnOutcome>, CredentialError> {
+        let reported = || request.certificate.map(CertificateNames::parse).unwrap_or_default();
+        let names = match (self.settings.source, request.principal.filter(|it| !it.is_empty())) {
+            (CertificateSource::Principal | CertificateSource::ForwardAuth, Some(principal)) => {
+                return self.select(principal, &reported).map(Some);
+            }
+            (CertificateSource::Principal, None) => return Ok(None),
+            (CertificateSource::ForwardAuth, None) => reported(),
+            (CertificateSource::Xfcc, _) => {
+                // Lines of one name are one list (RFC 9110 §5.3): the last element is in the last line.
+                let Some(line) = request.headers.all(XFCC).last() else { return Ok(None) };
+                let element = XfccElement::parse_last(header_text(line)?)?.unwrap_or_default();
+                let names = || CertificateNames::from_xfcc(&element);
+                if let Some(principal) = element.principal() {
+                    return self.select(principal, &names).map(Some);
+                }
+                // An element without a name is what Envoy writes of a client without a certificate.
+                names()
+            }
+            (CertificateSource::ClientCert, _) => {
+                let Some(der) = client_cert(&request.headers)? else { return Ok(None) };
+                let names = CertificateNames::from_der(&der)
+                    .ok_or(CredentialError::Malformed(reasons::CERTIFICATE_NOT_X509))?;
+                if names.principal().is_none() {
+                    return Err(CredentialError::Refused(reasons::CERTIFICATE_WITHOUT_NAME));
+                }
+                names
+            }
+        };
+        let Some(principal) = names.principal() else { return Ok(None) };
+        self.select(principal, &|| names.clone()).map(Some)
     }
 
-    fn identity_for(&self, name: &str) -> Result<Identity, CredentialError> {
-        if name.len() > NAME_BYTES_MAX {
+    /// The identity of the principal if that is listed literally, else of the first trusted name.
+    fn select(
+        &self,
+        principal: &str,
+        names: &dyn Fn() -> CertificateNames,
+    ) -> Result<AuthnOutcome, CredentialError> {
+        if principal.len() > NAME_BYTES_MAX {
             return Err(CredentialError::Malformed(reasons::CERTIFICATE_NAME_TOO_LONG));
         }
         // Some libraries end a name at its NUL, others do not: `admin\0.example.com`.
-        if name.bytes().any(|byte| byte.is_ascii_control()) {
+        if principal.bytes().any(|byte| byte.is_ascii_control()) {
             return Err(CredentialError::Malformed(reasons::CERTIFICATE_NAME_CONTROL));
         }
-        let rest = self.trusted.iter().find_map(|trusted| trusted.rest(name));
-        let rest = rest.ok_or(CredentialError::Refused(reasons::CERTIFICATE_NOT_TRUSTED))?;
+        if let Some(rest) = self.trusted.iter().find_map(|it| it.literal_rest(principal)) {
+            return Ok(self.accept(principal, rest));
+        }
+        for name in names().by_preference().chain([principal]) {
+            let name = NameKind::of(name).normalize(name);
+            if let Some(rest) = self.trusted.iter().find_map(|it| it.rest(&name)) {
+                return Ok(AuthnOutcome { is_indirect: true, ..self.accept(&name, rest) });
+            }
+        }
+        Err(CredentialError::Refused(reasons::CERTIFICATE_NOT_TRUSTED))
+    }
+
+    fn accept(&self, name: &str, rest: &str) -> AuthnOutcome {
         let part = |part| match part {
             NamePart::Nothing => None,
             NamePart::Whole => Some(name.into()),
             NamePart::Rest => Some(rest.into()),
         };
-        Ok(Identity {
+        let identity = Identity {
             provider: Arc::clone(&self.settings.provider),
             user: part(self.settings.user),
             client: part(self.settings.client),
             tier: self.settings.tier.clone(),
             ..Identity::default()
-        })
+        };
+        AuthnOutcome::new(AuthnResult::Verified(Arc::new(identity)))
     }
 }
 
-/// The value of `Client-Cert`. Proxies leave it empty for a client without a certificate.
-fn client_cert_header<'a>(headers: &Headers<'a>) -> Result<Option<&'a str>, CredentialError> {
-    let mut lines = headers.all(CLIENT_CERT);
-    let Some(line) = lines.next() else { return Ok(None) };
-    if lines.next().is_some() {
+/// The DER in `Client-Cert`. Proxies leave the header empty for a client without a certificate.
+fn client_cert(headers: &Headers<'_>) -> Result<Option<Vec<u8>>, CredentialError> {
+    // A comma may join a client's own line with the proxy's.
+    let values = headers.all(CLIENT_CERT).flat_map(|line| line.split(|byte| *byte == b','));
+    let mut values = values.map(<[u8]>::trim_ascii);
+    let Some(value) = values.next() else { return Ok(None) };
+    if values.any(|other| other != value) {
         return Err(CredentialError::Malformed(reasons::CERTIFICATE_REPEATED));
     }
-    Ok(Some(header_text(line)?).filter(|text| !matches!(text.trim(), "" | "::")))
+    match header_text(value)? {
+        "" | "::" => Ok(None),
+        text => fingerprint::decode(text)
+            .map(Some)
+            .ok_or(CredentialError::Malformed(reasons::CERTIFICATE_NOT_BASE64)),
+    }
 }
 
 fn header_text(line: &[u8]) -> Result<&str, CredentialError> {

@@ -19,6 +19,7 @@ use tollgate_runtime::log_throttle::LogThrottle;
 use super::response::Response;
 use crate::events::{self, log};
 use crate::http::{FetchError, HttpFetcher};
+use crate::jwks::{Discovery, DiscoveryError};
 use crate::jwt::strict_json;
 
 const CALLS: &str = "tollgate_auth_introspections_total";
@@ -99,8 +100,10 @@ enum CallError {
     Client(u16),
     #[error("the response is not a JSON object with a boolean `active`")]
     Response,
-    #[error("the issuer's metadata {0}; correct `issuer`, or set `url`")]
-    Discovery(&'static str),
+    #[error("the issuer's metadata does not exist; correct `issuer`, or set `url`")]
+    NoMetadata,
+    #[error("{0}; correct `issuer`, or set `url`")]
+    Discovery(DiscoveryError),
 }
 
 impl Endpoint {
@@ -154,30 +157,14 @@ impl Endpoint {
         Ok(request.body(body.into())?)
     }
 
-    /// Reads the metadata of OpenID Connect, or else that of RFC 8414.
     async fn discover(&self) -> Result<Uri, CallError> {
-        let issuer = &*self.settings.issuer;
-        let base = issuer.strip_suffix('/').unwrap_or(issuer);
-        let path = base.match_indices('/').nth(2).map_or(base.len(), |(at, _)| at);
-        let (origin, path) = base.split_at(path);
-        let fetch = async |url: String| {
-            self.http.send(&Request::get(url).body(Bytes::new())?, BODY_BYTES_MAX).await
-        };
-        let response = match fetch(format!("{base}/.well-known/openid-configuration")).await {
-            Err(FetchError::Status(404)) => {
-                fetch(format!("{origin}/.well-known/oauth-authorization-server{path}")).await
-            }
-            response => response,
-        };
-        let metadata: Value = match response {
-            Err(FetchError::Status(404)) => return Err(CallError::Discovery("does not exist")),
-            response => serde_json::from_slice(response?.body()).unwrap_or_default(),
-        };
-        if metadata["issuer"] != issuer {
-            return Err(CallError::Discovery("names another issuer, or none"));
-        }
-        let url = metadata["introspection_endpoint"].as_str().and_then(|url| url.parse().ok());
-        url.ok_or(CallError::Discovery("has no valid `introspection_endpoint`"))
+        let discovery = Discovery::new(&self.settings.issuer.as_ref().into())?;
+        let found = discovery.find(&self.http, "introspection_endpoint", BODY_BYTES_MAX).await;
+        found.map_err(|error| match error {
+            DiscoveryError::Fetch(FetchError::Status(404)) => CallError::NoMetadata,
+            DiscoveryError::Fetch(error) => error.into(),
+            error => CallError::Discovery(error),
+        })
     }
 
     fn report_failure(&self, error: &CallError) {
@@ -229,7 +216,7 @@ impl CallError {
             Self::Timeout => "late",
             Self::Client(_) => "client",
             Self::Response => "response",
-            Self::Discovery(_) => "discovery",
+            Self::NoMetadata | Self::Discovery(_) => "discovery",
         }
     }
 }

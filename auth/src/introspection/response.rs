@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::Value;
 use tollgate_core::time::Wall;
 
-use crate::jwt::{JwtError, RegisteredClaims, RevocationKey, Revocations, Settings};
+use crate::jwt::{JwtError, RegisteredClaims, Revocations, Settings};
 use crate::{Claims, CredentialError, Identity, reasons};
 
 /// A result's memory beside its claims: the identity, the key and the cache's slot.
@@ -45,19 +45,12 @@ impl ActiveToken {
         claims.retain(|_, value| !value.is_null());
         check_type(&claims, settings)?;
         claims.entry("iss").or_insert_with(|| settings.issuer.as_str().into());
-        // An ID token has only clients as its audiences, and some issuers call it `Bearer` too.
-        let is_other = |name: &Value| !settings.clients.iter().any(|client| *name == **client);
-        let has_api = claims.get("aud").and_then(Value::as_array);
-        let has_api = has_api.is_some_and(|all| all.iter().any(is_other));
         let is_typed = TYPE_MEMBERS.iter().any(|name| claims.contains_key(*name));
-        let is_unchecked = is_typed && has_api && settings.audiences.is_empty();
-        let audience = is_unchecked.then(|| claims.remove_entry("aud")).flatten();
         let registered =
-            RegisteredClaims::parse(&claims, settings).map_err(|error| match error {
+            RegisteredClaims::parse(&claims, settings, is_typed).map_err(|error| match error {
                 JwtError::Issuer => CredentialError::Refused(reasons::OTHER_ISSUER),
                 error => error.into(),
             })?;
-        claims.extend(audience);
         let identity = Arc::new(settings.mapping.identity(&settings.name, Arc::new(claims)));
         Ok(Self { identity, registered, bytes: bytes + ENTRY_BYTES })
     }
@@ -75,9 +68,7 @@ impl ActiveToken {
         now: Wall,
     ) -> Result<(), JwtError> {
         self.registered.validity.validate(now, settings)?;
-        let (key, user) = (self.registered.revocation_key(), self.identity.user.as_deref());
-        let is_revoked = revocations.is_revoked(key)
-            || user != key.user && revocations.is_revoked(RevocationKey { user, id: None, ..key });
+        let is_revoked = self.registered.is_revoked(revocations, self.identity.user.as_deref());
         if is_revoked { Err(JwtError::Revoked) } else { Ok(()) }
     }
 }

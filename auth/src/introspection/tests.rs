@@ -122,6 +122,7 @@ async fn flood_spares_issuer_and_other_clients() {
 fn only_our_access_tokens_are_accepted() {
     for (members, expected) in [
         (json!({"token_type": "bearer", "sub": null, "exp": null}), None),
+        (json!({"sub": 42, "jti": 7}), None),
         (json!({"active": "true"}), Some("inactive_token")),
         (json!({"token_type": "ID"}), Some("not_access_token")),
         (json!({"token_type": "Bearer", "token_use": "refresh_token"}), Some("not_access_token")),

@@ -5,7 +5,7 @@ use futures_util::future::BoxFuture;
 use http::header::{ACCEPT, ETAG, IF_NONE_MATCH};
 use http::{Request, StatusCode, Uri};
 
-use super::{Freshness, KeySetError};
+use super::{DiscoveryError, Freshness, KeySetError};
 use crate::http::{FetchError, HttpFetcher};
 
 /// A longer entity tag is not kept: it would be sent with each request.
@@ -50,20 +50,8 @@ pub(super) enum RefreshError {
     /// The overall timeout elapsed.
     #[error("the JWKS fetch timed out")]
     Timeout,
-    /// The discovery document is invalid.
-    #[error("invalid OpenID discovery document: {0}")]
-    Discovery(&'static str),
-    /// The discovery document names another issuer.
-    #[error(
-        "the OpenID discovery document names the issuer {found:?}, but the provider's `issuer` is \
-         {expected:?}"
-    )]
-    IssuerMismatch {
-        /// The issuer in the document.
-        found: Box<str>,
-        /// The configured issuer.
-        expected: Box<str>,
-    },
+    #[error(transparent)]
+    Discovery(#[from] DiscoveryError),
     /// The fetched key set is unusable.
     #[error(transparent)]
     Keys(#[from] KeySetError),
@@ -101,9 +89,9 @@ impl RefreshError {
     /// The metric label.
     pub(super) const fn name(&self) -> &'static str {
         match self {
-            Self::Fetch(error) => error.name(),
+            Self::Fetch(error) | Self::Discovery(DiscoveryError::Fetch(error)) => error.name(),
             Self::Timeout => "late",
-            Self::Discovery(_) | Self::IssuerMismatch { .. } => "discovery",
+            Self::Discovery(_) => "discovery",
             Self::Keys(_) => "keys",
         }
     }

@@ -3,6 +3,7 @@
 //! A key is bound to algorithms when it is read, once: whatever a token's header says later, a
 //! public key never serves as a secret, nor a secret as a public key.
 
+mod discovery;
 mod fetch;
 mod freshness;
 mod jwk;
@@ -18,6 +19,8 @@ mod source;
 #[cfg(test)]
 pub(crate) mod testing;
 
+pub use self::discovery::Discovery;
+pub(crate) use self::discovery::DiscoveryError;
 pub use self::fetch::{Fetch, FetchRequest, FetchResponse};
 pub use self::freshness::Freshness;
 pub use self::key::{Key, Thumbprint};

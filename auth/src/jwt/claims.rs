@@ -1,12 +1,13 @@
 //! Validates registered claims: issuer, audience and validity period (RFC 7519 §4.1).
 
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::Value;
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 
-use super::{JwtError, RevocationKey, Settings, binding};
+use super::{JwtError, RevocationKey, Revocations, Settings, binding};
 use crate::{Claims, claim};
 
 /// Seconds since the epoch that [`Wall`] can represent: until the year 2554.
@@ -25,6 +26,8 @@ const BACKDATED_MAX: Duration = Duration::from_secs(5 * 60);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RegisteredClaims {
     pub(crate) issuer: Box<str>,
+    /// The `iss` of a token whose provider names no issuer. Revocations for it hold too.
+    claimed_issuer: Option<Box<str>>,
     /// The tenant, if the issuer is multi-tenant.
     pub(crate) tenant: Option<Box<str>>,
     pub(crate) subject: Option<Box<str>>,
@@ -43,24 +46,34 @@ pub(crate) struct Validity {
 }
 
 impl RegisteredClaims {
-    /// Parses the claims and checks that the token is for this provider.
-    pub(crate) fn parse(claims: &Claims, settings: &Settings) -> Result<Self, JwtError> {
+    /// Parses the claims and checks that the token is for this provider. `is_typed` means that its
+    /// issuer marks it as an access token.
+    pub(crate) fn parse(
+        claims: &Claims,
+        settings: &Settings,
+        is_typed: bool,
+    ) -> Result<Self, JwtError> {
         let is_present =
             |path: &str| claim::find(claims, path).is_some_and(|value| !claim::is_absent(value));
         if let Some(name) = settings.required.iter().find(|name| !is_present(name)) {
             return Err(JwtError::Missing(Arc::clone(name)));
         }
-        let issuer = text(claims, "iss")?.filter(|issuer| settings.issuer.matches(issuer));
-        let issuer = issuer.ok_or(JwtError::Issuer)?;
+        let claimed = text(claims, "iss")?;
+        let issuer = match claimed {
+            _ if !settings.issuer.is_named() => settings.issuer.as_str(),
+            Some(issuer) if settings.issuer.matches(issuer) => issuer,
+            _ => return Err(JwtError::Issuer),
+        };
         let tenant = settings.issuer.tenant_of(issuer);
         validate_tenant(claims, tenant, settings)?;
         validate_client(claims, settings)?;
-        validate_audience(claims, settings)?;
+        validate_audience(claims, settings, is_typed)?;
         Ok(Self {
             issuer: issuer.into(),
+            claimed_issuer: claimed.filter(|claimed| *claimed != issuer).map(Into::into),
             tenant: tenant.map(Into::into),
-            subject: text(claims, "sub")?.map(Into::into),
-            id: text(claims, "jti")?.map(Into::into),
+            subject: identifier(claims, "sub")?.map(Into::into),
+            id: identifier(claims, "jti")?.map(Into::into),
             validity: Validity {
                 expires_at: time(claims, "exp")?,
                 not_before: time(claims, "nbf")?,
@@ -68,6 +81,19 @@ impl RegisteredClaims {
             },
             bound_to: if settings.is_binding_checked { binding::parse(claims)? } else { None },
         })
+    }
+
+    /// Whether the token is revoked. `user` is the identity's, which may differ from `sub`:
+    /// operators see that name in logs and counters, and revoke by it.
+    pub(crate) fn is_revoked(&self, revocations: &dyn Revocations, user: Option<&str>) -> bool {
+        let is_revoked_at = |issuer: &str| {
+            let key = RevocationKey { issuer, ..self.revocation_key() };
+            revocations.is_revoked(key)
+                || user.is_some()
+                    && user != key.user
+                    && revocations.is_revoked(RevocationKey { user, id: None, ..key })
+        };
+        is_revoked_at(&self.issuer) || self.claimed_issuer.as_deref().is_some_and(is_revoked_at)
     }
 
     /// The claims that revocations match.
@@ -145,8 +171,8 @@ fn validate_client(claims: &Claims, settings: &Settings) -> Result<(), JwtError>
     }
     let mut is_named = false;
     for name in CLIENT_CLAIMS {
-        let Some(client) = text(claims, name)? else { continue };
-        if !settings.clients.iter().any(|one| is_same(one, client)) {
+        let Some(client) = identifier(claims, name)? else { continue };
+        if !settings.clients.iter().any(|one| is_same(one, &client)) {
             return Err(JwtError::Client(name));
         }
         is_named = true;
@@ -156,11 +182,15 @@ fn validate_client(claims: &Claims, settings: &Settings) -> Result<(), JwtError>
 
 /// Checks the audience. If only clients are listed, any audience passes except the client itself:
 /// that marks an ID token (OpenID Connect Core §2), which grants no API access.
-fn validate_audience(claims: &Claims, settings: &Settings) -> Result<(), JwtError> {
-    let Some(audience) = claims.get("aud") else { return Ok(()) };
+fn validate_audience(claims: &Claims, settings: &Settings, is_typed: bool) -> Result<(), JwtError> {
+    let Some(audience) = member(claims, "aud") else { return Ok(()) };
     let is_by_client = settings.audiences.is_empty() && !settings.clients.is_empty();
     let names = if is_by_client { &settings.clients } else { &settings.audiences };
+    // An ID token has only clients as its audiences, and some issuers call it `Bearer` too.
+    let is_api = |one: &Value| has_audience(one, names) == Ok(false);
+    let has_api = || audience.as_array().is_some_and(|all| all.iter().any(is_api));
     match (has_audience(audience, names)?, is_by_client) {
+        (true, true) if is_typed && has_api() => Ok(()),
         (true, true) => Err(JwtError::IdToken),
         (false, false) => Err(JwtError::Audience),
         _ => Ok(()),
@@ -178,8 +208,21 @@ fn is_guid(text: &str) -> bool {
         && text.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-')
 }
 
-fn text<'c>(claims: &'c Claims, name: &str) -> Result<Option<&'c str>, JwtError> {
+/// Some issuers write `null` for what they do not know.
+fn member<'c>(claims: &'c Claims, name: &str) -> Option<&'c Value> {
+    claims.get(name).filter(|value| !value.is_null())
+}
+
+/// A string, or an integer as its digits: many issuers write the key of a database row.
+fn identifier<'c>(claims: &'c Claims, name: &str) -> Result<Option<Cow<'c, str>>, JwtError> {
     match claims.get(name) {
+        Some(value) if value.is_i64() || value.is_u64() => Ok(claim::scalar(value)),
+        _ => Ok(text(claims, name)?.map(Into::into)),
+    }
+}
+
+fn text<'c>(claims: &'c Claims, name: &str) -> Result<Option<&'c str>, JwtError> {
+    match member(claims, name) {
         None => Ok(None),
         Some(Value::String(text)) => Ok(Some(text)),
         Some(_) => Err(JwtError::Member(name.into())),
@@ -188,7 +231,7 @@ fn text<'c>(claims: &'c Claims, name: &str) -> Result<Option<&'c str>, JwtError>
 
 /// A `NumericDate` (RFC 7519 §2): seconds, maybe with a fraction.
 fn time(claims: &Claims, name: &str) -> Result<Option<Wall>, JwtError> {
-    let Some(value) = claims.get(name) else { return Ok(None) };
+    let Some(value) = member(claims, name) else { return Ok(None) };
     let nanos = match (value.as_u64(), value.as_f64()) {
         (Some(seconds), _) if seconds <= SECONDS_MAX => seconds * NANOS_PER_SECOND,
         // Neither sign nor size is lost: the bounds are those of the type.

@@ -88,11 +88,15 @@ impl<'a> Jws<'a> {
         self.header.kid.as_deref()
     }
 
+    pub(super) const fn is_access_token(&self) -> bool {
+        self.header.is_access_token
+    }
+
     /// The key among `keys` that has signed it, for a tenant if there are any.
     /// [`JwtError::Signature`] is final; with [`JwtError::UnknownKey`], other keys may still verify
     /// it.
     pub(super) fn signer(&self, keys: &KeySet, tenant: Option<&str>) -> Result<Signer, JwtError> {
-        let Header { algorithm, kid } = &self.header;
+        let Header { algorithm, kid, .. } = &self.header;
         let mut candidates = keys.find(kid.as_deref(), *algorithm);
         let is_known = !candidates.is_empty() && kid.as_deref().is_none_or(|kid| keys.has_kid(kid));
         let owner = tenant.map_or(Owner::Issuer(self.issuer), Owner::Tenant);

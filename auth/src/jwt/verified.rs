@@ -8,7 +8,7 @@ use tollgate_core::time::Wall;
 use super::binding::CertificateDigest;
 use super::claims::{RegisteredClaims, Validity};
 use super::jws::Signer;
-use super::{RevocationKey, Settings};
+use super::{RevocationKey, Revocations, Settings};
 use crate::{Claims, Identity};
 
 /// Approximate overhead of a string in a list.
@@ -19,8 +19,6 @@ pub struct VerifiedToken {
     identity: Arc<Identity>,
     registered: RegisteredClaims,
     signer: Signer,
-    /// Whether the identity's user comes from another claim than `sub`.
-    has_other_user: bool,
     bytes: usize,
 }
 
@@ -38,7 +36,6 @@ impl VerifiedToken {
         // The other texts are few, and as long as in the claims at most.
         let copied: usize = lists.map(|text| text.len() + TEXT_BYTES).sum();
         Self {
-            has_other_user: identity.user.is_some() && identity.user != registered.subject,
             identity: Arc::new(identity),
             registered,
             signer,
@@ -86,11 +83,8 @@ impl VerifiedToken {
         self.registered.revocation_key()
     }
 
-    /// The revocation key with the identity's user, if that is not `sub`. Operators see that name
-    /// in logs and counters, and revoke by it.
-    pub(super) fn other_revocation_key(&self) -> Option<RevocationKey<'_>> {
-        let user = self.identity.user.as_deref();
-        self.has_other_user.then(|| RevocationKey { user, id: None, ..self.revocation_key() })
+    pub(super) fn is_revoked(&self, revocations: &dyn Revocations) -> bool {
+        self.registered.is_revoked(revocations, self.identity.user.as_deref())
     }
 
     /// The client certificate that each request with this token must present.

@@ -97,8 +97,7 @@ impl Verifier {
             return is_invalid.then_some(Verification::Refused(JwtError::Signature));
         };
         let is_valid = token.validity().validate(now, &self.settings).is_ok()
-            && !self.revocations.is_revoked(token.revocation_key())
-            && !self.is_other_user_revoked(&token)
+            && !token.is_revoked(&*self.revocations)
             && token.signer().is_in(&keys);
         if !is_valid {
             self.cache.remove(cache_key);
@@ -114,12 +113,13 @@ impl Verifier {
         cache_key: Option<CacheKey>,
         now: Wall,
     ) -> Result<Arc<VerifiedToken>, Verification> {
-        if !self.settings.issuer.matches(token.issuer()?) {
+        if self.settings.issuer.is_named() && !self.settings.issuer.matches(token.issuer()?) {
             return Err(Verification::Foreign);
         }
         let signed = Jws::parse(token, &self.settings)?;
         let (claims, bytes) = strict_json::parse_object(&signed.payload)?;
-        let registered = RegisteredClaims::parse(&claims, &self.settings)?;
+        let registered =
+            RegisteredClaims::parse(&claims, &self.settings, signed.is_access_token())?;
         registered.validity.validate(now, &self.settings)?;
         if self.revocations.is_revoked(registered.revocation_key()) {
             return Err(JwtError::Revoked.into());
@@ -128,7 +128,7 @@ impl Verifier {
             self.find_signer(&signed, registered.tenant.as_deref(), cache_key, now).await?;
         let verified =
             Arc::new(VerifiedToken::new(&self.settings, claims, bytes, registered, signer));
-        if self.is_other_user_revoked(&verified) {
+        if verified.is_revoked(&*self.revocations) {
             return Err(JwtError::Revoked.into());
         }
         if let Some(cache_key) = cache_key {
@@ -136,10 +136,6 @@ impl Verifier {
             self.cache.insert(cache_key, Arc::clone(&verified), now, expiry);
         }
         Ok(verified)
-    }
-
-    fn is_other_user_revoked(&self, token: &VerifiedToken) -> bool {
-        token.other_revocation_key().is_some_and(|key| self.revocations.is_revoked(key))
     }
 
     /// Finds the signing key, refreshing the set if the key is missing. Unknown keys are not

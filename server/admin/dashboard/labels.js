@@ -42,7 +42,7 @@ export const REASONS = {
   certificate_not_x509: "invalid client certificate",
   certificate_repeated: "duplicate Client-Cert header",
   certificate_too_long: "client certificate header too long",
-  certificate_without_name: "client certificate has no URI or DNS name",
+  certificate_without_name: "client certificate has no name",
   certificate_xfcc: "malformed X-Forwarded-Client-Cert header",
   client: "token client not allowed",
   client_ip: "client address not allowed",

@@ -105,7 +105,7 @@ enum RevocationsCommand {
 /// Selects the JWTs to revoke.
 #[derive(Debug, Args)]
 struct TokenSelector {
-    /// Issuer of the JWTs (`iss`)
+    /// Issuer of the JWTs (`iss`), or the name of a provider without `issuer`
     #[arg(long)]
     issuer: String,
     /// Revoke the JWT with this `jti`

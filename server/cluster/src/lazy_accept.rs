@@ -106,6 +106,7 @@ mod tests {
         let files = TestCerts::new();
         let clients = ClientCertPolicy {
             ca: files.path("ca.pem"),
+            crl: None,
             auth: ClientAuth::Require,
             names: Vec::new(),
         };

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use http::HeaderMap;
 use ipnet::IpNet;
-use tollgate_auth::Fingerprint;
+use tollgate_auth::{CertificateNames, Fingerprint};
 use tollgate_config::{EdgeConnectionConfig, EdgeListenerConfig};
 use tollgate_edge::{
     AcmeChallenges, CertificateHosts, Downstream, Edge, HttpsRedirect, Protocol, Settings,
@@ -241,15 +241,13 @@ impl Serve for EdgeHandler {
                 Peer::Address(address) => Some(address.ip()),
                 Peer::Local => None,
             };
-            let principal = io.peer_sans().first().map(|name| name.to_string().into());
-            let certificate =
-                io.peer_der().map(|der| Fingerprint::from_der(der).to_string().into());
+            let (principal, certificate) = io.peer_der().map(describe_certificate).unzip();
             let names = io.hosts().map(|(presented, all)| CertificateHosts { presented, all });
             let is_secure = io.is_secure();
             let client = Downstream {
                 peer,
                 is_secure,
-                principal,
+                principal: principal.flatten(),
                 certificate,
                 names,
                 handle: own,
@@ -261,4 +259,10 @@ impl Serve for EdgeHandler {
             tollgate_edge::serve(edge, io, client, alpn, &settings, draining).await;
         }
     }
+}
+
+/// A client certificate's principal, and its fingerprint with its other names.
+fn describe_certificate(der: &[u8]) -> (Option<Arc<str>>, Arc<str>) {
+    let names = CertificateNames::from_der(der).unwrap_or_default();
+    (names.edge_principal().map(Into::into), names.report(Fingerprint::from_der(der)).into())
 }

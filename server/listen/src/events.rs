@@ -17,6 +17,9 @@ tollgate_runtime::declare_events! {
         /// Other users can access a file that holds a secret or a TLS key. Action: Run the `chmod`
         /// command in the message.
         pub(crate) SECRET_EXPOSED = WARN "secret_exposed" [path],
+        /// A CRL is past its next update, and stays in use. Action: Replace the file in
+        /// `tls.client_crl`; no restart is needed.
+        pub(crate) TLS_CRL_OVERDUE = WARN "tls_crl_overdue" [listener, next_update],
         /// The served certificate has expired. Peers that verify it reject it. Action: Replace the
         /// certificate files; no restart is needed.
         pub(crate) TLS_EXPIRED = ERROR "tls_expired" [listener, not_after, days_left],

@@ -83,7 +83,7 @@ async fn denials_explain_and_never_forward() -> anyhow::Result<()> {
         let bob = fixture.bearer("bob", &no_claims())?;
         let expired =
             fixture.bearer("bob", &json!({"exp": 1_700_000_000, "iat": 1_699_999_000}))?;
-        let twice = format!("{bob},{bob}");
+        let twice = format!("{bob},{expired}");
         for (path, credential, status, error, challenge) in [
             ("/orders/1", "", 401, "unauthenticated", Some("Bearer")),
             (
@@ -98,7 +98,9 @@ async fn denials_explain_and_never_forward() -> anyhow::Result<()> {
                 &expired,
                 401,
                 "unauthenticated",
-                Some(r#"Bearer error="invalid_token""#),
+                Some(
+                    r#"Bearer error="invalid_token", error_description="The access token expired""#,
+                ),
             ),
             ("/orders/1", &twice, 400, "invalid_request", None),
             (

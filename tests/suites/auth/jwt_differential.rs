@@ -1,5 +1,5 @@
 //! The same tokens for Tollgate and for Envoy's own `jwt_authn`: Tollgate never takes one that
-//! Envoy refuses.
+//! Envoy refuses, but for an integer as an ID, and `null` for an optional claim.
 //!
 //! It refuses many that Envoy takes: those without `exp` or for no audience, of another `typ`, with
 //! `crit`, `b64` or `zip`, from the future, with padding.
@@ -61,6 +61,11 @@ fn odd_tokens(issuer: &Issuer) -> anyhow::Result<Vec<String>> {
     let mut tokens = vec![issuer.sign_raw(header, &payload)?];
     for claim in ["iss", "aud", "sub", "iat", "exp", "nbf", "jti"] {
         for value in &values {
+            let is_numeric_id =
+                matches!(claim, "sub" | "jti") && (value.is_i64() || value.is_u64());
+            if is_numeric_id || matches!(claim, "iat" | "nbf" | "jti") && value.is_null() {
+                continue;
+            }
             let mut claims = good.clone();
             claims[claim] = value.clone();
             tokens.push(issuer.sign_raw(header, &claims.to_string())?);

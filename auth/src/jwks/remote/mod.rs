@@ -25,7 +25,7 @@ use self::negative_cache::NegativeCache;
 pub use self::refresh::RefreshTask;
 pub use self::telemetry::log_skipped_key;
 use super::jwk::KID_BYTES_MAX;
-use super::{Fetch, FetchError, KeySet, KeySetBounds, KeyStore};
+use super::{Discovery, Fetch, FetchError, KeySet, KeySetBounds, KeyStore};
 use crate::reasons;
 use crate::{Issuer, Unavailable};
 
@@ -71,50 +71,28 @@ impl Settings {
 pub enum JwksLocation {
     /// A JWKS URL.
     Url(Uri),
-    /// Found by OpenID Connect Discovery 1.0 (§4).
-    Issuer {
-        /// The expected issuer.
-        issuer: Issuer,
-        /// The discovery URL.
-        discovery: Uri,
-    },
+    /// Found in the issuer's metadata.
+    Issuer(Discovery),
 }
-
-/// The pseudo-tenant under which Microsoft Entra ID serves discovery for all tenants.
-const ALL_TENANTS: &str = "common";
-
-/// How the URL of an issuer's configuration ends (OpenID Connect Discovery 1.0 §4).
-const WELL_KNOWN: &str = "/.well-known/openid-configuration";
 
 impl JwksLocation {
     /// The set at a URL, or of the issuer whose configuration is there.
     pub fn url(url: &str, issuer: &Issuer) -> Result<Self, FetchError> {
         let url: Uri =
             url.parse().map_err(|_| FetchError::Url("the JWKS URL is not a valid URL"))?;
-        if url.path().ends_with(WELL_KNOWN) {
-            return Ok(Self::Issuer { issuer: issuer.clone(), discovery: url });
-        }
-        Ok(Self::Url(url))
+        Ok(Discovery::at(&url, issuer).map_or(Self::Url(url), Self::Issuer))
     }
 
     /// The set of an issuer.
     pub fn issuer(issuer: &Issuer) -> Result<Self, FetchError> {
-        let text = issuer.for_tenant(ALL_TENANTS);
-        if text.contains(['?', '#']) {
-            return Err(FetchError::Url("the issuer URL must not have a query or a fragment"));
-        }
-        let base = text.strip_suffix('/').unwrap_or(&text);
-        let discovery = format!("{base}{WELL_KNOWN}");
-        let discovery =
-            discovery.parse().map_err(|_| FetchError::Url("the issuer is not a valid URL"))?;
-        Ok(Self::Issuer { issuer: issuer.clone(), discovery })
+        Discovery::new(issuer).map(Self::Issuer)
     }
 
     /// The first URL to fetch; [`super::FetchPolicy::permits`] checks it beforehand.
     pub fn first_url(&self) -> &Uri {
         match self {
             Self::Url(url) => url,
-            Self::Issuer { discovery, .. } => discovery,
+            Self::Issuer(discovery) => &discovery.first,
         }
     }
 }

@@ -6,7 +6,6 @@ use std::time::Duration;
 use arc_swap::ArcSwapOption;
 use aws_lc_rs::digest::{SHA256, digest};
 use http::Uri;
-use serde::Deserialize;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tollgate_runtime::backoff::{Backoff, around};
@@ -14,13 +13,9 @@ use tollgate_runtime::backoff::{Backoff, around};
 use super::super::fetch::{Fetch, FetchRequest, FetchResponse, RefreshError};
 use super::super::{FetchError, Freshness, KeyOrigin, KeySet};
 use super::{CachedKeys, FetchStatus, JwksLocation, Settings, clock, telemetry};
-use crate::Issuer;
 
 /// First retry delay while there are no usable keys and every request fails.
 const FIRST_RETRY: Duration = Duration::from_secs(1);
-
-/// Characters of an issuer's name that are logged.
-const ISSUER_CHARS_MAX: usize = 200;
 
 /// Periodically fetches the keys of one source.
 pub struct RefreshTask {
@@ -90,9 +85,9 @@ impl RefreshTask {
     async fn fetch(&self, is_urgent: bool) -> Result<(Uri, FetchResponse), RefreshError> {
         let url = match (&self.settings.source, &self.document) {
             (JwksLocation::Url(url), _) => url.clone(),
-            (JwksLocation::Issuer { .. }, Some(document)) if is_urgent => document.url.clone(),
-            (JwksLocation::Issuer { issuer, discovery }, _) => {
-                self.discover(issuer, discovery).await?
+            (JwksLocation::Issuer(_), Some(document)) if is_urgent => document.url.clone(),
+            (JwksLocation::Issuer(discovery), _) => {
+                discovery.find(&*self.fetch, "jwks_uri", self.settings.bounds.bytes).await?
             }
         };
         let document = self.document.as_ref().filter(|document| document.url == url);
@@ -100,31 +95,6 @@ impl RefreshTask {
         let request = FetchRequest { url: &url, etag, bytes_max: self.settings.bounds.bytes };
         let response = self.fetch.get(request).await?;
         Ok((url, response))
-    }
-
-    /// Discovers the JWKS URL. The document must name the configured issuer or cover all tenants,
-    /// or one issuer could supply another's keys (OpenID Connect Discovery 1.0 §4.3).
-    async fn discover(&self, issuer: &Issuer, discovery: &Uri) -> Result<Uri, RefreshError> {
-        #[derive(Deserialize)]
-        struct Metadata {
-            issuer: String,
-            jwks_uri: String,
-        }
-
-        let request =
-            FetchRequest { url: discovery, etag: None, bytes_max: self.settings.bounds.bytes };
-        let body = self.fetch.get(request).await?.body.unwrap_or_default();
-        let metadata: Metadata = serde_json::from_slice(&body).map_err(|_| {
-            RefreshError::Discovery("expected a JSON object with `issuer` and `jwks_uri`")
-        })?;
-        if !issuer.is_covered_by(&Issuer::new(&metadata.issuer)) {
-            let found = metadata.issuer.chars().take(ISSUER_CHARS_MAX).collect::<String>().into();
-            return Err(RefreshError::IssuerMismatch { found, expected: issuer.as_str().into() });
-        }
-        metadata
-            .jwks_uri
-            .parse()
-            .map_err(|_| RefreshError::Discovery("`jwks_uri` is not a valid URL"))
     }
 
     /// Publishes a valid response; returns how long it is fresh.

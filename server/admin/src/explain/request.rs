@@ -9,8 +9,8 @@ use tollgate_admin_api::view::{
     MetCounter, ProviderSays,
 };
 use tollgate_auth::{
-    AuthRequest, AuthVerdict, AuthnResult, CredentialError, FORM_METHODS_KEY, Fingerprint, Headers,
-    Identity, LimitAttribute, ROUTE_KEY, Uncounted, body_context_value,
+    AuthRequest, AuthVerdict, AuthnResult, CertificateNames, CredentialError, FORM_METHODS_KEY,
+    Fingerprint, Headers, Identity, LimitAttribute, ROUTE_KEY, Uncounted, body_context_value,
 };
 use tollgate_core::limit::NAMED_DOMAIN;
 use tollgate_core::method_override::Form;
@@ -38,10 +38,7 @@ pub(crate) async fn explain(decider: &Decider, body: &[u8]) -> ApiResult<Explain
     let lines = names.iter().zip(&input.headers);
     let lines = lines.map(|(name, header)| (name.as_str(), header.value.as_bytes())).collect();
     let source = input.client_ip.as_deref().map(parse_client_ip);
-    if input.certificate.as_deref().is_some_and(|text| Fingerprint::parse(text).is_none()) {
-        let message = "invalid `certificate`: expected a PEM certificate or a SHA-256 fingerprint";
-        return Err(ApiError::bad_request(message));
-    }
+    let principal = input.certificate.as_deref().map(principal_of).transpose()?.flatten();
     let mut auth = AuthRequest {
         method: if input.method.is_empty() { "GET" } else { &input.method },
         scheme,
@@ -49,7 +46,7 @@ pub(crate) async fn explain(decider: &Decider, body: &[u8]) -> ApiResult<Explain
         target,
         headers: Headers::by_line(lines),
         source: source.transpose()?,
-        principal: input.principal.as_deref(),
+        principal: input.principal.as_deref().or(principal.as_deref()),
         certificate: input.certificate.as_deref(),
         context: input.route.iter().map(|route| (ROUTE_KEY, route.as_str())).collect(),
         normalized: None,
@@ -112,6 +109,15 @@ fn form_methods(
     let content_type = request.headers.header_value("content-type").unwrap_or_default();
     let methods = Form::from_content_type(&content_type)?.methods(body.unwrap_or("").as_bytes());
     Some(body_context_value(Some(&methods)))
+}
+
+/// The principal that the edge would report for a certificate.
+fn principal_of(certificate: &str) -> Result<Option<String>, ApiError> {
+    if Fingerprint::parse(certificate).is_none() {
+        let message = "invalid `certificate`: expected a PEM certificate or a SHA-256 fingerprint";
+        return Err(ApiError::bad_request(message));
+    }
+    Ok(CertificateNames::parse(certificate).edge_principal().map(Into::into))
 }
 
 /// Notes on an identity that the operator describes.

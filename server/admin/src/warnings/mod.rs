@@ -160,6 +160,13 @@ pub(crate) fn issuer(active: &ActiveConfig, records: &str, issuer: &str) -> Opti
     if issuers.iter().any(|known| known.matches(issuer)) {
         return None;
     }
+    if let Some(provider) = issuers.iter().find(|known| !known.is_named()) {
+        return Some(format!(
+            "{records} for issuer `{}` apply only to JWTs with that `iss`; for any JWT of a \
+             provider without `issuer`, pass its name, such as `{provider}`",
+            truncate(issuer)
+        ));
+    }
     // An issuer that is known by its text, but does not match, has a placeholder for the tenant.
     let help = help_unless_known("issuer", issuer, issuers.iter().map(Issuer::as_str));
     let help =

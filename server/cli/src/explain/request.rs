@@ -39,7 +39,7 @@ pub(super) struct RequestArgs {
     /// Identity in the client's certificate, as the proxy would report it
     #[arg(long, value_name = "NAME", requires = "url")]
     principal: Option<String>,
-    /// PEM file with the client's certificate, for a JWT that is bound to it
+    /// PEM file with the client's certificate, which counts as verified
     #[arg(long, value_name = "FILE", value_parser = certificate, requires = "url")]
     certificate: Option<String>,
     /// Route ID that the proxy would send; overrides route matching

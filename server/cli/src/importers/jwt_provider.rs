@@ -55,9 +55,6 @@ pub(super) fn translate(
 ) -> Value {
     let mut note = |text: &str| notes.push(format!("provider `{name}`: {text}"));
     let issuer = provider.get("issuer").text().unwrap_or_default();
-    if issuer.is_empty() {
-        note("`issuer` must be set: unlike Envoy, Tollgate does not accept JWTs from any issuer");
-    }
     let audiences = provider.get("audiences").texts();
     let mut require = vec!["exp", "iss", "aud", "sub"];
     if audiences.is_empty() {
@@ -88,6 +85,13 @@ pub(super) fn translate(
         "max_lifetime": format!("{lifetime}s"),
         "required_claims": require,
     });
+    if issuer.is_empty() && ["file", "inline"].iter().any(|key| jwt["keys"].get(key).is_some()) {
+        require.retain(|claim| *claim != "iss");
+        jwt["required_claims"] = json!(require);
+        jwt.as_object_mut().map(|jwt| jwt.remove("issuer"));
+    } else if issuer.is_empty() {
+        note("`issuer` must be set: unlike Envoy, Tollgate requires it with fetched keys");
+    }
     if jwt["keys"] == json!({}) {
         jwt.as_object_mut().map(|jwt| jwt.remove("keys"));
     }

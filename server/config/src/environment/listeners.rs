@@ -165,7 +165,7 @@ fn clients(vars: &mut EnvReader<'_>) -> Option<ClientCertPolicy> {
         }
         return None;
     };
-    Some(ClientCertPolicy { ca, auth: auth.unwrap_or(default), names })
+    Some(ClientCertPolicy { ca, crl: None, auth: auth.unwrap_or(default), names })
 }
 
 /// A path that is set to something.

@@ -255,8 +255,8 @@ pub(crate) struct RawForwardAuth {
     /// `authorization.reserved_headers`. Tollgate cannot make these proxies remove such headers.
     /// Default: `reject`.
     pub(crate) reserved_headers: RawReservedHeaders,
-    /// Header in which these proxies send the client's certificate, for JWTs that are bound to one.
-    /// Default: none.
+    /// Header in which these proxies send the client's certificate, for bound tokens and for
+    /// providers with `from: forward_auth`. Default: none.
     ///
     /// Every proxy must overwrite this header, also if the client has no certificate. The value is
     /// PEM or base64, optionally percent-encoded; a SHA-256 fingerprint in hexadecimal; or Envoy's

@@ -74,6 +74,13 @@ pub(crate) struct RawIntrospection {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "bool"))]
     pub(crate) require_type: Option<bool>,
+    /// Members that a response must have, beside the `aud` that `audiences` needs. Default: none.
+    ///
+    /// Without `audiences`, list one that the issuer's refresh tokens lack, such as `jti` for Okta.
+    /// Write `[]` if the issuer never calls a refresh token `Bearer`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Vec<String>"))]
+    pub(crate) required_claims: Option<Vec<String>>,
     /// Handling of tokens that `cnf` binds to a key of their holder. Default: `verify`.
     #[serde(default)]
     pub(crate) token_binding: RawTokenBinding,

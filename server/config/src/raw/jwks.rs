@@ -18,7 +18,7 @@ pub(crate) const TIMEOUT: RangeInclusive<Duration> =
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawKeys {
-    /// URL of a JWKS, or of a `/.well-known/openid-configuration` document that names one. Default:
+    /// URL of a JWKS, or of the issuer's metadata under `/.well-known/` that names one. Default:
     /// none.
     pub(crate) url: String,
     /// File with a JWKS, a PEM public key or a PEM certificate, relative to this file. It is

@@ -215,6 +215,11 @@ pub(crate) struct RawTls {
     /// PEM file with the CAs that verify client certificates. Without it, no client certificate is
     /// requested. Default: none.
     pub(crate) client_ca: String,
+    /// File with certificate revocation lists in PEM, or one in DER. Needs `client_ca`. Default:
+    /// none. Range: at most 1MiB.
+    ///
+    /// See `docs/identity.md#revoke-certificates`.
+    pub(crate) client_crl: String,
     /// Whether clients must present a certificate. Needs `client_ca`. Default: `request`.
     pub(crate) client_auth: RawClientAuth,
     /// DNS names and URIs, one of which must be a subject alternative name of the client

@@ -49,7 +49,11 @@ pub(crate) struct RawProvider {
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawJwt {
-    /// Exact value of the `iss` claim; JWTs without that claim are not supported. Required.
+    /// Exact value of the `iss` claim. Needed unless `keys` has `file`, `inline` or `secret`.
+    /// Default: none.
+    ///
+    /// Without it, `iss` is optional and may have any value. Revocations and blocks then take the
+    /// provider's name as the issuer.
     ///
     /// It can contain `${env:NAME}` and `${file:PATH}`, and so can `audiences` and `keys.url`.
     ///
@@ -59,7 +63,9 @@ pub(crate) struct RawJwt {
     ///
     /// Each Amazon Cognito user pool is a separate issuer. Define one provider per pool, and
     /// combine them in a requirement with `any`.
-    pub(crate) issuer: String,
+    #[serde(default, deserialize_with = "present", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "String"))]
+    pub(crate) issuer: Option<String>,
     /// Accepted values of `tenant_claim`. An empty list accepts all tenants. Default: none. Range:
     /// at most 1000 entries.
     ///
@@ -87,11 +93,11 @@ pub(crate) struct RawJwt {
     ///
     /// Without `audiences`, a listed application's JWTs for other services are accepted too, so set
     /// both if the issuer sends `aud`. An ID token whose `aud` is the application is rejected
-    /// unless `audiences` lists it.
+    /// unless `audiences` lists it. A JWT of type `at+jwt` may name it beside another audience.
     #[serde(default)]
     pub(crate) clients: Vec<String>,
     /// Source of the signing keys: at most one of `url`, `file`, `inline` and `secret`. Without
-    /// one, Tollgate uses the issuer's `/.well-known/openid-configuration`.
+    /// one, Tollgate uses the issuer's metadata (OpenID Connect or RFC 8414).
     ///
     /// If `kid` is missing or ambiguous, Tollgate tries up to 8 keys that fit the algorithm. It
     /// skips encryption keys, unknown key types and RSA keys under 2048 bits, and logs
@@ -126,7 +132,8 @@ pub(crate) struct RawJwt {
     pub(crate) require_type: bool,
     /// Claims that a JWT must have. Default: `[exp, iss, aud, sub]`.
     ///
-    /// The default omits `aud` if `clients` is set and `audiences` is not.
+    /// The default omits `aud` if `clients` is set and `audiences` is not, and `iss` without
+    /// `issuer`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Vec<String>"))]
     pub(crate) required_claims: Option<Vec<String>>,
@@ -194,6 +201,11 @@ impl Default for RawApiKey {
         };
         Self { from: vec![source], forward: false }
     }
+}
+
+/// A key without a value is an accident, and must not switch a check off.
+fn present<'de, D: serde::Deserializer<'de>>(value: D) -> Result<Option<String>, D::Error> {
+    String::deserialize(value).map(Some)
 }
 
 fn algorithms() -> Vec<String> {
@@ -294,8 +306,10 @@ impl Default for RawClaims {
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawCertificate {
-    /// Accepted URIs, DNS names or subjects, matched exactly. A URI that ends in `/`, such as
+    /// Accepted URIs, DNS names or subjects, maybe with `*`. A URI that ends in `/`, such as
     /// `spiffe://prod/`, is a prefix. Required. Range: 1 to 64 entries.
+    ///
+    /// See `docs/identity.md#client-certificates`.
     pub(crate) trust: Vec<String>,
     /// Source of the client certificate. Default: `connection`.
     #[serde(default)]
@@ -335,6 +349,8 @@ pub(crate) enum RawCertificateSource {
     /// The client's own TLS connection, as the edge or the proxy's check request reports it.
     #[default]
     Connection,
+    /// As `connection`, and also `forward_auth.certificate_header`. The proxy must verify it.
+    ForwardAuth,
     /// The last element of the `x-forwarded-client-cert` header.
     Xfcc,
     /// The `client-cert` header (RFC 9440).
@@ -351,6 +367,6 @@ pub(crate) enum RawNamePart {
     None,
     /// The whole name.
     Full,
-    /// The part after the trusted prefix.
+    /// The part after the trusted prefix, or the part that `*` matches.
     Suffix,
 }

@@ -229,7 +229,7 @@ fn cluster_tls(section: &Field<'_>, raw: &raw::RawClusterTls, base_dir: &Path) -
         return None;
     }
     let [cert, key, ca] = files.map(|(_, path)| base_dir.join(path));
-    let clients = ClientCertPolicy { ca, auth: ClientAuth::Require, names: Vec::new() };
+    let clients = ClientCertPolicy { ca, crl: None, auth: ClientAuth::Require, names: Vec::new() };
     let tls = Tls::new(KeyPairFiles { cert, key }, Some(clients));
     if let Err(error) = tls.check(Protocol::Cluster) {
         let key = match key_of(&tls, &error) {

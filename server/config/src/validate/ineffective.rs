@@ -6,7 +6,7 @@ use tollgate_core::name_set::NameSet;
 use tollgate_edge::{Action, HeaderEdits, Route};
 
 use super::{Field, Inputs};
-use crate::raw::{RawConfig, RawHeaderEdits, RawRoute};
+use crate::raw::{RawCertificateSource, RawConfig, RawHeaderEdits, RawRoute};
 use crate::report::excerpt;
 use crate::spelling::listen_address;
 use crate::suggest::did_you_mean;
@@ -19,6 +19,7 @@ pub(super) fn warn_of_ineffective(root: &Field<'_>, raw: &RawConfig, inputs: &In
     warn_of_unknown_tiers(root, raw);
     warn_of_empty_audiences(root, raw);
     warn_of_misprinted_type(root, raw);
+    warn_of_missing_certificate_header(root, raw);
     warn_of_endpoints(root, raw);
     warn_of_decision_timeout(root, raw);
     super::sticky_cookie::warn_of_shared_names(root, raw);
@@ -235,16 +236,36 @@ fn warn_of_path(field: &Field<'_>, path: &str) {
     }
 }
 
+fn warn_of_missing_certificate_header(root: &Field<'_>, raw: &RawConfig) {
+    let listeners = [&raw.listeners.http.forward_auth, &raw.agent.http.forward_auth];
+    if listeners.iter().any(|it| !it.certificate_header.is_empty()) {
+        return;
+    }
+    for (name, provider) in &raw.providers {
+        if provider
+            .certificate
+            .as_ref()
+            .is_some_and(|it| it.from == RawCertificateSource::ForwardAuth)
+        {
+            root.key("providers").key(name).key("certificate").key("from").warn(
+                "forward-auth proxies have no header in which to send the certificate",
+                "set `listeners.http.forward_auth.certificate_header`",
+            );
+        }
+    }
+}
+
 fn warn_of_revocations(root: &Field<'_>, raw: &RawConfig, inputs: &Inputs) {
     let names = || {
-        raw.providers.values().filter_map(|provider| {
+        raw.providers.iter().filter_map(|(name, provider)| {
             let opaque = provider.introspection.as_ref().map(|it| &*it.issuer);
-            provider.jwt.as_ref().map(|it| &*it.issuer).or(opaque)
+            provider.jwt.as_ref().map(|it| it.issuer.as_deref().unwrap_or(name)).or(opaque)
         })
     };
     let issuers: Vec<_> = names().map(tollgate_auth::Issuer::new).collect();
     // An issuer without a value may be any.
-    let are_known = !inputs.lacks_issuer();
+    let accepts_any = raw.providers.values().flat_map(|it| &it.jwt).any(|it| it.issuer.is_none());
+    let are_known = !inputs.lacks_issuer() && !accepts_any;
     let section = root.key("authorization");
     let section = section.key("revoked");
     for (index, revocation) in raw.authorization.revoked.iter().enumerate() {

@@ -165,7 +165,9 @@ impl Inputs {
     }
 
     fn expand_jwt(&mut self, field: &Field<'_>, jwt: &mut RawJwt) {
-        self.expand_or_stand_in(&field.key("issuer"), &mut jwt.issuer);
+        if let Some(issuer) = &mut jwt.issuer {
+            self.expand_or_stand_in(&field.key("issuer"), issuer);
+        }
         for (index, audience) in jwt.audiences.iter_mut().enumerate() {
             self.expand_or_warn(&field.key("audiences").index(index), audience);
         }

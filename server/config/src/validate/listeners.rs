@@ -249,9 +249,11 @@ pub(super) fn listener_tls(listener: &Field<'_>, raw: &RawTls, base_dir: &Path) 
         );
     }
     let has_sans = !raw.client_sans.is_empty();
-    for (key, is_set) in
-        [("client_auth", raw.client_auth == RawClientAuth::Require), ("client_sans", has_sans)]
-    {
+    for (key, is_set) in [
+        ("client_auth", raw.client_auth == RawClientAuth::Require),
+        ("client_sans", has_sans),
+        ("client_crl", !raw.client_crl.is_empty()),
+    ] {
         if is_set && raw.client_ca.is_empty() {
             refuse(key, "client_ca");
         }
@@ -265,6 +267,7 @@ pub(super) fn listener_tls(listener: &Field<'_>, raw: &RawTls, base_dir: &Path) 
     }
     let clients = (!raw.client_ca.is_empty()).then(|| ClientCertPolicy {
         ca: base_dir.join(&raw.client_ca),
+        crl: (!raw.client_crl.is_empty()).then(|| base_dir.join(&raw.client_crl)),
         auth: match raw.client_auth {
             RawClientAuth::Request => ClientAuth::Request,
             RawClientAuth::Require => ClientAuth::Require,
@@ -319,6 +322,7 @@ pub(crate) fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
 pub(super) fn key_of(tls: &Tls, error: &PemError) -> &'static str {
     match &tls.clients {
         Some(clients) if clients.ca == error.path => "client_ca",
+        Some(clients) if clients.crl.as_ref() == Some(&error.path) => "client_crl",
         _ if tls.pair.as_ref().is_some_and(|pair| pair.key == error.path) => "key",
         _ => "cert",
     }

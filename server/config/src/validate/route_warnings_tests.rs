@@ -105,7 +105,7 @@ fn settings_that_defeat_each_other_are_reported() {
     let sticky = "{endpoints: ['127.0.0.1:1'], sticky_cookie: {name: c}}";
     let issuer = |keys| {
         format!(
-            "providers: {{p: {{introspection: {{client: {{id: a, secret: '${{env:PATH}}'}}, clients: [a], {keys}}}}}}}"
+            "providers: {{p: {{introspection: {{client: {{id: a, secret: '${{env:PATH}}'}}, audiences: [a], {keys}}}}}}}"
         )
     };
     let compose = |keys| {
@@ -163,5 +163,26 @@ upstreams: {n: {endpoints: ['127.0.0.1:2'], protocol: http2, timeout: 2s}}\n";
     ] {
         let found = parse_in(&text, Path::new("")).map_or_else(|errors| errors, |it| it.warnings);
         assert!(found.iter().any(|issue| issue.path == path), "{text}: {found:?}");
+    }
+}
+
+#[test]
+fn doubtful_providers_are_reported() {
+    let opaque =
+        "issuer: 'https://a.example', client: {id: a, secret: '${env:PATH}'}, clients: [a]";
+    let local = "audiences: [a], algorithms: [HS256], keys: {secret: '${env:PATH}'}";
+    for (kind, common, doubtful, sound, key) in [
+        ("introspection", opaque, "", "required_claims: [jti]", "clients"),
+        ("certificate", "user: full", "trust: [a, /CN=a]", "trust: [a, CN=a]", "trust[1]"),
+        ("certificate", "trust: [a]", "from: forward_auth", "", "from"),
+        ("jwt", local, "issuer: null", "", "issuer"),
+        ("jwt", local, "issuer: ''", "", "issuer"),
+    ] {
+        for (keys, is_reported) in [(doubtful, true), (sound, false)] {
+            let text = format!("providers: {{p: {{{kind}: {{{common}, {keys}}}}}}}");
+            let found = parse_in(&text, Path::new("")).map_or_else(|all| all, |it| it.warnings);
+            let path = format!("providers.p.{kind}.{key}");
+            assert_eq!(found.iter().any(|it| it.path == path), is_reported, "{text}: {found:?}");
+        }
     }
 }

@@ -24,6 +24,7 @@ use super::handshake_error::describe_error;
 use super::managed::ManagedCert;
 use super::peer_certificate::PeerCertificate;
 use super::pem::PemError;
+use super::revocation_watch::RevocationWatch;
 use super::san::{self, San};
 use super::settings::{LoadedTls, Tls};
 use super::sni::Hosts;
@@ -170,14 +171,14 @@ impl AcceptorState {
     /// Boxed here, so that rustls's handshake is not compiled again for each listener.
     #[inline(never)]
     fn handshake_boxed(
-        &self,
+        self: &Arc<Self>,
         stream: Stream,
         peer: Peer,
     ) -> Pin<Box<dyn Future<Output = Option<MaybeTlsStream>> + Send + '_>> {
         Box::pin(self.handshake(stream, peer))
     }
 
-    async fn handshake(&self, stream: Stream, peer: Peer) -> Option<MaybeTlsStream> {
+    async fn handshake(self: &Arc<Self>, stream: Stream, peer: Peer) -> Option<MaybeTlsStream> {
         let stream = BudgetedStream::new(stream, self.budget);
         let loaded = self.current.load_full();
         let config = Arc::clone(&loaded.config);
@@ -197,7 +198,9 @@ impl AcceptorState {
                     self.unauthenticated.increment(1);
                 }
                 let hosts = loaded.resolver.names(stream.get_ref().1.server_name());
-                let info = HandshakeInfo { names: names.unwrap_or_default(), hosts };
+                let is_revocable = names.is_some() && loaded.revoked.is_some();
+                let watch = is_revocable.then(|| Box::new(RevocationWatch::new(self, &loaded)));
+                let info = HandshakeInfo { names: names.unwrap_or_default(), hosts, watch };
                 return Some(MaybeTlsStream::Tls(Box::new(stream), info));
             }
             Ok(Err(_)) if !loaded.resolver.has_certificate() => {
@@ -239,6 +242,14 @@ pub struct HandshakeInfo {
     /// The SANs of the peer's certificate.
     names: Arc<[San]>,
     hosts: Option<Hosts>,
+    watch: Option<Box<RevocationWatch>>,
+}
+
+impl HandshakeInfo {
+    #[inline]
+    fn check_revocation(&mut self, stream: &TlsStream<BudgetedStream>) -> io::Result<()> {
+        self.watch.as_mut().map_or(Ok(()), |watch| watch.check(stream.get_ref().1))
+    }
 }
 
 impl MaybeTlsStream {
@@ -293,7 +304,8 @@ impl AsyncRead for MaybeTlsStream {
     ) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Self::Plain(stream) => Pin::new(stream).poll_read(cx, buffer),
-            Self::Tls(stream, _) => {
+            Self::Tls(stream, info) => {
+                info.check_revocation(stream)?;
                 // One record at a time: `poll_read` fills the buffer from as many as there are.
                 let data = ready!(Pin::new(&mut *stream).poll_fill_buf(cx))?;
                 let length = data.len().min(buffer.remaining());
@@ -316,7 +328,10 @@ impl AsyncWrite for MaybeTlsStream {
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Self::Plain(stream) => Pin::new(stream).poll_write(cx, bytes),
-            Self::Tls(stream, _) => Pin::new(stream).poll_write(cx, bytes),
+            Self::Tls(stream, info) => {
+                info.check_revocation(stream)?;
+                Pin::new(stream).poll_write(cx, bytes)
+            }
         }
     }
 
@@ -327,7 +342,10 @@ impl AsyncWrite for MaybeTlsStream {
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Self::Plain(stream) => Pin::new(stream).poll_write_vectored(cx, parts),
-            Self::Tls(stream, _) => Pin::new(stream).poll_write_vectored(cx, parts),
+            Self::Tls(stream, info) => {
+                info.check_revocation(stream)?;
+                Pin::new(stream).poll_write_vectored(cx, parts)
+            }
         }
     }
 

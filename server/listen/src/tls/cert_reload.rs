@@ -1,6 +1,6 @@
 //! Hot reload of certificates.
 //!
-//! The three small files are polled every second, so no watch is needed and a Kubernetes symlink
+//! The files are polled every second, so no watch is needed and a Kubernetes symlink
 //! swap is an ordinary change. New connections get the new certificate; open ones keep theirs.
 //! Invalid files leave the old one in use.
 
@@ -35,6 +35,8 @@ pub struct CertReloader {
     suspect: Option<u64>,
     /// Hash of content invalid at two polls.
     refused: Option<u64>,
+    /// The due time of the CRL that was last reported as overdue.
+    overdue: Option<i64>,
 }
 
 impl CertReloader {
@@ -47,8 +49,17 @@ impl CertReloader {
     ) -> Self {
         let not_after = acceptor.current.load().not_after;
         let status = CertStatus::new(not_after, tls.managed.clone());
-        let new =
-            Self { acceptor, tls, protocol, clock, status, served, suspect: None, refused: None };
+        let new = Self {
+            acceptor,
+            tls,
+            protocol,
+            clock,
+            status,
+            served,
+            suspect: None,
+            refused: None,
+            overdue: None,
+        };
         new.log_loaded(not_after);
         new
     }
@@ -65,6 +76,7 @@ impl CertReloader {
 
     /// Reads the files, and serves what they hold if that is new and valid.
     fn poll(&mut self) {
+        self.report_overdue_crl();
         let hash = self.tls.fingerprint();
         if hash == self.served {
             self.suspect = None;
@@ -102,6 +114,28 @@ impl CertReloader {
         self.refused = Some(hash);
     }
 
+    /// An overdue CRL stays in force: refusing every client would turn a late job into an outage.
+    fn report_overdue_crl(&mut self) {
+        let due = self.acceptor.current.load().revoked.as_ref().and_then(|it| it.next_update);
+        if let Some(next_update) = due
+            && next_update < self.now()
+            && self.overdue != due
+        {
+            self.overdue = due;
+            log!(
+                events::TLS_CRL_OVERDUE,
+                listener = self.acceptor.listener,
+                next_update,
+                "a CRL is past its next update and may lack revocations; replace `client_crl`"
+            );
+        }
+    }
+
+    /// Seconds since the UNIX epoch.
+    fn now(&self) -> i64 {
+        i64::try_from(self.clock.wall().as_nanos() / NANOS_PER_SECOND).unwrap_or(i64::MAX)
+    }
+
     fn accept(&mut self, hash: u64, served: LoadedTls) {
         let not_after = served.not_after;
         self.acceptor.current.store(Arc::new(served));
@@ -116,8 +150,7 @@ impl CertReloader {
         let Some(not_after) = not_after else { return };
         let listener = self.acceptor.listener;
         metrics::tls_loaded(listener, not_after);
-        let now = i64::try_from(self.clock.wall().as_nanos() / NANOS_PER_SECOND);
-        let seconds_left = not_after.saturating_sub(now.unwrap_or(i64::MAX));
+        let seconds_left = not_after.saturating_sub(self.now());
         let days_left = seconds_left / DAY_SECONDS;
         log!(events::TLS_LOADED, listener, not_after, days_left, "TLS certificate loaded");
         if seconds_left <= 0 {

@@ -26,7 +26,8 @@ fn clock() -> Arc<dyn Clock> {
 impl TestCerts {
     fn tls(&self, auth: Option<ClientAuth>, names: &[&str]) -> Tls {
         let names = names.iter().map(|name| San::parse(name).unwrap()).collect();
-        let clients = auth.map(|auth| ClientCertPolicy { ca: self.path("ca.pem"), auth, names });
+        let clients =
+            auth.map(|auth| ClientCertPolicy { ca: self.path("ca.pem"), crl: None, auth, names });
         Tls::new(self.pair("node"), clients)
     }
 

@@ -42,7 +42,7 @@ impl ClientCertPolicy {
             identity.cert.split_first().ok_or(Error::NoCertificatesPresented)?;
         // Its last valid second; its issuers may have expired by then.
         let at = Duration::from_secs(u64::try_from(not_after).unwrap_or_default());
-        let verifier = self.verifier().map_err(|error| Error::General(error.to_string()))?;
+        let verifier = self.verifier(None).map_err(|error| Error::General(error.to_string()))?;
         match verifier.verify_client_cert(leaf, intermediates, UnixTime::since_unix_epoch(at)) {
             Err(Error::InvalidCertificate(
                 Expired | ExpiredContext { .. } | NotValidYet | NotValidYetContext { .. },

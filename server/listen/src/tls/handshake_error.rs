@@ -54,6 +54,9 @@ pub fn describe_error(error: &io::Error) -> String {
             "the peer's certificate has no subject alternative name listed in `client_sans`"
                 .to_owned()
         }
+        Some(Error::InvalidCertificate(CertificateError::Revoked)) => {
+            "the peer's certificate is revoked by `client_crl`".to_owned()
+        }
         Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => {
             "the peer is not using TLS".to_owned()
         }

@@ -6,7 +6,8 @@
 //! `cert_reload.rs` reloads certificates and `cert_status.rs` reports on them; `san` allows clients
 //! by name; `peer_certificate` revalidates them after the handshake; `cluster_peer.rs` is mTLS
 //! between nodes; `handshake_error.rs` describes failed handshakes; `managed.rs` serves a certificate
-//! from an ACME CA.
+//! from an ACME CA; `crl.rs` reads revocations, and `revocation_watch.rs` applies them to open
+//! connections.
 
 mod acceptor;
 mod budgeted_stream;
@@ -14,10 +15,12 @@ mod cert_reload;
 mod cert_status;
 mod client;
 mod cluster_peer;
+mod crl;
 mod handshake_error;
 mod managed;
 mod peer_certificate;
 pub mod pem;
+mod revocation_watch;
 mod san;
 mod settings;
 mod sni;

@@ -85,7 +85,7 @@ pub(crate) fn roots(path: &Path) -> Result<RootCertStore, PemError> {
     Ok(store)
 }
 
-fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, PemError> {
+pub(super) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, PemError> {
     let invalid = |message: &str| PemError { path: path.to_owned(), message: message.to_owned() };
     let bytes = read(path)?;
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&bytes).collect();
@@ -97,7 +97,7 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, PemError> {
 }
 
 /// A file of certificates or keys, within bounds.
-fn read(path: &Path) -> Result<Vec<u8>, PemError> {
+pub(super) fn read(path: &Path) -> Result<Vec<u8>, PemError> {
     let invalid = |message: String| PemError { path: path.to_owned(), message };
     let file: File = open_regular(path).map_err(|error| invalid(error.to_string()))?;
     let mut bytes = Vec::new();

@@ -2,14 +2,10 @@
 
 use std::fmt;
 
-use x509_parser::extensions::GeneralName;
-use x509_parser::prelude::{FromDer as _, X509Certificate};
+use tollgate_auth::{CertificateNames, NameKind};
 
 /// Bytes of one name; no host name is longer, and no URI that names a workload.
 const NAME_BYTES_MAX: usize = 2_048;
-
-/// Most names examined per certificate; no legitimate one has more.
-const NAMES_MAX: usize = 100;
 
 /// A subject alternative name, allowed or presented.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,19 +36,6 @@ impl San {
         // An address is no name, and would match none.
         let is_address = labels.split('.').all(|label| label.bytes().all(|b| b.is_ascii_digit()));
         (labels.split('.').all(is_label) && !is_address).then_some(Self::Dns(name))
-    }
-
-    /// Converts a certificate's DNS or URI name, which is signed but may be malformed.
-    fn from_general_name(name: &GeneralName<'_>) -> Option<Self> {
-        let fits = |text: &str| text.len() <= NAME_BYTES_MAX;
-        match name {
-            GeneralName::DNSName(text) if fits(text) => {
-                let name = text.to_ascii_lowercase();
-                Some(Self::Dns(name.strip_suffix('.').map(str::to_owned).unwrap_or(name)))
-            }
-            GeneralName::URI(text) if fits(text) => Some(Self::Uri((*text).to_owned())),
-            _ => None,
-        }
     }
 
     /// Whether the names are equal, or either is a wildcard for the other.
@@ -87,9 +70,13 @@ pub(super) fn is_allowed(allowed: &[San], certificate: &[u8]) -> bool {
 
 /// The certificate's DNS and URI subject alternative names.
 pub(super) fn names(certificate: &[u8]) -> Vec<San> {
-    let Ok((_, certificate)) = X509Certificate::from_der(certificate) else { return Vec::new() };
-    let Ok(Some(names)) = certificate.subject_alternative_name() else { return Vec::new() };
-    names.value.general_names.iter().filter_map(San::from_general_name).take(NAMES_MAX).collect()
+    let names = CertificateNames::from_der(certificate).unwrap_or_default();
+    let names = names.iter().filter_map(|(kind, name)| match kind {
+        NameKind::Dns => Some(San::Dns(kind.normalize(name).into())),
+        NameKind::Uri => Some(San::Uri(name.into())),
+        NameKind::Subject => None,
+    });
+    names.collect()
 }
 
 /// Whether `wildcard`, which is one if its first label is `*`, stands for `name` (RFC 6125 §6.4.3:

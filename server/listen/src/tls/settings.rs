@@ -14,6 +14,7 @@ use rustls::{
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use super::acceptor::Protocol;
+use super::crl::RevokedCerts;
 use super::managed::ManagedCert;
 use super::pem::{self, KeyPairFiles, PemError};
 use super::san::{self, San};
@@ -37,6 +38,8 @@ pub struct Tls {
 pub struct ClientCertPolicy {
     /// The CA file.
     pub ca: PathBuf,
+    /// The file with the CRLs of those CAs.
+    pub crl: Option<PathBuf>,
     /// Whether a certificate is required.
     pub auth: ClientAuth,
     /// Allowed SANs; an empty list allows all.
@@ -60,6 +63,8 @@ pub(super) struct LoadedTls {
     pub(super) client_config: Option<Arc<ClientConfig>>,
     /// Verifies client certificates, if they are requested.
     pub(super) verifier: Option<Arc<dyn ClientCertVerifier>>,
+    /// The revoked client certificates, if there is a CRL.
+    pub(super) revoked: Option<Arc<RevokedCerts>>,
     /// Selects the server certificate.
     pub(super) resolver: Arc<SniResolver>,
     /// The earliest expiry of the certificates in files, in seconds since the UNIX epoch.
@@ -99,7 +104,13 @@ impl Tls {
             }
             _ => None,
         };
-        let verifier = self.clients.as_ref().map(ClientCertPolicy::verifier).transpose()?;
+        let revoked = match &self.clients {
+            Some(ClientCertPolicy { ca, crl: Some(crl), .. }) => {
+                Some(Arc::new(RevokedCerts::load(crl, ca)?))
+            }
+            _ => None,
+        };
+        let verifier = self.clients.as_ref().map(|it| it.verifier(revoked.clone())).transpose()?;
         let builder = match &verifier {
             None => builder.with_no_client_auth(),
             Some(verifier) => builder.with_client_cert_verifier(Arc::clone(verifier)),
@@ -115,6 +126,7 @@ impl Tls {
             config: Arc::new(config),
             client_config,
             verifier,
+            revoked,
             resolver,
             not_after: expiry,
         })
@@ -124,12 +136,16 @@ impl Tls {
     pub(super) fn fingerprint(&self) -> u64 {
         let pairs = self.pair.iter().chain(&self.others);
         let files = pairs.flat_map(|pair| [&pair.cert, &pair.key]);
-        pem::fingerprint(files.chain(self.clients.as_ref().map(|clients| &clients.ca)))
+        let of_clients = self.clients.iter().flat_map(|it| std::iter::once(&it.ca).chain(&it.crl));
+        pem::fingerprint(files.chain(of_clients))
     }
 }
 
 impl ClientCertPolicy {
-    pub(super) fn verifier(&self) -> Result<Arc<dyn ClientCertVerifier>, PemError> {
+    pub(super) fn verifier(
+        &self,
+        revoked: Option<Arc<RevokedCerts>>,
+    ) -> Result<Arc<dyn ClientCertVerifier>, PemError> {
         let roots = Arc::new(pem::roots(&self.ca)?);
         let builder = WebPkiClientVerifier::builder_with_provider(roots, pem::provider());
         let builder = match self.auth {
@@ -139,10 +155,10 @@ impl ClientCertPolicy {
         let built = builder.build();
         let inner = built
             .map_err(|error| PemError { path: self.ca.clone(), message: error.to_string() })?;
-        if self.names.is_empty() {
+        if self.names.is_empty() && revoked.is_none() {
             return Ok(inner);
         }
-        Ok(Arc::new(SanVerifier { inner, names: self.names.clone() }))
+        Ok(Arc::new(PolicyVerifier { inner, names: self.names.clone(), revoked }))
     }
 }
 
@@ -155,14 +171,15 @@ fn not_after(path: &Path, cert: Option<&CertificateDer<'_>>) -> Result<i64, PemE
     parsed.map(|(_, cert)| cert.validity().not_after.timestamp()).ok_or_else(invalid)
 }
 
-/// Accepts only certificates with an allowed SAN.
+/// Accepts only certificates that are not revoked and, if SANs are listed, have one of them.
 #[derive(Debug)]
-struct SanVerifier {
+struct PolicyVerifier {
     inner: Arc<dyn ClientCertVerifier>,
     names: Vec<San>,
+    revoked: Option<Arc<RevokedCerts>>,
 }
 
-impl ClientCertVerifier for SanVerifier {
+impl ClientCertVerifier for PolicyVerifier {
     fn offer_client_auth(&self) -> bool {
         self.inner.offer_client_auth()
     }
@@ -182,7 +199,12 @@ impl ClientCertVerifier for SanVerifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         let verified = self.inner.verify_client_cert(end_entity, intermediates, now)?;
-        if san::is_allowed(&self.names, end_entity) {
+        if let Some(revoked) = &self.revoked
+            && intermediates.iter().chain([end_entity]).any(|it| revoked.is_revoked(it))
+        {
+            return Err(CertificateError::Revoked.into());
+        }
+        if self.names.is_empty() || san::is_allowed(&self.names, end_entity) {
             return Ok(verified);
         }
         Err(CertificateError::ApplicationVerificationFailure.into())

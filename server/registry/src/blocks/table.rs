@@ -63,7 +63,9 @@ impl BlockTable {
             _ if !block.is_active(now) => false,
             BlockTarget::User { name, issuer } => {
                 identity.user.as_ref() == Some(name)
-                    && (issuer.is_empty() || own_issuer() == Some(issuer))
+                    && (issuer.is_empty()
+                        || own_issuer() == Some(issuer)
+                        || *identity.provider == **issuer)
             }
             BlockTarget::Client(name) => identity.client.as_ref() == Some(name),
             BlockTarget::Network(_) => false,

@@ -119,10 +119,10 @@ impl HttpAuthz {
         Self { certificate_header, ..self }
     }
 
-    /// The client's certificate, unless its header is missing or repeated.
+    /// The client's certificate, unless its header is missing or has different values.
     pub(crate) fn certificate<'a>(&self, request: &AuthRequest<'a>) -> Option<&'a str> {
         let mut lines = request.headers.all(self.certificate_header.as_deref()?);
-        str::from_utf8(lines.next().filter(|_| lines.next().is_none())?).ok()
+        str::from_utf8(lines.next().filter(|first| lines.all(|other| other == *first))?).ok()
     }
 
     /// The service for this kind of proxy.

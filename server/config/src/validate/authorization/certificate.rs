@@ -5,6 +5,7 @@ use tollgate_auth::{CertificateSettings, CertificateSource, Certificates, NamePa
 use super::Field;
 use crate::authorization::ProviderSettings;
 use crate::raw::{LIST_LEN, RawCertificate, RawCertificateSource, RawNamePart};
+use crate::report::excerpt;
 
 pub(super) fn validate(
     field: &Field<'_>,
@@ -15,7 +16,8 @@ pub(super) fn validate(
     field.key("trust").check_len(raw.trust.len(), max);
     let form = "an IP address, a CIDR range or a certificate name";
     let proxies = field.key("proxies").parse_items(&raw.proxies, form, TrustedProxy::parse);
-    let is_in_header = raw.from != RawCertificateSource::Connection;
+    let is_in_header =
+        matches!(raw.from, RawCertificateSource::Xfcc | RawCertificateSource::ClientCert);
     let is_from_invalid = field.key("from").is_reported();
     if is_in_header == raw.proxies.is_empty() && !is_from_invalid {
         let (message, help) = if is_in_header {
@@ -39,6 +41,7 @@ pub(super) fn validate(
         provider: name.into(),
         source: match raw.from {
             RawCertificateSource::Connection => CertificateSource::Principal,
+            RawCertificateSource::ForwardAuth => CertificateSource::ForwardAuth,
             RawCertificateSource::Xfcc => CertificateSource::Xfcc,
             RawCertificateSource::ClientCert => CertificateSource::ClientCert,
         },
@@ -49,7 +52,13 @@ pub(super) fn validate(
         is_forwarded: raw.forward,
     };
     match Certificates::new(settings) {
-        Ok(certificates) => Some(ProviderSettings::Certificate { certificates, proxies }),
+        Ok(certificates) => {
+            for (index, help) in certificates.unmatchable() {
+                let message = format!("`{}` matches no certificate", excerpt(&raw.trust[index]));
+                field.key("trust").index(index).warn(message, help);
+            }
+            Some(ProviderSettings::Certificate { certificates, proxies })
+        }
         Err(error) => {
             field.key("trust").error_if_decoded(error);
             None

@@ -1,5 +1,6 @@
 //! Validates providers that ask an issuer about its tokens.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use http::Uri;
@@ -9,7 +10,7 @@ use tollgate_auth::jwks::FetchPolicy;
 use tollgate_auth::jwt;
 use tollgate_listen::tls::ClientTls;
 
-use super::jwt::{LIST_LEN_MAX, claim_mapping, credential_sources, token_names};
+use super::jwt::{LIST_LEN_MAX, claim_mapping, claim_paths, credential_sources, token_names};
 use super::{Field, Inputs};
 use crate::Component;
 use crate::authorization::{Introspection, Provider, ProviderSettings};
@@ -104,7 +105,7 @@ fn claims(field: &Field<'_>, name: &str, raw: &RawIntrospection) -> jwt::Setting
         issuer: raw.issuer.as_str().into(),
         audiences: token_names(&field.key("audiences"), &raw.audiences, LIST_LEN_MAX),
         clients: token_names(&field.key("clients"), &raw.clients, LIST_LEN_MAX),
-        required: raw.audiences.first().map(|_| "aud".into()).into_iter().collect(),
+        required: required_claims(field, raw),
         is_type_required: raw.require_type.unwrap_or(raw.audiences.is_empty()),
         leeway: field.key("leeway").duration(raw.leeway, LEEWAY_MAX),
         max_lifetime: None,
@@ -112,6 +113,22 @@ fn claims(field: &Field<'_>, name: &str, raw: &RawIntrospection) -> jwt::Setting
         mapping: claim_mapping(&field.key("claims"), &raw.claims),
         ..jwt::Settings::default()
     }
+}
+
+/// No member of RFC 7662 tells a refresh token from an access token, so the operator must name one.
+fn required_claims(field: &Field<'_>, raw: &RawIntrospection) -> Vec<Arc<str>> {
+    let listed = raw.required_claims.as_deref();
+    let mut required = claim_paths(&field.key("required_claims"), listed.unwrap_or_default());
+    if !raw.audiences.is_empty() {
+        required.push("aud".into());
+    } else if listed.is_none() && raw.prefixes.is_empty() && !raw.clients.is_empty() {
+        field.key("clients").warn(
+            "without `audiences`, refresh tokens are accepted if the issuer calls them `Bearer`",
+            "set `audiences`, or name a member that only access tokens have, such as \
+             `required_claims: [jti]`; write `[]` if the issuer marks its refresh tokens",
+        );
+    }
+    required.into_iter().map(Arc::from).collect()
 }
 
 fn permitted_url(field: &Field<'_>, text: &str, reach: FetchPolicy) -> Option<Uri> {

@@ -93,7 +93,10 @@ fn jwt_provider(
     for (key, list) in [("audiences", &raw.audiences), ("types", &raw.types)] {
         field.key(key).check_len(list.len(), LIST_LEN_MAX);
     }
-    let issuer = issuer(&field.key("issuer"), &raw.issuer);
+    let issuer = match &raw.issuer {
+        Some(text) => issuer(&field.key("issuer"), text),
+        None => unnamed_issuer(field, name, &raw.keys),
+    };
     let clients = token_names(&field.key("clients"), &raw.clients, LIST_LEN_MAX);
     let tenants = token_names(&field.key("tenants"), &raw.tenants, TENANTS_MAX);
     let required = required_claims(field, raw);
@@ -148,7 +151,7 @@ fn prefix(field: &Field<'_>, text: &str) -> Box<str> {
     text.into()
 }
 
-fn claim_paths(field: &Field<'_>, raw: &[String]) -> Vec<Box<str>> {
+pub(super) fn claim_paths(field: &Field<'_>, raw: &[String]) -> Vec<Box<str>> {
     for (index, path) in raw.iter().enumerate() {
         check_claim_path(&field.index(index), path);
     }
@@ -167,6 +170,20 @@ pub(in crate::validate) fn check_claim_path(field: &Field<'_>, path: &str) {
             r#"write a claim path such as `claims.org.id`, `claims["a.b"]` or `claims.groups[0]`"#;
         field.warn(message, help);
     }
+}
+
+/// Published keys may sign for other issuers too, so only local keys identify one by themselves.
+fn unnamed_issuer(field: &Field<'_>, provider: &str, keys: &raw::RawKeys) -> Option<Issuer> {
+    if [&keys.file, &keys.inline, &keys.secret].iter().any(|source| !source.is_empty()) {
+        return Some(Issuer::unnamed(provider));
+    }
+    if !field.key("keys").is_reported() {
+        field.key("issuer").reject_if_decoded(
+            "a JWT provider that fetches its keys requires `issuer`",
+            "set it to the JWTs' `iss` claim, or set `keys.file`, `keys.inline` or `keys.secret`",
+        );
+    }
+    None
 }
 
 /// Returns `None` if the issuer is invalid.
@@ -206,6 +223,7 @@ pub(super) fn token_names(field: &Field<'_>, raw: &[String], max: usize) -> Vec<
 fn required_claims(field: &Field<'_>, raw: &RawJwt) -> Vec<Arc<str>> {
     let is_by_client = raw.audiences.is_empty() && !raw.clients.is_empty();
     let defaults = REQUIRED_CLAIMS.iter().filter(|claim| !is_by_client || **claim != "aud");
+    let defaults = defaults.filter(|claim| raw.issuer.is_some() || **claim != "iss");
     let required: Vec<Arc<str>> = match &raw.required_claims {
         Some(claims) => {
             claim_paths(&field.key("required_claims"), claims).into_iter().map(Arc::from).collect()
@@ -221,7 +239,7 @@ fn required_claims(field: &Field<'_>, raw: &RawJwt) -> Vec<Arc<str>> {
     {
         let message = "a JWT provider requires `audiences`";
         let help = "list the accepted `aud` values; for JWTs without `aud`, list client IDs in \
-                    `clients`, or set `required_claims: [exp, iss]`";
+                    `clients`, or set `required_claims: [exp]`";
         field.key("audiences").error_with_help(message, Some(help));
     }
     required

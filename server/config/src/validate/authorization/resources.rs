@@ -165,6 +165,11 @@ fn issuers_for(field: &Field<'_>, resource: &str, settings: &jwt::Settings) -> V
             "add it: clients ask for tokens with this audience (RFC 8707)",
         );
     }
+    if !issuer.is_named() {
+        let message = format!("the metadata omits provider `{name}`, which has no `issuer`");
+        field.warn(message, "set the provider's `issuer`");
+        return Vec::new();
+    }
     if !issuer.has_tenants() {
         return vec![issuer.to_string()];
     }

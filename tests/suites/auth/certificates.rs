@@ -1,0 +1,104 @@
+//! Client certificates at the edge: their names, and their revocation.
+
+use std::fs;
+use std::net::SocketAddr;
+
+use ::http::Method;
+use anyhow::ensure;
+use bytes::Bytes;
+use tollgate_tests::certificates::{IssuedCert, SanType, TestCa};
+use tollgate_tests::http;
+use tollgate_tests::tollgate::Tollgate;
+
+use crate::edge::standalone::{StandaloneEdge, config_dir_with};
+
+const SECTIONS: &str = r#"providers:
+  mesh: {certificate: {trust: ["spiffe://prod/", "CN=device-*"]}}
+  web: {certificate: {trust: [web.test]}}
+requirements: {either: {any: [mesh, web]}}
+routes:
+  - {id: api, auth: either, allow: "identity.user in request.headers['x-expected']", direct_response: {body: ok}}
+upstreams:
+  unused: {endpoints: ['127.0.0.1:1']}
+"#;
+
+async fn start(ca: &TestCa) -> anyhow::Result<Tollgate> {
+    let server = ca.issue("edge")?;
+    let node = Tollgate::builder()
+        .file("edge.crt", &server.cert)
+        .file("edge.key", &server.key)
+        .file("ca.crt", &ca.pem())
+        .file("ca.crl", &ca.crl(&[])?)
+        .edge("tls: {cert: edge.crt, key: edge.key, client_ca: ca.crt, client_crl: ca.crl}");
+    node.sections(SECTIONS).start().await
+}
+
+async fn status(
+    ca: &TestCa,
+    edge: SocketAddr,
+    client: &IssuedCert,
+    user: &str,
+) -> anyhow::Result<u16> {
+    let stream = ca.connect_as(edge, "edge", Some(client), &[]).await?;
+    let headers = [("x-expected", user)];
+    let response = http::send_over(stream, edge, Method::GET, "/", &headers, Bytes::new()).await?;
+    Ok(response.status.as_u16())
+}
+
+#[tokio::test]
+async fn edges_find_the_trusted_name() -> anyhow::Result<()> {
+    let ca = TestCa::new()?;
+    let node = start(&ca).await?;
+    let dir = config_dir_with(node.decide_addr(), SECTIONS)?;
+    let file = dir.path().join("edge.yaml");
+    let tls = format!(
+        "tls: {{cert: '{0}/edge.crt', key: '{0}/edge.key', client_ca: '{0}/ca.crt'}}, decision_service",
+        node.dir().display()
+    );
+    fs::write(&file, fs::read_to_string(&file)?.replace("decision_service", &tls))?;
+    let standalone = StandaloneEdge::start(&dir, &[]).await?;
+    let uri = SanType::URI("spiffe://prod/a".try_into()?);
+    for (names, user) in [
+        (vec![SanType::DnsName("other".try_into()?), uri.clone()], "spiffe://prod/a"),
+        (vec![SanType::DnsName("web.test".try_into()?), uri], "web.test"),
+        (vec![], "CN=device-1"),
+    ] {
+        let client = ca.issue_as(&names, "device-1", false)?;
+        for edge in [node.edge_addr()?, standalone.address] {
+            ensure!(status(&ca, edge, &client, user).await? == 200, "{user}");
+        }
+        let file = node.dir().join("client.pem").display().to_string();
+        fs::write(&file, &client.cert)?;
+        let explained =
+            node.run_json(&["explain", "--url", "https://a/", "--certificate", &file])?;
+        ensure!(explained["identity"]["user"] == user, "{explained}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn crl_ends_new_and_open_connections() -> anyhow::Result<()> {
+    let ca = TestCa::new()?;
+    let node = start(&ca).await?;
+    let edge = node.edge_addr()?;
+    let (revoked, other) = (ca.issue("web.test")?, ca.issue("web.test")?);
+    let mut open = Vec::new();
+    for (client, is_served) in [(&revoked, false), (&other, true)] {
+        ensure!(status(&ca, edge, client, "web.test").await? == 200);
+        open.push((ca.connect_as(edge, "edge", Some(client), &[]).await?, is_served));
+    }
+    let file = node.dir().join("ca.crl");
+    fs::write(&file, ca.crl(&[])? + &ca.crl(&[&revoked])?)?;
+    node.wait_events("tls_loaded", 2).await?;
+    for (stream, is_served) in open {
+        let response = http::send_over(stream, edge, Method::GET, "/", &[], Bytes::new()).await;
+        ensure!(response.is_ok() == is_served, "{response:?}");
+    }
+    // Another CA of the same name cannot take the revocation back.
+    fs::write(&file, TestCa::new()?.crl(&[])?)?;
+    node.wait_events("tls_rejected", 1).await?;
+    node.wait_events("tls_crl_overdue", 1).await?;
+    ensure!(status(&ca, edge, &revoked, "web.test").await.is_err());
+    ensure!(status(&ca, edge, &other, "web.test").await? == 200);
+    Ok(())
+}

@@ -1,0 +1,101 @@
+//! Unusual but unambiguous credentials pass, and challenges tell callers what to do.
+
+use anyhow::ensure;
+use serde_json::json;
+use tollgate_tests::http::{self, HttpResponse};
+use tollgate_tests::issuer::{ISSUER, Issuer};
+use tollgate_tests::tollgate::Tollgate;
+
+async fn start(issuer: &Issuer) -> anyhow::Result<Tollgate> {
+    let sections = r#"providers:
+  corp: {jwt: {issuer: 'https://idp.example', audiences: [api], keys: {file: keys.json}}}
+  own: {jwt: {audiences: [api], keys: {file: keys.json}}}
+  second: {jwt: {audiences: [api], keys: {file: keys.json}, from: [{header: x-token}, {cookie: t}, {query: t}]}}
+requirements:
+  optional: {any: [corp, own], allow_missing: true}
+  both: {all: [corp, second]}
+  overlap: {any: [corp, both]}
+limits: {failed: {by: [ip], limit: 20, window: 365d}}
+authorization: {failed_limits: [failed]}
+routes:
+  - {id: corp, match: {path: /corp}, auth: corp, direct_response: {body: ok}}
+  - {id: second, match: {path: /second}, auth: second, direct_response: {body: ok}}
+  - {id: overlap, match: {path: /overlap}, auth: overlap, direct_response: {body: ok}}
+  - {id: ann, match: {path: /ann}, auth: optional, allow: "claims.sub == 'ann'", direct_response: {body: ok}}
+  - {id: public, match: {path: /public}, auth: none, allow: "request.method == 'PUT'", direct_response: {body: ok}}
+  - {id: rest, auth: optional, direct_response: {body: ok}}
+"#;
+    let node = Tollgate::builder().file("keys.json", &issuer.keys()?.to_string());
+    node.edge("").http("forward_auth: {proxies: [127.0.0.1]}").sections(sections).start().await
+}
+
+async fn get(node: &Tollgate, path: &str, token: &str) -> anyhow::Result<HttpResponse> {
+    http::get(node.edge_addr()?, path, &[("authorization", &format!("Bearer {token}"))]).await
+}
+
+#[tokio::test]
+async fn challenges_say_what_to_do() -> anyhow::Result<()> {
+    let issuer = Issuer::new("k")?;
+    let node = start(&issuer).await?;
+    // More than `failed_limits` allows.
+    for _ in 0..21 {
+        let response = get(&node, "/ann", "").await?;
+        ensure!(response.status == 401 && response.header("www-authenticate") == Some("Bearer"));
+    }
+    ensure!(get(&node, "/public", "").await?.status == 403);
+    ensure!(get(&node, "/ann", &issuer.token("bob", &json!({}))?).await?.status == 403);
+    let response = get(&node, "/", &issuer.token("ann", &json!({"exp": 1, "iss": null}))?).await?;
+    ensure!(response.header("www-authenticate").is_some_and(|it| it.contains("expired")));
+    Ok(())
+}
+
+#[tokio::test]
+async fn tokens_without_issuer_stay_revocable() -> anyhow::Result<()> {
+    let issuer = Issuer::new("k")?;
+    let node = start(&issuer).await?;
+    for (user, iss, name) in [(1, None, "own"), (2, Some("x"), "own"), (3, Some(ISSUER), ISSUER)] {
+        let token = issuer.token("", &json!({"sub": user, "iss": iss, "iat": null}))?;
+        ensure!((get(&node, "/corp", &token).await?.status == 200) == (iss == Some(ISSUER)));
+        ensure!(get(&node, "/", &token).await?.status == 200);
+        let user = user.to_string();
+        node.run_json(&["blocks", "create", "--issuer", name, "--user", &user, "--reason", "x"])?;
+        ensure!(get(&node, "/", &token).await?.status == 403);
+        node.run_json(&["revocations", "create", "--issuer", name, "--user", &user])?;
+        ensure!(get(&node, "/", &token).await?.status == 401);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn only_different_credentials_are_ambiguous() -> anyhow::Result<()> {
+    let issuer = Issuer::new("k")?;
+    let node = start(&issuer).await?;
+    let (ann, bob) = (issuer.token("ann", &json!({}))?, issuer.token("bob", &json!({}))?);
+    for (other, status) in [(&ann, 200), (&bob, 400)] {
+        for (path, headers) in [
+            ("/corp", vec![("authorization", &*format!("Bearer {ann}, Bearer {other}"))]),
+            ("/second", vec![("x-token", &*ann), ("x-token", other)]),
+            ("/second", vec![("cookie", &*format!("t={ann}; t={other}"))]),
+            (&format!("/second?t={ann}&t={other}"), vec![]),
+            (&format!("/second?t={other}"), vec![("x-token", &*ann)]),
+        ] {
+            let response = http::get(node.edge_addr()?, path, &headers).await?;
+            ensure!(response.status == status, "{path} {headers:?}: {response:?}");
+        }
+    }
+    for (second, status) in [("", 200), (&*bob, 200), ("wrong", 401)] {
+        let headers = [("authorization", &*format!("Bearer {ann}")), ("x-token", second)];
+        ensure!(http::get(node.edge_addr()?, "/overlap", &headers).await?.status == status);
+    }
+    // Every copy is stripped.
+    let headers = [
+        ("x-forwarded-method", "GET"),
+        ("x-forwarded-host", "a"),
+        ("x-forwarded-uri", "/second"),
+        ("x-token", &ann),
+        ("cookie", &format!("t={ann}; a=1; t={ann}")),
+    ];
+    let response = http::get(node.http_addr(), "/auth/forward", &headers).await?;
+    ensure!(response.header("cookie") == Some("a=1"), "{response:?}");
+    Ok(())
+}
