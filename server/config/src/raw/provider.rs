@@ -48,6 +48,9 @@ pub(crate) struct RawProvider {
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(test, schemars(extend("anyOf" = [
+    { "required": ["issuer"] }, { "required": ["keys"] },
+])))]
 pub(crate) struct RawJwt {
     /// Exact value of the `iss` claim. Needed unless `keys` has `file`, `inline` or `secret`.
     /// Default: none.
