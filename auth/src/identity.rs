@@ -2,12 +2,14 @@
 
 mod client;
 mod merge;
+mod proof;
 
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
 pub use self::client::{Client, ClientStore};
+pub use self::proof::{Proof, TokenProof};
 use crate::claim::{Claims, ValueError};
 
 /// The sender of a request, as authenticated by a provider.
@@ -39,6 +41,8 @@ pub struct Identity {
     pub claims: Option<Arc<Claims>>,
     /// Fields that are empty because their claim has an unusable value.
     pub unusable: Vec<UnusableClaim>,
+    /// The credentials that proved it.
+    pub proof: Proof,
 }
 
 impl Identity {

@@ -50,7 +50,8 @@ pub use self::claim::{Claims, ValueError, has_stray_bracket};
 pub use self::credential::{Carrier, CredentialSource};
 pub use self::denial::{CustomResponse, Denial, DenialKind};
 pub use self::identity::{
-    Client, ClientStore, Identity, IdentityField, KeyQuota, QuotaOverride, UnusableClaim,
+    Client, ClientStore, Identity, IdentityField, KeyQuota, Proof, QuotaOverride, TokenProof,
+    UnusableClaim,
 };
 pub use self::issuer::Issuer;
 pub use self::limit::{

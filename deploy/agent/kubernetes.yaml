@@ -74,6 +74,6 @@ spec:
             # Caddy's binary has this file capability, and does not start without it.
             capabilities: {drop: [ALL], add: [NET_BIND_SERVICE]}
       volumes:
-        - {name: run, emptyDir: {medium: Memory, sizeLimit: 1Mi}}
+        - {name: run, emptyDir: {medium: Memory, sizeLimit: 64Mi}}
         - {name: config, configMap: {name: tollgate-agent}}
         - {name: token, secret: {secretName: tollgate-agent, defaultMode: 0440}}

@@ -32,6 +32,9 @@ pub trait RequestObserver {
     /// Called when a request finishes.
     fn on_complete(&self, record: &AccessRecord);
 
+    /// Called when the edge ends a WebSocket. Its handshake was reported as a request.
+    fn on_tunnel_cut_off(&self, _record: &AccessRecord) {}
+
     /// Called when the copy of a request finishes or is dropped.
     fn on_mirror(&self, _route: &str, _result: MirrorResult) {}
 }
@@ -103,7 +106,7 @@ pub struct AccessRecord {
     pub status: StatusCode,
     /// The gRPC status, for gRPC requests.
     pub grpc_status: Option<u16>,
-    /// The reason of a local reply; otherwise empty.
+    /// The reason of a local reply, or for which the edge ended the request; otherwise empty.
     pub reason: &'static str,
     /// Request body bytes received.
     pub received: u64,

@@ -66,8 +66,10 @@ impl<D: Decide> Edge<D> {
             ..AdmissionState::default()
         };
         let trace = exchange.record.trace.as_deref();
-        let verdict =
+        let mut verdict =
             self.decide(ctx, &parts.headers, exchange.snapshot, trace, Some(&state)).await;
+        // Before the wait, so that a queued request can be ended too.
+        exchange.start_watch(&mut verdict, ctx);
         let delay = state.delay.get();
         exchange.record.limits = state.applied.take();
         let meter = state.completion.take().map(|it| Meter::new(it, admission.response.as_ref()));

@@ -22,6 +22,7 @@ use crate::headers::forwarded::ForwardedInfo;
 use crate::http2::{PING_INTERVAL, PING_TIMEOUT};
 use crate::protocol::Protocol;
 use crate::upstream::Logins;
+use crate::watch::WatchPool;
 use crate::{http1, http2};
 
 /// How connections are served.
@@ -87,6 +88,7 @@ pub async fn serve<D: Decide>(
         draining,
         interim,
         logins: Logins::default(),
+        watches: WatchPool::default(),
         tunnel,
     });
     let stalled = if protocol == Protocol::Http2 { settings.http2 } else { STALL_TIMEOUTS };

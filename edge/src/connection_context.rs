@@ -9,6 +9,7 @@ use crate::client::Downstream;
 use crate::framing::InterimWriter;
 use crate::headers::forwarded::ForwardedInfo;
 use crate::upstream::{Logins, Tunnel};
+use crate::watch::WatchPool;
 
 /// One connection, as its requests see it.
 #[derive(Debug)]
@@ -26,6 +27,7 @@ pub(crate) struct ConnectionContext {
     pub(crate) interim: InterimWriter,
     /// The upstream connections that the client has authenticated.
     pub(crate) logins: Logins,
+    pub(crate) watches: WatchPool,
     /// The tunnel after a protocol upgrade.
     pub(crate) tunnel: RefCell<Option<Box<Tunnel>>>,
 }

@@ -1,5 +1,6 @@
 //! The edge's interface to a local or remote decider.
 
+use std::any::Any;
 use std::cell::Cell;
 use std::fmt;
 use std::net::IpAddr;
@@ -10,12 +11,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Response};
+use tollgate_core::error_code::ErrorCode;
 use tollgate_core::name_set::NameSet;
 use tollgate_core::path::NormalizedPath;
 
 use crate::meter::Completion;
 use crate::request_trace::RequestTrace;
 use crate::upstream::Caller;
+use crate::watch::OpenRequest;
 use crate::{Route, RouteTable};
 
 /// Decides about requests. A clone is another handle to the same.
@@ -34,6 +37,12 @@ pub trait Decide: 'static {
         snapshot: &Self::Snapshot,
         request: &DecisionRequest<'_>,
     ) -> impl Future<Output = EdgeVerdict>;
+
+    /// For each request in order, the reason to end it. Charges nothing. A request without a result
+    /// continues.
+    fn recheck(&self, _requests: &[OpenRequest]) -> impl Future<Output = Vec<Option<ErrorCode>>> {
+        std::future::ready(Vec::new())
+    }
 }
 
 /// A client request with its path normalized.
@@ -153,6 +162,8 @@ pub struct Allowed {
     pub quotas: Option<Box<str>>,
     /// The available values of [`Route::identity`].
     pub identity: Vec<(Arc<str>, Box<str>)>,
+    /// What the decider needs to check the caller's credentials again.
+    pub proof: Option<Arc<dyn Any + Send + Sync>>,
 }
 
 impl Allowed {

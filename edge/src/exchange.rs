@@ -4,6 +4,7 @@
 //! size, one decision, upstream target and headers, the upstream call, response headers.
 
 use std::borrow::Cow;
+use std::cell::Cell;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -18,7 +19,6 @@ use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
 use tollgate_core::error_code::ErrorCode;
 use tollgate_core::path::normalize;
-use tollgate_core::route;
 use tollgate_core::time::Clock;
 use tollgate_runtime::boxed::out_of_line;
 
@@ -40,12 +40,13 @@ use crate::headers::{hop_by_hop, rate_limit};
 use crate::http2_request::{BodyDiscarder, validate_headers};
 use crate::meter::Meter;
 use crate::proxies::ClientSource;
-use crate::request_context::{self, NO_HOST, RequestContext, method_not_allowed};
+use crate::request_context::{self, NO_HOST, RequestContext, check_method, routing_host};
 use crate::response::{RecordGuard, ResponseBody, asterisk_form, response_version, without_body};
 use crate::route_table::{Route, RouteTable};
 use crate::routing::{self, RoutedRequest};
 use crate::template::TemplateVars;
 use crate::upstream::{Upload, Upstreams};
+use crate::watch::{Watch, WatchList};
 
 const PROTECTED_HEADER: EdgeError = EdgeError::new(
     codes::CONNECTION_HEADER,
@@ -62,6 +63,8 @@ pub struct Edge<D> {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) encoders: EncoderSlots,
     pub(crate) observer: Rc<dyn RequestObserver>,
+    pub(crate) watches: WatchList,
+    pub(crate) is_rechecking: Cell<bool>,
     discarder: BodyDiscarder,
 }
 
@@ -81,6 +84,7 @@ pub(crate) struct Exchange<'a, S> {
     /// The configuration used for the whole request.
     pub(crate) snapshot: &'a S,
     pub(crate) active: Option<&'a ActiveRequest>,
+    pub(crate) watch: &'a Watch,
     pub(crate) record: &'a mut AccessRecord,
     pub(crate) upload: &'a mut Option<Upload>,
     /// Present once the request holds slots or estimates.
@@ -109,6 +113,8 @@ impl<D: Decide> Edge<D> {
             clock,
             encoders: EncoderSlots::default(),
             observer,
+            watches: WatchList::default(),
+            is_rechecking: Cell::new(false),
             discarder,
         }
     }
@@ -124,6 +130,7 @@ impl<D: Decide> Edge<D> {
         request: Request<Incoming>,
         conn: &ConnectionContext,
         active: Option<ActiveRequest>,
+        watch: Rc<Watch>,
     ) -> Response<ResponseBody> {
         let (mut head, body) = request.into_parts();
         let mut unread = Some(body);
@@ -147,9 +154,10 @@ impl<D: Decide> Edge<D> {
                 observer: Rc::clone(&self.observer),
                 clock: self.upstreams.clock(),
                 active,
+                watch,
             },
         );
-        let RecordGuard { record, upload, meter, active, .. } = &mut *guard;
+        let RecordGuard { record, upload, meter, active, watch, .. } = &mut *guard;
         let active = active.as_ref();
         record.refused_head = active.and_then(ActiveRequest::refused_head).cloned().map(Box::new);
         record.trace = self.observer.start_trace(&mut head.headers, is_trusted_proxy);
@@ -166,7 +174,8 @@ impl<D: Decide> Edge<D> {
             Some(refused) => Err(EdgeError::framing(refused)),
             None => {
                 let (snapshot, unread) = (&snapshot, &mut unread);
-                let exchange = Exchange { conn, snapshot, active, record, upload, meter, unread };
+                let exchange =
+                    Exchange { conn, snapshot, active, watch, record, upload, meter, unread };
                 self.relay(head, exchange).await
             }
         };
@@ -312,25 +321,6 @@ fn redirect_with_cors(
         cors.apply_headers(response.headers_mut(), request.get(ORIGIN), None);
     }
     ResponseBody::local(response)
-}
-
-/// Refuses the methods that no route serves.
-#[inline]
-fn check_method(method: &Method) -> Result<(), EdgeError> {
-    if *method == Method::CONNECT || *method == Method::TRACE {
-        return Err(method_not_allowed("GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS"));
-    }
-    Ok(())
-}
-
-/// The normalized host that routes are matched against.
-#[inline]
-fn routing_host(raw_host: &str, version: Version) -> Result<Cow<'_, str>, EdgeError> {
-    match raw_host {
-        // A request without a host matches only routes for all hosts.
-        "" if version == Version::HTTP_10 => Ok("".into()),
-        _ => route::normalize_host(raw_host).ok_or(NO_HOST),
-    }
 }
 
 /// The client's address, resolved through trusted proxies, and where it was taken from.

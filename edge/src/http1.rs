@@ -50,7 +50,8 @@ pub(crate) fn serve<D: Decide>(
         // Boxed, because hyper otherwise reserves the future's size for the connection's lifetime.
         pin_in_place(|| async move {
             tracker.begin();
-            let response = edge.handle(request, &conn, Some(active)).await;
+            let watch = conn.watches.acquire(&edge.watches, &conn.client.handle);
+            let response = edge.handle(request, &conn, Some(active), watch).await;
             tracker.finish();
             if conn.interim.is_pending() {
                 return Ok(out_of_line(|| conn.interim.after_flush(response)).await);

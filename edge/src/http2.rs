@@ -66,7 +66,7 @@ pub(crate) async fn serve<D: Decide>(
     stalled_max: Duration,
     draining: &DrainSignal,
 ) -> hyper::Result<()> {
-    let executor = StreamExecutor(TaskTracker::new());
+    let executor = StreamExecutor { tasks: TaskTracker::new(), conn: Rc::clone(conn) };
     let (conn, progress) = (Rc::clone(conn), Rc::new(WriteProgress::default()));
     let (own, opened) = (Rc::clone(&progress), Rc::new(StreamIds::default()));
     let refuse = {
@@ -84,10 +84,12 @@ pub(crate) async fn serve<D: Decide>(
         let recipient = Recipient::Http2(opened.begin());
         let owner = Owner::current();
         let in_use = conn.client.handle.start_request();
+        let watch = conn.watches.acquire(&edge.watches, &conn.client.handle);
         // Boxed, because hyper and tokio would copy the whole future several times.
         pin_in_place(|| async move {
             let enter = || conn.interim.set_recipient(recipient);
-            let mut response = run_as(owner, enter, pin!(edge.handle(request, &conn, None))).await;
+            let mut response =
+                run_as(owner, enter, pin!(edge.handle(request, &conn, None, watch))).await;
             if conn.interim.is_pending() {
                 response = out_of_line(|| conn.interim.after_flush(response)).await;
             }
@@ -148,11 +150,15 @@ fn builder(
 
 /// The requests of one HTTP/2 connection, each a task of this core.
 #[derive(Clone)]
-struct StreamExecutor(TaskTracker);
+struct StreamExecutor {
+    tasks: TaskTracker,
+    conn: Rc<ConnectionContext>,
+}
 
 impl<F: Future<Output: 'static> + 'static> Executor<F> for StreamExecutor {
     fn execute(&self, future: F) {
-        self.0.spawn_local(future);
+        // Hyper calls this directly after the service has taken the request.
+        self.conn.watches.move_latest_to(self.tasks.spawn_local(future).abort_handle());
     }
 }
 

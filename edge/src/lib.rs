@@ -24,6 +24,7 @@ mod compression;
 mod connection;
 mod connection_context;
 mod cors;
+mod cut_off;
 mod decide;
 mod detect;
 mod dispatch;
@@ -48,6 +49,7 @@ mod parameter_name;
 mod preflight;
 mod protocol;
 mod proxies;
+mod recheck;
 mod redirect;
 mod request_context;
 mod request_trace;
@@ -66,6 +68,7 @@ mod traffic_split;
 mod transform;
 mod transform_filter;
 mod upstream;
+mod watch;
 
 pub use self::access_record::{AccessRecord, LegRecord, MirrorResult, RequestObserver};
 pub use self::acme_challenge::AcmeChallenges;
@@ -85,6 +88,7 @@ pub use self::meter::Completion;
 pub use self::origin::Origin;
 pub use self::protocol::Protocol;
 pub use self::proxies::{ClientFrom, TrustedProxies};
+pub use self::recheck::{RECHECK_INTERVAL, RECHECKS_MAX};
 pub use self::redirect::{DirectResponse, Redirect};
 pub use self::request_trace::{AttemptSpan, CollectedSpans, RequestTrace};
 pub use self::rewrite::{Rewrite, RewriteError};
@@ -105,3 +109,4 @@ pub use self::upstream::{
     NodeSettings, ResponseDecoder, ResponseError, RetryOn, RouteBreaker, Service, UpstreamTls,
     check_nodes,
 };
+pub use self::watch::OpenRequest;

@@ -1,12 +1,13 @@
 //! The normalized request and its route match.
 
+use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use http::header::{ALLOW, HOST};
 use http::{HeaderMap, HeaderValue, Method, Uri, Version};
 use tollgate_core::path::{NormalizedPath, PathError};
-use tollgate_core::route::Match;
+use tollgate_core::route::{self, Match};
 
 use crate::client::Downstream;
 use crate::codes;
@@ -69,5 +70,24 @@ pub(crate) fn authority(
             };
             if host.is_none_or(is_same) { Ok(value(named.as_str())) } else { Err(NO_HOST) }
         }
+    }
+}
+
+/// Refuses the methods that no route serves.
+#[inline]
+pub(crate) fn check_method(method: &Method) -> Result<(), EdgeError> {
+    if *method == Method::CONNECT || *method == Method::TRACE {
+        return Err(method_not_allowed("GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS"));
+    }
+    Ok(())
+}
+
+/// The normalized host that routes are matched against.
+#[inline]
+pub(crate) fn routing_host(raw_host: &str, version: Version) -> Result<Cow<'_, str>, EdgeError> {
+    match raw_host {
+        // A request without a host matches only routes for all hosts.
+        "" if version == Version::HTTP_10 => Ok("".into()),
+        _ => route::normalize_host(raw_host).ok_or(NO_HOST),
     }
 }

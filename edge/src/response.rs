@@ -21,6 +21,7 @@ use crate::meter::Meter;
 use crate::upstream::{
     BodyError, BreakerPermit, RouteCircuit, SharedClock, StreamBody, Upload, UpstreamBody, cause,
 };
+use crate::watch::Watch;
 
 /// A response body.
 pub(crate) struct ResponseBody {
@@ -42,6 +43,7 @@ pub(crate) struct RecordGuard {
     pub(crate) record: AccessRecord,
     pub(crate) upload: Option<Upload>,
     pub(crate) meter: Option<Rc<Meter>>,
+    pub(crate) watch: Rc<Watch>,
     pub(crate) observer: Rc<dyn RequestObserver>,
     pub(crate) clock: SharedClock,
     /// Until the response is written, the connection is not idle.
@@ -199,7 +201,10 @@ impl Drop for ResponseBody {
             // A slot is freed only after the upstream's stream is closed.
             self.body = BodySource::Local(Full::default());
         }
-        if let Some(upload) = guard.upload.as_ref().filter(|it| it.is_continuing()).cloned() {
+        if let Some(task) = guard.upload.as_ref().and_then(Upload::task)
+            && let Some(upload) = guard.upload.clone()
+        {
+            guard.watch.move_to(task);
             // The request is logged, and its connection idle, once the upload has ended too.
             upload.hold(guard);
         }
@@ -208,7 +213,7 @@ impl Drop for ResponseBody {
 
 impl Drop for RecordGuard {
     fn drop(&mut self) {
-        let Self { record, upload, meter, observer, clock, .. } = self;
+        let Self { record, upload, meter, watch, observer, clock, .. } = self;
         if !record.has_response {
             record.status = failure::status(codes::CANCELLED);
             record.reason = codes::CANCELLED.name();
@@ -216,6 +221,7 @@ impl Drop for RecordGuard {
         record.received = upload.as_ref().map_or(0, Upload::received);
         record.duration = clock.now().since(record.started);
         record.count_version();
+        watch.finish(record);
         if let Some(meter) = meter {
             record.settled = meter.settle(record.is_complete);
         }

@@ -96,13 +96,16 @@ impl<D: Decide> Edge<D> {
         {
             return Err(BODY_TOO_LONG);
         }
-        let verdict = match &ctx.route.admission {
+        let mut verdict = match &ctx.route.admission {
             None => {
                 let trace = exchange.record.trace.as_deref();
                 self.decide(ctx, &parts.headers, exchange.snapshot, trace, None).await
             }
             Some(it) => out_of_line(|| self.admit(it, ctx, &mut parts, &mut exchange)).await?,
         };
+        if ctx.route.admission.is_none() {
+            exchange.start_watch(&mut verdict, ctx);
+        }
         if let Some(trace) = &exchange.record.trace {
             let allowed =
                 if let EdgeVerdict::Allowed(allowed) = &verdict { Some(allowed) } else { None };

@@ -325,9 +325,8 @@ impl ConnectionState {
 impl Connection {
     /// Marks that it was used now.
     pub fn touch(&self) {
-        if let Some(conn) = &self.0 {
-            conn.last_used.store(conn.all.now.load(Ordering::Relaxed), Ordering::Relaxed);
-        }
+        let Some(conn) = &self.0 else { return };
+        conn.last_used.store(conn.all.now.load(Ordering::Relaxed), Ordering::Relaxed);
     }
 
     /// Marks it as in use until the result is dropped.
@@ -372,25 +371,27 @@ impl Connection {
 
     /// Registers the task that serves it.
     pub(crate) fn set_task(&self, task: AbortHandle) {
-        if let Some(conn) = &self.0 {
-            let _ = conn.task.set(task);
-        }
+        let Some(conn) = &self.0 else { return };
+        let _ = conn.task.set(task);
+    }
+
+    /// The task that serves it.
+    pub fn task(&self) -> Option<&AbortHandle> {
+        self.0.as_ref()?.task.get()
     }
 
     /// Unregisters the closed connection.
     pub(crate) fn release(&self) {
-        if let Some(conn) = &self.0 {
-            conn.all.release(conn);
-        }
+        let Some(conn) = &self.0 else { return };
+        conn.all.release(conn);
     }
 }
 
 impl Drop for RequestGuard {
     fn drop(&mut self) {
         self.0.touch();
-        if let Some(conn) = &self.0.0 {
-            conn.in_flight.fetch_sub(1, Ordering::Relaxed);
-        }
+        let Some(conn) = &self.0.0 else { return };
+        conn.in_flight.fetch_sub(1, Ordering::Relaxed);
     }
 }
 

@@ -2,11 +2,12 @@
 
 use std::sync::{Arc, OnceLock};
 
+use tollgate_core::error_code::ErrorCode;
 use tollgate_core::time::Wall;
 
 use super::SecretHash;
-use crate::Identity;
 use crate::identity::QuotaOverride;
+use crate::{Identity, Proof, reasons};
 
 /// Secrets of one key that are valid at once: the current one and, during rotation, the previous
 /// one.
@@ -45,7 +46,8 @@ pub struct ApiKey {
 #[derive(Debug)]
 pub struct CachedKey {
     pub(super) key: ApiKey,
-    identity: OnceLock<Arc<Identity>>,
+    /// One for each secret.
+    identities: [OnceLock<Arc<Identity>>; SECRETS_MAX],
 }
 
 /// Whether a key is usable.
@@ -90,17 +92,29 @@ impl KeyStatus {
 impl CachedKey {
     /// Wraps a key; its identity is built lazily.
     pub fn new(key: ApiKey) -> Self {
-        Self { key, identity: OnceLock::new() }
+        Self { key, identities: Default::default() }
     }
 
-    /// The key's identity under this provider.
-    pub(super) fn identity(&self, provider: &Arc<str>) -> Arc<Identity> {
-        let first = self.identity.get_or_init(|| Arc::new(self.key.identity(provider)));
-        if first.provider == *provider {
-            return Arc::clone(first);
+    /// Why the secret with this [tag](SecretHash::tag) is not accepted any more, if it is not.
+    pub fn refusal(&self, tag: u64, now: Wall) -> Option<ErrorCode> {
+        let is_valid = |secret: &KeySecret| secret.hash.tag() == tag && secret.is_valid_at(now);
+        match self.key.status {
+            KeyStatus::Revoked => Some(reasons::REVOKED_KEY),
+            KeyStatus::Suspended => Some(reasons::SUSPENDED_KEY),
+            KeyStatus::Active if self.key.has_expired(now) => Some(reasons::EXPIRED_KEY),
+            KeyStatus::Active if self.key.secrets.iter().any(is_valid) => None,
+            KeyStatus::Active => Some(reasons::UNKNOWN_KEY),
         }
-        // Two providers take the same keys.
-        Arc::new(self.key.identity(provider))
+    }
+
+    /// The key's identity under this provider, as the secret at this index proves it.
+    pub(super) fn identity(&self, provider: &Arc<str>, secret: usize) -> Arc<Identity> {
+        let build = || Arc::new(self.key.identity(provider, secret));
+        match self.identities.get(secret).map(|first| first.get_or_init(build)) {
+            Some(first) if first.provider == *provider => Arc::clone(first),
+            // Two providers take the same keys.
+            _ => build(),
+        }
     }
 }
 
@@ -118,8 +132,9 @@ impl ApiKey {
     }
 
     /// Builds the key's identity.
-    fn identity(&self, provider: &Arc<str>) -> Identity {
+    fn identity(&self, provider: &Arc<str>, secret: usize) -> Identity {
         Identity {
+            proof: Proof::Key(self.secrets.get(secret).map_or(0, |it| it.hash.tag())),
             provider: Arc::clone(provider),
             user: self.user.clone(),
             client: Some(self.client.clone()),

@@ -118,12 +118,12 @@ impl ApiKeys {
         }
         let local = minted.and_then(|minted| self.verify_minted(minted, now));
         match local.or_else(|| self.verify_imported(text, now)) {
-            Some(entry) => {
+            Some((entry, secret)) => {
                 // A cached key has a second reference.
                 if Arc::strong_count(&entry) == 1 {
                     self.store.cache(&entry.key.id);
                 }
-                own(self.check_status(&entry, now))
+                own(self.check_status(&entry, secret, now))
             }
             None => {
                 self.pad_refusal(started);
@@ -161,32 +161,34 @@ impl ApiKeys {
         }
     }
 
-    /// The key with this ID, if the secret is valid for it.
-    fn verify_minted(&self, minted: MintedToken<'_>, now: Wall) -> Option<Arc<CachedKey>> {
+    /// The key with this ID and the index of the secret, if that is valid for it.
+    fn verify_minted(&self, minted: MintedToken<'_>, now: Wall) -> Option<(Arc<CachedKey>, usize)> {
         let key = self.store.find(minted.id);
         let secret = minted.secret.as_bytes();
-        let stored = key.iter().flat_map(|entry| &entry.key.secrets);
-        let stored = stored.filter(|stored| !stored.is_imported && stored.is_valid_at(now));
+        let stored = key.as_ref().map_or(&[][..], |entry| &entry.key.secrets).iter().enumerate();
+        let stored = stored.filter(|(_, stored)| !stored.is_imported && stored.is_valid_at(now));
         let mut cached = None;
-        let mut is_valid = false;
-        for stored in stored {
+        let mut matched = None;
+        for (index, stored) in stored {
             let pepper = stored.hash.pepper;
             let presented = match cached {
                 Some((id, presented)) if id == pepper => presented,
                 _ => self.settings.peppers.hash_with(pepper, secret),
             };
             cached = Some((pepper, presented));
-            is_valid |= presented.is_some_and(|presented| presented.ct_eq(&stored.hash));
+            if presented.is_some_and(|presented| presented.ct_eq(&stored.hash)) {
+                matched = Some(index);
+            }
         }
         if cached.is_none() {
             // Hash for unknown IDs too, to equalize timing.
-            is_valid |= self.settings.peppers.hash(secret).ct_eq(&SecretHash::NONE);
+            std::hint::black_box(self.settings.peppers.hash(secret).ct_eq(&SecretHash::NONE));
         }
-        key.filter(|_| is_valid)
+        key.zip(matched)
     }
 
-    /// Finds the imported key with this text.
-    fn verify_imported(&self, text: &str, now: Wall) -> Option<Arc<CachedKey>> {
+    /// Finds the imported key with this text, and the index of that secret.
+    fn verify_imported(&self, text: &str, now: Wall) -> Option<(Arc<CachedKey>, usize)> {
         if !self.store.has_imported() {
             return None;
         }
@@ -196,12 +198,13 @@ impl ApiKeys {
             let is_match = |stored: &KeySecret| {
                 stored.is_imported && stored.is_valid_at(now) && stored.hash.ct_eq(&hash)
             };
-            entry.key.secrets.iter().any(is_match).then_some(entry)
+            let secret = entry.key.secrets.iter().position(is_match)?;
+            Some((entry, secret))
         })
     }
 
     /// Checks status and expiry once the secret is verified.
-    fn check_status(&self, entry: &CachedKey, now: Wall) -> AuthnResult {
+    fn check_status(&self, entry: &CachedKey, secret: usize, now: Wall) -> AuthnResult {
         let key = &entry.key;
         let refused = match key.status {
             KeyStatus::Revoked if self.settings.is_revoked_unknown => {
@@ -211,7 +214,7 @@ impl ApiKeys {
             KeyStatus::Suspended => CredentialError::Suspended(reasons::SUSPENDED_KEY),
             KeyStatus::Active if key.has_expired(now) => CredentialError::Key(reasons::EXPIRED_KEY),
             KeyStatus::Active => {
-                return AuthnResult::Verified(entry.identity(&self.settings.provider));
+                return AuthnResult::Verified(entry.identity(&self.settings.provider, secret));
             }
         };
         AuthnResult::Invalid(refused)

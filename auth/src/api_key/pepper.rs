@@ -50,6 +50,11 @@ impl SecretHash {
         &self.digest
     }
 
+    /// Tells the secrets of one key apart.
+    pub fn tag(&self) -> u64 {
+        u64::from_le_bytes(self.digest.first_chunk().copied().unwrap_or_default())
+    }
+
     /// Constant-time equality.
     pub fn ct_eq(&self, other: &Self) -> bool {
         verify_slices_are_equal(&self.digest, &other.digest).is_ok() && self.pepper == other.pepper

@@ -3,9 +3,16 @@
 use std::sync::Arc;
 
 use super::{AuthVerdict, Authorizer};
-use crate::{Denial, Identity, reasons};
+use crate::{Denial, Identity, Proof, reasons};
 
 impl Authorizer {
+    /// Whether the client of any of the identity's credentials is suspended.
+    pub fn is_suspended(&self, identity: &Identity) -> bool {
+        let Some(clients) = &self.clients else { return false };
+        let mut records = identity.parts().filter_map(|it| clients.client(it.client.as_deref()?));
+        records.any(|record| record.is_suspended)
+    }
+
     /// The identity as its client's record changes it, which also goes into the verdict. Another
     /// provider's credential is denied, because it would spend the client's counters, and the
     /// upstream would take it for the client. An assumed identity may have no provider.
@@ -16,6 +23,10 @@ impl Authorizer {
         is_assumed: bool,
         verdict: &mut AuthVerdict<'_>,
     ) -> Result<Arc<Identity>, Denial> {
+        if matches!(identity.proof, Proof::All(_)) && self.is_suspended(&identity) {
+            verdict.identity = Some(identity);
+            return Err(suspended());
+        }
         let record =
             identity.client.as_deref().and_then(|name| self.clients.as_ref()?.client(name));
         let Some(record) = record else { return Ok(Arc::clone(verdict.identity.insert(identity))) };
@@ -27,8 +38,13 @@ impl Authorizer {
         let is_suspended = record.is_suspended;
         let identity = verdict.identity.insert(record.apply_to(identity));
         if is_suspended {
-            return Err(Denial::with_message(reasons::CLIENT_SUSPENDED, "the client is suspended"));
+            return Err(suspended());
         }
         Ok(Arc::clone(identity))
     }
+}
+
+#[cold]
+fn suspended() -> Denial {
+    Denial::with_message(reasons::CLIENT_SUSPENDED, "the client is suspended")
 }

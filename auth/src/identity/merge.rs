@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use super::{Identity, IdentityField};
+use super::{Identity, IdentityField, Proof};
 
 impl Identity {
     /// The first identity, with what it lacks of a user, email, client and claims from the others.
     pub(crate) fn merge(all: &[&Arc<Self>]) -> Self {
         let Some((first, others)) = all.split_first() else { return Self::default() };
         let mut merged = Self::clone(first);
+        merged.proof = Proof::of_all(all);
         for other in others {
             let fill = |own: &mut Option<Box<str>>, others: &Option<Box<str>>| {
                 if own.is_none() {

@@ -6,7 +6,7 @@ use serde_json::Value;
 use tollgate_core::time::Wall;
 
 use crate::jwt::{JwtError, RegisteredClaims, Revocations, Settings};
-use crate::{Claims, CredentialError, Identity, reasons};
+use crate::{Claims, CredentialError, Identity, Proof, reasons};
 
 /// A result's memory beside its claims: the identity, the key and the cache's slot.
 const ENTRY_BYTES: usize = 1_024;
@@ -51,8 +51,9 @@ impl ActiveToken {
                 JwtError::Issuer => CredentialError::Refused(reasons::OTHER_ISSUER),
                 error => error.into(),
             })?;
-        let identity = Arc::new(settings.mapping.identity(&settings.name, Arc::new(claims)));
-        Ok(Self { identity, registered, bytes: bytes + ENTRY_BYTES })
+        let mut identity = settings.mapping.identity(&settings.name, Arc::new(claims));
+        identity.proof = Proof::of_token(&registered, settings.leeway);
+        Ok(Self { identity: Arc::new(identity), registered, bytes: bytes + ENTRY_BYTES })
     }
 
     /// Whether `exp` has passed, so that only the issuer can say if the token still holds.

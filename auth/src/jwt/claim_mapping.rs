@@ -58,6 +58,7 @@ impl ClaimMapping {
         };
         let roles = |value: &Value| claim::list(value).map(Some);
         Identity {
+            proof: crate::Proof::None,
             record: None,
             key: None,
             provider: Arc::clone(provider),

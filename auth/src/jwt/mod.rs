@@ -19,6 +19,7 @@ mod error;
 mod header;
 mod jws;
 mod number_literals;
+mod proof;
 mod revocations;
 mod settings;
 pub(crate) mod strict_json;

@@ -9,7 +9,7 @@ use super::binding::CertificateDigest;
 use super::claims::{RegisteredClaims, Validity};
 use super::jws::Signer;
 use super::{RevocationKey, Revocations, Settings};
-use crate::{Claims, Identity};
+use crate::{Claims, Identity, Proof};
 
 /// Approximate overhead of a string in a list.
 const TEXT_BYTES: usize = 32;
@@ -31,7 +31,8 @@ impl VerifiedToken {
         registered: RegisteredClaims,
         signer: Signer,
     ) -> Self {
-        let identity = settings.mapping.identity(&settings.name, Arc::new(claims));
+        let mut identity = settings.mapping.identity(&settings.name, Arc::new(claims));
+        identity.proof = Proof::of_token(&registered, settings.leeway);
         let lists = identity.roles.iter().chain(&identity.scopes);
         // The other texts are few, and as long as in the claims at most.
         let copied: usize = lists.map(|text| text.len() + TEXT_BYTES).sum();

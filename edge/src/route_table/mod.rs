@@ -86,6 +86,8 @@ pub struct Route {
     pub response_headers: HeaderEdits,
     /// Whether requests pass when no node is reachable.
     pub fails_open: bool,
+    /// Whether an open request ends when its token expires.
+    pub closes_on_expiry: bool,
     /// The CORS policy; `None` leaves CORS to the upstream.
     pub cors: Option<Cors>,
     /// The format of all its errors; `None` leaves them unchanged.

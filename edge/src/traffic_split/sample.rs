@@ -10,6 +10,7 @@ use tollgate_core::time::Monotonic;
 use tollgate_core::traffic::{ClientId, Observation, RequestResult};
 
 use super::EdgeRollout;
+use crate::cut_off::is_cut_off;
 use crate::grpc::grpc_status;
 use crate::upstream::{UpstreamError, is_grpc_server_error};
 
@@ -125,7 +126,8 @@ impl VersionSample {
     }
 
     fn final_result(&self, ending: &Ending) -> Option<RequestResult> {
-        let abandoned = (ending.duration >= ABANDONED_MIN).then_some(RequestResult::Abandoned);
+        let has_waited = ending.duration >= ABANDONED_MIN && !is_cut_off();
+        let abandoned = has_waited.then_some(RequestResult::Abandoned);
         match (self.result, ending.grpc_status) {
             (None, _) => abandoned.filter(|_| ending.time_to_headers.is_none()),
             (Some(RequestResult::Abandoned), _) => abandoned,

@@ -11,6 +11,7 @@ use tollgate_core::traffic::{OpenError, Outcome, Permit};
 use super::circuit_breaker::{CircuitBreaker, Transition};
 use super::pool::SharedClock;
 use super::request_body::Upload;
+use crate::cut_off::is_cut_off;
 
 /// How long a probe may upload before another request becomes the probe.
 const UPLOAD_MAX: Duration = Duration::from_secs(1);
@@ -81,7 +82,8 @@ impl<T: HasBreaker> BreakerPermit<T> {
     /// it may count.
     pub(super) fn abandon(&mut self, waited: Duration, witness: Option<u64>, now: Monotonic) {
         let is_overdue = waited >= PATIENCE_MIN && waited > self.target.breaker().slowest();
-        let outcome = witness.filter(|_| is_overdue).map(|client| Outcome::Abandoned { client });
+        let witness = witness.filter(|_| is_overdue && !is_cut_off());
+        let outcome = witness.map(|client| Outcome::Abandoned { client });
         self.report(outcome.unwrap_or(Outcome::Unknown), false, now);
     }
 

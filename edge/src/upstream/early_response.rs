@@ -10,7 +10,6 @@ use std::time::Duration;
 use http_body::{Body, Frame, SizeHint};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
-use tokio_util::task::TaskTracker;
 
 use super::Upload;
 
@@ -36,9 +35,7 @@ impl<B: Body> EarlyResponse<B> {
         sending: impl Future<Output = ()> + 'static,
     ) -> Self {
         let (detach, detached) = oneshot::channel();
-        let guard = upload.continue_in_task();
-        TaskTracker::new().spawn_local(async move {
-            let _guard = guard;
+        upload.clone().continue_in_task(async move {
             tokio::select! {
                 // A retry may be reading the same upload by now.
                 biased;

@@ -13,6 +13,7 @@ use super::concurrency_limit::ConcurrencySlot;
 use super::endpoint::Endpoint;
 use super::load_balancer::Pick;
 use super::pool::SharedClock;
+use crate::cut_off::is_cut_off;
 
 /// The latency charged for a failure, so that the balancer prefers the other endpoints at once.
 const FAILURE_PENALTY: Duration = Duration::from_secs(5);
@@ -178,7 +179,7 @@ impl InFlightGuard {
     /// Records a wait that ended without a complete response. The time counts as latency only if
     /// no later request has succeeded, since one slow path does not make an endpoint slow.
     fn record_wait(&self, waited: Duration, now: Monotonic) {
-        if waited >= WAIT_MIN {
+        if waited >= WAIT_MIN && !is_cut_off() {
             let BreakerPermit { target, started, .. } = &self.permit;
             let is_silent = !target.track_record.has_succeeded_since(*started);
             self.record_bad(Outcome::Unknown, is_silent.then_some(waited), now);

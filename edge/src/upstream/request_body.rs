@@ -13,6 +13,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
 use hyper::body::Incoming;
+use tokio::task::AbortHandle;
+use tokio_util::task::TaskTracker;
 use tollgate_core::time::{Clock, Monotonic};
 use tollgate_runtime::poll_timer::PollTimer;
 
@@ -46,15 +48,15 @@ struct Source {
     timer: Option<IdleTimer>,
     /// The task waiting for the end of the body.
     waker: Option<Waker>,
-    /// Whether a task sends the rest, after an early response.
-    is_continuing: bool,
+    /// The task that sends the rest, after an early response.
+    task: Option<AbortHandle>,
     /// Dropped when that task ends.
     held: Option<Box<dyn Any>>,
 }
 
 /// Marks an upload as being sent by a task of its own.
 #[derive(Debug)]
-pub(super) struct ContinuationGuard(Upload);
+struct ContinuationGuard(Upload);
 
 /// Tracks the client's idle time.
 struct IdleTimer {
@@ -194,20 +196,25 @@ impl Upload {
             .then(|| Self::from_parts(source.buffer.clone(), SizeHint::with_exact(length)))
     }
 
-    /// Notes that a task sends the rest of the body, until the guard is dropped.
-    pub(super) fn continue_in_task(&self) -> ContinuationGuard {
-        self.0.iter().for_each(|source| source.borrow_mut().is_continuing = true);
-        ContinuationGuard(self.clone())
+    /// Runs `sending`, which sends the rest of the body, in a task of this core.
+    pub(super) fn continue_in_task(&self, sending: impl Future<Output = ()> + 'static) {
+        let guard = ContinuationGuard(self.clone());
+        let task = TaskTracker::new().spawn_local(async move {
+            let _guard = guard;
+            sending.await;
+        });
+        self.0.iter().for_each(|source| source.borrow_mut().task = Some(task.abort_handle()));
     }
 
-    /// Whether a task still sends the body, although its response has begun.
-    pub(crate) fn is_continuing(&self) -> bool {
-        self.0.as_ref().is_some_and(|source| source.borrow().is_continuing)
+    /// The task that still sends the body, although its response has begun.
+    #[inline]
+    pub(crate) fn task(&self) -> Option<AbortHandle> {
+        self.0.as_ref()?.borrow().task.clone()
     }
 
-    /// Keeps a value alive for as long as [`Self::is_continuing`].
+    /// Keeps a value alive for as long as [`Self::task`] runs.
     pub(crate) fn hold(&self, value: Box<dyn Any>) {
-        if let Some(source) = self.0.as_ref().filter(|_| self.is_continuing()) {
+        if let Some(source) = self.0.as_ref().filter(|it| it.borrow().task.is_some()) {
             source.borrow_mut().held = Some(value);
         }
     }
@@ -216,7 +223,7 @@ impl Upload {
 impl Drop for ContinuationGuard {
     fn drop(&mut self) {
         let Some(source) = &self.0.0 else { return };
-        source.borrow_mut().is_continuing = false;
+        source.borrow_mut().task = None;
         // The value's destructor may read the upload.
         let held = source.borrow_mut().held.take();
         drop(held);
@@ -244,7 +251,7 @@ impl Source {
             error: None,
             timer: None,
             waker: None,
-            is_continuing: false,
+            task: None,
             held: None,
         }
     }

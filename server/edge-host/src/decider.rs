@@ -1,6 +1,7 @@
 //! The edge's decider, local or remote.
 
-use tollgate_edge::{Decide, DecisionRequest, EdgeVerdict};
+use tollgate_core::error_code::ErrorCode;
+use tollgate_edge::{Decide, DecisionRequest, EdgeVerdict, OpenRequest};
 use tollgate_runtime::boxed::out_of_line;
 
 use super::local_decider::{LocalDecider, Snapshot};
@@ -19,6 +20,13 @@ impl Decide for EdgeDecider {
         match self {
             Self::Local(local) => local.snapshot(),
             Self::Remote(remote) => remote.snapshot(),
+        }
+    }
+
+    async fn recheck(&self, requests: &[OpenRequest]) -> Vec<Option<ErrorCode>> {
+        match self {
+            Self::Local(local) => local.recheck(requests).await,
+            Self::Remote(remote) => remote.recheck(requests).await,
         }
     }
 

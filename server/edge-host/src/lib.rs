@@ -12,6 +12,7 @@ mod log_entry;
 mod proxy_protocol;
 mod recorder;
 mod remote_decider;
+mod remote_recheck;
 
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -217,6 +218,8 @@ impl Serve for EdgeHandler {
         peer: Peer,
         own: Connection,
     ) -> impl Future<Output = ()> + 'static {
+        // The core's runtime does not run yet when its edge is created.
+        self.edge.start_rechecks();
         let (edge, address) = (Rc::clone(&self.edge), Rc::clone(&self.address));
         let (settings, draining) =
             (Rc::clone(&self.settings), own.draining(&self.address.draining));

@@ -13,10 +13,13 @@ use tollgate_auth::{
     AuthRequest, Authorized, Denial, Headers, NormalizedTarget, REPORTS_END_KEY, ROUTE_KEY,
     body_context_value,
 };
+use tollgate_core::error_code::ErrorCode;
 use tollgate_core::limit::headers as limit_headers;
-use tollgate_edge::{AdmissionState, Allowed, Decide, DecisionRequest, EdgeVerdict, RouteTable};
+use tollgate_edge::{
+    AdmissionState, Allowed, Decide, DecisionRequest, EdgeVerdict, OpenRequest, RouteTable,
+};
 use tollgate_service::authorize::{
-    AuthzResult, AuthzService, LOGS_LIMITS_KEY, MAY_WAIT_KEY, identity_values,
+    Admitted, AuthzResult, AuthzService, LOGS_LIMITS_KEY, MAY_WAIT_KEY, identity_values,
 };
 use tollgate_service::holds::Holder;
 use tollgate_service::snapshot::ActiveConfig;
@@ -55,6 +58,15 @@ impl Decide for LocalDecider {
 
     fn snapshot(&self) -> Snapshot {
         Snapshot(self.authorize.snapshot())
+    }
+
+    async fn recheck(&self, requests: &[OpenRequest]) -> Vec<Option<ErrorCode>> {
+        let admitted = requests.iter().map(|request| Admitted {
+            identity: request.proof.as_deref().and_then(|proof| proof.downcast_ref()),
+            address: request.address,
+            closes_on_expiry: request.closes_on_expiry,
+        });
+        self.authorize.recheck(&admitted.collect::<Vec<_>>()).await
     }
 
     async fn decide(&self, snapshot: &Snapshot, request: &DecisionRequest<'_>) -> EdgeVerdict {
@@ -196,6 +208,7 @@ pub(super) fn to_allowed(
         stripped_parameters: allowed.stripped_parameters().map(str::to_owned).collect(),
         limit_headers: Vec::new(),
         quotas: None,
+        proof: (!allowed.identity().is_anonymous).then(|| Arc::clone(allowed.identity()) as _),
         is_private: !allowed.identity().is_anonymous,
         user: allowed.identity().user.as_deref().map(Arc::from),
         client: allowed.identity().client.as_deref().map(Arc::from),

@@ -40,6 +40,13 @@ impl RequestRecorder {
             formatter: RefCell::default(),
         }
     }
+
+    #[inline]
+    fn log(&self, record: &AccessRecord) {
+        if let Some(log) = &self.log {
+            log.add(|out| self.formatter.borrow_mut().write(record, out));
+        }
+    }
 }
 
 impl RequestObserver for RequestRecorder {
@@ -86,8 +93,10 @@ impl RequestObserver for RequestRecorder {
         if let Some(trace) = &record.trace {
             self.tracer.finish_request(record, trace);
         }
-        if let Some(log) = &self.log {
-            log.add(|out| self.formatter.borrow_mut().write(record, out));
-        }
+        self.log(record);
+    }
+
+    fn on_tunnel_cut_off(&self, record: &AccessRecord) {
+        self.log(record);
     }
 }

@@ -14,7 +14,7 @@ use tollgate_core::error_code::ErrorCode;
 use tollgate_core::limit::headers::DEGRADED;
 use tollgate_core::time::Clock;
 use tollgate_edge::{
-    Allowed, Decide, DecisionRequest, EdgeVerdict, GrpcClient, GrpcError, Service,
+    Allowed, Decide, DecisionRequest, EdgeVerdict, GrpcClient, GrpcError, OpenRequest, Service,
 };
 use tollgate_proto::authorization::{
     self as wire, Address, AttributeContext, CheckRequest, CheckResponse, HeaderValueOption,
@@ -22,17 +22,17 @@ use tollgate_proto::authorization::{
 };
 use tollgate_service::authorize::{
     AuthzService, DELAY_METADATA, EDGE_KEY, FIRST_KEY, HOLD_METADATA, IDENTITY_KEY,
-    LIMITS_METADATA, QUOTAS_METADATA, ROUTE_HASH_KEY,
+    LIMITS_METADATA, PROOF_METADATA, QUOTAS_METADATA, ROUTE_HASH_KEY,
 };
 use tollgate_service::edge_checks::CheckStreams;
 use tollgate_service::holds::{Hold, Holder, Ticket};
 use tollgate_telemetry::metrics;
 
-use super::holds;
 use super::local_decider::{
     GRPC_MESSAGE, Snapshot, admission_context, auth_request, denial_response, encode_grpc_message,
     to_allowed,
 };
+use super::{holds, remote_recheck};
 use crate::events::{self, log};
 
 const PATH: &str = "/envoy.service.auth.v3.Authorization/Check";
@@ -150,6 +150,11 @@ impl Decide for RemoteDecider {
         Snapshot(self.local.snapshot())
     }
 
+    async fn recheck(&self, requests: &[OpenRequest]) -> Vec<Option<ErrorCode>> {
+        let Some(service) = self.snapshot().decided_by.clone() else { return Vec::new() };
+        remote_recheck::recheck(&self.caller, &service, requests, self.clock.wall()).await
+    }
+
     async fn decide(&self, snapshot: &Snapshot, request: &DecisionRequest<'_>) -> EdgeVerdict {
         let Some(service) = &snapshot.decided_by else {
             return unavailable(request, reasons::NOT_CONFIGURED);
@@ -246,6 +251,7 @@ fn verdict(request: &DecisionRequest<'_>, response: CheckResponse) -> EdgeVerdic
         || metadata("provider").is_some_and(|it| it != "anonymous");
     let is_asked = matches!(request.route.action, tollgate_edge::Action::Quotas);
     let quotas = is_asked.then(|| metadata(QUOTAS_METADATA)).flatten().map(Box::from);
+    let proof = metadata(PROOF_METADATA).map(|text| Arc::new(text.to_owned()) as _);
     match response.http_response {
         Some(HttpResponse::OkResponse(ok)) if code == Some(0) => EdgeVerdict::Allowed(Allowed {
             reserved: Arc::default(),
@@ -258,6 +264,7 @@ fn verdict(request: &DecisionRequest<'_>, response: CheckResponse) -> EdgeVerdic
             client,
             preferred_version,
             quotas,
+            proof,
             identity,
         }),
         Some(HttpResponse::DeniedResponse(denied)) => {

@@ -4,6 +4,9 @@ pub(crate) use tollgate_runtime::log;
 
 tollgate_runtime::declare_events! {
     Limits {
+        /// The agent cannot read or write the file beside its admin socket that keeps blocks across
+        /// a restart. Action: Set `TOLLGATE_ADMIN_SOCKET` to a path in a writable directory.
+        pub(crate) AGENT_BLOCKS_NOT_KEPT = WARN "agent_blocks_not_kept" [error],
         /// The agent reconnected to a node.
         pub(crate) AGENT_CONNECTED = INFO "agent_connected" [],
         /// The agent cannot connect to any node. Once its leases expire, limits follow their

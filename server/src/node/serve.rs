@@ -85,6 +85,7 @@ pub(super) async fn serve(
     let shutdown = Shutdown::default();
     let state = shutdown.state.clone();
     let health = initial_health(start.health, &decider, start.cluster.as_deref(), &state).await;
+    let mut records = follow_records(&decider, &start.registry, &sockets);
     let Sockets { decide, http, admin, edge, admin_socket, addresses, hot_restart } = sockets;
     let budget = start.budget;
     let attached = Arc::<AttachedEdges>::default();
@@ -112,7 +113,6 @@ pub(super) async fn serve(
     };
     let listeners = Listeners::start(config, parts, &addresses, admin_socket)?;
     let Listeners { callers, operators, acceptors, api, renewals } = listeners;
-    let mut records = RecordFollower::new(Arc::clone(&decider), Arc::clone(&start.registry));
     let rollouts = load_rollouts(start.rollouts, &decider, &start.registry, &attached);
     let (rollouts, ..) = tokio::join!(rollouts, start.sources.first_fetch(), records.poll());
     let certificates = keep_certificate(start.certificate.1, start.inherited.is_some())?;
@@ -185,6 +185,18 @@ fn start_telemetry(
         draining: shutdown.operators.watch(),
     };
     Telemetry::start(config, page, parts)
+}
+
+/// An agent has no data directory, so it keeps its blocks beside its admin socket.
+fn follow_records(
+    decider: &Arc<Decider>,
+    registry: &Arc<Registry>,
+    sockets: &Sockets,
+) -> RecordFollower {
+    // An abstract socket has no file.
+    let socket = sockets.admin_socket.as_ref().filter(|socket| socket.path().exists());
+    let block_file = socket.map(|socket| socket.path().with_added_extension("blocks"));
+    RecordFollower::new(Arc::clone(decider), Arc::clone(registry), block_file)
 }
 
 /// Maintains the active configuration's upstream endpoints, or an agent's nodes. Never returns.

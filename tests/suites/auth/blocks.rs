@@ -10,7 +10,7 @@ use http::Method;
 use serde_json::json;
 use tollgate_tests::agent::Agent;
 use tollgate_tests::cluster::{Cluster, ClusterOptions};
-use tollgate_tests::http::{connect_from, send_over};
+use tollgate_tests::http::{connect_from, post, send_over};
 use tollgate_tests::issuer::{AUDIENCE, ISSUER, Issuer};
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::wait::{self, Probe};
@@ -184,4 +184,70 @@ async fn public_list_spares_local_callers() -> anyhow::Result<()> {
     let result = node.run_json(&[&import[..], &["--allow-private"]].concat())?;
     ensure!(result["warnings"].to_string().contains("127.0.0.0/8"), "{result}");
     wait_status(&[door], "/", "none", 403).await
+}
+
+const NAMED_LIMITS: &str = "limits:
+  client: {by: [client], rate: 99/s, on_unavailable: allow}
+  user: {by: [user], rate: 99/s}
+  ip: {by: [ip], rate: 99/s}
+";
+
+async fn check_is_blocked(at: SocketAddr, limit: &str, value: &str) -> anyhow::Result<bool> {
+    let body = json!({"subject": {"limit": {"name": limit, "values": {limit: value}}}});
+    let response = post(at, "/v1/check", &[], body.to_string()).await?;
+    let is_blocked = response.status == 429 && response.text().contains("blocked");
+    ensure!(is_blocked || response.status == 200, "{response:?}");
+    Ok(is_blocked)
+}
+
+#[tokio::test]
+async fn blocks_apply_in_the_decision_api() -> anyhow::Result<()> {
+    let node = Tollgate::builder().sections(NAMED_LIMITS).start().await?;
+    for target in ["--client=acme", "--user=ann", "--ip=192.0.2.0/24", "--ip=2001:db8::"] {
+        node.run_json(&["blocks", "create", target, "--reason", "test"])?;
+    }
+    for (limit, value, expected) in [
+        ("client", "acme", true),
+        ("client", "ann", false),
+        ("client", "user:ann", true),
+        ("user", "ann", true),
+        ("user", "acme", false),
+        ("ip", "192.0.2.7", true),
+        ("ip", "::ffff:192.0.2.7", true),
+        ("ip", "192.0.3.7", false),
+        ("ip", "2001:db8::", true),
+        ("ip", "2001:db8::/64", false),
+    ] {
+        ensure!(check_is_blocked(node.http_addr(), limit, value).await? == expected, "{value}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn restarted_agent_keeps_its_blocks() -> anyhow::Result<()> {
+    let sections = format!("{SECTIONS}{NAMED_LIMITS}");
+    let node = Tollgate::builder().decide("permissions: [agent]").sections(&sections);
+    let mut node = node.start().await?;
+    for target in ["--client=acme", "--ip=127.0.1.2"] {
+        node.run_json(&["blocks", "create", target, "--reason", "test"])?;
+    }
+    let http = ", http: {address: '127.0.0.1:0', forward_auth: {proxies: [127.0.0.1]}}";
+    let mut agent = Agent::start(node.dir(), "x", &[node.decide_addr()], http, &sections).await?;
+    wait::until("saved blocks", TIMEOUT, async || {
+        match node.dir().join("x.admin.blocks").exists() {
+            true => Probe::Ready(()),
+            false => Probe::NotYet("no file".into()),
+        }
+    })
+    .await?;
+    ensure!(check_is_blocked(agent.address("http")?, "client", "acme").await?);
+    node.kill()?;
+    agent.restart().await?;
+    let address = agent.address("http")?;
+    ensure!(Door::ForwardAuth(address).status("/", ("accept", "*/*")).await? == 403);
+    ensure!(check_is_blocked(address, "client", "acme").await?);
+    ensure!(!check_is_blocked(address, "client", "bolt").await?);
+    // This node has no data directory, so it comes back without blocks.
+    node.start_again().await?;
+    wait_status(&[Door::ForwardAuth(address)], "/", "", 200).await
 }

@@ -113,3 +113,24 @@ async fn equal_subjects_are_counted_apart() -> anyhow::Result<()> {
     assert_eq!(it.upstream.take_last()?.headers["x-user-id"], "partner:ann");
     Ok(())
 }
+
+#[tokio::test]
+async fn each_credential_can_be_withdrawn() -> anyhow::Result<()> {
+    let it = Fixture::start().await?;
+    let token = it.issuer.token("ann", &json!({"scope": "write", "azp": "web"}))?;
+    let bearer = format!("Bearer {token}");
+    let headers = [("x-api-key", &*it.key), ("authorization", &bearer)];
+    it.node.run_json(&["clients", "create", "web"])?;
+    // The merged identity has neither of these names.
+    for [withdraw, restore] in [
+        ["clients suspend web", "clients resume web"],
+        ["blocks create --client web --reason x", "blocks delete --client web"],
+        ["blocks create --user robot --reason x", "blocks delete --user robot"],
+    ] {
+        it.node.run_json(&withdraw.split(' ').collect::<Vec<_>>())?;
+        assert_eq!(it.status("/both", &headers).await?, 403, "{withdraw}");
+        it.node.run_json(&restore.split(' ').collect::<Vec<_>>())?;
+    }
+    assert_eq!(it.status("/both", &headers).await?, 200);
+    Ok(())
+}

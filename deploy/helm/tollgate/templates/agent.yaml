@@ -40,7 +40,7 @@ data:
                 - {name: tollgate-config, mountPath: /etc/tollgate, readOnly: true}
                 - {name: tollgate-token, mountPath: /run/secrets/tollgate, readOnly: true}
           volumes:
-            - {name: tollgate-run, emptyDir: {medium: Memory, sizeLimit: 1Mi}}
+            - {name: tollgate-run, emptyDir: {medium: Memory, sizeLimit: 64Mi}}
             - {name: tollgate-config, configMap: {name: {{ $name }}}}
             - {name: tollgate-token, secret: {secretName: {{ $name }}}}
 {{- end }}

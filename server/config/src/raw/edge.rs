@@ -119,7 +119,8 @@ pub(crate) struct RawEdgeListener {
     /// Response fields: `status`, `grpc_status`, `reason` (the edge's error code), `bytes_in` and
     /// `bytes_out` (body sizes), and `complete` (whether the client received the whole response).
     /// `answered_ms` and `total_ms` measure the time to the response's headers and to its end.
-    /// WebSocket messages are not counted.
+    /// WebSocket messages are not counted. A WebSocket is logged after its handshake, and again,
+    /// with a `reason`, if the edge ends it because its access was withdrawn.
     ///
     /// Upstream fields: `service`, `endpoint` (the last one tried), `tries`, `upstream_error`,
     /// `breaker` (`open` or `half_open`), `rollout` and `version` (`stable` or `canary`). On a

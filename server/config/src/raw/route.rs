@@ -77,6 +77,12 @@ pub(crate) struct RawRoute {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "HumanDuration"))]
     pub(crate) hold_for: Option<HumanDuration>,
+    /// Whether the edge ends an open WebSocket, stream or upload when its token expires, after the
+    /// provider's `leeway`. Default: false.
+    ///
+    /// A revocation, block or suspension always ends them. See `docs/edge.md#open-streams`.
+    #[serde(default)]
+    pub(crate) close_on_token_expiry: bool,
     /// Forwards requests to an upstream. `upstream: shop` is short for `upstream: {service: shop}`.
     /// Default: none.
     #[serde(default)]

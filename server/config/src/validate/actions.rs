@@ -65,6 +65,7 @@ pub(super) fn edge_route(
         action,
         // A route that requires credentials never fails open.
         fails_open: raw.on_unavailable == RawRouteUnavailable::Allow && raw.auth == "none",
+        closes_on_expiry: raw.close_on_token_expiry,
         request_headers: edits("request_headers", &raw.request_headers),
         response_headers,
         cors: raw.cors.as_ref().map(|cors| cors::validate(&field.key("cors"), cors)),

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use tollgate_core::time::Monotonic;
 use tollgate_proto::agent::{BlockPartition, ReadBlocksRequest, ReadBlocksResponse};
 
+use super::table::Blocks;
 use super::{Block, BlockTable};
 
 /// A response ends after the partition that exceeds this size, well within a gRPC message.
@@ -44,13 +45,17 @@ impl BlockTable {
             if response.has_more {
                 break;
             }
-            let encode =
-                |(_, block): (_, &Block)| Block { reason: "".into(), ..block.clone() }.encode();
-            let blocks: Vec<_> = blocks.partition(index).map(encode).collect();
-            bytes += blocks.iter().map(Vec::len).sum::<usize>();
-            response.partitions.push(BlockPartition { index: index.into(), blocks });
+            let partition = encode_partition(&blocks, index);
+            bytes += partition.blocks.iter().map(Vec::len).sum::<usize>();
+            response.partitions.push(partition);
         }
         response
+    }
+
+    /// All blocks, as changes to an empty table.
+    pub fn export(&self) -> ReadBlocksResponse {
+        let partitions = (0..=u8::MAX).map(|index| encode_partition(&self.read(), index));
+        ReadBlocksResponse { partitions: partitions.collect(), has_more: false }
     }
 
     /// Replaces an agent's partitions with those of a node's response.
@@ -64,6 +69,11 @@ impl BlockTable {
             });
         }
     }
+}
+
+fn encode_partition(blocks: &Blocks, index: u8) -> BlockPartition {
+    let encode = |(_, block): (_, &Block)| Block { reason: "".into(), ..block.clone() }.encode();
+    BlockPartition { index: index.into(), blocks: blocks.partition(index).map(encode).collect() }
 }
 
 /// The agents of this node that cannot enforce blocks, by address, with the time of their last call.

@@ -46,33 +46,56 @@ impl BlockTable {
     /// The active block that covers a client's address.
     #[inline]
     pub fn for_address(&self, address: Option<IpAddr>, now: Wall) -> Option<Arc<Block>> {
-        let address = address.filter(|_| self.has_blocks.load(Ordering::Relaxed))?;
-        let (family, bits) = bits(address.to_canonical());
+        let address = address.filter(|_| !self.is_empty())?;
+        self.for_network(address.to_canonical().into(), now)
+    }
+
+    /// The active block that covers all of a network.
+    pub fn for_network(&self, network: IpNet, now: Wall) -> Option<Arc<Block>> {
+        let (family, address) = bits(network.addr());
+        let netmask = bits(network.netmask()).1;
         let blocks = self.read();
-        let mut found =
-            blocks.networks[family].iter().filter_map(|(mask, all)| all.get(&(bits & mask)));
+        let wider = blocks.networks[family].iter().filter(|(mask, _)| *mask <= netmask);
+        let mut found = wider.filter_map(|(mask, all)| all.get(&(address & mask)));
         found.find(|block| block.is_active(now)).cloned()
     }
 
-    /// The active block of an identity's user or client.
+    /// The active block of the user or client of any of an identity's credentials.
     #[inline]
     pub fn for_identity(&self, identity: Option<&Identity>, now: Wall) -> Option<Arc<Block>> {
-        let identity = identity.filter(|_| self.has_blocks.load(Ordering::Relaxed))?;
-        let own_issuer = || identity.claims.as_ref()?.get("iss")?.as_str();
-        let applies = |block: &&Arc<Block>| match &block.target {
-            _ if !block.is_active(now) => false,
-            BlockTarget::User { name, issuer } => {
-                identity.user.as_ref() == Some(name)
-                    && (issuer.is_empty()
-                        || own_issuer() == Some(issuer)
-                        || *identity.provider == **issuer)
-            }
-            BlockTarget::Client(name) => identity.client.as_ref() == Some(name),
-            BlockTarget::Network(_) => false,
-        };
+        identity.filter(|_| !self.is_empty())?.parts().find_map(|part| {
+            let of_user = part.user.as_ref().and_then(|it| self.for_user(it, part.issuer(), now));
+            of_user.or_else(|| self.for_client(part.client.as_deref()?, now))
+        })
+    }
+
+    /// The active block of a user, whose token has this issuer.
+    pub fn for_user(&self, name: &str, issuer: Option<&str>, now: Wall) -> Option<Arc<Block>> {
+        self.for_name(name, now, |target| match target {
+            BlockTarget::User { issuer: named, .. } => named.is_empty() || issuer == Some(named),
+            BlockTarget::Client(_) | BlockTarget::Network(_) => false,
+        })
+    }
+
+    /// The active block of a client.
+    pub fn for_client(&self, name: &str, now: Wall) -> Option<Arc<Block>> {
+        self.for_name(name, now, |target| matches!(target, BlockTarget::Client(_)))
+    }
+
+    fn for_name(
+        &self,
+        name: &str,
+        now: Wall,
+        applies: impl Fn(&BlockTarget) -> bool,
+    ) -> Option<Arc<Block>> {
         let blocks = self.read();
-        let names = identity.user.iter().chain(&identity.client);
-        names.filter_map(|name| blocks.named.get(name)).flatten().find(applies).cloned()
+        blocks.named.get(name)?.iter().find(|it| it.is_active(now) && applies(&it.target)).cloned()
+    }
+
+    /// Whether no block is stored.
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        !self.has_blocks.load(Ordering::Relaxed)
     }
 
     /// The block with this ID, even if it has ended.

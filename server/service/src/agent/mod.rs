@@ -3,6 +3,7 @@
 //! `server.rs` is the node's end of `tollgate.agent.v1`. `records.rs` keeps an agent's cache of API
 //! keys and revocations current, and checks the health of its node.
 
+mod block_file;
 mod records;
 mod server;
 

@@ -1,5 +1,6 @@
 //! An agent's poll of its node: it finds changed records, and moves the agent to the best node.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use tollgate_registry::Registry;
 use tollgate_telemetry::metrics;
 use tonic::{Code, Status};
 
+use super::block_file::BlockFile;
 use crate::decide::Decider;
 use crate::events::{self, log};
 use crate::ledger::{NodeClient, NodeConnection};
@@ -33,13 +35,20 @@ const BLOCK_CALLS_MAX: usize = 256;
 pub struct RecordFollower {
     decider: Arc<Decider>,
     registry: Arc<Registry>,
+    block_file: BlockFile,
     failures: u32,
 }
 
 impl RecordFollower {
-    /// A follower that has not polled yet.
-    pub const fn new(decider: Arc<Decider>, registry: Arc<Registry>) -> Self {
-        Self { decider, registry, failures: 0 }
+    /// A follower that has not polled yet. An agent starts with the blocks in `block_file`.
+    pub fn new(
+        decider: Arc<Decider>,
+        registry: Arc<Registry>,
+        block_file: Option<PathBuf>,
+    ) -> Self {
+        let path = block_file.filter(|_| decider.nodes().is_some());
+        let block_file = BlockFile::load(path, registry.blocks());
+        Self { decider, registry, block_file, failures: 0 }
     }
 
     /// Polls once. After a failure, later calls go to the next node.
@@ -88,6 +97,7 @@ impl RecordFollower {
     pub async fn run(mut self) {
         let decider = Arc::clone(&self.decider);
         let Some(nodes) = decider.nodes() else { return std::future::pending().await };
+        let saves = self.block_file.clone().keep_current();
         let polls = async {
             loop {
                 // The interval includes the poll, or distance would age the records twice.
@@ -98,7 +108,7 @@ impl RecordFollower {
                 pause.await;
             }
         };
-        tokio::join!(polls, follow_best_node(nodes), follow_members(nodes));
+        tokio::join!(polls, saves, follow_best_node(nodes), follow_members(nodes));
     }
 
     async fn refresh(&self, nodes: &NodeClient, connection: &NodeConnection) -> Result<(), Status> {

@@ -52,6 +52,7 @@ pub fn authorization(
         trusted_proxies: config.trusted_proxies.clone(),
         blocks: Arc::clone(sources.registry.blocks()),
         clients: Some(Arc::clone(&sources.registry)),
+        revocations: Some(revoked),
         before,
         failed,
         personal: config.named.iter().filter(|limit| limit.is_per_identity()).cloned().collect(),

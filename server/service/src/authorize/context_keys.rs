@@ -30,3 +30,6 @@ pub const HOLD_METADATA: &str = "hold";
 
 /// The key in `dynamic_metadata` for the response of a route with `show_quotas`.
 pub const QUOTAS_METADATA: &str = "quotas";
+
+/// The key in `dynamic_metadata` for the text with which an edge has a request checked again.
+pub const PROOF_METADATA: &str = "proof";

@@ -17,7 +17,8 @@ use tollgate_proto::authorization::{
 
 use super::AuthzResult;
 use super::context_keys::{
-    DELAY_METADATA, HOLD_METADATA, IDENTITY_KEY, LIMITS_METADATA, LOGS_LIMITS_KEY, QUOTAS_METADATA,
+    DELAY_METADATA, EDGE_KEY, HOLD_METADATA, IDENTITY_KEY, LIMITS_METADATA, LOGS_LIMITS_KEY,
+    PROOF_METADATA, QUOTAS_METADATA,
 };
 
 /// The content type by which Envoy detects gRPC, whose clients read trailers and no body.
@@ -74,6 +75,9 @@ pub(crate) fn response<R>(
             });
         }
     };
+    if !allowed.identity().is_anonymous && request.context_value(EDGE_KEY).is_some() {
+        metadata.push((PROOF_METADATA, allowed.identity().encode_proof().into()));
+    }
     let mut mutations = allowed.mutations(request);
     let mut headers = std::mem::take(&mut mutations.set);
     // Envoy sets only UTF-8 values.

@@ -20,6 +20,7 @@ mod passthrough;
 #[cfg(test)]
 mod path_tests;
 mod preview;
+mod recheck;
 mod route_version;
 mod shared_state;
 #[cfg(any(test, feature = "testing"))]
@@ -44,7 +45,7 @@ pub use self::applied::LimitReport;
 pub use self::build::authorization;
 pub use self::context_keys::{
     DELAY_METADATA, EDGE_KEY, HOLD_METADATA, IDENTITY_KEY, LIMITS_METADATA, LOGS_LIMITS_KEY,
-    MAY_WAIT_KEY, QUOTAS_METADATA, ROUTE_HASH_KEY,
+    MAY_WAIT_KEY, PROOF_METADATA, QUOTAS_METADATA, ROUTE_HASH_KEY,
 };
 use self::decision_log::DecisionLogger;
 pub use self::envoy::{FIRST_KEY, identity_values};
@@ -56,6 +57,7 @@ use self::limits::{Headers, LimitResult, RequestLimits, overrule};
 pub use self::passthrough::HttpAuthz;
 use self::passthrough::Passthrough;
 pub use self::preview::{LimitPreview, PreviewedCounter, preview_limits};
+pub use self::recheck::{Admitted, WITHDRAWALS};
 use self::route_version::RouteVersion;
 pub use self::shared_state::SharedAuthState;
 use crate::call_info::CallInfo;

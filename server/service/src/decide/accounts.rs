@@ -30,6 +30,12 @@ impl Decider {
     #[inline(never)]
     fn apply_terms(&self, active: &ActiveConfig, plan: &mut Plan<'_>, record_use: RecordUse) {
         active.apply_records(plan, record_use);
+        if record_use == RecordUse::All
+            && !active.authorization.blocks.is_empty()
+            && plan.operations.iter().any(Operation::is_named)
+        {
+            active.apply_blocks(plan, self.ledger.time_range().earliest);
+        }
         if active.has_long_term {
             active.apply_calendars(plan, self.ledger.now().epoch, self.room.has_spare());
             plan.operations

@@ -20,7 +20,7 @@ use crate::call_info::CallInfo;
 /// Every call that can be read is answered with a verdict, a panic too: an error would let the
 /// filter's `failure_mode_allow` decide, and a client must not be able to bring that about.
 #[derive(Clone)]
-pub struct ExtAuthz(AuthzService);
+pub struct ExtAuthz(pub(super) AuthzService);
 
 impl ExtAuthz {
     /// The adapter.

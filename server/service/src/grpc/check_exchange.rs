@@ -1,16 +1,20 @@
-//! The node's side of `tollgate.edge.v1.Checks`: ext_authz calls over a stream.
+//! The node's side of `tollgate.edge.v1.Checks`: ext_authz calls over a stream, and rechecks.
 
 use std::sync::Arc;
 
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use http::{HeaderMap, HeaderValue};
-use tollgate_proto::edge::Check;
+use tollgate_auth::Identity;
+use tollgate_core::error_code::ErrorCode;
+use tollgate_edge::RECHECKS_MAX;
 use tollgate_proto::edge::checks_server::Checks;
+use tollgate_proto::edge::{Check, RecheckRequest, RecheckResponse};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::frame;
 use super::unary::UnaryServices;
+use crate::authorize::Admitted;
 use crate::call_stream::StreamCall;
 use crate::decision_api::{self, DecisionApi, DecisionApiError, ResponseStream, StreamCheck};
 
@@ -35,6 +39,30 @@ impl Checks for CheckExchange {
         let services = Arc::clone(&self.services);
         let pair = move |check| EdgeCheck(check, Arc::clone(&services));
         Ok(self.streams.stream(request.map(|checks| checks.map_ok(pair).boxed())))
+    }
+
+    async fn recheck(
+        &self,
+        request: Request<RecheckRequest>,
+    ) -> Result<Response<RecheckResponse>, Status> {
+        let requests = &request.get_ref().requests;
+        if requests.len() > RECHECKS_MAX {
+            let message =
+                format!("expected at most {RECHECKS_MAX} requests, found {}", requests.len());
+            return Err(Status::invalid_argument(message));
+        }
+        let identities: Vec<_> =
+            requests.iter().map(|it| Identity::decode_proof(&it.proof)).collect();
+        let admitted: Vec<_> = std::iter::zip(requests, &identities)
+            .map(|(request, identity)| Admitted {
+                identity: identity.as_ref(),
+                address: request.address.parse().ok(),
+                closes_on_expiry: request.closes_on_expiry,
+            })
+            .collect();
+        let reasons = self.services.authorization.0.recheck(&admitted).await;
+        let reasons = reasons.into_iter().map(|it| it.map_or("", ErrorCode::name).to_owned());
+        Ok(Response::new(RecheckResponse { reasons: reasons.collect() }))
     }
 }
 

@@ -51,7 +51,7 @@ use tollgate_proto::edge::checks_server::ChecksServer;
 /// The standard health service.
 pub(super) const HEALTH: &str = "/grpc.health.v1.Health/";
 
-/// Maximum size of an edge's report: a hundred rollouts, or a batch of settlements.
+/// Maximum size of an edge's report: a hundred rollouts, or a batch of settlements or rechecks.
 const EDGE_MESSAGE_BYTES_MAX: usize = 128 << 10;
 
 /// After this time without contact to its cluster, a member tells its callers to prefer others. It
@@ -123,6 +123,8 @@ impl Router {
         });
         let checks =
             CheckExchange { streams: decisions.clone(), services: Arc::new(unary.clone()) };
+        let rechecks =
+            ChecksServer::new(checks.clone()).max_decoding_message_size(EDGE_MESSAGE_BYTES_MAX);
         let checks = ChecksServer::new(checks).max_decoding_message_size(2 * Check::BYTES_MAX);
         let registry = services.registry;
         let agents = AgentService::new(decisions.clone(), Arc::clone(&registry));
@@ -139,6 +141,7 @@ impl Router {
             generated("/tollgate.agent.v1.Agents/", agents),
             generated("/tollgate.edge.v1.Edges/", edges).streaming(),
             generated(EXCHANGE, checks).streaming(),
+            generated("/tollgate.edge.v1.Checks/Recheck", rechecks),
             generated("/tollgate.edge.v1.Holds/", holds),
             rate_limit_route(services.rate_limit, bytes_max).timed(stopwatches.rls),
             authorization_route(services.authorization, bytes_max).timed(stopwatches.authorization),

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ipnet::IpNet;
+use tollgate_auth::jwt::Revocations;
 use tollgate_auth::{Authorizer, Client, ClientStore as _, Issuer, RouteLimit, ValueSource};
 use tollgate_config::authorization::{DecisionLog, InvalidKeyLimit, OnRouteMismatch};
 use tollgate_config::{IssueSettings, Rollout, Webhook};
@@ -33,6 +34,8 @@ pub struct Authorization {
     pub blocks: Arc<BlockTable>,
     /// The records of clients, likewise.
     pub clients: Option<Arc<Registry>>,
+    /// The revocations of the file and of operators.
+    pub revocations: Option<Arc<dyn Revocations>>,
     /// Limits charged for every request before authentication.
     pub before: Box<[RouteLimit]>,
     /// Limits on failed authentications.

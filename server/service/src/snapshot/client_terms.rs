@@ -1,23 +1,46 @@
-//! Applies what the configuration cannot know to a plan: clients' records, and the calendar.
+//! Applies what the configuration cannot know to a plan: clients' records, blocks and the calendar.
 
 use std::sync::{Arc, LazyLock};
 
-use tollgate_auth::Client;
+use tollgate_auth::{Client, parse_network};
 use tollgate_config::ZonedCalendar;
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::Key;
-use tollgate_core::limit::{Algorithm, Bound, Excess, Limit, Quota, Storage, Unit, Window};
+use tollgate_core::limit::{
+    Algorithm, Bound, Excess, Limit, OnUnavailable, Quota, Storage, Unit, Window,
+};
 use tollgate_core::plan::{INLINE_LABEL, Operation, Plan};
 use tollgate_core::time::Wall;
 
 use super::ActiveConfig;
 
 /// Replaces the limits of a suspended client, so that responses and statistics name the cause.
-static SUSPENDED: LazyLock<Limit> = LazyLock::new(|| {
-    let name = Arc::<str>::from("client_suspended");
+static SUSPENDED: LazyLock<Limit> = LazyLock::new(|| denying_limit("client_suspended"));
+
+/// The same for a blocked client, user or address.
+static BLOCKED: LazyLock<Limit> = LazyLock::new(|| denying_limit("blocked"));
+
+/// The ID of these limits, which no configuration has.
+const DENYING_ID: u32 = u32::MAX;
+
+fn denying_limit(name: &str) -> Limit {
+    let name = Arc::<str>::from(name);
     let limit = Limit::new(Bound::Limited(nothing()), Arc::clone(&name));
-    Limit { name: Some(name), id: u32::MAX, ..limit }
-});
+    Limit { name: Some(name), id: DENYING_ID, on_unavailable: OnUnavailable::Deny, ..limit }
+}
+
+/// Whether a suspension or a block has an effect on the operation.
+fn is_deniable(operation: &Operation<'_>) -> bool {
+    !matches!(operation.charge, Charge::Refund(_))
+        && operation.limit.is_none_or(|limit| limit.id != DENYING_ID)
+}
+
+fn deny(operation: &mut Operation<'_>, limit: &'static Limit) {
+    // The caller's own counter may have credits, or hold a lease.
+    operation.key = Key::from_halves(operation.key.high(), !operation.key.low());
+    operation.quota = nothing();
+    operation.limit = Some(limit);
+}
 
 fn nothing() -> Quota {
     Quota { counts_refused: false, ..Quota::per_unit(0, Unit::Second) }
@@ -30,15 +53,17 @@ pub enum RecordUse {
     BillingDay,
     /// Also the tier and the quotas.
     Quotas,
-    /// Also a suspension.
+    /// Also a suspension, and blocks.
     All,
 }
 
 impl ActiveConfig {
-    /// Whether any plan needs [`Self::apply_records`] or [`Self::apply_calendars`].
+    /// Whether any plan needs records, blocks or calendars applied.
     #[inline]
     pub(crate) fn has_terms(&self) -> bool {
-        self.has_long_term || self.authorization.has_clients()
+        self.has_long_term
+            || self.authorization.has_clients()
+            || !self.authorization.blocks.is_empty()
     }
 
     /// Gives each operation the quota of its client's record.
@@ -48,13 +73,8 @@ impl ActiveConfig {
         }
         for operation in &mut plan.operations {
             let Some(client) = self.client_of(operation) else { continue };
-            if client.is_suspended
-                && record_use == RecordUse::All
-                && !matches!(operation.charge, Charge::Refund(_))
-            {
-                // The client's own counter may have credits, or hold a lease.
-                operation.key = Key::from_halves(operation.key.high(), !operation.key.low());
-                (operation.quota, operation.limit) = (nothing(), Some(&*SUSPENDED));
+            if client.is_suspended && record_use == RecordUse::All && is_deniable(operation) {
+                deny(operation, &SUSPENDED);
                 continue;
             }
             let name = operation.limit.and_then(|limit| limit.name.as_deref());
@@ -66,6 +86,30 @@ impl ActiveConfig {
                 let counts_refused = operation.quota.counts_refused;
                 operation.quota =
                     Quota { counts_refused, ..operation.quota.with_numbers_of(quota) };
+            }
+        }
+    }
+
+    /// Denies each operation of a named limit that counts by a blocked client, user or address.
+    pub(crate) fn apply_blocks(&self, plan: &mut Plan<'_>, now: Wall) {
+        let blocks = &self.authorization.blocks;
+        let of_ip = |text: &str| blocks.for_network(parse_network(text)?, now);
+        // Routes count a caller without a client as `user:NAME`, or else as `ip:ADDRESS`.
+        let of_fallback = |value: &str| match value.split_once(':')? {
+            ("user", name) => blocks.for_user(name, None, now),
+            ("ip", address) => of_ip(address),
+            _ => None,
+        };
+        let of_user = |name: &str| {
+            blocks.for_user(name, None, now).or_else(|| of_ip(name.strip_prefix("ip:")?))
+        };
+        let of_client = |name: &str| blocks.for_client(name, now).or_else(|| of_fallback(name));
+        for operation in plan.operations.iter_mut().filter(|it| it.is_named() && is_deniable(it)) {
+            if operation.named_value("client").and_then(of_client).is_some()
+                || operation.named_value("user").and_then(of_user).is_some()
+                || operation.named_value("ip").and_then(of_ip).is_some()
+            {
+                deny(operation, &BLOCKED);
             }
         }
     }

@@ -1,0 +1,181 @@
+//! HOT PATH: shows each allowed request to its core's rechecks, and lets them end it.
+//!
+//! A connection reuses its watches, so a request needs no allocation and no timer for this.
+
+use std::any::Any;
+use std::cell::{Cell, RefCell};
+use std::fmt;
+use std::net::IpAddr;
+use std::rc::{Rc, Weak};
+use std::sync::Arc;
+
+use http::{HeaderValue, StatusCode};
+use tokio::task::AbortHandle;
+use tollgate_core::error_code::ErrorCode;
+use tollgate_runtime::connections::Connection;
+
+use crate::access_record::AccessRecord;
+use crate::cut_off;
+
+/// An allowed request that has not ended.
+#[derive(Clone, Debug)]
+pub struct OpenRequest {
+    /// Its [`Allowed::proof`](crate::Allowed::proof).
+    pub proof: Option<Arc<dyn Any + Send + Sync>>,
+    /// The client address, resolved through trusted proxies.
+    pub address: Option<IpAddr>,
+    /// Whether the request ends when its token expires.
+    pub closes_on_expiry: bool,
+}
+
+/// Follows one request at a time.
+#[derive(Default)]
+pub(crate) struct Watch {
+    /// Present from the decision to the request's end.
+    request: Cell<Option<OpenRequest>>,
+    /// Whether the request was open at the last recheck.
+    is_lasting: Cell<bool>,
+    /// Why the request was cut off.
+    reason: Cell<Option<ErrorCode>>,
+    /// The task that serves the request, unless that is the connection's.
+    task: Cell<Option<AbortHandle>>,
+    connection: Connection,
+    /// The record of a WebSocket's handshake, which is logged already.
+    handshake: Cell<Option<Box<AccessRecord>>>,
+}
+
+/// The watches of one connection: as many as it has had requests at once.
+#[derive(Debug, Default)]
+pub(crate) struct WatchPool {
+    watches: RefCell<Vec<Rc<Watch>>>,
+    /// The index of the latest request's watch.
+    latest: Cell<usize>,
+}
+
+/// The watches of one core.
+#[derive(Default)]
+pub(crate) struct WatchList(RefCell<Vec<Weak<Watch>>>);
+
+impl Watch {
+    #[inline]
+    pub(crate) fn start(&self, request: OpenRequest) {
+        self.is_lasting.set(false);
+        self.request.set(Some(request));
+    }
+
+    /// Notes that only this task serves the request from now on.
+    pub(crate) fn move_to(&self, task: AbortHandle) {
+        if self.reason.get().is_some() {
+            cut_off::abort(&task);
+        }
+        self.task.set(Some(task));
+    }
+
+    /// Completes the record of a request. A WebSocket stays watched until its connection closes.
+    #[inline]
+    pub(crate) fn finish(&self, record: &mut AccessRecord) {
+        if let Some(reason) = self.reason.take() {
+            record.reason = reason.name();
+        } else if record.status == StatusCode::SWITCHING_PROTOCOLS {
+            return self.keep_handshake(record);
+        }
+        self.request.set(None);
+        self.task.set(None);
+    }
+
+    /// Ends the request, if it is still open. Returns the record of a WebSocket's handshake.
+    pub(crate) fn cut_off(&self, reason: ErrorCode) -> Option<Box<AccessRecord>> {
+        self.request.take()?;
+        let own = self.task.take();
+        let task = own.as_ref().or(self.connection.task()).filter(|task| !task.is_finished())?;
+        self.reason.set(Some(reason));
+        cut_off::abort(task);
+        self.handshake.take()
+    }
+
+    /// The request, if it was also open at the previous call.
+    fn lasting_request(&self) -> Option<OpenRequest> {
+        let request = self.request.take();
+        self.request.set(request.clone());
+        request.filter(|_| self.is_lasting.replace(true))
+    }
+
+    #[cold]
+    fn keep_handshake(&self, record: &AccessRecord) {
+        // Clones would keep the connection's whole read buffer.
+        let copy = |value: &HeaderValue| HeaderValue::from_bytes(value.as_bytes()).ok();
+        self.handshake.set(Some(Box::new(AccessRecord {
+            id: copy(&record.id).unwrap_or_else(|| record.id.clone()),
+            uri: record.uri.path().parse().unwrap_or_default(),
+            host: record.host.as_ref().and_then(copy),
+            user_agent: record.user_agent.as_ref().and_then(copy),
+            // The first line has the charges.
+            limits: None,
+            trace: None,
+            ..record.clone()
+        })));
+    }
+}
+
+impl fmt::Debug for Watch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Watch").finish_non_exhaustive()
+    }
+}
+
+impl WatchPool {
+    /// A watch that neither another request nor a recheck holds.
+    #[inline]
+    pub(crate) fn acquire(&self, list: &WatchList, connection: &Connection) -> Rc<Watch> {
+        if let Some(watch) = self.watches.borrow().get(self.latest.get())
+            && Rc::strong_count(watch) == 1
+        {
+            return Rc::clone(watch);
+        }
+        self.acquire_other(list, connection)
+    }
+
+    /// Gives the latest request a task of its own.
+    pub(crate) fn move_latest_to(&self, task: AbortHandle) {
+        if let Some(watch) = self.watches.borrow().get(self.latest.get()) {
+            watch.move_to(task);
+        }
+    }
+
+    #[inline(never)]
+    fn acquire_other(&self, list: &WatchList, connection: &Connection) -> Rc<Watch> {
+        let mut watches = self.watches.borrow_mut();
+        let latest = self.latest.get();
+        let mut oldest_first = (latest + 1..watches.len()).chain(0..latest);
+        let free = oldest_first.find(|index| Rc::strong_count(&watches[*index]) == 1);
+        let index = free.unwrap_or_else(|| {
+            watches.push(list.add(connection));
+            watches.len() - 1
+        });
+        self.latest.set(index);
+        Rc::clone(&watches[index])
+    }
+}
+
+impl WatchList {
+    /// The requests that were also open at the previous call, and their watches.
+    pub(crate) fn lasting(&self) -> (Vec<OpenRequest>, Vec<Rc<Watch>>) {
+        let mut all = self.0.borrow_mut();
+        all.retain(|watch| watch.strong_count() > 0);
+        let watches = all.iter().filter_map(Weak::upgrade);
+        watches.filter_map(|watch| Some((watch.lasting_request()?, watch))).unzip()
+    }
+
+    fn add(&self, connection: &Connection) -> Rc<Watch> {
+        let mut all = self.0.borrow_mut();
+        if all.len() == all.capacity() {
+            all.retain(|watch| watch.strong_count() > 0);
+            // Keeps the next such scan far away.
+            let open = all.len();
+            all.reserve(open);
+        }
+        let watch = Rc::new(Watch { connection: connection.clone(), ..Watch::default() });
+        all.push(Rc::downgrade(&watch));
+        watch
+    }
+}

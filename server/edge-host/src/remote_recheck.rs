@@ -1,0 +1,87 @@
+//! Asks a standalone edge's nodes whether the access of open requests was withdrawn.
+//!
+//! This is no ext_authz call, because an older node would charge for that. It rejects this one.
+
+use http::HeaderMap;
+use prost::Message as _;
+use tollgate_auth::jwt::JwtError;
+use tollgate_auth::{Identity, reasons};
+use tollgate_core::error_code::ErrorCode;
+use tollgate_core::time::Wall;
+use tollgate_edge::{GrpcClient, OpenRequest, Service};
+use tollgate_proto::edge::{self as wire, RecheckRequest, RecheckResponse};
+use tollgate_service::authorize::WITHDRAWALS;
+
+use crate::events::{self, log};
+
+const PATH: &str = "/tollgate.edge.v1.Checks/Recheck";
+
+/// Bytes of the proofs in one call, well below a node's bound. A longer proof goes alone, so that
+/// it cannot keep others from being checked.
+const PROOF_BYTES_MAX: usize = 64 << 10;
+
+/// For each request in order, the reason to end it.
+pub(super) async fn recheck(
+    nodes: &GrpcClient,
+    service: &Service,
+    requests: &[OpenRequest],
+    now: Wall,
+) -> Vec<Option<ErrorCode>> {
+    let mut all = Vec::with_capacity(requests.len());
+    while all.len() < requests.len() {
+        let batch = first_batch(&requests[all.len()..]);
+        match call(nodes, service, batch).await {
+            Some(response) => all.extend(response.reasons.iter().map(|name| parse_reason(name))),
+            None => all.extend(batch.iter().map(|request| expiry(request, now))),
+        }
+    }
+    all
+}
+
+fn first_batch(requests: &[OpenRequest]) -> &[OpenRequest] {
+    let mut bytes = 0;
+    let fitting = requests.iter().take_while(|request| {
+        bytes += proof(request).len();
+        bytes <= PROOF_BYTES_MAX
+    });
+    &requests[..fitting.count().max(1)]
+}
+
+async fn call(
+    nodes: &GrpcClient,
+    service: &Service,
+    batch: &[OpenRequest],
+) -> Option<RecheckResponse> {
+    let requests = batch.iter().map(|request| wire::OpenRequest {
+        proof: proof(request).to_owned(),
+        address: request.address.map(|address| address.to_string()).unwrap_or_default(),
+        closes_on_expiry: request.closes_on_expiry,
+    });
+    let message = RecheckRequest { requests: requests.collect() }.encode_to_vec();
+    let decode = |bytes| RecheckResponse::decode(bytes).ok();
+    let is_failure = |response: &RecheckResponse| response.reasons.len() != batch.len();
+    match nodes.call(service, PATH, &HeaderMap::new(), &message, decode, is_failure).await {
+        Ok(response) => Some(response).filter(|response| !is_failure(response)),
+        Err(error) => {
+            log!(events::RECHECK_FAILED, %error, "cannot check open requests; they continue");
+            None
+        }
+    }
+}
+
+fn proof(request: &OpenRequest) -> &str {
+    request.proof.as_deref().and_then(|proof| proof.downcast_ref()).map_or("", String::as_str)
+}
+
+/// A later version's reason ends the request too.
+fn parse_reason(name: &str) -> Option<ErrorCode> {
+    let known = WITHDRAWALS.into_iter().find(|reason| reason.name() == name);
+    (!name.is_empty()).then(|| known.unwrap_or(reasons::BLOCKED))
+}
+
+/// The one reason that needs no node.
+fn expiry(request: &OpenRequest, now: Wall) -> Option<ErrorCode> {
+    let has_expired =
+        request.closes_on_expiry && Identity::decode_proof(proof(request))?.has_expired_token(now);
+    has_expired.then(|| JwtError::Expired.error_code())
+}
