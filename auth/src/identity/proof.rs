@@ -31,7 +31,8 @@ pub enum Proof {
 /// The claims that revocations match, and a token's end. Times are nanoseconds since the epoch.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
 pub struct TokenProof {
-    pub(crate) issuer: Box<str>,
+    /// The names by which revocations and blocks can refer to its issuer.
+    pub(crate) issuers: Box<[Box<str>]>,
     pub(crate) id: Option<Box<str>>,
     pub(crate) subject: Option<Box<str>>,
     pub(crate) issued_at: Option<u64>,
@@ -73,11 +74,11 @@ impl Identity {
         merged.iter().map(Arc::as_ref).chain(merged.is_empty().then_some(self))
     }
 
-    /// The issuer of its token.
-    pub fn issuer(&self) -> Option<&str> {
+    /// Whether its token is from this issuer.
+    pub fn has_issuer(&self, issuer: &str) -> bool {
         match self.token() {
-            Some(token) => Some(&token.issuer),
-            None => self.claims.as_ref()?.get("iss")?.as_str(),
+            Some(token) => token.issuers.iter().any(|own| **own == *issuer),
+            None => self.claims.as_ref().and_then(|it| it.get("iss")?.as_str()) == Some(issuer),
         }
     }
 
@@ -139,7 +140,7 @@ mod tests {
     fn encoded_proof_keeps_its_format() {
         let text = concat!(
             r#"[{"client":"acme","key":["id",7]},{"user":"ann","token":"#,
-            r#"{"issuer":"idp","id":null,"subject":"1","issued_at":2,"expires_at":3}}]"#
+            r#"{"issuers":["idp"],"id":null,"subject":"1","issued_at":2,"expires_at":3}}]"#
         );
         let identity = Arc::new(Identity::decode_proof(text).unwrap());
         assert_eq!(Identity::merge(&[&identity]).encode_proof(), text);

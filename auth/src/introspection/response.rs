@@ -6,7 +6,7 @@ use serde_json::Value;
 use tollgate_core::time::Wall;
 
 use crate::jwt::{JwtError, RegisteredClaims, Revocations, Settings};
-use crate::{Claims, CredentialError, Identity, Proof, reasons};
+use crate::{Claims, CredentialError, Identity, reasons};
 
 /// A result's memory beside its claims: the identity, the key and the cache's slot.
 const ENTRY_BYTES: usize = 1_024;
@@ -52,7 +52,7 @@ impl ActiveToken {
                 error => error.into(),
             })?;
         let mut identity = settings.mapping.identity(&settings.name, Arc::new(claims));
-        identity.proof = Proof::of_token(&registered, settings.leeway);
+        identity.set_token_proof(&registered, settings.leeway);
         Ok(Self { identity: Arc::new(identity), registered, bytes: bytes + ENTRY_BYTES })
     }
 
@@ -69,8 +69,7 @@ impl ActiveToken {
         now: Wall,
     ) -> Result<(), JwtError> {
         self.registered.validity.validate(now, settings)?;
-        let is_revoked = self.registered.is_revoked(revocations, self.identity.user.as_deref());
-        if is_revoked { Err(JwtError::Revoked) } else { Ok(()) }
+        if self.identity.has_revoked_token(revocations) { Err(JwtError::Revoked) } else { Ok(()) }
     }
 }
 

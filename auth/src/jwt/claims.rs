@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::Value;
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 
-use super::{JwtError, RevocationKey, Revocations, Settings, binding};
+use super::{JwtError, RevocationKey, Settings, binding};
 use crate::{Claims, claim};
 
 /// Seconds since the epoch that [`Wall`] can represent: until the year 2554.
@@ -26,8 +26,6 @@ const BACKDATED_MAX: Duration = Duration::from_secs(5 * 60);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RegisteredClaims {
     pub(crate) issuer: Box<str>,
-    /// The `iss` of a token whose provider names no issuer. Revocations for it hold too.
-    claimed_issuer: Option<Box<str>>,
     /// The tenant, if the issuer is multi-tenant.
     pub(crate) tenant: Option<Box<str>>,
     pub(crate) subject: Option<Box<str>>,
@@ -70,7 +68,6 @@ impl RegisteredClaims {
         validate_audience(claims, settings, is_typed)?;
         Ok(Self {
             issuer: issuer.into(),
-            claimed_issuer: claimed.filter(|claimed| *claimed != issuer).map(Into::into),
             tenant: tenant.map(Into::into),
             subject: identifier(claims, "sub")?.map(Into::into),
             id: identifier(claims, "jti")?.map(Into::into),
@@ -81,19 +78,6 @@ impl RegisteredClaims {
             },
             bound_to: if settings.is_binding_checked { binding::parse(claims)? } else { None },
         })
-    }
-
-    /// Whether the token is revoked. `user` is the identity's, which may differ from `sub`:
-    /// operators see that name in logs and counters, and revoke by it.
-    pub(crate) fn is_revoked(&self, revocations: &dyn Revocations, user: Option<&str>) -> bool {
-        let is_revoked_at = |issuer: &str| {
-            let key = RevocationKey { issuer, ..self.revocation_key() };
-            revocations.is_revoked(key)
-                || user.is_some()
-                    && user != key.user
-                    && revocations.is_revoked(RevocationKey { user, id: None, ..key })
-        };
-        is_revoked_at(&self.issuer) || self.claimed_issuer.as_deref().is_some_and(is_revoked_at)
     }
 
     /// The claims that revocations match.

@@ -9,7 +9,7 @@ use super::binding::CertificateDigest;
 use super::claims::{RegisteredClaims, Validity};
 use super::jws::Signer;
 use super::{RevocationKey, Revocations, Settings};
-use crate::{Claims, Identity, Proof};
+use crate::{Claims, Identity};
 
 /// Approximate overhead of a string in a list.
 const TEXT_BYTES: usize = 32;
@@ -32,7 +32,7 @@ impl VerifiedToken {
         signer: Signer,
     ) -> Self {
         let mut identity = settings.mapping.identity(&settings.name, Arc::new(claims));
-        identity.proof = Proof::of_token(&registered, settings.leeway);
+        identity.set_token_proof(&registered, settings.leeway);
         let lists = identity.roles.iter().chain(&identity.scopes);
         // The other texts are few, and as long as in the claims at most.
         let copied: usize = lists.map(|text| text.len() + TEXT_BYTES).sum();
@@ -85,7 +85,7 @@ impl VerifiedToken {
     }
 
     pub(super) fn is_revoked(&self, revocations: &dyn Revocations) -> bool {
-        self.registered.is_revoked(revocations, self.identity.user.as_deref())
+        self.identity.has_revoked_token(revocations)
     }
 
     /// The client certificate that each request with this token must present.

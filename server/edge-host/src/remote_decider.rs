@@ -152,7 +152,14 @@ impl Decide for RemoteDecider {
 
     async fn recheck(&self, requests: &[OpenRequest]) -> Vec<Option<ErrorCode>> {
         let Some(service) = self.snapshot().decided_by.clone() else { return Vec::new() };
-        remote_recheck::recheck(&self.caller, &service, requests, self.clock.wall()).await
+        remote_recheck::recheck(
+            &self.caller,
+            &self.credentials,
+            &service,
+            requests,
+            self.clock.wall(),
+        )
+        .await
     }
 
     async fn decide(&self, snapshot: &Snapshot, request: &DecisionRequest<'_>) -> EdgeVerdict {

@@ -23,6 +23,7 @@ const PROOF_BYTES_MAX: usize = 64 << 10;
 /// For each request in order, the reason to end it.
 pub(super) async fn recheck(
     nodes: &GrpcClient,
+    metadata: &HeaderMap,
     service: &Service,
     requests: &[OpenRequest],
     now: Wall,
@@ -30,7 +31,7 @@ pub(super) async fn recheck(
     let mut all = Vec::with_capacity(requests.len());
     while all.len() < requests.len() {
         let batch = first_batch(&requests[all.len()..]);
-        match call(nodes, service, batch).await {
+        match call(nodes, metadata, service, batch).await {
             Some(response) => all.extend(response.reasons.iter().map(|name| parse_reason(name))),
             None => all.extend(batch.iter().map(|request| expiry(request, now))),
         }
@@ -49,6 +50,7 @@ fn first_batch(requests: &[OpenRequest]) -> &[OpenRequest] {
 
 async fn call(
     nodes: &GrpcClient,
+    metadata: &HeaderMap,
     service: &Service,
     batch: &[OpenRequest],
 ) -> Option<RecheckResponse> {
@@ -60,7 +62,7 @@ async fn call(
     let message = RecheckRequest { requests: requests.collect() }.encode_to_vec();
     let decode = |bytes| RecheckResponse::decode(bytes).ok();
     let is_failure = |response: &RecheckResponse| response.reasons.len() != batch.len();
-    match nodes.call(service, PATH, &HeaderMap::new(), &message, decode, is_failure).await {
+    match nodes.call(service, PATH, metadata, &message, decode, is_failure).await {
         Ok(response) => Some(response).filter(|response| !is_failure(response)),
         Err(error) => {
             log!(events::RECHECK_FAILED, %error, "cannot check open requests; they continue");

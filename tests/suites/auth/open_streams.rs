@@ -23,7 +23,7 @@ const CASES: [[&str; 3]; 12] = [
     ["keys/socket", "keys revoke ID --yes", "revoked_key"],
     ["keys/events", "keys delete ID --yes", "unknown_key"],
     ["keys/flood", "keys rotate ID --overlap 0s", "unknown_key"],
-    ["keys/upload", "keys suspend ID", "suspended_key"],
+    ["keys/upload", "keys suspend ID --yes", "suspended_key"],
     ["keys/early", "keys update ID --expires 1s", "expired_key"],
     ["keys/poll", "clients suspend NAME", "client_suspended"],
     ["both/socket", "blocks create --reason x --client NAME", "blocked"],

@@ -64,15 +64,22 @@ impl BlockTable {
     #[inline]
     pub fn for_identity(&self, identity: Option<&Identity>, now: Wall) -> Option<Arc<Block>> {
         identity.filter(|_| !self.is_empty())?.parts().find_map(|part| {
-            let of_user = part.user.as_ref().and_then(|it| self.for_user(it, part.issuer(), now));
+            let of_user = part.user.as_ref().and_then(|it| self.for_user(it, Some(part), now));
             of_user.or_else(|| self.for_client(part.client.as_deref()?, now))
         })
     }
 
-    /// The active block of a user, whose token has this issuer.
-    pub fn for_user(&self, name: &str, issuer: Option<&str>, now: Wall) -> Option<Arc<Block>> {
+    /// The active block of a user. One that names an issuer needs an identity from that issuer.
+    pub fn for_user(
+        &self,
+        name: &str,
+        identity: Option<&Identity>,
+        now: Wall,
+    ) -> Option<Arc<Block>> {
         self.for_name(name, now, |target| match target {
-            BlockTarget::User { issuer: named, .. } => named.is_empty() || issuer == Some(named),
+            BlockTarget::User { issuer, .. } => {
+                issuer.is_empty() || identity.is_some_and(|it| it.has_issuer(issuer))
+            }
             BlockTarget::Client(_) | BlockTarget::Network(_) => false,
         })
     }
