@@ -166,7 +166,7 @@ impl Segment {
         let mut lenient = self.clone();
         match &mut lenient {
             Self::Named(_, kind @ Kind::Int) if spellings.path_suffixes => {
-                *kind = Kind::SuffixedInt
+                *kind = Kind::SuffixedInt;
             }
             Self::Named(_, kind @ Kind::Int) => *kind = Kind::LikeInt,
             Self::Named(_, kind @ Kind::Uuid) => *kind = Kind::LikeUuid,

@@ -55,10 +55,12 @@ pub(super) fn edge_guards(route: &RawRoute) -> EdgeGuards {
         json!(["request_body", route.request_body]),
         json!(["request_query", route.request_query]),
         json!(["response_body", route.response_body]),
+        json!(["expiry", route.close_on_token_expiry.then_some(true)]),
     ];
     let edits = sections.into_iter().filter(|section| section[1] != Value::Null);
     let edits = edits
         .chain(headers.remove.iter().map(|name| json!(["remove", name])))
+        .chain(route.response_headers.remove.iter().map(|name| json!(["hide", name])))
         .chain(headers.set.iter().map(|header| json!(["set", header])))
         .chain(route.identity_headers.iter().map(|header| json!(["identity", header])));
     EdgeGuards {
