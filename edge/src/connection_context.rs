@@ -25,7 +25,7 @@ pub(crate) struct ConnectionContext {
     pub(crate) draining: DrainSignal,
     /// Sends interim responses to the client.
     pub(crate) interim: InterimWriter,
-    /// The upstream connections that the client has authenticated.
+    /// The upstream connections on which the client is logging in.
     pub(crate) logins: Logins,
     pub(crate) watches: WatchPool,
     /// The tunnel after a protocol upgrade.

@@ -140,7 +140,6 @@ impl<D: Decide> Edge<D> {
         let snapshot = self.decide.snapshot();
         let (wall, monotonic) = (self.clock.wall(), self.clock.monotonic());
         let is_trusted_proxy = conn.client.is_trusted_proxy(&snapshot);
-        conn.logins.begin_request(is_trusted_proxy, &head.headers);
         let named = is_trusted_proxy.then(|| head.headers.get(REQUEST_ID)).flatten();
         let named = named.filter(|name| is_valid_id(name));
         let id = named.cloned().unwrap_or_else(|| self.ids.request_id(wall));

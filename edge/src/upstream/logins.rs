@@ -1,10 +1,10 @@
 //! Keeps a connection that a client has authenticated away from other clients (RFC 4559 §6).
 //!
 //! NTLM and Negotiate authenticate a connection, on which later requests need no credential. Such a
-//! connection is never in a shared pool. A request takes its [`Login`] from the client's
-//! connection, and puts it back with the response. A login that is dropped closes its connection.
+//! connection is never in a shared pool. It stays with the client's connection only during the
+//! handshake, because that client may be a proxy that gives no sign of serving several users.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -25,19 +25,13 @@ use crate::protocol::Protocol;
 /// The schemes of Windows authentication.
 const SCHEMES: [&[u8]; 4] = [b"ntlm", b"negotiate", b"nego2", b"kerberos"];
 
-const PROXY_HEADERS: [&str; 5] =
-    ["x-forwarded-for", "x-forwarded-proto", "x-real-ip", "forwarded", "via"];
-
 /// Logins of one client connection, each with a socket: enough for every leg of a route.
 const LOGINS_MAX: usize = 16;
 
-/// The logins of one client connection, oldest first.
+/// The unfinished logins of one client connection, oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct Logins {
     all: RefCell<Vec<Login>>,
-    /// Whether the client is a proxy. Its next request may be another user's, even with the same
-    /// address, so a login lasts only until its handshake is complete.
-    is_proxy: Cell<bool>,
 }
 
 /// One caller's connection to a service.
@@ -48,33 +42,14 @@ struct Login {
     service: Arc<str>,
     endpoint: Arc<Endpoint>,
     pool: Rc<Pool>,
-    /// Whether the handshake is over.
-    is_complete: bool,
 }
 
 impl Logins {
-    /// Notes whether a request comes from a proxy, trusted or not.
-    #[inline]
-    pub(crate) fn begin_request(&self, is_trusted_proxy: bool, headers: &HeaderMap) {
-        self.is_proxy.set(is_trusted_proxy);
-        if !self.all.borrow().is_empty() {
-            self.end_if_forwarded(headers);
-        }
-    }
-
-    #[cold]
-    fn end_if_forwarded(&self, headers: &HeaderMap) {
-        if PROXY_HEADERS.iter().any(|name| headers.contains_key(*name)) {
-            self.is_proxy.set(true);
-            self.all.borrow_mut().retain(|login| !login.is_complete);
-        }
-    }
-
     /// The position of the login that a request continues.
     #[inline]
     fn position(&self, call: &Call<'_>, head: &RequestHead) -> Option<usize> {
         let at = self.all.borrow().iter().rposition(|login| login.belongs_to(call))?;
-        (!self.is_proxy.get() || logs_in(&head.headers)).then_some(at)
+        logs_in(&head.headers).then_some(at)
     }
 
     fn take(&self, call: &Call<'_>, head: &RequestHead) -> Option<Login> {
@@ -84,18 +59,12 @@ impl Logins {
 }
 
 impl Call<'_> {
-    /// The token of the endpoint at which the caller is logged in.
+    /// The token of the endpoint at which the caller is logging in.
     #[inline]
     pub(super) fn login_endpoint(&self, head: &RequestHead) -> Option<u64> {
         let logins = self.logins?;
         let at = logins.position(self, head)?;
         Some(logins.all.borrow()[at].endpoint.token)
-    }
-
-    /// Whether a request must stay off the shared connections.
-    #[inline]
-    pub(super) fn is_private(&self, head: &RequestHead) -> bool {
-        logs_in(&head.headers) || self.login_endpoint(head).is_some()
     }
 }
 
@@ -108,10 +77,9 @@ impl Login {
     }
 
     /// Leaves the login with the client's connection, if its next request may use it.
-    fn keep(mut self, call: &Call<'_>, response: &Response<UpstreamBody>) {
+    fn keep(self, call: &Call<'_>, response: &Response<UpstreamBody>) {
         let Some(logins) = call.logins else { return };
-        self.is_complete = !continues_handshake(response);
-        if logins.is_proxy.get() && self.is_complete {
+        if !continues_handshake(response) {
             return;
         }
         let mut all = logins.all.borrow_mut();
@@ -175,7 +143,6 @@ impl Upstreams {
                 subject: call.caller.subject.cloned(),
                 service: Arc::clone(&call.service.name),
                 endpoint: Arc::clone(endpoint),
-                is_complete: false,
                 pool: self.pools.new_private(call.service.idle_max),
             },
         }
@@ -197,7 +164,7 @@ impl Upstreams {
 
 /// Whether a request has a credential that authenticates its connection.
 #[inline]
-fn logs_in(headers: &HeaderMap) -> bool {
+pub(super) fn logs_in(headers: &HeaderMap) -> bool {
     headers.contains_key(AUTHORIZATION)
         && headers.get_all(AUTHORIZATION).iter().any(|line| after_scheme(line.as_bytes()).is_some())
 }

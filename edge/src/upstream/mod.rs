@@ -223,7 +223,7 @@ impl Upstreams {
         body: ReplayBody,
     ) -> (Result<Response<UpstreamBody>, AttemptError>, bool) {
         let Attempt { call, endpoint, reuse, .. } = attempt;
-        if call.is_private(head) {
+        if logins::logs_in(&head.headers) {
             return out_of_line(|| self.send_private(&attempt, head, body)).await;
         }
         let pool = self.pools.get(endpoint, call.service.idle_max);

@@ -171,7 +171,7 @@ impl Upstreams {
         endpoint: &Arc<Endpoint>,
         head: &RequestHead,
     ) -> Result<UpgradeResponse, AttemptError> {
-        if call.is_private(head) {
+        if super::logins::logs_in(&head.headers) {
             return self.upgrade_private(call, endpoint, head).await;
         }
         let conn = Http1Connection::new(connect(call.service, endpoint).await?, true);

@@ -45,7 +45,7 @@ fn respond(state: &AtomicU8, request: &Request<Incoming>) -> ::http::Result<Resp
     response.body("{}".to_owned())
 }
 
-/// Counts the authenticated connections that have closed.
+/// Counts the connections that have closed during or after a login.
 async fn serve(listener: TcpListener, closed: Arc<AtomicUsize>) {
     let mut tasks = JoinSet::new();
     while let Ok((stream, _)) = listener.accept().await {
@@ -56,7 +56,7 @@ async fn serve(listener: TcpListener, closed: Arc<AtomicUsize>) {
             let service = service_fn(move |request| std::future::ready(respond(&shared, &request)));
             let builder = Builder::new(TokioExecutor::new());
             let _ = builder.serve_connection(TokioIo::new(stream), service).await;
-            closed.fetch_add(usize::from(state.load(SeqCst) == LOGGED_IN), SeqCst);
+            closed.fetch_add(usize::from(state.load(SeqCst) >= CHALLENGED), SeqCst);
         });
     }
 }
@@ -149,11 +149,11 @@ impl Client {
 }
 
 #[tokio::test]
-async fn login_stays_with_its_client() -> anyhow::Result<()> {
+async fn login_ends_with_its_request() -> anyhow::Result<()> {
     for protocol in ["protocol: http1", "protocol: http2"] {
         let mut fixture = Fixture::start("", protocol).await?;
         let mut clients = [fixture.connect(false).await?, fixture.connect(true).await?];
-        for (headers, status) in [(&[FIRST][..], 401), (&[ANSWER], 200), (&[], 200), (&[], 200)] {
+        for (headers, status) in [(&[FIRST][..], 401), (&[ANSWER], 200), (&[], 401)] {
             for client in &mut clients {
                 ensure!(client.get("/", headers).await? == status, "{protocol} {headers:?}");
             }
@@ -161,7 +161,6 @@ async fn login_stays_with_its_client() -> anyhow::Result<()> {
             // An odd number of requests moves the rotation to the other endpoint.
             fixture.connect(true).await?.get("/", &[]).await?;
         }
-        drop(clients);
         fixture.wait_closed(2).await?;
     }
     Ok(())
@@ -189,7 +188,7 @@ async fn no_kind_of_request_shares_logins() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn login_through_proxy_serves_one_request() -> anyhow::Result<()> {
+async fn handshake_belongs_to_one_caller() -> anyhow::Result<()> {
     let mut fixture = Fixture::start("trusted_proxies: [127.0.0.1]", "").await?;
     let [ann, bob] = ["192.0.2.1", "192.0.2.2"].map(|address| ("x-forwarded-for", address));
     for is_http2 in [false, true] {
@@ -212,21 +211,11 @@ async fn login_through_proxy_serves_one_request() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn unlisted_proxy_shares_no_login() -> anyhow::Result<()> {
-    let mut fixture = Fixture::start("", "").await?;
-    let via = ("via", "1.1 balancer");
-    let mut proxy = fixture.connect(false).await?;
-    ensure!(proxy.get("/", &[via, TICKET]).await? == 200);
-    ensure!(proxy.get("/", &[via]).await? == 401);
-    fixture.wait_closed(1).await
-}
-
-#[tokio::test]
-async fn idle_login_is_closed() -> anyhow::Result<()> {
+async fn idle_handshake_is_closed() -> anyhow::Result<()> {
     let mut fixture = Fixture::start("", "idle_timeout: 100ms").await?;
     let mut client = fixture.connect(false).await?;
-    ensure!(client.get("/", &[TICKET]).await? == 200);
+    ensure!(client.get("/", &[FIRST]).await? == 401);
     fixture.wait_closed(1).await?;
-    ensure!(client.get("/", &[]).await? == 401);
+    ensure!(client.get("/", &[ANSWER]).await? == 401);
     Ok(())
 }
