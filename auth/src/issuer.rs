@@ -22,9 +22,10 @@ impl Issuer {
         Self { text: text.into(), tenant: placeholder(text), is_unnamed: false }
     }
 
-    /// Whoever holds the keys of a provider without `issuer`. Revocations use the provider's name.
-    pub fn unnamed(provider: &str) -> Self {
-        Self { text: provider.into(), tenant: None, is_unnamed: true }
+    /// Whoever holds the keys of a provider without `issuer`. Revocations name it `none`, so that
+    /// they survive the provider's renaming.
+    pub fn unnamed() -> Self {
+        Self { text: "none".into(), tenant: None, is_unnamed: true }
     }
 
     /// Whether tokens must name this issuer in `iss`.

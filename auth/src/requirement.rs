@@ -114,7 +114,8 @@ fn covering_branch(
     });
     let outcomes = covering.map(|branch| branch.evaluate(outcome_of)).filter(is_presented);
     let several = CredentialError::Malformed(reasons::SEVERAL_CREDENTIALS);
-    outcomes.min_by_key(preference).unwrap_or(AuthnOutcome::new(AuthnResult::Invalid(several)))
+    let best = outcomes.min_by_key(|one| !matches!(one.result, AuthnResult::Verified(_)));
+    best.unwrap_or(AuthnOutcome::new(AuthnResult::Invalid(several)))
 }
 
 /// The first valid outcome wins, but a certificate's listed principal comes before its other names.

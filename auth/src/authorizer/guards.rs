@@ -10,8 +10,8 @@ use crate::{LimitAttribute, Policy, RouteLimit};
 pub struct EdgeGuards {
     /// The route answers with an error status, in place of an upstream.
     pub rejects: bool,
-    /// The settings that force or hide a value, each as a text to compare.
-    pub edits: Vec<String>,
+    /// A hash of each setting that forces or hides a value. The value may be a secret.
+    pub edits: Vec<u64>,
 }
 
 impl EdgeGuards {

@@ -365,15 +365,15 @@ pub(super) fn deduplicate(attempts: &mut [AuthnAttempt<'_>]) {
     }
 }
 
-/// Higher is more favourable to the credential.
+/// The highest result counts, which is mostly the most favourable to the credential.
 const fn rank(attempt: &AuthnAttempt<'_>) -> u8 {
     match &attempt.outcome.result {
         _ if attempt.is_foreign => 0,
         AuthnResult::Missing => 0,
         // Only a provider that the token is meant for gets this far.
-        AuthnResult::Invalid(CredentialError::Token(
-            jwt::JwtError::Expired | jwt::JwtError::Revoked,
-        )) => 2,
+        AuthnResult::Invalid(CredentialError::Token(jwt::JwtError::Expired)) => 2,
+        // No other provider overrules a revocation.
+        AuthnResult::Invalid(CredentialError::Token(jwt::JwtError::Revoked)) => 5,
         AuthnResult::Invalid(_) => 1,
         AuthnResult::Unavailable(_) => 3,
         AuthnResult::Verified(_) => 4,

@@ -230,7 +230,8 @@ impl Certificates {
         if let Some(rest) = self.trusted.iter().find_map(|it| it.literal_rest(principal)) {
             return Ok(self.accept(principal, rest));
         }
-        for name in names().by_preference().chain([principal]) {
+        let names = names();
+        for name in names.by_preference().chain((!names.poses_as(principal)).then_some(principal)) {
             let name = NameKind::of(name).normalize(name);
             if let Some(rest) = self.trusted.iter().find_map(|it| it.rest(&name)) {
                 return Ok(AuthnOutcome { is_indirect: true, ..self.accept(&name, rest) });

@@ -115,7 +115,7 @@ impl CertificateNames {
     /// The principal that the edge reports. It is the first name of any kind, because the counters
     /// and blocks of a certificate with several trusted names are stored under that one.
     pub fn edge_principal(&self) -> Option<Cow<'_, str>> {
-        self.iter().next().map(|(kind, name)| kind.normalize(name))
+        self.genuine().next().map(|(kind, name)| kind.normalize(name))
     }
 
     /// The certificate as the edge reports it, in a form that [`Self::parse`] reads.
@@ -134,16 +134,36 @@ impl CertificateNames {
         XfccElement::new(pairs).to_string()
     }
 
-    /// The principal by Envoy's rule.
-    pub(super) fn principal(&self) -> Option<&str> {
-        self.iter().min_by_key(|(kind, _)| *kind).map(|(_, name)| name)
+    /// Whether the certificate has this name only as another kind, such as a URI as a DNS name.
+    pub(super) fn poses_as(&self, name: &str) -> bool {
+        self.iter().any(|(_, own)| own == name) && self.genuine().all(|(_, own)| own != name)
     }
 
-    /// The names, URIs first, except those that pose as another kind.
+    fn genuine(&self) -> impl Iterator<Item = (NameKind, &str)> {
+        self.iter().filter(|(kind, name)| NameKind::of(name) == *kind)
+    }
+
+    /// The principal by Envoy's rule.
+    pub(super) fn principal(&self) -> Option<&str> {
+        self.genuine().min_by_key(|(kind, _)| *kind).map(|(_, name)| name)
+    }
+
+    /// The names, URIs first.
     pub(crate) fn by_preference(&self) -> impl Iterator<Item = &str> {
-        let genuine = self.iter().filter(|(kind, name)| NameKind::of(name) == *kind);
-        let mut names: Vec<_> = genuine.collect();
+        let mut names: Vec<_> = self.genuine().collect();
         names.sort_by_key(|(kind, _)| *kind);
         names.into_iter().map(|(_, name)| name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn name_of_another_kind_is_no_principal() {
+        let names = CertificateNames::new([(NameKind::Dns, "spiffe://a/b")].into_iter(), || None);
+        assert!(names.edge_principal().is_none() && names.principal().is_none());
+        assert!(names.poses_as("spiffe://a/b"));
     }
 }

@@ -105,7 +105,7 @@ enum RevocationsCommand {
 /// Selects the JWTs to revoke.
 #[derive(Debug, Args)]
 struct TokenSelector {
-    /// Issuer of the JWTs (`iss`), or the name of a provider without `issuer`
+    /// Issuer of the JWTs (`iss`), or `none` for providers without `issuer`
     #[arg(long)]
     issuer: String,
     /// Revoke the JWT with this `jti`

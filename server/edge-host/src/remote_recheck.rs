@@ -8,13 +8,16 @@ use tollgate_auth::jwt::JwtError;
 use tollgate_auth::{Identity, reasons};
 use tollgate_core::error_code::ErrorCode;
 use tollgate_core::time::Wall;
-use tollgate_edge::{GrpcClient, OpenRequest, Service};
+use tollgate_edge::{GrpcClient, GrpcError, OpenRequest, Service};
 use tollgate_proto::edge::{self as wire, RecheckRequest, RecheckResponse};
 use tollgate_service::authorize::WITHDRAWALS;
 
 use crate::events::{self, log};
 
 const PATH: &str = "/tollgate.edge.v1.Checks/Recheck";
+
+const PERMISSION_DENIED: u16 = 7;
+const UNAUTHENTICATED: u16 = 16;
 
 /// Bytes of the proofs in one call, well below a node's bound. A longer proof goes alone, so that
 /// it cannot keep others from being checked.
@@ -64,6 +67,10 @@ async fn call(
     let is_failure = |response: &RecheckResponse| response.reasons.len() != batch.len();
     match nodes.call(service, PATH, metadata, &message, decode, is_failure).await {
         Ok(response) => Some(response).filter(|response| !is_failure(response)),
+        // This is no outage: the edge would never learn of a withdrawal again.
+        Err(GrpcError::Status(PERMISSION_DENIED | UNAUTHENTICATED)) => Some(RecheckResponse {
+            reasons: vec![reasons::PROXY_REFUSED.name().into(); batch.len()],
+        }),
         Err(error) => {
             log!(events::RECHECK_FAILED, %error, "cannot check open requests; they continue");
             None

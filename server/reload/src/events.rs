@@ -17,8 +17,9 @@ tollgate_runtime::declare_events! {
         /// Watching the configuration files failed. Tollgate polls them every 30 s instead. Action:
         /// Check `error` and the inotify limits. SIGHUP reloads at once.
         pub(crate) CONFIG_WATCH_FAILED = WARN "config_watch_failed" [error],
-        /// The node started with balances or usage history that no limit uses. Action: Restore the
-        /// limit, or list it in `retired_limits`.
+        /// The node started with balances or usage history that no limit uses, or with revocations
+        /// that no provider applies. Action: Restore the limit or provider, or list the limit in
+        /// `retired_limits`.
         pub(crate) COUNTERS_ORPHANED = WARN "counters_orphaned" [],
         /// A limit counts by a value that clients choose, so one client can fill the counter
         /// store. Action: Add a limit that counts by address, client or user to the same requests.

@@ -53,7 +53,8 @@ async fn challenges_say_what_to_do() -> anyhow::Result<()> {
 async fn tokens_without_issuer_stay_revocable() -> anyhow::Result<()> {
     let issuer = Issuer::new("k")?;
     let node = start(&issuer).await?;
-    for (user, iss, name) in [(1, None, "own"), (2, Some("x"), "own"), (3, Some(ISSUER), ISSUER)] {
+    for (user, iss, name) in [(1, None, "none"), (2, Some("x"), "none"), (3, Some(ISSUER), ISSUER)]
+    {
         let token = issuer.token("", &json!({"sub": user, "iss": iss, "iat": null}))?;
         ensure!((get(&node, "/corp", &token).await?.status == 200) == (iss == Some(ISSUER)));
         ensure!(get(&node, "/", &token).await?.status == 200);
@@ -63,7 +64,14 @@ async fn tokens_without_issuer_stay_revocable() -> anyhow::Result<()> {
         node.run_json(&["revocations", "create", "--issuer", name, "--user", &user])?;
         ensure!(get(&node, "/", &token).await?.status == 401);
     }
-    Ok(())
+    // `corp` accepts this token too, but the revocation wins.
+    let token = issuer.token("1", &json!({"iat": null}))?;
+    let file = std::fs::read_to_string(node.config_file())?;
+    node.replace_config(&file.replace(" own", " renamed"))?;
+    node.wait_events("config_loaded", 2).await?;
+    ensure!(get(&node, "/", &token).await?.status == 401);
+    node.replace_config(&file.replace("own: {jwt: {", "own: {jwt: {issuer: x, "))?;
+    node.wait_events("config_rejected", 1).await.map(drop)
 }
 
 #[tokio::test]

@@ -16,6 +16,7 @@ use tollgate_tests::wait::{self, Probe};
 
 use super::stream_fixture::{StreamUpstream, TIMEOUT, connect_http2};
 use crate::edge::standalone::{StandaloneEdge, config_dir_with};
+use crate::listeners::closed::create_token;
 
 /// A request's route and kind, the command that ends it, and the logged reason. `NAME` is the key's
 /// client and the token's user and ID.
@@ -43,6 +44,10 @@ struct Fixture {
 
 impl Fixture {
     async fn start() -> anyhow::Result<Self> {
+        Self::start_with("permissions: [agent]").await
+    }
+
+    async fn start_with(grpc: &str) -> anyhow::Result<Self> {
         let issuer = Issuer::new("k1")?;
         let upstream = StreamUpstream::start().await?;
         let forward = "upstream: {service: api, timeout: off}";
@@ -66,7 +71,7 @@ upstreams:
             upstream.address
         );
         let node = Tollgate::builder().file("keys.json", &issuer.keys()?.to_string());
-        let node = node.node("data_dir: data").decide("permissions: [agent]").sections(&sections);
+        let node = node.node("data_dir: data").decide(grpc).sections(&sections);
         let node = node.edge("access_log: access.log").start().await?;
         Ok(Self { node, upstream, issuer, sections })
     }
@@ -198,4 +203,26 @@ async fn streams_survive_a_reload() -> anyhow::Result<()> {
     it.upstream.wait_open(&["/users/events"]).await?;
     ensure!(tollgate_tests::http::get(edge, "/people/early", &[]).await?.status == 401);
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn closed_node_ends_streams_too() -> anyhow::Result<()> {
+    let it = Fixture::start_with("anonymous: false").await?;
+    let token = create_token(&it.node, "caller --permission edge")?;
+    let dir = config_dir_with(it.node.decide_addr(), &it.sections)?;
+    fs::copy(it.node.dir().join("keys.json"), dir.path().join("keys.json"))?;
+    fs::write(dir.path().join("token"), &token.text)?;
+    let file = dir.path().join("edge.yaml");
+    let keys = "decision_token: '${file:token}', decision_service";
+    fs::write(&file, fs::read_to_string(&file)?.replace("decision_service", keys))?;
+    let edge = StandaloneEdge::start(&dir, &[]).await?;
+    let mut streams = Vec::new();
+    for client in ["kept", "blocked"] {
+        let lines = format!("x-api-key: {}\r\n", it.key(client)?);
+        streams.push(it.open(edge.address, &format!("/keys/socket/{client}"), &lines).await?);
+    }
+    it.run("blocks create --reason x --client blocked")?;
+    it.upstream.wait_open(&["/keys/socket/kept"]).await?;
+    token.revoke(&it.node)?;
+    it.upstream.wait_open(&[""; 0]).await
 }

@@ -160,10 +160,10 @@ pub(crate) fn issuer(active: &ActiveConfig, records: &str, issuer: &str) -> Opti
     if issuers.iter().any(|known| known.matches(issuer)) {
         return None;
     }
-    if let Some(provider) = issuers.iter().find(|known| !known.is_named()) {
+    if issuers.iter().any(|known| !known.is_named()) {
         return Some(format!(
             "{records} for issuer `{}` apply only to JWTs with that `iss`; for any JWT of a \
-             provider without `issuer`, pass its name, such as `{provider}`",
+             provider without `issuer`, pass `none`",
             truncate(issuer)
         ));
     }

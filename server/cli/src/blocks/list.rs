@@ -69,7 +69,8 @@ impl BlockList {
                 None => None,
             };
             if let Some(reason) = reason {
-                list.warnings.push(format!("{line}: skipped `{}`: {reason}", excerpt(entry)));
+                let entry = entry.replace('\t', " ");
+                list.warnings.push(format!("{line}: skipped `{}`: {reason}", excerpt(&entry)));
             } else if let Some(networks) = networks {
                 let texts = networks.iter().map(IpNet::to_string);
                 list.targets.extend(texts.map(|text| Target { line, index, text }));

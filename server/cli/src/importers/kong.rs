@@ -278,6 +278,7 @@ impl<'a> KongReader<'a> {
         };
         let expiry = match key.get("ttl").number() {
             None if !key.get("ttl").is_present() => return Ok(Validity::Active),
+            None if is_missing(&key.get("ttl").scalar()) => return Ok(Validity::Active),
             None if key.get("ttl").scalar().starts_with('-') => return Ok(Validity::Expired),
             None => return Err("`ttl` must be a whole number of seconds".to_owned()),
             Some(0) => return Ok(Validity::Active),

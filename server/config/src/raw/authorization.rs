@@ -47,16 +47,12 @@ pub(crate) struct RawAuthorization {
     /// then pass the guards of both routes. Default: false.
     ///
     /// If the key is absent and a suffix would evade a guard, `tollgate check` warns.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schemars(with = "bool"))]
-    pub(crate) path_suffixes: Option<bool>,
+    pub(crate) path_suffixes: bool,
     /// Whether an upstream may take a `POST`'s method from the form field `_method`, as Rails does.
     /// The request must then pass the guards of that method too. Default: false.
     ///
     /// If the key is absent and the field would evade a guard, `tollgate check` warns.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schemars(with = "bool"))]
-    pub(crate) form_methods: Option<bool>,
+    pub(crate) form_methods: bool,
     /// Named limits charged for every request, before routing and authentication. They cannot read
     /// the identity, the route, path parameters or the body. Default: none. Range: at most 16
     /// entries.
@@ -112,8 +108,8 @@ impl Default for RawAuthorization {
             reserved_headers: vec!["x-auth-*".to_owned()],
             allow_path_forms: Vec::new(),
             case_sensitive: false,
-            path_suffixes: None,
-            form_methods: None,
+            path_suffixes: false,
+            form_methods: false,
             limits: Vec::new(),
             failed_limits: Vec::new(),
             exempt: Vec::new(),

@@ -56,7 +56,7 @@ pub(crate) struct RawJwt {
     /// Default: none.
     ///
     /// Without it, `iss` is optional and may have any value. Revocations and blocks then take the
-    /// provider's name as the issuer.
+    /// issuer `none`.
     ///
     /// It can contain `${env:NAME}` and `${file:PATH}`, and so can `audiences` and `keys.url`.
     ///

@@ -12,7 +12,7 @@ fn with_route(keys: &str) -> String {
 fn foreign_path_gets_a_valid_pattern() {
     let errors = |path| errors_in(&with_route(&format!("match: {{path: '{path}'}}")));
     for (foreign, own) in [
-        ("/users/{id}", "/users/:id"),
+        ("Path(`/users/{id}`)", "/users/:id"),
         ("^/api/(.*)$", "/api/*"),
         ("/api(/|$)(.*)", "/api/*"),
         ("/api*", "/api/*"),

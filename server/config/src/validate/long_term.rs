@@ -8,7 +8,6 @@ use tollgate_core::limit::{Algorithm, Alignment, Calendar, Quota, Storage, Unit}
 use tollgate_raft::meta::LEVEL_OF_CUSTOMERS;
 
 use super::{Field, Inputs};
-use crate::Config;
 use crate::calendar::ZonedCalendar;
 use crate::raw::{
     RawColdStart, RawConfig, RawDurability, RawLimit, RawMode, RawOnUnavailable,
@@ -17,6 +16,7 @@ use crate::raw::{
 use crate::report::excerpt;
 use crate::suggest::did_you_mean;
 use crate::webhook::WebhookEvent;
+use crate::{Config, Listeners};
 
 /// The quota with its storage, and its calendar.
 pub(super) fn validate(
@@ -73,6 +73,7 @@ pub(super) fn warn_of_open_bills(root: &Field<'_>, raw: &RawConfig, config: &Con
     if raw.is_for_other_processes() && missing_storage(raw).is_some() {
         return;
     }
+    warn_of_shared_ca(root, &config.listeners);
     let members = config.cluster.iter().flat_map(|cluster| cluster.members.values());
     let mut nodes: Vec<_> = members.map(|member| member.listeners(&config.listeners)).collect();
     if nodes.is_empty() {
@@ -92,6 +93,22 @@ pub(super) fn warn_of_open_bills(root: &Field<'_>, raw: &RawConfig, config: &Con
                  docs/security.md#close-the-listeners"
             ),
         );
+    }
+}
+
+/// Warns of a decision listener that accepts the certificates of the edge's customers.
+fn warn_of_shared_ca(root: &Field<'_>, listeners: &Listeners) {
+    for (name, tls) in [("grpc", &listeners.decide_tls), ("http", &listeners.http_tls)] {
+        let Some(callers) = tls.as_ref().and_then(|tls| tls.clients.as_ref()) else { continue };
+        let edges =
+            listeners.edge_others.iter().map(|(_, it)| it).chain([&listeners.edge_listener]);
+        let mut customers = edges.filter_map(|edge| edge.tls.as_ref()?.clients.as_ref());
+        if callers.names.is_empty() && customers.any(|customers| customers.ca == callers.ca) {
+            root.key("listeners").key(name).key("tls").key("client_ca").warn(
+                format!("the edge's clients can call the `{name}` listener, and spend any client's quota"),
+                "use another CA than the edge's, or list your own services in `client_sans`",
+            );
+        }
     }
 }
 

@@ -66,7 +66,7 @@ pub(super) fn validate(
         if let Some((_, rule)) = first {
             drop_identity_edits(&field, route, &mut one, rule.header_policy.reserved());
             one.admission = admission(&rule.limits, before_auth, &raw.listeners.edge);
-            let reads_forms = raw.authorization.form_methods == Some(true) && route.has_action();
+            let reads_forms = raw.authorization.form_methods && route.has_action();
             if reads_forms && rules.is_open_to_forms(&route.id) {
                 one.admission.get_or_insert_default().form_key = Some(FORM_METHODS_KEY.into());
             }

@@ -10,6 +10,7 @@ use std::path::Path;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
 use x509_parser::num_bigint::BigUint;
+use x509_parser::oid_registry::OID_X509_EXT_ISSUER_DISTRIBUTION_POINT;
 use x509_parser::prelude::{CertificateRevocationList, FromDer as _, X509Certificate};
 
 use super::pem::{self, PemError};
@@ -31,7 +32,7 @@ impl RevokedCerts {
         let invalid = |message: String| PemError { path: path.to_owned(), message };
         let malformed =
             || invalid("the file is truncated, or contains no CRL in PEM or DER".into());
-        let bytes = pem::read(path)?;
+        let bytes = pem::read_at_most(path, pem::CRL_BYTES_MAX)?;
         let lists: Result<Vec<_>, _> =
             CertificateRevocationListDer::pem_slice_iter(&bytes).collect();
         let mut lists = lists.map_err(|_| malformed())?;
@@ -77,6 +78,15 @@ impl RevokedCerts {
             return Err(format!(
                 "no CA in `client_ca` has signed the CRL of `{issuer}`; add that CA's \
                  certificate, or remove the CRL"
+            ));
+        }
+        // A list of one distribution point revokes like any other. A delta lacks the entries of its
+        // base (§5.2.4).
+        let mut critical = list.extensions().iter().filter(|extension| extension.critical);
+        if critical.any(|extension| extension.oid != OID_X509_EXT_ISSUER_DISTRIBUTION_POINT) {
+            return Err(format!(
+                "the CRL of `{issuer}` has an unsupported critical extension, as a delta CRL does; \
+                 use the CA's complete CRL"
             ));
         }
         let serials = self.serials.entry(issuer.as_raw().to_vec()).or_default();

@@ -19,6 +19,9 @@ use crate::secret_permissions;
 /// Bytes of a file of certificates; a system's whole bundle has a quarter of it.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
+/// Bytes of a file of CRLs: about 300,000 entries.
+pub(super) const CRL_BYTES_MAX: u64 = 16 << 20;
+
 /// Paths of a certificate and its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyPairFiles {
@@ -97,14 +100,18 @@ pub(super) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, 
 }
 
 /// A file of certificates or keys, within bounds.
-pub(super) fn read(path: &Path) -> Result<Vec<u8>, PemError> {
+fn read(path: &Path) -> Result<Vec<u8>, PemError> {
+    read_at_most(path, FILE_BYTES_MAX)
+}
+
+pub(super) fn read_at_most(path: &Path, bytes_max: u64) -> Result<Vec<u8>, PemError> {
     let invalid = |message: String| PemError { path: path.to_owned(), message };
     let file: File = open_regular(path).map_err(|error| invalid(error.to_string()))?;
     let mut bytes = Vec::new();
-    let limited = file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes);
+    let limited = file.take(bytes_max + 1).read_to_end(&mut bytes);
     limited.map_err(|error| invalid(error.to_string()))?;
-    if bytes.len() as u64 > FILE_BYTES_MAX {
-        return Err(invalid(format!("the file is larger than {FILE_BYTES_MAX} bytes")));
+    if bytes.len() as u64 > bytes_max {
+        return Err(invalid(format!("the file is larger than {bytes_max} bytes")));
     }
     Ok(bytes)
 }
@@ -114,7 +121,7 @@ pub(super) fn fingerprint<'a>(files: impl IntoIterator<Item = &'a PathBuf>) -> u
     // Constant keys: the number tells contents apart over time, it guards nothing.
     let mut hasher = SipHasher13::new();
     for path in files {
-        match read(path) {
+        match read_at_most(path, CRL_BYTES_MAX) {
             Ok(bytes) => {
                 hasher.write(&bytes.len().to_le_bytes());
                 hasher.write(&bytes);

@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::{Arc, Weak};
 
-use rustls::{CertificateError, ServerConnection};
+use rustls::ServerConnection;
 
 use super::acceptor::AcceptorState;
 use super::settings::LoadedTls;
@@ -21,7 +21,7 @@ impl RevocationWatch {
         Self { acceptor: Arc::clone(acceptor), passed: Arc::downgrade(passed) }
     }
 
-    /// Fails if a certificate of the peer's chain is revoked.
+    /// Fails if the files have changed, and would refuse the peer's handshake.
     #[inline(never)]
     pub(super) fn check(&mut self, connection: &ServerConnection) -> io::Result<()> {
         let current = self.acceptor.current.load();
@@ -29,11 +29,12 @@ impl RevocationWatch {
             return Ok(());
         }
         let chain = connection.peer_certificates().unwrap_or_default();
-        if let Some(revoked) = &current.revoked
-            && chain.iter().any(|certificate| revoked.is_revoked(certificate))
+        if let Some(verifier) = &current.verifier
+            && let [leaf, intermediates @ ..] = chain
+            && let Some(now) = current.config.time_provider.current_time()
         {
-            let error = rustls::Error::from(CertificateError::Revoked);
-            return Err(io::Error::new(io::ErrorKind::ConnectionAborted, error));
+            let verified = verifier.verify_client_cert(leaf, intermediates, now);
+            verified.map_err(|error| io::Error::new(io::ErrorKind::ConnectionAborted, error))?;
         }
         self.passed = Arc::downgrade(&current);
         Ok(())

@@ -17,10 +17,11 @@ use tollgate_registry::{RecordCache, Registry};
 use super::{Authorization, AuthzService};
 
 /// The reasons for which an open request ends.
-pub const WITHDRAWALS: [ErrorCode; 8] = [
+pub const WITHDRAWALS: [ErrorCode; 9] = [
     reasons::BLOCKED,
     reasons::CLIENT_SUSPENDED,
     reasons::EXPIRED_KEY,
+    reasons::PROXY_REFUSED,
     reasons::REVOKED_KEY,
     reasons::SUSPENDED_KEY,
     reasons::UNKNOWN_KEY,

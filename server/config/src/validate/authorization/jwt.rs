@@ -95,7 +95,7 @@ fn jwt_provider(
     }
     let issuer = match &raw.issuer {
         Some(text) => issuer(&field.key("issuer"), text),
-        None => unnamed_issuer(field, name, &raw.keys),
+        None => unnamed_issuer(field, &raw.keys),
     };
     let clients = token_names(&field.key("clients"), &raw.clients, LIST_LEN_MAX);
     let tenants = token_names(&field.key("tenants"), &raw.tenants, TENANTS_MAX);
@@ -173,9 +173,9 @@ pub(in crate::validate) fn check_claim_path(field: &Field<'_>, path: &str) {
 }
 
 /// Published keys may sign for other issuers too, so only local keys identify one by themselves.
-fn unnamed_issuer(field: &Field<'_>, provider: &str, keys: &raw::RawKeys) -> Option<Issuer> {
+fn unnamed_issuer(field: &Field<'_>, keys: &raw::RawKeys) -> Option<Issuer> {
     if [&keys.file, &keys.inline, &keys.secret].iter().any(|source| !source.is_empty()) {
-        return Some(Issuer::unnamed(provider));
+        return Some(Issuer::unnamed());
     }
     if !field.key("keys").is_reported() {
         field.key("issuer").reject_if_decoded(

@@ -1,6 +1,7 @@
 //! Compares the routes with each other, and warns of guards that requests can pass by.
 
 use std::collections::{BTreeSet, HashMap};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
 use serde_json::{Value, json};
@@ -22,8 +23,8 @@ pub(super) fn rule_table(
     let settings = &raw.authorization;
     let spellings = Spellings {
         is_case_sensitive: settings.case_sensitive,
-        path_suffixes: settings.path_suffixes == Some(true),
-        form_methods: settings.form_methods == Some(true),
+        path_suffixes: settings.path_suffixes,
+        form_methods: settings.form_methods,
     };
     // Unreachable routes were already reported.
     let table = RuleTable::new(routes, spellings).unwrap_or_default();
@@ -39,10 +40,10 @@ pub(super) fn rule_table(
     all.warn_of_dead_paths();
     all.warn_of_head();
     all.warn_of_unchecked_mcp_headers();
-    if settings.path_suffixes.is_none() {
+    if !root.key("authorization").key("path_suffixes").is_written() {
         all.warn_of_suffixes();
     }
-    if settings.form_methods.is_none() {
+    if !root.key("authorization").key("form_methods").is_written() {
         all.warn_of_forms();
     }
     table
@@ -65,7 +66,9 @@ pub(super) fn edge_guards(route: &RawRoute) -> EdgeGuards {
         .chain(route.identity_headers.iter().map(|header| json!(["identity", header])));
     EdgeGuards {
         rejects: route.direct_response.as_ref().is_some_and(|reply| reply.status >= 400),
-        edits: edits.map(|edit| edit.to_string()).collect(),
+        edits: edits
+            .map(|edit| BuildHasherDefault::<DefaultHasher>::new().hash_one(edit))
+            .collect(),
     }
 }
 
