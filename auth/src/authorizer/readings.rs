@@ -72,28 +72,14 @@ impl RuleTable {
             Vec::new()
         };
         let mut readings = Vec::new();
-        if own.counts_suffix
-            && let Some((stem, _)) = sent
-                .path
-                .rsplit_once('.')
-                .filter(|(_, end)| !end.trim_end_matches('/').contains('/'))
-            && own.matcher.path.matches(stem)
-        {
-            let target = format!("{stem}?{}", sent.query);
-            readings.push(Reading {
-                route: own,
-                method: request.method,
-                target,
-                cause: Cause::Ordinary,
-            });
-        }
-        if others.is_empty() && !own.overlap.by_spelling && !own.terms.has_spellings() {
+        let searches = own.overlap.by_spelling || own.counts_suffix;
+        if others.is_empty() && !searches && !own.terms.has_spellings() {
             return Ok(readings);
         }
         let matcher = self.matcher(own, request, sent);
         for (method, cause) in [(request.method, Cause::Ordinary)].into_iter().chain(others) {
             let read = RouteRequest { method, ..*sent };
-            let found = match matcher.filter(|_| own.overlap.by_spelling || method != sent.method) {
+            let found = match matcher.filter(|_| searches || method != sent.method) {
                 Some(matcher) => {
                     self.lookalikes.find(&read, matcher).ok_or_else(|| cause.refusal())?
                 }
@@ -109,6 +95,10 @@ impl RuleTable {
                     return Err(Cause::Spelling.refusal());
                 }
                 let path = path.as_deref().unwrap_or(sent.path);
+                if let Some(stem) = route.counted_stem(path) {
+                    let target = format!("{stem}?{}", sent.query);
+                    readings.push(Reading { route, method, target, cause: Cause::Ordinary });
+                }
                 let respelled = cause.max(Cause::Spelling);
                 let cause = if resemblance == Resemblance::Spelling { respelled } else { cause };
                 let may_differ = match route.id == own.id {

@@ -108,6 +108,13 @@ impl RuleTable {
 }
 
 impl Route {
+    /// The path without its suffix, if that selects another counter of this route.
+    pub(super) fn counted_stem<'p>(&self, path: &'p str) -> Option<&'p str> {
+        let (stem, suffix) =
+            self.counts_suffix.then(|| path.trim_end_matches('/').rsplit_once('.'))??;
+        (!suffix.contains('/') && self.matcher.path.matches(stem)).then_some(stem)
+    }
+
     pub(super) const fn depends_on_method(&self) -> bool {
         self.overlap.by_method || self.terms.reads_method
     }

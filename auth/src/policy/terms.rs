@@ -97,6 +97,11 @@ impl Terms {
             return targets;
         }
         for stem in spellings.stems(path) {
+            let is_directory =
+                |it: &str| it.strip_suffix('/').is_some_and(|it| it.eq_ignore_ascii_case(&stem));
+            let directory =
+                self.fragments.iter().find(|it| spellings.path_suffixes && is_directory(it));
+            targets.extend(directory.filter(|it| ***it != *path).map(|it| format!("{it}?{query}")));
             let recased = self.recase(&stem).filter(|_| !spellings.is_case_sensitive);
             let other = recased.as_deref().unwrap_or(&stem);
             // `/public/` stays as it is for `startsWith('/public/')`.

@@ -17,6 +17,8 @@ impl Process {
         // Processes share a file, but not their secrets or machines.
         let deployment = config.deployment_warnings.iter();
         let deployment = deployment.filter(|it| it.path != "agent.token" || self.uses(&it.path));
+        // Members whose ports collide in this file may each run with a file of their own.
+        let deployment = deployment.filter(|it| !it.path.starts_with("cluster.members."));
         let mut host = Vec::new();
         for HostProblem { key, message } in (self.inspect_host)(config) {
             host.extend(key.filter(|key| self.uses(key)).map(|key| Issue::with_file(key, message)));

@@ -26,6 +26,7 @@ routes:
   - {id: login, match: {path: "/login/{user}", methods: [GET]}, limits: [tries], upstream: app}
   - {id: slow, match: {path: /slow}, limits: [slots], upstream: app}
   - {id: edit, match: {path: /edit}, request_query: {set: {owner: ann}}, upstream: app}
+  - {id: tiny, match: {path: /tiny}, upstream: {service: app, max_body_size: 1}}
   - {id: gone, match: {path: /gone}, direct_response: {status: 404}}
   - {id: own, match: {path: /own}, auth: keys, upstream: app}
   - {id: drop, match: {path: /item, methods: [DELETE]}, auth: deny}
@@ -33,6 +34,7 @@ routes:
   - {id: covered, match: {path: "~/api/.*/secret"}, auth: deny}
   - {id: first, match: {path: "~/api/.*/first"}, priority: 1, direct_response: {status: 201}}
   - {id: call, match: {path: "/calls/{id}.json"}, upstream: {service: app, path: "/c/:id"}}
+  - {id: dir, match: {path: /d/*}, allow: "!request.path.startsWith('/d/own/')", upstream: app}
   - id: policy
     match: {path: /p/*}
     allow: "request.path != '/p/admin' && request.method != 'PUT' && !('debug' in request.query)"
@@ -42,11 +44,12 @@ routes:
 const FORM: &str = "content-type: application/x-www-form-urlencoded";
 
 /// A method and target, a header, a body, and the status.
-const CALLS: [(&str, &str, &str, u16); 22] = [
+const CALLS: [(&str, &str, &str, u16); 24] = [
     ("GET /OWN", "", "", 401),
     ("GET /own.json", "", "", 401),
     ("GET /Gone", "", "", 403),
     ("GET /Edit", "", "", 400),
+    ("PUT /Tiny", "", "too long", 400),
     ("GET /Slow", "", "", 400),
     ("GET /api/Other", "", "", 400),
     ("GET /api/x/secret", "", "", 403),
@@ -62,6 +65,7 @@ const CALLS: [(&str, &str, &str, u16); 22] = [
     ("POST /mcp", "mcp-name: =?base64?ZH!JvcA==?=", "", 403),
     ("POST /mcp", "mcp-name: =?base64?bGlzdA==?=", "", 200),
     ("GET /P/Admin/", "", "", 403),
+    ("GET /d/own", "", "", 403),
     ("GET /p/AdminX", "", "", 200),
     ("GET /p/a?Debug[]=1", "", "", 403),
     ("POST /p/a?_method=PUT", "", "", 403),
@@ -105,7 +109,13 @@ async fn guards_of_both_routes_apply() -> anyhow::Result<()> {
             bill -= cost;
             assert_eq!(remaining(line).await?, bill, "{line}");
         }
-        for line in ["GET /login/ann", "GET /Login/ANN", "HEAD /login/ann", "GET /login/ann.xml"] {
+        for line in [
+            "GET /login/ann",
+            "GET /Login/ANN",
+            "HEAD /login/ann",
+            "GET /login/ann.xml",
+            "GET /LOGIN/ann.a",
+        ] {
             tries -= 1;
             assert_eq!(remaining(line).await?, tries, "{line}");
         }

@@ -102,6 +102,13 @@ fn sticky() -> String {
     "user".to_owned()
 }
 
+impl RawForward {
+    /// `max_body_size`, if it is below the default.
+    pub(crate) fn reduced_body_size(&self) -> Option<u64> {
+        Some(self.max_body_size.0).filter(|bytes| *bytes < body_bytes_max().0)
+    }
+}
+
 const fn body_bytes_max() -> ByteSize {
     ByteSize(10 << 20)
 }

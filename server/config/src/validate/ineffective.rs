@@ -212,13 +212,6 @@ fn warn_of_unmatched_values(field: &Field<'_>, route: &RawRoute) {
 }
 
 fn warn_of_path(field: &Field<'_>, path: &str) {
-    if path.strip_prefix('~').is_some_and(cannot_match_path) {
-        field.warn(
-            "the regular expression never matches, because it must match the whole path, \
-             including the leading `/`",
-            "start the expression with `/` or `.*`, directly after the `~`",
-        );
-    }
     if !path.starts_with('~') && (path.contains('|') || path.contains(".+") || path.ends_with('$'))
     {
         field.warn(
@@ -338,16 +331,6 @@ fn warn_of_missing_identity(field: &Field<'_>, route: &RawRoute) {
             compose.key("requests").index(index).key("path").warn(message, help);
         }
     }
-}
-
-/// Whether every match of a regular expression starts with a letter, digit, space or dot.
-fn cannot_match_path(expression: &str) -> bool {
-    let mut letters = expression.trim_start_matches('^').chars();
-    let is_literal = match letters.next() {
-        Some('\\') => letters.next() == Some('.'),
-        first => first.is_some_and(|first| first.is_ascii_alphanumeric() || first == ' '),
-    };
-    is_literal && !letters.as_str().starts_with(['?', '*', '{']) && !expression.contains('|')
 }
 
 #[cfg(test)]

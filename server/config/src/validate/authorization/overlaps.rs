@@ -9,7 +9,7 @@ use tollgate_auth::{EdgeGuards, RouteAccess, Rule, RuleTable};
 use tollgate_core::route::{Cover, CoveredRoute, HostPattern, Match, RouteRequest, Spellings};
 
 use super::Field;
-use crate::raw::{RawConfig, RawRoute};
+use crate::raw::{RawConfig, RawForward, RawRoute};
 
 /// Paths for which a warning looks up another request. Each lookup can scan all routes.
 const LOOKUPS_MAX: usize = 1000;
@@ -40,7 +40,9 @@ pub(super) fn rule_table(
     all.warn_of_dead_paths();
     all.warn_of_head();
     all.warn_of_unchecked_mcp_headers();
-    if !root.key("authorization").key("path_suffixes").is_written() {
+    if settings.path_suffixes {
+        all.warn_of_formats();
+    } else if !root.key("authorization").key("path_suffixes").is_written() {
         all.warn_of_suffixes();
     }
     if !root.key("authorization").key("form_methods").is_written() {
@@ -56,6 +58,7 @@ pub(super) fn edge_guards(route: &RawRoute) -> EdgeGuards {
         json!(["request_body", route.request_body]),
         json!(["request_query", route.request_query]),
         json!(["response_body", route.response_body]),
+        json!(["size", route.upstream.as_ref().and_then(RawForward::reduced_body_size)]),
         json!(["expiry", route.close_on_token_expiry.then_some(true)]),
     ];
     let edits = sections.into_iter().filter(|section| section[1] != Value::Null);
@@ -209,6 +212,26 @@ impl Comparison<'_> {
         }
     }
 
+    /// Rails also takes the format from `?format=` and from `Accept`.
+    fn warn_of_formats(&self) {
+        for (matcher, rule) in self.routes.iter().take(LOOKUPS_MAX) {
+            let pattern = matcher.path.to_string();
+            let method = matcher.methods.first().map_or("GET", |method| method);
+            if let Some((bare, format @ ("json" | "xml" | "csv"))) = pattern.rsplit_once('.')
+                && !pattern.starts_with('~')
+                && let Some(path) = matcher.path.example()
+                && let Some((path, _)) = path.rsplit_once('.')
+                && let Some(weaker) = self.weaker_route(matcher, rule, method, path)
+            {
+                let message = format!(
+                    "`{path}?format={format}` gets route `{}`, without the guards of route `{}`",
+                    weaker.id, rule.id
+                );
+                self.warn(rule, Key::Match, message, format!("add `{bare}` to `path`"));
+            }
+        }
+    }
+
     fn warn_of_forms(&self) {
         let mut rules = self.routes.iter().map(|(_, rule)| rule);
         if let Some(rule) =
@@ -293,6 +316,7 @@ mod tests {
             (stated, "match: {path: /a}, allow_from: []", &["routes[1].allow_from"]),
             (stated, "match: {path: /api, headers: {mcp-name: a}}", &["routes[1].match.headers"]),
             (stated, "match: {path: /api/admin, methods: [PUT]}", &[]),
+            ("path_suffixes: true", "match: {path: /api/a.xml}", &["routes[1].match: `/api/a`"]),
             ("", "match: {path: /api/admin}", &["routes[1].match: path_suffixes"]),
             ("", "match: {path: '/api/:id', methods: [PUT]}", &["routes[0].id: form_methods"]),
             ("", "match: {path: /admin, methods: [PUT]}", &[]),
