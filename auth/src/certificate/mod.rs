@@ -185,6 +185,11 @@ impl Certificates {
         let reported = || request.certificate.map(CertificateNames::parse).unwrap_or_default();
         let names = match (self.settings.source, request.principal.filter(|it| !it.is_empty())) {
             (CertificateSource::Principal | CertificateSource::ForwardAuth, Some(principal)) => {
+                // Envoy does not say what kind of name its principal is, but its PEM does.
+                let is_pem = request.certificate.is_some_and(|text| text.starts_with("-----"));
+                if is_pem && reported().poses_as(principal) {
+                    return Err(CredentialError::Refused(reasons::CERTIFICATE_NOT_TRUSTED));
+                }
                 return self.select(principal, &reported).map(Some);
             }
             (CertificateSource::Principal, None) => return Ok(None),

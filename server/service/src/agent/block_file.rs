@@ -3,7 +3,7 @@
 //! Other records need none: a request whose key, client or revocation is not cached is rejected.
 
 use std::fs;
-use std::io::{self, Write as _};
+use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,9 +12,13 @@ use prost::Message as _;
 use tokio::task::spawn_blocking;
 use tollgate_proto::agent::ReadBlocksResponse;
 use tollgate_registry::BlockTable;
+use tollgate_runtime::files::open_regular;
 use tollgate_runtime::private_fs;
 
 use crate::events::{self, log};
+
+/// Room for as many blocks as a node stores, with long names.
+const FILE_BYTES_MAX: u64 = 256 << 20;
 
 /// The pause between two writes, so that an import does not cause one for each batch.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
@@ -86,5 +90,11 @@ impl BlockFile {
 }
 
 fn read(path: &Path) -> io::Result<ReadBlocksResponse> {
-    ReadBlocksResponse::decode(&*fs::read(path)?).map_err(io::Error::other)
+    let file = open_regular(path)?;
+    if file.metadata()?.len() > FILE_BYTES_MAX {
+        return Err(io::Error::other(format!("the file is larger than {FILE_BYTES_MAX} bytes")));
+    }
+    let mut bytes = Vec::new();
+    file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
+    ReadBlocksResponse::decode(&*bytes).map_err(io::Error::other)
 }
