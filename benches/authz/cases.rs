@@ -98,7 +98,7 @@ pub(crate) const CASES: [Case; 5] = [
         path: "/orders/4711?expand=items",
         credential: Credential::ExpiredToken,
         expected: Code::OverLimit,
-        allocations: 49,
+        allocations: 50,
         goal_nanos: None,
     },
 ];

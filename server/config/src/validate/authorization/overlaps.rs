@@ -123,8 +123,8 @@ impl Comparison<'_> {
                 rule,
                 Key::Path,
                 format!("no path matches `{}` of route `{}`", matcher.path, rule.id),
-                "a regular expression must match the whole path, from its `/` and without the \
-                 query, as in `~.*[.]php`",
+                "a regular expression must match the whole path, without the \
+                 query; start it with `/` or `.*`, directly after the `~`",
             );
         }
     }
