@@ -143,12 +143,8 @@ pub(crate) fn envoy(
     // On a busy machine an answer may take longer.
     let timeout = ("timeout: 1s", "timeout: 10s");
     let filters = if is_http {
-        let changes = [
-            timeout,
-            ("http_filters:\n", ""),
-            ("auth[^a-z0-9].*", "auth[^a-z0-9]anything"),
-            ("{exact: x-api-key}", "{exact: x-api-key}, {exact: x-auth-token}"),
-        ];
+        let changes =
+            [timeout, ("http_filters:\n", ""), ("auth[^a-z0-9].*", "auth[^a-z0-9]anything")];
         doc_example("http_service:", &changes)?
     } else {
         doc_example("grpc_service:", &[timeout])?

@@ -264,7 +264,6 @@ async fn recipes_work_behind_envoy() -> anyhow::Result<()> {
         let fixture = Fixture::start().await?;
         let (node, upstream) = (&fixture.node, fixture.upstream.address());
         let text = proxy_configs::envoy(node.decide_addr(), node.http_addr(), upstream, is_http)?;
-        let text = text.replace("{exact: x-api-key}", "{exact: x-api-key}, {exact: x-tenant}");
         let envoy = Envoy::start_text(&binary, &text, &[]).await?;
         let fixture = Fixture { front: envoy.address(), ..fixture };
         fixture.try_all().await.with_context(|| format!("over HTTP: {is_http}"))?;
