@@ -37,7 +37,7 @@ pub(super) struct BoundExpr {
     pub(super) inputs: Inputs,
     /// The variables that it reads.
     pub(super) variables: BTreeSet<String>,
-    /// Its string literals and patterns.
+    /// The expression's string literals and patterns.
     pub(super) texts: Vec<Box<str>>,
 }
 

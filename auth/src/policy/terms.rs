@@ -18,19 +18,19 @@ const FOLDED: [(&str, &str); 4] =
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Terms {
     pub(crate) reads_method: bool,
-    /// Whether one reads the method, and does not name `HEAD`.
+    /// Whether an expression reads the method, and does not name `HEAD`.
     pub(crate) overlooks_head: bool,
     /// The literals that may be methods.
     pub(crate) methods: Vec<Box<str>>,
     pub(crate) reads_mcp_header: bool,
     /// The parts of paths in literals and patterns, the shortest first.
     fragments: Vec<Box<str>>,
-    /// Those that are compared with the end of the path.
+    /// The fragments that are compared with the end of the path.
     endings: Vec<Box<str>>,
     parameters: Vec<Box<str>>,
-    /// The literals that may be values of those.
+    /// The literals that may be values of the parameters.
     values: Vec<Box<str>>,
-    /// Whether one reads only the first value of a parameter.
+    /// Whether an expression reads only the first value of a parameter.
     reads_first_value: bool,
 }
 

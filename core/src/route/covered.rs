@@ -21,7 +21,7 @@ pub struct CoveredRoute {
     pub route: usize,
     /// The route that wins.
     pub by: usize,
-    /// What is left of `route`.
+    /// Whether the losing route keeps any requests.
     pub cover: Cover,
 }
 

@@ -14,9 +14,9 @@ const RIVALS_MAX: usize = 256;
 /// What can make a route's request resemble a stricter route, or no route.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Overlap {
-    /// Its path, headers or query.
+    /// Whether another spelling of the path, headers or query can change the route.
     pub by_spelling: bool,
-    /// Another method.
+    /// Whether another method can change the route.
     pub by_method: bool,
 }
 

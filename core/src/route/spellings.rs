@@ -13,11 +13,11 @@ const DOTS_MAX: usize = 4;
 /// What the operator says about the upstreams' routers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Spellings {
-    /// They tell `/Admin` from `/admin`.
+    /// Whether upstreams tell `/Admin` from `/admin`.
     pub is_case_sensitive: bool,
-    /// They may read `/admin.json` and `/admin/` as `/admin`.
+    /// Whether upstreams may read `/admin.json` and `/admin/` as `/admin`.
     pub path_suffixes: bool,
-    /// They may take the method from a form's field.
+    /// Whether upstreams may take the method from a form's field.
     pub form_methods: bool,
 }
 
