@@ -6,7 +6,6 @@ use tollgate_core::path::{NormalizedPath, PathOptions, normalize};
 use tollgate_core::route::{Spellings, normalize_host};
 use tollgate_core::time::Wall;
 
-use crate::policy::Terms;
 use crate::{AuthRequest, Identity, Policy, PolicyContext, PolicyResult};
 
 /// A request, its caller and its route.
@@ -36,7 +35,7 @@ impl<'a> LimitInput<'a> {
     pub(super) fn is_false_when_respelled(&self, condition: &Policy) -> bool {
         let Some(path) = self.path() else { return false };
         let spellings = Spellings { path_suffixes: true, ..Spellings::default() };
-        let terms = Terms::new([condition].into_iter());
+        let terms = condition.terms();
         terms.respell(path.matched(), self.request.query(), spellings).iter().all(|target| {
             let request = &AuthRequest { target, normalized: None, ..self.request.clone() };
             let results = LimitInput { request, ..*self }.evaluate(|it| condition.evaluate(it));

@@ -27,6 +27,7 @@ mod variables;
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::OnceLock;
 
 use cel::common::types::CelBool;
 use cel::common::value::Val;
@@ -50,6 +51,7 @@ use crate::reasons;
 pub struct Policy {
     source: Box<str>,
     bound: BoundExpr,
+    terms: OnceLock<Box<Terms>>,
 }
 
 /// The result of evaluating a policy.
@@ -95,7 +97,11 @@ impl Policy {
         expected: &'static str,
     ) -> Result<Self, PolicyError> {
         parsing::parse_on_thread(source, |parsed| {
-            let policy = Self { source: source.into(), bound: BoundExpr::bind(parsed)? };
+            let policy = Self {
+                source: source.into(),
+                bound: BoundExpr::bind(parsed)?,
+                terms: OnceLock::new(),
+            };
             samples::check(&policy, types, expected)?;
             Ok(policy)
         })

@@ -34,10 +34,17 @@ pub(crate) struct Terms {
     reads_first_value: bool,
 }
 
+impl Policy {
+    /// The parts of a request that this expression alone names.
+    pub(crate) fn terms(&self) -> &Terms {
+        self.terms.get_or_init(|| Box::new(Terms::new([self].into_iter())))
+    }
+}
+
 impl Terms {
     pub(crate) fn new<'a>(policies: impl Iterator<Item = &'a Policy>) -> Self {
         let mut terms = Self::default();
-        for Policy { bound, source } in policies {
+        for Policy { bound, source, .. } in policies {
             let texts = || bound.texts.iter();
             if bound.variables.contains("request.method") {
                 terms.reads_method = true;
