@@ -51,6 +51,19 @@ fn every_source_finds_the_same_name() {
 }
 
 #[test]
+fn principal_of_another_kind_is_refused() {
+    let name = "spiffe://prod/a";
+    let mut params = CertificateParams::default();
+    params.subject_alt_names = vec![SanType::DnsName(name.try_into().unwrap())];
+    let issued = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
+    // As Envoy encodes it.
+    let pem = utf8_percent_encode(&issued.pem(), NON_ALPHANUMERIC).to_string().replace("%2D", "-");
+    let request = AuthRequest { certificate: Some(&pem), ..request(Some(name), Vec::new()) };
+    let provider = certificates(CertificateSource::Principal, &["spiffe://prod/"]);
+    assert_eq!(summary(&provider.identify(&request)).1, UNTRUSTED);
+}
+
+#[test]
 fn wildcard_stays_within_its_part() {
     for (entry, name, expected) in [
         ("*.A.test", "b.a.test", "b"),

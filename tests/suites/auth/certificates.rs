@@ -23,13 +23,17 @@ upstreams:
 "#;
 
 async fn start(ca: &TestCa) -> anyhow::Result<Tollgate> {
+    start_with(ca, "client_crl: ca.crl").await
+}
+
+async fn start_with(ca: &TestCa, crl: &str) -> anyhow::Result<Tollgate> {
     let server = ca.issue("edge")?;
     let node = Tollgate::builder()
         .file("edge.crt", &server.cert)
         .file("edge.key", &server.key)
         .file("ca.crt", &ca.pem())
         .file("ca.crl", &ca.crl(&[])?)
-        .edge("tls: {cert: edge.crt, key: edge.key, client_ca: ca.crt, client_crl: ca.crl}");
+        .edge(&format!("tls: {{cert: edge.crt, key: edge.key, client_ca: ca.crt, {crl}}}"));
     node.sections(SECTIONS).start().await
 }
 
@@ -100,5 +104,20 @@ async fn crl_ends_new_and_open_connections() -> anyhow::Result<()> {
     node.wait_events("tls_crl_overdue", 1).await?;
     ensure!(status(&ca, edge, &revoked, "web.test").await.is_err());
     ensure!(status(&ca, edge, &other, "web.test").await? == 200);
+    Ok(())
+}
+
+#[tokio::test]
+async fn removed_ca_ends_open_connections() -> anyhow::Result<()> {
+    let ca = TestCa::new()?;
+    let node = start_with(&ca, "").await?;
+    let edge = node.edge_addr()?;
+    let stream = ca.connect_as(edge, "edge", Some(&ca.issue("web.test")?), &[]).await?;
+    let next = TestCa::new()?;
+    fs::write(node.dir().join("ca.crt"), next.pem())?;
+    node.wait_events("tls_loaded", 2).await?;
+    let response = http::send_over(stream, edge, Method::GET, "/", &[], Bytes::new()).await;
+    ensure!(response.is_err(), "{response:?}");
+    ensure!(status(&ca, edge, &next.issue("web.test")?, "web.test").await? == 200);
     Ok(())
 }

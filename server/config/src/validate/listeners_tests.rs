@@ -277,3 +277,20 @@ fn invalid_off_value_gets_help() {
         assert!(help.contains("`off`") && help.contains("`admin`"), "{listener}: {help}");
     }
 }
+
+#[test]
+fn ca_of_the_edge_does_not_close_a_listener() {
+    let dir = cert_dir();
+    let tls = "cert: cert.pem, key: key.pem, client_ca: ca.pem";
+    for (names, expected) in [("", true), ("client_sans: [envoy.infra]", false)] {
+        let text = format!(
+            "node: {{data_dir: data}}
+limits: {{credits: {{by: [client], limit: 0, window: never}}}}
+listeners:
+  grpc: {{anonymous: false, tls: {{{tls}, {names}}}}}
+  edge: {{address: '127.0.0.1:0', tls: {{{tls}}}}}"
+        );
+        let warnings = Config::parse("t.yaml", &text, dir.path()).unwrap().warnings;
+        assert_eq!(warnings.iter().any(|it| it.path == "listeners.grpc.tls.client_ca"), expected);
+    }
+}

@@ -198,7 +198,8 @@ impl AcceptorState {
                     self.unauthenticated.increment(1);
                 }
                 let hosts = loaded.resolver.names(stream.get_ref().1.server_name());
-                let is_revocable = names.is_some() && loaded.revoked.is_some();
+                // Members keep their links, so that a wrong CA file cannot cost the majority.
+                let is_revocable = names.is_some() && loaded.client_config.is_none();
                 let watch = is_revocable.then(|| Box::new(RevocationWatch::new(self, &loaded)));
                 let info = HandshakeInfo { names: names.unwrap_or_default(), hosts, watch };
                 return Some(MaybeTlsStream::Tls(Box::new(stream), info));

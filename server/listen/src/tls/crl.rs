@@ -119,3 +119,32 @@ fn has_signed(ca: &X509Certificate<'_>, list: &CertificateRevocationList<'_>) ->
             .iter()
             .any(|it| it.verify_signature(key, list.tbs_cert_list.as_ref(), signature).is_ok())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A CA, and its CRL with `deltaCRLIndicator`, which rcgen cannot write.
+    const DELTA: &str = "-----BEGIN CERTIFICATE-----
+MIHFMHmgAwIBAgIBATAFBgMrZXAwDTELMAkGA1UEAwwCY2EwHhcNMjAwMTAxMDAw
+MDAwWhcNNDAwMTAxMDAwMDAwWjANMQswCQYDVQQDDAJjYTAqMAUGAytlcAMhAOSV
+gZp2TJGRJT0v+mAvSgceI5c1KVTWOYsriYosGKUIMAUGAytlcANBAJvsMegsh/rD
+mfkPzzQRUwoVi6ZALwCNuESeIQke/4+ymVgn8Txwwlnuh8PI522cZSkXce4Heoyd
+fH+YWPEOuwo=
+-----END CERTIFICATE-----
+-----BEGIN X509 CRL-----
+MIGWMEoCAQEwBQYDK2VwMA0xCzAJBgNVBAMMAmNhFw0yMDAxMDEwMDAwMDBaFw00
+MDAxMDEwMDAwMDBaoBEwDzANBgNVHRsBAf8EAwIBATAFBgMrZXADQQCUk6J8tUYr
+XE9Gypj9fVmDVudcBeaV4GuQjQENJWDd4CHbLZhn9TOW1RUG8WFpTN2O36jzL++d
+dHtjW7bNLAwL
+-----END X509 CRL-----
+";
+
+    #[test]
+    fn delta_crl_is_refused() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, DELTA).unwrap();
+        let error = RevokedCerts::load(file.path(), file.path()).unwrap_err();
+        assert!(error.message.contains("delta CRL"), "{error}");
+    }
+}
