@@ -9,10 +9,11 @@ use tollgate_tests::upstream::Upstream;
 use super::standalone::{StandaloneEdge, config_dir_with};
 
 /// Each route's name and keys, and the `x-org` that its upstream gets.
-const ROUTES: [(&str, &str, &[&str]); 12] = [
+const ROUTES: [(&str, &str, &[&str]); 13] = [
     ("apart", "upstream: other", &["forged"]),
     ("same", "upstream: shop", &[]),
     ("alias", "upstream: alias", &[]),
+    ("named", "upstream: {service: other, fallback: {service: named}}", &[]),
     ("variable", "upstream: variable", &[]),
     ("split", "upstream: {split: [{service: other, weight: 1}, {service: shop, weight: 0}]}", &[]),
     ("rollout", "upstream: other", &[]),
@@ -52,6 +53,7 @@ upstreams:
   other: {{endpoints: ['{other}']}}
   down: {{endpoints: ['{down}']}}
   alias: {{endpoints: ['http://LocalHost:{port}/']}}
+  named: {{endpoints: ['shop.localhost:{port}']}}
   variable: {{endpoints: ['${{file:{file}}}']}}
 ",
         routes = routes.join("\n"),

@@ -109,3 +109,28 @@ fn private_jwks_address_gets_a_warning() {
         assert_eq!(config.warnings.len(), count, "{keys}");
     }
 }
+
+#[test]
+fn header_that_a_host_name_reserves_gets_a_warning() {
+    for (own, other, is_warned) in [
+        ("shop:8080", "shop.prod.svc:8080", true),
+        ("shop:8080", "10.0.0.1:8080", true),
+        ("10.0.0.1:8080", "shop:8080", true),
+        ("http://shop", "https://shop.example", true),
+        ("shop:8080", "Shop:8080", false),
+        ("shop:8080", "news:8081", false),
+        ("10.0.0.1:8080", "10.0.0.2:8080", false),
+    ] {
+        let text = format!(
+            "listeners: {{edge: {{address: '127.0.0.1:0'}}}}
+upstreams: {{a: {{endpoints: ['{own}']}}, b: {{endpoints: ['{other}']}}}}
+routes:
+  - {{id: a, match: {{path: /a}}, auth: p, upstream: a, identity_headers: {{x-org: claims.org}}}}
+  - {{id: b, auth: none, upstream: b}}
+"
+        );
+        let expected = Vec::from_iter(is_warned.then_some("routes[0].identity_headers.x-org"));
+        assert_eq!(warned(&text), expected, "{own} {other}");
+        assert_eq!(warned(&(text + "authorization: {reserved_headers: [x-org]}")), [""; 0]);
+    }
+}

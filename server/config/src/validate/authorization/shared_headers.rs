@@ -1,7 +1,7 @@
 //! Reserves a route's identity headers on every route that can reach the same server, which cannot
 //! tell by which route a request came.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::net::IpAddr;
 
 use tollgate_auth::{HeaderError, HeaderPolicy, Injection, ReservedHeaders};
@@ -31,11 +31,20 @@ pub(super) struct SharedHeaders<'a> {
     built: HashMap<(&'a BTreeMap<String, String>, Names, Names), HeaderPolicy>,
 }
 
+/// An endpoint's host and port, in one spelling.
+#[derive(PartialEq, Eq, Hash)]
+struct Server {
+    host: String,
+    /// Whether DNS says where the host is.
+    is_name: bool,
+    port: u16,
+}
+
 impl<'a> SharedHeaders<'a> {
     /// `section` is `routes`, and `reserved` applies to all of them.
     pub(super) fn new(section: &Field<'_>, raw: &'a RawConfig, reserved: ReservedHeaders) -> Self {
         let known = raw.upstreams.iter().filter_map(|(name, it)| Some((&**name, servers(it)?)));
-        let known: HashMap<_, _> = known.collect();
+        let known: BTreeMap<_, _> = known.collect();
         let mut shared = Self {
             raw,
             reserved,
@@ -47,18 +56,61 @@ impl<'a> SharedHeaders<'a> {
         for (index, route) in raw.routes.iter().enumerate() {
             shared.add(&section.index(index).key("identity_headers"), route);
         }
-        let mut by_server = HashMap::<_, Names>::new();
-        for (upstream, names) in &shared.by_upstream {
-            for server in &known[upstream] {
-                *by_server.entry(server).or_default() |= names;
-            }
-        }
-        for (upstream, names) in &mut shared.by_upstream {
-            for server in &known[upstream] {
-                *names |= by_server[server];
-            }
-        }
+        shared.share(section, &known);
         shared
+    }
+
+    /// Gives each upstream the names of all upstreams that may lead to one of its servers.
+    fn share(&mut self, section: &Field<'_>, known: &BTreeMap<&'a str, Vec<Server>>) {
+        let mut by_server = HashMap::<_, Names>::new();
+        // By port, and by whether the host is a name.
+        let mut by_port = HashMap::<_, Names>::new();
+        for (upstream, servers) in known {
+            for server in servers {
+                *by_server.entry(server).or_default() |= self.by_upstream[upstream];
+                *by_port.entry((server.port, server.is_name)).or_default() |=
+                    self.by_upstream[upstream];
+            }
+        }
+        let on_port = |port, is_name| by_port.get(&(port, is_name)).copied().unwrap_or(0);
+        let used: HashSet<_> =
+            self.raw.routes.iter().flat_map(|it| upstreams(self.raw, it)).collect();
+        let mut reported = self.anywhere;
+        for (upstream, servers) in known.iter().filter(|(name, _)| used.contains(*name)) {
+            let mut certain = 0;
+            let mut possible = 0;
+            for server in servers {
+                certain |= by_server[server];
+                // A name can lead to any host, as two Kubernetes Services do to the same pods.
+                possible |= on_port(server.port, true) | on_port(server.port, !server.is_name);
+            }
+            self.warn_of_host_names(section, upstream, possible & !certain & !reported);
+            reported |= possible & !certain;
+            self.by_upstream.insert(upstream, certain | possible);
+        }
+    }
+
+    /// The servers may well differ, and then a client's own header of that name gets lost.
+    fn warn_of_host_names(&self, section: &Field<'_>, upstream: &str, names: Names) {
+        for name in self.list(names).into_iter().filter(|name| !self.reserved.has(name)) {
+            let Some((index, key)) =
+                self.raw.routes.iter().enumerate().find_map(|(index, route)| {
+                    Some((index, route.identity_headers.keys().find(|key| fold(key) == name)?))
+                })
+            else {
+                continue;
+            };
+            section.index(index).key("identity_headers").key(key).warn(
+                format!(
+                    "`{}` is also removed from requests to upstream `{}`, which may be the same \
+                     server under another host name",
+                    excerpt(name),
+                    excerpt(upstream)
+                ),
+                "confirm by adding it to `authorization.reserved_headers`, or choose a name that \
+                 no client sends",
+            );
+        }
     }
 
     /// The policy of a route that sets `injections` and omits the identity headers in `omitted`.
@@ -167,18 +219,21 @@ fn upstreams<'a>(raw: &'a RawConfig, route: &'a RawRoute) -> Vec<&'a str> {
     names
 }
 
-/// An upstream's hosts and ports, each in one spelling. `None` if an endpoint has a variable, whose
-/// value on a standalone edge the deciding node cannot know.
-fn servers(upstream: &RawUpstream) -> Option<Vec<(String, u16)>> {
+/// An upstream's servers. `None` if an endpoint has a variable, whose value on a standalone edge
+/// the deciding node cannot know.
+fn servers(upstream: &RawUpstream) -> Option<Vec<Server>> {
     let server = |text: &String| {
         let address = endpoints::address(text).filter(|_| !text.contains('$'))?;
         let (host, port) = address.rsplit_once(':')?;
-        let host = match host.trim_matches(['[', ']']).parse::<IpAddr>() {
+        let host: String = match host.trim_matches(['[', ']']).parse::<IpAddr>() {
             Ok(ip) if ip.to_canonical().is_loopback() || ip.is_unspecified() => "localhost".into(),
             Ok(ip) => ip.to_canonical().to_string(),
             Err(_) => host.trim_end_matches('.').to_ascii_lowercase(),
         };
-        Some((host, port.parse().ok()?))
+        let is_name = host != "localhost" && host.parse::<IpAddr>().is_err();
+        // HTTP and HTTPS usually lead to one application.
+        let port = if port == "443" { 80 } else { port.parse().ok()? };
+        Some(Server { host, is_name, port })
     };
     upstream.endpoints.iter().map(server).collect()
 }
