@@ -37,6 +37,19 @@ pub(super) fn log(
         warnings.extend(log_lost_counters(config, is_by_file));
         let remedy = if is_by_file { Remedy::File } else { Remedy::Environment };
         warnings.extend(log_node_listeners(config, remedy));
+    } else if matches!(greeting, Greeting::Banner(_)) {
+        warnings.extend(log_open_listeners(config, Remedy::Demo));
+    }
+    warnings
+}
+
+fn log_open_listeners(config: &Config, remedy: Remedy) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for (listener, warning) in config.listeners.open_to_all(remedy) {
+        // The field keeps the listener's released name.
+        let listener = if listener == "grpc" { "decide" } else { listener };
+        log!(events::LISTENER_OPEN_TO_ALL, listener, "{warning}");
+        warnings.push(warning);
     }
     warnings
 }
@@ -44,12 +57,7 @@ pub(super) fn log(
 fn log_node_listeners(config: &Config, remedy: Remedy) -> Vec<String> {
     // The cluster logs this one when it binds its listener.
     let mut warnings = Vec::from_iter(config.cluster.as_ref().and_then(Cluster::warning));
-    for (listener, warning) in config.listeners.open_to_all(remedy) {
-        // The field keeps the listener's released name.
-        let listener = if listener == "grpc" { "decide" } else { listener };
-        log!(events::LISTENER_OPEN_TO_ALL, listener, "{warning}");
-        warnings.push(warning);
-    }
+    warnings.extend(log_open_listeners(config, remedy));
     if config.listeners.serves_nobody() {
         log!(events::SERVES_NOBODY, "{}", tollgate_config::SERVES_NOBODY);
         warnings.push(tollgate_config::SERVES_NOBODY.to_owned());

@@ -20,6 +20,8 @@ pub enum Remedy {
     File,
     /// In the environment of the process.
     Environment,
+    /// The demo has no settings, and only sample clients.
+    Demo,
 }
 
 /// A decision listener that other machines can call without credentials.
@@ -59,6 +61,10 @@ impl Listeners {
                 Remedy::Environment => "set `TOLLGATE_ALLOW_FROM` to your callers' networks, such \
                                         as `10.0.0.0/8,127.0.0.1`"
                     .to_owned(),
+                Remedy::Demo => {
+                    "for real clients, replace the demo with the file that `tollgate init` writes"
+                        .to_owned()
+                }
             };
             open.push((
                 name,
