@@ -114,7 +114,7 @@ pub(super) async fn serve(
     let listeners = Listeners::start(config, parts, &addresses, admin_socket)?;
     let Listeners { callers, operators, acceptors, api, renewals } = listeners;
     let rollouts = load_rollouts(start.rollouts, &decider, &start.registry, &attached);
-    let (rollouts, ..) = tokio::join!(rollouts, start.sources.first_fetch(), records.poll());
+    let (rollouts, ..) = tokio::join!(rollouts, start.sources.first_fetch(), records.first_poll());
     let certificates = keep_certificate(start.certificate.1, start.inherited.is_some())?;
     announce(&state, &addresses);
     let demo = print_banner(start.greeting, &addresses, &start.registry, &decider, &api).await?;

@@ -27,6 +27,9 @@ routes:
   - {id: keys, match: {path: /keys}, auth: keys, direct_response: {body: keys}}
 ";
 
+pub(super) const AGENT_HTTP: &str =
+    ", http: {address: '127.0.0.1:0', forward_auth: {proxies: [127.0.0.1]}}";
+
 const CLIENT: Ipv4Addr = Ipv4Addr::new(127, 0, 1, 2);
 
 /// Where a client's requests are decided.
@@ -223,6 +226,16 @@ async fn blocks_apply_in_the_decision_api() -> anyhow::Result<()> {
     Ok(())
 }
 
+async fn wait_saved_blocks(node: &Tollgate) -> anyhow::Result<()> {
+    wait::until("saved blocks", TIMEOUT, async || {
+        match node.dir().join("x.admin.blocks").exists() {
+            true => Probe::Ready(()),
+            false => Probe::NotYet("no file".into()),
+        }
+    })
+    .await
+}
+
 #[tokio::test]
 async fn restarted_agent_keeps_its_blocks() -> anyhow::Result<()> {
     let sections = format!("{SECTIONS}{NAMED_LIMITS}");
@@ -231,15 +244,9 @@ async fn restarted_agent_keeps_its_blocks() -> anyhow::Result<()> {
     for target in ["--client=acme", "--ip=127.0.1.2"] {
         node.run_json(&["blocks", "create", target, "--reason", "test"])?;
     }
-    let http = ", http: {address: '127.0.0.1:0', forward_auth: {proxies: [127.0.0.1]}}";
-    let mut agent = Agent::start(node.dir(), "x", &[node.decide_addr()], http, &sections).await?;
-    wait::until("saved blocks", TIMEOUT, async || {
-        match node.dir().join("x.admin.blocks").exists() {
-            true => Probe::Ready(()),
-            false => Probe::NotYet("no file".into()),
-        }
-    })
-    .await?;
+    let mut agent =
+        Agent::start(node.dir(), "x", &[node.decide_addr()], AGENT_HTTP, &sections).await?;
+    wait_saved_blocks(&node).await?;
     ensure!(check_is_blocked(agent.address("http")?, "client", "acme").await?);
     node.kill()?;
     agent.restart().await?;
@@ -250,4 +257,35 @@ async fn restarted_agent_keeps_its_blocks() -> anyhow::Result<()> {
     // This node has no data directory, so it comes back without blocks.
     node.start_again().await?;
     wait_status(&[Door::ForwardAuth(address)], "/", "", 200).await
+}
+
+#[tokio::test]
+async fn agent_without_blocks_rejects_requests() -> anyhow::Result<()> {
+    let lax = "{id: lax, match: {path: /lax}, auth: none, on_unavailable: allow}";
+    let sections = format!("{SECTIONS}  - {lax}\n");
+    let node = Tollgate::builder().decide("permissions: [agent]").sections(&sections);
+    let mut node = node.start().await?;
+    node.kill()?;
+    let mut agent =
+        Agent::start(node.dir(), "x", &[node.decide_addr()], AGENT_HTTP, &sections).await?;
+    let status = async |agent: &Agent, path| {
+        Door::ForwardAuth(agent.address("http")?).status(path, ("accept", "*/*")).await
+    };
+    assert_eq!([status(&agent, "/").await?, status(&agent, "/lax").await?], [503, 200]);
+    node.start_again().await?;
+    wait_saved_blocks(&node).await?;
+    // An empty list is a list too, but a damaged file is not.
+    node.kill()?;
+    agent.restart().await?;
+    assert_eq!(status(&agent, "/").await?, 200);
+    let file = node.dir().join("x.admin.blocks");
+    let mut flipped = std::fs::read(&file)?;
+    // The index of the second partition.
+    flipped[5] ^= 2;
+    for damaged in [flipped, Vec::new()] {
+        std::fs::write(&file, damaged)?;
+        agent.restart().await?;
+        assert_eq!(status(&agent, "/").await?, 503);
+    }
+    Ok(())
 }

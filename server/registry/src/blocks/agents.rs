@@ -4,6 +4,7 @@
 //! back on its path. It compares digests, so it needs no history of changes and can switch nodes.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -26,6 +27,11 @@ impl BlockTable {
     /// Equal on two processes if they have the same blocks.
     pub fn digest(&self) -> u64 {
         self.read().digests.iter().fold(0, |all, one| all ^ one)
+    }
+
+    /// Whether an agent has had a whole list. Until then, any caller may be blocked.
+    pub fn is_loaded(&self) -> bool {
+        self.is_loaded.load(Ordering::Acquire)
     }
 
     /// An agent's request for the blocks that it lacks.
@@ -68,6 +74,7 @@ impl BlockTable {
                 encoded.iter().filter_map(|it| Block::decode(it)).for_each(|it| blocks.insert(it));
             });
         }
+        self.is_loaded.fetch_or(!response.has_more, Ordering::Release);
     }
 }
 

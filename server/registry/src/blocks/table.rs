@@ -25,6 +25,8 @@ pub(super) const PARTITIONS: usize = 256;
 pub struct BlockTable {
     /// Saves the lock where nobody is blocked.
     has_blocks: AtomicBool,
+    /// Whether an agent has had a whole list.
+    pub(super) is_loaded: AtomicBool,
     /// Sharded, so that the cores that read it write no common cache line.
     blocks: ShardedLock<Blocks>,
 }

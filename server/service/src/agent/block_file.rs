@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use aws_lc_rs::digest::{SHA256, digest};
 use prost::Message as _;
 use tokio::task::spawn_blocking;
 use tollgate_proto::agent::ReadBlocksResponse;
@@ -29,8 +30,22 @@ pub(super) struct BlockFile {
     /// `None` if the agent has no directory to write to.
     path: Option<PathBuf>,
     blocks: Arc<BlockTable>,
-    /// The digest of the blocks in the file.
-    saved: u64,
+    /// The digest of the blocks in the file, if there is one.
+    saved: Option<u64>,
+}
+
+/// Follows the blocks in the file, as a field that their message does not have.
+#[derive(prost::Message)]
+struct Checksum {
+    /// SHA-256 of the blocks' bytes. Files of older versions have none.
+    #[prost(bytes, optional, tag = "15")]
+    sha256: Option<Vec<u8>>,
+}
+
+impl Checksum {
+    fn of(bytes: &[u8]) -> Self {
+        Self { sha256: Some(digest(&SHA256, bytes).as_ref().to_vec()) }
+    }
 }
 
 impl BlockFile {
@@ -41,11 +56,11 @@ impl BlockFile {
             Some(Err(error)) if error.kind() != io::ErrorKind::NotFound => log!(
                 events::AGENT_BLOCKS_NOT_KEPT,
                 %error,
-                "cannot read the saved blocks; none apply until the agent reaches a node"
+                "cannot read the saved blocks; routes return 503 until the agent reaches a node"
             ),
             _ => {}
         }
-        Self { path, blocks: Arc::clone(blocks), saved: blocks.digest() }
+        Self { path, blocks: Arc::clone(blocks), saved: loaded_digest(blocks) }
     }
 
     /// Writes the blocks whenever they change. Never returns.
@@ -53,7 +68,7 @@ impl BlockFile {
         let mut is_failing = false;
         loop {
             tokio::time::sleep(SAVE_INTERVAL).await;
-            let digest = self.blocks.digest();
+            let digest = loaded_digest(&self.blocks);
             if digest == self.saved {
                 continue;
             }
@@ -66,7 +81,7 @@ impl BlockFile {
                 Err(error) => log!(
                     events::AGENT_BLOCKS_NOT_KEPT,
                     %error,
-                    "cannot save the blocks; after a restart, the agent needs a node to apply them"
+                    "cannot save the blocks; after a restart, routes return 503 until the agent reaches a node"
                 ),
             }
             is_failing = result.is_err();
@@ -81,12 +96,18 @@ impl BlockFile {
         // A crash may have left it.
         let _ = fs::remove_file(&temporary);
         let mut file = private_fs::create_new(&temporary)?;
-        let written = file.write_all(&self.blocks.export().encode_to_vec());
+        let mut bytes = self.blocks.export().encode_to_vec();
+        bytes.extend(Checksum::of(&bytes).encode_to_vec());
+        let written = file.write_all(&bytes);
         let saved =
             written.and_then(|()| file.sync_all()).and_then(|()| fs::rename(&temporary, path));
         // A part of it would keep a small volume full.
         saved.inspect_err(|_| drop(fs::remove_file(&temporary)))
     }
+}
+
+fn loaded_digest(blocks: &BlockTable) -> Option<u64> {
+    blocks.is_loaded().then(|| blocks.digest())
 }
 
 fn read(path: &Path) -> io::Result<ReadBlocksResponse> {
@@ -96,5 +117,11 @@ fn read(path: &Path) -> io::Result<ReadBlocksResponse> {
     }
     let mut bytes = Vec::new();
     file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
-    ReadBlocksResponse::decode(&*bytes).map_err(io::Error::other)
+    let saved = ReadBlocksResponse::decode(&*bytes).map_err(io::Error::other)?;
+    let stored = Checksum::decode(&*bytes).map_err(io::Error::other)?.sha256;
+    if stored.is_some() && stored != Checksum::of(&saved.encode_to_vec()).sha256 {
+        return Err(io::Error::other("the file is damaged"));
+    }
+    let is_whole = saved.partitions.last().is_some_and(|last| last.index == u32::from(u8::MAX));
+    is_whole.then_some(saved).ok_or_else(|| io::Error::other("the file is truncated"))
 }

@@ -8,7 +8,9 @@ use futures_util::future::join_all;
 use tokio::time::sleep;
 use tollgate_core::time::{Monotonic, Wall};
 use tollgate_core::time_range::TimeRange;
-use tollgate_proto::agent::{RECORDS_MAX, ReadRecordsRequest, ReadRecordsResponse};
+use tollgate_proto::agent::{
+    RECORDS_MAX, ReadBlocksResponse, ReadRecordsRequest, ReadRecordsResponse,
+};
 use tollgate_registry::Registry;
 use tollgate_telemetry::metrics;
 use tonic::{Code, Status};
@@ -27,6 +29,9 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 const NODE_AGE_MAX: Duration = Duration::from_secs(1);
 /// Failed polls in a row before that is logged; fewer are a node that goes.
 const FAILURES_LOGGED: u32 = 3;
+
+/// Polls before an agent serves without its blocks.
+const FIRST_POLLS_MAX: u32 = 3;
 
 /// Calls for blocks in one poll. Each brings at least one of their 256 partitions.
 const BLOCK_CALLS_MAX: usize = 256;
@@ -51,8 +56,18 @@ impl RecordFollower {
         Self { decider, registry, block_file, failures: 0 }
     }
 
+    /// Polls before the first request. Routes need the blocks, so it tries several nodes for them.
+    pub async fn first_poll(&mut self) {
+        for _ in 0..FIRST_POLLS_MAX {
+            self.poll().await;
+            if self.registry.blocks().is_loaded() {
+                return;
+            }
+        }
+    }
+
     /// Polls once. After a failure, later calls go to the next node.
-    pub async fn poll(&mut self) {
+    async fn poll(&mut self) {
         let Some(nodes) = self.decider.nodes() else { return };
         let Ok(connection) = nodes.connection() else { return };
         let result = self.refresh(nodes, &connection).await;
@@ -117,6 +132,10 @@ impl RecordFollower {
         let (sent_at, probe) =
             (self.decider.clock().monotonic(), ReadRecordsRequest::new(Vec::new()));
         let status = nodes.read_records(&probe, timeout).await?;
+        if !self.registry.blocks().is_loaded() {
+            // Even from a node that has lost its cluster, which enforces the same blocks itself.
+            self.follow_blocks(nodes, &status, timeout).await?;
+        }
         let age = checked_age(&status, connection)?;
         self.follow_time(nodes, &status, sent_at);
         cache.store(&probe, &status);
@@ -124,16 +143,29 @@ impl RecordFollower {
             let request = ReadRecordsRequest::new(records.to_vec());
             cache.store(&request, &nodes.read_records(&request, timeout).await?);
         }
+        self.follow_blocks(nodes, &status, timeout).await?;
+        self.registry.set_synced(sent_at, age);
+        Ok(())
+    }
+
+    async fn follow_blocks(
+        &self,
+        nodes: &NodeClient,
+        status: &ReadRecordsResponse,
+        timeout: Duration,
+    ) -> Result<(), Status> {
         let blocks = self.registry.blocks();
-        let is_behind = blocks.digest() != status.blocks_digest;
-        for _ in (0..BLOCK_CALLS_MAX).filter(|_| is_behind) {
-            let changes = nodes.read_blocks(&blocks.changes_request(), timeout).await?;
+        for _ in 0..BLOCK_CALLS_MAX {
+            let changes = if blocks.digest() == status.blocks_digest {
+                ReadBlocksResponse::default()
+            } else {
+                nodes.read_blocks(&blocks.changes_request(), timeout).await?
+            };
             blocks.apply_changes(&changes);
             if !changes.has_more {
                 break;
             }
         }
-        self.registry.set_synced(sent_at, age);
         Ok(())
     }
 

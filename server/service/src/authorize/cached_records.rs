@@ -1,7 +1,7 @@
 //! Authorization in an agent, which has only the API keys and revocations that it has fetched.
 
 use tollgate_auth::reasons;
-use tollgate_auth::{AuthRequest, AuthVerdict, Authorizer, Denial};
+use tollgate_auth::{AuthRequest, AuthVerdict, Authorized, Authorizer, Denial};
 use tollgate_core::time::Monotonic;
 use tollgate_registry::RecordCache;
 
@@ -13,7 +13,7 @@ const ROUNDS_MAX: usize = 5;
 
 impl AuthzService {
     /// Evaluates a request until no lookup misses the cache. A verdict that lacked a record is never
-    /// used, because a missing revocation would read as none.
+    /// used, because a missing revocation or block would read as none.
     pub(super) async fn authorize_cached<'a>(
         &self,
         nodes: &NodeClient,
@@ -25,8 +25,13 @@ impl AuthzService {
         for _ in 0..ROUNDS_MAX {
             let evaluation =
                 routes.authorize_with(newest, request, self.decider.ledger().time_range());
-            let (verdict, missing) = RecordCache::track_misses(evaluation).await;
+            let (mut verdict, missing) = RecordCache::track_misses(evaluation).await;
             if missing.records.is_empty() {
+                let lacks_blocks =
+                    self.registry.as_ref().is_some_and(|it| !it.blocks().is_loaded());
+                if lacks_blocks && verdict.outcome.as_ref().is_ok_and(|it| !is_open(it)) {
+                    verdict.deny(Denial::new(reasons::NO_NODE));
+                }
                 return verdict;
             }
             let fetched = nodes.read_records(&missing, nodes.timeout(deadline)).await;
@@ -37,4 +42,9 @@ impl AuthzService {
         }
         early_denial(Denial::new(reasons::NO_NODE))
     }
+}
+
+/// Whether a request may pass without any record, as at a standalone edge without its nodes.
+fn is_open(allowed: &Authorized<'_>) -> bool {
+    allowed.fails_open() && allowed.identity().is_anonymous
 }
