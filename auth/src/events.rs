@@ -20,6 +20,9 @@ tollgate_runtime::declare_events! {
         /// A call to an issuer's introspection endpoint failed. Repeats are logged ever more
         /// rarely. Action: Check the issuer, and the provider's `url`, `client` and `ca`.
         pub(crate) INTROSPECTION_FAILED = WARN "introspection_failed" [provider, error, failures],
+        /// The calls for the opaque tokens of open requests wait too long for their turn. Action:
+        /// Check the issuer's response time, and raise the provider's `max_requests`.
+        pub(crate) INTROSPECTION_BEHIND = WARN "introspection_behind" [provider, calls],
         /// An identity header was omitted because its value exceeds 4096 bytes. Logged once per
         /// route, header and configuration. Action: Shorten the claim, or set `forward: true` and
         /// read the JWT in the upstream.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use self::client::{Client, ClientStore};
-pub use self::proof::{Proof, TokenProof};
+pub use self::proof::{OpaqueToken, Proof, TokenProof};
 use crate::claim::{Claims, ValueError};
 
 /// The sender of a request, as authenticated by a provider.

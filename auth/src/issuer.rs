@@ -17,6 +17,9 @@ pub struct Issuer {
 }
 
 impl Issuer {
+    /// The name of [`Self::unnamed`] in revocations and blocks.
+    pub const UNNAMED: &str = "none";
+
     /// Parses an issuer. Braces without a name are literal.
     pub fn new(text: &str) -> Self {
         Self { text: text.into(), tenant: placeholder(text), is_unnamed: false }
@@ -25,7 +28,7 @@ impl Issuer {
     /// Whoever holds the keys of a provider without `issuer`. Revocations name it `none`, so that
     /// they survive the provider's renaming.
     pub fn unnamed() -> Self {
-        Self { text: "none".into(), tenant: None, is_unnamed: true }
+        Self { text: Self::UNNAMED.into(), tenant: None, is_unnamed: true }
     }
 
     /// Whether tokens must name this issuer in `iss`.

@@ -39,8 +39,8 @@ pub use self::api_key::{
 };
 pub use self::authn_result::{AuthnResult, CredentialError};
 pub use self::authorizer::{
-    AuthVerdict, Authorized, Authorizer, EdgeGuards, FORM_METHODS_KEY, Provider, ProviderKind,
-    ROUTE_KEY, RouteAccess, Rule, RuleTable,
+    AuthVerdict, Authorized, Authorizer, EDGE_KEY, EdgeGuards, FORM_METHODS_KEY, Provider,
+    ProviderKind, ROUTE_KEY, RouteAccess, Rule, RuleTable,
 };
 pub use self::certificate::{
     CertificateNames, CertificateSettings, CertificateSource, Certificates, Fingerprint, NameKind,
@@ -50,8 +50,8 @@ pub use self::claim::{Claims, ValueError, has_stray_bracket};
 pub use self::credential::{Carrier, CredentialSource};
 pub use self::denial::{CustomResponse, Denial, DenialKind};
 pub use self::identity::{
-    Client, ClientStore, Identity, IdentityField, KeyQuota, Proof, QuotaOverride, TokenProof,
-    UnusableClaim,
+    Client, ClientStore, Identity, IdentityField, KeyQuota, OpaqueToken, Proof, QuotaOverride,
+    TokenProof, UnusableClaim,
 };
 pub use self::issuer::Issuer;
 pub use self::limit::{

@@ -166,14 +166,17 @@ declare_errors! {
         /// JWKS fetches have failed for longer than `keys.max_staleness`. See the event
         /// `auth_keys_not_fetched`.
         KEYS_TOO_OLD = 503 "keys_too_old",
-        /// The agent could not fetch an API key or a revocation from its nodes. Check `tollgate
-        /// status`.
+        /// The agent could not fetch an API key, a revocation or the blocks from its nodes. Check
+        /// `tollgate status`.
         NO_NODE = 503 "no_node",
         /// Calls in flight have exhausted `bounds.max_in_flight_size`.
         NO_ROOM = 503 "no_room",
         /// The listener has `anonymous: false`, and does not accept the credential of the proxy or
         /// standalone edge. `tollgate status` on the node has the cause.
         PROXY_REFUSED = 503 "proxy_refused",
+        /// The edge has ended an open request that an older node allowed, because no node can tell
+        /// whether its credential was revoked. Upgrade all nodes before the edges.
+        NOT_RECHECKABLE = 503 "not_recheckable",
         /// The standalone edge has no `listeners.edge.decision_service`.
         NOT_CONFIGURED = 503 "not_configured",
         /// The edge's version of the route is unknown, and `authorization.on_route_mismatch` is

@@ -5,10 +5,12 @@ use std::sync::Arc;
 use tollgate_core::time::Wall;
 
 use super::provider::{Peers, check_binding};
-use super::{Provider, ProviderKind};
+use super::{Authorizer, EDGE_KEY, Provider, ProviderKind};
 use crate::introspection::Introspector;
 use crate::jwt::{Revocations, Token};
-use crate::{AuthRequest, AuthnResult, CredentialError, Unavailable, reasons};
+use crate::{
+    AuthRequest, AuthnResult, CredentialError, Identity, OpaqueToken, Proof, Unavailable, reasons,
+};
 
 /// Verifies a token; `None` if it is somebody else's, and was not sent.
 pub(super) async fn verify(
@@ -48,10 +50,38 @@ pub(super) async fn verify(
     let checked = token.check(&introspector.settings().claims, revocations, now).and_then(|()| {
         token.registered.bound_to.map_or(Ok(()), |bound| check_binding(&bound, request, peers.all))
     });
+    let is_at_edge = request.normalized.is_some() || request.context_value(EDGE_KEY).is_some();
     Some(match checked {
+        Ok(()) if is_at_edge => {
+            let opaque = OpaqueToken { text: text.into(), endpoint: introspector.endpoint_id() };
+            AuthnResult::Verified(Arc::new(token.identity.with_opaque_token(opaque)))
+        }
         Ok(()) => AuthnResult::Verified(Arc::clone(&token.identity)),
         Err(error) => AuthnResult::Invalid(CredentialError::Token(error)),
     })
+}
+
+impl Authorizer {
+    /// Whether the issuer has revoked the opaque token of an open request; false in doubt.
+    /// `identity` is one of [`Identity::parts`].
+    pub async fn is_revoked_by_issuer(&self, identity: &Identity, now: Wall) -> bool {
+        let Proof::Opaque(token, opaque) = &identity.proof else { return false };
+        let mut all = self.providers.iter().filter_map(|provider| match &provider.kind {
+            ProviderKind::Introspection { introspector, .. } => Some(introspector),
+            _ => None,
+        });
+        let is_namesake = |it: &&Arc<Introspector>| {
+            let claims = &it.settings().claims;
+            claims.name == identity.provider
+                && identity.issuers().any(|it| claims.issuer.matches(it))
+        };
+        // The provider may have a new name, or a new endpoint. No other may see the token.
+        let same_endpoint = all.clone().filter(|it| it.endpoint_id() == opaque.endpoint);
+        match same_endpoint.max_by_key(is_namesake).or_else(|| all.find(is_namesake)) {
+            Some(introspector) => introspector.is_revoked(&opaque.text, token, now).await,
+            None => false,
+        }
+    }
 }
 
 /// Whether a JWT provider is responsible for this text.

@@ -4,6 +4,7 @@
 //! retired or its provider is renamed, and none of these withdraws anything.
 
 use std::borrow::Cow;
+use std::fmt;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -14,8 +15,8 @@ use super::Identity;
 /// Credentials that are read of one encoded proof; more than any requirement combines.
 const PARTS_MAX: usize = 64;
 
-/// The credentials behind an identity. It holds no secret.
-#[derive(Clone, Debug, Default, PartialEq)]
+/// The credentials behind an identity.
+#[derive(Clone, Debug, Default)]
 pub enum Proof {
     /// Nothing that a record revokes, such as a certificate.
     #[default]
@@ -24,6 +25,8 @@ pub enum Proof {
     Key(u64),
     /// A JWT or an opaque token.
     Token(Arc<TokenProof>),
+    /// The opaque token of one request at an edge, whose issuer is asked again while that lasts.
+    Opaque(Arc<TokenProof>, Arc<OpaqueToken>),
     /// The identities of a combined requirement, none of which is combined itself.
     All(Box<[Arc<Identity>]>),
 }
@@ -40,6 +43,20 @@ pub struct TokenProof {
     pub(crate) expires_at: Option<u64>,
 }
 
+/// An opaque token, which debug output omits.
+#[derive(Clone, Deserialize, Serialize)]
+pub struct OpaqueToken {
+    pub(crate) text: Box<str>,
+    /// The ID of the endpoint that has called it active.
+    pub(crate) endpoint: u64,
+}
+
+impl fmt::Debug for OpaqueToken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("OpaqueToken")
+    }
+}
+
 /// One credential as a standalone edge keeps it. Nodes of other versions read it, so no field may
 /// be renamed.
 #[derive(Deserialize, Serialize)]
@@ -52,6 +69,26 @@ struct EncodedCredential<'a> {
     key: Option<(Cow<'a, str>, u64)>,
     #[serde(skip_serializing_if = "Option::is_none")]
     token: Option<Cow<'a, TokenProof>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    provider: Option<Cow<'a, str>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    opaque: Option<Cow<'a, OpaqueToken>>,
+}
+
+/// A token proves the same with and without its text.
+impl PartialEq for Proof {
+    fn eq(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::None, Self::None) => true,
+            (Self::Key(own), Self::Key(other)) => own == other,
+            (
+                Self::Token(own) | Self::Opaque(own, _),
+                Self::Token(other) | Self::Opaque(other, _),
+            ) => own == other,
+            (Self::All(own), Self::All(other)) => own == other,
+            _ => false,
+        }
+    }
 }
 
 impl Proof {
@@ -74,12 +111,20 @@ impl Identity {
         merged.iter().map(Arc::as_ref).chain(merged.is_empty().then_some(self))
     }
 
-    /// Whether its token is from this issuer.
-    pub fn has_issuer(&self, issuer: &str) -> bool {
-        match self.token() {
-            Some(token) => token.issuers.iter().any(|own| **own == *issuer),
-            None => self.claims.as_ref().and_then(|it| it.get("iss")?.as_str()) == Some(issuer),
+    /// The names of its token's issuer. An identity that `explain` assumes has only claims.
+    pub fn issuers(&self) -> impl Iterator<Item = &str> {
+        let claims = self.claims.as_ref().filter(|_| self.token().is_none());
+        let proved = self.token().into_iter().flat_map(|token| &token.issuers);
+        proved.map(Box::as_ref).chain(claims.and_then(|it| it.get("iss")?.as_str()))
+    }
+
+    /// A copy whose proof has the text of its opaque token. No cache may keep it.
+    pub(crate) fn with_opaque_token(&self, opaque: OpaqueToken) -> Self {
+        let mut identity = self.clone();
+        if let Proof::Token(token) = &self.proof {
+            identity.proof = Proof::Opaque(Arc::clone(token), Arc::new(opaque));
         }
+        identity
     }
 
     /// Whether one of its tokens has expired.
@@ -87,7 +132,7 @@ impl Identity {
         self.parts().filter_map(|part| part.token()?.expires_at).any(|end| end <= now.as_nanos())
     }
 
-    /// The user, client and proof of each credential, as text.
+    /// The user, client and proof of each credential, as text. It may contain an opaque token.
     pub fn encode_proof(&self) -> String {
         let parts: Vec<_> = self.parts().map(EncodedCredential::new).collect();
         serde_json::to_string(&parts).unwrap_or_default()
@@ -101,7 +146,11 @@ impl Identity {
     }
 
     pub(crate) fn token(&self) -> Option<&TokenProof> {
-        if let Proof::Token(token) = &self.proof { Some(token) } else { None }
+        if let Proof::Token(token) | Proof::Opaque(token, _) = &self.proof {
+            Some(token)
+        } else {
+            None
+        }
     }
 }
 
@@ -113,16 +162,27 @@ impl<'a> EncodedCredential<'a> {
             client: identity.client.as_deref().map(Cow::Borrowed),
             key: identity.key.as_deref().map(Cow::Borrowed).zip(tag),
             token: identity.token().map(Cow::Borrowed),
+            provider: (identity.token().is_some() && !identity.provider.is_empty())
+                .then(|| Cow::from(&*identity.provider)),
+            opaque: match &identity.proof {
+                Proof::Opaque(_, opaque) => Some(Cow::Borrowed(opaque)),
+                _ => None,
+            },
         }
     }
 
     fn into_identity(self) -> Identity {
-        let proof = match (&self.key, self.token) {
-            (Some((_, tag)), _) => Proof::Key(*tag),
-            (None, Some(token)) => Proof::Token(Arc::new(token.into_owned())),
-            (None, None) => Proof::None,
+        let token = self.token.map(|token| Arc::new(token.into_owned()));
+        let proof = match (&self.key, token, self.opaque) {
+            (Some((_, tag)), ..) => Proof::Key(*tag),
+            (None, Some(token), Some(opaque)) => {
+                Proof::Opaque(token, Arc::new(opaque.into_owned()))
+            }
+            (None, Some(token), None) => Proof::Token(token),
+            (None, None, _) => Proof::None,
         };
         Identity {
+            provider: self.provider.unwrap_or_default().into(),
             user: self.user.map(Into::into),
             client: self.client.map(Into::into),
             key: self.key.map(|(id, _)| id.into()),
@@ -146,5 +206,16 @@ mod tests {
         assert_eq!(Identity::merge(&[&identity]).encode_proof(), text);
         assert!(!identity.has_expired_token(Wall::from_nanos(2)));
         assert!(identity.has_expired_token(Wall::from_nanos(3)));
+    }
+
+    #[test]
+    fn debug_output_omits_an_opaque_token() {
+        let text = concat!(
+            r#"[{"token":{"issuers":[],"id":null,"subject":null,"issued_at":null,"#,
+            r#""expires_at":null},"provider":"idp","opaque":{"text":"secret","endpoint":1}}]"#
+        );
+        let identity = Identity::decode_proof(text).unwrap();
+        assert_eq!(identity.encode_proof(), text);
+        assert!(!format!("{identity:?}").contains("secret"));
     }
 }

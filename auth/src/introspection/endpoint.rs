@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -40,6 +41,11 @@ pub trait Introspect: Send + Sync {
 
     /// Records that the caller gave up on a call.
     fn report_timeout(&self) {}
+
+    /// Equal for providers that call one URL as one client, in any process.
+    fn id(&self) -> u64 {
+        0
+    }
 }
 
 /// Where and as whom a provider calls its issuer.
@@ -83,6 +89,7 @@ pub enum ClientAuth {
 /// An issuer's introspection endpoint.
 pub struct Endpoint {
     settings: EndpointSettings,
+    id: u64,
     http: HttpFetcher,
     url: OnceCell<Uri>,
     /// Counts the failures since the last success.
@@ -110,7 +117,13 @@ impl Endpoint {
     /// Calls through `http`.
     pub fn new(settings: EndpointSettings, http: HttpFetcher) -> Self {
         let url = OnceCell::new_with(settings.url.clone());
-        Self { settings, http, url, failures: Mutex::default() }
+        let place = settings.url.as_ref().map(Uri::to_string).unwrap_or_default();
+        let hash = digest(
+            &SHA256,
+            format!("{} {place} {}", settings.issuer, settings.client_id).as_bytes(),
+        );
+        let id = u64::from_be_bytes(hash.as_ref().first_chunk().copied().unwrap_or_default());
+        Self { settings, id, http, url, failures: Mutex::default() }
     }
 
     async fn call(&self, token: &str) -> Result<Response, CallError> {
@@ -195,6 +208,10 @@ impl Introspect for Endpoint {
     fn report_timeout(&self) {
         self.report_failure(&CallError::Timeout);
     }
+
+    fn id(&self) -> u64 {
+        self.id
+    }
 }
 
 /// A standalone edge has no endpoint: it lacks the secret, and leaves tokens to its nodes.
@@ -205,6 +222,10 @@ impl Introspect for Option<Endpoint> {
 
     fn report_timeout(&self) {
         self.iter().for_each(Endpoint::report_timeout);
+    }
+
+    fn id(&self) -> u64 {
+        self.as_ref().map_or(0, Endpoint::id)
     }
 }
 

@@ -9,6 +9,7 @@
 //! Calls run on a runtime of their own, so a request that is cancelled fails no other.
 
 mod endpoint;
+mod recheck;
 mod response;
 #[cfg(test)]
 mod tests;
@@ -32,6 +33,7 @@ use tokio_util::task::TaskTracker;
 use tollgate_core::time::Wall;
 
 pub use self::endpoint::{ClientAuth, ClientSecret, Endpoint, EndpointSettings, Introspect};
+use self::recheck::Rechecks;
 use self::response::ActiveToken;
 pub use self::response::Response;
 use self::throttle::Throttle;
@@ -86,6 +88,7 @@ pub struct Introspector {
     pending: Mutex<HashMap<Digest, Shared<BoxFuture<'static, Outcome>>>>,
     calls: Semaphore,
     throttle: Throttle,
+    rechecks: Rechecks,
     runtime: Handle,
 }
 
@@ -116,6 +119,7 @@ impl Introspector {
             pending: Mutex::default(),
             calls: Semaphore::new(settings.calls_max),
             throttle: Throttle::new(settings.inactive_interval),
+            rechecks: Rechecks::new(&settings),
             settings,
             runtime,
         }
@@ -124,6 +128,11 @@ impl Introspector {
     /// The provider's settings.
     pub fn settings(&self) -> &Settings {
         &self.settings
+    }
+
+    /// See [`Introspect::id`].
+    pub(crate) fn endpoint_id(&self) -> u64 {
+        self.endpoint.id()
     }
 
     /// Whether a credential's form shows that it is somebody else's, so that the issuer must not
@@ -139,9 +148,13 @@ impl Introspector {
 
     /// The cached result for a token.
     pub(crate) fn cached(&self, text: &str, now: Wall) -> Result<Outcome, Miss> {
+        self.lookup(self.digest(text), now)
+    }
+
+    fn digest(&self, text: &str) -> Digest {
         let mut digest = Digest::default();
         digest.copy_from_slice(hmac::sign(&self.key, text.as_bytes()).as_ref());
-        self.lookup(digest, now)
+        digest
     }
 
     fn lookup(&self, digest: Digest, now: Wall) -> Result<Outcome, Miss> {
@@ -196,8 +209,13 @@ impl Introspector {
     }
 
     async fn run(self: Arc<Self>, text: Box<str>, miss: Miss, source: Option<IpAddr>) -> Outcome {
-        let outcome = timeout(self.settings.timeout, self.call(&text, &miss, source)).await;
+        let outcome = self.call_with_timeout(&text, &miss, source).await;
         self.pending.lock().remove(&miss.digest);
+        outcome
+    }
+
+    async fn call_with_timeout(&self, text: &str, miss: &Miss, source: Option<IpAddr>) -> Outcome {
+        let outcome = timeout(self.settings.timeout, self.call(text, miss, source)).await;
         outcome.unwrap_or_else(|_| {
             self.endpoint.report_timeout();
             Err(Unavailable(reasons::INTROSPECTION_FAILED))

@@ -155,3 +155,48 @@ fn own_audience_alone_marks_id_tokens() {
         assert_eq!(ActiveToken::new(response(&all), &settings).is_ok(), is_accepted, "{all}");
     }
 }
+
+async fn is_revoked(it: &Arc<Introspector>, text: &str, now: Wall) -> bool {
+    let members = json!({"active": true, "aud": "api", "exp": 1_060});
+    let admitted = ActiveToken::new(response(&members), &claims()).unwrap();
+    it.is_revoked(text, admitted.identity.token().unwrap(), now).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn open_requests_share_one_call_per_interval() {
+    let (it, calls) = introspector();
+    check(&it, "ok", 1, NOW).await;
+    for (seconds, expected) in [(14, 1), (1, 2), (14, 2), (1, 3)] {
+        advance(Duration::from_secs(seconds)).await;
+        assert_eq!(join_all((0..9).map(|_| is_revoked(&it, "ok", NOW))).await, [false; 9]);
+        assert_eq!(calls.load(Relaxed), expected);
+    }
+    // The last chance to learn of a revocation.
+    advance(Duration::from_secs(4)).await;
+    is_revoked(&it, "ok", NOW.plus(Duration::from_secs(55))).await;
+    assert_eq!(calls.load(Relaxed), 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn outage_and_expiry_revoke_nothing() {
+    let (it, calls) = introspector();
+    assert!(!is_revoked(&it, "bad", NOW.plus(Duration::from_secs(58))).await);
+    for _ in 0..2 {
+        assert!(!is_revoked(&it, "fail", NOW).await);
+        assert!(is_revoked(&it, "bad", NOW).await);
+    }
+    assert_eq!(calls.load(Relaxed), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn made_up_proofs_are_throttled() {
+    let (it, calls) = introspector();
+    check(&it, "ok", 1, NOW).await;
+    advance(Duration::from_secs(15)).await;
+    for number in 0..100 {
+        is_revoked(&it, &format!("bad{number}"), NOW).await;
+    }
+    assert_eq!(calls.load(Relaxed), 11);
+    is_revoked(&it, "ok", NOW).await;
+    assert_eq!(calls.load(Relaxed), 12);
+}

@@ -88,6 +88,7 @@ impl RegisteredClaims {
             id: id.as_deref(),
             user: subject.as_deref(),
             at: validity.issued_at,
+            provider: None,
         }
     }
 }

@@ -33,6 +33,7 @@ impl Identity {
                     id: token.id.as_deref(),
                     user: token.subject.as_deref(),
                     at: token.issued_at.map(Wall::from_nanos),
+                    provider: Some(&part.provider),
                 };
                 let mapped = RevocationKey { user: part.user.as_deref(), id: None, ..key };
                 revocations.is_revoked(key)

@@ -22,6 +22,8 @@ pub struct RevocationKey<'a> {
     pub user: Option<&'a str>,
     /// The token's `iat`.
     pub at: Option<Wall>,
+    /// The provider that has accepted the token, if one has.
+    pub provider: Option<&'a str>,
 }
 
 /// The revocation store. Queried for every request with a token, so it serves from memory.
@@ -83,6 +85,11 @@ struct IssuerRevocations {
 }
 
 impl RevocationList {
+    /// Whether any revocation has this issuer.
+    pub fn has_issuer(&self, issuer: &str) -> bool {
+        self.issuers.load().contains_key(issuer)
+    }
+
     /// Replaces the list.
     ///
     /// # Errors
@@ -130,6 +137,7 @@ mod tests {
         id: Some("t1"),
         user: Some("u1"),
         at: Some(Wall::from_nanos(100)),
+        provider: None,
     };
 
     fn user(issued_before: u64) -> Revocation {

@@ -200,6 +200,10 @@ pub struct ReadRecordsResponse {
     /// The time by which credentials and blocks expire. Older nodes omit it.
     #[prost(message, optional, tag = "9")]
     pub time: ::core::option::Option<NodeTime>,
+    /// Whether a revocation may have the issuer `none`, so that every token needs a lookup for that.
+    /// Older nodes omit it, and may have one.
+    #[prost(bool, optional, tag = "10")]
+    pub has_scoped_revocations: ::core::option::Option<bool>,
 }
 /// Nanoseconds since the UNIX epoch. The two differ while no majority of the members' clocks agrees.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

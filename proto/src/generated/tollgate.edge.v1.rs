@@ -4,11 +4,15 @@ pub struct RecheckRequest {
     /// At most 256.
     #[prost(message, repeated, tag = "1")]
     pub requests: ::prost::alloc::vec::Vec<OpenRequest>,
+    /// Nanoseconds for which the node may wait for the issuers of opaque tokens. The next call gets
+    /// later results, but it may go to another node.
+    #[prost(uint64, tag = "2")]
+    pub max_wait: u64,
 }
 /// A request that ext_authz has allowed, and that has not ended.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OpenRequest {
-    /// The `proof` in the metadata of that response, if it had one.
+    /// The `proof` in the metadata of that response, if it had one. It can contain an opaque token.
     #[prost(string, tag = "1")]
     pub proof: ::prost::alloc::string::String,
     /// The client's address, if it is known.
@@ -815,7 +819,7 @@ pub mod checks_client {
                 .insert(GrpcMethod::new("tollgate.edge.v1.Checks", "Exchange"));
             self.inner.streaming(req, path, codec).await
         }
-        /// Finds the open requests whose access was withdrawn. It charges and counts nothing.
+        /// Finds the open requests whose access was withdrawn. It charges no limit.
         pub async fn recheck(
             &mut self,
             request: impl tonic::IntoRequest<super::RecheckRequest>,
@@ -867,7 +871,7 @@ pub mod checks_server {
             &self,
             request: tonic::Request<tonic::Streaming<super::Check>>,
         ) -> std::result::Result<tonic::Response<Self::ExchangeStream>, tonic::Status>;
-        /// Finds the open requests whose access was withdrawn. It charges and counts nothing.
+        /// Finds the open requests whose access was withdrawn. It charges no limit.
         async fn recheck(
             &self,
             request: tonic::Request<super::RecheckRequest>,

@@ -129,6 +129,8 @@ pub struct Revocation {
     /// record is kept forever.
     #[prost(uint64, optional, tag = "6")]
     pub until: ::core::option::Option<u64>,
+    #[prost(message, optional, tag = "7")]
+    pub scope: ::core::option::Option<ProviderScope>,
     #[prost(oneof = "revocation::Subject", tags = "2, 3")]
     pub subject: ::core::option::Option<revocation::Subject>,
 }
@@ -144,6 +146,20 @@ pub mod revocation {
         User(::prost::alloc::string::String),
     }
 }
+/// A record for the issuer `none` covers the tokens of every issuer that is not exempt. A hash is the
+/// first 8 bytes of a SHA-256, big-endian.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProviderScope {
+    /// The hashes of the providers' issuers when the record was created.
+    #[prost(fixed64, repeated, tag = "1")]
+    pub exempt_issuers: ::prost::alloc::vec::Vec<u64>,
+    /// Their issuers with a placeholder for the tenant.
+    #[prost(string, repeated, tag = "2")]
+    pub exempt_templates: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The hashes of the names of the providers that had no issuer. Their tokens are never exempt.
+    #[prost(fixed64, repeated, tag = "3")]
+    pub providers: ::prost::alloc::vec::Vec<u64>,
+}
 /// Denies all requests of a network, a user or a client. From feature level 9.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Block {
@@ -158,6 +174,8 @@ pub struct Block {
     /// When the block ends, in nanoseconds since the UNIX epoch. If unset, it lasts until deleted.
     #[prost(uint64, optional, tag = "7")]
     pub until: ::core::option::Option<u64>,
+    #[prost(message, optional, tag = "8")]
+    pub scope: ::core::option::Option<ProviderScope>,
     #[prost(oneof = "block::Target", tags = "1, 2, 3")]
     pub target: ::core::option::Option<block::Target>,
 }

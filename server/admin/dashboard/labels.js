@@ -112,6 +112,7 @@ export const REASONS = {
   not_bool: "policy did not return a boolean",
   ambiguous_route: "request resembles another route",
   unread_form: "form may override the method",
+  not_recheckable: "allowed by an older node",
   proxy_refused: "proxy has no valid token",
   not_canonical: "path is not normalized",
   not_configured: "edge has no decision service",

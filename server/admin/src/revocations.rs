@@ -108,6 +108,7 @@ impl RevocationHandler<'_> {
         ];
         let warnings = warnings.into_iter().flatten().collect();
         let mut revoked = RevocationRecord::new(request.issuer, subject, now, until);
+        revoked.scope = self.decider.active().authorization.scope_for(&revoked.issuer);
         if !dry_run {
             let (pending, action) = (revoked.clone(), Action::TokensRevoked);
             let written = self.registry.revoke(revoked, now);
@@ -185,7 +186,7 @@ fn audit_revocation(
 }
 
 fn row(revoked: &RevocationRecord) -> RevocationRow {
-    let RevocationRecord { id, issuer, subject, created, until } = revoked;
+    let RevocationRecord { id, issuer, subject, created, until, .. } = revoked;
     let (token, user, issued_before) = match subject {
         Subject::Token(token) => (Some(token.clone()), None, None),
         Subject::User { user, issued_before } => {

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::ops::Deref;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, COOKIE, HeaderName, RETRY_AFTER, WWW_AUTHENTICATE};
@@ -66,7 +67,7 @@ impl Decide for LocalDecider {
             address: request.address,
             closes_on_expiry: request.closes_on_expiry,
         });
-        self.authorize.recheck(&admitted.collect::<Vec<_>>()).await
+        self.authorize.recheck(&admitted.collect::<Vec<_>>(), Duration::ZERO).await
     }
 
     async fn decide(&self, snapshot: &Snapshot, request: &DecisionRequest<'_>) -> EdgeVerdict {

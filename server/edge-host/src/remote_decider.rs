@@ -32,6 +32,7 @@ use super::local_decider::{
     GRPC_MESSAGE, Snapshot, admission_context, auth_request, denial_response, encode_grpc_message,
     to_allowed,
 };
+use super::remote_recheck::Unproven;
 use super::{holds, remote_recheck};
 use crate::events::{self, log};
 
@@ -152,14 +153,8 @@ impl Decide for RemoteDecider {
 
     async fn recheck(&self, requests: &[OpenRequest]) -> Vec<Option<ErrorCode>> {
         let Some(service) = self.snapshot().decided_by.clone() else { return Vec::new() };
-        remote_recheck::recheck(
-            &self.caller,
-            &self.credentials,
-            &service,
-            requests,
-            self.clock.wall(),
-        )
-        .await
+        remote_recheck::recheck(&self.caller, &self.credentials, &service, requests, &*self.clock)
+            .await
     }
 
     async fn decide(&self, snapshot: &Snapshot, request: &DecisionRequest<'_>) -> EdgeVerdict {
@@ -172,7 +167,14 @@ impl Decide for RemoteDecider {
                 if let Some((ticket, _)) = text.and_then(Ticket::parse) {
                     holds::attach(&self.holder, Box::new(ticket), &snapshot.0, request);
                 }
-                verdict(request, response)
+                let mut verdict = verdict(request, response);
+                if let EdgeVerdict::Allowed(Allowed {
+                    is_private: true, proof: proof @ None, ..
+                }) = &mut verdict
+                {
+                    *proof = Some(Arc::new(Unproven(self.clock.monotonic())));
+                }
+                verdict
             }
             Err(error) => {
                 metrics::count_undecided();

@@ -2,12 +2,14 @@
 //!
 //! This is no ext_authz call, because an older node would charge for that. It rejects this one.
 
+use std::time::Duration;
+
 use http::HeaderMap;
 use prost::Message as _;
 use tollgate_auth::jwt::JwtError;
 use tollgate_auth::{Identity, reasons};
 use tollgate_core::error_code::ErrorCode;
-use tollgate_core::time::Wall;
+use tollgate_core::time::{Clock, Monotonic, Wall, saturating_nanos};
 use tollgate_edge::{GrpcClient, GrpcError, OpenRequest, Service};
 use tollgate_proto::edge::{self as wire, RecheckRequest, RecheckResponse};
 use tollgate_service::authorize::WITHDRAWALS;
@@ -23,20 +25,30 @@ const UNAUTHENTICATED: u16 = 16;
 /// it cannot keep others from being checked.
 const PROOF_BYTES_MAX: usize = 64 << 10;
 
+/// The time for which a request without a proof may run. One more recheck fits into 30 s.
+const UNPROVEN_AGE_MAX: Duration = Duration::from_secs(20);
+
+/// Takes the place of the proof of a credential that an older node has accepted at this time.
+pub(super) struct Unproven(pub(super) Monotonic);
+
 /// For each request in order, the reason to end it.
 pub(super) async fn recheck(
     nodes: &GrpcClient,
     metadata: &HeaderMap,
     service: &Service,
     requests: &[OpenRequest],
-    now: Wall,
+    clock: &dyn Clock,
 ) -> Vec<Option<ErrorCode>> {
     let mut all = Vec::with_capacity(requests.len());
     while all.len() < requests.len() {
         let batch = first_batch(&requests[all.len()..]);
         match call(nodes, metadata, service, batch).await {
-            Some(response) => all.extend(response.reasons.iter().map(|name| parse_reason(name))),
-            None => all.extend(batch.iter().map(|request| expiry(request, now))),
+            Some(response) => {
+                for (request, name) in batch.iter().zip(&response.reasons) {
+                    all.push(parse_reason(name).or_else(|| unproven(request, clock.monotonic())));
+                }
+            }
+            None => all.extend(batch.iter().map(|request| expiry(request, clock.wall()))),
         }
     }
     all
@@ -62,7 +74,9 @@ async fn call(
         address: request.address.map(|address| address.to_string()).unwrap_or_default(),
         closes_on_expiry: request.closes_on_expiry,
     });
-    let message = RecheckRequest { requests: requests.collect() }.encode_to_vec();
+    // A slow issuer must not make the node look dead.
+    let max_wait = saturating_nanos(service.decision_timeout() / 4);
+    let message = RecheckRequest { requests: requests.collect(), max_wait }.encode_to_vec();
     let decode = |bytes| RecheckResponse::decode(bytes).ok();
     let is_failure = |response: &RecheckResponse| response.reasons.len() != batch.len();
     match nodes.call(service, PATH, metadata, &message, decode, is_failure).await {
@@ -86,6 +100,12 @@ fn proof(request: &OpenRequest) -> &str {
 fn parse_reason(name: &str) -> Option<ErrorCode> {
     let known = WITHDRAWALS.into_iter().find(|reason| reason.name() == name);
     (!name.is_empty()).then(|| known.unwrap_or(reasons::BLOCKED))
+}
+
+/// Ends a request that no revocation could end, now that some node can give its successor a proof.
+fn unproven(request: &OpenRequest, now: Monotonic) -> Option<ErrorCode> {
+    let Unproven(since) = request.proof.as_deref()?.downcast_ref()?;
+    (now.since(*since) >= UNPROVEN_AGE_MAX).then_some(reasons::NOT_RECHECKABLE)
 }
 
 /// The one reason that needs no node.

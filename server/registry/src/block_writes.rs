@@ -44,10 +44,16 @@ impl Registry {
                 return Err(BlockError::Full);
             }
         }
-        let write = |(id, block): (BlockId, &Block)| RecordWrite {
-            key: record_key::block(&id.0),
-            value: Some(block.encode().into()),
-            precondition: Precondition::Any,
+        let write = |(id, block): (BlockId, &Block)| {
+            let mut block = block.clone();
+            if let Some(earlier) = self.blocks().find(id).filter(|it| it.is_active(now)) {
+                block.scope.extend(&earlier.scope);
+            }
+            RecordWrite {
+                key: record_key::block(&id.0),
+                value: Some(block.encode().into()),
+                precondition: Precondition::Any,
+            }
         };
         self.write(by_id.into_iter().map(write).collect()).await?;
         Ok(())

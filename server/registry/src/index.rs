@@ -16,6 +16,7 @@ use tollgate_raft::meta::{Record, RecordWrite, Records};
 
 use super::record_key::RecordKind;
 use crate::blocks::{Block, BlockId, BlockTable};
+use crate::revocations::is_scoped;
 
 /// Enough shards that a writer, or a shard that grows, blocks few readers.
 const SHARDS: usize = 64;
@@ -28,6 +29,8 @@ pub(super) struct Index {
     pub(super) blocks: Arc<BlockTable>,
     /// Every decision asks, and this is cheaper to read than the table.
     pub(super) has_clients: Arc<AtomicBool>,
+    /// Stays set after their deletion, which only costs lookups.
+    pub(super) has_scoped_revocations: Arc<AtomicBool>,
 }
 
 /// The records and their count by kind. Replaced whole when a leader's snapshot is installed.
@@ -75,6 +78,13 @@ impl Index {
         self.table.store(Arc::default());
         self.blocks.replace(std::iter::empty());
         self.note_clients();
+    }
+
+    fn put(&self, table: &Table, record: &Record) {
+        if is_scoped(record) {
+            self.has_scoped_revocations.store(true, Ordering::Relaxed);
+        }
+        table.put(record.clone());
     }
 
     fn note_clients(&self) {
@@ -140,7 +150,7 @@ impl ApplyWatcher for Index {
                     Some(block) => blocks.insert(block),
                     None => blocks.remove(id),
                 }),
-                Some(record) => table.put(record.clone()),
+                Some(record) => self.put(&table, record),
                 None => table.remove(key),
             }
         }
@@ -150,7 +160,7 @@ impl ApplyWatcher for Index {
     fn on_records_restored(&self, records: &Records) {
         let table = Table::with_capacity(records.len());
         let others = records.iter().filter(|record| block_id(record.key()).is_none());
-        others.for_each(|record| table.put(record.clone()));
+        others.for_each(|record| self.put(&table, record));
         self.table.store(Arc::new(table));
         self.note_clients();
         let blocks = records.with_prefix(RecordKind::Block.prefix());

@@ -29,6 +29,7 @@ pub struct RecordCache {
     /// These are true until a node has answered, so that no lookup is skipped.
     has_imported_keys: AtomicBool,
     has_revocations: AtomicBool,
+    pub(super) has_scoped_revocations: AtomicBool,
     has_clients: AtomicBool,
     /// Takes the place of the configured staleness bound.
     pub(super) staleness_max: Option<Duration>,
@@ -50,6 +51,7 @@ impl RecordCache {
             entries: Cache::new(RECORDS_MAX),
             has_imported_keys,
             has_revocations,
+            has_scoped_revocations: AtomicBool::new(true),
             has_clients,
             staleness_max,
         }
@@ -82,6 +84,8 @@ impl RecordCache {
     pub fn store(&self, request: &ReadRecordsRequest, response: &ReadRecordsResponse) {
         self.has_imported_keys.store(response.has_imported_keys, Ordering::Relaxed);
         self.has_revocations.store(response.has_revocations, Ordering::Relaxed);
+        self.has_scoped_revocations
+            .store(response.has_scoped_revocations.unwrap_or(true), Ordering::Relaxed);
         self.has_clients.store(response.has_clients, Ordering::Relaxed);
         for (known, found) in request.records.iter().zip(&response.records) {
             let record = match found.revision {
@@ -150,6 +154,7 @@ impl Registry {
             age: tollgate_core::time::saturating_nanos(age),
             has_imported_keys: has(Imported),
             has_revocations: has(Revocation),
+            has_scoped_revocations: Some(self.has_scoped_revocations()),
             has_clients: has(Client),
             blocks_digest: self.blocks().digest(),
             ..ReadRecordsResponse::default()

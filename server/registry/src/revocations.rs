@@ -1,6 +1,9 @@
 //! Revocations of JWTs before they expire.
 
+use std::sync::atomic::Ordering;
+
 use prost::Message as _;
+use tollgate_auth::Issuer;
 use tollgate_auth::jwt::{RevocationKey, Revocations};
 use tollgate_config::LEEWAY_MAX;
 use tollgate_core::time::Wall;
@@ -13,7 +16,7 @@ use super::codec::{from_seconds, seconds};
 use super::keys::ATTEMPTS;
 use super::record_key::{self, RecordKind, RevocationTarget};
 use super::store::{deletion, deletion_of};
-use super::{KeyError, Registry};
+use super::{KeyError, ProviderScope, Registry};
 
 /// Records checked for expiry with each new revocation.
 const SWEEP_BATCH: usize = 64;
@@ -31,6 +34,8 @@ pub struct RevocationRecord {
     pub created: Wall,
     /// By this time all affected tokens have expired.
     pub until: Option<Wall>,
+    /// The tokens that the issuer `none` stands for.
+    pub scope: ProviderScope,
 }
 
 /// The tokens of an issuer that a revocation applies to.
@@ -60,7 +65,7 @@ impl RevocationRecord {
     /// A revocation that is not stored yet.
     pub fn new(issuer: String, subject: Subject, created: Wall, until: Option<Wall>) -> Self {
         let id = id(&record_key::revocation(&issuer, subject.target()));
-        Self { id, issuer, subject, created, until }
+        Self { id, issuer, subject, created, until, scope: ProviderScope::default() }
     }
 
     /// Extends this revocation to cover an existing one.
@@ -71,6 +76,7 @@ impl RevocationRecord {
             *issued_before = (*issued_before).max(*before);
         }
         self.until = self.until.zip(existing.until).map(|(until, existing)| until.max(existing));
+        self.scope.extend(&existing.scope);
         self
     }
 
@@ -87,6 +93,7 @@ impl RevocationRecord {
             issued_before,
             created: seconds(self.created),
             until: self.until.map(seconds),
+            scope: self.scope.to_message(),
         };
         RecordWrite {
             key: record_key::revocation(&self.issuer, self.subject.target()),
@@ -96,7 +103,7 @@ impl RevocationRecord {
     }
 
     fn read(record: &Record) -> Option<Self> {
-        let message::Revocation { issuer, subject, issued_before, created, until } =
+        let message::Revocation { issuer, subject, issued_before, created, until, scope } =
             message::Revocation::decode(record.value()).ok()?;
         let subject = match subject? {
             WireSubject::Token(id) => Subject::Token(id),
@@ -105,8 +112,21 @@ impl RevocationRecord {
             }
         };
         let (created, until) = (from_seconds(created), until.map(from_seconds));
-        Some(Self { id: id(record.key()), issuer, subject, created, until })
+        Some(Self {
+            id: id(record.key()),
+            issuer,
+            subject,
+            created,
+            until,
+            scope: ProviderScope::from_message(scope),
+        })
     }
+}
+
+/// Whether a record is a revocation for the issuer `none`.
+pub(super) fn is_scoped(record: &Record) -> bool {
+    RecordKind::from_key(record.key()) == Some(RecordKind::Revocation)
+        && message::Revocation::decode(record.value()).is_ok_and(|it| it.issuer == Issuer::UNNAMED)
 }
 
 /// The name of a record: all of its key but the kind.
@@ -190,14 +210,20 @@ impl Registry {
         let rest = rest.take_while(|record| record.key().starts_with(prefix));
         rest.filter_map(RevocationRecord::read).filter(filter).take(count).collect()
     }
-}
 
-impl Revocations for Registry {
-    fn is_revoked(&self, token: RevocationKey<'_>) -> bool {
-        if !self.may_have(RecordKind::Revocation) {
-            return false;
+    /// Whether a token needs a lookup for the issuer `none` beside that for its own.
+    pub(super) fn has_scoped_revocations(&self) -> bool {
+        match &self.record_cache {
+            Some(cache) => cache.has_scoped_revocations.load(Ordering::Relaxed),
+            None => self.index.has_scoped_revocations.load(Ordering::Relaxed),
         }
-        let find = |target| self.find_record(&record_key::revocation(token.issuer, target));
+    }
+
+    /// Whether one of the revocations that `applies` accepts revokes the token.
+    fn revokes(&self, token: RevocationKey<'_>, applies: impl Fn(&Record) -> bool) -> bool {
+        let find = |target| {
+            self.find_record(&record_key::revocation(token.issuer, target)).filter(&applies)
+        };
         let is_one = || token.id.is_some_and(|id| find(RevocationTarget::Token(id)).is_some());
         let valid_from = || {
             let record = find(RevocationTarget::User(token.user?))?;
@@ -207,5 +233,21 @@ impl Revocations for Registry {
             }
         };
         is_one() || valid_from().is_some_and(|first| token.at.is_none_or(|at| at < first))
+    }
+}
+
+impl Revocations for Registry {
+    fn is_revoked(&self, token: RevocationKey<'_>) -> bool {
+        if !self.may_have(RecordKind::Revocation) {
+            return false;
+        }
+        let is_revoked_at = |provider| {
+            self.revokes(RevocationKey { issuer: Issuer::UNNAMED, ..token }, |record| {
+                RevocationRecord::read(record)
+                    .is_some_and(|it| it.scope.covers(provider, token.issuer))
+            })
+        };
+        self.revokes(token, |_| true)
+            || self.has_scoped_revocations() && token.provider.is_some_and(is_revoked_at)
     }
 }

@@ -167,7 +167,8 @@ fn key_listing_is_filtered_and_paginated() {
 #[test]
 fn revokes_tokens_by_id_or_user() {
     let registry = registry();
-    let token = Token { issuer: "idp", id: Some("t1"), user: Some("ann"), at: Some(NOW) };
+    let token =
+        Token { provider: None, issuer: "idp", id: Some("t1"), user: Some("ann"), at: Some(NOW) };
     let other = Token { id: Some("t2"), ..token };
     let revoke = |subject| {
         registry
@@ -335,6 +336,7 @@ fn full_store_accepts_only_revocations() {
     let revoked =
         RevocationRecord::new("https://idp".into(), Subject::Token("one".into()), NOW, None);
     registry.revoke(revoked, NOW).block_on().unwrap();
-    let token = Token { issuer: "https://idp", id: Some("one"), user: None, at: None };
+    let token =
+        Token { provider: None, issuer: "https://idp", id: Some("one"), user: None, at: None };
     assert!(registry.is_revoked(token));
 }

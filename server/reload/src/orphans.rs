@@ -5,15 +5,13 @@ use std::pin::pin;
 use futures_util::FutureExt as _;
 use tollgate_config::{Authorization, Issue, Report};
 use tollgate_core::text::counted;
-use tollgate_registry::BlockTarget;
 use tollgate_service::decide::{DecideError, Decider};
 
 /// Refuses a reload that removes a credit or metered limit, or changes which counters it uses.
 pub(super) fn refuse(decider: &Decider, next: &Authorization, file: &str) -> Result<(), Report> {
     let active = decider.snapshot();
-    let unnamed = active.authorization.issuers.iter().filter(|it| !it.is_named()).count();
-    if unnamed_issuers(next) < unnamed
-        && let Some(message) = stranded_revocations(decider)
+    if active.authorization.issuers.iter().any(|it| !it.is_named())
+        && let Some(message) = stranded_revocations(decider, next)
     {
         return Err(Issue::with_file(file, message).into());
     }
@@ -58,28 +56,25 @@ pub(super) fn warnings(decider: &Decider, config: &Authorization) -> Vec<String>
     };
     // Each member looks at its own replicas, so nothing waits.
     let orphans = decider.orphans(&config.named, |name| !is_retired(config, name), false);
-    let stranded = (unnamed_issuers(config) == 0).then(|| stranded_revocations(decider)).flatten();
-    block_on(orphans).into_iter().flatten().map(warning).chain(stranded).collect()
+    block_on(orphans)
+        .into_iter()
+        .flatten()
+        .map(warning)
+        .chain(stranded_revocations(decider, config))
+        .collect()
 }
 
-fn unnamed_issuers(config: &Authorization) -> usize {
-    let settings = config.providers.iter().filter_map(|provider| provider.claims());
-    settings.filter(|settings| !settings.issuer.is_named()).count()
-}
-
-/// A message if there are revocations or blocks that only a provider without `issuer` applies.
-fn stranded_revocations(decider: &Decider) -> Option<String> {
+/// A message if the provider without `issuer` is gone, whose tokens another may now accept.
+fn stranded_revocations(decider: &Decider, config: &Authorization) -> Option<String> {
+    let tokens = config.providers.iter().filter_map(|provider| provider.claims());
+    let providers: Vec<_> = tokens.map(|it| (&*it.name, &it.issuer)).collect();
     let registry = decider.snapshot().authorization.clients.clone()?;
-    let is_unnamed = |issuer: &str| issuer == "none";
-    let revocations = registry.revocations(None, 1, |it| is_unnamed(&it.issuer));
-    let blocks = registry.blocks().list(
-        None,
-        1,
-        |block| matches!(&block.target, BlockTarget::User { issuer, .. } if is_unnamed(issuer)),
-    );
-    let message = "revocations or blocks for the issuer `none` do not apply to a provider that has \
-                   `issuer`; repeat them for its issuer, and remove them";
-    (!revocations.is_empty() || !blocks.is_empty()).then(|| message.to_owned())
+    let message = "revocations or blocks for the issuer `none` apply to no provider of this file; \
+                   repeat them for the issuer that now accepts their tokens, and delete them";
+    let is_stranded =
+        !registry.revocations(None, 1, |it| it.scope.is_stranded(&providers)).is_empty()
+            || !registry.blocks().list(None, 1, |it| it.scope.is_stranded(&providers)).is_empty();
+    (is_stranded && !providers.is_empty()).then(|| message.to_owned())
 }
 
 /// Runs a read that waits only for the cluster's runtime.

@@ -2,12 +2,14 @@
 
 use anyhow::ensure;
 use serde_json::json;
+use tollgate_tests::agent::Agent;
 use tollgate_tests::http::{self, HttpResponse};
 use tollgate_tests::issuer::{ISSUER, Issuer};
 use tollgate_tests::tollgate::Tollgate;
 
-async fn start(issuer: &Issuer) -> anyhow::Result<Tollgate> {
-    let sections = r#"providers:
+use super::blocks::{AGENT_HTTP, Door};
+
+const SECTIONS: &str = r#"providers:
   corp: {jwt: {issuer: 'https://idp.example', audiences: [api], keys: {file: keys.json}}}
   own: {jwt: {audiences: [api], keys: {file: keys.json}}}
   second: {jwt: {audiences: [api], keys: {file: keys.json}, from: [{header: x-token}, {cookie: t}, {query: t}]}}
@@ -25,8 +27,11 @@ routes:
   - {id: public, match: {path: /public}, auth: none, allow: "request.method == 'PUT'", direct_response: {body: ok}}
   - {id: rest, auth: optional, direct_response: {body: ok}}
 "#;
+
+async fn start(issuer: &Issuer) -> anyhow::Result<Tollgate> {
     let node = Tollgate::builder().file("keys.json", &issuer.keys()?.to_string());
-    node.edge("").http("forward_auth: {proxies: [127.0.0.1]}").sections(sections).start().await
+    let node = node.node("data_dir: data").decide("permissions: [agent]");
+    node.edge("").http("forward_auth: {proxies: [127.0.0.1]}").sections(SECTIONS).start().await
 }
 
 async fn get(node: &Tollgate, path: &str, token: &str) -> anyhow::Result<HttpResponse> {
@@ -70,8 +75,58 @@ async fn tokens_without_issuer_stay_revocable() -> anyhow::Result<()> {
     node.replace_config(&file.replace(" own", " renamed"))?;
     node.wait_events("config_loaded", 2).await?;
     ensure!(get(&node, "/", &token).await?.status == 401);
-    node.replace_config(&file.replace("own: {jwt: {", "own: {jwt: {issuer: x, "))?;
-    node.wait_events("config_rejected", 1).await.map(drop)
+    // Now nothing would tell them from `corp`.
+    let merged = file.replace("{jwt: {aud", &format!("{{jwt: {{issuer: '{ISSUER}', aud"));
+    node.replace_config(&merged.replace(" own", " renamed").replace("second", "third"))?;
+    let rejected = node.wait_events("config_rejected", 1).await?;
+    ensure!(rejected[0].to_string().contains("`none`"), "{rejected:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn listed_revocation_survives_a_new_issuer() -> anyhow::Result<()> {
+    let issuer = Issuer::new("k")?;
+    let sections = SECTIONS.replace("{jwt: {aud", "{jwt: {issuer: x, aud");
+    let sections =
+        sections.replace("{failed_limits", "{revoked: [{issuer: none, id: a}], failed_limits");
+    let node = Tollgate::builder().file("keys.json", &issuer.keys()?.to_string());
+    let node = node.edge("").sections(&sections).start().await?;
+    for (id, status) in [("a", 401), ("b", 200)] {
+        let token = issuer.token("ann", &json!({"iss": "x", "jti": id}))?;
+        assert_eq!(get(&node, "/", &token).await?.status, status);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn withdrawals_survive_a_new_issuer() -> anyhow::Result<()> {
+    let issuer = Issuer::new("k")?;
+    let mut node = start(&issuer).await?;
+    let withdraw = |node: &Tollgate| {
+        node.run_json(&["revocations", "create", "--issuer=none", "--user=revoked"])?;
+        node.run_json(&["blocks", "create", "--issuer=none", "--user=blocked", "--reason=x"])
+    };
+    withdraw(&node)?;
+    node.restart().await?;
+    let edit = |text: &str| {
+        text.replace("own: {jwt: {", "own: {jwt: {issuer: x, ").replace(" own", " renamed")
+    };
+    node.replace_config(&edit(&std::fs::read_to_string(node.config_file())?))?;
+    node.wait_events("config_loaded", 2).await?;
+    // A repetition must not narrow them.
+    withdraw(&node)?;
+    let agent =
+        Agent::start(node.dir(), "x", &[node.decide_addr()], AGENT_HTTP, &edit(SECTIONS)).await?;
+    for door in [Door::Edge(node.edge_addr()?), Door::ForwardAuth(agent.address("http")?)] {
+        for (user, status) in [("revoked", 401), ("blocked", 403), ("other", 200)] {
+            for (iss, expected) in [("x", status), (ISSUER, 200)] {
+                let token = issuer.token(user, &json!({"iss": iss, "iat": null}))?;
+                let found = door.status("/", ("authorization", &format!("Bearer {token}"))).await?;
+                ensure!(found == expected, "{user} of {iss} at {door:?}: {found}");
+            }
+        }
+    }
+    Ok(())
 }
 
 #[tokio::test]

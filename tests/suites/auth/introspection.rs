@@ -17,6 +17,7 @@ use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::upstream::Upstream;
 use tollgate_tests::wait::{self, Probe};
 
+use super::blocks::Door;
 use super::fixture::single_header;
 use super::oidc_provider::{NOWHERE, OidcProvider, SECRET, TIMEOUT, program};
 use crate::edge::standalone::{StandaloneEdge, config_dir_with};
@@ -51,7 +52,8 @@ upstreams:
             upstream.address()
         );
         let node = Tollgate::builder().file("idp.secret", SECRET).edge("").open_files(8192);
-        let node = node.sections(&sections).start().await?;
+        let node =
+            node.http("forward_auth: {proxies: [127.0.0.1]}").sections(&sections).start().await?;
         Ok(Some(Self { issuer, upstream, node, sections }))
     }
 
@@ -76,6 +78,11 @@ async fn only_access_tokens_pass() -> anyhow::Result<()> {
             ["x-user-id", "x-client-id", "authorization"].map(|it| single_header(&head, it).ok());
         assert_eq!(identity, [Some(Some("ann")), Some(Some("app")), Some(None)]);
         assert_eq!(it.get("/write", &access).await?.status, 403);
+        // It resembles another route, which must find the same caller.
+        for door in [Door::Edge(it.node.edge_addr()?), Door::ForwardAuth(it.node.http_addr())] {
+            let bearer = format!("Bearer {access}");
+            assert_eq!(door.status("/Few", ("authorization", &bearer)).await?, 200, "{door:?}");
+        }
         assert_eq!(it.get("/", &it.issuer.client_token(API).await?).await?.status, 200);
         for token in [&refresh, &id, "random"] {
             let response = it.get("/", token).await?;

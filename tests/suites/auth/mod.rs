@@ -25,5 +25,5 @@ mod proxy_tokens;
 mod recipes;
 mod route_limits;
 mod spellings;
-mod stream_fixture;
+pub(crate) mod stream_fixture;
 mod token_binding;

@@ -14,6 +14,7 @@ use tollgate_tests::issuer::{self, AUDIENCE, ISSUER, Issuer};
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::wait::{self, Probe};
 
+use super::oidc_provider::{NOWHERE, OidcProvider, SECRET};
 use super::stream_fixture::{StreamUpstream, TIMEOUT, connect_http2};
 use crate::edge::standalone::{StandaloneEdge, config_dir_with};
 use crate::listeners::closed::create_token;
@@ -225,4 +226,38 @@ async fn closed_node_ends_streams_too() -> anyhow::Result<()> {
     it.upstream.wait_open(&["/keys/socket/kept"]).await?;
     token.revoke(&it.node)?;
     it.upstream.wait_open(&[""; 0]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn revocation_at_the_issuer_ends_streams() -> anyhow::Result<()> {
+    let name = "auth::open_streams::revocation_at_the_issuer_ends_streams";
+    let Some(issuer) = OidcProvider::or_skip(name, NOWHERE).await? else { return Ok(()) };
+    let upstream = StreamUpstream::start().await?;
+    let sections = format!(
+        "providers: {{first: {{{}}}}}
+routes: [{{id: api, auth: first, upstream: {{service: api, timeout: off}}}}]
+upstreams:
+  api: {{endpoints: ['{}']}}
+",
+        issuer.introspection("clients: [app], cache: 0s"),
+        upstream.address
+    );
+    let node = Tollgate::builder().file("idp.secret", SECRET).edge("");
+    let node = node.sections(&sections).start().await?;
+    let dir = config_dir_with(node.decide_addr(), &sections)?;
+    let standalone = StandaloneEdge::start(&dir, &[]).await?;
+    let mut streams = Vec::new();
+    for (index, edge) in [node.edge_addr()?, standalone.address].into_iter().enumerate() {
+        for fate in ["kept", "revoked"] {
+            let token = issuer.client_token("https://api.example").await?;
+            let lines = format!("authorization: Bearer {token}\r\n");
+            let path = format!("/{fate}/socket/{index}");
+            streams.push(upstream.open(Ipv4Addr::LOCALHOST, edge, &path, &lines).await?);
+            if fate == "revoked" {
+                issuer.post("/token/revocation", format!("token={token}")).await?;
+            }
+        }
+    }
+    node.replace_config(&fs::read_to_string(node.config_file())?.replace("first", "renamed"))?;
+    upstream.wait_open(&["/kept/socket/0", "/kept/socket/1"]).await
 }

@@ -17,17 +17,17 @@ use tollgate_tests::http::connect_from;
 use tollgate_tests::wait::{self, Probe};
 
 /// The time within which a stream must end.
-pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Serves `/ROUTE/KIND/NAME` without end.
-pub(super) struct StreamUpstream {
-    pub(super) address: SocketAddr,
+pub(crate) struct StreamUpstream {
+    pub(crate) address: SocketAddr,
     open: Arc<Mutex<BTreeSet<String>>>,
     _task: JoinSet<()>,
 }
 
 impl StreamUpstream {
-    pub(super) async fn start() -> anyhow::Result<Self> {
+    pub(crate) async fn start() -> anyhow::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;
         let open = Arc::default();
@@ -43,7 +43,7 @@ impl StreamUpstream {
     }
 
     /// Waits until exactly the requests for these paths are open.
-    pub(super) async fn wait_open(&self, paths: &[impl AsRef<str>]) -> anyhow::Result<()> {
+    pub(crate) async fn wait_open(&self, paths: &[impl AsRef<str>]) -> anyhow::Result<()> {
         let expected: BTreeSet<_> = paths.iter().map(|it| it.as_ref().to_owned()).collect();
         wait::until("the open requests", TIMEOUT, async || {
             let wrong = &*self.open.lock() ^ &expected;
@@ -53,7 +53,7 @@ impl StreamUpstream {
     }
 
     /// Sends an HTTP/1 request with these header lines, and reads nothing.
-    pub(super) async fn open(
+    pub(crate) async fn open(
         &self,
         from: Ipv4Addr,
         edge: SocketAddr,
@@ -77,7 +77,7 @@ impl StreamUpstream {
     }
 }
 
-pub(super) async fn connect_http2(edge: SocketAddr) -> anyhow::Result<SendRequest<Empty<Bytes>>> {
+pub(crate) async fn connect_http2(edge: SocketAddr) -> anyhow::Result<SendRequest<Empty<Bytes>>> {
     let stream = TokioIo::new(TcpStream::connect(edge).await?);
     let (sender, connection) = http2::handshake(TokioExecutor::new(), stream).await?;
     tokio::spawn(connection);

@@ -2,7 +2,7 @@
 //! version.
 
 use std::fs;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
@@ -17,6 +17,7 @@ use tollgate_tests::wait::{self, Probe};
 use tollgate_tests::{binary, http};
 
 use super::records::{summary, wait_everywhere};
+use crate::auth::stream_fixture::StreamUpstream;
 use crate::cluster::LIMITS;
 use crate::edge::standalone::StandaloneEdge;
 
@@ -125,6 +126,36 @@ async fn new_edge_works_with_old_nodes() -> anyhow::Result<()> {
         expect_decided(None, Some(&version.binary())).await.with_context(|| version.name)?;
     }
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "`cargo xtask released` runs it"]
+async fn stream_of_an_old_node_ends_without_its_key() -> anyhow::Result<()> {
+    let Some(version) = versions()?.into_iter().next() else { return Ok(()) };
+    let upstream = StreamUpstream::start().await?;
+    let sections = sections(upstream.address).replace("/open}", "/open/*}");
+    let binary = version.binary();
+    let plan = ClusterOptions {
+        limits: LIMITS,
+        sections: &sections,
+        binary: Some(&binary),
+        ..ClusterOptions::default()
+    };
+    let cluster = Cluster::start_with_options(plan).await?;
+    let old = cluster.nodes()[0].addresses().decide;
+    let created = cluster.nodes()[0].run_json(&["keys", "create", "--client", "acme"])?;
+    wait_everywhere(&cluster, &[summary(&created["issued"])]).await?;
+    let lines = format!("x-api-key: {}\r\n", created["key"].as_str().context("no key")?);
+    let (edge, dir) = start_edge(None, &[old], &sections).await?;
+    let mut streams = Vec::new();
+    for path in ["/open/events", "/orders/events"] {
+        streams.push(upstream.open(Ipv4Addr::LOCALHOST, edge.address, path, &lines).await?);
+    }
+    let new = Tollgate::builder().sections(&sections).start().await?;
+    let file = dir.path().join("edge.yaml");
+    let text = fs::read_to_string(&file)?;
+    fs::write(&file, text.replace(&old.to_string(), &new.decide_addr().to_string()))?;
+    upstream.wait_open(&["/open/events"]).await
 }
 
 /// An old edge reads no body, so its nodes cannot count by one.

@@ -71,7 +71,8 @@ impl BlockHandler<'_> {
         let target = request::target(ip, user, issuer, client)?;
         let target = request::refuse_proxies(target, &active.authorization)?;
         let now = self.decider.ledger().time_range();
-        let block = request::terms(reason, *expires_seconds, now)?(target);
+        let mut block = request::terms(reason, *expires_seconds, now)?(target);
+        block.scope = active.authorization.scope_for(issuer);
         let earlier = self.find(block.target.id());
         let warnings = [
             earlier.map(|it| format!("this replaces an earlier block: {}", terms_text(&it))),

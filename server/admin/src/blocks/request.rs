@@ -7,7 +7,7 @@ use tollgate_admin_api::networks::{is_huge, is_private};
 use tollgate_config::excerpt;
 use tollgate_core::plan::is_unprintable;
 use tollgate_core::time_range::TimeRange;
-use tollgate_registry::{Block, BlockTarget};
+use tollgate_registry::{Block, BlockTarget, ProviderScope};
 use tollgate_service::snapshot::Authorization;
 
 use crate::error::{ApiError, ApiResult};
@@ -119,7 +119,13 @@ pub(super) fn terms(
     let reason = text("reason", reason)?;
     let until =
         (expires_seconds > 0).then(|| now.latest.plus(Duration::from_secs(expires_seconds)));
-    Ok(move |target| Block { target, reason: reason.clone(), created: now.earliest, until })
+    Ok(move |target| Block {
+        target,
+        reason: reason.clone(),
+        created: now.earliest,
+        until,
+        scope: ProviderScope::default(),
+    })
 }
 
 /// Why a valid target is probably not what its author meant.

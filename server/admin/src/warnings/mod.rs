@@ -160,6 +160,12 @@ pub(crate) fn issuer(active: &ActiveConfig, records: &str, issuer: &str) -> Opti
     if issuers.iter().any(|known| known.matches(issuer)) {
         return None;
     }
+    if issuer == Issuer::UNNAMED {
+        return Some(format!(
+            "every provider has an `issuer`, so only earlier {records} for `none` apply; pass the \
+             provider's issuer"
+        ));
+    }
     if issuers.iter().any(|known| !known.is_named()) {
         return Some(format!(
             "{records} for issuer `{}` apply only to JWTs with that `iss`; for any JWT of a \

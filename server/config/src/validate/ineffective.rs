@@ -263,7 +263,10 @@ fn warn_of_revocations(root: &Field<'_>, raw: &RawConfig, inputs: &Inputs) {
     let section = section.key("revoked");
     for (index, revocation) in raw.authorization.revoked.iter().enumerate() {
         let (field, name) = (section.index(index), &*revocation.issuer);
-        if are_known && !issuers.iter().any(|issuer| issuer.matches(name)) {
+        if are_known && name == tollgate_auth::Issuer::UNNAMED {
+            let message = "the revocation applies to all issuers because every provider has one";
+            field.key("issuer").warn(message, "replace `none` with the tokens' issuer");
+        } else if are_known && !issuers.iter().any(|issuer| issuer.matches(name)) {
             let message = format!(
                 "the revocation has no effect because no provider has the issuer `{}`",
                 excerpt(name)

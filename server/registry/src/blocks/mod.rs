@@ -21,6 +21,7 @@ use tollgate_proto::records::block::Target as WireTarget;
 
 pub(crate) use self::agents::OutdatedAgents;
 pub use self::table::BlockTable;
+use crate::ProviderScope;
 use crate::codec::{from_seconds, seconds};
 
 /// A block.
@@ -34,6 +35,8 @@ pub struct Block {
     pub created: Wall,
     /// When the block ends.
     pub until: Option<Wall>,
+    /// The tokens that the issuer `none` stands for.
+    pub scope: ProviderScope,
 }
 
 /// The callers that a block applies to.
@@ -74,13 +77,14 @@ impl Block {
             reason: self.reason.to_string(),
             created: seconds(self.created),
             until: self.until.map(Wall::as_nanos),
+            scope: self.scope.to_message(),
         };
         value.encode_to_vec()
     }
 
     /// Decodes a record's value; `None` if it is corrupt, or of a kind that a later version added.
     pub(crate) fn decode(value: &[u8]) -> Option<Self> {
-        let message::Block { target, issuer, reason, created, until } =
+        let message::Block { target, issuer, reason, created, until, scope } =
             message::Block::decode(value).ok()?;
         let target = match target? {
             WireTarget::Network(network) => BlockTarget::network(&network)?,
@@ -90,7 +94,13 @@ impl Block {
             WireTarget::Client(name) => BlockTarget::Client(name.into()),
         };
         let (created, until) = (from_seconds(created), until.map(Wall::from_nanos));
-        Some(Self { target, reason: reason.into(), created, until })
+        Some(Self {
+            target,
+            reason: reason.into(),
+            created,
+            until,
+            scope: ProviderScope::from_message(scope),
+        })
     }
 }
 

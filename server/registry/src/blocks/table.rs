@@ -12,7 +12,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use crossbeam_utils::sync::{ShardedLock, ShardedLockReadGuard};
 use foldhash::HashMap;
 use ipnet::IpNet;
-use tollgate_auth::Identity;
+use tollgate_auth::{Identity, Issuer};
 use tollgate_core::time::Wall;
 
 use super::{Block, BlockId, BlockTarget};
@@ -78,9 +78,16 @@ impl BlockTable {
         identity: Option<&Identity>,
         now: Wall,
     ) -> Option<Arc<Block>> {
-        self.for_name(name, now, |target| match target {
+        self.for_name(name, now, |block| match &block.target {
             BlockTarget::User { issuer, .. } => {
-                issuer.is_empty() || identity.is_some_and(|it| it.has_issuer(issuer))
+                let is_covered = |identity: &Identity| {
+                    identity.issuers().any(|own| {
+                        own == &**issuer
+                            || &**issuer == Issuer::UNNAMED
+                                && block.scope.covers(&identity.provider, own)
+                    })
+                };
+                issuer.is_empty() || identity.is_some_and(is_covered)
             }
             BlockTarget::Client(_) | BlockTarget::Network(_) => false,
         })
@@ -88,17 +95,17 @@ impl BlockTable {
 
     /// The active block of a client.
     pub fn for_client(&self, name: &str, now: Wall) -> Option<Arc<Block>> {
-        self.for_name(name, now, |target| matches!(target, BlockTarget::Client(_)))
+        self.for_name(name, now, |block| matches!(block.target, BlockTarget::Client(_)))
     }
 
     fn for_name(
         &self,
         name: &str,
         now: Wall,
-        applies: impl Fn(&BlockTarget) -> bool,
+        applies: impl Fn(&Block) -> bool,
     ) -> Option<Arc<Block>> {
         let blocks = self.read();
-        blocks.named.get(name)?.iter().find(|it| it.is_active(now) && applies(&it.target)).cloned()
+        blocks.named.get(name)?.iter().find(|it| it.is_active(now) && applies(it)).cloned()
     }
 
     /// Whether no block is stored.

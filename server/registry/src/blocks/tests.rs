@@ -16,7 +16,13 @@ use crate::Registry;
 const NOW: Wall = Wall::from_nanos(1_800_000_000_000_000_000);
 
 fn block(target: BlockTarget) -> Block {
-    Block { target, reason: "test".into(), created: NOW, until: None }
+    Block {
+        target,
+        reason: "test".into(),
+        created: NOW,
+        until: None,
+        scope: crate::ProviderScope::default(),
+    }
 }
 
 fn network(text: &str) -> Block {

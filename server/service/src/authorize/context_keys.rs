@@ -3,11 +3,10 @@
 //! Only the ext_authz peer can set them, never the request. Edges and nodes of different versions
 //! meet, so a node treats a missing key as an ability that the edge lacks.
 
+pub use tollgate_auth::EDGE_KEY;
+
 /// The context key for [`tollgate_edge::Route::hash`].
 pub const ROUTE_HASH_KEY: &str = "tollgate.route_hash";
-
-/// The context key for the edge's name, used in logs and metrics.
-pub const EDGE_KEY: &str = "tollgate.edge";
 
 /// The context key for the comma-separated identity fields that the edge needs; each is returned in
 /// `dynamic_metadata`. A field whose name has a comma gets a key of its own, `tollgate.identity:NAME`.
@@ -31,5 +30,6 @@ pub const HOLD_METADATA: &str = "hold";
 /// The key in `dynamic_metadata` for the response of a route with `show_quotas`.
 pub const QUOTAS_METADATA: &str = "quotas";
 
-/// The key in `dynamic_metadata` for the text with which an edge has a request checked again.
+/// The key in `dynamic_metadata` for the text with which an edge has a request checked again. It
+/// can contain the request's opaque token.
 pub const PROOF_METADATA: &str = "proof";

@@ -1,11 +1,13 @@
 //! Finds out whether the access of an open request was withdrawn.
 //!
-//! It reads records only: it charges, counts and logs nothing, and calls no issuer. Unlike an
-//! authorization it allows in doubt, because an outage must not end every stream.
+//! It charges no limit, and logs no decision. Unlike an authorization it allows in doubt, because an
+//! outage must not end every stream.
 
 use std::net::IpAddr;
 use std::time::Duration;
 
+use futures_util::future::join_all;
+use tokio::time::timeout;
 use tollgate_auth::jwt::JwtError;
 use tollgate_auth::{ApiKeyStore as _, Identity, Proof, reasons};
 use tollgate_core::error_code::ErrorCode;
@@ -17,10 +19,11 @@ use tollgate_registry::{RecordCache, Registry};
 use super::{Authorization, AuthzService};
 
 /// The reasons for which an open request ends.
-pub const WITHDRAWALS: [ErrorCode; 9] = [
+pub const WITHDRAWALS: [ErrorCode; 10] = [
     reasons::BLOCKED,
     reasons::CLIENT_SUSPENDED,
     reasons::EXPIRED_KEY,
+    reasons::INACTIVE_TOKEN,
     reasons::PROXY_REFUSED,
     reasons::REVOKED_KEY,
     reasons::SUSPENDED_KEY,
@@ -32,6 +35,9 @@ pub const WITHDRAWALS: [ErrorCode; 9] = [
 /// Older records may lack a key that another node has accepted, because a request is first checked
 /// after one interval.
 const RECORDS_AGE_MAX: Duration = RECHECK_INTERVAL.saturating_sub(Duration::from_secs(1));
+
+/// The longest wait for issuers, which delays the other withdrawals.
+const WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// A request that was allowed, and has not ended.
 #[derive(Clone, Copy, Debug)]
@@ -46,8 +52,36 @@ pub struct Admitted<'a> {
 
 impl AuthzService {
     /// For each request in order, the reason to end it. Empty if the records are unavailable.
-    pub async fn recheck(&self, requests: &[Admitted<'_>]) -> Vec<Option<ErrorCode>> {
+    /// An issuer's response that takes longer than `wait` is left for the next recheck.
+    pub async fn recheck(
+        &self,
+        requests: &[Admitted<'_>],
+        wait: Duration,
+    ) -> Vec<Option<ErrorCode>> {
         let authorization = &self.snapshot().authorization;
+        let now = self.decider.ledger().time_range().latest;
+        let mut found = self.check_records(authorization, requests).await;
+        let mut calls = Vec::new();
+        for (index, (request, reason)) in requests.iter().zip(&found).enumerate() {
+            let Some(identity) = request.identity.filter(|_| reason.is_none()) else { continue };
+            for part in identity.parts().filter(|part| matches!(part.proof, Proof::Opaque(..))) {
+                let call = authorization.authorizer.is_revoked_by_issuer(part, now);
+                calls.push(async move {
+                    timeout(wait.min(WAIT_MAX), call).await.ok()?.then_some(index)
+                });
+            }
+        }
+        for index in join_all(calls).await.into_iter().flatten() {
+            found[index] = Some(reasons::INACTIVE_TOKEN);
+        }
+        found
+    }
+
+    async fn check_records(
+        &self,
+        authorization: &Authorization,
+        requests: &[Admitted<'_>],
+    ) -> Vec<Option<ErrorCode>> {
         let Some(registry) = authorization.clients.as_deref().filter(|it| !it.is_fenced()) else {
             return Vec::new();
         };

@@ -1,6 +1,7 @@
 //! The node's side of `tollgate.edge.v1.Checks`: ext_authz calls over a stream, and rechecks.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _};
@@ -60,7 +61,8 @@ impl Checks for CheckExchange {
                 closes_on_expiry: request.closes_on_expiry,
             })
             .collect();
-        let reasons = self.services.authorization.0.recheck(&admitted).await;
+        let wait = Duration::from_nanos(request.get_ref().max_wait);
+        let reasons = self.services.authorization.0.recheck(&admitted, wait).await;
         let reasons = reasons.into_iter().map(|it| it.map_or("", ErrorCode::name).to_owned());
         Ok(Response::new(RecheckResponse { reasons: reasons.collect() }))
     }
