@@ -126,7 +126,7 @@ fn header_that_a_host_name_reserves_gets_a_warning() {
 upstreams: {{a: {{endpoints: ['{own}']}}, b: {{endpoints: ['{other}']}}}}
 routes:
   - {{id: a, match: {{path: /a}}, auth: p, upstream: a, identity_headers: {{x-org: claims.org}}}}
-  - {{id: b, auth: none, upstream: b}}
+  - {{id: b, match: {{path: /b}}, auth: none, upstream: b}}
 "
         );
         let expected = Vec::from_iter(is_warned.then_some("routes[0].identity_headers.x-org"));
