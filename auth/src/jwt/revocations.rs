@@ -8,6 +8,8 @@ use std::collections::{HashMap, HashSet};
 use arc_swap::ArcSwap;
 use tollgate_core::time::Wall;
 
+use crate::Issuer;
+
 /// Revocations of a list, at most.
 pub const REVOCATIONS_MAX: usize = 100_000;
 
@@ -85,11 +87,6 @@ struct IssuerRevocations {
 }
 
 impl RevocationList {
-    /// Whether any revocation has this issuer.
-    pub fn has_issuer(&self, issuer: &str) -> bool {
-        self.issuers.load().contains_key(issuer)
-    }
-
     /// Replaces the list.
     ///
     /// # Errors
@@ -119,12 +116,17 @@ impl RevocationList {
 impl Revocations for RevocationList {
     fn is_revoked(&self, token: RevocationKey<'_>) -> bool {
         let issuers = self.issuers.load();
-        let Some(IssuerRevocations { tokens, users }) = issuers.get(token.issuer) else {
-            return false;
+        let revokes = |IssuerRevocations { tokens, users }: &IssuerRevocations| {
+            let cutoff = token.user.and_then(|user| users.get(user));
+            token.id.is_some_and(|id| tokens.contains(id))
+                || cutoff.is_some_and(|first| token.at.is_none_or(|at| at < *first))
         };
-        let cutoff = token.user.and_then(|user| users.get(user));
-        token.id.is_some_and(|id| tokens.contains(id))
-            || cutoff.is_some_and(|first| token.at.is_none_or(|at| at < *first))
+        // A file does not show which providers once had no issuer.
+        !issuers.is_empty()
+            && [token.issuer, Issuer::UNNAMED]
+                .into_iter()
+                .filter_map(|it| issuers.get(it))
+                .any(revokes)
     }
 }
 

@@ -159,6 +159,9 @@ pub struct ProviderScope {
     /// The hashes of the names of the providers that had no issuer. Their tokens are never exempt.
     #[prost(fixed64, repeated, tag = "3")]
     pub providers: ::prost::alloc::vec::Vec<u64>,
+    /// How many there were. While the record covers fewer providers, no issuer is exempt.
+    #[prost(uint32, tag = "4")]
+    pub provider_count: u32,
 }
 /// Denies all requests of a network, a user or a client. From feature level 9.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -108,7 +108,7 @@ impl RevocationHandler<'_> {
         ];
         let warnings = warnings.into_iter().flatten().collect();
         let mut revoked = RevocationRecord::new(request.issuer, subject, now, until);
-        revoked.scope = self.decider.active().authorization.scope_for(&revoked.issuer);
+        revoked.scope = self.registry.scope_for(&revoked.issuer);
         if !dry_run {
             let (pending, action) = (revoked.clone(), Action::TokensRevoked);
             let written = self.registry.revoke(revoked, now);

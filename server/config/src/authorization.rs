@@ -67,6 +67,14 @@ pub struct Authorization {
     pub files: Vec<PathBuf>,
 }
 
+impl Authorization {
+    /// The name and issuer of each provider of JWTs or opaque tokens.
+    pub fn token_providers(&self) -> Vec<(Arc<str>, tollgate_auth::Issuer)> {
+        let settings = self.providers.iter().filter_map(|provider| provider.claims());
+        settings.map(|it| (Arc::clone(&it.name), it.issuer.clone())).collect()
+    }
+}
+
 /// How many invalid API keys an address may send before it is throttled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InvalidKeyLimit {

@@ -68,7 +68,7 @@ pub use self::ended_rollouts::EndedRollout;
 use self::index::Index;
 pub use self::key_spec::{KeySpec, KeyUpdate};
 pub use self::keys::{ExternalKey, ImportSummary, IssuedKey, KeyError};
-pub use self::provider_scope::ProviderScope;
+pub use self::provider_scope::{ProviderScope, TokenProvider};
 pub use self::record_cache::RecordCache;
 use self::record_key::RecordKind;
 pub use self::revocations::{RevocationRecord, Subject};

@@ -16,7 +16,7 @@ use super::codec::{from_seconds, seconds};
 use super::keys::ATTEMPTS;
 use super::record_key::{self, RecordKind, RevocationTarget};
 use super::store::{deletion, deletion_of};
-use super::{KeyError, ProviderScope, Registry};
+use super::{KeyError, ProviderScope, Registry, TokenProvider};
 
 /// Records checked for expiry with each new revocation.
 const SWEEP_BATCH: usize = 64;
@@ -145,6 +145,19 @@ fn key(id: &str) -> Option<Vec<u8>> {
 }
 
 impl Registry {
+    /// Sets the active configuration's providers.
+    pub fn set_token_providers(&self, providers: Vec<TokenProvider>) {
+        self.blocks().token_providers.store(providers.into());
+    }
+
+    /// The scope of a new revocation or block for this issuer.
+    pub fn scope_for(&self, issuer: &str) -> ProviderScope {
+        if issuer != Issuer::UNNAMED {
+            return ProviderScope::default();
+        }
+        ProviderScope::new(&self.blocks().token_providers.load())
+    }
+
     /// Revokes tokens. For one user the latest cutoff wins, and a revocation is never shortened.
     pub async fn revoke(
         &self,
@@ -243,8 +256,9 @@ impl Revocations for Registry {
         }
         let is_revoked_at = |provider| {
             self.revokes(RevocationKey { issuer: Issuer::UNNAMED, ..token }, |record| {
-                RevocationRecord::read(record)
-                    .is_some_and(|it| it.scope.covers(provider, token.issuer))
+                RevocationRecord::read(record).is_some_and(|it| {
+                    it.scope.covers(provider, token.issuer, &self.blocks().token_providers.load())
+                })
             })
         };
         self.revokes(token, |_| true)

@@ -66,14 +66,14 @@ pub(super) fn warnings(decider: &Decider, config: &Authorization) -> Vec<String>
 
 /// A message if the provider without `issuer` is gone, whose tokens another may now accept.
 fn stranded_revocations(decider: &Decider, config: &Authorization) -> Option<String> {
-    let tokens = config.providers.iter().filter_map(|provider| provider.claims());
-    let providers: Vec<_> = tokens.map(|it| (&*it.name, &it.issuer)).collect();
+    let providers = config.token_providers();
     let registry = decider.snapshot().authorization.clients.clone()?;
-    let message = "revocations or blocks for the issuer `none` apply to no provider of this file; \
-                   repeat them for the issuer that now accepts their tokens, and delete them";
-    let is_stranded =
-        !registry.revocations(None, 1, |it| it.scope.is_stranded(&providers)).is_empty()
-            || !registry.blocks().list(None, 1, |it| it.scope.is_stranded(&providers)).is_empty();
+    let message = "a provider without `issuer` is gone, so its revocations or blocks for `none` apply to \
+                   all issuers; delete them, and create those that are still needed again";
+    let is_stranded = !registry
+        .revocations(None, 1, |it| it.scope.lacks_provider(&providers))
+        .is_empty()
+        || !registry.blocks().list(None, 1, |it| it.scope.lacks_provider(&providers)).is_empty();
     (is_stranded && !providers.is_empty()).then(|| message.to_owned())
 }
 

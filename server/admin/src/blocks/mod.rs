@@ -72,7 +72,7 @@ impl BlockHandler<'_> {
         let target = request::refuse_proxies(target, &active.authorization)?;
         let now = self.decider.ledger().time_range();
         let mut block = request::terms(reason, *expires_seconds, now)?(target);
-        block.scope = active.authorization.scope_for(issuer);
+        block.scope = self.registry.scope_for(issuer);
         let earlier = self.find(block.target.id());
         let warnings = [
             earlier.map(|it| format!("this replaces an earlier block: {}", terms_text(&it))),

@@ -264,7 +264,7 @@ fn warn_of_revocations(root: &Field<'_>, raw: &RawConfig, inputs: &Inputs) {
     for (index, revocation) in raw.authorization.revoked.iter().enumerate() {
         let (field, name) = (section.index(index), &*revocation.issuer);
         if are_known && name == tollgate_auth::Issuer::UNNAMED {
-            let message = "the revocation applies to all issuers because every provider has one";
+            let message = "a revocation for `none` in the file applies to all issuers";
             field.key("issuer").warn(message, "replace `none` with the tokens' issuer");
         } else if are_known && !issuers.iter().any(|issuer| issuer.matches(name)) {
             let message = format!(

@@ -8,6 +8,7 @@ use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError};
 
+use arc_swap::ArcSwap;
 use aws_lc_rs::digest::{SHA256, digest};
 use crossbeam_utils::sync::{ShardedLock, ShardedLockReadGuard};
 use foldhash::HashMap;
@@ -16,6 +17,7 @@ use tollgate_auth::{Identity, Issuer};
 use tollgate_core::time::Wall;
 
 use super::{Block, BlockId, BlockTarget};
+use crate::TokenProvider;
 
 /// Blocks are divided by the first byte of their IDs, so that agents can fetch only what changed.
 pub(super) const PARTITIONS: usize = 256;
@@ -27,6 +29,8 @@ pub struct BlockTable {
     has_blocks: AtomicBool,
     /// Whether an agent has had a whole list.
     pub(super) is_loaded: AtomicBool,
+    /// The active configuration's providers, which records for the issuer `none` depend on.
+    pub(crate) token_providers: ArcSwap<Vec<TokenProvider>>,
     /// Sharded, so that the cores that read it write no common cache line.
     blocks: ShardedLock<Blocks>,
 }
@@ -84,7 +88,11 @@ impl BlockTable {
                     identity.issuers().any(|own| {
                         own == &**issuer
                             || &**issuer == Issuer::UNNAMED
-                                && block.scope.covers(&identity.provider, own)
+                                && block.scope.covers(
+                                    &identity.provider,
+                                    own,
+                                    &self.token_providers.load(),
+                                )
                     })
                 };
                 issuer.is_empty() || identity.is_some_and(is_covered)

@@ -6,12 +6,12 @@ use std::time::Duration;
 use tollgate_auth::jwks::{KeyStore, log_skipped_key};
 use tollgate_auth::jwt::{self, RevocationKey, RevocationList, Revocations};
 use tollgate_auth::{
-    ApiKeyStore as _, ApiKeys, Authorizer, Issuer, LimitAttribute, Provider, ProviderKind,
+    ApiKeyStore as _, ApiKeys, Authorizer, LimitAttribute, Provider, ProviderKind,
 };
 use tollgate_config::WebhookEvent;
 use tollgate_config::authorization::{KeySource, ProviderSettings};
 use tollgate_edge::Route;
-use tollgate_registry::{ProviderScope, Registry};
+use tollgate_registry::Registry;
 
 use super::{Authorization, SharedAuthState};
 use crate::events::{self, log};
@@ -30,16 +30,9 @@ pub fn authorization(
             "cannot apply `authorization.revoked`; the previous revocations stay active"
         );
     }
-    let tokens = || config.providers.iter().filter_map(|provider| provider.claims());
-    let widens_unnamed =
-        sources.revoked.has_issuer(Issuer::UNNAMED) && tokens().all(|it| it.issuer.is_named());
     let (listed, registry) = (Arc::clone(&sources.revoked), Arc::clone(&sources.registry));
-    let revoked: Arc<dyn Revocations> = Arc::new(CombinedRevocations {
-        listed,
-        widens_unnamed,
-        registry,
-        staleness_max: config.staleness_max,
-    });
+    let revoked: Arc<dyn Revocations> =
+        Arc::new(CombinedRevocations { listed, registry, staleness_max: config.staleness_max });
     let providers = config.providers.iter().map(|one| provider(one, sources, &revoked)).collect();
     let authorizer = Authorizer::new(Arc::clone(&config.rules), providers, config.tolerated);
     let authorizer = authorizer.with_clients(Arc::clone(&sources.registry) as _);
@@ -50,6 +43,8 @@ pub fn authorization(
     sources.resume(&table);
     sources.warn_removed_tiers(&config.tiers);
     sources.warn_of_stranded_clients(config);
+    sources.registry.set_token_providers(config.token_providers());
+    let issuers = config.token_providers().into_iter().map(|(_, issuer)| issuer);
     let hash = |route: &Route| (Arc::clone(&route.id), Arc::clone(&route.hash));
     Authorization {
         authorizer,
@@ -65,8 +60,7 @@ pub fn authorization(
         named: config.named.clone(),
         value_sources: value_sources(config),
         tiers: Arc::clone(&config.tiers),
-        issuers: tokens().map(|it| it.issuer.clone()).collect(),
-        unnamed_scope: ProviderScope::new(tokens().map(|it| (&*it.name, &it.issuer))),
+        issuers: issuers.collect(),
         issuing: config.issuing.clone(),
         staleness_max: config.staleness_max,
         wrong_keys: config.wrong_keys_max.map(|max| (Arc::clone(&sources.key_throttle), max)),
@@ -145,18 +139,13 @@ fn provider(
 /// JWT revocations from the configuration and from operators.
 struct CombinedRevocations {
     listed: Arc<RevocationList>,
-    /// Whether listed revocations for `none` cover all tokens, as their provider has gained an issuer.
-    widens_unnamed: bool,
     registry: Arc<Registry>,
     staleness_max: Option<Duration>,
 }
 
 impl Revocations for CombinedRevocations {
     fn is_revoked(&self, token: RevocationKey<'_>) -> bool {
-        self.listed.is_revoked(token)
-            || self.registry.is_revoked(token)
-            || self.widens_unnamed
-                && self.listed.is_revoked(RevocationKey { issuer: Issuer::UNNAMED, ..token })
+        self.listed.is_revoked(token) || self.registry.is_revoked(token)
     }
 
     fn is_stale(&self) -> bool {

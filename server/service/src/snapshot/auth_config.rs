@@ -12,7 +12,7 @@ use tollgate_auth::{Authorizer, Client, ClientStore as _, Issuer, RouteLimit, Va
 use tollgate_config::authorization::{DecisionLog, InvalidKeyLimit, OnRouteMismatch};
 use tollgate_config::{IssueSettings, Rollout, Webhook};
 use tollgate_edge::RouteTable;
-use tollgate_registry::{BlockTable, ProviderScope, Registry};
+use tollgate_registry::{BlockTable, Registry};
 
 use crate::key_throttle::KeyThrottle;
 
@@ -51,8 +51,6 @@ pub struct Authorization {
     pub tiers: Arc<[Box<str>]>,
     /// The issuers of the JWT providers.
     pub issuers: Box<[Issuer]>,
-    /// The scope of a new revocation or block for the issuer `none`.
-    pub unnamed_scope: ProviderScope,
     /// How API keys are issued.
     pub issuing: IssueSettings,
     /// The staleness bound for API keys and revocations; `None` for unbounded.
@@ -74,15 +72,6 @@ pub struct Authorization {
 }
 
 impl Authorization {
-    /// The scope of a new revocation or block for this issuer.
-    pub fn scope_for(&self, issuer: &str) -> ProviderScope {
-        if issuer == Issuer::UNNAMED {
-            self.unnamed_scope.clone()
-        } else {
-            ProviderScope::default()
-        }
-    }
-
     /// Whether the route of this name has this hash.
     pub(crate) fn has_route(&self, route: &str, hash: &str) -> bool {
         self.hashes.get(route).is_some_and(|own| **own == *hash)
