@@ -9,7 +9,9 @@ use std::time::Duration;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, Method};
 use http_body::Body as _;
+use tokio::sync::oneshot;
 use tokio::time::sleep;
+use tokio_util::task::TaskTracker;
 use tollgate_core::method_override::Form;
 use tollgate_core::route::HeaderLookup as _;
 use tollgate_json::{Json, Pointer};
@@ -39,7 +41,7 @@ const DRAIN_WAIT_MAX: Duration = Duration::from_secs(5);
 
 impl<D: Decide> Edge<D> {
     /// Gets the decision, and waits until an allowed request is due. If the client leaves, this
-    /// future is dropped with all that it holds; the hits stay spent.
+    /// future is dropped with all that it holds; only billed hits are refunded.
     pub(crate) async fn admit(
         &self,
         admission: &Admission,
@@ -71,6 +73,7 @@ impl<D: Decide> Edge<D> {
         // Before the wait, so that a queued request can be ended too.
         exchange.start_watch(&mut verdict, ctx);
         let delay = state.delay.get();
+        let cancel_refund = state.refund.take().map(|refund| schedule_refund(refund, delay));
         exchange.record.limits = state.applied.take();
         let meter = state.completion.take().map(|it| Meter::new(it, admission.response.as_ref()));
         *exchange.meter = meter.map(Rc::new);
@@ -80,6 +83,9 @@ impl<D: Decide> Edge<D> {
         if delay > Duration::ZERO {
             exchange.record.queued = Some(delay);
             out_of_line(|| self.wait(delay, ctx, parts, exchange)).await?;
+        }
+        if let Some(cancel) = cancel_refund {
+            let _ = cancel.send(());
         }
         match (&*exchange.meter, &ctx.route.action) {
             (Some(meter), Action::Forward(forward))
@@ -191,6 +197,22 @@ impl<D: Decide> Edge<D> {
         parts.edited = Some(Upload::from_bytes(buffered.into()));
         Ok(values)
     }
+}
+
+/// Runs `refund` after `delay`, if the returned sender is dropped unused.
+fn schedule_refund(
+    refund: impl Future<Output = ()> + 'static,
+    delay: Duration,
+) -> oneshot::Sender<()> {
+    let (cancel, cancelled) = oneshot::channel();
+    let due = sleep(delay);
+    TaskTracker::new().spawn_local(async move {
+        if cancelled.await.is_err() {
+            due.await;
+            refund.await;
+        }
+    });
+    cancel
 }
 
 fn is_short(values: &[String]) -> bool {

@@ -101,6 +101,8 @@ pub struct AdmissionState {
     pub confirmed: Cell<Option<Pin<Box<dyn Future<Output = ()> + Send>>>>,
     /// Output: how long the allowed request must wait.
     pub delay: Cell<Duration>,
+    /// Output: refunds the billed hits of a waiting request. It must start when the request is due.
+    pub refund: Cell<Option<Pin<Box<dyn Future<Output = ()>>>>>,
     /// Output: the limits with the values, conditions and costs that applied.
     pub applied: Cell<Option<Box<str>>>,
 }

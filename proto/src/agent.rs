@@ -113,6 +113,7 @@ impl DecideResponse {
             statuses: decision.statuses.iter().map(status).collect(),
             at: Some(at.into()),
             hold: None,
+            receipt: None,
         }
     }
 

@@ -91,6 +91,9 @@ pub struct DecideResponse {
     /// In a stream, the member that leads the Raft group of the request's first limit; 0 if unknown.
     #[prost(fixed64, tag = "11")]
     pub leader: u64,
+    /// For `Holds.Redeem`, if the request is billed and queued.
+    #[prost(string, optional, tag = "12")]
+    pub receipt: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Status {

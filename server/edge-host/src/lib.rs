@@ -11,6 +11,7 @@ mod local_decider;
 mod log_entry;
 mod proxy_protocol;
 mod recorder;
+mod refund;
 mod remote_decider;
 mod remote_recheck;
 

@@ -27,7 +27,7 @@ use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::catch_panic::catch_panic_async;
 use tollgate_telemetry::trace::ParentSpan;
 
-use super::holds;
+use super::{holds, refund};
 
 const GRPC: &str = "application/grpc";
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
@@ -85,6 +85,11 @@ impl Decide for LocalDecider {
             if let Some(admission) = request.admission {
                 if let Some(ticket) = result.ticket.take() {
                     holds::attach(&self.holder, ticket, &snapshot.0, request);
+                }
+                if let Some(receipt) = result.receipt.take() {
+                    admission
+                        .refund
+                        .set(Some(Box::pin(refund::local(self.authorize.clone(), receipt))));
                 }
                 admission.delay.set(result.delay);
                 let applied = admission.is_logged.then(|| result.applied_limits(&auth));

@@ -1,6 +1,7 @@
 //! Decisions for a standalone edge, which calls nodes over Envoy's ext_authz protocol.
 
 use std::collections::HashMap;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,7 +23,7 @@ use tollgate_proto::authorization::{
 };
 use tollgate_service::authorize::{
     AuthzService, DELAY_METADATA, EDGE_KEY, FIRST_KEY, HOLD_METADATA, IDENTITY_KEY,
-    LIMITS_METADATA, PROOF_METADATA, QUOTAS_METADATA, ROUTE_HASH_KEY,
+    LIMITS_METADATA, PROOF_METADATA, QUOTAS_METADATA, RECEIPT_METADATA, ROUTE_HASH_KEY,
 };
 use tollgate_service::edge_checks::CheckStreams;
 use tollgate_service::holds::{Hold, Holder, Ticket};
@@ -33,7 +34,7 @@ use super::local_decider::{
     to_allowed,
 };
 use super::remote_recheck::Unproven;
-use super::{holds, remote_recheck};
+use super::{holds, refund, remote_recheck};
 use crate::events::{self, log};
 
 const PATH: &str = "/envoy.service.auth.v3.Authorization/Check";
@@ -49,7 +50,7 @@ pub(super) struct RemoteDecider {
     /// Has the routes, and decides nothing.
     local: AuthzService,
     holder: Arc<Holder>,
-    caller: GrpcClient,
+    caller: Rc<GrpcClient>,
     streams: CheckStreams,
     /// The metadata that admits this edge.
     credentials: Arc<HeaderMap>,
@@ -67,7 +68,7 @@ impl RemoteDecider {
         name: Arc<str>,
         credentials: Arc<HeaderMap>,
     ) -> Self {
-        let caller = GrpcClient::new(Arc::clone(&clock));
+        let caller = Rc::new(GrpcClient::new(Arc::clone(&clock)));
         let streams = CheckStreams::new(Arc::clone(&clock), Arc::clone(&credentials));
         Self { local, holder, caller, streams, credentials, clock, name }
     }
@@ -166,6 +167,17 @@ impl Decide for RemoteDecider {
                 let text = request.admission.and_then(|_| metadata_text(&response, HOLD_METADATA));
                 if let Some((ticket, _)) = text.and_then(Ticket::parse) {
                     holds::attach(&self.holder, Box::new(ticket), &snapshot.0, request);
+                }
+                if let Some(admission) = request.admission
+                    && let Some(receipt) = metadata_text(&response, RECEIPT_METADATA)
+                {
+                    let refund = refund::remote(
+                        Rc::clone(&self.caller),
+                        Arc::clone(service),
+                        Arc::clone(&self.credentials),
+                        receipt.to_owned(),
+                    );
+                    admission.refund.set(Some(Box::pin(refund)));
                 }
                 let mut verdict = verdict(request, response);
                 if let EdgeVerdict::Allowed(Allowed {

@@ -20,6 +20,7 @@ mod httproute;
 mod listeners;
 mod logins;
 mod mirror;
+mod queue_refunds;
 mod queues;
 mod request_heads;
 mod retries;

@@ -151,6 +151,7 @@ async fn decide(
         Ok(DecideResponse {
             leader: first.and_then(|first| decider.ledger().leader_of(first)).unwrap_or(0),
             hold: id.map(Into::into),
+            receipt: checked.receipt.map(Into::into),
             ..DecideResponse::new(&checked.decision, checked.now)
         })
     });

@@ -33,3 +33,6 @@ pub const QUOTAS_METADATA: &str = "quotas";
 /// The key in `dynamic_metadata` for the text with which an edge has a request checked again. It
 /// can contain the request's opaque token.
 pub const PROOF_METADATA: &str = "proof";
+
+/// The key in `dynamic_metadata` for the receipt of a queued request's billed hits.
+pub const RECEIPT_METADATA: &str = "receipt";

@@ -43,6 +43,8 @@ pub(super) struct LimitResult<'a> {
     pub(super) denied: Option<LimitDenial>,
     /// How long an allowed request must wait.
     pub(super) delay: Duration,
+    /// Refunds the billed hits of such a request.
+    pub(super) receipt: Option<Box<str>>,
     /// The holds of an allowed request.
     pub(super) ticket: Option<Box<Ticket>>,
     /// The response of a route that shows the caller's quotas.
@@ -344,6 +346,7 @@ impl<'a> RequestLimits<'a> {
         result.now = checked.now.epoch;
         if may_wait {
             result.delay = result.delay.max(checked.decision.delay());
+            result.receipt = checked.receipt.take().or(result.receipt.take());
         }
         let name = |&AppliedLimit { limit, index, .. }| {
             let same = originals.get(index).filter(|it| std::ptr::eq(*it, limit));

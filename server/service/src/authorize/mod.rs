@@ -45,7 +45,7 @@ pub use self::applied::LimitReport;
 pub use self::build::authorization;
 pub use self::context_keys::{
     DELAY_METADATA, EDGE_KEY, HOLD_METADATA, IDENTITY_KEY, LIMITS_METADATA, LOGS_LIMITS_KEY,
-    MAY_WAIT_KEY, PROOF_METADATA, QUOTAS_METADATA, ROUTE_HASH_KEY,
+    MAY_WAIT_KEY, PROOF_METADATA, QUOTAS_METADATA, RECEIPT_METADATA, ROUTE_HASH_KEY,
 };
 use self::decision_log::DecisionLogger;
 pub use self::envoy::{FIRST_KEY, identity_values};
@@ -78,6 +78,8 @@ pub struct AuthzResult<'a> {
     pub tightest: Option<Tightest>,
     /// How long an allowed request must wait, if its edge can queue it.
     pub delay: Duration,
+    /// Refunds the billed hits of such a request, if its edge does not forward it.
+    pub receipt: Option<Box<str>>,
     /// The holds of an allowed request, which its proxy must end.
     pub ticket: Option<Box<Ticket>>,
     /// The caller's quotas as JSON, if the route shows them.
@@ -100,6 +102,7 @@ impl<'a> AuthzResult<'a> {
             tightest: None,
             over: None,
             ticket: None,
+            receipt: None,
             quotas: None,
             delay,
             id: DecisionId(1),
@@ -188,6 +191,11 @@ impl AuthzService {
         self.decider.snapshot()
     }
 
+    /// See [`Decider::redeem`].
+    pub async fn redeem(&self, receipt: &str) -> bool {
+        self.decider.redeem(receipt).await
+    }
+
     /// Reads callers' trace contexts.
     pub fn tracer(&self) -> &Tracer {
         self.decider.tracer()
@@ -241,7 +249,7 @@ impl AuthzService {
         let limits = RequestLimits { decider, active, previous, request, deadline, now, preview };
         let mut verdict;
         let authorization = &*active.authorization;
-        let (mut headers, tightest, denied, queued, ticket, quotas) = {
+        let (mut headers, tightest, denied, queued, receipt, ticket, quotas) = {
             let mut limited = LimitResult::default();
             limits.before_auth(&mut limited).await;
             let mut stale = None;
@@ -269,14 +277,8 @@ impl AuthzService {
             if let Some(retry) = stale {
                 retry.write(|name, value| headers.push((name, value)));
             }
-            (
-                headers,
-                limited.tightest,
-                limited.denied,
-                limited.delay,
-                limited.ticket,
-                limited.quotas,
-            )
+            let LimitResult { tightest, denied, delay, receipt, ticket, quotas, .. } = limited;
+            (headers, tightest, denied, delay, receipt, ticket, quotas)
         };
         if let Some(denied) = denied {
             verdict.outcome = Err(denied.to_denial());
@@ -292,6 +294,7 @@ impl AuthzService {
             tightest,
             over,
             delay: queued,
+            receipt,
             ticket,
             quotas,
             id,

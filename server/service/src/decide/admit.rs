@@ -29,7 +29,7 @@ pub struct HoldRequest {
 impl HoldRequest {
     /// Whether the plan's operation at `index` is held. An agent's file may not know that a limit
     /// has become a concurrency limit.
-    fn includes(self, plan: &Plan<'_>, index: usize) -> bool {
+    pub(super) fn includes(self, plan: &Plan<'_>, index: usize) -> bool {
         let is_listed = |(item, bit): (&Item<'_>, u32)| {
             self.descriptors >> bit & 1 == 1
                 && matches!(item, Item::Counted(it) if it.contains(&index))
@@ -65,7 +65,8 @@ impl Decider {
                     add_slices_to_remaining(&plan, &mut outcomes, |key| {
                         self.ledger.own().held(key, at)
                     });
-                    (ChargeResult::new(&plan, active, outcomes, at), is_held.then_some(id))
+                    let charged = ChargeResult::new(&plan, active, outcomes, at);
+                    (self.with_receipt(&plan, Some(hold), charged), is_held.then_some(id))
                 }
                 Ok(_) => return Err(DecideError::Internal),
                 Err(error) => (self.fall_back(&plan, active, error.into())?, None),

@@ -31,6 +31,8 @@ pub struct CheckResult<'a> {
     pub outcomes: Vec<Outcome>,
     /// The time of the decision.
     pub now: Now,
+    /// For [`Decider::redeem`], if the request is billed and queued.
+    pub receipt: Option<Box<str>>,
 }
 
 /// The outcomes of the charges and the resulting decision.
@@ -40,6 +42,7 @@ pub(super) struct ChargeResult<'a> {
     pub(super) now: Now,
     /// Replayed from an earlier call with the same idempotency key, which was counted.
     pub(super) is_replay: bool,
+    pub(super) receipt: Option<Box<str>>,
 }
 
 impl<'a> ChargeResult<'a> {
@@ -51,12 +54,18 @@ impl<'a> ChargeResult<'a> {
         now: Now,
     ) -> Self {
         let decision = Decision::new(plan, &outcomes, active.responses.modes);
-        Self { outcomes, decision, now, is_replay: false }
+        Self { outcomes, decision, now, is_replay: false, receipt: None }
     }
 
     #[inline]
     pub(super) fn with_plan(self, plan: Plan<'a>) -> CheckResult<'a> {
-        CheckResult { plan, decision: self.decision, outcomes: self.outcomes, now: self.now }
+        CheckResult {
+            plan,
+            decision: self.decision,
+            outcomes: self.outcomes,
+            now: self.now,
+            receipt: self.receipt,
+        }
     }
 }
 
@@ -142,7 +151,7 @@ impl Decider {
         let charge = || local.charge_all(&plan.operations, plan.is_atomic(), now, passes);
         let mut outcomes = local.journaled(is_durable, charge)??;
         add_slices_to_remaining(plan, &mut outcomes, |key| self.ledger.own().held(key, now));
-        Ok(ChargeResult::new(plan, active, outcomes, now))
+        Ok(self.with_receipt(plan, None, ChargeResult::new(plan, active, outcomes, now)))
     }
 
     async fn charge_replicated<'a>(
@@ -159,7 +168,8 @@ impl Decider {
         };
         let mut outcomes = outcomes_of(reply, plan)?;
         add_slices_to_remaining(plan, &mut outcomes, |key| self.ledger.own().held(key, at));
-        Ok(ChargeResult { is_replay, ..ChargeResult::new(plan, active, outcomes, at) })
+        let charged = ChargeResult { is_replay, ..ChargeResult::new(plan, active, outcomes, at) };
+        Ok(self.with_receipt(plan, None, charged))
     }
 
     /// Has a node decide. That node counts the decision, so there are no outcomes. Also returns
@@ -197,8 +207,13 @@ impl Decider {
                 let names = || plan.operations.iter().filter_map(|one| one.limit?.name.as_ref());
                 let read = response.read(|name| names().find(|own| ***own == *name));
                 let (decision, now) = read.ok_or(DecideError::Internal)?;
-                let charged =
-                    ChargeResult { outcomes: Vec::new(), decision, now, is_replay: false };
+                let charged = ChargeResult {
+                    outcomes: Vec::new(),
+                    decision,
+                    now,
+                    is_replay: false,
+                    receipt: response.receipt.map(Into::into),
+                };
                 Ok((charged, response.hold.map(Into::into)))
             }
             // An unknown domain has no `on_unavailable`, and its limits may exist at the nodes.

@@ -15,6 +15,7 @@ mod origins;
 mod orphans;
 mod permissions;
 mod preview;
+mod receipt;
 mod refund;
 mod reporter;
 mod reserve;
@@ -44,6 +45,7 @@ use self::origins::OriginLimiter;
 pub use self::permissions::Credential;
 pub(crate) use self::permissions::needs_permission;
 pub use self::preview::PreviewResult;
+use self::receipt::RedeemedReceipts;
 pub use self::refund::{RefundResult, ResetCounter};
 pub(crate) use self::reporter::Observation;
 use self::reporter::Reporter;
@@ -65,6 +67,7 @@ pub struct Decider {
     leases: LeaseBroker,
     origins: OriginLimiter,
     room: DurableRoom,
+    redeemed: RedeemedReceipts,
     pub(crate) reporter: Reporter,
 }
 
@@ -117,6 +120,7 @@ impl Decider {
             leases: LeaseBroker::new(Arc::clone(&ledger)),
             origins: OriginLimiter::new(RESERVATIONS_MAX, OriginBounds::default()),
             room: DurableRoom::new(usize::MAX),
+            redeemed: RedeemedReceipts::new(ledger.local_now().log),
             reporter: Reporter::new(Arc::clone(&ledger)),
             ledger,
         }

@@ -40,7 +40,7 @@ impl Reporter {
     /// outcomes as over.
     #[cold]
     pub(crate) fn count_denied_peek(&self, checked: &mut CheckResult<'_>, active: &ActiveConfig) {
-        let CheckResult { plan, decision, outcomes, now } = checked;
+        let CheckResult { plan, decision, outcomes, now, .. } = checked;
         let all = plan.operations.iter_mut().zip(outcomes.iter_mut()).zip(&decision.statuses);
         for ((operation, outcome), status) in all {
             operation.charge = descriptor::Charge::Hits(1);
@@ -48,7 +48,8 @@ impl Reporter {
             outcome.retry_after = status.current.filter(|_| outcome.over).map(|it| it.reset_after);
         }
         let (outcomes, decision) = (outcomes.clone(), decision.clone());
-        let charged = ChargeResult { outcomes, decision, now: *now, is_replay: false };
+        let charged =
+            ChargeResult { outcomes, decision, now: *now, is_replay: false, receipt: None };
         self.count_matching(plan, &charged, active, |_, outcome| outcome.over);
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tollgate_proto::edge::holds_server::Holds;
-use tollgate_proto::edge::{HoldUpdates, UpdateResults};
+use tollgate_proto::edge::{HoldUpdates, RedeemRequest, RedeemResponse, UpdateResults};
 use tollgate_proto::log::MalformedError;
 use tonic::{Request, Response, Status};
 
@@ -27,5 +27,13 @@ impl Holds for HoldService {
             (result.parts, result.outcomes) = Default::default();
         }
         Ok(Response::new(response))
+    }
+
+    async fn redeem(
+        &self,
+        request: Request<RedeemRequest>,
+    ) -> Result<Response<RedeemResponse>, Status> {
+        let refunded = self.0.redeem(&request.get_ref().receipt).await;
+        Ok(Response::new(RedeemResponse { refunded }))
     }
 }

@@ -21,8 +21,8 @@ use tollgate_proto::agent::{
     DecideRequest, DecideResponse, DescriptorRenewal, ReadBlocksRequest, ReadBlocksResponse,
     ReadRecordsRequest, ReadRecordsResponse, RenewRequest, RenewResult,
 };
-use tollgate_proto::edge::HoldUpdates;
 use tollgate_proto::edge::holds_client::HoldsClient;
+use tollgate_proto::edge::{HoldUpdates, RedeemRequest};
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
@@ -313,6 +313,13 @@ impl NodeClient {
         let send = async |channel, request| HoldsClient::new(channel).update(request).await;
         let message = HoldUpdates::from(updates);
         self.call(&message, self.token.as_ref(), timeout, send).await.ok()?.try_into().ok()
+    }
+
+    /// Has a node redeem a receipt, and returns whether it did.
+    pub(crate) async fn redeem(&self, receipt: &str, timeout: Duration) -> bool {
+        let send = async |channel, request| HoldsClient::new(channel).redeem(request).await;
+        let message = RedeemRequest { receipt: receipt.to_owned() };
+        self.call(&message, self.token.as_ref(), timeout, send).await.is_ok_and(|it| it.refunded)
     }
 
     /// Reads records.
