@@ -42,7 +42,7 @@ impl Atomicity {
     }
 
     /// Whether charges with these outcomes stay charged.
-    pub(crate) fn keeps(&self, charges: &[ChargeOp], outcomes: &[Outcome]) -> bool {
+    pub fn keeps(&self, charges: &[ChargeOp], outcomes: &[Outcome]) -> bool {
         match self {
             Self::Independent | Self::All => true,
             Self::AllOrNone(combiner) => combiner.passes(charges, outcomes),
@@ -75,6 +75,18 @@ pub enum Command {
         /// When the charges were executed.
         charged_at: Now,
     },
+    /// Like [`Command::RollBack`], but each charge depends only on its own counter.
+    Undo {
+        /// The charges as they were made.
+        charges: Vec<ChargeOp>,
+        /// The hits that each of them found.
+        before: Vec<u64>,
+        /// When the charges were executed.
+        charged_at: Now,
+    },
+    /// Frees the call's idempotency key, because its request has failed in another group. Returns
+    /// [`Reply::Done`], or [`CommandError::Conflict`] unless the request had the key.
+    Forget,
     /// Hits that a node refused from its denial cache: they spend nothing, and count as one early
     /// hit of each penalised bucket. Returns [`Reply::Done`].
     Penalize {
@@ -211,13 +223,45 @@ pub struct Idempotency {
     pub fingerprint: Fingerprint,
 }
 
+/// Identifies a decision of an edge or an agent across its attempts, so that it counts once.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DecisionTag {
+    /// Random for each core of a sender.
+    pub session: u64,
+    /// Counts the session's decisions.
+    pub sequence: u64,
+    /// The lowest sequence that the session still waits for.
+    pub oldest: u64,
+    /// Tells the sets of limits of one authorization apart.
+    pub step: u8,
+    /// Tells the calls apart that one set needs in one group.
+    pub part: u8,
+    /// Whether an earlier attempt may have been executed.
+    pub is_retry: bool,
+}
+
 /// A command as stored in the log.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Call {
     /// If set, the command is executed only once for this key.
     pub idempotency: Option<Idempotency>,
+    /// If set, the command is executed only once for this decision.
+    pub decision: Option<DecisionTag>,
     /// The command.
     pub command: Command,
+}
+
+impl Call {
+    /// A call that is executed each time that it is made.
+    pub const fn new(command: Command) -> Self {
+        Self { idempotency: None, decision: None, command }
+    }
+
+    /// Whether the ledger may have the reply to an earlier attempt.
+    #[inline]
+    pub fn may_repeat(&self) -> bool {
+        self.idempotency.is_some() || self.decision.is_some_and(|tag| tag.is_retry)
+    }
 }
 
 /// The result of a command. Each [`Command`] documents its reply; any may return [`Reply::Failed`].

@@ -217,6 +217,18 @@ impl<A: Clone> ResponseCache<A> {
         Some(cache)
     }
 
+    /// Frees a key, and returns whether the request with this fingerprint had it.
+    pub fn forget(&mut self, key: &str, fingerprint: Fingerprint) -> bool {
+        if self.by_key.get(key).is_none_or(|cached| cached.fingerprint != fingerprint) {
+            return false;
+        }
+        self.remove(key);
+        if let Some(at) = self.by_expiry.iter().rposition(|(_, other)| **other == *key) {
+            self.by_expiry.remove(at);
+        }
+        true
+    }
+
     fn has_capacity(&self, key: IdempotencyKey<'_>) -> bool {
         let required =
             OVERHEAD_BYTES + size_of::<A>() + key.0.len() + self.bounds.response_bytes_max;

@@ -53,6 +53,12 @@ pub fn execute(state: &mut impl LedgerState, command: &Command) -> Result<Reply,
         Command::RollBack { charges, charged_at } => {
             for_each_shard(state, charges, |shard, op| shard.roll_back(op, *charged_at, now))
         }
+        Command::Undo { charges, before, charged_at } => {
+            let mut before = before.iter().copied();
+            for_each_shard(state, charges, |shard, op| {
+                shard.undo(op, before.next().unwrap_or(0), *charged_at, now);
+            })
+        }
         Command::Penalize { charges } => {
             for_each_shard(state, charges, |shard, op| shard.penalize(op, now))
         }
@@ -93,9 +99,11 @@ pub fn execute(state: &mut impl LedgerState, command: &Command) -> Result<Reply,
             Ok(Reply::Done)
         }
         // Only a replica is maintained through commands, and it applies them itself.
-        Command::SetBounds(_) | Command::Resize { .. } | Command::Tick | Command::SetClock => {
-            Ok(Reply::Done)
-        }
+        Command::SetBounds(_)
+        | Command::Resize { .. }
+        | Command::Tick
+        | Command::SetClock
+        | Command::Forget => Ok(Reply::Done),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tollgate_core::descriptor::Override;
-use tollgate_core::limit::Quota;
+use tollgate_core::limit::{Quota, QuotaSource};
 
 use super::{LimitAttribute, RouteLimit};
 use crate::{Client, Identity, KeyQuota, QuotaOverride, UnusableClaim};
@@ -20,20 +20,38 @@ pub struct Tier {
 impl RouteLimit {
     /// The identity's quota override, if any: from its API key, its client, or else its tier.
     pub fn override_for(&self, identity: &Identity) -> Option<Override> {
-        let own = identity.overrides.iter().find(|custom| *custom.limit == *self.name);
-        let own = own.and_then(|custom| self.quota_of(custom));
-        let own = own.or_else(|| self.client_quota(identity.record.as_deref()?));
-        own.or_else(|| self.tier_quota(identity.tier.as_deref()?)).map(Override::Tier)
+        let mut quota = self.quota_for(
+            &identity.overrides,
+            identity.record.as_deref(),
+            identity.tier.as_deref(),
+        )?;
+        quota.source = quota.source.through_key(identity.key.is_some());
+        Some(Override::Tier(quota))
     }
 
-    /// A client's own quota, if it has one and the limit counts by client.
-    pub fn client_quota(&self, client: &Client) -> Option<Quota> {
-        let own = client.quotas.iter().find(|custom| *custom.limit == *self.name)?;
-        self.quota_of(own).filter(|_| self.is_keyed_by(&LimitAttribute::Client))
-    }
-
-    /// The quota of a tier, if it has one of its own.
-    pub fn tier_quota(&self, tier: &str) -> Option<Quota> {
+    /// The quota that applies, with its source: the API key's, the client's, the tier's on this
+    /// route, or the tier's. `None` means the limit's own.
+    #[inline]
+    pub fn quota_for(
+        &self,
+        of_key: &[QuotaOverride],
+        client: Option<&Client>,
+        tier: Option<&str>,
+    ) -> Option<Quota> {
+        let own = |all: &[QuotaOverride], source| {
+            let custom = all.iter().find(|custom| *custom.limit == *self.name)?;
+            Some(Quota { source, ..self.quota_of(custom)? })
+        };
+        if let Some(quota) = own(of_key, QuotaSource::KEY) {
+            return Some(quota);
+        }
+        if let Some(quota) = client.and_then(|client| own(&client.quotas, QuotaSource::CLIENT))
+            && self.is_keyed_by(&LimitAttribute::Client)
+        {
+            return Some(quota);
+        }
+        // A route's tiers have replaced those of the same name.
+        let tier = tier?;
         self.tiers.iter().find(|one| *one.name == *tier).map(|tier| tier.quota)
     }
 

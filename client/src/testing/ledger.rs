@@ -64,7 +64,7 @@ impl Default for Ledger {
     fn default() -> Self {
         let mut replica = Replica::new();
         let command = Command::SetBounds(BOUNDS);
-        replica.apply_call(&Call { idempotency: None, command }, at(START));
+        replica.apply_call(&Call::new(command), at(START));
         Self {
             config: FakeConfig::default(),
             store: Store { replica, last_id: 0, nanos: START },
@@ -199,7 +199,7 @@ impl Store {
     }
 
     fn execute(&mut self, command: Command) -> Reply {
-        self.replica.apply_call(&Call { idempotency: None, command }, at(self.nanos)).reply
+        self.replica.apply_call(&Call::new(command), at(self.nanos)).reply
     }
 
     fn charge(

@@ -206,6 +206,25 @@ impl Bucket {
         }
     }
 
+    /// Like [`Self::roll_back`], but also after a refund or a change of rate. The charge has found
+    /// `before` hits.
+    pub fn undo(&mut self, quota: &Quota, hits: u64, before: u64, charged_at: Now, now: Now) {
+        let plain = match self {
+            Self::Plain(plain) => plain,
+            Self::Penalised(penalised) => &mut penalised.inner,
+            Self::Account(account) => return account.roll_back(quota, hits, charged_at),
+        };
+        match plain {
+            PlainBucket::SlidingWindow(window) => window.undo(quota, hits, charged_at, now),
+            PlainBucket::Compact(compact) if compact.kind != Kind::FixedWindow => {
+                let mut bucket = TokenBucket::from(*compact);
+                bucket.undo(quota, hits, before, charged_at, now);
+                *compact = bucket.into();
+            }
+            PlainBucket::Compact(_) => plain.roll_back(quota, hits, charged_at, now),
+        }
+    }
+
     /// Whether a hit now would precede the retry-after time. Always false without a penalty.
     pub fn is_early(&self, now: Now) -> bool {
         match self {

@@ -198,6 +198,21 @@ impl SlidingWindow {
         self.shrink();
     }
 
+    /// Like [`Self::roll_back`], but goes on with earlier runs: a refund that has taken these hits
+    /// would otherwise have taken those.
+    pub(super) fn undo(&mut self, quota: &Quota, mut hits: u64, charged_at: Now, now: Now) {
+        self.expire(now);
+        let at = counted_at(quota, charged_at);
+        for run in self.runs.iter_mut().rev().filter(|run| run.at <= at) {
+            let taken = run.hits.min(hits);
+            run.hits -= taken;
+            self.hits -= taken;
+            hits -= taken;
+        }
+        self.runs.retain(|run| run.hits > 0);
+        self.shrink();
+    }
+
     /// Time until the same charge would pass without further hits. For a charge above the limit,
     /// time until the window is empty.
     fn retry_after(&self, charge: Charge, limit: u64, now: Now) -> Duration {

@@ -138,6 +138,37 @@ impl TokenBucket {
         }
     }
 
+    /// Like [`Self::roll_back`], at the bucket's present rate. Only a bucket that would have become
+    /// full loses a refill, so the `before` hits that the charge found absorb it first. Half of them
+    /// count, because other requests may be about to undo theirs.
+    pub(super) fn undo(
+        &mut self,
+        quota: &Quota,
+        hits: u64,
+        before: u64,
+        charged_at: Now,
+        now: Now,
+    ) {
+        let own = Quota { limit: self.limit, ..*quota };
+        let interval = quota.interval(self.limit);
+        let deficit = self.full_at.since(now.log);
+        // An unlimited hit spends only what the bucket has.
+        let spent = if quota.is_unlimited() {
+            hits.min(quota.burst().saturating_sub(before))
+        } else {
+            hits
+        };
+        let fastest = interval.min(quota.interval(quota.limit));
+        let refill =
+            now.log.since(charged_at.log).as_nanos() * u128::from(interval) / u128::from(fastest);
+        let lost = refill.saturating_sub(u128::from(before / 2) * u128::from(interval));
+        let owed = (u128::from(spent) * u128::from(interval)).saturating_sub(lost);
+        if self.full_at.as_nanos() < u64::MAX && !deficit.is_zero() && own.delay(deficit).is_zero()
+        {
+            *self = Self::full_in(deficit.as_nanos().saturating_sub(owed) as u64, &own, now.log);
+        }
+    }
+
     /// The time of the last request, rounded up; `now` if not tracked.
     fn last_request(&self, now: Now) -> LogTime {
         let full_at = self.full_at.max(now.log).as_nanos();

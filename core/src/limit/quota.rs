@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use super::{Algorithm, Alignment, Period, Unit, Window};
+use super::{Algorithm, Alignment, Period, QuotaSource, Unit, Window};
 use crate::charge::{Charge, HITS_MAX};
 use crate::key::Shape;
 use crate::time::Wall;
@@ -118,6 +118,8 @@ pub struct Quota {
     /// Whether the history keeps its last days that had hits, however old. Otherwise days expire by
     /// their date, so one hit under a clock that is far ahead deletes them all.
     pub keeps_old_days: bool,
+    /// The setting that supplied the numbers.
+    pub source: QuotaSource,
 }
 
 impl Quota {
@@ -142,6 +144,7 @@ impl Quota {
             is_metered: false,
             notifies: false,
             keeps_old_days: false,
+            source: QuotaSource::LIMIT,
         }
     }
 

@@ -91,7 +91,7 @@ pub(super) fn combiner(charges: usize) -> Combiner {
 }
 
 pub(crate) fn call(command: Command) -> Call {
-    Call { idempotency: None, command }
+    Call::new(command)
 }
 
 pub(super) fn hit(limit: u64, hits: u64) -> Call {
@@ -174,7 +174,14 @@ pub(crate) fn restore(replica: &Replica) -> Replica {
     let shards =
         shards.into_iter().map(|snapshot| Arc::new(Shard::from_snapshot(snapshot).unwrap()));
     let shards = shards.collect();
-    let snapshot = super::ReplicaSnapshot { head, shards, reservations, idempotency, sessions };
+    let snapshot = super::ReplicaSnapshot {
+        decisions: view.decisions().iter().map(|(id, session)| (id, session.clone())).collect(),
+        head,
+        shards,
+        reservations,
+        idempotency,
+        sessions,
+    };
     Replica::from_snapshot(snapshot).unwrap()
 }
 

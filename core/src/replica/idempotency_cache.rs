@@ -71,6 +71,17 @@ impl IdempotencyCache {
         })
     }
 
+    /// Frees a key, and returns whether this request had it.
+    pub(super) fn forget(&mut self, token: &Idempotency) -> bool {
+        let Some(part) = self.parts.get_mut(index(&token.key)) else { return false };
+        let part = Arc::make_mut(part);
+        let before = Usage::of(part);
+        let is_freed = part.forget(&token.key, token.fingerprint);
+        let after = Usage::of(part);
+        self.account(before, after);
+        is_freed
+    }
+
     /// Drops expired entries from a few partitions.
     pub(super) fn sweep(&mut self, now: Now) {
         for _ in 0..SWEEP_PER_TICK {

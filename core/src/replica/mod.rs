@@ -11,6 +11,7 @@
 //! It knows nothing of the log, peers or serialization; see `tollgate-proto` for the last.
 
 mod call_result;
+mod decisions;
 mod idempotency_cache;
 mod restore;
 mod selection;
@@ -20,6 +21,7 @@ mod snapshot;
 mod state;
 
 pub use call_result::{CallResult, REPLIES_BYTES_MAX, weight};
+pub use decisions::{DecisionSession, Decisions};
 pub use idempotency_cache::{KEYS_MAX as IDEMPOTENCY_KEYS_MAX, PARTS as IDEMPOTENCY_PARTS};
 pub use selection::Selection;
 pub use sessions::{REPLIES_MAX, SESSIONS_MAX};
@@ -108,6 +110,7 @@ pub struct Replica {
     state: State,
     idempotency: IdempotencyCache,
     sessions: Sessions,
+    decisions: Decisions,
     /// Calls that were executed.
     calls: u64,
 }
@@ -165,7 +168,7 @@ impl Replica {
     }
 
     fn execute_one(&mut self, call: &Call, now: Now) -> CallResult {
-        let Self { state, idempotency, calls, .. } = self;
+        let Self { state, idempotency, decisions, calls, .. } = self;
         let mut is_replay = true;
         let mut run = || {
             *calls += 1;
@@ -173,8 +176,19 @@ impl Replica {
             let result = |reply| CallResult { reply, at: now, is_replay: false };
             state.execute(&call.command).map(result)
         };
+        if let Some(tag) = call.decision {
+            let run = || run().unwrap_or_else(|error| CallResult::failed(error, now));
+            return decisions.get_or_execute(tag, now, run);
+        }
         let executed = match &call.idempotency {
             None => run(),
+            Some(once) if call.command == Command::Forget => {
+                if idempotency.forget(once) {
+                    run()
+                } else {
+                    Err(CommandError::Conflict)
+                }
+            }
             Some(once) => idempotency.get_or_execute(once, now.log, run),
         };
         let executed = executed.map(|result| CallResult { is_replay, ..result });

@@ -10,7 +10,7 @@ impl Replica {
     /// An empty replica that continues a ledger with this start time.
     pub fn starting_at(started_at: Now, bounds: GroupBounds) -> Self {
         let mut replica = Self::new();
-        let call = Call { idempotency: None, command: Command::SetBounds(bounds) };
+        let call = Call::new(Command::SetBounds(bounds));
         replica.apply_call(&call, started_at);
         replica
     }

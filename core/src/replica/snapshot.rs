@@ -7,7 +7,7 @@ use super::idempotency_cache::IdempotencyCache;
 use super::sessions::Sessions;
 use super::shards::Shards;
 use super::state::State;
-use super::{CallResult, Replica};
+use super::{CallResult, DecisionSession, Decisions, Replica};
 use crate::command::GroupBounds;
 use crate::idempotency::Entry;
 use crate::reservation::{Reservation, Reservations};
@@ -73,6 +73,8 @@ pub struct ReplicaSnapshot {
     pub idempotency: Vec<(LogTime, Vec<Entry<CallResult>>)>,
     /// The nodes' sessions.
     pub sessions: Vec<SessionSnapshot>,
+    /// The sessions of edges and agents, by ID.
+    pub decisions: Vec<(u64, DecisionSession)>,
 }
 
 /// A replica snapshot is inconsistent.
@@ -151,6 +153,11 @@ impl View {
     pub fn sessions(&self) -> impl Iterator<Item = SessionSnapshot> {
         self.0.sessions.snapshots()
     }
+
+    /// The sessions of edges and agents.
+    pub fn decisions(&self) -> &Decisions {
+        &self.0.decisions
+    }
 }
 
 impl Replica {
@@ -159,7 +166,8 @@ impl Replica {
     /// # Errors
     /// [`RestoreError`] if it is inconsistent.
     pub fn from_snapshot(snapshot: ReplicaSnapshot) -> Result<Self, RestoreError> {
-        let ReplicaSnapshot { head, shards, reservations, idempotency, sessions } = snapshot;
+        let ReplicaSnapshot { head, shards, reservations, idempotency, sessions, decisions } =
+            snapshot;
         let SnapshotHead { latest, bounds, shards: count, shard_hand, idempotency_hand, .. } = head;
         if shards.len() != count || bounds.is_none() != shards.is_empty() {
             return Err(RestoreError::Shards { found: shards.len() });
@@ -171,6 +179,7 @@ impl Replica {
         let state = State { latest, bounds, shards, open };
         let cache = IdempotencyCache::from_parts(idempotency, idempotency_hand)?;
         let sessions = Sessions::from_snapshots(sessions)?;
-        Ok(Self { state, idempotency: cache, sessions, calls: head.calls })
+        let decisions = Decisions::restore(decisions).ok_or(RestoreError::Duplicate)?;
+        Ok(Self { state, idempotency: cache, sessions, decisions, calls: head.calls })
     }
 }

@@ -228,7 +228,8 @@ impl DurableCounter {
             Some(if used >= quota { FULL } else { (used * u128::from(FULL - 1) / quota) as u8 })
         });
         let (bucket, domain) = (&self.bucket, self.domain);
-        Slot { key, bucket, text: &self.text, domain, fill: fill.unwrap_or(0) }
+        let quota = self.account().map(Account::applied_quota).unwrap_or_default();
+        Slot { key, bucket, text: &self.text, domain, fill: fill.unwrap_or(0), quota }
     }
 }
 

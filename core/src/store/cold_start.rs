@@ -78,7 +78,7 @@ impl Shard {
         let Some(at) = self.find(key) else {
             return self.accounts.update(key, |bucket| bucket.reset(now)).is_some();
         };
-        self.note_refund();
+        self.note_cleared(at);
         if now.log >= self.cold_start.counts_until {
             self.remove(at);
             return true;

@@ -219,10 +219,10 @@ impl Shard {
             self.stats.expired += 1;
         } else if slot.fill == FULL && slot.origin != SlotOrigin::AssumedSpent {
             self.stats.evicted_over_limit += 1;
-            self.note_refund();
+            self.note_cleared(at);
         } else {
             self.stats.evicted_live += 1;
-            self.note_refund();
+            self.note_cleared(at);
         }
         self.remove(at);
     }

@@ -15,6 +15,7 @@ use crate::key::{DomainTag, Key};
 #[cfg(test)]
 use crate::lease::defects::{self, Defect};
 use crate::lease::{Grant, LeaseBook, LeaseTotals, Offer, renewal_interval};
+use crate::limit::QuotaSource;
 use crate::limit::{Mode, Quota};
 use crate::operands::LeaseOp;
 use crate::time::{Now, Wall};
@@ -239,7 +240,9 @@ impl Shard {
             ChargeRequest { key, quota: &quota, charge: Charge::Hits(hits), domain, text };
         match self.charge_with(&request, &[key], None, now) {
             Ok(outcome) if outcome.over => {
-                let request = ChargeRequest { quota: &quota.unbounded(), ..request };
+                // These are not the numbers that the counter should remember.
+                let unbounded = Quota { source: QuotaSource::UNKNOWN, ..quota.unbounded() };
+                let request = ChargeRequest { quota: &unbounded, ..request };
                 self.charge_with(&request, &[key], None, now).is_ok()
             }
             charged => charged.is_ok(),

@@ -4,6 +4,7 @@
 //! holds depends only on the operations it was given, in their order, so replicas stay equal.
 
 mod accounts;
+mod applied_quotas;
 mod atomic;
 mod charge_request;
 mod clock;
@@ -13,7 +14,6 @@ mod eviction;
 #[cfg(test)]
 mod fixtures;
 mod holds;
-mod last_quota;
 mod leases;
 #[cfg(test)]
 mod limit_change_tests;
@@ -43,6 +43,7 @@ pub use holds::HeldHits;
 pub use leases::{LEASE_TOTALS_MAX, LEASES_MAX, LeasedBucket, Leases};
 pub use preview::{Preview, preview};
 pub use restart::{adopt, merge};
+pub use rollback::Clearings;
 pub use savepoint::Savepoint;
 pub(crate) use settle::extend;
 pub use settle::{Cost, Part, SettleError, SettleOutcome, release, settle};

@@ -64,7 +64,9 @@ fn copy_slots(
     now: Now,
 ) -> usize {
     let (quota, mut refused) = (&Quota::per_unit(0, Unit::Second), 0);
-    for slot in saved.slots.iter().filter(|slot| !slot.is_expired(&saved.cold_start, now)) {
+    for at in 0..saved.cell_count() {
+        let live = saved.slots.at(at).filter(|slot| !slot.is_expired(&saved.cold_start, now));
+        let Some(slot) = live else { continue };
         let (text, domain) = (saved.texts.at(slot.text), saved.domains.tag(slot.domain));
         let is_new = |it: &&mut Shard| it.slot(slot.key).is_none_or(|own| own.fill < slot.fill);
         let Some(shard) = shards.shard(slot.key).filter(is_new) else { continue };
@@ -79,7 +81,14 @@ fn copy_slots(
         let bytes = OVERHEAD_BYTES + text.len() + slot.bucket.heap_bytes();
         shard.extend_cold_start(Some(saved.cold_start.counts_until));
         let stored = shard.make_room(&Demand::new(&request, 1, bytes, &[]), now).and_then(|()| {
-            shard.insert(&request, slot.bucket.clone(), text, slot.fill, slot.origin)
+            shard.insert(
+                &request,
+                slot.bucket.clone(),
+                text,
+                slot.fill,
+                slot.origin,
+                saved.quotas.at(at),
+            )
         });
         refused += usize::from(stored.is_err());
     }

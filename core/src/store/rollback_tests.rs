@@ -123,3 +123,72 @@ fn penalize_doubles_wait_without_spending() {
     notified.shard.penalize(&operation(plain, Charge::Hits(1)), late);
     assert_eq!(notified.shard.snapshot().cells, before);
 }
+
+fn undo(store: &mut TestStore, limit: Limit, hits: u64, before: u64, nanos: u64) {
+    store.shard.undo(&operation(limit, Charge::Hits(hits)), before, at(NOW), at(nanos));
+}
+
+#[test]
+fn undo_depends_only_on_its_counter() {
+    for algorithm in ALL {
+        let [mut store, mut without] = [TestStore::new(), TestStore::new()];
+        let limit = ("a", quota(100, algorithm));
+        let other = ("b", quota(100, algorithm));
+        store.hit(limit, 4, at(NOW - 1));
+        without.hit(limit, 4, at(NOW - 1));
+        without.hit(limit, 1, at(NOW));
+        store.hit(limit, 1, at(NOW));
+        store.hit(limit, 1, at(NOW));
+        for store in [&mut store, &mut without] {
+            store.hit(other, 1, at(NOW));
+            assert!(store.shard.reset(key(other)));
+            store.shard.charge(&operation(limit, Charge::Refund(2)), &[], at(NOW + 1)).unwrap();
+        }
+        undo(&mut store, limit, 1, 5, NOW + 2);
+        let expected = without.remaining(limit, at(NOW + 2));
+        assert_eq!(store.remaining(limit, at(NOW + 2)), expected, "{algorithm:?}");
+    }
+}
+
+#[test]
+fn undo_spares_the_hits_after_a_clearing() {
+    for (algorithm, later_resets) in ALL.into_iter().zip([0, 9, 1]) {
+        let mut store = TestStore::new();
+        let limit = ("a", quota(10, algorithm));
+        for name in &["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"][..=later_resets] {
+            store.hit((name, limit.1), 6, at(NOW));
+            assert!(store.shard.reset(key((name, limit.1))));
+        }
+        store.hit(limit, 6, at(NOW));
+        let left = store.remaining(limit, at(NOW));
+        undo(&mut store, limit, 6, 0, NOW);
+        assert_eq!(store.remaining(limit, at(NOW)), left, "{algorithm:?}");
+    }
+}
+
+#[test]
+fn undo_follows_a_change_of_rate() {
+    let burst = Algorithm::TokenBucket { burst: 100 };
+    for rates in [[50, 500], [500, 50]] {
+        let mut store = TestStore::new();
+        let [first, second] = rates.map(|rate| ("a", quota(rate, burst)));
+        store.hit(first, 10, at(NOW));
+        store.hit(second, 1, at(NOW));
+        undo(&mut store, first, 10, 0, NOW);
+        assert_eq!(store.remaining(second, at(NOW)), 99);
+    }
+}
+
+#[test]
+fn late_undo_keeps_only_a_busy_buckets_refill() {
+    let limit = ("a", quota(100, Algorithm::TokenBucket { burst: 100 }));
+    let later = NOW + LENGTH / 20;
+    // Five hits refill meanwhile, which a full bucket would have lost.
+    for (before, remaining) in [(0, 90), (20, 75)] {
+        let mut store = TestStore::new();
+        store.hit(limit, before + 3, at(NOW));
+        store.hit(limit, 10, at(later));
+        undo(&mut store, limit, 3, before, later);
+        assert_eq!(store.remaining(limit, at(later)), remaining);
+    }
+}

@@ -11,19 +11,22 @@ use std::hint::black_box;
 use hashbrown::HashTable;
 
 use super::accounts::Accounts;
+use super::applied_quotas::{self, AppliedQuotas};
 use super::charge_request::{ChargeRequest, apply};
 use super::cold_start::{ColdStart, SlotOrigin};
 use super::eviction::Demand;
 use super::holds::{HeldHits, Holds};
 use super::leases::Leases;
-use super::rollback::frees_capacity;
+use super::rollback::{Clearings, frees_capacity};
 use super::savepoint::State;
 use super::shares::{ShareId, Shares};
 use super::slots::{self, SLOTS_MAX, Slots, fill};
 use super::stats::Stats;
 use super::text_arena::{self, TextArena};
 use crate::bucket::{Bucket, Outcome};
+use crate::descriptor::Charge;
 use crate::key::{DomainTag, Key};
+use crate::limit::AppliedQuota;
 use crate::time::{LogTime, Now};
 
 /// Cells scanned per insertion: two, so that the hand completes a round before the shard grows by
@@ -68,6 +71,8 @@ pub struct Slot<'a> {
     pub domain: DomainTag,
     /// The spent part of the limit, in 254ths; [`FULL`](super::FULL) once nothing is left.
     pub fill: u8,
+    /// The quota of the latest hit.
+    pub quota: AppliedQuota,
 }
 
 /// One part of the store.
@@ -75,6 +80,7 @@ pub struct Slot<'a> {
 pub struct Shard {
     pub(super) index: HashTable<u16>,
     pub(super) slots: Slots,
+    pub(super) quotas: AppliedQuotas,
     pub(super) accounts: Accounts,
     pub(super) holds: Holds,
     pub(super) leases: Leases,
@@ -90,6 +96,7 @@ pub struct Shard {
     pub(super) latest: Now,
     /// When spent hits were last freed other than by time passing: see [`Self::roll_back`].
     pub(super) last_refund: Option<LogTime>,
+    pub(super) clearings: Clearings,
     pub(super) cold_start: ColdStart,
 }
 
@@ -103,6 +110,7 @@ impl Shard {
         Self {
             index: HashTable::with_capacity(bounds.keys_max.min(INDEX_PREALLOC)),
             slots: Slots::default(),
+            quotas: AppliedQuotas::default(),
             accounts: Accounts::default(),
             holds: Holds::default(),
             leases: Leases::default(),
@@ -114,6 +122,7 @@ impl Shard {
             stats: Stats::default(),
             latest: Now::default(),
             last_refund: None,
+            clearings: Clearings::default(),
             cold_start: ColdStart::default(),
         }
     }
@@ -183,7 +192,10 @@ impl Shard {
         slot.origin = if reopens { SlotOrigin::Reopened } else { origin };
         let (after, domain) = (slot.bucket.heap_bytes(), slot.domain);
         if frees_capacity {
-            self.note_refund();
+            self.note_freed(at, request.charge, &outcome);
+        }
+        if let Charge::Hits(1..) = request.charge {
+            self.quotas.update(at, quota);
         }
         self.resize(domain, before, after);
         if after <= before || self.bytes <= self.bounds.bytes_max {
@@ -217,7 +229,7 @@ impl Shard {
             let bytes = OVERHEAD_BYTES + text.len() + bucket.heap_bytes();
             self.make_room(&Demand::new(request, 1, bytes, pinned), now)?;
             let fill = fill(&outcome, quota.burst());
-            self.insert(request, bucket, &text, fill, origin)?;
+            self.insert(request, bucket, &text, fill, origin, applied_quotas::stored(quota))?;
         }
         Ok(outcome)
     }
@@ -230,7 +242,7 @@ impl Shard {
     /// The slot of `key`.
     pub fn slot(&self, key: Key) -> Option<Slot<'_>> {
         let Some(at) = self.find(key) else { return Some(self.accounts.get(key)?.to_slot(key)) };
-        Some(self.view(self.slots.at(at)?))
+        self.view(at)
     }
 
     /// Scans the next `steps` cells and frees expired buckets.
@@ -276,17 +288,19 @@ impl Shard {
     /// The shard's buckets, durable ones included, in a fixed order.
     pub fn slots(&self) -> impl Iterator<Item = Slot<'_>> {
         let durable = self.accounts.iter_after(None).map(|(key, counter)| counter.to_slot(key));
-        self.slots.iter().map(|slot| self.view(slot)).chain(durable)
+        (0..self.cell_count()).filter_map(|at| self.view(at)).chain(durable)
     }
 
-    fn view<'a>(&'a self, slot: &'a slots::Slot) -> Slot<'a> {
-        Slot {
+    fn view(&self, at: u16) -> Option<Slot<'_>> {
+        let slot = self.slots.at(at)?;
+        Some(Slot {
             key: slot.key,
             bucket: &slot.bucket,
             text: self.texts.at(slot.text),
             domain: self.domains.tag(slot.domain),
             fill: slot.fill,
-        }
+            quota: self.quotas.at(at),
+        })
     }
 
     /// Reads the index entry of `key`, so that it is in the processor's cache.
@@ -306,24 +320,26 @@ impl Shard {
         text: &str,
         fill: u8,
         origin: SlotOrigin,
+        quota: AppliedQuota,
     ) -> Result<(), StoreFullError> {
         let text = self.texts.insert(text).ok_or(StoreFullError)?;
         let domain = self.domains.add(request.domain);
-        self.put(slots::Slot { key: request.key, bucket, text, domain, fill, origin });
+        self.put(slots::Slot { key: request.key, bucket, text, domain, fill, origin }, quota);
         Ok(())
     }
 
     /// Stores the slot of a new key in the next free cell, or appends it.
-    pub(super) fn put(&mut self, slot: slots::Slot) {
+    pub(super) fn put(&mut self, slot: slots::Slot, quota: AppliedQuota) {
         self.resize(slot.domain, 0, self.cost(&slot));
-        self.place(slot);
+        self.place(slot, quota);
     }
 
     /// Stores and indexes a slot whose bytes are accounted for.
     #[inline]
-    pub(super) fn place(&mut self, slot: slots::Slot) {
+    pub(super) fn place(&mut self, slot: slots::Slot, quota: AppliedQuota) {
         let key = slot.key;
         let at = self.slots.insert(slot);
+        self.quotas.set(at, quota);
         let slots = &self.slots;
         let rehash = |at: &u16| slots.at(*at).map_or(0, |slot| slot.key.low());
         self.index.insert_unique(key.low(), at, rehash);

@@ -8,6 +8,7 @@ use super::accounts::DurableCounter;
 use super::cold_start::{ColdStart, SlotOrigin};
 use super::holds::Holds;
 use super::leases::Leases;
+use super::rollback::Clearings;
 use super::shard::{Shard, ShardBounds};
 use super::shares::Shares;
 use super::slots::{SLOTS_MAX, Slot};
@@ -15,6 +16,7 @@ use super::stats::Stats;
 use super::text_arena::TEXT_MAX;
 use crate::bucket::{Bucket, BucketSnapshot, InvalidBucketError};
 use crate::key::{DomainTag, Key, ReservationId};
+use crate::limit::AppliedQuota;
 use crate::time::{LogTime, Now};
 
 /// A shard's complete state.
@@ -26,6 +28,8 @@ pub struct ShardSnapshot {
     pub latest: Now,
     /// See [`Shard::roll_back`].
     pub last_refund: Option<LogTime>,
+    /// See [`Shard::undo`].
+    pub clearings: Clearings,
     /// When the ledger started.
     pub cold_start: ColdStart,
     /// Expiry, eviction and refusal counts.
@@ -61,6 +65,8 @@ pub struct SlotSnapshot {
     pub fill: u8,
     /// How the bucket differs from an unknown key.
     pub origin: SlotOrigin,
+    /// The quota of the latest hit.
+    pub quota: AppliedQuota,
 }
 
 /// A reservation's hold on one bucket.
@@ -117,24 +123,28 @@ impl Shard {
 
     /// Captures all but the durable counters.
     pub fn snapshot_without_accounts(&self) -> ShardSnapshot {
-        let slot = |slot: &Slot| SlotSnapshot {
-            key: slot.key,
-            bucket: slot.bucket.snapshot(),
-            text: self.texts.at(slot.text).into(),
-            domain: slot.domain.number(),
-            fill: slot.fill,
-            origin: slot.origin,
+        let slot = |at: u16| {
+            self.slots.at(at).map(|slot| SlotSnapshot {
+                key: slot.key,
+                bucket: slot.bucket.snapshot(),
+                text: self.texts.at(slot.text).into(),
+                domain: slot.domain.number(),
+                fill: slot.fill,
+                origin: slot.origin,
+                quota: self.quotas.at(at),
+            })
         };
         let hold = |(key, expiry, id, hits)| HoldSnapshot { key, expiry, id, hits };
         ShardSnapshot {
             bounds: self.bounds,
             latest: self.latest(),
             last_refund: self.last_refund,
+            clearings: self.clearings.clone(),
             cold_start: self.cold_start,
             stats: self.stats,
             hand: self.hand,
             domains: self.domains.tags().collect(),
-            cells: (0..self.slots.cell_count()).map(|at| self.slots.at(at).map(slot)).collect(),
+            cells: (0..self.slots.cell_count()).map(slot).collect(),
             free: self.slots.free(),
             holds: self.holds.iter().map(hold).collect(),
             leases: self.leases.clone(),
@@ -180,6 +190,7 @@ impl Shard {
         shard.hand = snapshot.hand;
         shard.stats = snapshot.stats;
         shard.last_refund = snapshot.last_refund;
+        shard.clearings = snapshot.clearings;
         shard.cold_start = snapshot.cold_start;
         shard.advance_clock(snapshot.latest);
         Ok(shard)
@@ -217,7 +228,7 @@ impl Shard {
 
     /// Appends a slot.
     fn restore_slot(&mut self, slot: SlotSnapshot) -> Result<(), InvalidShardError> {
-        let SlotSnapshot { key, bucket, text, domain, fill, origin } = slot;
+        let SlotSnapshot { key, bucket, text, domain, fill, origin, quota } = slot;
         if text.len() > TEXT_MAX {
             return Err(InvalidShardError::Text(text.len()));
         }
@@ -230,7 +241,7 @@ impl Shard {
         let bucket = Bucket::from_snapshot(bucket)?;
         // No more than `SLOTS_MAX` texts of `TEXT_MAX` bytes: there is room.
         let text = self.texts.insert(&text).ok_or(InvalidShardError::Text(text.len()))?;
-        self.put(Slot { key, bucket, text, domain, fill, origin });
+        self.put(Slot { key, bucket, text, domain, fill, origin }, quota);
         Ok(())
     }
 }

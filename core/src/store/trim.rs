@@ -74,8 +74,11 @@ impl Shard {
         }
         let mut old = std::mem::take(&mut self.slots);
         (self.index, self.hand) = (HashTable::with_capacity(old.occupied()), 0);
-        for slot in (0..old.cell_count()).filter_map(|at| old.remove(at)) {
-            self.place(slot);
+        let quotas = std::mem::take(&mut self.quotas);
+        for at in 0..old.cell_count() {
+            if let Some(slot) = old.remove(at) {
+                self.place(slot, quotas.at(at));
+            }
         }
         self.compact_texts();
     }

@@ -28,9 +28,12 @@ pub struct Session {
 pub struct Call {
     #[prost(message, optional, tag = "1")]
     pub idempotency: ::core::option::Option<Idempotency>,
+    /// Requires feature level 15.
+    #[prost(message, optional, tag = "21")]
+    pub decision: ::core::option::Option<Decision>,
     #[prost(
         oneof = "call::Command",
-        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20"
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 22, 23"
     )]
     pub command: ::core::option::Option<call::Command>,
 }
@@ -76,7 +79,34 @@ pub mod call {
         UpdateAccounts(super::AccountUpdates),
         #[prost(message, tag = "20")]
         SetClock(super::SetClock),
+        /// These two require feature level 15.
+        #[prost(message, tag = "22")]
+        Undo(super::RollBack),
+        #[prost(message, tag = "23")]
+        Forget(super::Done),
     }
+}
+/// Identifies a decision of an edge or an agent across its attempts.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Decision {
+    /// Random for each core of a sender.
+    #[prost(fixed64, tag = "1")]
+    pub session: u64,
+    /// Counts the session's decisions.
+    #[prost(uint64, tag = "2")]
+    pub sequence: u64,
+    /// The lowest sequence that the session still waits for.
+    #[prost(uint64, tag = "3")]
+    pub oldest: u64,
+    /// Tells the sets of limits of one authorization apart.
+    #[prost(uint32, tag = "4")]
+    pub step: u32,
+    /// Whether an earlier attempt may have been executed.
+    #[prost(bool, tag = "5")]
+    pub is_retry: bool,
+    /// Tells the calls apart that one set needs in one group.
+    #[prost(uint32, tag = "6")]
+    pub part: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Idempotency {
@@ -159,6 +189,11 @@ pub struct Quota {
     /// Requires feature level 11.
     #[prost(message, optional, tag = "14")]
     pub long_term: ::core::option::Option<LongTerm>,
+    /// The setting that supplied the numbers. The low three bits: 0 unknown, 1 the limit, 2 a client,
+    /// 3 an API key, 4 a tier, 5 a route's tier. For tiers, the next bit says that an API key selected
+    /// it, and the rest is a hash of its name. Requires feature level 15.
+    #[prost(uint32, tag = "15")]
+    pub source: u32,
 }
 /// The part of a quota that calendar windows, credits and metering add.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -256,6 +291,9 @@ pub struct RollBack {
     pub charges: ::prost::alloc::vec::Vec<ChargeOp>,
     #[prost(message, optional, tag = "2")]
     pub charged_at: ::core::option::Option<Now>,
+    /// For an undo, the hits that each charge found.
+    #[prost(uint64, repeated, tag = "3")]
+    pub before: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Hold {
@@ -738,6 +776,9 @@ pub struct Account {
     /// See LongTerm.keeps_old_days.
     #[prost(bool, tag = "20")]
     pub keeps_old_days: bool,
+    /// See Quota.source.
+    #[prost(uint32, tag = "21")]
+    pub source: u32,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WindowTotal {
@@ -996,7 +1037,10 @@ pub struct Chunk {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Record {
-    #[prost(oneof = "record::Record", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
+    #[prost(
+        oneof = "record::Record",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14"
+    )]
     pub record: ::core::option::Option<record::Record>,
 }
 /// Nested message and enum types in `Record`.
@@ -1028,6 +1072,11 @@ pub mod record {
         /// Requires feature level 11.
         #[prost(message, tag = "12")]
         Durable(super::DurableCounter),
+        /// These two require feature level 15.
+        #[prost(message, tag = "13")]
+        DecisionSession(super::DecisionSession),
+        #[prost(message, tag = "14")]
+        DecisionReply(super::DecisionReply),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1088,6 +1137,19 @@ pub struct Shard {
     /// Unset if the shard has never had a lease.
     #[prost(message, optional, tag = "15")]
     pub leases: ::core::option::Option<Leases>,
+    /// The counters that were lately reset, evicted or fully refunded, and the latest time of earlier
+    /// ones. Requires feature level 15.
+    #[prost(message, repeated, tag = "16")]
+    pub clearings: ::prost::alloc::vec::Vec<Clearing>,
+    #[prost(fixed64, optional, tag = "17")]
+    pub earlier_clearing: ::core::option::Option<u64>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Clearing {
+    #[prost(fixed64, tag = "1")]
+    pub key_low: u64,
+    #[prost(fixed64, tag = "2")]
+    pub at: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Leases {
@@ -1168,6 +1230,19 @@ pub struct Slot {
     pub fill: u32,
     #[prost(enumeration = "SlotOrigin", tag = "7")]
     pub origin: i32,
+    /// The `Quota.source` of the latest hit, and the numbers if they were an API key's.
+    #[prost(uint32, tag = "8")]
+    pub source: u32,
+    #[prost(message, optional, tag = "9")]
+    pub numbers: ::core::option::Option<QuotaNumbers>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct QuotaNumbers {
+    /// Unset if the quota is unlimited.
+    #[prost(uint64, optional, tag = "1")]
+    pub limit: ::core::option::Option<u64>,
+    #[prost(uint64, tag = "2")]
+    pub burst: u64,
 }
 /// Also a record of a single node's journal.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1227,6 +1302,26 @@ pub struct SessionBatch {
     #[prost(uint64, tag = "1")]
     pub seq: u64,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DecisionSession {
+    #[prost(fixed64, tag = "1")]
+    pub id: u64,
+    /// Calls below the first sequence are refused, and retries below the second.
+    #[prost(uint64, tag = "2")]
+    pub oldest: u64,
+    #[prost(uint64, tag = "3")]
+    pub oldest_retry: u64,
+    #[prost(fixed64, tag = "4")]
+    pub last_used: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DecisionReply {
+    /// Without `session` and `oldest`.
+    #[prost(message, optional, tag = "1")]
+    pub decision: ::core::option::Option<Decision>,
+    #[prost(message, optional, tag = "2")]
+    pub reply: ::core::option::Option<Reply>,
+}
 /// The number of records of each kind in the snapshot.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Tail {
@@ -1250,6 +1345,9 @@ pub struct Tail {
     pub replies: u64,
     #[prost(uint64, tag = "10")]
     pub durable: u64,
+    /// Sessions and replies together.
+    #[prost(uint64, tag = "11")]
+    pub decisions: u64,
 }
 /// Why a counter is stored, which determines whether it may expire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]

@@ -9,7 +9,7 @@ use tollgate_core::bucket::{
 };
 use tollgate_core::command::{AccountAction, AccountUpdate};
 use tollgate_core::key::{DomainTag, Key};
-use tollgate_core::limit::Day;
+use tollgate_core::limit::{Day, QuotaSource};
 use tollgate_core::store::DurableCounter;
 use tollgate_core::time::{LogTime, Wall};
 
@@ -112,6 +112,7 @@ fn write_recent(account: &Account) -> wire::Account {
         window: Some(account.window.into()),
         hits: account.hits,
         limit: account.limit,
+        source: account.source.0,
         is_endless: account.is_endless,
         notifies: account.notifies,
         keeps_old_days: account.keeps_old_days,
@@ -161,6 +162,7 @@ impl TryFrom<wire::Account> for Account {
             window: required("account.window", message.window)?.try_into()?,
             hits: message.hits,
             limit: message.limit,
+            source: QuotaSource(message.source),
             is_endless: message.is_endless,
             notifies: message.notifies,
             keeps_old_days: message.keeps_old_days,
@@ -234,6 +236,6 @@ impl TryFrom<wire::AccountUpdate> for AccountUpdate {
     }
 }
 
-fn narrow<T: TryFrom<u32>>(what: &'static str, found: u32) -> Result<T, MalformedError> {
+pub(super) fn narrow<T: TryFrom<u32>>(what: &'static str, found: u32) -> Result<T, MalformedError> {
     T::try_from(found).map_err(|_| MalformedError::OutOfRange { what, found: found.into() })
 }

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use tollgate_core::command::{Call, Command, Idempotency};
+use tollgate_core::command::{Call, ChargeOp, Command, DecisionTag, Idempotency};
 use tollgate_core::idempotency::KEY_BYTES_MAX;
 use tollgate_core::key::{Fingerprint, Key};
 use tollgate_core::limit::Quota;
-use tollgate_core::time::saturating_nanos;
+use tollgate_core::time::{Now, saturating_nanos};
 
+use super::account::narrow;
 use super::bounds::{CHARGES_MAX, RESET_MAX};
 use super::charge_op::{read_charge, write_charge};
 use super::error::MalformedError;
@@ -18,7 +19,11 @@ use wire::call::Command as Kind;
 impl From<&Call> for wire::Call {
     fn from(call: &Call) -> Self {
         let idempotency = call.idempotency.as_ref().map(wire::Idempotency::from);
-        Self { idempotency, command: Some(Kind::from(&call.command)) }
+        Self {
+            idempotency,
+            decision: call.decision.map(Into::into),
+            command: Some(Kind::from(&call.command)),
+        }
     }
 }
 
@@ -27,7 +32,29 @@ impl TryFrom<wire::Call> for Call {
 
     fn try_from(call: wire::Call) -> Result<Self, MalformedError> {
         let idempotency = call.idempotency.map(Idempotency::try_from).transpose()?;
-        Ok(Self { idempotency, command: required("call.command", call.command)?.try_into()? })
+        let decision = call.decision.map(DecisionTag::try_from).transpose()?;
+        Ok(Self {
+            idempotency,
+            decision,
+            command: required("call.command", call.command)?.try_into()?,
+        })
+    }
+}
+
+impl From<DecisionTag> for wire::Decision {
+    fn from(tag: DecisionTag) -> Self {
+        let DecisionTag { session, sequence, oldest, step, part, is_retry } = tag;
+        Self { session, sequence, oldest, step: step.into(), part: part.into(), is_retry }
+    }
+}
+
+impl TryFrom<wire::Decision> for DecisionTag {
+    type Error = MalformedError;
+
+    fn try_from(message: wire::Decision) -> Result<Self, MalformedError> {
+        let wire::Decision { session, sequence, oldest, step, part, is_retry } = message;
+        let step = narrow("decision.step", step)?;
+        Ok(Self { session, sequence, oldest, step, part: narrow("decision.part", part)?, is_retry })
     }
 }
 
@@ -61,10 +88,13 @@ impl From<&Command> for Kind {
             Command::Preview { charges, atomicity } => {
                 Self::Preview(write_charge(charges, atomicity))
             }
-            Command::RollBack { charges, charged_at } => Self::RollBack(wire::RollBack {
-                charges: charges.iter().map(wire::ChargeOp::from).collect(),
-                charged_at: Some((*charged_at).into()),
-            }),
+            Command::RollBack { charges, charged_at } => {
+                Self::RollBack(write_rollback(charges, &[], *charged_at))
+            }
+            Command::Undo { charges, before, charged_at } => {
+                Self::Undo(write_rollback(charges, before, *charged_at))
+            }
+            Command::Forget => Self::Forget(wire::Done {}),
             Command::Penalize { charges } => Self::Penalize(wire::Charge {
                 charges: charges.iter().map(wire::ChargeOp::from).collect(),
                 ..wire::Charge::default()
@@ -135,6 +165,8 @@ impl TryFrom<Kind> for Command {
                 charges: read_all(CHARGES_MAX, "charges", message.charges)?,
                 charged_at: required("charged_at", message.charged_at)?.into(),
             },
+            Kind::Undo(message) => read_undo(message)?,
+            Kind::Forget(_) => Self::Forget,
             Kind::Penalize(message) => Self::Penalize { charges: read_charge(message)?.0 },
             Kind::Hold(message) => Self::Hold {
                 id: required("hold.id", message.id)?.into(),
@@ -195,4 +227,21 @@ fn key_quota(key: &Key, quota: &Quota) -> wire::KeyQuota {
 fn read_quota(message: wire::KeyQuota) -> Result<(Key, Quota), MalformedError> {
     let key = Key::from_halves(message.key_high, message.key_low);
     Ok((key, required("part.quota", message.quota)?.try_into()?))
+}
+
+fn write_rollback(charges: &[ChargeOp], before: &[u64], charged_at: Now) -> wire::RollBack {
+    wire::RollBack {
+        charges: charges.iter().map(wire::ChargeOp::from).collect(),
+        before: before.to_vec(),
+        charged_at: Some(charged_at.into()),
+    }
+}
+
+fn read_undo(message: wire::RollBack) -> Result<Command, MalformedError> {
+    MalformedError::check_max(CHARGES_MAX, "charges", message.before.len())?;
+    Ok(Command::Undo {
+        charges: read_all(CHARGES_MAX, "charges", message.charges)?,
+        before: message.before,
+        charged_at: required("charged_at", message.charged_at)?.into(),
+    })
 }

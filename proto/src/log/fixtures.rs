@@ -5,14 +5,14 @@ use std::time::Duration;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use tollgate_core::command::{
-    AccountAction, AccountUpdate, Atomicity, Call, ChargeOp, Combiner, Command, DescriptorMatch,
-    GroupBounds, HashSlot, HoldAction, HoldOp, HoldUpdate, Idempotency, SLOTS,
+    AccountAction, AccountUpdate, Atomicity, Call, ChargeOp, Combiner, Command, DecisionTag,
+    DescriptorMatch, GroupBounds, HashSlot, HoldAction, HoldOp, HoldUpdate, Idempotency, SLOTS,
 };
 use tollgate_core::decision::Modes;
 use tollgate_core::descriptor::{Charge, HITS_MAX};
 use tollgate_core::key::{DomainTag, Fingerprint, Key, ReservationId};
 use tollgate_core::limit::{
-    Algorithm, ColdStartMode, Excess, Period, Quota, SMALL_MAX, Storage, Unit, Window,
+    Algorithm, ColdStartMode, Excess, Period, Quota, QuotaSource, SMALL_MAX, Storage, Unit, Window,
 };
 use tollgate_core::replica::{Batch, Session};
 use tollgate_core::time::{LogTime, Now, Wall};
@@ -27,7 +27,7 @@ pub(super) fn at(nanos: u64) -> Now {
 }
 
 pub(super) fn call(command: Command) -> Call {
-    Call { idempotency: None, command }
+    Call::new(command)
 }
 
 pub(super) fn batch(nanos: u64, calls: Vec<Call>) -> Batch {
@@ -100,6 +100,7 @@ pub(super) fn any_charge_op() -> impl Strategy<Value = ChargeOp> {
             let slot = HashSlot(slot % SLOTS);
             let domain = DomainTag(domain % 3);
             let text = text.into();
+            let quota = Quota { source: QuotaSource(u32::from(slot.0) % 6), ..quota };
             ChargeOp { charge, domain, slot, text, shadow, quota_mode, ..charge_op(number, quota) }
         },
     )
@@ -180,7 +181,7 @@ fn command() -> impl Strategy<Value = Command> {
             6 => (charges(), atomicity()).prop_map(|(charges, atomicity)| Command::Charge { charges, atomicity }),
             1 => (charges(), atomicity()).prop_map(|(charges, atomicity)| Command::Preview { charges, atomicity }),
             1 => (charges(), now())
-                .prop_map(|(charges, charged_at)| Command::RollBack { charges, charged_at }),
+                .prop_map(|(charges, charged_at)| rollback(charges, charged_at)),
             1 => charges().prop_map(|charges| Command::Penalize { charges }),
             4 => hold.prop_map(|(id, nanos, holds, combiner)| {
                 let hold_for = Duration::from_nanos(nanos);
@@ -208,7 +209,15 @@ fn command() -> impl Strategy<Value = Command> {
             1 => vec(account_update(), 0..3).prop_map(|updates| Command::UpdateAccounts { updates }),
             1 => Just(Command::Tick),
             1 => Just(Command::SetClock),
+            1 => Just(Command::Forget),
         ]
+}
+
+fn rollback(charges: Vec<ChargeOp>, charged_at: Now) -> Command {
+    match charges.len() % 2 {
+        0 => Command::RollBack { charges, charged_at },
+        _ => Command::Undo { before: vec![3; charges.len()], charges, charged_at },
+    }
 }
 
 pub(super) fn any_call() -> impl Strategy<Value = Call> {
@@ -217,7 +226,18 @@ pub(super) fn any_call() -> impl Strategy<Value = Call> {
         fingerprint: Fingerprint::from_halves(number, !number),
     });
     let idempotency = prop_oneof![3 => Just(None), 1 => idempotency.prop_map(Some)];
-    (idempotency, command()).prop_map(|(idempotency, command)| Call { idempotency, command })
+    let tag = (0..2_u64, 0..4_u64, 0..2_u8, any::<bool>()).prop_map(
+        |(session, sequence, part, is_retry)| DecisionTag {
+            session,
+            sequence,
+            oldest: sequence / 2,
+            step: 1,
+            part,
+            is_retry,
+        },
+    );
+    (idempotency, proptest::option::weighted(0.2, tag), command())
+        .prop_map(|(idempotency, decision, command)| Call { idempotency, decision, command })
 }
 
 pub(super) fn any_batch() -> impl Strategy<Value = Batch> {

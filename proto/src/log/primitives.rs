@@ -6,7 +6,7 @@ use tollgate_core::command::GroupBounds;
 use tollgate_core::descriptor::HITS_MAX;
 use tollgate_core::key::{DomainTag, Key, ReservationId};
 use tollgate_core::limit::{
-    Algorithm, Alignment, ColdStartMode, Excess, Period, Quota, Storage, Window,
+    Algorithm, Alignment, ColdStartMode, Excess, Period, Quota, QuotaSource, Storage, Window,
 };
 use tollgate_core::store::Weights;
 use tollgate_core::time::{LogTime, Now, Wall, saturating_nanos};
@@ -104,6 +104,7 @@ impl From<&Quota> for wire::Quota {
             },
             unlimited: quota.is_unlimited(),
             overdraws: quota.overdraws(),
+            source: quota.source.0,
             long_term: quota.is_long_term().then(|| write_long_term(quota)),
         }
     }
@@ -142,6 +143,7 @@ impl TryFrom<wire::Quota> for Quota {
             } else {
                 Excess::queue(Duration::from_millis(quota.wait_millis.into()))
             },
+            source: QuotaSource(quota.source),
             ..Self::per_window(limit, read_window(quota.window)?)
         };
         quota.long_term.map_or(Ok(read), |more| read_long_term(read, more))

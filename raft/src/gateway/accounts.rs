@@ -21,7 +21,7 @@ impl Gateway {
         let timing =
             CallTiming { started, deadline: started.plus(self.timing.timeout(TIMEOUT_DEFAULT)) };
         let command = Command::Preview { charges: Vec::new(), atomicity: Atomicity::Independent };
-        Ok(self.call_group(group, &Call { idempotency: None, command }, timing).await?.index)
+        Ok(self.call_group(group, &Call::new(command), timing).await?.index)
     }
 
     /// Has a group's leader step its time to the majority's. Call it on the cluster's runtime.

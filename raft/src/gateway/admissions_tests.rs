@@ -3,10 +3,14 @@
 use std::time::Duration;
 
 use tokio::time::timeout;
+use tollgate_core::bucket::Outcome;
+use tollgate_core::command::{ChargeOp, HoldAction, HoldOp};
+use tollgate_core::key::ReservationId;
 use tollgate_core::limit::{Quota, Unit};
 use tollgate_core::reservation::HOLD_TERM;
 
 use super::*;
+use crate::gateway::CallError;
 use crate::gateway::fixture::{
     Fixture, MS, atomic, bucket, each, hits, outcomes, per_hour, settle,
 };
@@ -37,7 +41,7 @@ async fn pass(time: Duration) {
 
 impl Fixture {
     async fn ask(&self, command: Command) -> Result<Reply, CallError> {
-        Ok(self.node(1).execute(plain_call(command), None).await?.response)
+        Ok(self.node(1).execute(Call::new(command), None).await?.response)
     }
 
     /// Asks for the slot, the estimate and `rate`; a denial gives its outcomes.

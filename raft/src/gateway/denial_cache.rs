@@ -158,7 +158,7 @@ impl DenialCache {
             self.note_removed(self.by_key.remove_if(&charging.key, is_expired).is_some());
             return None;
         }
-        if denial.quota != charging.quota {
+        if !denial.quota.is_equivalent(&charging.quota) {
             return None;
         }
         if !denial.covers(hits) {
@@ -214,7 +214,7 @@ impl DenialCache {
         match entry {
             Entry::Occupied(mut cached) => {
                 let cached = cached.get_mut();
-                let is_better = cached.quota != denial.quota
+                let is_better = !cached.quota.is_equivalent(&denial.quota)
                     || denial.hits == cached.hits
                     || !cached.covers(denial.hits)
                     || cached.expires_at <= origin.received;

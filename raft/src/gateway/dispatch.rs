@@ -54,6 +54,8 @@ impl GroupReply {
     pub(super) fn outcomes(&self, count: usize) -> Result<&[Outcome], CallError> {
         match &self.response {
             Reply::Outcomes(outcomes) if outcomes.len() == count => Ok(outcomes),
+            // An attempt under another configuration was executed.
+            _ if self.is_replay => Err(CallError::TimedOut),
             _ => Err(CommandError::Malformed.into()),
         }
     }
@@ -134,8 +136,8 @@ impl Gateway {
         Ok(())
     }
 
-    /// Charges, using the denial cache where possible. Calls with an idempotency key bypass the
-    /// cache, so that their response is stored where all nodes find it.
+    /// Charges, using the denial cache where possible. A call that may repeat bypasses the cache,
+    /// because its first attempt may have taken the last hit.
     pub(super) async fn charge(
         &self,
         call: &Call,
@@ -148,22 +150,24 @@ impl Gateway {
             let at = at.map(|(at, _)| at).unwrap_or_default();
             return Ok(CallResponse::from_cache(Vec::new(), at));
         }
-        let cached = if call.idempotency.is_none() {
-            self.cached_denials(charges, timing.started)
-        } else {
+        let cached = if call.may_repeat() {
             Vec::new()
+        } else {
+            self.cached_denials(charges, timing.started)
         };
         if let Some(&(_, (_, at))) = cached.first() {
-            let Atomicity::AllOrNone(combining) = rule else {
-                return out_of_line(|| self.charge_rest(charges, rule, &cached, at, timing)).await;
-            };
-            let denied = out_of_line(|| self.deny_from_cache(charges, combining, &cached, timing));
-            if let Some(outcomes) = denied.await {
+            if !rule.keeps(charges, &in_place(charges.len(), &cached)) {
                 self.stats.denied_locally.add(cached.len() as u64);
-                return Ok(CallResponse::from_cache(outcomes, at));
+                let outcomes = out_of_line(|| self.with_previews(charges, &cached, true, timing));
+                return Ok(CallResponse::from_cache(outcomes.await, at));
+            }
+            // All attempts of a decision must send the same charges.
+            let may_divide = call.decision.is_none() || cached.len() == charges.len();
+            if may_divide && !matches!(rule, Atomicity::AllOrNone(_)) {
+                return out_of_line(|| self.charge_rest(charges, rule, &cached, at, timing)).await;
             }
         }
-        self.charge_uncached(call, charges, rule, timing).await
+        self.charge_uncached(call, charges, timing).await
     }
 
     /// Charges what has no cached denial, of charges that are independent.
@@ -189,8 +193,8 @@ impl Gateway {
         let rest: Vec<_> =
             positions.iter().filter_map(|position| charges.get(*position)).cloned().collect();
         let command = Command::Charge { charges: rest.clone(), atomicity: rule.clone() };
-        let uncached_call = Call { idempotency: None, command };
-        let reply = self.charge_uncached(&uncached_call, &rest, rule, timing).await?;
+        let uncached_call = Call::new(command);
+        let reply = self.charge_uncached(&uncached_call, &rest, timing).await?;
         let Reply::Outcomes(outcomes) = &reply.response else {
             return Err(CommandError::Malformed.into());
         };
@@ -200,16 +204,17 @@ impl Gateway {
         Ok(CallResponse { response: Reply::Outcomes(outcomes), ..reply })
     }
 
-    pub(super) async fn charge_uncached(
+    async fn charge_uncached(
         &self,
         call: &Call,
         charges: &[ChargeOp],
-        rule: &Atomicity,
         timing: CallTiming,
     ) -> Result<CallResponse, CallError> {
         let slots = charges.iter().map(|charging| charging.slot);
-        let Some(group) = single_group(slots, self.groups.len()) else {
-            return out_of_line(|| self.charge_multi_group(call, charges, rule, timing)).await;
+        let Some(group) =
+            single_group(slots, self.groups.len()).filter(|_| call.idempotency.is_none())
+        else {
+            return out_of_line(|| self.drive(call, timing)).await;
         };
         let reply = self.call_group(group, call, timing).await?;
         self.update_cache(call, charges, reply.outcomes(charges.len())?, &reply, timing);
@@ -229,27 +234,21 @@ impl Gateway {
         charges.iter().enumerate().filter_map(lookup).collect()
     }
 
-    /// The outcomes of an atomic request that cached denials alone deny. Uncached charges are
-    /// previewed, on the local replica if there is one.
-    pub(super) async fn deny_from_cache(
+    /// The outcomes of a denied request, of which some are `known`. The others are previewed, on the
+    /// local replica if there is one and they `may_lag`.
+    pub(super) async fn with_previews(
         &self,
         charges: &[ChargeOp],
-        combining: &tollgate_core::command::Combiner,
-        cached: &[(usize, (Outcome, Now))],
+        known: &[(usize, (Outcome, Now))],
+        may_lag: bool,
         timing: CallTiming,
-    ) -> Option<Vec<Outcome>> {
-        let mut outcomes = vec![ADMITTED; charges.len()];
-        for &(position, (outcome, _)) in cached {
-            *outcomes.get_mut(position)? = outcome;
-        }
-        if combining.passes(charges, &outcomes) {
-            return None;
-        }
+    ) -> Vec<Outcome> {
+        let mut outcomes = in_place(charges.len(), known);
         for mut part in split(charges.iter().map(|charging| charging.slot), self.groups.len()) {
-            part.positions.retain(|position| cached.iter().all(|(hit, _)| hit != position));
+            part.positions.retain(|position| known.iter().all(|(hit, _)| hit != position));
             let subset = select_part(charges, &part);
             let previews = match self.client(part.group).filter(|_| !subset.is_empty()) {
-                Some(client) if client.group.is_local() => client.group.preview(&subset),
+                Some(client) if may_lag && client.group.is_local() => client.group.preview(&subset),
                 Some(_) => out_of_line(|| self.preview_remotely(part.group, subset, timing)).await,
                 None => continue,
             };
@@ -259,7 +258,7 @@ impl Gateway {
                 *outcome = if previewed.over { previewed } else { uncharged };
             }
         }
-        Some(outcomes)
+        outcomes
     }
 
     /// Like [`GroupHandle::preview`](super::traits::GroupHandle::preview), through the leader.
@@ -270,7 +269,7 @@ impl Gateway {
         timing: CallTiming,
     ) -> Vec<(Outcome, Outcome)> {
         let command = Command::Preview { charges, atomicity: Atomicity::Independent };
-        let reply = self.call_group(group, &Call { idempotency: None, command }, timing).await;
+        let reply = self.call_group(group, &Call::new(command), timing).await;
         match reply.map(|reply| reply.response) {
             Ok(Reply::Previewed { peeked, outcomes }) => peeked.into_iter().zip(outcomes).collect(),
             _ => Vec::new(),
@@ -291,6 +290,7 @@ impl Gateway {
         self.invalidate(reply, refunded);
         // After a resend or a caller's retry, the index of the original execution is unknown.
         if reply.may_be_duplicate
+            || reply.is_replay
             || call.idempotency.is_some()
             || outcomes.iter().all(|outcome| !outcome.over)
         {
@@ -320,8 +320,17 @@ impl Gateway {
     }
 }
 
+/// The known outcomes at their positions, among outcomes that deny nothing.
+fn in_place(count: usize, known: &[(usize, (Outcome, Now))]) -> Vec<Outcome> {
+    let mut outcomes = vec![ADMITTED; count];
+    for &(position, (outcome, _)) in known {
+        outcomes[position] = outcome;
+    }
+    outcomes
+}
+
 /// The best possible outcome.
-const ADMITTED: Outcome = Outcome {
+pub(super) const ADMITTED: Outcome = Outcome {
     over: false,
     before: 0,
     after: 0,

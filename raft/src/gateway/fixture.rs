@@ -93,10 +93,7 @@ pub(super) fn refund(charging: &ChargeOp, hits: u64) -> ChargeOp {
 }
 
 pub(super) fn each(charges: Vec<ChargeOp>) -> Call {
-    Call {
-        idempotency: None,
-        command: Command::Charge { charges, atomicity: Atomicity::Independent },
-    }
+    Call::new(Command::Charge { charges, atomicity: Atomicity::Independent })
 }
 
 /// An item for each charge.
@@ -108,7 +105,7 @@ pub(super) fn combining(charges: usize) -> Combiner {
 
 pub(super) fn atomic(charges: Vec<ChargeOp>) -> Call {
     let rule = Atomicity::AllOrNone(combining(charges.len()));
-    Call { idempotency: None, command: Command::Charge { charges, atomicity: rule } }
+    Call::new(Command::Charge { charges, atomicity: rule })
 }
 
 pub(super) fn outcomes(response: Result<CallResponse, CallError>) -> Vec<Outcome> {

@@ -1,7 +1,7 @@
 //! The gateway: a node's client for the Raft groups that hold the counters.
 //!
-//! A call is split by group (`split.rs`, `multi_group.rs`, `reservations.rs`, `admissions.rs`),
-//! each part waits in its group's bounded queue (`queue.rs`), is taken into a batch (`batcher.rs`)
+//! A call is split by group into ordered steps (`steps.rs`), which `driver.rs` takes or undoes.
+//! Each part waits in its group's bounded queue (`queue.rs`), is taken into a batch (`batcher.rs`)
 //! and sent to the leader (`in_flight.rs`); there one task per group puts batches into the log
 //! (`proposer.rs`). Denials are cached (`denial_cache.rs`), so that a flood of them costs the
 //! groups nothing.
@@ -13,8 +13,10 @@ mod accounts;
 mod admissions;
 mod batcher;
 mod capacity;
+mod claims;
 pub mod denial_cache;
 mod dispatch;
+mod driver;
 mod from_cluster;
 pub mod group_handle;
 mod in_flight;
@@ -28,12 +30,14 @@ mod reservations;
 mod short_deadline;
 mod split;
 mod stats;
+mod steps;
+mod taken_step;
 mod tasks;
 pub mod traits;
 mod wire;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -165,6 +169,7 @@ pub struct Gateway {
     denials: Arc<DenialCache>,
     stats: Arc<GatewayStats>,
     reservations: AtomicU64,
+    feature_level: AtomicU32,
 }
 
 /// The gateway's per-group state.
@@ -199,6 +204,7 @@ impl Gateway {
             denials,
             stats,
             reservations,
+            feature_level: AtomicU32::new(crate::meta::LEVEL_MAX),
         };
         (Arc::new(gateway), tasks)
     }
@@ -276,10 +282,10 @@ impl Gateway {
             }
             Command::Hold { .. } => self.hold(call, timing).await,
             Command::Describe { id } => self.describe(&call, *id, timing).await,
-            Command::Settle { id, hits, .. } => self.settle(&call, *id, *hits, timing).await,
-            Command::Release { id } => self.settle(&call, *id, 0, timing).await,
-            Command::Extend { id, .. } => self.extend(&call, *id, timing).await,
-            Command::Admit { id, holds, charges } => self.admit(*id, holds, charges, timing).await,
+            Command::Settle { id, .. } | Command::Release { id } | Command::Extend { id, .. } => {
+                self.update_reservation(&call, *id, timing).await
+            }
+            Command::Admit { .. } => self.drive(&call, timing).await,
             Command::UpdateHolds { updates } => Ok(self.update_holds(updates, timing).await),
             Command::Renew { leases } => self.renew(&call, leases, timing).await,
             Command::Reset { keys } => self.forget(&call, keys, timing).await,
@@ -287,10 +293,13 @@ impl Gateway {
             Command::UpdateAccounts { updates } => {
                 self.update_accounts(&call, updates, timing).await
             }
-            // Only a group's leader sets its bounds and time.
-            Command::SetBounds(_) | Command::Resize { .. } | Command::Tick | Command::SetClock => {
-                Err(CommandError::Malformed.into())
-            }
+            // Only a group's leader sets its bounds and time, and only the driver undoes.
+            Command::Undo { .. }
+            | Command::Forget
+            | Command::SetBounds(_)
+            | Command::Resize { .. }
+            | Command::Tick
+            | Command::SetClock => Err(CommandError::Malformed.into()),
         }
     }
 

@@ -1,165 +1,18 @@
-//! Calls that span several groups.
-//!
-//! All groups are called concurrently. For an atomic request each group charges all of its part or
-//! none. If the request fails as a whole, charged parts are rolled back in the background, never
-//! freeing more capacity than if they had not been charged. So no limit is exceeded, but unused
-//! capacity may be briefly unavailable.
-//!
-//! Billed hits are charged last, one group after the other, so that a denial usually finds none to
-//! roll back. If it does, the caller hears of the denial only once they are undone.
+//! Calls that go to several groups at once, and need no undo.
 
 use futures_util::future::join_all;
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::{
-    Atomicity, Call, ChargeOp, Command, CommandError, HashSlot, Idempotency, Reply,
-};
-use tollgate_core::idempotency::KEY_BYTES_MAX;
+use tollgate_core::command::{Atomicity, Call, ChargeOp, Command, CommandError, HashSlot, Reply};
 use tollgate_core::key::Key;
 
 use super::dispatch::{CallTiming, GroupReply};
-use super::split::{
-    GroupPart, Phase, bit_of, combining_for, group_of, in_order, rolled_back_outcome, select_part,
-    spent, split,
-};
-use super::{CallError, CallResponse, Gateway, TIMEOUT_MAX};
-
-/// Distinguishes a rollback's idempotency key from its call's.
-const ROLLBACK_SUFFIX: &str = "~undone";
+use super::split::{GroupPart, bit_of, group_of, in_order, select_part, split};
+use super::{CallError, CallResponse, Gateway};
 
 /// A part of a call, and its answer.
 pub(super) type PartResult = (GroupPart, Result<GroupReply, CallError>);
 
 impl Gateway {
-    /// Charges in several groups.
-    pub(super) async fn charge_multi_group(
-        &self,
-        call: &Call,
-        charges: &[ChargeOp],
-        rule: &Atomicity,
-        timing: CallTiming,
-    ) -> Result<CallResponse, CallError> {
-        self.stats.multi_group.inc();
-        let command = |part: &GroupPart| Command::Charge {
-            charges: select_part(charges, part),
-            atomicity: rule_of(rule, charges, part),
-        };
-        let mut parts = self.parts_of(charges);
-        let phase = |part: &GroupPart| Phase::of(rule, charges, part);
-        let mut later: Vec<_> = parts.extract_if(.., |part| phase(part) > Phase::First).collect();
-        later.sort_by_key(phase);
-        let mut results = self.call_parts(call, parts, command, timing).await;
-        while !later.is_empty() && results.iter().all(|result| is_charged(rule, charges, result)) {
-            let count = if phase(&later[0]) == Phase::Billed { 1 } else { later.len() };
-            let next = later.drain(..count).collect();
-            results.extend(Box::pin(self.call_parts(call, next, command, timing)).await);
-        }
-        for (part, reply) in &results {
-            if let Ok(reply) = reply {
-                let subset = select_part(charges, part);
-                let outcomes = reply.outcomes(subset.len())?;
-                self.update_cache(call, &subset, outcomes, reply, timing);
-            }
-        }
-        if let Some(error) = merge_errors(results.iter().map(|(_, reply)| reply.as_ref())) {
-            // A retry with the same idempotency key resumes where this call stopped.
-            if *rule != Atomicity::Independent && call.idempotency.is_none() {
-                let undone = self.roll_back_all(call, charges, rule, &results, timing).await;
-                return Err(undone.err().unwrap_or(error));
-            }
-            return Err(error);
-        }
-        let is_denied = match rule {
-            Atomicity::AllOrNone(combining) if later.is_empty() => {
-                !combining.passes(charges, &merge_outcomes(charges.len(), &results)?)
-            }
-            _ => !later.is_empty(),
-        };
-        let rolled_back = match is_denied {
-            true => self.roll_back_all(call, charges, rule, &results, timing).await?,
-            false => Vec::new(),
-        };
-        if !later.is_empty() {
-            results.extend(Box::pin(self.peek_parts(charges, later, timing)).await?);
-        }
-        let mut outcomes = merge_outcomes(charges.len(), &results)?;
-        for position in rolled_back.into_iter().flatten() {
-            let pair = charges.get(position).zip(outcomes.get_mut(position));
-            pair.into_iter().for_each(|(charge, outcome)| {
-                *outcome = rolled_back_outcome(charge, outcome);
-            });
-        }
-        Ok(merge_responses(Reply::Outcomes(outcomes), &results))
-    }
-
-    /// The outcomes of parts that are not charged, because another part has denied the request.
-    async fn peek_parts(
-        &self,
-        charges: &[ChargeOp],
-        parts: Vec<GroupPart>,
-        timing: CallTiming,
-    ) -> Result<Vec<PartResult>, CallError> {
-        let command = |part: &GroupPart| Command::Preview {
-            charges: select_part(charges, part),
-            atomicity: Atomicity::Independent,
-        };
-        let send = async |part: GroupPart| {
-            let call = Call { idempotency: None, command: command(&part) };
-            let mut reply = self.call_group(part.group, &call, timing).await?;
-            let Reply::Previewed { peeked, .. } = &reply.response else {
-                return Err(CommandError::Malformed.into());
-            };
-            let unspent = |found: &Outcome| Outcome { over: false, retry_after: None, ..*found };
-            reply.response = Reply::Outcomes(peeked.iter().map(unspent).collect());
-            Ok((part, Ok(reply)))
-        };
-        join_all(parts.into_iter().map(send)).await.into_iter().collect()
-    }
-
-    /// Rolls back the charged parts and returns their positions. It waits only for billed hits, and
-    /// fails if they may still count.
-    async fn roll_back_all(
-        &self,
-        call: &Call,
-        charges: &[ChargeOp],
-        rule: &Atomicity,
-        results: &[PartResult],
-        timing: CallTiming,
-    ) -> Result<Vec<Vec<usize>>, CallError> {
-        let (mut rolled_back, mut billed) = (Vec::new(), Vec::new());
-        for (part, reply) in results.iter().filter(|result| is_charged(rule, charges, result)) {
-            let Ok(reply) = reply else { continue };
-            let subset = select_part(charges, part);
-            let Ok(outcomes) = reply.outcomes(subset.len()) else { continue };
-            let spent: Vec<_> = spent(&subset, outcomes).cloned().collect();
-            if spent.iter().any(|op| op.quota.is_billed()) {
-                billed.push((reply.group, self.rollback_call(call, reply, spent)));
-            } else {
-                self.roll_back(call, reply, spent);
-            }
-            rolled_back.push(part.positions.clone());
-        }
-        // The rollback must not be dropped unsent because the caller's time is up.
-        let timing = CallTiming { deadline: self.clock.monotonic().plus(TIMEOUT_MAX), ..timing };
-        let wait = join_all(billed.iter().map(|(group, it)| self.call_group(*group, it, timing)));
-        if wait.await.iter().any(Result::is_err) {
-            return Err(CallError::TimedOut);
-        }
-        Ok(rolled_back)
-    }
-
-    /// Rolls back, in the background, the charges reported in `reply`.
-    pub(super) fn roll_back(&self, call: &Call, reply: &GroupReply, charges: Vec<ChargeOp>) {
-        if !charges.is_empty() {
-            self.send_detached(reply.group, &self.rollback_call(call, reply, charges));
-        }
-    }
-
-    fn rollback_call(&self, call: &Call, reply: &GroupReply, charges: Vec<ChargeOp>) -> Call {
-        self.stats.rolled_back.add(charges.len() as u64);
-        let command = Command::RollBack { charges, charged_at: reply.at };
-        Call { idempotency: call.idempotency.as_ref().map(rollback_key), command }
-    }
-
     /// Computes the outcomes without charging.
     pub(super) async fn preview(
         &self,
@@ -271,7 +124,11 @@ impl Gateway {
         timing: CallTiming,
     ) -> Vec<PartResult> {
         let send = async |part: GroupPart| {
-            let call = Call { idempotency: call.idempotency.clone(), command: command(&part) };
+            let call = Call {
+                idempotency: call.idempotency.clone(),
+                decision: None,
+                command: command(&part),
+            };
             let reply = self.call_group(part.group, &call, timing).await;
             (part, reply)
         };
@@ -290,45 +147,19 @@ impl Gateway {
     }
 }
 
-fn rule_of(rule: &Atomicity, charges: &[ChargeOp], part: &GroupPart) -> Atomicity {
-    match rule {
-        Atomicity::Independent => Atomicity::Independent,
-        Atomicity::All => Atomicity::All,
-        Atomicity::AllOrNone(combining) => {
-            Atomicity::AllOrNone(combining_for(combining, charges, &part.positions))
-        }
-    }
-}
-
-/// Whether a part's group has kept its charges.
-fn is_charged(rule: &Atomicity, charges: &[ChargeOp], result: &PartResult) -> bool {
-    let (part, Ok(reply)) = result else { return false };
-    let Ok(outcomes) = reply.outcomes(part.positions.len()) else { return false };
-    match rule_of(rule, charges, part) {
-        Atomicity::Independent | Atomicity::All => true,
-        Atomicity::AllOrNone(combining) => combining.passes(&select_part(charges, part), outcomes),
-    }
-}
-
-fn merge_outcomes(count: usize, results: &[PartResult]) -> Result<Vec<Outcome>, CallError> {
-    let outcomes = |(part, reply): &PartResult| {
-        let outcomes =
-            reply.as_ref().ok().and_then(|reply| reply.outcomes(part.positions.len()).ok());
-        let outcomes = outcomes.unwrap_or_default().to_vec();
-        part.positions.clone().into_iter().zip(outcomes)
-    };
-    in_order(count, results.iter().flat_map(outcomes)).ok_or(CommandError::Malformed.into())
-}
-
 /// Merges responses: the latest execution time wins, and the result is a repeat only if all are.
 pub(super) fn merge_responses(response: Reply, results: &[PartResult]) -> CallResponse {
-    let last = results
-        .iter()
-        .filter_map(|(_, reply)| reply.as_ref().ok())
-        .max_by_key(|reply| reply.at.log);
+    latest_response(response, &results.iter().flat_map(|(_, reply)| reply))
+}
+
+/// The same for any replies.
+pub(super) fn latest_response<'a>(
+    response: Reply,
+    replies: &(impl Iterator<Item = &'a GroupReply> + Clone),
+) -> CallResponse {
+    let last = replies.clone().max_by_key(|reply| reply.at.log);
     let (at, index) = last.map(|reply| (reply.at, reply.index)).unwrap_or_default();
-    let is_replay = results.iter().flat_map(|(_, reply)| reply).all(|reply| reply.is_replay);
-    CallResponse { response, at, index, is_replay }
+    CallResponse { response, at, index, is_replay: replies.clone().all(|reply| reply.is_replay) }
 }
 
 /// The error of a partly failed call. It says "nothing was executed" only if no part was.
@@ -346,14 +177,4 @@ pub(super) fn merge_errors<'a>(
     }
     let first = first.map(|first| if is_executed { CallError::TimedOut } else { first });
     refused.or(first)
-}
-
-/// The idempotency key of a call's rollback.
-pub(super) fn rollback_key(original: &Idempotency) -> Idempotency {
-    let len_max = KEY_BYTES_MAX - ROLLBACK_SUFFIX.len();
-    let prefix = original.key.get(..original.key.floor_char_boundary(len_max)).unwrap_or_default();
-    Idempotency {
-        key: format!("{prefix}{ROLLBACK_SUFFIX}").into(),
-        fingerprint: original.fingerprint,
-    }
 }

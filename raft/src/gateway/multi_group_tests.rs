@@ -155,8 +155,7 @@ async fn multi_group_preview_matches_charge() {
     for _ in 0..3 {
         let rule = Atomicity::AllOrNone(combining(3));
         let command = Command::Preview { charges: three_charges(), atomicity: rule };
-        let response =
-            fixture.node(3).execute(Call { idempotency: None, command }, None).await.unwrap();
+        let response = fixture.node(3).execute(Call::new(command), None).await.unwrap();
         let Reply::Previewed { outcomes: previewed, .. } = response.response else { panic!() };
         let result = outcomes(fixture.node(3).execute(atomic(three_charges()), None).await);
         let summary = |all: &[Outcome]| -> Vec<_> {
@@ -177,8 +176,7 @@ async fn reset_reaches_keys_in_every_group() {
     let mut keys: Vec<_> = three_charges().iter().map(|charging| charging.key).collect();
     keys.push(hits(77, per_hour(1), 1).key);
     let command = Command::Reset { keys };
-    let response =
-        fixture.node(2).execute(Call { idempotency: None, command }, None).await.unwrap();
+    let response = fixture.node(2).execute(Call::new(command), None).await.unwrap();
     let Reply::Reset(found) = response.response else { panic!() };
     let found: Vec<_> = found.iter().map(Option::is_some).collect();
     assert_eq!(found, [true, true, true, false]);
@@ -190,10 +188,7 @@ pub(super) fn hold(id: ReservationId, charges: Vec<ChargeOp>) -> Call {
     let holding = |charging| HoldOp { op: charging, is_fixed: false, name: None };
     let holdings = charges.into_iter().map(holding).collect();
     let hold_for = Duration::from_secs(60);
-    Call {
-        idempotency: None,
-        command: Command::Hold { id, hold_for, holds: holdings, combiner: combining },
-    }
+    Call::new(Command::Hold { id, hold_for, holds: holdings, combiner: combining })
 }
 
 pub(super) async fn execute_hold(
@@ -220,9 +215,8 @@ async fn any_node_settles_multi_group_reservation() {
         execute_hold(&fixture, 1, hold(new_id(&fixture, &charges), charges.clone())).await;
     assert!(is_held && result.iter().all(|result| result.remaining == 90), "{result:?}");
     assert_eq!(id.groups(), 0b111);
-    let execute = async |node: usize, command| {
-        fixture.node(node).execute(Call { idempotency: None, command }, None).await
-    };
+    let execute =
+        async |node: usize, command| fixture.node(node).execute(Call::new(command), None).await;
     let Reply::Described(parts) = execute(2, Command::Describe { id }).await.unwrap().response
     else {
         panic!()
@@ -262,7 +256,7 @@ async fn partly_refused_reservation_holds_nothing() {
         });
     }
     let command = Command::Release { id };
-    let released = fixture.node(1).execute(Call { idempotency: None, command }, None).await;
+    let released = fixture.node(1).execute(Call::new(command), None).await;
     assert_eq!(released, Err(CallError::Rejected(CommandError::UnknownReservation)));
 }
 
@@ -283,8 +277,7 @@ async fn retried_reservation_keeps_its_id() {
     .await;
     assert!(is_held);
     let command = Command::Settle { id, hits: 1, quotas: Vec::new() };
-    let settled =
-        fixture.node(1).execute(Call { idempotency: None, command }, None).await.unwrap().response;
+    let settled = fixture.node(1).execute(Call::new(command), None).await.unwrap().response;
     let Reply::Settled { reservation, .. } = settled else { panic!("{settled:?}") };
     assert_eq!(reservation.parts.len(), 3);
     assert_eq!(counted(&fixture), [1, 1, 1]);
@@ -296,8 +289,7 @@ async fn partial_settlement_rolls_back_excess() {
     let (id, ..) =
         execute_hold(&fixture, 1, hold(new_id(&fixture, &three_charges()), three_charges())).await;
     let command = Command::Settle { id, hits: 5, quotas: Vec::new() };
-    let settled =
-        fixture.node(2).execute(Call { idempotency: None, command }, None).await.unwrap().response;
+    let settled = fixture.node(2).execute(Call::new(command), None).await.unwrap().response;
     let Reply::Settled { settled, .. } = settled else { panic!("{settled:?}") };
     assert_eq!((settled.charged, settled.uncharged), (2, 3));
     assert_eq!(
@@ -313,10 +305,10 @@ async fn invalid_reservation_ids_are_unknown() {
     let fixture = Fixture::start(1, 3);
     for groups in [0, 0b1000, 0b1001] {
         let command = Command::Describe { id: ReservationId::from_halves(1, groups) };
-        let result = fixture.node(1).execute(Call { idempotency: None, command }, None).await;
+        let result = fixture.node(1).execute(Call::new(command), None).await;
         assert_eq!(result, Err(CallError::Rejected(CommandError::UnknownReservation)));
     }
-    let bound = Call { idempotency: None, command: Command::Tick };
+    let bound = Call::new(Command::Tick);
     assert_eq!(fixture.node(1).execute(bound, None).await, Err(CommandError::Malformed.into()));
 }
 

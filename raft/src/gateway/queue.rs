@@ -190,7 +190,7 @@ mod tests {
 
     /// Pushes calls until the queue refuses; returns their number.
     fn fill(queue: &CallQueue, is_internal: bool) -> usize {
-        let call = || EncodedCall::new(&Call { idempotency: None, command: Command::Tick });
+        let call = || EncodedCall::new(&Call::new(Command::Tick));
         let push = || {
             let responder = (!is_internal).then(|| oneshot::channel().0);
             let (enqueued_at, deadline) = (Monotonic::default(), Monotonic::default());
@@ -217,7 +217,7 @@ mod tests {
 
     #[test]
     fn internal_calls_get_reserved_capacity() {
-        let bytes = EncodedCall::new(&Call { idempotency: None, command: Command::Tick }).len();
+        let bytes = EncodedCall::new(&Call::new(Command::Tick)).len();
         for (calls_max, bytes_max) in [(5, 1_000), (1_000, 5 * bytes)] {
             let queue = CallQueue::new(QueueBounds { calls_max, bytes_max });
             assert_eq!(

@@ -1,123 +1,63 @@
 //! Reservations that may span groups. The reservation id has one bit per group.
-//!
-//! Only the response to a hold reveals the id. If the response is lost (a timeout, or a dropped
-//! future), the hold is released in the background. With an idempotency key it stays, because the
-//! caller may retry on any node and get the id.
 
 use tollgate_core::bucket::Outcome;
 use tollgate_core::command::{
-    Call, ChargeOp, Combiner, Command, CommandError, DescriptorMatch, HashSlot, HoldOp,
-    Idempotency, Reply,
+    Call, ChargeOp, Combiner, Command, CommandError, DescriptorMatch, HashSlot, Idempotency, Reply,
 };
 use tollgate_core::decision::Modes;
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::{KeySecret, ReservationId};
 use tollgate_core::reservation::{Reservation, ReservationKind};
 use tollgate_core::store::{Cost, SettleOutcome};
-use tollgate_runtime::time_slice::Owner;
 
+use super::claims::{Purpose, step_call};
 use super::dispatch::{CallTiming, GroupReply};
-use super::multi_group::{PartResult, merge_errors, merge_responses, rollback_key};
+use super::multi_group::{PartResult, merge_errors, merge_responses};
 use super::split::{
-    EXTRA_ITEMS, GroupPart, bit_of, combining_for, in_order, rolled_back_outcome, select_part,
-    split,
+    EXTRA_ITEMS, GroupPart, bit_of, rolled_back_outcome, single_group, undo_command,
 };
 use super::traits::GroupId;
 use super::{CallError, CallResponse, Gateway};
 
 impl Gateway {
-    /// Holds in all groups or in none.
+    /// Gives a new reservation the ID that names its groups, and holds it.
     pub(super) async fn hold(
         &self,
-        call: Call,
+        mut call: Call,
         timing: CallTiming,
     ) -> Result<CallResponse, CallError> {
-        let Call { idempotency, command } = call;
-        let Command::Hold { id, hold_for, holds: holdings, combiner: combining } = command else {
-            return Err(CommandError::Malformed.into());
-        };
-        let slots = || holdings.iter().map(|holding| holding.op.slot);
-        let parts = split(slots(), self.groups.len());
-        let mask = self.mask_of(slots());
-        // A single bit means a single group, whose part needs no merging.
-        let is_ambiguous = parts.len() > 1 && mask.is_power_of_two();
-        let mask = if is_ambiguous { mask | mask.rotate_left(1) } else { mask };
-        let id = derive_id(id, idempotency.as_ref().filter(|_| parts.len() > 1), mask);
-        let mut guard = ReleaseGuard::new(self, id, idempotency.is_none());
-        if parts.len() < 2 {
-            let group = parts.first().map_or(1, |part| part.group);
-            let command = Command::Hold { id, hold_for, holds: holdings, combiner: combining };
-            let reply = self.call_group(group, &Call { idempotency, command }, timing).await;
-            // After a timeout the outcome is unknown.
-            if !matches!(reply, Err(CallError::TimedOut)) {
-                guard.disarm();
-            }
-            return Ok(reply?.into());
+        if let Command::Hold { id, holds, .. } = &mut call.command {
+            let slots = || holds.iter().map(|hold| hold.op.slot);
+            let is_split = single_group(slots(), self.groups.len()).is_none();
+            let mask = self.mask_of(slots());
+            // A single bit means a single group, whose part needs no merging.
+            let mask =
+                if is_split && mask.is_power_of_two() { mask | mask.rotate_left(1) } else { mask };
+            *id = derive_id(*id, call.idempotency.as_ref().filter(|_| is_split), mask);
         }
-        self.stats.multi_group.inc();
-        let command = |part: &GroupPart| Command::Hold {
-            id,
-            hold_for,
-            holds: select_part(&holdings, part),
-            combiner: combining_for(&combining, &holdings, &part.positions),
-        };
-        let call = Call { idempotency, command: Command::Describe { id } };
-        let results = self.call_parts(&call, parts, command, timing).await;
-        // From here on, each group's response determines what to release.
-        guard.disarm();
-        if let Some(error) = merge_errors(results.iter().map(|(_, reply)| reply.as_ref())) {
-            // A retry with the same idempotency key resumes where this call stopped.
-            if call.idempotency.is_none() {
-                self.release_all(&call, id, &results);
-            }
-            return Err(error);
-        }
-        self.merge_holds(&call, id, &holdings, &combining, &results)
+        self.drive(&call, timing).await
     }
 
-    fn merge_holds(
+    /// Settles, releases or extends a reservation.
+    pub(super) async fn update_reservation(
         &self,
         call: &Call,
         id: ReservationId,
-        holdings: &[HoldOp],
-        combining: &Combiner,
-        results: &[PartResult],
+        timing: CallTiming,
     ) -> Result<CallResponse, CallError> {
-        let part_outcomes = |(part, reply): &PartResult| match reply {
-            Ok(GroupReply { response: Reply::Held { outcomes, is_held, .. }, .. }) => {
-                let pairs = outcomes.iter().map(|outcome| (*outcome, *is_held));
-                part.positions.iter().copied().zip(pairs.collect::<Vec<_>>()).collect()
-            }
-            _ => Vec::new(),
+        // The client's keys name their reservation, so no other group can have seen them.
+        let is_own_key =
+            call.idempotency.as_ref().is_some_and(|it| it.key.ends_with(&id.to_string()));
+        let claim = if is_own_key { None } else { self.claim(call, timing).await? };
+        let result = match call.command {
+            Command::Extend { .. } => self.extend(call, id, timing).await,
+            Command::Settle { hits, .. } => self.settle(call, id, hits, timing).await,
+            _ => self.settle(call, id, 0, timing).await,
         };
-        let merged = in_order(holdings.len(), results.iter().flat_map(part_outcomes));
-        let (mut outcomes, are_held): (Vec<_>, Vec<_>) =
-            merged.ok_or(CommandError::Malformed)?.into_iter().unzip();
-        let is_held = are_held.iter().all(|held| *held) && combining.passes(holdings, &outcomes);
-        if !is_held {
-            self.release_all(call, id, results);
-            let released = outcomes.iter_mut().zip(holdings).zip(are_held);
-            for ((outcome, holding), _) in released.filter(|(_, was_held)| *was_held) {
-                *outcome = rolled_back_outcome(&holding.op, outcome);
-            }
+        if let (Err(CallError::Rejected(_)), Some(claim)) = (&result, claim) {
+            self.free_key(claim.group, &claim.call, timing).await;
         }
-        Ok(merge_responses(Reply::Held { id, outcomes, is_held }, results))
-    }
-
-    /// Releases, in the background, what any group may hold.
-    fn release_all(&self, call: &Call, id: ReservationId, results: &[PartResult]) {
-        for (part, reply) in results {
-            let may_hold = match reply {
-                Ok(GroupReply { response: Reply::Held { is_held, .. }, .. }) => *is_held,
-                Ok(_) => false,
-                Err(error) => *error == CallError::TimedOut,
-            };
-            if may_hold {
-                let (idempotency, command) =
-                    (call.idempotency.as_ref().map(rollback_key), Command::Release { id });
-                self.send_detached(part.group, &Call { idempotency, command });
-            }
-        }
+        result
     }
 
     /// Looks up the hits that a reservation holds, in any group.
@@ -140,7 +80,7 @@ impl Gateway {
 
     /// Settles or releases in all groups. The smallest charge of any group counts; the others'
     /// excess is rolled back.
-    pub(super) async fn settle(
+    async fn settle(
         &self,
         call: &Call,
         id: ReservationId,
@@ -174,8 +114,12 @@ impl Gateway {
             let Ok(reply) = reply else { continue };
             let Reply::Settled { settled, reservation } = &reply.response else { continue };
             let mut outcomes = settled.outcomes.clone();
-            let excess = excess(reservation, &mut outcomes, charged, reply);
-            self.roll_back(call, reply, excess);
+            let (ops, found): (Vec<_>, Vec<_>) =
+                excess(reservation, &mut outcomes, charged, reply).into_iter().unzip();
+            if let Some((command, count)) = undo_command(&ops, &found, reply.at) {
+                self.stats.rolled_back.add(count);
+                self.send_detached(reply.group, &step_call(call, 0, Purpose::Undo, command));
+            }
             all.push(((**reservation).clone(), outcomes));
         }
         let (reservation, outcomes) = merge_parts(id, &all);
@@ -186,7 +130,7 @@ impl Gateway {
     }
 
     /// Extends a reservation, unless any group has ended it.
-    pub(super) async fn extend(
+    async fn extend(
         &self,
         call: &Call,
         id: ReservationId,
@@ -209,40 +153,6 @@ impl Gateway {
         let holders = holders.map(|group| GroupPart { group, positions: Vec::new() }).collect();
         let is_valid = groups().fold(mask, |rest, group| rest & !bit_of(group)) == 0;
         if is_valid { Ok(holders) } else { Err(CommandError::UnknownReservation.into()) }
-    }
-}
-
-/// Releases a reservation if dropped before the response arrives; releasing nothing is a no-op.
-/// Batches reach the leader in order, so the release follows its hold. Only a resend can reorder
-/// them, and the hold then lasts until it expires.
-struct ReleaseGuard<'a> {
-    gateway: &'a Gateway,
-    id: ReservationId,
-    /// The hold's connection. The hold may still be queued, and the release must not overtake it.
-    owner: Owner,
-    may_be_held: bool,
-}
-
-impl<'a> ReleaseGuard<'a> {
-    fn new(gateway: &'a Gateway, id: ReservationId, may_be_held: bool) -> Self {
-        Self { gateway, id, owner: Owner::current(), may_be_held }
-    }
-
-    /// Call this once the response has arrived.
-    fn disarm(&mut self) {
-        self.may_be_held = false;
-    }
-}
-
-impl Drop for ReleaseGuard<'_> {
-    fn drop(&mut self) {
-        if !self.may_be_held {
-            return;
-        }
-        let call = Call { idempotency: None, command: Command::Release { id: self.id } };
-        for part in self.gateway.holders(self.id).unwrap_or_default() {
-            self.gateway.send_ordered(self.owner, part.group, &call);
-        }
     }
 }
 
@@ -283,7 +193,7 @@ fn excess(
     outcomes: &mut [Outcome],
     charged: u64,
     reply: &GroupReply,
-) -> Vec<ChargeOp> {
+) -> Vec<(ChargeOp, Outcome)> {
     let mut excess = Vec::new();
     for (part, outcome) in reservation.parts.iter().zip(outcomes) {
         let spent = outcome.after.saturating_sub(outcome.before);
@@ -305,7 +215,7 @@ fn excess(
         let over = outcome.over;
         *outcome = rolled_back_outcome(&charging, &Outcome { over: false, ..*outcome });
         (outcome.after, outcome.over) = (outcome.before.saturating_add(charged), over);
-        excess.push(charging);
+        excess.push((charging, Outcome { over: false, ..*outcome }));
     }
     excess
 }

@@ -1,9 +1,11 @@
 //! Splits a request by group and merges the results. Pure.
 
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::{Atomicity, ChargeOp, Combiner, DescriptorMatch, HashSlot};
+use tollgate_core::command::{ChargeOp, Combiner, Command, DescriptorMatch, HashSlot};
 use tollgate_core::decision::Modes;
 use tollgate_core::descriptor::Charge;
+use tollgate_core::limit::QuotaSource;
+use tollgate_core::time::Now;
 
 use super::traits::GroupId;
 use crate::meta;
@@ -58,29 +60,6 @@ pub(super) fn split(slots: impl Iterator<Item = HashSlot>, groups: usize) -> Vec
         }
     }
     parts
-}
-
-/// When a part of an atomic request is charged. Each phase runs only if the earlier ones passed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Phase {
-    First,
-    /// Metered hits and credits, whose rollback the caller would have to wait for.
-    Billed,
-    /// Queued hits, which cannot be rolled back.
-    Queued,
-}
-
-impl Phase {
-    pub(super) fn of(rule: &Atomicity, charges: &[ChargeOp], part: &GroupPart) -> Self {
-        let phase = |op: &ChargeOp| match op.quota {
-            _ if !matches!(rule, Atomicity::AllOrNone(_)) => Self::First,
-            quota if !quota.excess.wait().is_zero() => Self::Queued,
-            quota if quota.is_billed() && !quota.records_debt() => Self::Billed,
-            _ => Self::First,
-        };
-        let own = part.positions.iter().filter_map(|at| charges.get(*at));
-        own.map(phase).max().unwrap_or(Self::First)
-    }
 }
 
 /// Restores request order from positioned values; `None` if one is missing.
@@ -142,20 +121,30 @@ pub(super) fn rolled_back_outcome(charging: &ChargeOp, outcome: &Outcome) -> Out
         Charge::Refund(_) => 0,
     };
     let remaining = outcome.remaining.saturating_add(hits);
-    let remaining = remaining.min(charging.quota.burst());
+    // Top-ups take credits beyond their limit.
+    let is_credits = charging.quota.window.is_endless();
+    let remaining = if is_credits { remaining } else { remaining.min(charging.quota.burst()) };
     Outcome { after: outcome.before, remaining, ..*outcome }
 }
 
-/// The charges that spent something and may be rolled back.
-pub(super) fn spent<'a>(
-    charges: &'a [ChargeOp],
-    outcomes: &'a [Outcome],
-) -> impl Iterator<Item = &'a ChargeOp> {
-    let pairs = charges.iter().zip(outcomes);
-    let spent = |(charging, outcome): &(&ChargeOp, &Outcome)| {
-        charging.quota.is_rolled_back(outcome.over) && matches!(charging.charge, Charge::Hits(1..))
+/// The command that undoes the charges that spent something, and their number.
+pub(super) fn undo_command(
+    ops: &[ChargeOp],
+    outcomes: &[Outcome],
+    charged_at: Now,
+) -> Option<(Command, u64)> {
+    let is_spent = |(op, outcome): &(&ChargeOp, &Outcome)| {
+        op.quota.is_rolled_back(outcome.over) && matches!(op.charge, Charge::Hits(1..))
     };
-    pairs.filter(spent).map(|(charging, _)| charging)
+    let spent = ops.iter().zip(outcomes).filter(is_spent);
+    let (charges, before): (Vec<_>, Vec<_>) = spent.map(|(op, it)| (op.clone(), it.before)).unzip();
+    let count = charges.len() as u64;
+    // Quotas have sources from the feature level that has `Undo`.
+    let command = match charges.iter().any(|op| op.quota.source == QuotaSource::UNKNOWN) {
+        true => Command::RollBack { charges, charged_at },
+        false => Command::Undo { charges, before, charged_at },
+    };
+    (count > 0).then_some((command, count))
 }
 
 #[cfg(test)]

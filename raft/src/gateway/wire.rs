@@ -47,7 +47,7 @@ pub(super) fn encode_batch<'a>(
 
 /// A batch with one of the leader's own commands.
 pub(super) fn internal_batch(command: Command) -> Bytes {
-    EncodedCall::new(&Call { idempotency: None, command }).0.into()
+    EncodedCall::new(&Call::new(command)).0.into()
 }
 
 /// Why a batch's reply has no responses.

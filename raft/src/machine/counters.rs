@@ -53,7 +53,7 @@ fn collect_for_call(call: &Call, response: &CallResult, invalidated: &mut Vec<Ke
             let refunds = refunds.filter(|charging| matches!(charging.charge, Charge::Refund(_)));
             invalidated.extend(refunds.map(|charging| charging.key));
         }
-        Command::RollBack { charges, .. } => {
+        Command::RollBack { charges, .. } | Command::Undo { charges, .. } => {
             invalidated.extend(charges.iter().map(|charging| charging.key));
         }
         Command::Renew { leases } => invalidated.extend(leases.iter().map(|lease| lease.op.key)),
@@ -85,6 +85,7 @@ fn collect_for_call(call: &Call, response: &CallResult, invalidated: &mut Vec<Ke
         | Command::SetBounds(_)
         | Command::Resize { .. }
         | Command::SetClock
+        | Command::Forget
         | Command::Tick => {}
     }
 }

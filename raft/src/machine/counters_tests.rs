@@ -61,7 +61,7 @@ fn charging(number: u64, charge: Charge) -> ChargeOp {
 }
 
 fn batch(millis: u64, commands: Vec<Command>) -> Bytes {
-    let calls = commands.into_iter().map(|command| Call { idempotency: None, command }).collect();
+    let calls = commands.into_iter().map(Call::new).collect();
     encode_batch(&Batch { at: now(millis), session: None, calls })
 }
 

@@ -10,14 +10,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use tollgate_core::bucket::{Redating, WindowTotal};
 use tollgate_core::command::{
-    AccountAction, AccountUpdate, Atomicity, Call, ChargeOp, Combiner, Command, GroupBounds,
-    HashSlot, HoldAction, HoldOp, HoldUpdate, LeaseOp,
+    AccountAction, AccountUpdate, Atomicity, Call, ChargeOp, Combiner, Command, DecisionTag,
+    GroupBounds, HashSlot, HoldAction, HoldOp, HoldUpdate, LeaseOp,
 };
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::{DomainTag, Key, ReservationId};
 use tollgate_core::lease::{LeaseId, Renewal, RoundTrip};
 use tollgate_core::limit::{
-    Algorithm, ColdStartMode, Excess, Mode, Period, Quota, Storage, Unit, Window,
+    Algorithm, ColdStartMode, Excess, Mode, Period, Quota, QuotaSource, Storage, Unit, Window,
 };
 use tollgate_core::replica::{Batch, Session};
 use tollgate_core::time::{LogTime, Now, Wall};
@@ -27,10 +27,10 @@ use super::{Effects, GroupState};
 use crate::meta::tests::{incarnation, three_members};
 use crate::meta::{
     ClusterId, LEVEL_MAX, LEVEL_OF_ADMISSIONS, LEVEL_OF_BLOCKS, LEVEL_OF_CLOCK_REPAIRS,
-    LEVEL_OF_COLD_STARTS, LEVEL_OF_CUSTOMERS, LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS,
-    LEVEL_OF_OLD_DAYS, LEVEL_OF_RECORDS, LEVEL_OF_REPLICAS, LEVEL_OF_RESIZING,
-    LEVEL_OF_ROUND_TRIPS, LEVEL_OF_WEIGHTS, Layout, META_GROUP, MetaState, Precondition,
-    RecordWrite,
+    LEVEL_OF_COLD_STARTS, LEVEL_OF_CUSTOMERS, LEVEL_OF_DECISIONS, LEVEL_OF_LEASES,
+    LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_OLD_DAYS, LEVEL_OF_RECORDS, LEVEL_OF_REPLICAS,
+    LEVEL_OF_RESIZING, LEVEL_OF_ROUND_TRIPS, LEVEL_OF_WEIGHTS, Layout, META_GROUP, MetaState,
+    Precondition, RecordWrite,
 };
 use crate::snapshot::{GroupRef, SnapshotDecoder, SnapshotEncoder};
 use crate::types::{SnapshotMeta, log_id};
@@ -53,6 +53,7 @@ fn charging(number: u64, charge: Charge) -> ChargeOp {
             counts_refused: false,
             penalty_max,
             tracks_last_request: false,
+            source: QuotaSource::UNKNOWN,
             ..Quota::per_window(10, window)
         },
         charge,
@@ -119,16 +120,38 @@ fn batches(level: u32) -> Vec<Batch> {
     if level >= LEVEL_OF_CLOCK_REPAIRS {
         commands.extend(clock_repair());
     }
-    let at = |position: usize| {
-        let nanos = 1_700_000_000_000_000_000 + position as u64 * 1_000_000;
-        Now { log: LogTime::from_nanos(nanos), epoch: Wall::from_nanos(nanos + 5) }
-    };
-    let batch = |(position, command)| Batch {
-        at: at(position),
+    let mut calls: Vec<_> = commands.into_iter().map(Call::new).collect();
+    if level >= LEVEL_OF_DECISIONS {
+        calls.extend(decisions(time_of(calls.len())));
+    }
+    let batch = |(position, call)| Batch {
+        at: time_of(position),
         session: (position > 0).then_some(Session { node: 77, seq: position as u64 }),
-        calls: vec![Call { idempotency: None, command }],
+        calls: vec![call],
     };
-    commands.into_iter().enumerate().map(batch).collect()
+    calls.into_iter().enumerate().map(batch).collect()
+}
+
+fn time_of(position: usize) -> Now {
+    let nanos = 1_700_000_000_000_000_000 + position as u64 * 1_000_000;
+    Now { log: LogTime::from_nanos(nanos), epoch: Wall::from_nanos(nanos + 5) }
+}
+
+/// A repeated decision with each source of quotas, which is undone after a reset.
+fn decisions(charged_at: Now) -> [Call; 4] {
+    let sources = [QuotaSource::LIMIT, QuotaSource::KEY, QuotaSource::tier("pro", Some("api"))];
+    let mut charges: Vec<_> = (30..33).map(|number| charging(number, Charge::Hits(2))).collect();
+    charges.iter_mut().zip(sources).for_each(|(op, source)| op.quota.source = source);
+    let command = Command::Charge { charges: charges.clone(), atomicity: Atomicity::All };
+    let decision = Some(DecisionTag { session: 3, sequence: 2, ..DecisionTag::default() });
+    let call = Call { decision, ..Call::new(command) };
+    let reset = Call::new(Command::Reset { keys: vec![charges[0].key] });
+    [
+        call.clone(),
+        call,
+        reset,
+        Call::new(Command::Undo { charges, before: vec![0; 3], charged_at }),
+    ]
 }
 
 /// Charges beyond their quotas: a token bucket that queues, and each algorithm unlimited.
@@ -158,7 +181,10 @@ fn admissions() -> Vec<Command> {
         ChargeOp { quota: quota.with_burst(1 << 35).unwrap_or(quota), ..op }
     };
     let debt = |op: ChargeOp| ChargeOp { quota: op.quota.with_overdraft(), ..op };
-    let slot = ChargeOp { quota: Quota::concurrent(4), ..op(1, 1) };
+    let slot = ChargeOp {
+        quota: Quota { source: QuotaSource::UNKNOWN, ..Quota::concurrent(4) },
+        ..op(1, 1)
+    };
     let hold = |op: ChargeOp| HoldOp { name: Some((*op.text).into()), op, is_fixed: true };
     let holds = [slot, large(4), large(5), large(6)].map(hold);
     let id = |number| ReservationId::from_halves(number, 1);
@@ -197,6 +223,7 @@ fn accounts(level: u32) -> Vec<Command> {
         let quota =
             Quota { period, storage, is_metered, notifies, ..Quota::per_window(10, window) };
         let quota = Quota { keeps_old_days: level >= LEVEL_OF_OLD_DAYS, ..quota };
+        let quota = Quota { source: QuotaSource(u32::from(level >= LEVEL_OF_DECISIONS)), ..quota };
         ChargeOp { quota, ..charging(number, Charge::Hits(hits)) }
     };
     let (month, credits) = (op(18, Window::calendar(Unit::Month), 8), op(21, Window::ENDLESS, 14));

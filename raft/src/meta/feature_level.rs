@@ -22,7 +22,8 @@
 /// | 12 | layouts; bounds that change; up to 15 members; shared heartbeats |
 /// | 13 | repairs of the clock |
 /// | 14 | daily totals that expire by their number |
-pub const LEVEL_MAX: u32 = 14;
+/// | 15 | sources of quotas; IDs of decisions; undoing by counter; idempotency keys across groups |
+pub const LEVEL_MAX: u32 = 15;
 
 /// The first level.
 pub const LEVEL_MIN: u32 = 1;
@@ -75,3 +76,7 @@ pub const LEVEL_OF_CLOCK_REPAIRS: u32 = 13;
 
 /// The first level at which a counter keeps its last days that had hits, however old they are.
 pub const LEVEL_OF_OLD_DAYS: u32 = 14;
+
+/// The first level at which counters know their quotas, a retried decision counts once, a charge is
+/// undone whatever happened to other counters, and an idempotency key can be freed.
+pub const LEVEL_OF_DECISIONS: u32 = 15;

@@ -50,6 +50,8 @@ pub(crate) enum InjectedBug {
     SkippedGroups,
     /// The ledger charges a settlement whose admission has already ended.
     DoubleSettlement,
+    /// The gateway keeps the charges of a request that another group has denied.
+    SkippedUndo,
     /// A member deletes its replica when a move begins, not when it has ended.
     EarlyDeletion,
     /// A member that gets a group back forgets how its deleted replica has voted.
@@ -149,7 +151,7 @@ fn charge_budget(replica: &mut Replica, name: &str, hits: u64) {
     let (slot, charge) = (HashSlot(0), Charge::Hits(hits));
     let charges = vec![ChargeOp { key, slot, quota, charge, domain, text, shadow, quota_mode }];
     let command = Command::Charge { charges, atomicity: Atomicity::Independent };
-    replica.apply_call(&Call { idempotency: None, command }, replica.latest());
+    replica.apply_call(&Call::new(command), replica.latest());
 }
 
 /// With [`InjectedBug::DoubleBootstrap`], pretends that a responding majority is the whole node
@@ -188,6 +190,7 @@ fn without_sessions(replica: &Replica) -> Replica {
             .collect(),
         idempotency: (0..IDEMPOTENCY_PARTS).map(once).collect(),
         sessions: Vec::new(),
+        decisions: view.decisions().iter().map(|(id, session)| (id, session.clone())).collect(),
     })
     .unwrap()
 }

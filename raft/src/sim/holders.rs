@@ -47,10 +47,15 @@ impl Caller {
         let holds = limits.iter().map(hold).collect();
         let rates = self.pick_distinct(Usage::Plans, rng.below(3), rng);
         let charges = rates.iter().map(|rate| rate.charging(Charge::Hits(1), "".into())).collect();
-        Call { idempotency: None, command: Command::Admit { id, holds, charges } }
+        Call::new(Command::Admit { id, holds, charges })
     }
 
-    fn pick_distinct(&self, usage: Usage, count: u64, rng: &mut SimRng) -> Vec<SimLimit> {
+    pub(super) fn pick_distinct(
+        &self,
+        usage: Usage,
+        count: u64,
+        rng: &mut SimRng,
+    ) -> Vec<SimLimit> {
         let mut all: Vec<_> = self.limits.iter().filter(|limit| limit.usage == usage).collect();
         (0..count).map(|_| *all.swap_remove(rng.index(all.len()))).collect()
     }
@@ -81,7 +86,7 @@ impl Caller {
         let mut updates = vec![HoldUpdate { id, action }];
         updates.extend(std::iter::from_fn(|| self.workload.lock().updates.pop()).take(REPEATS_MAX));
         let command = Command::UpdateHolds { updates: updates.clone() };
-        let result = self.execute(Call { idempotency: None, command }, rng).await;
+        let result = self.execute(Call::new(command), rng).await;
         let Ok(Reply::Updated(results)) = result.map(|it| it.response) else { return };
         for (update, result) in updates.into_iter().zip(results) {
             if result == UpdateResult::Failed || rng.percent(20) {

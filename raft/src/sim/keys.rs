@@ -6,7 +6,7 @@ use std::time::Duration;
 use tollgate_core::command::{ChargeOp, HashSlot, HoldOp};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::{DomainTag, Key};
-use tollgate_core::limit::{Algorithm, Quota, Window};
+use tollgate_core::limit::{Algorithm, Quota, Storage, Window};
 
 use super::rng::SimRng;
 
@@ -26,6 +26,8 @@ pub(super) enum Usage {
     Holds,
     /// Slots or estimates of admissions.
     Admissions,
+    /// Hits of an edge's decisions, which never expire.
+    Decisions,
 }
 
 /// A limit for a key.
@@ -121,6 +123,23 @@ pub(super) fn limits(rng: &mut SimRng, groups: u16) -> Vec<SimLimit> {
         for algorithm in [Algorithm::FixedWindow, Algorithm::SlidingWindow] {
             let budget = quota(rng.between(15, 100) * scale, YEAR_MILLIS, algorithm);
             add(slot, budget, Usage::Admissions, 5 * scale);
+        }
+        let plain = quota(1_000, YEAR_MILLIS, Algorithm::SlidingWindow);
+        add(slot, plain, Usage::Decisions, 1);
+        add(
+            slot,
+            Quota { algorithm: Algorithm::TokenBucket { burst: 1_000 }, ..plain },
+            Usage::Decisions,
+            1,
+        );
+        for limit in [burst / 4, 1_000] {
+            let billed = quota(limit, YEAR_MILLIS, Algorithm::FixedWindow);
+            add(
+                slot,
+                Quota { is_metered: true, storage: Storage::Durable, ..billed },
+                Usage::Decisions,
+                1,
+            );
         }
     }
     all

@@ -8,6 +8,7 @@
 mod availability;
 pub(crate) mod bugs;
 mod clock;
+mod decisions;
 mod disk;
 mod faults;
 mod harness;

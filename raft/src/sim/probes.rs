@@ -48,7 +48,7 @@ impl Caller {
             self.is_over(&probe, Charge::Refund(1), &mut rng).await == Some(false)
         } else {
             let command = Command::Reset { keys: vec![probe.key] };
-            let result = self.execute(Call { idempotency: None, command }, &mut rng).await;
+            let result = self.execute(Call::new(command), &mut rng).await;
             matches!(result, Ok(CallResponse { response: Reply::Reset(_), .. }))
         };
         if is_refunded && self.is_over(&probe, Charge::Hits(1), &mut rng).await == Some(true) {
@@ -80,7 +80,7 @@ impl Caller {
     ) -> Option<Outcome> {
         let charges = vec![bucket.charging(charge, "".into())];
         let command = Command::Charge { charges, atomicity: Atomicity::Independent };
-        match self.execute(Call { idempotency: None, command }, rng).await {
+        match self.execute(Call::new(command), rng).await {
             Ok(CallResponse { response: Reply::Outcomes(outcomes), .. }) => {
                 outcomes.first().copied()
             }

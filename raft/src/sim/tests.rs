@@ -160,6 +160,11 @@ fn double_settlement_bug_is_caught() {
 }
 
 #[test]
+fn skipped_undo_bug_is_caught() {
+    assert_caught(InjectedBug::SkippedUndo, &["denials spend nothing"]);
+}
+
+#[test]
 fn early_deletion_bug_is_caught() {
     assert_caught(InjectedBug::EarlyDeletion, &["replicas"]);
 }

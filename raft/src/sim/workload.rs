@@ -39,6 +39,7 @@ pub(super) struct WorkloadState {
     key_count: u64,
     /// Updates of admissions to repeat on any node.
     pub(super) updates: Vec<HoldUpdate>,
+    pub(super) edge: super::decisions::SimEdge,
 }
 
 /// A client of one node.
@@ -68,6 +69,9 @@ impl Caller {
             }
             if rng.percent(40) {
                 drop(tokio::spawn(self.clone().run_request(rng.fork())));
+            }
+            if rng.percent(30) {
+                drop(tokio::spawn(self.clone().run_decision(rng.fork())));
             }
             for _ in 0..rng.between(1, BURST_MAX) {
                 let caller = self.clone();
@@ -143,7 +147,7 @@ impl Caller {
             let fingerprint = Fingerprint::from_halves(1, workload.key_count);
             Idempotency { key: format!("once-{}", workload.key_count).into(), fingerprint }
         });
-        Call { idempotency: once, command }
+        Call { idempotency: once, decision: None, command }
     }
 
     fn command(&self, rng: &mut SimRng) -> Command {

@@ -15,7 +15,7 @@ use tollgate_core::time::{Monotonic, Now};
 use tollgate_raft::gateway::{self, CallError, Gateway};
 use tollgate_raft::group::{Group, GroupId, GroupSlot, GroupStatus};
 use tollgate_raft::machine::StateView;
-use tollgate_raft::meta::{LEVEL_MAX, LEVEL_OF_LEASES, META_GROUP};
+use tollgate_raft::meta::{LEVEL_MAX, LEVEL_OF_DECISIONS, LEVEL_OF_LEASES, META_GROUP};
 use tollgate_raft::node::{ChangeError, Cluster, ClusterChange, Inspection, Settings};
 use tollgate_raft::status::ClusterStatus;
 use tollgate_service::ledger::{
@@ -240,7 +240,7 @@ impl ReplicatedStore for ReplicatedLedger {
             return Box::pin(std::future::ready(Err(LedgerError::Removed)));
         }
         let mut level = self.level.load(Ordering::Relaxed);
-        if level < LEVEL_MAX && level < levels::required(&call.command) {
+        if level < LEVEL_MAX {
             // The level may have risen within the last second.
             level = self.cluster.spec().map_or(level, |spec| spec.level());
         }
@@ -257,6 +257,10 @@ impl ReplicatedStore for ReplicatedLedger {
                 return Box::pin(std::future::ready(Err(LedgerError::Unsupported)));
             }
             levels::downgrade(level, &self.secret, &mut call.command);
+            call.decision.take_if(|_| level < LEVEL_OF_DECISIONS);
+        }
+        if call.idempotency.is_some() {
+            self.gateway.set_feature_level(level);
         }
         let time_of = |slot| self.clock.guessed_range(self.group_of(slot));
         if self.clock.may_be_guessed()
@@ -274,6 +278,10 @@ impl ReplicatedStore for ReplicatedLedger {
 
     fn reservation_id(&self, slots: &[HashSlot]) -> ReservationId {
         self.gateway.reservation_id(slots)
+    }
+
+    fn deduplicates(&self) -> bool {
+        self.cluster.spec().is_some_and(|spec| spec.level() >= LEVEL_OF_DECISIONS)
     }
 
     fn voters(&self) -> u32 {

@@ -2,11 +2,12 @@
 
 use tollgate_core::command::{AccountAction, ChargeOp, Command};
 use tollgate_core::key::KeySecret;
-use tollgate_core::limit::{ColdStartMode, Excess, NAMED_DOMAIN, Quota};
+use tollgate_core::limit::{ColdStartMode, Excess, NAMED_DOMAIN, Quota, QuotaSource};
 use tollgate_core::plan::{INLINE_LABEL, Label};
 use tollgate_raft::meta::{
     LEVEL_MIN, LEVEL_OF_ADMISSIONS, LEVEL_OF_BLOCKS, LEVEL_OF_CLOCK_REPAIRS, LEVEL_OF_COLD_STARTS,
-    LEVEL_OF_CUSTOMERS, LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_OLD_DAYS, LEVEL_OF_ROUND_TRIPS,
+    LEVEL_OF_CUSTOMERS, LEVEL_OF_DECISIONS, LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_OLD_DAYS,
+    LEVEL_OF_ROUND_TRIPS,
 };
 
 /// The level below which a command has no equivalent. The months of rate-limit files have one: they
@@ -48,6 +49,9 @@ pub(super) fn required(command: &Command) -> u32 {
 /// and would diverge; it also shares a full ledger among domains, not limits.
 pub(super) fn downgrade(level: u32, secret: &KeySecret, command: &mut Command) {
     let narrow = |quota: &mut Quota| {
+        if level < LEVEL_OF_DECISIONS {
+            quota.source = QuotaSource::UNKNOWN;
+        }
         quota.keeps_old_days &= level >= LEVEL_OF_OLD_DAYS;
         if level < LEVEL_OF_CUSTOMERS && quota.is_long_term() {
             let excess = if quota.excess == Excess::Record { Excess::Deny } else { quota.excess };

@@ -15,7 +15,7 @@ pub use self::notice::{NOTICES_MAX, Notice, OTHER_THRESHOLDS_MAX};
 pub use self::redating::Redating;
 use super::Outcome;
 use crate::charge::{Charge, HITS_MAX};
-use crate::limit::{Alignment, Day, Quota};
+use crate::limit::{Alignment, Day, Quota, QuotaSource};
 use crate::time::{LogTime, Now, Wall};
 
 /// Top-ups whose IDs a counter remembers.
@@ -36,6 +36,8 @@ pub struct Account {
     pub hits: u64,
     /// The limit of the latest charge; `None` if that was unlimited.
     pub limit: Option<u64>,
+    /// The source of that limit.
+    pub source: QuotaSource,
     /// Whether the hits are credits, which outlast the window.
     pub is_endless: bool,
     /// Whether it records notices.
@@ -198,6 +200,7 @@ impl Account {
         self.top_ups = Some(kept.copied().chain([(id, hits)]).collect());
         self.advance(quota, now);
         self.limit = Some(quota.limit);
+        self.source = quota.source;
         self.granted = self.granted.saturating_add(hits);
         // A debt stays visible as used hits.
         self.hits_at_top_up = self.hits.min(self.capacity(quota.limit));

@@ -4,7 +4,7 @@
 //! as durable as the hits, and any node can deliver it.
 
 use super::{Account, WindowTotal};
-use crate::limit::Quota;
+use crate::limit::{AppliedQuota, Quota, QuotaNumbers};
 use crate::time::Wall;
 
 /// Notices that one counter keeps: five days of a daily window. The oldest gives way.
@@ -30,6 +30,13 @@ pub struct Notice {
 }
 
 impl Account {
+    /// The quota of the latest charge.
+    pub fn applied_quota(&self) -> AppliedQuota {
+        let limited = |limit| QuotaNumbers::Limited { limit, burst: limit };
+        let numbers = self.limit.map_or(QuotaNumbers::Unlimited, limited);
+        AppliedQuota { source: self.source, numbers: Some(numbers) }
+    }
+
     /// Removes the notice of this time.
     pub(crate) fn acknowledge(&mut self, at: Wall) {
         self.notices.retain(|notice| notice.at != at);
@@ -40,6 +47,7 @@ impl Account {
     /// Measures the hits against this quota. A higher one rearms the thresholds, but a return to an
     /// earlier one does not.
     pub(super) fn use_limit(&mut self, quota: &Quota) {
+        self.source = quota.source;
         let limit = (!quota.is_unlimited()).then_some(quota.limit);
         if self.limit == limit {
             return;

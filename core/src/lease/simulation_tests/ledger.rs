@@ -57,7 +57,7 @@ impl Ledger {
 
     fn execute(&mut self, command: Command, now: u64) -> Reply {
         let at = self.clock.now(self.monotonic(now));
-        let calls = vec![Call { idempotency: None, command }];
+        let calls = vec![Call::new(command)];
         let replies = self.replica.apply(&Batch { at, session: None, calls });
         self.last = (self.replica.latest(), now);
         replies[0].reply.clone()

@@ -5,9 +5,11 @@ use std::sync::Arc;
 use prost::DecodeError;
 use prost::bytes::Bytes;
 use prost::encoding::{DecodeContext, decode_key, message, skip_field};
-use tollgate_core::command::{GroupBounds, Idempotency};
+use tollgate_core::command::{DecisionTag, GroupBounds, Idempotency};
 use tollgate_core::idempotency::Entry;
-use tollgate_core::replica::{CallResult, Replica, ReplicaSnapshot, SessionSnapshot, SnapshotHead};
+use tollgate_core::replica::{
+    CallResult, DecisionSession, Replica, ReplicaSnapshot, SessionSnapshot, SnapshotHead,
+};
 use tollgate_core::time::{LogTime, Now};
 
 use super::chunks::RECORDS;
@@ -42,6 +44,7 @@ enum Section {
     Reservations,
     Idempotency,
     Sessions,
+    Decisions,
     Tail,
 }
 
@@ -102,10 +105,8 @@ impl Builder {
             }
             Kind::Durable(counter) => {
                 self.counted.durable += 1;
-                self.shard
-                    .as_mut()
-                    .ok_or(SnapshotError::OutOfOrder("durable"))?
-                    .add_durable(counter)?;
+                let shard = self.shard.as_mut().ok_or(SnapshotError::OutOfOrder("durable"))?;
+                shard.add_durable(counter)?;
             }
             Kind::Reservation(found) => {
                 self.enter(Section::Reservations, "reservation")?;
@@ -145,11 +146,37 @@ impl Builder {
                 self.counted.replies += 1;
                 batch.1.push(read_result(reply, Now::default())?);
             }
+            Kind::DecisionSession(found) => self.add_decision_session(found)?,
+            Kind::DecisionReply(found) => self.add_decision_reply(found)?,
             Kind::Tail(tail) => {
                 self.enter(Section::Tail, "tail")?;
                 self.declared = tail;
             }
         }
+        Ok(())
+    }
+
+    fn add_decision_session(&mut self, found: wire::DecisionSession) -> Result<(), SnapshotError> {
+        self.enter(Section::Decisions, "decision_session")?;
+        self.counted.decisions += 1;
+        let session = DecisionSession {
+            oldest: found.oldest,
+            oldest_retry: found.oldest_retry,
+            last_used: LogTime::from_nanos(found.last_used),
+            ..DecisionSession::default()
+        };
+        self.snapshot.decisions.push((found.id, session));
+        Ok(())
+    }
+
+    fn add_decision_reply(&mut self, found: wire::DecisionReply) -> Result<(), SnapshotError> {
+        self.enter(Section::Decisions, "decision_reply")?;
+        self.counted.decisions += 1;
+        let last = self.snapshot.decisions.last_mut();
+        let (_, session) = last.ok_or(SnapshotError::OutOfOrder("decision_reply"))?;
+        let tag = DecisionTag::try_from(required("decision_reply.decision", found.decision)?)?;
+        let result = read_result(required("decision_reply.reply", found.reply)?, Now::default())?;
+        session.replies.insert((tag.sequence, tag.step, tag.part), (result, tag.is_retry));
         Ok(())
     }
 
@@ -204,6 +231,7 @@ impl Builder {
             ("idempotency keys", found.idempotency_entries, declared.idempotency_entries),
             ("sessions", found.sessions, declared.sessions),
             ("batches", found.batches, declared.batches),
+            ("decisions", found.decisions, declared.decisions),
             ("responses", found.replies, declared.replies),
         ];
         let mismatch = all.into_iter().find(|(_, found, expected)| found != expected);

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use prost::bytes::{Bytes, BytesMut};
 use prost::encoding::message;
+use tollgate_core::command::DecisionTag;
 use tollgate_core::replica::{IDEMPOTENCY_PARTS, RESERVATION_PARTS, SessionSnapshot, View};
 
 use super::CHUNK_BYTES;
@@ -101,6 +102,7 @@ impl Chunks {
             Step::Sessions => {
                 let all: Vec<_> = self.view.sessions().collect();
                 all.iter().for_each(|session| self.write_session(session));
+                self.write_decisions();
                 Step::Tail
             }
             Step::Tail => {
@@ -157,6 +159,31 @@ impl Chunks {
         }
     }
 
+    fn write_decisions(&mut self) {
+        for (id, session) in self.view.decisions().clone().iter() {
+            self.push(Kind::DecisionSession(wire::DecisionSession {
+                id,
+                oldest: session.oldest,
+                oldest_retry: session.oldest_retry,
+                last_used: session.last_used.as_nanos(),
+            }));
+            for (&(sequence, step, part), (result, is_retry)) in &session.replies {
+                let tag = DecisionTag {
+                    sequence,
+                    step,
+                    part,
+                    is_retry: *is_retry,
+                    ..DecisionTag::default()
+                };
+                let reply = Some(write_result(result));
+                self.push(Kind::DecisionReply(wire::DecisionReply {
+                    decision: Some(tag.into()),
+                    reply,
+                }));
+            }
+        }
+    }
+
     fn push(&mut self, record: Kind) {
         let counted = &mut self.counted;
         match record {
@@ -169,6 +196,7 @@ impl Chunks {
             Kind::Session(_) => counted.sessions += 1,
             Kind::Batch(_) => counted.batches += 1,
             Kind::Reply(_) => counted.replies += 1,
+            Kind::DecisionSession(_) | Kind::DecisionReply(_) => counted.decisions += 1,
             Kind::Head(_) | Kind::Shard(_) | Kind::Tail(_) => {}
         }
         message::encode(RECORDS, &wire::Record { record: Some(record) }, &mut self.buffer);

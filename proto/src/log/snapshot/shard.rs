@@ -1,9 +1,10 @@
 //! Codec for a shard: a header record, its occupied slots in order, its holds and its durable counters.
 
 use tollgate_core::key::{DomainTag, Key};
+use tollgate_core::limit::{AppliedQuota, QuotaNumbers, QuotaSource};
 use tollgate_core::store::{
-    ColdStart, HoldSnapshot, InvalidShardError, Shard, ShardBounds, ShardSnapshot, SlotOrigin,
-    SlotSnapshot, Stats,
+    Clearings, ColdStart, HoldSnapshot, InvalidShardError, Shard, ShardBounds, ShardSnapshot,
+    SlotOrigin, SlotSnapshot, Stats,
 };
 use tollgate_core::time::{LogTime, Now};
 
@@ -19,6 +20,7 @@ use wire::record::Record as Kind;
 pub(super) fn records(snapshot: ShardSnapshot, mut push: impl FnMut(Kind)) {
     let Stats { expired, evicted_live, evicted_over_limit, refused } = snapshot.stats;
     let number = |value: usize| u64::try_from(value).unwrap_or(u64::MAX);
+    let clearing = |&(key_low, at): &(u64, LogTime)| wire::Clearing { key_low, at: at.as_nanos() };
     push(Kind::Shard(wire::Shard {
         keys_max: number(snapshot.bounds.keys_max),
         bytes_max: number(snapshot.bounds.bytes_max),
@@ -35,6 +37,8 @@ pub(super) fn records(snapshot: ShardSnapshot, mut push: impl FnMut(Kind)) {
         cold_start_at: Some(snapshot.cold_start.at.into()),
         cold_start_counts_until: snapshot.cold_start.counts_until.as_nanos(),
         leases: write_leases(&snapshot.leases),
+        clearings: snapshot.clearings.recent.iter().map(clearing).collect(),
+        earlier_clearing: snapshot.clearings.earlier.map(LogTime::as_nanos),
     }));
     for slot in snapshot.cells.into_iter().flatten() {
         push(Kind::Slot(wire::Slot {
@@ -45,6 +49,8 @@ pub(super) fn records(snapshot: ShardSnapshot, mut push: impl FnMut(Kind)) {
             domain: slot.domain.into(),
             fill: slot.fill.into(),
             origin: wire::SlotOrigin::from(slot.origin).into(),
+            source: slot.quota.source.0,
+            numbers: slot.quota.numbers.map(write_numbers),
         }));
     }
     for hold in snapshot.holds {
@@ -87,7 +93,15 @@ impl ShardBuilder {
             free.push(to_u16("shard.free", at)?);
         }
         let wire::Shard { expired, evicted_live, evicted_over_limit, refused, .. } = record;
+        MalformedError::check_max(
+            Clearings::RECENT_MAX,
+            "cleared counters",
+            record.clearings.len(),
+        )?;
+        let recent = record.clearings.iter().map(|it| (it.key_low, LogTime::from_nanos(it.at)));
+        let earlier = record.earlier_clearing.map(LogTime::from_nanos);
         let snapshot = ShardSnapshot {
+            clearings: Clearings { recent: recent.collect(), earlier },
             bounds: ShardBounds {
                 keys_max: read_size("shard.keys_max", record.keys_max)?,
                 bytes_max: read_size("shard.bytes_max", record.bytes_max)?,
@@ -126,6 +140,10 @@ impl ShardBuilder {
             domain: to_u16("slot.domain", record.domain)?,
             fill: fill.map_err(|_| out_of_range)?,
             origin: read_origin(record.origin)?,
+            quota: AppliedQuota {
+                source: QuotaSource(record.source),
+                numbers: record.numbers.map(read_numbers),
+            },
         });
         self.next += 1;
         Ok(())
@@ -153,6 +171,17 @@ impl ShardBuilder {
     pub(super) fn finish(self) -> Result<Shard, InvalidShardError> {
         Shard::from_snapshot(self.snapshot)
     }
+}
+
+fn write_numbers(numbers: QuotaNumbers) -> wire::QuotaNumbers {
+    match numbers {
+        QuotaNumbers::Limited { limit, burst } => wire::QuotaNumbers { limit: Some(limit), burst },
+        QuotaNumbers::Unlimited => wire::QuotaNumbers::default(),
+    }
+}
+
+fn read_numbers(wire::QuotaNumbers { limit, burst }: wire::QuotaNumbers) -> QuotaNumbers {
+    limit.map_or(QuotaNumbers::Unlimited, |limit| QuotaNumbers::Limited { limit, burst })
 }
 
 fn to_u16(what: &'static str, found: u32) -> Result<u16, MalformedError> {

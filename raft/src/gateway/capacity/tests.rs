@@ -42,7 +42,7 @@ impl Store {
     }
 
     fn apply(&mut self, group: usize, command: Command) {
-        let calls = vec![Call { idempotency: None, command }];
+        let calls = vec![Call::new(command)];
         self.groups[group].apply(&Batch { at: Now::default(), session: None, calls });
     }
 

@@ -17,6 +17,9 @@ pub(super) fn check(replayed: &ReplayedLog, violations: &mut Vec<Violation>) {
     for entry in replayed.entries.values().filter(|entry| entry.is_executed) {
         for (call, logged) in entry.batch.calls.iter().zip(entry.responses.iter()) {
             let Some(once) = &call.idempotency else { continue };
+            if call.command == Command::Forget && logged.reply == Reply::Done {
+                firsts.remove(&(entry.group, &*once.key));
+            }
             let is_executed = matches!(call.command, Command::Charge { .. } | Command::Hold { .. })
                 && !matches!(logged.reply, Reply::Failed(_));
             if !is_executed {

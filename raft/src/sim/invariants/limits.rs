@@ -40,17 +40,11 @@ struct TimedEvent {
 
 pub(super) fn check(history: &History, replayed: &ReplayedLog, violations: &mut Vec<Violation>) {
     let mut buckets: BTreeMap<Key, Vec<TimedEvent>> = BTreeMap::new();
-    let mut once = BTreeMap::new();
     for entry in replayed.entries.values().filter(|entry| entry.is_executed) {
         for (call, logged) in entry.batch.calls.iter().zip(entry.responses.iter()) {
-            if let Some(key) = &call.idempotency {
-                let key = (entry.group, key.key.clone());
-                if once.insert(key, logged.at) == Some(logged.at) {
-                    // A replayed response.
-                    continue;
-                }
+            if !logged.is_replay {
+                add(&mut buckets, entry, call, &logged.reply);
             }
-            add(&mut buckets, entry, call, &logged.reply);
         }
     }
     for (key, events) in &buckets {
@@ -97,7 +91,7 @@ fn add(buckets: &mut BTreeMap<Key, Vec<TimedEvent>>, entry: &Entry, call: &Call,
                 }
             }
         }
-        (Command::RollBack { charges, .. }, Reply::Done) => {
+        (Command::Undo { charges, .. }, Reply::Done) => {
             for charging in charges {
                 if let Charge::Hits(hits) = charging.charge {
                     record(charging.key, Event::Refunded(hits), None);

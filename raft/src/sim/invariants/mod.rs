@@ -1,5 +1,6 @@
 //! Invariants of every run, one per file. Each reads only the history.
 
+mod decisions;
 mod holders;
 mod holds;
 mod idempotency;
@@ -24,6 +25,7 @@ pub(super) fn check(history: &History) -> Vec<Violation> {
     limits::check(history, &replayed, &mut violations);
     holds::check(&replayed, &mut violations);
     holders::check(history, &replayed, &mut violations);
+    decisions::check(history, &replayed, &mut violations);
     violations
 }
 

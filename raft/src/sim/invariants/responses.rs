@@ -25,6 +25,8 @@ pub(super) fn check(history: &History, replayed: &ReplayedLog, violations: &mut 
     for (number, op) in history.ops.iter().enumerate() {
         let Some((_, Ok(response))) = &op.response else { continue };
         let checked = match &op.call.command {
+            // See `decisions.rs`.
+            _ if op.call.decision.is_some() => Ok(()),
             Command::Charge { .. } => check_charges(op, response, &executed),
             // See `holders.rs`.
             Command::Admit { .. } | Command::UpdateHolds { .. } => Ok(()),
@@ -45,8 +47,8 @@ pub(super) fn executed<'a>(
     let mut all: BTreeMap<&str, Vec<Execution>> = BTreeMap::new();
     for entry in replayed.entries.values().filter(|entry| entry.is_executed) {
         for (call, logged) in entry.batch.calls.iter().zip(entry.responses.iter()) {
-            let (Command::Charge { charges, .. }, Reply::Outcomes(outcomes)) =
-                (&call.command, &logged.reply)
+            let (Command::Charge { charges, .. }, Reply::Outcomes(outcomes), None) =
+                (&call.command, &logged.reply, call.decision)
             else {
                 continue;
             };

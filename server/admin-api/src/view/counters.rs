@@ -68,6 +68,9 @@ pub struct CounterRow {
     /// The counted hits beyond the quota, which a settlement or `overdraft` recorded.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub debt: u64,
+    /// Whether the latest hit was before counters stored their quotas. `limit` is then the limit's own.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub quota_unknown: bool,
 }
 
 /// One lease on a counter.

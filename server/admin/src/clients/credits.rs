@@ -107,12 +107,16 @@ impl ClientHandler<'_> {
         operation: &Operation<'_>,
     ) -> Result<Quota, DecideError> {
         let ledger = self.decider.ledger().read_operations(std::slice::from_ref(operation)).await?;
-        let (label, now) = (operation.label.to_text(), self.decider.ledger().wall());
-        let candidates =
-            quotas::candidates(active, self.registry, now, None, [&*label].into_iter()).concat();
-        let last = ledger.bucket(operation.key).and_then(|it| it.account()?.limit);
-        let likeliest = candidates.iter().find(|it| Some(it.limit) == last).or(candidates.first());
-        Ok(likeliest.map_or(operation.quota, |quota| operation.quota.with_numbers_of(*quota)))
+        let Some(limit) = active.named_limit_of(operation) else { return Ok(operation.quota) };
+        let owner = quotas::Owner::of(limit, operation);
+        let keys = &quotas::newest_keys(self.registry, self.decider.ledger().wall(), owner);
+        let applied =
+            ledger.bucket(operation.key).and_then(|it| Some(it.account()?.applied_quota()));
+        Ok(quotas::Caller { tier: None, keys }.quota(
+            active,
+            operation,
+            applied.unwrap_or_default(),
+        ))
     }
 
     async fn apply_top_up(

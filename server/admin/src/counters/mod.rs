@@ -26,6 +26,7 @@ use tollgate_service::decide::{CallOptions, DecideError, Decider};
 use tollgate_service::ledger::{Groups, LedgerView};
 use tollgate_telemetry::activity::Collected;
 
+use self::quotas::Caller;
 use self::scan::Holders;
 pub(crate) use self::search::{Search, SortBy};
 use self::slot_copy::SlotCopy;
@@ -72,7 +73,13 @@ impl CounterHandler<'_> {
             let (found, has_more) =
                 first_keys(self.decider, groups, search, is_wanted, after, needed).await?;
             after = found.last().map(|copy| copy.key);
-            let rows = self.read_rows(groups, search.tier.as_deref(), &found).await?;
+            let rows = self
+                .read_rows(
+                    groups,
+                    Caller { tier: search.tier.as_deref(), keys: &search.keys },
+                    &found,
+                )
+                .await?;
             let rows = rows.into_iter().zip(&found).map(|(row, copy)| CounterRow {
                 denied_recently: search.denied.contains_key(&copy.key),
                 ..row
@@ -104,7 +111,7 @@ impl CounterHandler<'_> {
         .await?;
         let (copies, more) = best.finish();
         Ok(Counters {
-            counters: self.read_rows(Groups::ALL, None, &copies).await?,
+            counters: self.read_rows(Groups::ALL, Caller::default(), &copies).await?,
             more,
             ..Counters::default()
         })
@@ -116,6 +123,10 @@ impl CounterHandler<'_> {
     }
 
     fn show_in(self, ledger: &LedgerView<'_>, key: Key) -> Option<CounterRow> {
+        self.show_for(ledger, key, Caller::default())
+    }
+
+    fn show_for(self, ledger: &LedgerView<'_>, key: Key, caller: Caller<'_>) -> Option<CounterRow> {
         if ledger.held(key, self.decider.now()) == 0 {
             ledger.bucket(key)?;
         }
@@ -123,7 +134,7 @@ impl CounterHandler<'_> {
         scan::visit(ledger, self.decider.now(), Some(key), |slot, holders, now| {
             found = Some(SlotCopy::new(slot, holders, now));
         });
-        self.rows(ledger, None, &[found?]).pop()
+        self.rows(ledger, caller, &[found?]).pop()
     }
 
     /// Resets one counter and returns it as it was.
@@ -180,35 +191,31 @@ impl CounterHandler<'_> {
     async fn read_rows(
         self,
         groups: Groups,
-        tier: Option<&str>,
+        caller: Caller<'_>,
         copies: &[SlotCopy],
     ) -> Result<Vec<CounterRow>, DecideError> {
         let keys: Vec<_> = copies.iter().map(|copy| copy.key).collect();
-        Ok(self.rows(&self.decider.ledger().read_keys(groups, keys).await?, tier, copies))
+        Ok(self.rows(&self.decider.ledger().read_keys(groups, keys).await?, caller, copies))
     }
 
     /// Builds the rows of slot copies, each with its effective quota.
     fn rows(
         self,
         ledger: &LedgerView<'_>,
-        tier: Option<&str>,
+        caller: Caller<'_>,
         copies: &[SlotCopy],
     ) -> Vec<CounterRow> {
-        let (active, now) = (self.decider.active(), self.decider.ledger().wall());
-        let labels = copies.iter().map(|copy| &*copy.text);
-        let numbers = quotas::candidates(&active, self.registry, now, tier, labels);
+        let active = self.decider.active();
         let keys: BTreeSet<_> = copies.iter().map(|copy| copy.key).collect();
         let mut leased = BTreeMap::new();
         ledger.visit_leases(self.decider.now(), &mut |leases, _| {
             let shown = leases.by_key.iter().filter(|(key, _)| keys.contains(key));
             leased.extend(shown.map(|(key, bucket)| (*key, bucket.clone())));
         });
-        let row = |(copy, numbers): (&SlotCopy, Vec<_>)| {
+        let row = |copy: &SlotCopy| {
             let now = copy.now;
             let held = ledger.held(copy.key, now);
-            let chosen = copy.holders.and_then(|holders| holders.choose(&numbers));
-            let numbers = chosen.map_or(numbers, |quota| vec![quota]);
-            let row = row::build(&active, &copy.slot(), held, numbers.as_slice(), now);
+            let row = row::build(&active, &copy.slot(), held, caller, now);
             let max = if held > 0 { HOLDERS_MAX + 1 } else { 0 };
             let holders = ledger.holders(copy.key, max, now);
             let listed = holders.iter().take(HOLDERS_MAX).map(|id| listed_id(self.decider, *id));
@@ -224,7 +231,7 @@ impl CounterHandler<'_> {
                 None => row,
             }
         };
-        copies.iter().zip(numbers).map(row).collect()
+        copies.iter().map(row).collect()
     }
 }
 

@@ -8,6 +8,7 @@ use tollgate_auth::KeyQuota;
 use tollgate_auth::QuotaOverride;
 use tollgate_config::IssueSettings;
 use tollgate_core::descriptor::{Charge, Descriptor, Request};
+use tollgate_core::limit::NAMED_DOMAIN;
 use tollgate_registry::KeySpec;
 use tollgate_service::authorize::{SharedAuthState, testing};
 use tollgate_service::decide::CallOptions;
@@ -51,11 +52,14 @@ fn spend(fixture: &Fixture, limit: &str, client: &str, tier: Option<&str>, hits:
 }
 
 fn charge(fixture: &Fixture, limit: &RouteLimit, client: &str, tier: Option<&str>, hits: u64) {
+    charge_as(fixture, limit, client, &identity(tier, None, None), hits);
+}
+
+fn charge_as(fixture: &Fixture, limit: &RouteLimit, client: &str, identity: &Identity, hits: u64) {
     let active = fixture.decider.active();
-    let identity = Identity { tier: tier.map(Box::from), ..Identity::default() };
     let values = [Cow::Borrowed(client), Cow::Borrowed("GET")];
     let entries: Vec<_> = limit.entries(&values).collect();
-    let (limit_override, charge) = (limit.override_for(&identity), Some(Charge::Hits(hits)));
+    let (limit_override, charge) = (limit.override_for(identity), Some(Charge::Hits(hits)));
     let descriptors = [Descriptor { entries: &entries, limit_override, charge }];
     let request = Request { domain: NAMED_DOMAIN, descriptors: &descriptors, hits_addend: 0 };
     fixture.decider.check(&active, &request, CallOptions::default()).block_on().unwrap();
@@ -156,13 +160,36 @@ fn counters_use_key_and_tier_quotas() {
     create_key(&fixture, "tiered", Some("large"), None);
     create_key(&fixture, "own", Some("large"), Some(7));
     for client in ["tiered", "own", "nobody"] {
-        spend(&fixture, "plan", client, None, 4);
+        let owner = Owner::default().with(&LimitAttribute::Client, client);
+        let keys = newest_keys(&fixture.registry, fixture.decider.clock().wall(), owner);
+        let active = fixture.decider.active();
+        let limit = active.authorization.named_limit("plan").unwrap();
+        charge_as(&fixture, limit, client, &identity(None, keys.first(), None), 4);
     }
     let label = |client: &str| format!("tollgate limit=plan client={client}");
     let expected = [(label("nobody"), 10, 6), (label("own"), 7, 3), (label("tiered"), 100, 96)];
     assert_eq!(found(&fixture, Search::default()), expected);
     assert_eq!(used(&fixture, "client=own")[0], (7, 3));
     assert_eq!(used(&fixture, "client=tiered&tier=small")[0], (5, 1));
+}
+
+#[test]
+fn counter_follows_its_tier_through_a_reload() {
+    let fixture = fixture();
+    create_key(&fixture, "acme", Some("small"), None);
+    spend(&fixture, "plan", "acme", Some("large"), 1);
+    testing::load(&fixture.decider, &SharedAuthState::none(), &FILE.replace("100/h", "900/h"));
+    assert_eq!(used(&fixture, "client=acme"), [(900, 899)]);
+}
+
+#[test]
+fn usage_follows_a_replaced_key() {
+    let fixture = fixture();
+    let active = fixture.decider.active();
+    let revoked = Identity { key: Some("old".into()), ..identity(Some("small"), None, None) };
+    charge_as(&fixture, active.authorization.named_limit("plan").unwrap(), "acme", &revoked, 5);
+    create_key(&fixture, "acme", Some("large"), None);
+    assert_eq!(used(&fixture, "client=acme"), [(100, 95)]);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Builds a counter's row by finding the limit it belongs to.
 //!
-//! A counter keeps neither its limit nor its number, so that a reload keeps counts:
-//! [`ActiveConfig::with_operation`] finds them anew.
+//! A counter keeps only the source of its quota, so that a reload keeps counts and changes numbers:
+//! [`ActiveConfig::with_operation`] finds its limit anew.
 
 use std::cmp::Reverse;
 
@@ -10,7 +10,7 @@ use tollgate_admin_api::view::{CounterRow, EntryView, LeaseRow, LimitRow};
 use tollgate_core::bucket::{Bucket, Outcome};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::lease::Lease;
-use tollgate_core::limit::{Domain, Quota};
+use tollgate_core::limit::{AppliedQuota, Domain, Quota, QuotaSource};
 use tollgate_core::plan::Label;
 use tollgate_core::store::{FULL, LeasedBucket, Slot};
 use tollgate_core::time::Now;
@@ -18,30 +18,30 @@ use tollgate_service::ledger::is_silent;
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format;
 
-use super::quotas;
+use super::quotas::Caller;
 use crate::limits;
 
 /// The most leases listed in a counter's row.
 const LEASES_MAX: usize = 10;
 
-/// A counter's current row; reservations hold `held` hits, and `quotas` are its candidates: see
-/// [`quotas::candidates`].
+/// A counter's current row; reservations hold `held` hits.
 pub(crate) fn build(
     active: &ActiveConfig,
     slot: &Slot<'_>,
     held: u64,
-    quotas: &[Quota],
+    caller: Caller<'_>,
     now: Now,
 ) -> CounterRow {
     let parsed = Label::parse(slot.text);
     let mut debt = 0;
+    let mut quota_unknown = false;
     let matched = active.with_operation_at(slot.key, slot.text, now.epoch, |operation| {
-        let quota = quotas::largest_exhausted(slot, quotas)
-            .filter(|_| operation.limit.is_some_and(|it| limits::records_debt(active, it)))
-            .map_or_else(
-                || quotas::effective(slot, &operation.quota, quotas),
-                |it| operation.quota.with_numbers_of(it),
-            );
+        let quota = caller.quota(active, operation, slot.quota);
+        quota_unknown = slot.quota == AppliedQuota::default()
+            && quota.source == QuotaSource::LIMIT
+            && active
+                .named_limit_of(operation)
+                .is_some_and(|it| it.is_per_identity() || !it.tiers.is_empty());
         let found = peek(slot.bucket, &quota, now);
         let quota = limits::with_credits(quota, || Some(slot.bucket.clone()));
         let row: Option<LimitRow> = operation.limit.map(|limit| {
@@ -69,6 +69,7 @@ pub(crate) fn build(
         remaining: outcome.map(|outcome| outcome.remaining.saturating_sub(held)),
         held,
         debt,
+        quota_unknown,
         reset_after_seconds: resetting.map(|outcome| time_format::seconds(outcome.recovery())),
         fill_percent: percent(slot.fill),
         ..CounterRow::default()

@@ -19,7 +19,7 @@ use tollgate_service::ledger::{Groups, LedgerView};
 #[derive(Clone, Copy)]
 pub(super) struct Holders {
     /// The largest quota by which a holder was admitted.
-    quota: Quota,
+    pub(super) quota: Quota,
     pub(super) hits: u64,
     /// The holders that are requests of routes.
     pub(super) requests: u64,
@@ -31,12 +31,6 @@ impl Holders {
         let used = bucket.clone().charge(&self.quota, Charge::Hits(0), now).before;
         let scaled = used.saturating_add(self.hits).saturating_mul(FULL.into());
         u8::try_from(scaled / self.quota.ceiling().max(1)).unwrap_or(FULL)
-    }
-
-    /// The holders' quota among a counter's candidates; the likeliest if it has changed since.
-    pub(super) fn choose(&self, quotas: &[Quota]) -> Option<Quota> {
-        let numbers = |quota: &Quota| (quota.limit, quota.ceiling());
-        quotas.iter().find(|it| numbers(it) == numbers(&self.quota)).or(quotas.first()).copied()
     }
 }
 
@@ -82,6 +76,10 @@ pub(super) fn visit(
     for (key, (holders, text, domain, now)) in held {
         let bucket = &Bucket::new(&holders.quota, now);
         let fill = holders.fill(bucket, now);
-        visit(&Slot { key, bucket, text: &text, domain, fill }, Some(holders), now);
+        visit(
+            &Slot { key, bucket, text: &text, domain, fill, quota: holders.quota.applied() },
+            Some(holders),
+            now,
+        );
     }
 }

@@ -28,6 +28,8 @@ pub(crate) struct Search {
     pub(crate) limit: usize,
     /// As if everybody had this tier.
     pub(crate) tier: Option<String>,
+    /// The API keys of the one owner whose counters are wanted.
+    pub(crate) keys: Vec<tollgate_auth::ApiKey>,
 }
 
 /// The order of a top list.

@@ -16,7 +16,7 @@ use tollgate_service::ledger::{Groups, LedgerView};
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format::seconds;
 
-use super::quotas::{self, Owner};
+use super::quotas::{self, Caller, Owner};
 use super::{CounterHandler, Search, format_entries, label_contains};
 use crate::error::{ApiError, ApiResult};
 use crate::limits::{Reading, has_response_cost, with_credits};
@@ -53,8 +53,8 @@ pub(crate) async fn page(
             return Err(ApiError::bad_request(message));
         }
     };
-    let keys =
-        quotas::newest_keys(counters.registry, counters.decider.ledger().wall(), &[owner]).concat();
+    let keys = quotas::newest_keys(counters.registry, counters.decider.ledger().wall(), owner);
+    let caller = Caller { tier, keys: &keys };
     let active = counters.decider.active();
     let identity =
         quotas::identity(tier, keys.first(), owner.record(&active, keys.first()).as_ref());
@@ -91,9 +91,11 @@ pub(crate) async fn page(
             if is_single { &mut always } else { &mut if_live }.push(one);
         }
     }
-    let mut usage = live_usage(counters, &if_live, tier, after, rows).await?;
+    let mut usage = live_usage(counters, &if_live, caller, after, rows).await?;
     if after.is_none() {
-        usage.limits.splice(0..0, single_usage(counters, &always, &identity, tier).await?);
+        let single =
+            single_usage(counters, &always, &identity, caller, &mut usage.warnings).await?;
+        usage.limits.splice(0..0, single);
     }
     for rows in usage.limits.chunk_by_mut(|one, other| one.limit == other.limit) {
         let response_cost = rows.first().is_some_and(|row| has_response_cost(&active, &row.limit));
@@ -131,7 +133,8 @@ async fn single_usage(
     counters: CounterHandler<'_>,
     selections: &[Selection<'_>],
     identity: &Identity,
-    tier: Option<&str>,
+    caller: Caller<'_>,
+    warnings: &mut Vec<String>,
 ) -> ApiResult<Vec<UsageRow>> {
     let (active, mut rows) = (counters.decider.active(), Vec::new());
     for selection in selections {
@@ -152,8 +155,13 @@ async fn single_usage(
             let quota = with_credits(operation.quota, || ledger.bucket(operation.key));
             let is_shadow = operation.limit.is_some_and(|it| it.shadow);
             // A live counter may reveal another quota: that of a JWT's tier, or of an older key.
-            let live = tier.is_none().then(|| counters.show_in(&ledger, operation.key));
-            let live = live.flatten().and_then(|row| selection.row(&row));
+            let live = caller
+                .tier
+                .is_none()
+                .then(|| counters.show_for(&ledger, operation.key, caller))
+                .flatten();
+            warn_of_unknown_quotas(live.as_slice(), warnings);
+            let live = live.and_then(|row| selection.row(&row));
             let live =
                 live.filter(|row| (row.number, row.burst) != (quota.limit, Some(quota.burst())));
             let held = held(&ledger, operation.key, counters.decider.now());
@@ -182,6 +190,14 @@ async fn single_usage(
     Ok(rows)
 }
 
+fn warn_of_unknown_quotas(rows: &[CounterRow], warnings: &mut Vec<String>) {
+    let warning = "some counters were last used before an upgrade, so their quotas are unknown until \
+                   their next hit; they are shown with the limit's own";
+    if rows.iter().any(|row| row.quota_unknown) && warnings.iter().all(|other| other != warning) {
+        warnings.push(warning.to_owned());
+    }
+}
+
 /// Hits of a counter that reservations and leases hold.
 fn held(ledger: &LedgerView<'_>, key: Key, now: Now) -> u64 {
     let mut held = ledger.held(key, now);
@@ -195,7 +211,7 @@ fn held(ledger: &LedgerView<'_>, key: Key, now: Now) -> u64 {
 async fn live_usage(
     counters: CounterHandler<'_>,
     selections: &[Selection<'_>],
-    tier: Option<&str>,
+    caller: Caller<'_>,
     after: Option<Key>,
     rows: usize,
 ) -> Result<Usage, DecideError> {
@@ -213,14 +229,22 @@ async fn live_usage(
         };
         selections.iter().any(|one| one.matches(&entries))
     };
-    let (domain, tier) = (Some(NAMED_DOMAIN.to_owned()), tier.map(str::to_owned));
-    let search = Search { domain, after, limit: rows, tier, ..Search::default() };
+    let (domain, tier) = (Some(NAMED_DOMAIN.to_owned()), caller.tier.map(str::to_owned));
+    let search = Search {
+        domain,
+        after,
+        limit: rows,
+        tier,
+        keys: caller.keys.to_vec(),
+        ..Search::default()
+    };
     let group = |one: &Selection<'_>| Some(counters.decider.ledger().group_of(one.first_entry()?));
     let groups = selections.iter().map(group).collect::<Option<_>>().unwrap_or(Groups::ALL);
     let page = counters.find_where(groups, &search, &is_wanted).await?;
     for selection in selections {
         usage.limits.extend(page.counters.iter().filter_map(|row| selection.row(row)));
     }
+    warn_of_unknown_quotas(&page.counters, &mut usage.warnings);
     usage.warnings.extend(has_truncated.into_inner().then(|| {
         format!(
             "counters whose labels exceed {LABEL_BYTES_MAX} bytes are not listed; `tollgate \

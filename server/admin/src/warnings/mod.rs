@@ -62,7 +62,11 @@ pub(crate) fn client(active: &ActiveConfig, client: &Client) -> Vec<String> {
     let own_tier = client.tier.iter().filter(|_| !authorization.tiers.is_empty());
     let mut warnings: Vec<_> = own_tier.filter_map(|name| tier(active, name)).collect();
     for QuotaOverride { limit, .. } in &client.quotas {
-        if authorization.named_limit(limit).and_then(|it| it.client_quota(client)).is_none() {
+        if authorization
+            .named_limit(limit)
+            .and_then(|it| it.quota_for(&[], Some(client), None))
+            .is_none()
+        {
             let limit = excerpt(limit);
             warnings.push(format!(
                 "the quota for `{limit}` has no effect because no limit by `client` has that name and window"

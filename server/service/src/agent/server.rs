@@ -129,6 +129,7 @@ async fn decide(
     let (active, is_route) = (decider.active(), message.is_route);
     let (idempotency_key, wait_max) = (None, Duration::from_nanos(message.max_wait));
     let options = CallOptions {
+        decision: None,
         deadline,
         idempotency_key,
         source,

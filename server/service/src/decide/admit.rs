@@ -2,8 +2,8 @@
 
 use tollgate_core::bucket::Outcome;
 use tollgate_core::command::{
-    Atomicity, Call, ChargeOp, Combiner, Command, CommandError, HashSlot, HoldOp, HoldUpdate,
-    Reply, UpdateResult,
+    Atomicity, Call, ChargeOp, Combiner, Command, CommandError, DecisionTag, HashSlot, HoldOp,
+    HoldUpdate, Reply, UpdateResult,
 };
 use tollgate_core::decision::Code;
 use tollgate_core::descriptor::Request;
@@ -59,13 +59,16 @@ impl Decider {
                 Box::pin(self.charge_at_node(nodes, request, &plan, active, Some(hold), options))
                     .await?
             }
-            None => match self.execute_admission(&plan, active, hold, options.deadline).await {
-                Ok(LedgerReply { reply: Reply::Held { id, outcomes, is_held }, at, .. }) => {
+            None => match self.execute_admission(&plan, active, hold, &options).await {
+                Ok(LedgerReply { reply: Reply::Held { id, outcomes, is_held }, at, is_replay }) => {
                     let mut outcomes = in_plan_order(&plan, hold, outcomes)?;
                     add_slices_to_remaining(&plan, &mut outcomes, |key| {
                         self.ledger.own().held(key, at)
                     });
-                    let charged = ChargeResult::new(&plan, active, outcomes, at);
+                    let charged = ChargeResult {
+                        is_replay,
+                        ..ChargeResult::new(&plan, active, outcomes, at)
+                    };
                     (self.with_receipt(&plan, Some(hold), charged), is_held.then_some(id))
                 }
                 Ok(_) => return Err(DecideError::Internal),
@@ -79,7 +82,7 @@ impl Decider {
         };
         let is_allowed = charged.decision.overall == Code::Ok;
         self.reporter.count_matching(&plan, &charged, active, |operation, outcome| {
-            outcome.over || is_allowed && !is_estimate(operation)
+            !charged.is_replay && (outcome.over || is_allowed && !is_estimate(operation))
         });
         Ok((charged.with_plan(plan), id))
     }
@@ -127,15 +130,22 @@ impl Decider {
         plan: &Plan<'_>,
         active: &ActiveConfig,
         hold: HoldRequest,
-        deadline: Option<Monotonic>,
+        options: &CallOptions,
     ) -> Result<LedgerReply, LedgerError> {
-        let execute =
-            |command| Box::pin(self.ledger.execute(Call { idempotency: None, command }, deadline));
+        let execute = |command, decision| {
+            Box::pin(self.ledger.execute(Call { decision, ..Call::new(command) }, options.deadline))
+        };
         let id = hold.id.map_or_else(|| self.ledger.reservation_id(&[]), Ok)?;
         let (holds, charges) = self.operands(plan, active, hold);
         let admitted = match self.ledger.local() {
-            Some(local) => local.admit(id, &holds, &charges, &|| self.ledger.local_now()),
-            None => execute(Command::Admit { id, holds, charges }).await,
+            Some(local) => {
+                let admit = || local.admit(id, &holds, &charges, &|| self.ledger.local_now());
+                match options.decision {
+                    Some(tag) => self.ledger.decisions.once(tag, self.ledger.local_now(), admit),
+                    None => admit(),
+                }
+            }
+            None => execute(Command::Admit { id, holds, charges }, options.decision).await,
         };
         let error = match admitted {
             Err(error @ (Unsupported | Rejected(CommandError::ReservationsFull))) => error,
@@ -146,7 +156,9 @@ impl Decider {
             return Err(error);
         }
         let atomicity = Atomicity::AllOrNone(Combiner::all_of(charges.len()));
-        let mut charged = execute(Command::Charge { charges, atomicity }).await?;
+        // The decision's own step has the refusal as its reply.
+        let decision = options.decision.map(|tag| DecisionTag { step: !tag.step, ..tag });
+        let mut charged = execute(Command::Charge { charges, atomicity }, decision).await?;
         if let Reply::Outcomes(of_charges) = charged.reply {
             let outcomes = holds.iter().map(|hold| uncounted(&hold.op.quota)).chain(of_charges);
             charged.reply = Reply::Held { id, outcomes: outcomes.collect(), is_held: false };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tollgate_core::command::Idempotency;
+use tollgate_core::command::{DecisionTag, Idempotency};
 use tollgate_core::descriptor::Request;
 use tollgate_core::plan::Plan;
 use tollgate_core::time::Monotonic;
@@ -17,6 +17,8 @@ pub struct CallOptions {
     pub deadline: Option<Monotonic>,
     /// The replicated ledger executes the call only once per key.
     pub idempotency_key: Option<Idempotency>,
+    /// The ledger executes the call only once for all attempts of this decision.
+    pub decision: Option<DecisionTag>,
     /// The call's source; `None` for a part of another decision, which is reported instead.
     pub source: Option<CallSource>,
     /// The limits are those of a route, so `ratelimit.quota_mode` does not apply.

@@ -6,7 +6,7 @@
 //! makes one call and awaits it, unless its leases cover the request. An agent calls a node.
 
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::{Atomicity, Command, Reply};
+use tollgate_core::command::{Atomicity, Command, CommandError, DecisionTag, Reply};
 use tollgate_core::decision::Decision;
 use tollgate_core::descriptor::{Charge, Request};
 use tollgate_core::key::ReservationId;
@@ -91,9 +91,12 @@ impl Decider {
             Backend::Local(_) | Backend::Replicated(_) if request.has_refund_or_override() => {
                 out_of_line(|| self.charge_guarded(request, &plan, active, options)).await
             }
-            Backend::Local(local) => self.charge_local(local, &plan, active),
+            Backend::Local(local) => {
+                self.charge_local(local, &plan, active, options.decision.as_ref())
+            }
             // Only the ledger can recognize a repeated request.
             _ if options.idempotency_key.is_none()
+                && options.decision.is_none_or(|tag| !tag.is_retry)
                 && let Some((outcomes, now)) = self.leases.spend(request, &mut plan) =>
             {
                 Ok(ChargeResult::new(&plan, active, outcomes, now))
@@ -132,7 +135,7 @@ impl Decider {
         let credential = options.credential.take();
         let charge = async {
             match self.ledger.local() {
-                Some(local) => self.charge_local(local, plan, active),
+                Some(local) => self.charge_local(local, plan, active, options.decision.as_ref()),
                 None => self.charge_replicated(plan, active, options).await,
             }
         };
@@ -144,7 +147,11 @@ impl Decider {
         local: &LocalLedger,
         plan: &Plan<'a>,
         active: &ActiveConfig,
+        decision: Option<&DecisionTag>,
     ) -> Result<ChargeResult<'a>, DecideError> {
+        if let Some(tag) = decision {
+            return self.charge_local_once(local, plan, active, *tag);
+        }
         let (modes, now) = (active.responses.modes, self.ledger.local_now());
         let passes = |outcomes: &[Outcome]| Decision::allows(plan, outcomes, modes);
         let is_durable = || plan.operations.iter().any(|operation| operation.quota.is_durable());
@@ -152,6 +159,26 @@ impl Decider {
         let mut outcomes = local.journaled(is_durable, charge)??;
         add_slices_to_remaining(plan, &mut outcomes, |key| self.ledger.own().held(key, now));
         Ok(self.with_receipt(plan, None, ChargeResult::new(plan, active, outcomes, now)))
+    }
+
+    #[inline(never)]
+    fn charge_local_once<'a>(
+        &self,
+        local: &LocalLedger,
+        plan: &Plan<'a>,
+        active: &ActiveConfig,
+        tag: DecisionTag,
+    ) -> Result<ChargeResult<'a>, DecideError> {
+        let at = self.ledger.local_now();
+        let passes =
+            |outcomes: &[Outcome]| Decision::allows(plan, outcomes, active.responses.modes);
+        let is_durable = || plan.operations.iter().any(|operation| operation.quota.is_durable());
+        let reply = self.ledger.decisions.once(tag, at, || {
+            let charge = || local.charge_all(&plan.operations, plan.is_atomic(), at, passes);
+            let outcomes = local.journaled(is_durable, charge)?.map_err(CommandError::from)?;
+            Ok(LedgerReply { reply: Reply::Outcomes(outcomes), at, is_replay: false })
+        });
+        self.read_reply(plan, active, reply?)
     }
 
     async fn charge_replicated<'a>(
@@ -162,10 +189,19 @@ impl Decider {
     ) -> Result<ChargeResult<'a>, DecideError> {
         let atomicity = Atomicity::for_plan(plan, active.responses.modes);
         let command = Command::Charge { charges: plan.charges(self.secret()), atomicity };
-        let LedgerReply { reply, at, is_replay } = match self.execute(command, options).await {
-            Ok(reply) => reply,
-            Err(error) => return self.fall_back(plan, active, error.into()),
-        };
+        match self.execute(command, options).await {
+            Ok(reply) => self.read_reply(plan, active, reply),
+            Err(error) => self.fall_back(plan, active, error.into()),
+        }
+    }
+
+    #[inline]
+    fn read_reply<'a>(
+        &self,
+        plan: &Plan<'a>,
+        active: &ActiveConfig,
+        LedgerReply { reply, at, is_replay }: LedgerReply,
+    ) -> Result<ChargeResult<'a>, DecideError> {
         let mut outcomes = outcomes_of(reply, plan)?;
         add_slices_to_remaining(plan, &mut outcomes, |key| self.ledger.own().held(key, at));
         let charged = ChargeResult { is_replay, ..ChargeResult::new(plan, active, outcomes, at) };

@@ -271,7 +271,8 @@ impl Decider {
         command: Command,
         options: CallOptions,
     ) -> impl Future<Output = Result<LedgerReply, LedgerError>> {
-        let call = Call { idempotency: options.idempotency_key, command };
+        let call =
+            Call { idempotency: options.idempotency_key, decision: options.decision, command };
         self.ledger.execute(call, options.deadline)
     }
 }

@@ -151,7 +151,7 @@ fn settlement_elsewhere_frees_capacity() {
     let ids: Vec<_> =
         (0..5).map(|_| reserve(&decider, Some(one), HOLD_MAX / 6).unwrap().0).collect();
     let command = Command::Release { id: ids[0] };
-    decider.ledger().execute(Call { idempotency: None, command }, None).block_on().unwrap();
+    decider.ledger().execute(Call::new(command), None).block_on().unwrap();
     // It may be too new to be known here.
     assert_eq!(reserve(&decider, Some(one), MINUTE), Err(ReserveError::OriginFull));
     clock.advance(REPLICATION_LAG);

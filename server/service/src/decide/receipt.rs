@@ -80,10 +80,7 @@ impl Decider {
         if charges.is_empty() {
             return None;
         }
-        let call = Call {
-            idempotency: None,
-            command: Command::RollBack { charges, charged_at: charged.now },
-        };
+        let call = Call::new(Command::RollBack { charges, charged_at: charged.now });
         let due = charged.now.log.plus(delay).as_nanos();
         let mut bytes = Receipt { rollback: Some((&call).into()), due }.encode_to_vec();
         let nonce = self.receipt_key()?.seal_in_place_append_tag(Aad::empty(), &mut bytes).ok()?;
@@ -101,7 +98,7 @@ impl Decider {
         if !(due..due.plus(VALIDITY)).contains(&now) {
             return false;
         }
-        let call = Call { idempotency: Some(idempotency.clone()), command };
+        let call = Call { idempotency: Some(idempotency.clone()), decision: None, command };
         let rollback = self.ledger.execute(call, Some(self.clock().monotonic().plus(TIMEOUT)));
         if self.ledger.is_replicated() {
             return rollback.await.is_ok();

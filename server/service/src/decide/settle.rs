@@ -146,16 +146,10 @@ impl Decider {
     }
 
     fn current_quota(&self, active: &ActiveConfig, part: &Part) -> Option<(Key, Quota)> {
-        // The caller's tier is not stored, but its quota is.
-        let name = part.name.as_deref().unwrap_or_default();
-        let mut tiers = active.authorization.named_limit(name).into_iter().flat_map(|it| &it.tiers);
-        let stored = part.quota.without_overdraft();
-        if tiers.any(|it| stored.with_numbers_of(it.quota).without_overdraft() == stored) {
-            return stored.is_durable().then_some((part.key, part.quota));
-        }
         active.with_operation_at(part.key, &part.text, self.ledger.now().epoch, |one| {
-            let overdraws = one.quota.is_metered || one.limit.is_some_and(|limit| limit.overdraft);
-            (one.key, if overdraws { one.quota.with_overdraft() } else { one.quota })
+            let quota = active.current_quota(one, part.quota.applied());
+            let overdraws = quota.is_metered || one.limit.is_some_and(|limit| limit.overdraft);
+            (one.key, if overdraws { quota.with_overdraft() } else { quota })
         })
     }
 

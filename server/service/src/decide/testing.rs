@@ -56,7 +56,7 @@ pub fn with_reservations_max(decider: Decider, max: usize) -> Decider {
     let (keys_max, bytes_max) = (1 << 20, 1 << 30);
     let bounds = command::GroupBounds { keys_max, bytes_max, reservations_max: max };
     let command = Command::Resize { bounds, evicts_exhausted: false, weights: Default::default() };
-    let call = Call { idempotency: None, command };
+    let call = Call::new(command);
     assert_eq!(decider.ledger().execute(call, None).block_on().unwrap().reply, Reply::Done);
     decider.with_reservations_max(max)
 }
@@ -109,7 +109,7 @@ impl FakeLedger {
         };
         let store::ShardBounds { keys_max, bytes_max } = bounds;
         let bounds = command::GroupBounds { keys_max, bytes_max, reservations_max };
-        let reply = fake.execute(&Call { idempotency: None, command: Command::SetBounds(bounds) });
+        let reply = fake.execute(&Call::new(Command::SetBounds(bounds)));
         assert_eq!(reply.reply, Reply::Done);
         Arc::new(fake)
     }
@@ -191,7 +191,7 @@ impl ReplicatedStore for FakeLedger {
     fn totals(&self) -> Totals {
         // Tick as the leader does every second, until the sweep is complete.
         for _ in 0..TICKS {
-            self.execute(&Call { idempotency: None, command: Command::Tick });
+            self.execute(&Call::new(Command::Tick));
         }
         let mut totals = Totals::default();
         totals += self.replica.lock().totals();

@@ -343,7 +343,9 @@ fn tier_quota(
     if !authorization.tiers.iter().any(|tier| **tier == *limit.tier) {
         return Err(v1::FieldErrorKind::UnknownTier.at("subject.limit.tier").into());
     }
-    Ok(authorization.named_limit(&limit.name).and_then(|named| named.tier_quota(&limit.tier)))
+    Ok(authorization
+        .named_limit(&limit.name)
+        .and_then(|named| named.quota_for(&[], None, Some(&limit.tier))))
 }
 
 /// Why a charge has failed, and whether a part of it may have been executed.

@@ -98,6 +98,11 @@ impl Ledger {
             let counters = counters.get_or_init(|| LocalLedger::new(*bounds, now));
             counters.charge_all(&local, plan.is_atomic(), now, passes)?
         };
+        // A denial promises that nothing was billed.
+        if plan.is_billed && error.may_be_executed() && !passes(&local) {
+            metrics::count_unavailable_answer(OnUnavailable::Error);
+            return Err(error);
+        }
         policies.iter().copied().for_each(metrics::count_unavailable_answer);
         Ok((merge(&local), now))
     }

@@ -7,6 +7,7 @@ mod accounts;
 mod agent;
 mod agent_errors;
 mod clock;
+mod decisions;
 mod error;
 mod fallback;
 mod leader_hints;
@@ -44,6 +45,7 @@ pub struct Ledger {
     pub(crate) clock: Arc<dyn Clock>,
     time: LogClock,
     fallback: Fallback,
+    pub(crate) decisions: Box<decisions::LocalDecisions>,
 }
 
 /// The location of the counters.
@@ -71,7 +73,14 @@ impl Ledger {
         let time = LogClock::new(monotonic, clock.wall());
         let local = || Backend::Local(LocalLedger::new(bounds, time.now(monotonic)));
         let backend = remote.unwrap_or_else(local);
-        Self { backend, secret, clock, time, fallback: Fallback::new(bounds) }
+        Self {
+            backend,
+            secret,
+            clock,
+            time,
+            fallback: Fallback::new(bounds),
+            decisions: Box::default(),
+        }
     }
 
     /// Executes a command. A local ledger is ready on the first poll, and ignores the deadline and
@@ -88,12 +97,17 @@ impl Ledger {
             return Ok(LedgerReply { reply, at: self.now(), is_replay: false });
         }
         let store = match &self.backend {
-            Backend::Local(local) => return local.execute(&call.command, &|| self.local_now()),
+            Backend::Local(local) => {
+                let execute = || local.execute(&call.command, &|| self.local_now());
+                let Some(tag) = call.decision else { return execute() };
+                return self.decisions.once(tag, self.local_now(), execute);
+            }
             Backend::Replicated(store) => store,
             Backend::Agent(_) => return Err(LedgerError::NoLeader),
         };
         // A renewal has its holder's timeout, so it says nothing about availability.
         let is_renewal = matches!(call.command, Command::Renew { .. });
+        let is_retry = call.decision.is_some_and(|tag| tag.is_retry);
         let result = match store.submit(call, deadline).await {
             Ok(LedgerReply { reply: Reply::Failed(error), .. }) => Err(error.into()),
             result => result,
@@ -101,7 +115,13 @@ impl Ledger {
         if !is_renewal {
             self.fallback.record(result.as_ref().map(drop), &*self.clock);
         }
-        result
+        match result {
+            // The earlier attempt may have counted.
+            Err(error) if is_retry && DecideError::from(error).is_unavailable() => {
+                Err(LedgerError::TimedOut)
+            }
+            result => result,
+        }
     }
 
     /// A unique id for a reservation of these holds.

@@ -37,6 +37,11 @@ pub trait ReplicatedStore: Send + Sync {
         None
     }
 
+    /// Whether all attempts of a decision count once.
+    fn deduplicates(&self) -> bool {
+        true
+    }
+
     /// The number of groups.
     fn group_count(&self) -> usize {
         1

@@ -1,12 +1,14 @@
 //! The active configuration.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, OnceLock};
 
 use tollgate_config::{Domains, ResponseOptions};
 use tollgate_core::descriptor::{Descriptor, INLINE_DOMAIN, Request};
 use tollgate_core::key::{Key, KeySecret};
-use tollgate_core::limit::{Bound, Domain, HeaderStyle, Limit, LimitSet, NAMED_DOMAIN};
+use tollgate_core::limit::{
+    Bound, Domain, HeaderStyle, Limit, LimitSet, NAMED_DOMAIN, QuotaSource,
+};
 use tollgate_core::plan::{Label, Operation, Plan};
 use tollgate_core::time::Wall;
 use tollgate_telemetry::statistics::LimitStats;
@@ -30,6 +32,8 @@ pub struct ActiveConfig {
     pub(crate) has_long_term: bool,
     /// Domains that get no decisions.
     unavailable: UnavailableDomains,
+    /// The route of each tier that has one; built for the first report that needs it.
+    pub(super) route_tiers: OnceLock<HashMap<QuotaSource, Arc<str>>>,
     /// Stats of each limit that is named by its path, indexed by `Limit::id`; created on the first
     /// hit.
     pub(crate) stats: Box<[OnceLock<Arc<LimitStats>>]>,
@@ -62,6 +66,7 @@ impl ActiveConfig {
             overridden_domains: BTreeSet::new(),
             authorization: Arc::default(),
             unavailable: UnavailableDomains::default(),
+            route_tiers: OnceLock::new(),
             stats,
         }
     }

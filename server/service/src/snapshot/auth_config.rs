@@ -104,7 +104,7 @@ impl Authorization {
     }
 
     /// The named limit as this route charges it, else its global definition.
-    pub(crate) fn limit(&self, name: &str, route: &str) -> Option<&RouteLimit> {
+    pub fn limit(&self, name: &str, route: &str) -> Option<&RouteLimit> {
         let of_route = self.authorizer.limits(route).iter().find(|limit| *limit.name == *name);
         of_route.or_else(|| self.named_limit(name))
     }

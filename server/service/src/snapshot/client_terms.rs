@@ -1,13 +1,15 @@
 //! Applies what the configuration cannot know to a plan: clients' records, blocks and the calendar.
 
+use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
 
-use tollgate_auth::{Client, parse_network};
+use tollgate_auth::{Client, RouteLimit, parse_network};
 use tollgate_config::ZonedCalendar;
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::Key;
 use tollgate_core::limit::{
-    Algorithm, Bound, Excess, Limit, OnUnavailable, Quota, Storage, Unit, Window,
+    Algorithm, AppliedQuota, Bound, Excess, Limit, OnUnavailable, Quota, QuotaSource, Storage,
+    Unit, Window,
 };
 use tollgate_core::plan::{INLINE_LABEL, Operation, Plan};
 use tollgate_core::time::Wall;
@@ -77,17 +79,64 @@ impl ActiveConfig {
                 deny(operation, &SUSPENDED);
                 continue;
             }
-            let name = operation.limit.and_then(|limit| limit.name.as_deref());
-            let Some(limit) = name.and_then(|name| self.authorization.named_limit(name)) else {
-                continue;
-            };
-            let of_tier = || limit.tier_quota(client.tier.as_deref()?).or(limit.quota);
-            if let Some(quota) = limit.client_quota(&client).or_else(of_tier) {
-                let counts_refused = operation.quota.counts_refused;
-                operation.quota =
-                    Quota { counts_refused, ..operation.quota.with_numbers_of(quota) };
+            let Some(limit) = self.named_limit_of(operation) else { continue };
+            let chosen = limit.quota_for(&[], Some(&client), client.tier.as_deref());
+            // Without a tier in the record, the caller's applies.
+            if let Some(quota) = chosen.or(client.tier.as_ref().and(limit.quota)) {
+                operation.quota = with_numbers(operation, quota);
             }
         }
+    }
+
+    /// The quota that the caller of a counter's latest hit, or of a reservation, would have now.
+    pub fn current_quota(&self, operation: &Operation<'_>, applied: AppliedQuota) -> Quota {
+        let Some(named) = self.named_limit_of(operation) else { return operation.quota };
+        let source = applied.source.through_key(false);
+        let stored = named
+            .quota
+            .zip(applied.numbers)
+            .map(|(own, numbers)| Quota { source, ..own.with_numbers(numbers) });
+        if let (QuotaSource::KEY, Some(quota)) = (source, stored) {
+            return with_numbers(operation, quota);
+        }
+        let route = self.route_of_tier(source);
+        let limit = route.and_then(|it| self.authorization.limit(&named.name, it)).unwrap_or(named);
+        let client = self.client_of(operation);
+        let used = limit.tiers.iter().find(|tier| tier.quota.source == source);
+        let tier = client.as_ref().and_then(|it| it.tier.as_deref()).or(used.map(|it| &*it.name));
+        // A tier that is gone, or that an earlier version did not record, keeps its numbers.
+        let is_lost = match source {
+            QuotaSource::LIMIT | QuotaSource::CLIENT => false,
+            QuotaSource::UNKNOWN => tier.is_none() && !limit.tiers.is_empty(),
+            _ => tier.is_none(),
+        };
+        let quota = limit.quota_for(&[], client.as_deref(), tier).or(stored.filter(|_| is_lost));
+        quota.map_or(operation.quota, |quota| with_numbers(operation, quota))
+    }
+
+    /// The named limit that an operation counts in.
+    pub fn named_limit_of(&self, operation: &Operation<'_>) -> Option<&RouteLimit> {
+        let limit = operation.limit.filter(|_| operation.is_named())?;
+        self.authorization.named_limit(limit.name.as_deref()?)
+    }
+
+    /// The route whose own tier this is.
+    pub fn route_of_tier(&self, source: QuotaSource) -> Option<&str> {
+        if !source.is_route_tier() {
+            return None;
+        }
+        let routes = self.route_tiers.get_or_init(|| {
+            let mut routes = HashMap::new();
+            for (_, route) in self.authorization.table.routes.iter() {
+                let limits = self.authorization.authorizer.limits(&route.id).iter();
+                let sources = limits.flat_map(|it| &it.tiers).map(|tier| tier.quota.source);
+                routes.extend(
+                    sources.filter(|it| it.is_route_tier()).map(|it| (it, Arc::clone(&route.id))),
+                );
+            }
+            routes
+        });
+        routes.get(&source.through_key(false)).map(|id| &**id)
     }
 
     /// Denies each operation of a named limit that counts by a blocked client, user or address.
@@ -148,6 +197,13 @@ impl ActiveConfig {
 
     fn client_of(&self, operation: &Operation<'_>) -> Option<Arc<Client>> {
         self.authorization.client(operation.named_value("client")?)
+    }
+}
+
+fn with_numbers(operation: &Operation<'_>, quota: Quota) -> Quota {
+    Quota {
+        counts_refused: operation.quota.counts_refused,
+        ..operation.quota.with_numbers_of(quota)
     }
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tollgate_auth::Tier;
-use tollgate_core::limit::Quota;
+use tollgate_core::limit::{Quota, QuotaSource};
 
 use super::Field;
 use crate::quantity::{HumanDuration, Rate};
@@ -15,6 +15,7 @@ use crate::report::excerpt;
 pub(super) fn of_limit(
     field: &Field<'_>,
     tiers: &RawTiers,
+    route: Option<&str>,
     name: &str,
     own: &Quota,
     limit: &RawLimit,
@@ -22,7 +23,10 @@ pub(super) fn of_limit(
     let tier = |(tier, quotas): (&String, &std::collections::BTreeMap<String, RawTierQuota>)| {
         let field = field.key(tier);
         let quota = tier_quota(&field.key(name), own, limit, *quotas.get(name)?)?;
-        Some(Tier { name: tier.as_str().into(), quota })
+        Some(Tier {
+            name: tier.as_str().into(),
+            quota: Quota { source: QuotaSource::tier(tier, route), ..quota },
+        })
     };
     tiers.iter().filter_map(tier).collect()
 }

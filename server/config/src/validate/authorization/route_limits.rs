@@ -104,8 +104,14 @@ impl<'a> NamedLimits<'a> {
             else {
                 continue;
             };
-            let mut tiers =
-                limit_tiers::of_limit(&field.key("tiers"), &route.tiers, &limit.name, quota, raw);
+            let mut tiers = limit_tiers::of_limit(
+                &field.key("tiers"),
+                &route.tiers,
+                Some(&route.id),
+                &limit.name,
+                quota,
+                raw,
+            );
             // The route's tiers override the global ones.
             let global =
                 limit.tiers.iter().filter(|it| !tiers.iter().any(|own| own.name == it.name));
@@ -148,8 +154,15 @@ impl<'a> NamedLimits<'a> {
         let attribute = |key: &str| parser.parse(key).unwrap_or(LimitAttribute::Supplied);
         Some(RouteLimit {
             by: by.iter().map(|key| (Arc::clone(key), attribute(key))).collect(),
-            tiers: limit_tiers::of_limit(&root.key("tiers"), &self.raw.tiers, &name, &quota, raw)
-                .into(),
+            tiers: limit_tiers::of_limit(
+                &root.key("tiers"),
+                &self.raw.tiers,
+                None,
+                &name,
+                &quota,
+                raw,
+            )
+            .into(),
             name,
             quota: Some(quota),
             is_shadow: limit.shadow || self.raw.ratelimit.shadow_mode,

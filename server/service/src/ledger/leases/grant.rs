@@ -80,7 +80,7 @@ impl LeaseBroker {
     pub(super) async fn renew_at_ledger(&self, leases: Vec<LeaseOp>) -> Vec<Option<Grant>> {
         let round_trip = leases.iter().filter_map(|lease| lease.renewal.round_trip).max();
         let deadline = self.ledger.clock.monotonic().plus(round_trip.unwrap_or_default().timeout());
-        let call = Call { idempotency: None, command: Command::Renew { leases } };
+        let call = Call::new(Command::Renew { leases });
         match self.ledger.execute(call, Some(deadline)).await {
             Ok(LedgerReply { reply: Reply::Granted(grants), .. }) => grants,
             _ => Vec::new(),

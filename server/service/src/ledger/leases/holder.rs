@@ -262,6 +262,6 @@ pub(super) fn find<'t>(
 ) -> Option<&'t mut SliceEntry<LeasedLimit>> {
     table.find(operation.key.low(), |LeasedLimit { target, .. }| {
         (target.op.key, target.mode) == (operation.key, mode_of(operation))
-            && target.op.quota == operation.quota
+            && target.op.quota.is_equivalent(&operation.quota)
     })
 }

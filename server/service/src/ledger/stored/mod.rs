@@ -151,7 +151,14 @@ impl StoredCounters {
         let secret = KeySecret::new(files.secret.unwrap_or_default());
         let (backend, fallback) = (Backend::Local(local), Fallback::new(bounds));
         Ok(Self {
-            ledger: Arc::new(Ledger { backend, secret, clock, time, fallback }),
+            ledger: Arc::new(Ledger {
+                backend,
+                secret,
+                clock,
+                time,
+                fallback,
+                decisions: Box::default(),
+            }),
             dir: files.dir,
             is_restored,
             losses: files.losses,

@@ -1,0 +1,119 @@
+//! Billed hits, retried decisions and reused keys across groups.
+
+use tollgate_core::command::{ChargeOp, DecisionTag, Idempotency};
+use tollgate_core::key::Fingerprint;
+use tollgate_core::limit::{Excess, Quota, Storage, Unit};
+
+use super::super::fixture::{Fixture, MS, atomic, bucket, each, hits, outcomes, per_hour, settle};
+use super::super::multi_group_tests::with_key;
+use super::*;
+
+fn billed(number: u16, limit: u64) -> ChargeOp {
+    hits(number, Quota { is_metered: true, storage: Storage::Durable, ..per_hour(limit) }, 1)
+}
+
+fn attempt(charges: &[ChargeOp], is_retry: bool) -> Call {
+    Call {
+        decision: Some(DecisionTag { is_retry, ..DecisionTag::default() }),
+        ..atomic(charges.to_vec())
+    }
+}
+
+async fn is_allowed(fixture: &Fixture, node: usize, call: Call) -> bool {
+    outcomes(fixture.node(node).execute(call, None).await).iter().all(|outcome| !outcome.over)
+}
+
+fn counted<const N: usize>(fixture: &Fixture, charges: &[ChargeOp; N]) -> [u64; N] {
+    charges.each_ref().map(|op| fixture.counted(op))
+}
+
+#[tokio::test(start_paused = true)]
+async fn denial_never_charges_billed_hits() {
+    let fixture = Fixture::start(3, 3);
+    let charges = [billed(0, 9), ChargeOp { shadow: true, ..billed(1, 9) }, billed(2, 1)];
+    for (node, expected) in [(1, true), (2, false), (3, false)] {
+        assert_eq!(is_allowed(&fixture, node, atomic(charges.to_vec())).await, expected);
+        assert_eq!(counted(&fixture, &charges), [1; 3]);
+        assert_eq!(fixture.node(node).stats().rolled_back.total(), 0);
+        assert_eq!(fixture.cluster.group(1).read(|it| it.reservations().count()), 0);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn billed_hits_in_one_group_take_one_entry() {
+    let fixture = Fixture::start(1, 3);
+    assert!(is_allowed(&fixture, 1, attempt(&[billed(0, 9), billed(3, 9)], false)).await);
+    assert_eq!([1, 2, 3].map(|group| fixture.entries(group)), [1, 0, 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn retry_resumes_on_another_node() {
+    let fixture = Fixture::start(3, 3);
+    let charges = [hits(0, per_hour(1), 1), billed(3, 1), billed(2, 1)];
+    fixture.cluster.group(3).set_leader(None);
+    let deadline = Some(fixture.clock.monotonic().plus(MS * 20));
+    let first = fixture.node(1).execute(attempt(&charges, false), deadline).await;
+    assert_eq!(first, Err(CallError::TimedOut));
+    assert_eq!(counted(&fixture, &charges), [1, 0, 0]);
+    fixture.cluster.group(3).set_leader(Some(1));
+    // This denial is cached, and is due to the first attempt.
+    assert!(!is_allowed(&fixture, 2, atomic(charges.to_vec())).await);
+    for node in [2, 3] {
+        assert!(is_allowed(&fixture, node, attempt(&charges, true)).await);
+        assert_eq!(counted(&fixture, &charges), [1; 3]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_store_spends_nothing_and_frees_the_key() {
+    let fixture = Fixture::start(1, 3);
+    let charges = [hits(0, per_hour(9), 1), billed(1, 9), billed(2, 9)];
+    let mut refused = charges.to_vec();
+    refused[2].quota.storage = Storage::DurableIfPresent;
+    for call in [atomic(refused.clone()), attempt(&refused, false), with_key(atomic(refused), "k")]
+    {
+        assert_eq!(fixture.node(1).execute(call, None).await, Err(CommandError::Full.into()));
+        settle().await;
+        assert_eq!(counted(&fixture, &charges), [0; 3]);
+    }
+    assert!(is_allowed(&fixture, 1, with_key(atomic(charges.to_vec()), "k")).await);
+    assert_eq!(counted(&fixture, &charges), [1; 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn reused_key_serves_one_request() {
+    for (key, counts_refused) in
+        [("a", false), ("b", false), ("c", false), (&*"k".repeat(128), true)]
+    {
+        let fixture = Fixture::start(3, 3);
+        let op = |number| hits(number, Quota { counts_refused, ..per_hour(9) }, 1);
+        let send = |number: u16| {
+            let fingerprint = Fingerprint::from_halves(1, number.into());
+            let idempotency = Some(Idempotency { key: key.into(), fingerprint });
+            fixture
+                .node(1 + usize::from(number) / 4)
+                .execute(Call { idempotency, ..each(vec![op(number)]) }, None)
+        };
+        let results = join_all((0..12).map(send)).await;
+        settle().await;
+        assert_eq!(results.iter().filter(|it| **it == Err(CONFLICT)).count(), 11);
+        for (number, result) in (0..).zip(results) {
+            assert_eq!(fixture.counted(&op(number)), u64::from(result.is_ok()));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_queue_spares_another_groups_queue() {
+    let fixture = Fixture::start(3, 3);
+    let queue = |number, seconds| {
+        let excess = Excess::queue(Duration::from_secs(seconds));
+        hits(number, Quota { excess, ..bucket(1, 6, Unit::Minute) }, 1)
+    };
+    let charges = [queue(0, 60), queue(1, 15)];
+    for (node, expected) in [(1, true), (1, true), (2, false), (3, false)] {
+        assert_eq!(is_allowed(&fixture, node, atomic(charges.to_vec())).await, expected);
+    }
+    settle().await;
+    assert_eq!(counted(&fixture, &charges), [2, 2]);
+}
