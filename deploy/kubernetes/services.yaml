@@ -61,7 +61,8 @@ spec:
     - {name: admin, port: 6070, targetPort: admin}
 ---
 # Each possible member has an address that outlives its pod, for the other members and for callers
-# that check each node's health. Members must reach each other before any of them is ready.
+# that check each node's health. Members must reach each other before any of them is ready. The
+# Services do not follow `replicas`, because a member that leaves needs its address until it is gone.
 apiVersion: v1
 kind: Service
 metadata:
@@ -136,6 +137,166 @@ spec:
   publishNotReadyAddresses: true
   selector:
     statefulset.kubernetes.io/pod-name: tollgate-4
+  ports:
+    - {name: decide, port: 8081, targetPort: decide, appProtocol: kubernetes.io/h2c}
+    - {name: http, port: 8080, targetPort: http, appProtocol: http}
+    - {name: admin, port: 6070, targetPort: admin}
+    - {name: peer, port: 7600, targetPort: peer}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: tollgate-5
+  labels:
+    app.kubernetes.io/name: tollgate
+spec:
+  publishNotReadyAddresses: true
+  selector:
+    statefulset.kubernetes.io/pod-name: tollgate-5
+  ports:
+    - {name: decide, port: 8081, targetPort: decide, appProtocol: kubernetes.io/h2c}
+    - {name: http, port: 8080, targetPort: http, appProtocol: http}
+    - {name: admin, port: 6070, targetPort: admin}
+    - {name: peer, port: 7600, targetPort: peer}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: tollgate-6
+  labels:
+    app.kubernetes.io/name: tollgate
+spec:
+  publishNotReadyAddresses: true
+  selector:
+    statefulset.kubernetes.io/pod-name: tollgate-6
+  ports:
+    - {name: decide, port: 8081, targetPort: decide, appProtocol: kubernetes.io/h2c}
+    - {name: http, port: 8080, targetPort: http, appProtocol: http}
+    - {name: admin, port: 6070, targetPort: admin}
+    - {name: peer, port: 7600, targetPort: peer}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: tollgate-7
+  labels:
+    app.kubernetes.io/name: tollgate
+spec:
+  publishNotReadyAddresses: true
+  selector:
+    statefulset.kubernetes.io/pod-name: tollgate-7
+  ports:
+    - {name: decide, port: 8081, targetPort: decide, appProtocol: kubernetes.io/h2c}
+    - {name: http, port: 8080, targetPort: http, appProtocol: http}
+    - {name: admin, port: 6070, targetPort: admin}
+    - {name: peer, port: 7600, targetPort: peer}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: tollgate-8
+  labels:
+    app.kubernetes.io/name: tollgate
+spec:
+  publishNotReadyAddresses: true
+  selector:
+    statefulset.kubernetes.io/pod-name: tollgate-8
+  ports:
+    - {name: decide, port: 8081, targetPort: decide, appProtocol: kubernetes.io/h2c}
+    - {name: http, port: 8080, targetPort: http, appProtocol: http}
+    - {name: admin, port: 6070, targetPort: admin}
+    - {name: peer, port: 7600, targetPort: peer}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: tollgate-9
+  labels:
+    app.kubernetes.io/name: tollgate
+spec:
+  publishNotReadyAddresses: true
+  selector:
+    statefulset.kubernetes.io/pod-name: tollgate-9
+  ports:
+    - {name: decide, port: 8081, targetPort: decide, appProtocol: kubernetes.io/h2c}
+    - {name: http, port: 8080, targetPort: http, appProtocol: http}
+    - {name: admin, port: 6070, targetPort: admin}
+    - {name: peer, port: 7600, targetPort: peer}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: tollgate-10
+  labels:
+    app.kubernetes.io/name: tollgate
+spec:
+  publishNotReadyAddresses: true
+  selector:
+    statefulset.kubernetes.io/pod-name: tollgate-10
+  ports:
+    - {name: decide, port: 8081, targetPort: decide, appProtocol: kubernetes.io/h2c}
+    - {name: http, port: 8080, targetPort: http, appProtocol: http}
+    - {name: admin, port: 6070, targetPort: admin}
+    - {name: peer, port: 7600, targetPort: peer}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: tollgate-11
+  labels:
+    app.kubernetes.io/name: tollgate
+spec:
+  publishNotReadyAddresses: true
+  selector:
+    statefulset.kubernetes.io/pod-name: tollgate-11
+  ports:
+    - {name: decide, port: 8081, targetPort: decide, appProtocol: kubernetes.io/h2c}
+    - {name: http, port: 8080, targetPort: http, appProtocol: http}
+    - {name: admin, port: 6070, targetPort: admin}
+    - {name: peer, port: 7600, targetPort: peer}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: tollgate-12
+  labels:
+    app.kubernetes.io/name: tollgate
+spec:
+  publishNotReadyAddresses: true
+  selector:
+    statefulset.kubernetes.io/pod-name: tollgate-12
+  ports:
+    - {name: decide, port: 8081, targetPort: decide, appProtocol: kubernetes.io/h2c}
+    - {name: http, port: 8080, targetPort: http, appProtocol: http}
+    - {name: admin, port: 6070, targetPort: admin}
+    - {name: peer, port: 7600, targetPort: peer}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: tollgate-13
+  labels:
+    app.kubernetes.io/name: tollgate
+spec:
+  publishNotReadyAddresses: true
+  selector:
+    statefulset.kubernetes.io/pod-name: tollgate-13
+  ports:
+    - {name: decide, port: 8081, targetPort: decide, appProtocol: kubernetes.io/h2c}
+    - {name: http, port: 8080, targetPort: http, appProtocol: http}
+    - {name: admin, port: 6070, targetPort: admin}
+    - {name: peer, port: 7600, targetPort: peer}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: tollgate-14
+  labels:
+    app.kubernetes.io/name: tollgate
+spec:
+  publishNotReadyAddresses: true
+  selector:
+    statefulset.kubernetes.io/pod-name: tollgate-14
   ports:
     - {name: decide, port: 8081, targetPort: decide, appProtocol: kubernetes.io/h2c}
     - {name: http, port: 8080, targetPort: http, appProtocol: http}

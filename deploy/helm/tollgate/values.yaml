@@ -163,6 +163,9 @@ metrics:
 test:
   enabled: true
   image: docker.io/library/busybox:1.37.0
+  # How long it waits until every node and edge is ready and runs the release's configuration.
+  # Kubelets take up to 90 s. Keep it 30 s below Helm's `--timeout`, by default five minutes.
+  waitSeconds: 150
 
 # Labels for all objects.
 commonLabels: {}

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use anyhow::{Context as _, ensure};
+use aws_lc_rs::digest::{SHA256, digest};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tollgate_tests::certificates::TestCa;
@@ -42,6 +43,17 @@ const VARIANTS: [&str; 8] = [
     "config.listeners.grpc.anonymous=false,config.listeners.http.anonymous=false,\
      config.limits.plan.metered=true,edge.enabled=true,agent.namespaces={a}",
 ];
+
+/// Replaces the network for the script of `helm test`, which runs each call under `timeout`.
+const FAKE_PODS: &str = r#"timeout() {
+  case "$*" in
+    *nslookup*) printf 'Name: n-tollgate-edge-metrics.1.svc.test\nAddress: 192.0.2.1\n' ;;
+    *192.0.2.1*) echo "$EDGE_METRICS" ;;
+    *n-tollgate-2:*) printf 'tollgate_raft_has_leader 1\n%s\n' "$NODE_METRICS" ;;
+    *) echo 'tollgate_raft_has_leader 1' ;;
+  esac
+}
+"#;
 
 struct Chart {
     helm: PathBuf,
@@ -230,6 +242,44 @@ fn operator_objects_select_the_services() -> anyhow::Result<()> {
     ensure!(items(&monitor["endpoints"]).map(|one| &one["port"]).eq(ports), "{monitor}");
     let alerts = python::yaml(&chart.python, &deploy_dir().join("prometheus/alerts.yaml"))?;
     ensure!(find(&objects, "PrometheusRule", &name)?["spec"] == alerts[0]);
+    Ok(())
+}
+
+/// The metric of a process that runs the file in the ConfigMap `name`.
+fn file_hash_metric(objects: &[Value], name: &str) -> anyhow::Result<String> {
+    let file = &find(objects, "ConfigMap", &json!(name))?["data"]["tollgate.yaml"];
+    let sum = digest(&SHA256, file.as_str().context("no tollgate.yaml")?.as_bytes());
+    let hash = sum.as_ref().iter().take(6).fold(0_u64, |hash, byte| hash * 256 + u64::from(*byte));
+    Ok(format!("tollgate_config_file_hash {hash}"))
+}
+
+#[test]
+fn helm_test_names_outdated_pods() -> anyhow::Result<()> {
+    let Some(chart) = Chart::or_skip("helm_test_names_outdated_pods")? else { return Ok(()) };
+    let old = chart.render("edge.enabled=true,files.a=old")?;
+    let new = chart.render("edge.enabled=true,files.a=new,test.waitSeconds=0")?;
+    let container = &find(&new, "Pod", &json!("n-tollgate-test"))?["spec"]["containers"][0];
+    let script = container["args"][0].as_str().context("no script")?;
+    let node = |objects: &[Value]| file_hash_metric(objects, "n-tollgate");
+    let edge = |objects: &[Value]| file_hash_metric(objects, "n-tollgate-edge");
+    let rejected = "tollgate_config_last_reload_success 0".to_owned();
+    for (node_metrics, edge_metrics, expected) in [
+        (node(&new)?, edge(&new)?, None),
+        (String::new(), String::new(), None),
+        (node(&old)?, edge(&new)?, Some("n-tollgate-2")),
+        (node(&new)?, edge(&old)?, Some("192.0.2.1")),
+        (rejected, edge(&new)?, Some("n-tollgate-2 rejected")),
+    ] {
+        let mut shell = Command::new("sh");
+        for variable in items(&container["env"]) {
+            shell.envs(variable["name"].as_str().zip(variable["value"].as_str()));
+        }
+        shell.env("NODE_METRICS", node_metrics).env("EDGE_METRICS", edge_metrics);
+        let output = shell.arg("-c").arg(format!("{FAKE_PODS}{script}")).output()?;
+        let printed = String::from_utf8_lossy(&output.stdout);
+        ensure!(output.status.success() == expected.is_none(), "{expected:?}: {output:?}");
+        ensure!(expected.is_none_or(|text| printed.contains(text)), "{expected:?}: {printed}");
+    }
     Ok(())
 }
 

@@ -157,7 +157,7 @@ fn configured_members_match_the_pods() -> anyhow::Result<()> {
     ensure!(set["podManagementPolicy"] == "Parallel", "the first pod would wait for the second");
     let (port, cluster) = (manifests.ports()?["peer"], &manifests.config["cluster"]);
     ensure!(cluster["auto_join"]["address"] == format!("{{name}}:{port}"), "{cluster}");
-    for ordinal in 0..5 {
+    for ordinal in 0..15 {
         let pod = format!("tollgate-{ordinal}");
         let service = &manifests.one("Service", &pod)?["spec"];
         ensure!(service["selector"][POD_NAME] == pod, "{service}");

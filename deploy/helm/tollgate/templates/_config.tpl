@@ -225,11 +225,25 @@ agent:
 {{- mergeOverwrite (include "tollgate.agentDefaults" . | fromYaml) (include "tollgate.callerConfig" . | fromYaml) $own | toYaml -}}
 {{- end -}}
 
-{{/* A ConfigMap's data. Takes the root and the name of a configuration's template. */}}
+{{/* tollgate.yaml without its final newline. Takes the root and the name of a configuration's template. */}}
+{{- define "tollgate.configFile" -}}
+{{- $root := index . 0 -}}
+{{- with $root.Values.files -}}
+# For `helm test`, a checksum of the other files: {{ toJson . | sha256sum }}
+{{ end -}}
+{{- include (index . 1) $root | trimAll "\n" -}}
+{{- end -}}
+
+{{/* The SHA-256 of that file in a pod. Takes the same. */}}
+{{- define "tollgate.configChecksum" -}}
+{{- printf "%s\n" (include "tollgate.configFile" .) | sha256sum -}}
+{{- end -}}
+
+{{/* A ConfigMap's data. Takes the same. */}}
 {{- define "tollgate.configData" -}}
 {{- $root := index . 0 -}}
 tollgate.yaml: |
-  {{- include (index . 1) $root | nindent 2 }}
+  {{- include "tollgate.configFile" . | nindent 2 }}
 {{- with $root.Values.files }}
 {{ toYaml . }}
 {{- end }}

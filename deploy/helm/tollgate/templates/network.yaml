@@ -59,5 +59,12 @@ spec:
       from:
         {{- toYaml . | nindent 8 }}
     {{- end }}
+    {{- if .Values.test.enabled }}
+    - ports: [{port: admin}]
+      from:
+        - podSelector:
+            matchLabels:
+              {{- include "tollgate.selector" (list . "-test") | nindent 14 }}
+    {{- end }}
 {{- end }}
 {{- end }}

@@ -51,11 +51,12 @@ spec:
     {{- include "tollgate.selector" (list . "") | nindent 4 }}
   ports:
     - {name: admin, port: 6070, targetPort: admin}
-{{- range until (ternary 5 1 (eq .Values.mode "cluster")) }}
+{{- range until (ternary 15 1 (eq .Values.mode "cluster")) }}
 ---
 {{- if eq . 0 }}
 # Each possible member has an address that outlives its pod, for the other members and for callers
-# that check each node's health. Members must reach each other before any of them is ready.
+# that check each node's health. Members must reach each other before any of them is ready. The
+# Services do not follow `replicas`, because a member that leaves needs its address until it is gone.
 {{- end }}
 apiVersion: v1
 kind: Service

@@ -9,6 +9,7 @@ metadata:
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation
+    helm.sh/hook-output-log-policy: hook-failed
     linkerd.io/inject: disabled
 spec:
   restartPolicy: Never
@@ -21,23 +22,24 @@ spec:
         {{- include "tollgate.securityContext" . | nindent 8 }}
       resources:
         {{- include "tollgate.jobResources" . | nindent 8 }}
-      command: [sh, -ec]
+      env:
+        {{- /* `helm upgrade --reuse-values` from an older chart lacks the value. */}}
+        - {name: WAIT_SECONDS, value: {{ dig "waitSeconds" 150 .Values.test | int | quote }}}
+        - {name: MODE, value: {{ .Values.mode }}}
+        - {name: NODES, value: "{{ range until (int (include "tollgate.replicas" .)) }} {{ $name }}-{{ . }}{{ end }}"}
+        - {name: NODE_SCHEME, value: {{ $admin }}}
+        - {name: NODE_SHA256, value: {{ include "tollgate.configChecksum" (list . "tollgate.nodeConfig") | quote }}}
+        {{- if and .Values.edge.enabled (or .Values.edge.autoscaling.enabled (int .Values.edge.replicas)) }}
+        - {name: NAMESPACE, value: {{ .Release.Namespace | quote }}}
+        - {name: EDGES, value: {{ $name }}-edge-metrics}
+        - {name: EDGE_SHA256, value: {{ include "tollgate.configChecksum" (list . "tollgate.edgeConfig") | quote }}}
+        {{- end }}
+        {{- /* BusyBox's TLS client lacks the cipher suites of most certificates. */}}
+        {{- if not (dig "http" "tls" "cert" "" $listeners) }}
+        - {name: API_URL, value: "http://{{ $name }}-api:8080/healthcheck"}
+        {{- end }}
+      command: [sh, -c]
       args:
         - |
-          get() { timeout 5 wget -q -O - "$1"; }
-          for node in{{ range until (int (include "tollgate.replicas" .)) }} {{ $name }}-{{ . }}{{ end }}; do
-            echo "Is $node ready?"
-            get {{ $admin }}://$node:6070/readyz
-            {{- if eq .Values.mode "cluster" }}
-            echo "Does $node know a leader of every group?"
-            leaders=$(get {{ $admin }}://$node:6070/metrics | grep '^tollgate_raft_has_leader')
-            if echo "$leaders" | grep ' 0$'; then exit 1; fi
-            echo OK
-            {{- end }}
-          done
-          {{- /* BusyBox's TLS client lacks the cipher suites of most certificates. */}}
-          {{- if not (dig "http" "tls" "cert" "" $listeners) }}
-          echo "Does {{ $name }}-api respond?"
-          get http://{{ $name }}-api:8080/healthcheck
-          {{- end }}
+          {{- .Files.Get "files/test.sh" | trim | nindent 10 }}
 {{- end }}
