@@ -20,6 +20,11 @@ PYTHON_IMAGE = "docker.io/library/python:3.13.7-alpine"
 CALLERS = ["envoy", "service", "keep-alive", "limited", "edge"]
 # Three seconds of each caller's requests.
 STEADY_CALLS = 60
+ENVOY_OPTIONS = ["--concurrency", "1", "--disable-hot-restart"]
+
+
+def envoy_image() -> str:
+    return str(re.findall(r"image: (\S*envoy:\S+)", (COMPOSE / "compose.yaml").read_text())[0])
 
 
 def envoy_config() -> str:
@@ -46,17 +51,16 @@ class Disruptions:
     def start_load(self, key: str) -> None:
         files = {"load.py": (HERE / "load.py").read_text(), "envoy.yaml": envoy_config()}
         self.release.apply("ConfigMap", "load", data=files)
-        envoy = re.findall(r"image: (\S*envoy:\S+)", (COMPOSE / "compose.yaml").read_text())
+        envoy = envoy_image()
         mounts = [{"name": "files", "mountPath": "/load"}]
-        options = ["--concurrency", "1", "--disable-hot-restart"]
         containers: list[dict[str, Any]] = [
             {"name": "load", "image": PYTHON_IMAGE, "command": ["python3", "/load/load.py"]},
-            {"name": "envoy", "image": envoy[0], "command": ["envoy", "-c", "/load/envoy.yaml"]},
+            {"name": "envoy", "image": envoy, "command": ["envoy", "-c", "/load/envoy.yaml"]},
         ]
         # Without a request, the callers would get no CPU on a busy machine, and send less.
         shared = {"volumeMounts": mounts, "resources": {"requests": {"cpu": "200m"}}}
         containers[0].update(shared, env=[{"name": "KEY", "value": key}])
-        containers[1].update(shared, args=options)
+        containers[1].update(shared, args=ENVOY_OPTIONS)
         spec = restricted_pod(
             containers, volumes=[{"name": "files", "configMap": {"name": "load"}}]
         )

@@ -32,6 +32,7 @@ from support import (
     run_steps,
     wait_until,
 )
+from upgrades import Upgrades
 
 DEFAULT_IMAGE = "tollgate:0.1.0"
 
@@ -135,8 +136,7 @@ def create_certificate(release: Release) -> None:
 def use_tls(image: str) -> None:
     with namespace("tollgate-e2e-tls") as release:
         create_certificate(release)
-        literals = [f"--from-literal={key}={'0123' * 8}" for key in ["cluster.secret", "pepper"]]
-        release.kubectl("create", "secret", "generic", "own", *literals)
+        release.create_secret("own")
         values = "secret.existingSecret=own,tls.secretName=tls,tls.peerSecretName=tls"
         values += ",edge.tlsSecretName=tls,edge.autoscaling.enabled=true,replicas=4"
         release.helm("install", f"-f{HERE}/load-values.yaml", "--set", values, *image_values(image))
@@ -247,13 +247,20 @@ def main() -> None:
     options.add_argument("--image", default=DEFAULT_IMAGE, help="Tollgate's image, with a tag")
     options.add_argument("--next-image", help="the image to upgrade to; default: IMAGE-next")
     options.add_argument("--restarts", type=int, default=10, help="the number of rolling restarts")
+    options.add_argument("--keep-going", action="store_true", help="continue after a failed step")
     args = options.parse_args()
     expect(os.environ.get("KUBECONFIG"), "set KUBECONFIG to the file of a disposable cluster")
     print(f"e2e: testing on {attempt(['kubectl', 'config', 'current-context']).stdout.strip()}")
     with ExitStack() as stack:
 
         @cache
+        def upgraded() -> Upgrades:
+            return Upgrades(stack.enter_context(namespace("tollgate-e2e-upgrades")), args.image)
+
+        @cache
         def loaded() -> Disruptions:
+            # Small machines have no room for both releases.
+            stack.close()
             disruptions = Disruptions(
                 stack.enter_context(namespace("tollgate-e2e-load")), args.image
             )
@@ -267,6 +274,11 @@ def main() -> None:
             "pods": lambda: authenticate_pods(args.image),
             "restore": lambda: restore_snapshot(args.image),
             "kustomize": lambda: use_kustomize(args.image),
+            "edge-later": lambda: upgraded().enable_edges(),
+            "routes": lambda: upgraded().change_routes(),
+            "rejected": lambda: upgraded().reject_file(),
+            "backends": lambda: upgraded().scale_backend(),
+            "grow": lambda: upgraded().grow(),
             "restarts": lambda: loaded().restart(args.restarts),
             "upgrade": lambda: loaded().upgrade(args.next_image or f"{args.image}-next"),
             "drain": lambda: loaded().drain(),
@@ -278,7 +290,7 @@ def main() -> None:
             "reinstall": lambda: loaded().reinstall(args.image),
             "spread": lambda: loaded().spread(),
         }
-        run_steps(steps, args.only)
+        run_steps(steps, args.only, args.keep_going)
 
 
 if __name__ == "__main__":

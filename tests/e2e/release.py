@@ -54,6 +54,11 @@ class Release:
     def create_key(self) -> str:
         return self.tollgate("keys", "create", "--client", "acme", "-o", "name").strip()
 
+    def create_secret(self, name: str) -> None:
+        """Creates a Secret for `secret.existingSecret`."""
+        literals = [f"--from-literal={key}={'0123' * 8}" for key in ["cluster.secret", "pepper"]]
+        self.kubectl("create", "secret", "generic", name, *literals)
+
     def attempt_helm(self, verb: str, *args: str) -> subprocess.CompletedProcess[str]:
         chart = [str(CHART)] if verb in ("install", "upgrade") else []
         return attempt(["helm", verb, "tollgate", *chart, "-n", self.namespace, *args], timeout=600)

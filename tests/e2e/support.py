@@ -68,7 +68,9 @@ def run(
     return result.stdout
 
 
-def wait_until(what: str, seconds: float, probe: Callable[[], T | None]) -> T:
+def wait_until(
+    what: str, seconds: float, probe: Callable[[], T | None], poll_seconds: float = POLL_SECONDS
+) -> T:
     """Polls until `probe` returns a true value. A `Failure` counts as not yet."""
     deadline, last = time.monotonic() + seconds, ""
     while True:
@@ -79,7 +81,7 @@ def wait_until(what: str, seconds: float, probe: Callable[[], T | None]) -> T:
         except Failure as failure:
             last = f": {failure}"
         expect(time.monotonic() < deadline, f"timed out after {seconds} s waiting for {what}{last}")
-        time.sleep(POLL_SECONDS)
+        time.sleep(poll_seconds)
 
 
 def console_blocks(page: Path) -> list[list[str]]:
@@ -88,16 +90,27 @@ def console_blocks(page: Path) -> list[list[str]]:
     return [re.findall(r"^[$#] ((?:.*\\\n)*.*)", block, re.MULTILINE) for block in blocks]
 
 
-def run_steps(steps: Mapping[str, Callable[[], None]], only: Sequence[str] | None) -> None:
-    """Runs the steps in order, or those in `only`, and stops at the first that fails."""
+def run_steps(
+    steps: Mapping[str, Callable[[], None]], only: Sequence[str] | None, keep_going: bool = False
+) -> None:
+    """Runs the steps in order, or those in `only`. By default, it stops at the first that fails."""
     unknown = [name for name in only or [] if name not in steps]
     expect(not unknown, f"unknown step `{'`, `'.join(unknown)}`: expected {', '.join(steps)}")
+    failed = []
     for name, step in steps.items():
         if not only or name in only:
             print(f"e2e: {name}", flush=True)
             started = time.monotonic()
-            step()
-            print(f"e2e: {name}: ok ({time.monotonic() - started:.0f} s)", flush=True)
+            try:
+                step()
+            except Failure as failure:
+                if not keep_going:
+                    raise
+                print(f"e2e: error: {failure}")
+                failed.append(name)
+            result = "failed" if name in failed else "ok"
+            print(f"e2e: {name}: {result} ({time.monotonic() - started:.0f} s)", flush=True)
+    expect(not failed, f"failed steps: {', '.join(failed)}")
 
 
 def parser(suite: str, description: str | None) -> argparse.ArgumentParser:
