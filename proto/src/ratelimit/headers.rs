@@ -77,7 +77,12 @@ fn for_each_header<'n>(
     limit_headers::write(&limits, style, names, now.epoch, &mut add);
     let has_limit = || decision.statuses.iter().any(|status| status.current.is_some());
     if let Some(retry) = Retry::for_decision(decision).filter(|_| has_limit()) {
-        retry.write(add);
+        retry.write(|name, value| {
+            // envoyproxy/ratelimit does not send it, and it would change how clients retry.
+            if style != HeaderStyle::RateLimit || name != headers::SHOULD_RETRY {
+                add(name, value);
+            }
+        });
     }
 }
 

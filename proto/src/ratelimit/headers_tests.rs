@@ -85,8 +85,13 @@ fn every_added_header_is_listed() {
 }
 
 #[test]
+fn reference_style_omits_should_retry() {
+    assert_eq!(headers(HeaderStyle::RateLimit, true)[3..], pairs(&[("Retry-After", "90")]));
+}
+
+#[test]
 fn denial_includes_retry_after() {
-    for style in [HeaderStyle::RateLimit, HeaderStyle::XRateLimit, HeaderStyle::Draft11] {
+    for style in [HeaderStyle::XRateLimitEpoch, HeaderStyle::XRateLimit, HeaderStyle::Draft11] {
         let retry = pairs(&[("Retry-After", "90"), ("x-should-retry", "false")]);
         assert!(headers(style, true).ends_with(&retry));
     }

@@ -27,6 +27,10 @@ struct Case {
 const NOON: Wall =
     Wall::from_nanos((1_700_000_000 - 1_700_000_000 % 86_400 + 43_201) * NANOS_PER_SECOND);
 
+/// The reset depends on the time, and `Retry-After` is the one header that we add. Another name
+/// here would hide a difference from the reference.
+const UNCOMPARED_HEADERS: [&str; 2] = ["ratelimit-reset", "retry-after"];
+
 fn service(kind: LedgerKind, cases: &[Case]) -> RateLimit {
     let answers = ResponseOptions {
         headers: HeaderStyle::RateLimit,
@@ -53,7 +57,7 @@ fn recorded_form(response: &RateLimitResponse) -> Json {
         .response_headers_to_add
         .iter()
         .map(|header| (header.key.to_lowercase(), header.value.clone()))
-        .filter(|(key, _)| !["ratelimit-reset", "retry-after", "x-should-retry"].contains(&&**key))
+        .filter(|(key, _)| !UNCOMPARED_HEADERS.contains(&&**key))
         .collect();
     serde_json::json!({
         "overall": response.overall_code,
