@@ -56,6 +56,7 @@ mod request_trace;
 mod response;
 mod rewrite;
 mod route_action;
+mod route_preview;
 mod route_table;
 mod routing;
 mod short_timeouts;
@@ -92,6 +93,7 @@ pub use self::recheck::{RECHECK_INTERVAL, RECHECKS_MAX};
 pub use self::redirect::{DirectResponse, Redirect};
 pub use self::request_trace::{AttemptSpan, CollectedSpans, RequestTrace};
 pub use self::rewrite::{Rewrite, RewriteError};
+pub use self::route_preview::{PreviewOutcome, PreviewRequest, Refusal, RoutePreview};
 pub use self::route_table::{
     Action, Admission, Composition, Fallback, Forward, Leg, Mirror, Placement, ResponseTimeout,
     Route, RouteTable,

@@ -18,6 +18,14 @@ impl Authorizer {
         }
     }
 
+    /// Whether the provider exists, but the route requires the credentials of others.
+    pub fn excludes_provider(&self, route: &str, provider: &str) -> bool {
+        let access = self.table.by_id.get(route).map(|rule| &rule.access);
+        let Some(RouteAccess::Required { providers, .. }) = access else { return false };
+        let index = self.providers.iter().position(|it| *it.name == *provider);
+        index.is_some_and(|index| !providers.contains(&index))
+    }
+
     fn describe(&self, requirement: &Requirement, is_nested: bool) -> String {
         let join = |all: &[_], word| {
             Vec::from_iter(all.iter().map(|it| self.describe(it, true))).join(word)

@@ -28,6 +28,7 @@ use futures_util::stream::FuturesUnordered;
 use http::header::{AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, SET_COOKIE};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response};
 use tollgate_core::path::PathOptions;
+use tollgate_core::route::Match;
 use tollgate_core::time::Monotonic;
 
 use self::cache_headers::CacheHeaders;
@@ -182,11 +183,7 @@ impl<D: Decide> Edge<D> {
         compose: &Composition,
         exchange: &mut Exchange<'_, D::Snapshot>,
     ) -> Result<Option<Bytes>, EdgeError> {
-        let is_read = [Method::GET, Method::HEAD].contains(ctx.method);
-        if !is_read && ctx.matches.methods.is_empty() && !compose.legs.iter().any(Leg::expects_body)
-        {
-            return Err(method_not_allowed("GET, HEAD"));
-        }
+        check_composed_method(compose, ctx.matches, ctx.method)?;
         if !compose.legs.iter().any(|leg| leg.sends_body(ctx.method)) {
             return Ok(None);
         }
@@ -296,4 +293,17 @@ impl ComposeState<'_> {
         }
         Ok((ResponseBody::local(response), is_partial))
     }
+}
+
+/// Refuses a write to a route that only reads, unless the route lists the method.
+pub(crate) fn check_composed_method(
+    compose: &Composition,
+    matches: &Match,
+    method: &Method,
+) -> Result<(), EdgeError> {
+    let is_read = [Method::GET, Method::HEAD].contains(method);
+    if !is_read && matches.methods.is_empty() && !compose.legs.iter().any(Leg::expects_body) {
+        return Err(method_not_allowed("GET, HEAD"));
+    }
+    Ok(())
 }

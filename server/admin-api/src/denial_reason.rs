@@ -39,6 +39,10 @@ fn summary(code: &str) -> Option<&'static str> {
         "type" => "the JWT's `typ` is not accepted, or the route's policy has a type error",
         "unknown_key" => "unknown API key or JWT signing key",
         "unreadable" => "the authorization request or the node's response cannot be decoded",
+        // Declared in the edge.
+        "body_too_long" => "the request body is larger than the route allows",
+        "method" => "the edge does not serve this method on this path",
+        "underscore" => "a header name contains an underscore",
         // Declared in the service, which depends on this crate.
         "deadline_exceeded" => "the caller's deadline passed before the decision",
         "ledger_full" => "the counter store is full",

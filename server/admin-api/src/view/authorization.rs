@@ -94,7 +94,8 @@ pub struct HeaderView {
 pub struct ExplainedRequest {
     /// Whether the request would be allowed.
     pub allowed: bool,
-    /// The HTTP status that the client would receive, or 200 if the request is allowed.
+    /// The HTTP status that the client would receive, or 200 if the request is allowed. A CORS
+    /// preflight that the edge answers has 204.
     pub status: u16,
     /// `allowed`, or the error code.
     pub result: String,

@@ -1,5 +1,6 @@
 //! Explains how a proxy's authorization request would be decided.
 
+use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -25,6 +26,7 @@ use tollgate_service::ledger::{Groups, LedgerView};
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format;
 
+use super::edge::EdgeRequest;
 use crate::error::{ApiError, ApiResult};
 use crate::limits::{Reading, with_credits};
 use crate::{blocks, caller, upstreams, warnings};
@@ -34,16 +36,18 @@ pub(crate) async fn explain(decider: &Decider, body: &[u8]) -> ApiResult<Explain
     let input: ExplainInput = serde_json::from_slice(body)
         .map_err(|error| ApiError::bad_request(format!("invalid request body: {error}")))?;
     let (scheme, host, target) = split_url(&input.url)?;
+    // As with curl, the header replaces the URL's host.
+    let host_header = input.headers.iter().find(|one| one.name.eq_ignore_ascii_case("host"));
     let names: Vec<_> = input.headers.iter().map(|one| one.name.to_ascii_lowercase()).collect();
     let lines = names.iter().zip(&input.headers);
     let lines = lines.map(|(name, header)| (name.as_str(), header.value.as_bytes())).collect();
     let source = input.client_ip.as_deref().map(parse_client_ip);
     let principal = input.certificate.as_deref().map(principal_of).transpose()?.flatten();
-    let mut auth = AuthRequest {
+    let auth = AuthRequest {
         method: if input.method.is_empty() { "GET" } else { &input.method },
         scheme,
-        host,
-        target,
+        host: host_header.map_or(host, |header| &header.value),
+        target: &target,
         headers: Headers::by_line(lines),
         source: source.transpose()?,
         principal: input.principal.as_deref().or(principal.as_deref()),
@@ -51,32 +55,59 @@ pub(crate) async fn explain(decider: &Decider, body: &[u8]) -> ApiResult<Explain
         context: input.route.iter().map(|route| (ROUTE_KEY, route.as_str())).collect(),
         normalized: None,
     };
+    let assumed = input.caller.as_ref().map(caller::identity).transpose()?.map(Arc::new);
     let active = decider.active();
-    let form = form_methods(&active, &auth, input.body.as_deref());
+    let body = input.body.as_deref();
+    let Some(edge) = EdgeRequest::new(&active.authorization.table, &input, &auth) else {
+        return explain_decision(decider, &active, &auth, assumed, body).await;
+    };
+    if let Some(explained) = edge.local_reply() {
+        return Ok(explained);
+    }
+    let auth = edge.to_auth_request(auth);
+    Ok(edge.finish(explain_decision(decider, &active, &auth, assumed, body).await?))
+}
+
+/// Explains the authorization and the limits.
+async fn explain_decision(
+    decider: &Decider,
+    active: &ActiveConfig,
+    request: &AuthRequest<'_>,
+    mut assumed: Option<Arc<Identity>>,
+    body: Option<&str>,
+) -> ApiResult<ExplainedRequest> {
+    let form = form_methods(active, request, body);
+    let mut auth = request.clone();
     auth.context.extend(form.as_deref().map(|methods| (FORM_METHODS_KEY, methods)));
     let (authorizer, now) = (&active.authorization.authorizer, decider.ledger().time_range());
-    let assumed = input.caller.as_ref().map(caller::identity).transpose()?.map(Arc::new);
     let mut verdict = match &assumed {
         Some(identity) => authorizer.authorize_as(identity, &auth, now).await,
         None => authorizer.authorize(&auth, now).await,
     };
+    let mut notes = Vec::new();
+    if let Some(identity) = &assumed {
+        notes = assumptions(active, identity, &verdict, now.earliest);
+        let provider = &identity.provider;
+        if verdict.route.is_some_and(|route| authorizer.excludes_provider(route, provider)) {
+            notes = vec![format!("the route accepts no credential of provider `{provider}`")];
+            verdict = authorizer.authorize(&auth, now).await;
+            assumed = None;
+        }
+    }
     let providers = match verdict.route.filter(|_| assumed.is_none()) {
         Some(route) => authorizer.explain(route, &auth, now.latest).await,
         None => Vec::new(),
     };
     let mut routes = active.authorization.table.routes.iter().map(|(_, route)| route);
     let route = routes.find(|route| Some(&route.id) == verdict.route);
-    let limits =
-        preview_at_edge(decider, &active, &auth, &mut verdict, route, input.body.as_deref())
-            .await?;
+    let limits = preview_at_edge(decider, active, &auth, &mut verdict, route, body).await?;
     let edge = route.and_then(|route| route.action.describe());
     let changes = route.map(Route::changes).unwrap_or_default();
     let table = &active.authorization.table;
     let service = upstreams::selected(table, &auth, &verdict, decider.clock().monotonic());
     let legs = upstreams::legs(table, &auth, &verdict, decider.clock().monotonic());
     let mut omissions = omissions(&verdict, route);
-    omissions
-        .extend(assumed.iter().flat_map(|identity| assumptions(&active, identity, now.earliest)));
+    omissions.extend(notes);
     let counts_address = |counter: &PreviewedCounter| {
         let mut named = active.authorization.named.iter().filter(|one| *one.name == counter.limit);
         named.any(|limit| limit.is_keyed_by(&LimitAttribute::Ip))
@@ -121,12 +152,28 @@ fn principal_of(certificate: &str) -> Result<Option<String>, ApiError> {
 }
 
 /// Notes on an identity that the operator describes.
-fn assumptions(active: &ActiveConfig, identity: &Identity, now: Wall) -> Vec<String> {
+fn assumptions(
+    active: &ActiveConfig,
+    identity: &Identity,
+    verdict: &AuthVerdict<'_>,
+    now: Wall,
+) -> Vec<String> {
     let tier = identity.tier.as_deref().filter(|_| !active.authorization.tiers.is_empty());
     let tier = tier.and_then(|tier| warnings::tier(active, tier));
     let block = blocks::with_issuer(&active.authorization.blocks, identity, now);
     let rates = identity.overrides.iter().filter_map(|own| warnings::own_rate(active, own));
-    tier.into_iter().chain(block).chain(rates).collect()
+    let mut notes: Vec<_> = tier.into_iter().chain(block).chain(rates).collect();
+    let is_anonymous = identity.provider == Identity::anonymous(None).provider;
+    if !is_anonymous && !identity.provider.is_empty() {
+        notes.extend(warnings::provider(active, &identity.provider));
+    }
+    let Some(applied) = verdict.identity.as_ref().filter(|_| !is_anonymous) else { return notes };
+    if applied.is_anonymous {
+        notes.push("the assumed identity has no effect, because the route has `auth: none`".into());
+    } else if identity.tier.is_some() && identity.tier != applied.tier {
+        notes.push("the assumed tier has no effect, because the client's record sets one".into());
+    }
+    notes
 }
 
 /// Previews the limits with what the edge would add to the request, if it serves the route.
@@ -229,7 +276,7 @@ fn met_counter(
 }
 
 /// Splits a URL into scheme, host and target without normalizing them.
-fn split_url(url: &str) -> ApiResult<(&str, &str, &str)> {
+fn split_url(url: &str) -> ApiResult<(&str, &str, Cow<'_, str>)> {
     let invalid = || {
         // A query may have a credential in it.
         let redacted = url.split(['?', '#']).next().unwrap_or_default();
@@ -244,7 +291,8 @@ fn split_url(url: &str) -> ApiResult<(&str, &str, &str)> {
     if !is_host {
         return Err(invalid());
     }
-    Ok((scheme, host, if target.is_empty() { "/" } else { target }))
+    let target = if target.starts_with('/') { target.into() } else { format!("/{target}").into() };
+    Ok((scheme, host, target))
 }
 
 fn explain_verdict(

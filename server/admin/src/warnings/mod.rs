@@ -83,16 +83,19 @@ pub(crate) fn client(active: &ActiveConfig, client: &Client) -> Vec<String> {
                 .to_owned(),
         );
     }
-    let providers = || authorization.authorizer.providers().iter().map(|provider| &*provider.name);
-    for name in &client.providers {
-        let help = help_unless_known("provider", name, providers());
-        warnings.extend(help.map(|help| format!("unknown provider `{}`; {help}", excerpt(name))));
-    }
-    if client.providers.is_empty() && providers().next().is_some() {
+    warnings.extend(client.providers.iter().filter_map(|name| provider(active, name)));
+    if client.providers.is_empty() && !authorization.authorizer.providers().is_empty() {
         warnings
             .push("the client lists no provider, so routes deny all its credentials".to_owned());
     }
     warnings
+}
+
+/// Warns of a name that no provider has.
+pub(crate) fn provider(active: &ActiveConfig, name: &str) -> Option<String> {
+    let providers = active.authorization.authorizer.providers().iter().map(|it| &*it.name);
+    let help = help_unless_known("provider", name, providers)?;
+    Some(format!("unknown provider `{}`; {help}", excerpt(name)))
 }
 
 /// Warns of a name that no limit has.

@@ -26,6 +26,9 @@ descriptor. With `--url`, it shows the route, upstream, credential checks,
 identity, policy and limits. Without either flag, it explains the request whose
 counter is nearest to its limit.
 
+A route that has an action, such as `upstream`, is explained as the edge serves
+it. With `--route`, it is explained for a proxy that names the route.
+
 Without `--exit-code`, the command exits with 0 even if the request would be
 denied.
 
@@ -42,21 +45,42 @@ Examples:
   tollgate explain --url https://api.example.com/orders/7 --header x-tenant:acme
         a full HTTP request";
 
+/// The flags that describe an HTTP request. Requiring `--url` is not enough, because clap waives a
+/// required flag that conflicts with a given one.
+const REQUEST_FLAGS: [&str; 14] = [
+    "method",
+    "headers",
+    "body",
+    "client_ip",
+    "principal",
+    "certificate",
+    "route",
+    "as_user",
+    "as_client",
+    "as_tier",
+    "as_provider",
+    "as_role",
+    "as_scope",
+    "as_limit",
+];
+
 /// Arguments of `tollgate explain`.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 #[command(group = ArgGroup::new("asked").args(["entries", "descriptors"]).multiple(true))]
 pub(super) struct ExplainArgs {
     /// Rate-limit domain of the request
-    #[arg(long, requires = "asked")]
+    #[arg(long, requires = "asked", conflicts_with_all = REQUEST_FLAGS)]
     domain: Option<String>,
     /// Entry of the first descriptor; repeat it in the order of the rules
     #[arg(long = "entry", value_name = "KEY=VALUE", value_parser = entry, requires = "domain")]
+    #[arg(conflicts_with_all = REQUEST_FLAGS)]
     entries: Vec<EntryView>,
     /// Complete descriptor; repeatable. Use `--entry` for a value that contains a comma
     #[arg(long = "descriptor", value_name = "KEY=VALUE,…", value_parser = descriptor, requires = "domain")]
+    #[arg(conflicts_with_all = REQUEST_FLAGS)]
     descriptors: Vec<Descriptor>,
-    /// Hits for each descriptor; 0 only reads the counters
+    /// Hits for each descriptor; 0 only reads the counters. With `--url`, the route sets the cost
     #[arg(long, value_name = "N", default_value_t = 1)]
     hits: u64,
     /// Exit with 6 if the request would be denied
@@ -74,6 +98,11 @@ struct Descriptor(Vec<EntryView>);
 impl ExplainArgs {
     pub(super) fn run(&self) -> CliResult {
         if let Some(url) = &self.request.url {
+            if self.hits != 1 {
+                let what = "`--hits` cannot be used with `--url`, because the route sets the cost; \
+                            pass `--domain tollgate --entry limit=NAME --entry KEY=VALUE`";
+                return Err(CliError::new(Cause::Usage, what, "tollgate explain --help"));
+            }
             let body = self.reach.post("/v1/explain/request", &self.request.body(url))?;
             self.reach.print(&body, request::names, request::text)?;
             let is_denied = self.exit_code && !body.read::<ExplainedRequest>()?.allowed;
