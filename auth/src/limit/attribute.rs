@@ -103,6 +103,25 @@ impl LimitAttribute {
         }
     }
 
+    /// Whether values that differ in case or encoding share a counter.
+    pub fn merges_spellings(&self) -> bool {
+        matches!(self, Self::Value(source) if !source.is_exact && source.is_client_controlled(None))
+    }
+
+    /// What a request with this value would count as.
+    pub fn counted<'v>(&self, value: &'v str) -> Cow<'v, str> {
+        match self {
+            // An IPv4 address has only one spelling.
+            Self::Ip if value.contains(':') => {
+                let address = value.strip_suffix("/64").unwrap_or(value);
+                address.parse().map_or(Cow::Borrowed(value), |address| ip(Some(address)))
+            }
+            Self::Host => route::normalize_host(value).unwrap_or(Cow::Borrowed(value)),
+            Self::Value(source) => source.counted(value),
+            _ => Cow::Borrowed(value),
+        }
+    }
+
     /// The unusable claim that would have supplied its value.
     pub(super) fn unusable<'i>(&self, identity: &'i Identity) -> Option<&'i UnusableClaim> {
         identity.unusable.iter().find(|unusable| match (self, unusable.field) {

@@ -6,6 +6,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use tollgate_core::mcp;
+use tollgate_core::path::{PathOptions, normalize};
 use tollgate_core::query::values_read_as;
 use tollgate_core::route::{Match, PathPattern};
 
@@ -143,10 +144,13 @@ impl ValueSource {
     }
 
     /// What a request with this value here would count as.
-    pub fn counted<'a>(&self, value: &'a str) -> Cow<'a, str> {
+    pub(super) fn counted<'a>(&self, value: &'a str) -> Cow<'a, str> {
         let value = match &self.location {
             _ if value.is_empty() => return value.into(),
-            Location::Path => self.whole_path(value).into(),
+            Location::Path => match normalize(value, PathOptions::default()) {
+                Ok(path) if !self.is_exact => self.whole_path(path.matched()).into(),
+                _ => self.whole_path(value).into(),
+            },
             _ if self.is_client_controlled(None) => self.spelling(value.into()),
             _ => value.into(),
         };

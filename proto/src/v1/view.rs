@@ -64,6 +64,11 @@ impl<'a> CheckView<'a> {
         self.descriptors.is_none().then_some(self.name)
     }
 
+    /// The values of its named limit, or the entries of all its descriptors.
+    pub fn entries(&self) -> &[Entry<'a>] {
+        &self.entries
+    }
+
     /// The number of decisions that the check needs.
     pub fn decision_count(&self) -> usize {
         self.descriptors.as_ref().map_or(1, Vec::len)

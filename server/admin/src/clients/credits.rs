@@ -242,14 +242,10 @@ fn counted_values<'a>(
     limit: &RouteLimit,
     values: &'a BTreeMap<String, String>,
 ) -> ApiResult<Vec<Cow<'a, str>>> {
-    let sources = active.authorization.value_sources.get(&limit.name);
+    let sources = &active.authorization.value_sources;
     let value = |(key, _): &(std::sync::Arc<str>, LimitAttribute)| {
         let value = values.get(&**key)?;
-        Some(
-            sources
-                .and_then(|it| it.get(key))
-                .map_or(Cow::Borrowed(&**value), |it| it.counted(value)),
-        )
+        Some(sources.respell(&limit.name, key, value).unwrap_or(Cow::Borrowed(value)))
     };
     values.values().try_for_each(|value| text("values", value.clone()).map(drop))?;
     let counted: Option<Vec<_>> = limit.by.iter().map(value).collect();

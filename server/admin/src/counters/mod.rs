@@ -4,6 +4,7 @@
 //! it does there is cheap: compare, and copy what may be shown. It keeps a bounded number of copies
 //! (the first keys of a page, the greatest of a top list), and looks up limits only for those.
 
+mod label_text;
 pub(crate) mod quotas;
 mod row;
 mod scan;
@@ -26,6 +27,7 @@ use tollgate_service::decide::{CallOptions, DecideError, Decider};
 use tollgate_service::ledger::{Groups, LedgerView};
 use tollgate_telemetry::activity::Collected;
 
+use self::label_text::LabelText;
 use self::quotas::Caller;
 use self::scan::Holders;
 pub(crate) use self::search::{Search, SortBy};
@@ -55,7 +57,8 @@ pub(crate) struct CounterHandler<'a> {
 impl CounterHandler<'_> {
     /// One page of matching counters, in the order of their keys.
     pub(crate) async fn find(self, search: &Search) -> Result<Counters, DecideError> {
-        self.find_where(Groups::ALL, search, &|_| true).await
+        let text = LabelText::new(&self.decider.active(), search.contains.as_deref().unwrap_or(""));
+        self.find_where(Groups::ALL, search, &|label| text.matches(label)).await
     }
 
     /// The same among the counters of `groups` whose label `is_wanted` accepts. That runs
@@ -256,7 +259,6 @@ async fn first_keys(
         let is_candidate = || {
             search.domain.as_ref().is_none_or(|domain| Label::is_in_domain(slot.text, domain))
                 && (is_denied || ((!search.over || is_full()) && is_live()))
-                && search.contains.as_ref().is_none_or(|part| label_contains(slot.text, part))
                 && is_wanted(slot.text)
         };
         best.offer(slot.key, || is_candidate().then(|| SlotCopy::new(slot, holders, now)));

@@ -91,16 +91,17 @@ pub(crate) async fn page(
             if is_single { &mut always } else { &mut if_live }.push(one);
         }
     }
+    let respelled = respelled_names(&active, client, user);
+    for (limit, key, value) in &respelled {
+        if_live.push(Selection { limit, entry: Some(Entry { key, value }), shows_entry: true });
+    }
     let mut usage = live_usage(counters, &if_live, caller, after, rows).await?;
     if after.is_none() {
         let single =
             single_usage(counters, &always, &identity, caller, &mut usage.warnings).await?;
         usage.limits.splice(0..0, single);
     }
-    for rows in usage.limits.chunk_by_mut(|one, other| one.limit == other.limit) {
-        let response_cost = rows.first().is_some_and(|row| has_response_cost(&active, &row.limit));
-        rows.iter_mut().for_each(|row| row.response_cost = response_cost);
-    }
+    mark_response_costs(&active, &mut usage.limits);
     if client.and_then(|it| active.authorization.client(it)).is_some_and(|it| it.is_suspended) {
         usage.warnings.push("the client is suspended, so its requests are denied".to_owned());
     }
@@ -109,6 +110,20 @@ pub(crate) async fn page(
         .extend(tier.and_then(|tier| warnings::tier(&active, tier)).into_iter().chain(cut));
     let (client, user) = (client.map(str::to_owned), user.map(str::to_owned));
     Ok(Usage { client, user, tier: identity.tier.map(String::from), ..usage })
+}
+
+/// The limit, key and value under which routes count a name that they read from the request.
+fn respelled_names<'a>(
+    active: &'a ActiveConfig,
+    client: Option<&'a str>,
+    user: Option<&'a str>,
+) -> Vec<(&'a RouteLimit, &'static str, Cow<'a, str>)> {
+    let key = if client.is_some() { "client" } else { "user" };
+    let sources = &active.authorization.value_sources;
+    let respell = |limit: &'a RouteLimit| {
+        Some((limit, key, sources.respell(&limit.name, key, client.or(user)?)?))
+    };
+    active.authorization.personal.iter().filter_map(respell).collect()
 }
 
 /// The IDs of the owner's API keys, if a limit counts by key, and a warning if it has more.
@@ -188,6 +203,13 @@ async fn single_usage(
         }
     }
     Ok(rows)
+}
+
+fn mark_response_costs(active: &ActiveConfig, rows: &mut [UsageRow]) {
+    for rows in rows.chunk_by_mut(|one, other| one.limit == other.limit) {
+        let response_cost = rows.first().is_some_and(|row| has_response_cost(active, &row.limit));
+        rows.iter_mut().for_each(|row| row.response_cost = response_cost);
+    }
 }
 
 fn warn_of_unknown_quotas(rows: &[CounterRow], warnings: &mut Vec<String>) {

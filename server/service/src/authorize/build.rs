@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use tollgate_auth::jwks::{KeyStore, log_skipped_key};
 use tollgate_auth::jwt::{self, RevocationKey, RevocationList, Revocations};
-use tollgate_auth::{
-    ApiKeyStore as _, ApiKeys, Authorizer, LimitAttribute, Provider, ProviderKind,
-};
+use tollgate_auth::{ApiKeyStore as _, ApiKeys, Authorizer, Provider, ProviderKind};
 use tollgate_config::WebhookEvent;
 use tollgate_config::authorization::{KeySource, ProviderSettings};
 use tollgate_edge::Route;
@@ -75,16 +73,7 @@ pub fn authorization(
 
 fn value_sources(config: &tollgate_config::authorization::Authorization) -> ValueSources {
     let of_routes = config.routes.iter().flat_map(|(_, rule)| &rule.limits);
-    let mut all = ValueSources::new();
-    for limit in of_routes.chain(&config.before).chain(&config.failed) {
-        for (key, attribute) in &limit.by {
-            if let LimitAttribute::Value(source) = attribute {
-                let keys = all.entry(Arc::clone(&limit.name)).or_default();
-                keys.entry(Arc::clone(key)).or_insert_with(|| Arc::clone(source));
-            }
-        }
-    }
-    all
+    ValueSources::new(of_routes.chain(&config.before).chain(&config.failed))
 }
 
 /// Builds one authentication provider.

@@ -130,7 +130,10 @@ impl DecisionApi {
     async fn check_encoded(&self, message: &[u8]) -> Option<Result<Vec<u8>, DecisionApiError>> {
         let active = self.active().ok()?;
         let view = CheckView::decode(message, &self.shared.bounds)?;
-        if view.limit().is_some_and(|name| active.authorization.value_sources.contains_key(name)) {
+        let sources = &active.authorization.value_sources;
+        if let Some(name) = view.limit()
+            && view.entries().iter().any(|it| sources.respell(name, it.key, it.value).is_some())
+        {
             return None;
         }
         let (id, timeout) = (view.id, view.timeout);

@@ -16,6 +16,7 @@ use tollgate_proto::v1::{self, ParsedSubject, RenewRequest, RenewResponse, Renew
 use tollgate_runtime::stream::Peer;
 use tonic::{Request, Response, Status};
 
+use super::counted::Blocks;
 use super::{CallContext, DecisionApi, DecisionApiError};
 use crate::ledger::leases::LeaseRequest;
 use crate::snapshot::RecordUse;
@@ -60,7 +61,8 @@ impl LeaseService {
         let parse = |subject| ParsedSubject::parse(subject, None, bounds, &active.limits).ok();
         // A tier's checks stay exact, because each needs its caller's permission.
         let subjects = leases.iter().map(|lease| lease.subject.as_ref().filter(|it| !has_tier(it)));
-        let counted: Vec<_> = subjects.clone().map(|it| super::as_counted(&active, it?)).collect();
+        let counted: Vec<_> =
+            subjects.clone().map(|it| self.api.as_counted(&active, it?, Blocks::Apply)).collect();
         let subjects =
             counted.iter().zip(subjects).map(|(counted, sent)| counted.as_ref().or(sent));
         let parsed: Vec<_> = subjects.map(parse).collect();

@@ -4,6 +4,7 @@
 //! [`Decider`] and encoded. Only operations that need a permission read credentials.
 
 mod batch;
+mod counted;
 mod encoded_stream;
 mod error;
 mod grpc;
@@ -34,6 +35,7 @@ use tollgate_telemetry::catch_panic::catch_panic_async;
 use tollgate_telemetry::metrics::DecisionMetrics;
 use tollgate_telemetry::trace::{ContextSource, ParentSpan};
 
+use self::counted::Blocks;
 pub(crate) use self::encoded_stream::EncodedCheckStream;
 pub use self::error::DecisionApiError;
 pub(crate) use self::grpc::STREAM_IDLE_MAX;
@@ -182,7 +184,7 @@ impl DecisionApi {
     ) -> Result<CheckResponse, DecisionApiError> {
         let subject = message.subject.as_ref();
         let options = CallOptions { wait_max: v1::max_wait(message.max_wait.as_ref())?, ..options };
-        self.with_request(subject, message.hits, call, async |active, request| {
+        self.with_request(subject, message.hits, Blocks::Apply, call, async |active, request| {
             let checked = self.shared.decider.check(active, request, options).await;
             let checked = checked.map_err(|error| charge_error(error, active, request))?;
             Ok(v1::response(&checked.decision, subject))
@@ -199,20 +201,27 @@ impl DecisionApi {
         self.at_node(message, call, || async move {
             let subject = message.subject.as_ref();
             self.authorize_subject(subject, call)?;
-            self.with_request(subject, message.hits, call, async |active, request| {
-                if !active.can_decide(request.domain) {
-                    return Err(DecideError::NotLoaded.into());
-                }
-                let previewed = self.shared.decider.preview(active, request, call.options()).await;
-                let previewed = previewed.map_err(|error| match error.into() {
-                    // A peek changes nothing.
-                    DecisionApiError::Unavailable { error, .. } => {
-                        DecisionApiError::Unavailable { error, executed: false }
+            self.with_request(
+                subject,
+                message.hits,
+                Blocks::Apply,
+                call,
+                async |active, request| {
+                    if !active.can_decide(request.domain) {
+                        return Err(DecideError::NotLoaded.into());
                     }
-                    failure => failure,
-                })?;
-                Ok(v1::response(&previewed.decision, subject))
-            })
+                    let previewed =
+                        self.shared.decider.preview(active, request, call.options()).await;
+                    let previewed = previewed.map_err(|error| match error.into() {
+                        // A peek changes nothing.
+                        DecisionApiError::Unavailable { error, .. } => {
+                            DecisionApiError::Unavailable { error, executed: false }
+                        }
+                        failure => failure,
+                    })?;
+                    Ok(v1::response(&previewed.decision, subject))
+                },
+            )
             .await
         })
         .await
@@ -223,11 +232,12 @@ impl DecisionApi {
         &self,
         subject: Option<&Subject>,
         hits: Option<u64>,
+        blocks: Blocks,
         call: CallContext<'_>,
         handle: impl AsyncFnOnce(&ActiveConfig, &Request<'_>) -> Result<T, DecisionApiError>,
     ) -> Result<T, DecisionApiError> {
         let active = self.active()?;
-        let counted = subject.and_then(|subject| as_counted(&active, subject));
+        let counted = subject.and_then(|subject| self.as_counted(&active, subject, blocks));
         let subject = counted.as_ref().or(subject);
         let parsed = ParsedSubject::parse(subject, hits, &self.shared.bounds, &active.limits)?;
         let mut descriptors = parsed.descriptors();
@@ -319,19 +329,6 @@ impl DecisionApi {
             CallError::Unavailable(*error).count_by_origin(self.shared.decider.statistics());
         }
     }
-}
-
-/// The subject with its values as routes count them; `None` if no route respells them.
-fn as_counted(active: &ActiveConfig, subject: &Subject) -> Option<Subject> {
-    let Some(Kind::Limit(limit)) = &subject.kind else { return None };
-    let (sources, mut limit) =
-        (active.authorization.value_sources.get(&*limit.name)?, limit.clone());
-    for (key, value) in &mut limit.values {
-        if let Some(source) = sources.get(key.as_str()) {
-            *value = source.counted(value).into_owned();
-        }
-    }
-    Some(Subject { kind: Some(Kind::Limit(limit)) })
 }
 
 /// The quota that the caller's tier has for a limit; `None` if the limit's own applies.

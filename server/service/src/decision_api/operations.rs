@@ -15,6 +15,7 @@ use tollgate_proto::v1::{
 use tollgate_registry::access::Caller;
 use tollgate_registry::audit::{self, Action};
 
+use super::counted::Blocks;
 use super::{CallContext, DecisionApi, DecisionApiError};
 use crate::decide::{CallOptions, CheckResult, Origin, audit_counter};
 use crate::snapshot::ActiveConfig;
@@ -56,7 +57,7 @@ impl DecisionApi {
         options: CallOptions,
     ) -> Result<ReserveResponse, DecisionApiError> {
         let subject = message.subject.as_ref();
-        self.with_request(subject, message.hits, call, async |active, request| {
+        self.with_request(subject, message.hits, Blocks::Apply, call, async |active, request| {
             let decider = &self.shared.decider;
             let hold_for =
                 hold_for.unwrap_or_else(|| v1::default_hold(&Plan::new(&active.limits, request)));
@@ -172,7 +173,7 @@ impl DecisionApi {
         options: CallOptions,
     ) -> Result<CheckResponse, DecisionApiError> {
         let subject = message.subject.as_ref();
-        self.with_request(subject, message.hits, call, async |active, request| {
+        self.with_request(subject, message.hits, Blocks::Ignore, call, async |active, request| {
             // The refund may have happened, and a replayed retry is not audited.
             let unknown = || audit_unknown(caller, Action::Refund, active, request);
             let refunded = self.shared.decider.refund(active, request, options);
@@ -196,11 +197,12 @@ impl DecisionApi {
             let caller = self.authorize(Permission::Reset, call)?;
             let subject = message.subject.as_ref();
             self.authorize_subject(subject, call)?;
-            let counters = self.with_request(subject, None, call, async |active, request| {
-                let unknown = || audit_unknown(&caller, Action::CounterReset, active, request);
-                let reset = self.shared.decider.reset(active, request, call.options());
-                Ok(audit::track(reset, |error| error.may_be_executed(), unknown).await?)
-            });
+            let counters =
+                self.with_request(subject, None, Blocks::Ignore, call, async |active, request| {
+                    let unknown = || audit_unknown(&caller, Action::CounterReset, active, request);
+                    let reset = self.shared.decider.reset(active, request, call.options());
+                    Ok(audit::track(reset, |error| error.may_be_executed(), unknown).await?)
+                });
             let counters = counters.await?;
             for one in &counters {
                 audit_counter::reset(&caller, one);

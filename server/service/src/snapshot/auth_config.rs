@@ -8,16 +8,14 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 use tollgate_auth::jwt::Revocations;
-use tollgate_auth::{Authorizer, Client, ClientStore as _, Issuer, RouteLimit, ValueSource};
+use tollgate_auth::{Authorizer, Client, ClientStore as _, Issuer, RouteLimit};
 use tollgate_config::authorization::{DecisionLog, InvalidKeyLimit, OnRouteMismatch};
 use tollgate_config::{IssueSettings, Rollout, Webhook};
 use tollgate_edge::RouteTable;
 use tollgate_registry::{BlockTable, Registry};
 
+use super::ValueSources;
 use crate::key_throttle::KeyThrottle;
-
-/// Sources by the name of their limit, and then by their key.
-pub(crate) type ValueSources = HashMap<Arc<str>, HashMap<Arc<str>, Arc<ValueSource>>>;
 
 /// The active authorization state. The default denies everything.
 #[derive(Default)]

@@ -6,10 +6,11 @@ mod client_terms;
 mod config_history;
 mod publisher;
 mod store;
+mod value_sources;
 
 pub use self::active_config::{ActiveConfig, UnavailableDomains};
 pub use self::auth_config::Authorization;
-pub(crate) use self::auth_config::ValueSources;
 pub use self::client_terms::RecordUse;
 pub use self::publisher::{FileConfig, Publisher, Update, XdsLimits};
 pub use self::store::ConfigStore;
+pub use self::value_sources::ValueSources;

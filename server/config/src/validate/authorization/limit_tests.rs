@@ -74,6 +74,13 @@ fn evadable_and_ineffective_settings_are_warnings() {
             "routes[0].limits[0].reserve: 5",
         ),
         (file("", "a").replace("rate: 5/m", "concurrent: 200000"), "routes[0].limits[0]: 100000"),
+        (
+            file("by: [x]", "{name: a, values: {x: 'query:x'}}").replace(
+                "{}}]",
+                "{}}, {id: s, auth: none, limits: [{name: a, values: {x: ip}}], direct_response: {}}]",
+            ),
+            "routes[1].limits[0]: x",
+        ),
         (file("by: [key]", "a"), "routes[0].limits[0]: key"),
         (file("by: ['claim:org']", "a"), "routes[0].limits[0]: claim:org"),
         (file("by: ['path:id']", "a").replace("/:id", "[/:id, /]"), "routes[0].limits[0]: path:id"),

@@ -1,5 +1,6 @@
 //! Validates how routes and the section `authorization` use the named limits.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -32,6 +33,8 @@ pub(super) struct NamedLimits<'a> {
     /// The limits and keys for which some route supplies a credential. All routes must hash them,
     /// or they would not share a counter.
     secret_keys: BTreeSet<(&'a str, &'a str)>,
+    /// For each limit and key, whether its first route merges spellings.
+    merges_spellings: RefCell<BTreeMap<[Arc<str>; 2], bool>>,
 }
 
 impl<'a> NamedLimits<'a> {
@@ -51,7 +54,14 @@ impl<'a> NamedLimits<'a> {
             let secret = entry.values.iter().filter(is_secret);
             secret_keys.extend(secret.map(|(key, _)| (entry.name.as_str(), key.as_str())));
         }
-        let mut all = Self { raw, expressions, providers, by_name: BTreeMap::new(), secret_keys };
+        let mut all = Self {
+            raw,
+            expressions,
+            providers,
+            by_name: BTreeMap::new(),
+            secret_keys,
+            merges_spellings: RefCell::default(),
+        };
         let exempt =
             network_list(&root.key("authorization").key("exempt"), &raw.authorization.exempt);
         let exempt = exempt.into();
@@ -94,6 +104,7 @@ impl<'a> NamedLimits<'a> {
         };
         let mut all = self.resolve(&section, &route.limits, &patterns.into(), |field, limit| {
             limit_warnings::warn_of_use(field, self.raw, route, limit);
+            self.warn_of_mixed_spellings(field, limit);
             if let Some(providers) = &providers {
                 limit_warnings::warn_of_absent_values(field, limit, providers);
             }
@@ -119,6 +130,24 @@ impl<'a> NamedLimits<'a> {
             limit.tiers = tiers.into();
         }
         all.into()
+    }
+
+    /// No spelling suits both routes: merging would join identities that their issuer tells apart.
+    fn warn_of_mixed_spellings(&self, field: &Field<'_>, limit: &RouteLimit) {
+        let mut first = self.merges_spellings.borrow_mut();
+        for (key, source) in &limit.by {
+            let merges = source.merges_spellings();
+            if *first.entry([Arc::clone(&limit.name), Arc::clone(key)]).or_insert(merges) != merges
+            {
+                let message = format!(
+                    "limit `{}` merges the spellings of `{}` on only some routes, so a value such \
+                     as `Ann` has two counters",
+                    limit.name,
+                    excerpt(key)
+                );
+                field.warn(message, "use a limit for each source, or set `exact_values: true`");
+            }
+        }
     }
 
     /// Limits that are charged before authentication.
