@@ -55,6 +55,8 @@ pub struct ClusterOptions<'a> {
     pub listeners: &'a str,
     /// Further keys of the decide listener, each with a comma before it.
     pub decide_keys: &'a str,
+    /// Further keys of the HTTP listener, likewise.
+    pub http_keys: &'a str,
     /// Whether the nodes connect over links that can fail: [`Cluster::links`].
     pub has_links: bool,
     /// Whether the decide listener of a node that starts again has the port that it had before.
@@ -256,6 +258,12 @@ impl Cluster {
     /// When there is no binary.
     pub fn command_line(&self, name: &str) -> anyhow::Result<Command> {
         command_line(&socket(self.dir.path(), name), self.binary.as_deref())
+    }
+
+    /// A node's admin socket.
+    #[must_use]
+    pub fn admin_socket(&self, name: &str) -> PathBuf {
+        socket(self.dir.path(), name)
     }
 
     /// Has every node that is started from now on run this binary, or else the one under test.

@@ -43,6 +43,7 @@ pub(crate) fn write_files(
     }
     let has_timers = !has_links || keys.contains("election_timeout:");
     let timers = if has_timers { "" } else { LINKED_TIMERS };
+    let http_keys = options.http_keys;
     let workers = options.workers.max(1);
     for (index, (name, listen_addr)) in own.into_iter().enumerate() {
         let mut more = String::new();
@@ -63,7 +64,7 @@ pub(crate) fn write_files(
         // Released binaries read this file too, so it uses the key names that they know.
         let config = format!(
             "node: {{workers: {workers}, drain_notice: 0s}}\n\
-             listeners:\n  decide: {{address: \"{decide}\"{decide_keys}}}\n  http: {{address: \"127.0.0.1:0\"}}\n  \
+             listeners:\n  decide: {{address: \"{decide}\"{decide_keys}}}\n  http: {{address: \"127.0.0.1:0\"{http_keys}}}\n  \
              admin: {{address: \"127.0.0.1:0\"}}\n{listeners}\
              cluster:\n  secret: \"${{file:{SECRET_FILE}}}\"\n  listen: \"{listen_addr}\"\n{more}{timers}{keys}  members:\n{members}\
              ratelimit_files: [\"{LIMITS_FILE}\"]\ntelemetry: {{log_format: json}}\n{sections}\n"

@@ -16,6 +16,7 @@ mod harness;
 mod holds;
 mod listeners;
 mod manual;
+mod matrix;
 mod ratelimit;
 mod released;
 mod storage;

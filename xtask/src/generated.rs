@@ -27,7 +27,7 @@ pub(crate) fn code() -> Result<()> {
 /// Writes the files of `docs/reference/` that need the product's types.
 pub(crate) fn documents() -> Result<()> {
     // The whole workspace, so that dependencies keep the features that they were built with.
-    run_tests(&["--workspace", "--lib", "generated_file_is_current"])
+    run_tests(&["--workspace", "--lib", "--test", "suites", "generated_file_is_current"])
 }
 
 fn run_tests(selection: &[&str]) -> Result<()> {

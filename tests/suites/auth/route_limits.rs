@@ -19,7 +19,6 @@ tiers:
 
 const ROUTES: &str = "
   - {id: counted, match: {path: /counted/*}, auth: corp, limits: [plan, all]}
-  - {id: judged, match: {path: /judged}, auth: corp, limits: [plan, all], allow: \"'admin' in identity.roles\"}
   - {id: better, match: {path: /better}, auth: corp, limits: [plan], tiers: {pro: {plan: 7/365d}}}
 ";
 
@@ -69,33 +68,6 @@ async fn tier_and_global_limits_both_apply() -> anyhow::Result<()> {
         let cid = [("authorization", &*cid)];
         fixture.expect_forwarded("/counted/1", &cid).await?;
         fixture.expect_refused("/counted/1", &cid, 429).await?;
-    }
-    Ok(())
-}
-
-#[tokio::test]
-async fn refused_requests_spend_nothing() -> anyhow::Result<()> {
-    let name = "auth::route_limits::refused_requests_spend_nothing";
-    for fixture in start_all(name).await? {
-        let ann = fixture.bearer("ann", &no_claims())?;
-        let ann = [("authorization", &*ann)];
-        for _ in 0..12 {
-            fixture.expect_refused("/judged", &ann, 403).await?;
-            fixture.expect_refused("/counted/1", &[], 401).await?;
-        }
-        for _ in 0..3 {
-            fixture.expect_forwarded("/counted/1", &ann).await?;
-        }
-        // A request over one limit spends no other.
-        for _ in 0..9 {
-            fixture.expect_refused("/counted/1", &ann, 429).await?;
-        }
-        for user in ["bob", "cid"] {
-            let token = fixture.bearer(user, &no_claims())?;
-            for _ in 0..3 {
-                fixture.expect_forwarded("/counted/1", &[("authorization", &*token)]).await?;
-            }
-        }
     }
     Ok(())
 }

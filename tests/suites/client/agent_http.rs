@@ -1,25 +1,19 @@
-//! The agent's HTTP listener: the JSON API and forward auth.
+//! The agent's HTTP listener words the JSON API's errors as a node does.
 
-use anyhow::{Context as _, ensure};
+use anyhow::ensure;
 use serde_json::json;
 use tollgate_tests::agent::Agent;
 use tollgate_tests::http;
 use tollgate_tests::tollgate::Tollgate;
 
-const SECTIONS: &str = "
-limits: {plan: {by: [client], limit: 2, window: 365d}}
-tiers: {pro: {plan: 3/365d}}
-providers: {keys: {api_key: {}}}
-routes: [{id: orders, match: {path: /orders}, auth: keys, limits: [plan]}]
-";
+const SECTIONS: &str = "limits: {plan: {by: [client], limit: 2, window: 365d}}";
 
 const JSON: [(&str, &str); 1] = [("content-type", "application/json")];
 
 async fn start() -> anyhow::Result<(Tollgate, Agent)> {
     let node =
         Tollgate::builder().decide("permissions: [agent]").sections(SECTIONS).start().await?;
-    let keys = ", max_staleness: 0s, \
-                http: {address: '127.0.0.1:0', forward_auth: {proxies: [127.0.0.1]}}";
+    let keys = ", http: {address: '127.0.0.1:0'}";
     let agent = Agent::start(node.dir(), "x", &[node.decide_addr()], keys, SECTIONS).await?;
     Ok((node, agent))
 }
@@ -54,25 +48,6 @@ async fn agent_answers_json_like_node() -> anyhow::Result<()> {
             )
         });
         ensure!(found == expected && found.0.is_client_error(), "{found:?}, not {expected:?}");
-    }
-    Ok(())
-}
-
-#[tokio::test]
-async fn agent_serves_forward_auth() -> anyhow::Result<()> {
-    let (node, agent) = start().await?;
-    let created = node.run_json(&["keys", "create", "--client", "acme", "--tier", "pro"])?;
-    let key = created["key"].as_str().context("no key")?;
-    for (key, status) in [("wrong", 401), (key, 200), (key, 200), (key, 200), (key, 429)] {
-        let headers = [
-            ("x-forwarded-method", "GET"),
-            ("x-forwarded-proto", "http"),
-            ("x-forwarded-host", "shop.test"),
-            ("x-forwarded-uri", "/orders"),
-            ("x-api-key", key),
-        ];
-        let response = http::get(agent.address("http")?, "/auth/forward", &headers).await?;
-        ensure!(response.status == status, "{response:?}");
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! The in-process decider, and the sequence of ordinary calls that `ledgers.rs` compares by.
+//! The in-process decider, and the sequence of ordinary calls that `transcript.rs` compares by.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use tollgate_service::snapshot::ActiveConfig;
 
 /// Long enough that no hits are replenished during a test.
 pub(super) const YEAR: Duration = Duration::from_secs(365 * 86_400);
-pub(super) const LIMITS: &str = "limits:\n  login: { by: [user], limit: 5, window: 365d }\n  \
+pub(crate) const LIMITS: &str = "limits:\n  login: { by: [user], limit: 5, window: 365d }\n  \
                       tokens: { by: [user], limit: 100, window: 365d }\n  \
                       money: { limit: 50000000000, window: 365d }\n  \
                       jobs: { concurrent: 2 }";

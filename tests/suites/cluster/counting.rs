@@ -75,24 +75,6 @@ async fn rls_callers_share_every_key() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn reservation_commits_on_another_node() -> anyhow::Result<()> {
-    let cluster = Cluster::start(LIMITS, SECTIONS).await?;
-    let clients: Vec<_> = cluster.nodes().iter().map(node_client).collect::<Result<_, _>>()?;
-    let check = || Check::limit("costly").value("client", "model");
-    let reservation = clients[0].reserve(&check().hits(900)).await?;
-    ensure!(reservation.decision().allowed(), "900 of 1000");
-    let denied = clients[1].check(&check().hits(200)).await?;
-    ensure!(!denied.allowed(), "900 are held");
-    let ticket = reservation.ticket().context("no ticket")?.clone();
-    let settled = clients[1].commit(&ticket, 100).await?;
-    ensure!((settled.charged, settled.uncharged) == (100, 0), "{settled:?}");
-    let peeked = clients[2].peek(&check()).await?;
-    // A peek tells what its own hit would leave.
-    ensure!(peeked.remaining() == Some(899), "{peeked:?}");
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_agree_on_cluster_status() -> anyhow::Result<()> {
     let cluster = Cluster::start(LIMITS, SECTIONS).await?;
     let mut leaders = Vec::new();

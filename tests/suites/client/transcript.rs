@@ -1,5 +1,5 @@
-//! One suite for every ledger: a single node, a cluster, an agent and the client's fake respond
-//! like an in-process decider, with the same error messages.
+//! Generated calls of the Rust client, to which every ledger responds like an in-process decider,
+//! with the same error messages. The fake runs them here, and each deployment in the matrix.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,14 +13,9 @@ use tollgate_client::{
 };
 use tollgate_proto::v1::decisions_client::DecisionsClient;
 use tollgate_proto::v1::{NamedLimit, ResetRequest, Subject, subject};
-use tollgate_tests::agent::Agent;
-use tollgate_tests::cluster::{Cluster, ClusterOptions};
-use tollgate_tests::tollgate::Tollgate;
 
-use crate::client::in_process::{LIMITS, YEAR, ensure_same, in_process, run_script};
+use crate::client::in_process::{YEAR, ensure_same, in_process, run_script};
 use crate::client::lease_fixture::builder;
-
-const PERMISSIONS: &str = "permissions: [agent, refund, reset, inline_limits]";
 
 const BILLION: u64 = 1_000_000_000;
 
@@ -222,7 +217,7 @@ async fn run_suite(decider: &impl Decide) -> anyhow::Result<()> {
 }
 
 /// Runs the suite at a listener, and then a reset, which the client and its fake do not offer.
-async fn run_suite_at(address: SocketAddr) -> anyhow::Result<()> {
+pub(crate) async fn run_suite_at(address: SocketAddr) -> anyhow::Result<()> {
     let client = builder(&[address]).build()?;
     run_suite(&client).await?;
     // Streams have their own encoder.
@@ -262,26 +257,4 @@ async fn fake_reports_key_conflicts_first() -> anyhow::Result<()> {
         ensure_same(&run_operations(&node, &check).await, &run_operations(&fake, &check).await)?;
     }
     Ok(())
-}
-
-#[tokio::test]
-async fn single_node_passes_the_suite() -> anyhow::Result<()> {
-    let node = Tollgate::builder().sections(LIMITS).decide(PERMISSIONS).start().await?;
-    run_suite_at(node.decide_addr()).await
-}
-
-#[tokio::test]
-async fn cluster_passes_the_suite() -> anyhow::Result<()> {
-    let (limits, decide_keys) = (crate::cluster::LIMITS, &format!(", {PERMISSIONS}"));
-    let options = ClusterOptions { limits, sections: LIMITS, decide_keys, ..Default::default() };
-    let cluster = Cluster::start_with_options(options).await?;
-    run_suite_at(cluster.nodes()[0].addresses().decide).await
-}
-
-#[tokio::test]
-async fn agent_passes_the_suite() -> anyhow::Result<()> {
-    let node = Tollgate::builder().sections(LIMITS).decide(PERMISSIONS).start().await?;
-    let dir = tempfile::tempdir()?;
-    let agent = Agent::start(dir.path(), "agent", &[node.decide_addr()], "", LIMITS).await?;
-    run_suite_at(agent.address("decide")?).await
 }

@@ -1,0 +1,7 @@
+# The configuration that all scenarios share. The runner adds the upstream `origin`, and gives each
+# JWT provider its keys, its audience and a default issuer.
+providers:
+  keys: {api_key: {}}
+  users: {jwt: {}}
+routes:
+  marker: {}    # shows the runner that a block has arrived

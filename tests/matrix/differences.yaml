@@ -1,0 +1,119 @@
+# The intended differences between deployments. Any other difference is a fault.
+# README.md describes the keys. `cargo xtask codegen` writes docs/reference/deployments.md.
+introduction: |
+  # Features by deployment
+
+  `cargo xtask codegen` generates this page from [the table](../../tests/matrix/differences.yaml) by which the tests compare deployments.
+
+  Deployments with a *yes* give the same response and spend the same counters. The first three columns use Tollgate's [edge](../edge.md). Forward auth has the same restrictions without an agent. Other pages cover [open streams](../edge.md#open-streams) and [outages](../operations.md#failure-behaviour).
+
+deployments:
+  node: single node
+  cluster: "[cluster](../cluster.md)"
+  edge: "[standalone edge](../edge.md#standalone-edge)"
+  envoy: "[Envoy's ext_authz](../proxies.md#envoy-ext_authz)"
+  agent: "[agent](../leases.md#the-agent) with forward auth"
+  api: "[decision API](../api.md)"
+
+features:
+  - id: routes
+    title: "[routes](../routes.md), credentials and policies"
+    except:
+      api: {text: "no: the caller names the limit and its values"}
+  - id: tiers
+    title: tiers, and a [client's own quota](../customers.md#client-records)
+  - id: key_quotas
+    title: an API key's own quota, and a route's `tiers`
+    except:
+      api: &skipped {text: "no"}
+  - id: atomic
+    title: several limits, of which a denial spends none
+  - id: atomic_tiers
+    title: the caller's tier for several limits at once
+    except:
+      api: {text: only from the client's record}
+  - id: credits
+    title: "[credits and usage history](../quotas.md)"
+  - id: spellings
+    title: one counter for all [spellings](../counting.md#values-in-the-decision-api) of a value
+  - id: conditions
+    title: "[`when` and `exempt`](../counting.md#conditions)"
+    except:
+      api: {text: ignored, expect: {status: 429}}
+  - id: denial_status
+    title: a limit's [`status` and `message`](../counting.md#the-response-to-a-denial)
+    observations: [error]
+    except:
+      api: {text: 429 with the verdict, expect: {status: 429}}
+  - id: suspension
+    title: 403 for a suspended client
+    except:
+      api: {text: 429 by the limit `client_suspended`, expect: {status: 429, quota: {client_suspended: 0}}}
+  - id: blocks
+    title: 403 for a blocked caller
+    except:
+      api: {text: 429 by the limit `blocked`, expect: {status: 429, quota: {blocked: 0}}}
+  - id: x_headers
+    title: "[`X-RateLimit-*`](../limits.md#response-headers) beside `RateLimit`"
+    observations: [x-ratelimit-limit, x-ratelimit-remaining, x-ratelimit-reset]
+    except:
+      api: *skipped
+  - id: body_values
+    title: counting by the [request body](../counting.md#the-request-body)
+    except:
+      envoy: &no_body {text: 503 (`value_unavailable`), expect: {status: 503}}
+      agent: *no_body
+  - id: queues
+    title: "[queues](../limits.md#queue-requests)"
+    except:
+      envoy: &no_queue {text: 429 unless a hit is free}
+      agent: *no_queue
+      api: {text: with `max_wait_seconds`}
+  - id: holds
+    title: "[concurrency limits](../concurrency.md) and [costs from the response](../costs.md)"
+    except:
+      envoy: {text: "503 without [more filters](../proxies.md#concurrency-and-budgets-behind-envoy)", expect: {status: 503}}
+      agent: {text: 503 (`end_not_reported`), expect: {status: 503}}
+      api: {text: with reservations}
+  - id: show_quotas
+    title: "[`show_quotas`](../customers.md#let-customers-see-their-usage)"
+    except:
+      envoy: {text: as `quotas` in the filter's metadata}
+      agent: *skipped
+      api: {text: with `Peek`}
+  - id: dot_segments
+    title: "[resolving](../routes.md#path-normalization) `..` and `//` in paths"
+    except:
+      envoy: {text: 400 without `normalize_path` and `merge_slashes`, expect: {status: 400}}
+      agent: {text: "400", expect: {status: 400}}
+      api: *skipped
+  - id: wrong_method
+    title: 405 if a path has routes only for other methods
+    except:
+      envoy: &not_found {text: "404", expect: {status: 404}}
+      agent: *not_found
+      api: *skipped
+  - id: edge_replies
+    title: CORS, `max_body_size` and [composed routes](../compose.md)
+    except:
+      envoy: *skipped
+      agent: *skipped
+      api: *skipped
+  - id: forwarding
+    title: forwarding allowed requests
+    observations: [forwarded]
+    except:
+      agent: {text: by your proxy}
+      api: *skipped
+  - id: access_log
+    title: access log with the client, key, tier and reason
+    observations: [log]
+    except:
+      envoy: *skipped
+      agent: *skipped
+      api: *skipped
+  - id: calls
+    title: "[reservations](../api.md#reservations) and [idempotency keys](../api.md#retries-and-deadlines)"
+    except:
+      edge: &at_nodes {text: call a node}
+      envoy: *at_nodes
