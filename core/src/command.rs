@@ -84,6 +84,9 @@ pub enum Command {
         /// When the charges were executed.
         charged_at: Now,
     },
+    /// Takes the call's idempotency key for a request that other groups execute. Returns
+    /// [`Reply::Done`].
+    Claim,
     /// Frees the call's idempotency key, because its request has failed in another group. Returns
     /// [`Reply::Done`], or [`CommandError::Conflict`] unless the request had the key.
     Forget,

@@ -103,6 +103,7 @@ pub fn execute(state: &mut impl LedgerState, command: &Command) -> Result<Reply,
         | Command::Resize { .. }
         | Command::Tick
         | Command::SetClock
+        | Command::Claim
         | Command::Forget => Ok(Reply::Done),
     }
 }

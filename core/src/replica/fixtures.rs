@@ -174,6 +174,7 @@ pub(crate) fn restore(replica: &Replica) -> Replica {
     let shards =
         shards.into_iter().map(|snapshot| Arc::new(Shard::from_snapshot(snapshot).unwrap()));
     let shards = shards.collect();
+    let view = replica.view();
     let snapshot = super::ReplicaSnapshot {
         decisions: view.decisions().iter().map(|(id, session)| (id, session.clone())).collect(),
         head,

@@ -35,12 +35,14 @@ pub(super) struct IdempotencyCache {
     bytes: usize,
     /// The next part that is swept.
     hand: usize,
+    /// Whether requests also claim their keys, and so need twice as many.
+    pub(super) has_claims: bool,
 }
 
 impl Default for IdempotencyCache {
     fn default() -> Self {
         let empty = Arc::new(ResponseCache::new(bounds(), weight));
-        Self { parts: vec![empty; PARTS], keys: 0, bytes: 0, hand: 0 }
+        Self { parts: vec![empty; PARTS], keys: 0, bytes: 0, hand: 0, has_claims: false }
     }
 }
 
@@ -116,7 +118,8 @@ impl IdempotencyCache {
         if all.len() != PARTS || hand >= PARTS {
             return Err(RestoreError::IdempotencyParts { found: all.len() });
         }
-        let mut cache = Self { parts: Vec::with_capacity(PARTS), keys: 0, bytes: 0, hand };
+        let mut cache =
+            Self { parts: Vec::with_capacity(PARTS), keys: 0, bytes: 0, hand, has_claims: false };
         for (latest, entries) in all {
             let at = cache.parts.len();
             if entries.iter().any(|entry| index(&entry.key) != at) {
@@ -131,7 +134,8 @@ impl IdempotencyCache {
     }
 
     fn is_full(&self) -> bool {
-        self.keys >= KEYS_MAX || self.bytes.saturating_add(REPLY_BYTES_MAX) > BYTES_MAX
+        let keys_max = if self.has_claims { 2 * KEYS_MAX } else { KEYS_MAX };
+        self.keys >= keys_max || self.bytes.saturating_add(REPLY_BYTES_MAX) > BYTES_MAX
     }
 
     fn sweep_part(&mut self, at: usize, now: LogTime) {

@@ -189,7 +189,10 @@ impl Replica {
                     Err(CommandError::Conflict)
                 }
             }
-            Some(once) => idempotency.get_or_execute(once, now.log, run),
+            Some(once) => {
+                idempotency.has_claims |= call.command == Command::Claim;
+                idempotency.get_or_execute(once, now.log, run)
+            }
         };
         let executed = executed.map(|result| CallResult { is_replay, ..result });
         if call.command == Command::Tick {

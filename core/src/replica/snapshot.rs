@@ -54,6 +54,8 @@ pub struct SnapshotHead {
     pub shard_hand: usize,
     /// The next part of the idempotency cache to sweep.
     pub idempotency_hand: usize,
+    /// Whether the group has executed a [`Command::Claim`](crate::command::Command::Claim).
+    pub has_claims: bool,
     /// Reservations that expired without commit or cancellation.
     pub reservations_expired: u64,
     /// Calls that were executed.
@@ -124,6 +126,7 @@ impl View {
             shards: state.shards.count(),
             shard_hand: state.shards.hand(),
             idempotency_hand: cache.hand(),
+            has_claims: cache.has_claims,
             reservations_expired: state.open.expired(),
             calls: *calls,
         }
@@ -177,7 +180,8 @@ impl Replica {
             .ok_or(RestoreError::Duplicate)?;
         let shards = Shards::from_parts(shards, bounds, head.weights, shard_hand)?;
         let state = State { latest, bounds, shards, open };
-        let cache = IdempotencyCache::from_parts(idempotency, idempotency_hand)?;
+        let mut cache = IdempotencyCache::from_parts(idempotency, idempotency_hand)?;
+        cache.has_claims = head.has_claims;
         let sessions = Sessions::from_snapshots(sessions)?;
         let decisions = Decisions::restore(decisions).ok_or(RestoreError::Duplicate)?;
         Ok(Self { state, idempotency: cache, sessions, decisions, calls: head.calls })

@@ -33,7 +33,7 @@ pub struct Call {
     pub decision: ::core::option::Option<Decision>,
     #[prost(
         oneof = "call::Command",
-        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 22, 23"
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 22, 23, 24"
     )]
     pub command: ::core::option::Option<call::Command>,
 }
@@ -79,11 +79,13 @@ pub mod call {
         UpdateAccounts(super::AccountUpdates),
         #[prost(message, tag = "20")]
         SetClock(super::SetClock),
-        /// These two require feature level 15.
+        /// These three require feature level 15.
         #[prost(message, tag = "22")]
         Undo(super::RollBack),
         #[prost(message, tag = "23")]
         Forget(super::Done),
+        #[prost(message, tag = "24")]
+        Claim(super::Done),
     }
 }
 /// Identifies a decision of an edge or an agent across its attempts.
@@ -1099,6 +1101,9 @@ pub struct Head {
     /// Requires feature level 8.
     #[prost(message, repeated, tag = "8")]
     pub weights: ::prost::alloc::vec::Vec<Weight>,
+    /// Whether the group has executed a claim, which doubles its idempotency cache.
+    #[prost(bool, tag = "9")]
+    pub has_claims: bool,
 }
 /// A shard's header; its slots and holds follow.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -94,6 +94,7 @@ impl From<&Command> for Kind {
             Command::Undo { charges, before, charged_at } => {
                 Self::Undo(write_rollback(charges, before, *charged_at))
             }
+            Command::Claim => Self::Claim(wire::Done {}),
             Command::Forget => Self::Forget(wire::Done {}),
             Command::Penalize { charges } => Self::Penalize(wire::Charge {
                 charges: charges.iter().map(wire::ChargeOp::from).collect(),
@@ -166,6 +167,7 @@ impl TryFrom<Kind> for Command {
                 charged_at: required("charged_at", message.charged_at)?.into(),
             },
             Kind::Undo(message) => read_undo(message)?,
+            Kind::Claim(_) => Self::Claim,
             Kind::Forget(_) => Self::Forget,
             Kind::Penalize(message) => Self::Penalize { charges: read_charge(message)?.0 },
             Kind::Hold(message) => Self::Hold {

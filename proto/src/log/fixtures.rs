@@ -209,6 +209,7 @@ fn command() -> impl Strategy<Value = Command> {
             1 => vec(account_update(), 0..3).prop_map(|updates| Command::UpdateAccounts { updates }),
             1 => Just(Command::Tick),
             1 => Just(Command::SetClock),
+            1 => Just(Command::Claim),
             1 => Just(Command::Forget),
         ]
 }

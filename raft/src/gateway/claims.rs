@@ -5,7 +5,7 @@
 
 use std::sync::atomic::Ordering;
 
-use tollgate_core::command::{Atomicity, Call, Command, CommandError, DecisionTag, Idempotency};
+use tollgate_core::command::{Call, Command, CommandError, DecisionTag, Idempotency};
 use tollgate_core::idempotency::KEY_BYTES_MAX;
 use tollgate_core::key::{Fingerprint, KeySecret};
 
@@ -40,12 +40,12 @@ impl Gateway {
         timing: CallTiming,
     ) -> Result<Option<Claim>, CallError> {
         let Some(key) = &call.idempotency else { return Ok(None) };
-        if self.groups.len() < 2 || !self.can_forget() {
+        if self.groups.len() < 2 || !self.has_claims() {
             return Ok(None);
         }
         let group = 1 + (hash(&key.key).low() % self.groups.len() as u64) as GroupId;
-        let nothing = Command::Charge { charges: Vec::new(), atomicity: Atomicity::Independent };
-        let call = Call { idempotency: Some(with_suffix(key, "~claim")), ..Call::new(nothing) };
+        let call =
+            Call { idempotency: Some(with_suffix(key, "~claim")), ..Call::new(Command::Claim) };
         let deadline = timing.started.plus(timing.deadline.since(timing.started) / 2);
         match self.call_group(group, &call, CallTiming { deadline, ..timing }).await {
             Ok(reply) if !reply.is_replay => Ok(Some(Claim { group, call })),
@@ -56,8 +56,9 @@ impl Gateway {
 
     /// Frees the key of a call whose request has failed, and returns whether this attempt did that.
     pub(super) async fn free_key(&self, group: GroupId, call: &Call, timing: CallTiming) -> bool {
+        let timing = self.until_done(timing);
         let forget = Call { idempotency: call.idempotency.clone(), ..Call::new(Command::Forget) };
-        self.can_forget() && self.call_group(group, &forget, timing).await.is_ok()
+        self.has_claims() && self.call_group(group, &forget, timing).await.is_ok()
     }
 
     /// Tells the gateway the cluster's feature level, before a call with an idempotency key.
@@ -65,7 +66,8 @@ impl Gateway {
         self.feature_level.store(level, Ordering::Relaxed);
     }
 
-    fn can_forget(&self) -> bool {
+    /// Whether the feature level has claims, and all nodes divide a request into the same steps.
+    pub(super) fn has_claims(&self) -> bool {
         self.feature_level.load(Ordering::Relaxed) >= LEVEL_OF_DECISIONS
     }
 }

@@ -82,6 +82,11 @@ impl Gateway {
         }
     }
 
+    /// The timing of a call that must not be dropped unsent because its caller's time is up.
+    pub(super) fn until_done(&self, timing: CallTiming) -> CallTiming {
+        CallTiming { deadline: self.clock.monotonic().plus(TIMEOUT_MAX), ..timing }
+    }
+
     /// Sends a fire-and-forget call, retried for a while. It is dropped if even the reserved queue
     /// capacity is full, which all such commands tolerate.
     pub(super) fn send_detached(&self, group: GroupId, call: &Call) {

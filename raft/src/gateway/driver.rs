@@ -18,7 +18,7 @@ use super::multi_group::{latest_response, merge_errors};
 use super::split::{bit_of, rolled_back_outcome, select_part, undo_command};
 use super::steps::{Request, Step};
 use super::taken_step::Taken;
-use super::{CallError, CallResponse, Gateway, TIMEOUT_MAX};
+use super::{CallError, CallResponse, Gateway};
 #[cfg(test)]
 use crate::sim::bugs::{self, InjectedBug};
 
@@ -74,9 +74,13 @@ impl Driver<'_> {
         if !call.may_repeat() && self.is_known_denial().await? {
             return Ok(false);
         }
-        let rounds = self.request.rounds(gateway.groups.len());
+        let is_undivided = call.idempotency.is_some() && !gateway.has_claims();
+        let rounds = self.request.rounds(gateway.groups.len(), is_undivided);
         if rounds.iter().flatten().count() > 1 {
             gateway.stats.multi_group.inc();
+            if self.is_resumable() && self.request.rule != Atomicity::Independent {
+                gateway.probe(&rounds, timing).await?;
+            }
         }
         for round in rounds {
             let first = self.taken.len();
@@ -250,27 +254,27 @@ impl Driver<'_> {
     /// Undoes the steps unless a retry may resume them, and returns the error to report.
     async fn fail(&mut self, mut error: CallError) -> CallError {
         let is_final = matches!(error, CallError::Rejected(it) if it != CommandError::RepliesFull);
-        if self.is_resumable() && !is_final
-            || self.request.rule == Atomicity::Independent && error != CONFLICT
-        {
+        if self.is_resumable() && !is_final {
             return error;
         }
+        let is_conflict = error == CONFLICT;
+        let is_undone = is_conflict || self.request.rule != Atomicity::Independent;
         let Self { gateway, timing, .. } = *self;
         let without_key = Call { idempotency: None, ..self.call.clone() };
-        for at in 0..self.taken.len() {
+        for at in (0..self.taken.len()).filter(|_| is_undone) {
             let taken = &self.taken[at];
-            let reply = match &taken.result {
-                Ok(reply) => reply,
-                Err(CallError::TimedOut) => {
-                    error = CallError::TimedOut;
-                    continue;
+            let is_unknown = match &taken.result {
+                // That reply belongs to an attempt that may have succeeded.
+                Ok(reply) if reply.is_replay && is_conflict => continue,
+                // While a key has the reply, a retry would get the hits for nothing.
+                Ok(reply) => {
+                    self.call.idempotency.is_some()
+                        && !gateway.free_key(reply.group, &taken.call, timing).await
                 }
-                Err(_) => continue,
+                Err(error) => *error == CallError::TimedOut,
             };
-            // While a key has the reply, a retry would get the hits for nothing.
-            if self.call.idempotency.is_some()
-                && (reply.is_replay || !gateway.free_key(reply.group, &taken.call, timing).await)
-            {
+            if is_unknown {
+                error = if gateway.has_claims() { CallError::TimedOut } else { error };
                 continue;
             }
             let undone = self.undo(&without_key, taken).await;
@@ -309,9 +313,7 @@ impl Driver<'_> {
         gateway.stats.rolled_back.add(count);
         let call = step_call(request, taken.number, Purpose::Undo, command);
         if ops.iter().any(|op| op.quota.is_billed()) {
-            // It must not be dropped unsent because the caller's time is up.
-            let timing =
-                CallTiming { deadline: gateway.clock.monotonic().plus(TIMEOUT_MAX), ..timing };
+            let timing = gateway.until_done(timing);
             gateway
                 .call_group(reply.group, &call, timing)
                 .await

@@ -4,7 +4,9 @@ use tollgate_core::command::{ChargeOp, DecisionTag, Idempotency};
 use tollgate_core::key::Fingerprint;
 use tollgate_core::limit::{Excess, Quota, Storage, Unit};
 
-use super::super::fixture::{Fixture, MS, atomic, bucket, each, hits, outcomes, per_hour, settle};
+use super::super::fixture::{
+    Fixture, MS, atomic, bucket, each, hits, outcomes, per_hour, refund, settle,
+};
 use super::super::multi_group_tests::with_key;
 use super::*;
 
@@ -116,4 +118,41 @@ async fn full_queue_spares_another_groups_queue() {
     }
     settle().await;
     assert_eq!(counted(&fixture, &charges), [2, 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn outage_does_not_drain_other_groups() {
+    let fixture = Fixture::start(1, 3);
+    let charges = [hits(0, per_hour(99), 1), billed(1, 99)];
+    fixture.cluster.group(2).set_leader(None);
+    for sequence in 0..9 {
+        let decision = Some(DecisionTag { sequence, ..DecisionTag::default() });
+        fixture
+            .node(1)
+            .execute(Call { decision, ..atomic(charges.to_vec()) }, None)
+            .await
+            .unwrap_err();
+    }
+    assert_eq!(counted(&fixture, &charges), [1, 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn refund_precedes_the_hit_on_its_counter() {
+    let fixture = Fixture::start(1, 3);
+    let rate = hits(0, per_hour(1), 1);
+    for _ in 0..2 {
+        assert!(
+            is_allowed(&fixture, 1, atomic(vec![refund(&rate, 1), rate.clone(), billed(1, 9)]))
+                .await
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn earlier_level_keeps_one_step_for_each_group() {
+    let fixture = Fixture::start(1, 3);
+    fixture.node(1).set_feature_level(crate::meta::LEVEL_OF_OLD_DAYS);
+    let charges = vec![hits(0, per_hour(9), 1), billed(3, 9), billed(1, 9)];
+    assert!(is_allowed(&fixture, 1, with_key(atomic(charges), "k")).await);
+    assert_eq!([1, 2, 3].map(|group| fixture.entries(group)), [1, 1, 0]);
 }

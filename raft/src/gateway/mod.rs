@@ -37,7 +37,7 @@ pub mod traits;
 mod wire;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -177,6 +177,8 @@ struct GroupClient {
     group: Arc<dyn GroupHandle>,
     queue: Arc<CallQueue>,
     proposals: ProposalSender,
+    /// Whether a step has found the group unavailable, and no probe has reached it since.
+    is_failing: AtomicBool,
 }
 
 impl Gateway {
@@ -188,7 +190,8 @@ impl Gateway {
         for group in parts.groups.iter().take(GROUPS_MAX) {
             let queue = Arc::new(CallQueue::new(options.queue));
             let proposals = tasks.add(&parts, group, &queue, &stats);
-            groups.push(GroupClient { group: Arc::clone(group), queue, proposals });
+            let is_failing = AtomicBool::new(false);
+            groups.push(GroupClient { group: Arc::clone(group), queue, proposals, is_failing });
         }
         let GatewayParts { me, forward, session, clock, timing, secret, denials, .. } = parts;
         let (reservations, short_deadline) = (AtomicU64::new(0), ShortDeadline::default());
@@ -295,6 +298,7 @@ impl Gateway {
             }
             // Only a group's leader sets its bounds and time, and only the driver undoes.
             Command::Undo { .. }
+            | Command::Claim
             | Command::Forget
             | Command::SetBounds(_)
             | Command::Resize { .. }

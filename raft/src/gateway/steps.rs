@@ -80,8 +80,9 @@ impl<'a> Request<'a> {
         self.steps(groups, |at| at >= self.holds.len() && self.kind(at) == Kind::Queued).len() > 1
     }
 
-    /// The rounds in order. The steps of a round run at once.
-    pub(super) fn rounds(&self, groups: usize) -> Vec<Vec<Step>> {
+    /// The rounds in order. The steps of a round run at once. If the request `is_undivided`, each
+    /// group charges its part in one step, as a node of an earlier version would for its retry.
+    pub(super) fn rounds(&self, groups: usize, is_undivided: bool) -> Vec<Vec<Step>> {
         let mut whole = self.steps(groups, |_| true);
         if whole.is_empty() {
             whole.push(Step {
@@ -102,19 +103,33 @@ impl<'a> Request<'a> {
             shared.part.positions.extend(charges);
             return holds.into_iter().map(|step| vec![step]).collect();
         }
-        let late = charges.clone().filter(|at| self.kind(*at) > Kind::Plain);
-        let last = late.max_by_key(|at| (self.kind(*at), group(*at))).map(group);
-        let is_last = |at| Some(group(at)) == last && self.kind(at) != Kind::Unconditional;
-        let others = |kinds: &[Kind]| {
+        // The charges of one counter keep their order.
+        let shared_kind = |at: usize| {
+            let is_tied = |other: &usize| {
+                self.ops[*other].key == self.ops[at].key
+                    || is_undivided && group(*other) == group(at)
+            };
+            charges
+                .clone()
+                .filter(is_tied)
+                .map(|other| self.kind(other))
+                .fold(Kind::Unconditional, Kind::max)
+        };
+        let kinds: Vec<_> = (0..self.ops.len()).map(shared_kind).collect();
+        let late = charges.clone().filter(|at| kinds[*at] > Kind::Plain);
+        let last = late.max_by_key(|at| (kinds[*at], group(*at))).map(group);
+        let is_last = |at| Some(group(at)) == last && kinds[at] != Kind::Unconditional;
+        let others = |wanted: &[Kind]| {
             self.steps(groups, |at| {
-                at >= charges.start && kinds.contains(&self.kind(at)) && !is_last(at)
+                at >= charges.start && wanted.contains(&kinds[at]) && !is_last(at)
             })
         };
         let mut rounds: Vec<_> = holds.into_iter().map(|step| vec![step]).collect();
         rounds.push(others(&[Kind::Unconditional, Kind::Plain]));
-        rounds.extend(
-            others(&[Kind::Billed]).into_iter().map(|it| vec![Step { is_deferred: true, ..it }]),
-        );
+        for Step { part, .. } in others(&[Kind::Billed]) {
+            let can_hold = part.positions.iter().all(|at| self.kind(*at) == Kind::Billed);
+            rounds.push(vec![Step { part, is_deferred: can_hold && !is_undivided }]);
+        }
         rounds.push(others(&[Kind::Queued]));
         rounds.push(self.steps(groups, |at| at >= charges.start && is_last(at)));
         rounds.push(others(&[Kind::OnlyCounted]));

@@ -1,7 +1,9 @@
 //! A step of a request that was sent to its group, and what its reply says.
 
+use std::sync::atomic::Ordering;
+
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::{Call, Command, HoldAction, HoldUpdate, Reply};
+use tollgate_core::command::{Atomicity, Call, Command, HoldAction, HoldUpdate, Reply};
 
 use super::dispatch::{CallTiming, GroupReply};
 use super::steps::Step;
@@ -23,6 +25,11 @@ impl Taken {
         // The outcome is unknown if this future is dropped.
         self.result = Err(CallError::TimedOut);
         self.result = gateway.call_group(self.step.part.group, &self.call, timing).await;
+        if !matches!(self.result, Ok(_) | Err(CallError::Rejected(_)))
+            && let Some(client) = gateway.client(self.step.part.group)
+        {
+            client.is_failing.store(true, Ordering::Relaxed);
+        }
     }
 
     pub(super) fn outcomes(&self) -> &[Outcome] {
@@ -58,5 +65,29 @@ impl Taken {
             },
             _ => Command::Release { id },
         }))
+    }
+}
+
+impl Gateway {
+    /// Probes the groups that have failed a step. Requests that leave their steps to a retry would
+    /// otherwise drain the healthy groups throughout an outage.
+    pub(super) async fn probe(
+        &self,
+        rounds: &[Vec<Step>],
+        timing: CallTiming,
+    ) -> Result<(), CallError> {
+        for step in rounds.iter().flatten() {
+            let Some(client) = self.client(step.part.group) else { continue };
+            if client.is_failing.load(Ordering::Relaxed) {
+                let nothing =
+                    Command::Preview { charges: Vec::new(), atomicity: Atomicity::Independent };
+                let result = self.call_group(step.part.group, &Call::new(nothing), timing).await;
+                result.map_err(|error| {
+                    if error == CallError::TimedOut { CallError::NoLeader } else { error }
+                })?;
+                client.is_failing.store(false, Ordering::Relaxed);
+            }
+        }
+        Ok(())
     }
 }

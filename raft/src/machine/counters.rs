@@ -85,6 +85,7 @@ fn collect_for_call(call: &Call, response: &CallResult, invalidated: &mut Vec<Ke
         | Command::SetBounds(_)
         | Command::Resize { .. }
         | Command::SetClock
+        | Command::Claim
         | Command::Forget
         | Command::Tick => {}
     }

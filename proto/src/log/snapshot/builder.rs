@@ -263,6 +263,7 @@ fn read_head(head: &wire::Head) -> Result<SnapshotHead, MalformedError> {
         idempotency_hand: head.idempotency_hand as usize,
         reservations_expired: head.reservations_expired,
         calls: head.calls,
+        has_claims: head.has_claims,
     })
 }
 

@@ -124,6 +124,7 @@ impl Chunks {
             idempotency_hand: to_u32(head.idempotency_hand),
             reservations_expired: head.reservations_expired,
             calls: head.calls,
+            has_claims: head.has_claims,
             weights: write_weights(&head.weights),
         }));
     }

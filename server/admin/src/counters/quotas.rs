@@ -102,11 +102,14 @@ impl Caller<'_> {
                 keys.any(|key| with_key(Some(key)).map(|it| it.applied()) == Some(latest.applied()))
             }
         };
-        if is_current {
+        let mut quota = if is_current {
             latest
         } else {
             with_key(newest).map_or(latest, |it| latest.with_numbers_of(it))
-        }
+        };
+        // A top-up stores this source.
+        quota.source = quota.source.through_key(!applied.source.is_tier_without_key());
+        quota
     }
 }
 

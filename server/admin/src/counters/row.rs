@@ -10,7 +10,7 @@ use tollgate_admin_api::view::{CounterRow, EntryView, LeaseRow, LimitRow};
 use tollgate_core::bucket::{Bucket, Outcome};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::lease::Lease;
-use tollgate_core::limit::{AppliedQuota, Domain, Quota, QuotaSource};
+use tollgate_core::limit::{Domain, Quota, QuotaSource};
 use tollgate_core::plan::Label;
 use tollgate_core::store::{FULL, LeasedBucket, Slot};
 use tollgate_core::time::Now;
@@ -37,7 +37,8 @@ pub(crate) fn build(
     let mut quota_unknown = false;
     let matched = active.with_operation_at(slot.key, slot.text, now.epoch, |operation| {
         let quota = caller.quota(active, operation, slot.quota);
-        quota_unknown = slot.quota == AppliedQuota::default()
+        quota_unknown = slot.quota.source == QuotaSource::UNKNOWN
+            && slot.quota.numbers != quota.applied().numbers
             && quota.source == QuotaSource::LIMIT
             && active
                 .named_limit_of(operation)

@@ -10,7 +10,7 @@ use tollgate_reload::{ServerState, StatusSnapshot};
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format;
 
-pub(crate) use self::reading::{Reading, debt, has_response_cost, records_debt, with_credits};
+pub(crate) use self::reading::{Reading, debt, has_response_cost, with_credits};
 use crate::error::ApiResult;
 use crate::request::Query;
 use crate::warnings;

@@ -52,7 +52,7 @@ pub(crate) fn debt(active: &ActiveConfig, limit: Option<&Limit>, quota: &Quota, 
 
 /// Whether hits beyond the quota are debt. In other limits they were refused or queued, or the
 /// quota was lowered.
-pub(crate) fn records_debt(active: &ActiveConfig, limit: &Limit) -> bool {
+fn records_debt(active: &ActiveConfig, limit: &Limit) -> bool {
     let is_named = limit.path.split('.').next() == Some(NAMED_DOMAIN);
     let name =
         limit.named.as_ref().map(|it| &*it.name).or(limit.name.as_deref().filter(|_| is_named));
