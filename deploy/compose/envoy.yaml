@@ -26,14 +26,14 @@ static_resources:
                         transport_api_version: V3
                         grpc_service:
                           envoy_grpc: {cluster_name: tollgate}
-                          # A node that dies during a call may have counted it already, so the retry
-                          # can count a request twice. It never lets a request exceed the limit.
+                          # Retries only calls that no node has processed. `reset` or `unavailable`
+                          # would count a request twice if its node dies or times out.
                           retry_policy:
                             num_retries: 3
-                            retry_on: connect-failure,refused-stream,reset,unavailable
+                            retry_on: connect-failure,refused-stream,reset-before-request
                             # The default back-off waits for up to 1s. Envoy also uses max_interval
-                            # as the per-try timeout, which must be longer than an election.
-                            retry_back_off: {base_interval: 0.005s, max_interval: 1s}
+                            # as the per-try timeout, so it equals the filter's timeout.
+                            retry_back_off: {base_interval: 0.005s, max_interval: 3s}
                             retry_host_predicate:
                               - name: envoy.retry_host_predicates.previous_hosts
                                 typed_config:

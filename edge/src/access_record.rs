@@ -84,6 +84,10 @@ pub struct AccessRecord {
     pub client: Option<IpAddr>,
     /// The authenticated user or client.
     pub subject: Option<Arc<str>>,
+    /// The caller's account, if the access log is on.
+    pub caller: Option<Box<LoggedCaller>>,
+    /// Whether the decision denied the request, for [`Self::reason`].
+    pub is_denied: bool,
     /// The matched route.
     pub route: Option<Arc<str>>,
     /// The values, conditions and costs of the route's limits, unless all are plain.
@@ -132,6 +136,17 @@ pub struct AccessRecord {
     pub is_truncated: bool,
     /// The version of a rollout that got it.
     pub(crate) sample: Option<Box<VersionSample>>,
+}
+
+/// The account that a request counts for.
+#[derive(Clone, Debug)]
+pub struct LoggedCaller {
+    /// The client that is billed.
+    pub client_id: Option<Box<str>>,
+    /// The ID of the API key.
+    pub key_id: Option<Box<str>>,
+    /// The tier that selects the quotas.
+    pub tier: Option<Box<str>>,
 }
 
 impl AccessRecord {
@@ -211,6 +226,8 @@ impl AccessRecord {
             peer: downstream.peer,
             client: downstream.peer,
             subject: None,
+            caller: None,
+            is_denied: false,
             route: None,
             limits: None,
             settled: None,

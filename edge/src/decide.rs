@@ -15,6 +15,7 @@ use tollgate_core::error_code::ErrorCode;
 use tollgate_core::name_set::NameSet;
 use tollgate_core::path::NormalizedPath;
 
+use crate::access_record::LoggedCaller;
 use crate::meter::Completion;
 use crate::request_trace::RequestTrace;
 use crate::upstream::Caller;
@@ -136,6 +137,8 @@ pub enum EdgeVerdict {
         reason: &'static str,
         /// For logs: the authenticated user, or else the client.
         subject: Option<Arc<str>>,
+        /// For the access log.
+        logged: Option<Box<LoggedCaller>>,
     },
 }
 
@@ -166,6 +169,8 @@ pub struct Allowed {
     pub identity: Vec<(Arc<str>, Box<str>)>,
     /// What the decider needs to check the caller's credentials again.
     pub proof: Option<Arc<dyn Any + Send + Sync>>,
+    /// For the access log.
+    pub logged: Option<Box<LoggedCaller>>,
 }
 
 impl Allowed {

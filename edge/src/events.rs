@@ -12,9 +12,6 @@ tollgate_runtime::declare_events! {
         pub(crate) BREAKER_OPEN = WARN "breaker_open" [route, service, seconds, cause],
         /// The edge closed an HTTP/2 connection whose client read too slowly.
         pub(crate) CLIENT_STALLED = DEBUG "client_stalled" [listener],
-        /// A node of an agent or a standalone edge changed its state. Calls go to the nearest nodes
-        /// that are `serving`.
-        pub(crate) NODE_HEALTH = INFO "node_health" [node, state, error],
         /// Half of the new version's latest requests failed or were abandoned, so this edge stopped
         /// sending it requests. Action: Check `tollgate canary status`, then fix the version or run
         /// `tollgate canary abort`.

@@ -71,7 +71,9 @@ mod transform_filter;
 mod upstream;
 mod watch;
 
-pub use self::access_record::{AccessRecord, LegRecord, MirrorResult, RequestObserver};
+pub use self::access_record::{
+    AccessRecord, LegRecord, LoggedCaller, MirrorResult, RequestObserver,
+};
 pub use self::acme_challenge::AcmeChallenges;
 pub use self::cache_policy::CachePolicy;
 pub use self::client::{CertificateHosts, Downstream, HttpsRedirect};
@@ -95,8 +97,8 @@ pub use self::request_trace::{AttemptSpan, CollectedSpans, RequestTrace};
 pub use self::rewrite::{Rewrite, RewriteError};
 pub use self::route_preview::{PreviewOutcome, PreviewRequest, Refusal, RoutePreview};
 pub use self::route_table::{
-    Action, Admission, Composition, Fallback, Forward, Leg, Mirror, Placement, ResponseTimeout,
-    Route, RouteTable,
+    Action, Admission, Composition, ExplicitTimeouts, Fallback, Forward, Leg, Mirror, Placement,
+    ResponseTimeout, Route, RouteTable,
 };
 pub use self::short_timeouts::mark_short_timeouts;
 pub use self::sticky_cookie::StickyCookie;
@@ -107,8 +109,7 @@ pub use self::traffic_split::{
 };
 pub use self::transform::{BodyEdits, ErrorFormat, QueryEdits, StatusMap, StatusMatch, Transform};
 pub use self::upstream::{
-    Balance, Decoded, EndpointStatus, GrpcClient, GrpcError, HealthCheck, HealthCheckKind, Node,
-    NodeSettings, ResponseDecoder, ResponseError, RetryOn, RouteBreaker, Service, UpstreamTls,
-    check_nodes,
+    Balance, Decoded, EndpointHandle, EndpointStatus, HealthCheck, HealthCheckKind,
+    ResponseDecoder, ResponseError, RetryOn, RouteBreaker, Service, UpstreamTls,
 };
 pub use self::watch::OpenRequest;

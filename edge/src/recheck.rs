@@ -59,10 +59,13 @@ impl<D: Decide> Edge<D> {
 }
 
 impl<S> Exchange<'_, S> {
-    /// Shows the request to the rechecks, if it is allowed.
+    /// Shows the request to the rechecks and records its caller, if it is allowed.
     #[inline]
-    pub(crate) fn start_watch(&self, verdict: &mut EdgeVerdict, ctx: &RoutedRequest<'_>) {
+    pub(crate) fn start_watch(&mut self, verdict: &mut EdgeVerdict, ctx: &RoutedRequest<'_>) {
         let EdgeVerdict::Allowed(allowed) = verdict else { return };
+        if allowed.logged.is_some() {
+            self.record.caller = allowed.logged.take();
+        }
         self.watch.start(OpenRequest {
             proof: allowed.proof.take(),
             address: ctx.client,

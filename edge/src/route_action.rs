@@ -114,7 +114,9 @@ impl<D: Decide> Edge<D> {
         }
         let allowed = match verdict {
             EdgeVerdict::Allowed(allowed) => allowed,
-            EdgeVerdict::Denied { mut response, reason, subject } => {
+            EdgeVerdict::Denied { mut response, reason, subject, logged } => {
+                exchange.record.caller = logged;
+                exchange.record.is_denied = true;
                 rate_limit::edit_denial(response.headers_mut(), &ctx.route.response_headers);
                 (exchange.record.reason, exchange.record.subject) = (reason, subject);
                 exchange.record.status = response.status();

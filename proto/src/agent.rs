@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use crate::log::generated::Decision;
 pub use generated::*;
 use tollgate_core::decision::{self, Code, CurrentLimit, Decision};
 use tollgate_core::descriptor::{self as core, Charge, Entry, Override};
@@ -27,7 +28,7 @@ pub const FEATURE_LEVEL: u32 = 11;
 impl ReadRecordsRequest {
     /// An agent's request for these records.
     pub const fn new(records: Vec<KnownRecord>) -> Self {
-        Self { records, feature_level: FEATURE_LEVEL }
+        Self { records, feature_level: FEATURE_LEVEL, agent: 0 }
     }
 }
 

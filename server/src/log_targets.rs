@@ -37,6 +37,7 @@ const SPLIT: &[(&str, &str)] = &[
 /// A later path of a module that logs, and today's path.
 const MOVED: &[(&str, &str)] = &[
     ("tollgate_admin::socket_server", "tollgate_admin::listener::socket"),
+    ("tollgate_edge::upstream::node_check", "tollgate_nodes::health"),
     ("tollgate_proxy", "tollgate_edge_host"),
     ("tollgate_reload::reloader", "tollgate_reload::status"),
     ("tollgate_reload::xds::client", "tollgate_reload::status"),

@@ -122,6 +122,8 @@ class Load:
     def verify(self) -> None:
         statuses = Counter(call.status for call in self.calls)
         print(f"  in total: {summarize(self.calls)}", flush=True)
+        # Envoy does not retry a call that a killed node may have counted.
+        expect(statuses.pop(500, 0) <= len(self.calls) // 10, "more than a tenth got 500")
         expect(set(statuses) == {200, 429}, f"expected only 200 and 429, got {dict(statuses)}")
         allowed = defaultdict(list)
         for call in self.calls:

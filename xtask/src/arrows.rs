@@ -37,6 +37,7 @@ const ALLOWED_DEPS: &[(&str, Allowed)] = &[
     ("telemetry", Only(&["auth", "core", "edge", "proto", "runtime"])),
     ("listen", Only(&["auth", "core", "runtime", "telemetry", "testing"])),
     ("otlp", Only(&["core", "listen", "runtime", "telemetry"])),
+    ("nodes", Only(&["core", "edge", "proto", "runtime"])),
     ("config", Only(&[
         "admin-api", "auth", "core", "edge", "json", "listen", "proto", "raft", "runtime", "telemetry",
         "testing",
@@ -47,8 +48,8 @@ const ALLOWED_DEPS: &[(&str, Allowed)] = &[
         "testing",
     ])),
     ("service", Only(&[
-        "admin-api", "auth", "client", "config", "core", "edge", "listen", "proto", "raft", "registry",
-        "runtime", "telemetry", "testing", "usage",
+        "admin-api", "auth", "client", "config", "core", "edge", "listen", "nodes", "proto", "raft",
+        "registry", "runtime", "telemetry", "testing", "usage",
     ])),
     ("reload", Only(&[
         "admin-api", "config", "core", "listen", "proto", "registry", "runtime", "service", "telemetry",
@@ -57,7 +58,7 @@ const ALLOWED_DEPS: &[(&str, Allowed)] = &[
         "auth", "config", "core", "listen", "proto", "registry", "runtime", "service", "telemetry",
     ])),
     ("edge-host", Only(&[
-        "auth", "config", "core", "edge", "listen", "proto", "runtime", "service", "telemetry",
+        "auth", "config", "core", "edge", "listen", "nodes", "proto", "runtime", "service", "telemetry",
     ])),
     ("admin", Only(&[
         "admin-api", "auth", "config", "core", "edge", "listen", "proto", "raft", "registry", "reload",
@@ -69,8 +70,8 @@ const ALLOWED_DEPS: &[(&str, Allowed)] = &[
     ])),
     ("server", Only(&[
         "acme", "admin", "admin-api", "auth", "cli", "cluster", "config", "core", "edge", "edge-host",
-        "listen", "otlp", "proto", "raft", "registry", "reload", "runtime", "service", "telemetry",
-        "testing",
+        "listen", "nodes", "otlp", "proto", "raft", "registry", "reload", "runtime", "service",
+        "telemetry", "testing",
     ])),
     ("tests", Any),
     ("benches", Any),

@@ -34,11 +34,22 @@ pub struct RouteTable {
     pub services: Vec<Arc<Service>>,
     /// The decision service of a standalone edge. Not among `services` unless configured there.
     pub decided_by: Option<Arc<Service>>,
+    /// The timeouts that the file sets for that service.
+    pub decision_timeouts: ExplicitTimeouts,
     /// All rollouts that routes take part in.
     pub rollouts: Vec<EdgeRollout>,
     /// Whether [`Route::edits_responses`] holds for any route. A client may read an entity tag on
     /// that route and send it back on another.
     pub has_response_edits: bool,
+}
+
+/// Which timeouts of an upstream the file sets.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ExplicitTimeouts {
+    /// `connect_timeout`.
+    pub connect: bool,
+    /// `timeout`.
+    pub response: bool,
 }
 
 impl RouteTable {

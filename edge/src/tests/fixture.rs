@@ -48,7 +48,7 @@ impl Decide for AllowAll {
         if request.target.starts_with("/denied") {
             let mut response = Response::new(Bytes::from("{}"));
             *response.status_mut() = http::StatusCode::TOO_MANY_REQUESTS;
-            return EdgeVerdict::Denied { response, reason: "limit", subject: None };
+            return EdgeVerdict::Denied { response, reason: "limit", subject: None, logged: None };
         }
         let client = request.client.map(|client| client.to_string()).unwrap_or_default();
         EdgeVerdict::Allowed(Allowed {

@@ -5,11 +5,11 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
-use tollgate_core::traffic::NodeState;
 use tollgate_runtime::dns::{LookupError, Name, OnNotFound};
 use tollgate_runtime::log_throttle::LogThrottle;
 
@@ -67,19 +67,18 @@ impl DnsDiscovery {
             let has_addresses = self.name.addresses(self.port, OnNotFound::Forget).is_ok();
             for _ in 0..REFRESH_INTERVAL.as_secs() / RETRY_INTERVAL.as_secs() {
                 sleep(RETRY_INTERVAL).await;
-                if !has_addresses || self.is_unreachable_node(service) {
+                if !has_addresses || self.take_lookup_requests(service) {
                     break;
                 }
             }
         }
     }
 
-    /// Whether the name is that of a node that may have restarted at another address.
-    fn is_unreachable_node(&self, service: &Service) -> bool {
+    /// Whether any of the name's endpoints has asked for a lookup since the last call.
+    fn take_lookup_requests(&self, service: &Service) -> bool {
         let members = service.members();
-        let mut own = members.endpoints.iter().filter(|one| one.addr.name == self.configured);
-        service.node_settings.is_some()
-            && own.all(|one| one.node_health.state() == NodeState::Unreachable)
+        let own = members.endpoints.iter().filter(|one| one.addr.name == self.configured);
+        own.filter(|one| one.wants_lookup.swap(false, Relaxed)).count() > 0
     }
 
     fn log(&self, failures: &LogThrottle, error: &LookupError) {

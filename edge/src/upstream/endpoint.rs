@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tollgate_core::time::Monotonic;
-use tollgate_core::traffic::{BreakerConfig, NodeHealth, Sample, VersionStats};
+use tollgate_core::traffic::{BreakerConfig, Sample, VersionStats};
 
 use super::breaker_permit::HasBreaker;
 use super::circuit_breaker::{CircuitBreaker, Transition};
@@ -48,8 +48,8 @@ pub(super) struct Endpoint {
     pub(super) breaker: CircuitBreaker,
     /// Whether health checks mark it down.
     pub(super) is_down: AtomicBool,
-    /// Measured only if the endpoint is a node that this process calls.
-    pub(super) node_health: NodeHealth,
+    /// Whether its name should be looked up before the next regular time.
+    pub(super) wants_lookup: AtomicBool,
     pub(super) failure_log: FailureLog,
     /// Whether outlier detection is on.
     pub(super) detects_outliers: AtomicBool,
@@ -93,7 +93,7 @@ impl Endpoint {
             broke_at: AtomicU64::default(),
             breaker: CircuitBreaker::new(rules.clone()),
             is_down: AtomicBool::default(),
-            node_health: NodeHealth::default(),
+            wants_lookup: AtomicBool::default(),
             failure_log: FailureLog::default(),
             detects_outliers: AtomicBool::default(),
             stats: Mutex::default(),

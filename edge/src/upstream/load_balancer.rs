@@ -179,12 +179,6 @@ impl Service {
                 && ctx.is_candidate(one)
                 && warmth.is_none_or(|warmth| warmth.admits(one, ctx.now))
         };
-        let best = self
-            .node_settings
-            .map(|_| self.best_nodes(endpoints.iter().filter(|one| eligible(one))));
-        let eligible = |one: &Arc<Endpoint>| {
-            eligible(one) && best.is_none_or(|best| best.contains(&one.node_health))
-        };
         let is_first = ctx.tried.is_empty();
         if ctx.key.is_none() && is_first {
             // An endpoint that has failed looks slow, so its probe would wait long for a request.

@@ -16,7 +16,7 @@ mod discovery;
 mod dns;
 mod early_response;
 mod endpoint;
-mod grpc_client;
+mod endpoint_handle;
 mod health_check;
 mod http1;
 mod http2;
@@ -25,8 +25,6 @@ mod latency;
 mod load_balancer;
 mod logins;
 mod maglev;
-mod node;
-mod node_check;
 mod outlier_detection;
 mod pool;
 mod reload;
@@ -69,17 +67,15 @@ pub(crate) use self::classify::{NotCounted, is_grpc_server_error};
 pub(crate) use self::concurrency_limit::ConcurrencySlot;
 pub(crate) use self::discovery::refresh as refresh_addresses;
 use self::endpoint::Endpoint;
-pub use self::grpc_client::{GrpcClient, GrpcError};
+pub use self::endpoint_handle::EndpointHandle;
 pub(crate) use self::health_check::monitor;
 pub use self::health_check::{HealthCheck, HealthCheckKind};
 use self::http1::Http1Connection;
 pub use self::http1::{Decoded, ResponseDecoder, ResponseError};
 pub use self::load_balancer::Balance;
 pub(crate) use self::logins::Logins;
-pub use self::node::{Node, NodeSettings};
-pub use self::node_check::check_nodes;
 pub(crate) use self::pool::SharedClock;
-use self::pool::{Pool, Pools, Reuse};
+use self::pool::{NEVER, Pool, Pools, Reuse};
 pub(crate) use self::request_body::{ReplayBody, Upload};
 pub(crate) use self::response_body::{BodyError, StreamBody, UpstreamBody};
 pub use self::retry_on::RetryOn;
@@ -233,7 +229,11 @@ impl Upstreams {
         let mut conn = match (reuse == Reuse::Any).then(|| pool.take(attempt.started)).flatten() {
             Some(conn) => conn,
             None => match out_of_line(|| connect(call.service, endpoint)).await {
-                Ok(transport) => Http1Connection::new(transport, false),
+                Ok(transport) => {
+                    let mut conn = Http1Connection::new(transport, false);
+                    conn.expires_at = call.service.connection_expiry(attempt.started);
+                    conn
+                }
                 Err(error) => return (Err(error), false),
             },
         };
@@ -251,7 +251,10 @@ async fn send_http2(
 ) -> (Result<Response<UpstreamBody>, AttemptError>, bool) {
     let Attempt { call, endpoint, reuse, .. } = *attempt;
     let is_fresh = |used| pool.is_fresh(used, attempt.started);
-    match pool.http2.take(reuse, is_fresh, || connect(call.service, endpoint)).await {
+    let expiry = |now| {
+        if logins::logs_in(&head.headers) { NEVER } else { call.service.connection_expiry(now) }
+    };
+    match pool.http2.take(reuse, is_fresh, expiry, || connect(call.service, endpoint)).await {
         Ok(stream) => stream.send(head.to_http2(body, attempt), call.interim).await,
         Err(error) => (Err(error), false),
     }
@@ -262,7 +265,7 @@ async fn connect(
     endpoint: &Endpoint,
 ) -> Result<transport::Transport, AttemptError> {
     let open = transport::open(&endpoint.addr, service.tls.as_ref());
-    match timeout(service.connect_timeout_to(endpoint), open).await {
+    match timeout(service.connect_timeout, open).await {
         Ok(Ok(stream)) => Ok(stream),
         Ok(Err(error)) => Err(AttemptError::unconnected(UpstreamError::Unreachable, &error)),
         Err(_) => {

@@ -17,8 +17,11 @@ use super::http2::Http2Pool;
 /// Idle connections per endpoint and core.
 const IDLE_MAX: usize = 256;
 
-/// How often idle ones are ended.
+/// How often idle connections, and aged ones over HTTP/2, are dropped.
 const SWEEP: Duration = Duration::from_secs(1);
+
+/// The expiry of a connection without a maximum age.
+pub(super) const NEVER: Monotonic = Monotonic::from_nanos(u64::MAX);
 
 /// Which connections a request may go over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -146,12 +149,12 @@ async fn sweep(pools: Weak<Pools>) {
 }
 
 impl Pool {
-    /// Takes a usable connection, and drops those that their server has closed or may close soon.
+    /// Takes a usable connection, and drops those that are aged, closed or about to be closed.
     pub(super) fn take(&self, now: Monotonic) -> Option<Box<Http1Connection>> {
         loop {
             let mut conn = self.http1.borrow_mut().pop()?;
             let is_fresh = self.is_fresh(conn.last_used, now) && conn.is_within_keep_alive(now);
-            if is_fresh && conn.is_ready() {
+            if is_fresh && now < conn.expires_at && conn.is_ready() {
                 return Some(conn);
             }
         }
@@ -175,6 +178,6 @@ impl Pool {
         let mut http1 = self.http1.borrow_mut();
         let idle = http1.iter().take_while(|conn| !self.is_fresh(conn.last_used, now)).count();
         http1.drain(..idle);
-        self.http2.sweep(|used| self.is_fresh(used, now));
+        self.http2.sweep(now, |used| self.is_fresh(used, now));
     }
 }

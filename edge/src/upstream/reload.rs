@@ -14,6 +14,7 @@ impl Service {
     pub(super) fn connects_like(&self, other: &Self) -> bool {
         let identity = |tls: &UpstreamTls| (tls.fingerprint, tls.name.clone());
         self.protocol == other.protocol
+            && self.connection_age_max == other.connection_age_max
             && self.tls.as_ref().map(identity) == other.tls.as_ref().map(identity)
     }
 
@@ -32,6 +33,7 @@ impl Service {
             slow_start,
             protocol: _,
             tls: _,
+            connection_age_max: _,
             // Only requests read these, from their own configuration.
             response_timeout: _,
             attempt_timeout: _,
@@ -41,7 +43,6 @@ impl Service {
             idle_max: _,
             requests_max: _,
             forwards_interim: _,
-            node_settings: _,
             live: _,
         } = self;
         self.connects_like(other)

@@ -13,13 +13,14 @@ use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tollgate_core::time::Monotonic;
 use tollgate_core::traffic::{BreakerConfig, HalfOpen, OutlierDetection, State};
+use tollgate_runtime::backoff;
 
 use super::attempt_error::AttemptError;
 use super::concurrency_limit::ConcurrencySlot;
 use super::endpoint::{Endpoint, EndpointAddr};
 use super::health_check::HealthCheck;
 use super::load_balancer::Balance;
-use super::node::NodeSettings;
+use super::pool::NEVER;
 use super::retry_budget::SharedRetryBudget;
 use super::retry_on::RetryOn;
 use super::{UpstreamError, maglev};
@@ -83,8 +84,8 @@ pub struct Service {
     pub outliers: Option<OutlierDetection>,
     /// Maximum requests in flight, if bounded.
     pub requests_max: Option<u32>,
-    /// Present if the endpoints are Tollgate's own nodes.
-    pub node_settings: Option<NodeSettings>,
+    /// The age at which a connection stops taking requests, if bounded.
+    pub connection_age_max: Option<Duration>,
     /// The runtime state, shared with clones and with earlier configurations that had the same
     /// settings.
     pub(super) live: Arc<OnceLock<Arc<ServiceState>>>,
@@ -160,7 +161,7 @@ impl Service {
             ejection: EJECTION,
             outliers: None,
             requests_max: None,
-            node_settings: None,
+            connection_age_max: None,
             live: Arc::default(),
         }
     }
@@ -183,6 +184,12 @@ impl Service {
             in_flight: endpoint.in_flight(),
         };
         self.members().endpoints.iter().map(status).collect()
+    }
+
+    /// When a new connection stops taking requests. Jitter keeps connections from ending together.
+    #[inline(never)]
+    pub fn connection_expiry(&self, now: Monotonic) -> Monotonic {
+        self.connection_age_max.map_or(NEVER, |age| now.plus(backoff::around(age)))
     }
 
     /// Takes a concurrency slot; an error if none is free.

@@ -32,6 +32,13 @@ pub struct DecideRequest {
     /// In a stream, the number that the response repeats.
     #[prost(uint64, tag = "11")]
     pub id: u64,
+    /// Makes a repeated request count once, at nodes whose health response has the header
+    /// `tollgate-deduplicates`. The sender then cancels the holds that it does not use.
+    #[prost(message, optional, tag = "12")]
+    pub decision: ::core::option::Option<super::super::log::v1::Decision>,
+    /// Whether the agent wants an outage reported, to apply `on_unavailable: local` with its own share.
+    #[prost(bool, tag = "13")]
+    pub has_local_share: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Descriptor {
@@ -168,6 +175,9 @@ pub struct ReadRecordsRequest {
     /// The newest feature level whose records the agent enforces; 0 below level 9.
     #[prost(uint32, tag = "2")]
     pub feature_level: u32,
+    /// A random number by which nodes count the agent. Older agents omit it, and count by address.
+    #[prost(fixed64, tag = "3")]
+    pub agent: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KnownRecord {
@@ -207,6 +217,12 @@ pub struct ReadRecordsResponse {
     /// Older nodes omit it, and may have one.
     #[prost(bool, optional, tag = "10")]
     pub has_scoped_revocations: ::core::option::Option<bool>,
+    /// The agents that have called this node in the last minute. Older nodes omit it.
+    #[prost(uint32, tag = "11")]
+    pub agents: u32,
+    /// The voting members of the cluster; 0 outside a cluster.
+    #[prost(uint32, tag = "12")]
+    pub voters: u32,
 }
 /// Nanoseconds since the UNIX epoch. The two differ while no majority of the members' clocks agrees.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -4,20 +4,15 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use anyhow::Context as _;
-use http::HeaderMap;
-use prost::Message as _;
-use tollgate_core::command::{HoldUpdate, UpdateResult};
 use tollgate_core::key::KeySecret;
 use tollgate_core::response::ResponseSummary;
-use tollgate_edge::{Completion, DecisionRequest, GrpcClient};
-use tollgate_proto::edge::{HoldUpdates, UpdateResults};
+use tollgate_edge::{Completion, DecisionRequest};
+use tollgate_nodes::CallRules;
 use tollgate_service::decide::Decider;
 use tollgate_service::holds::{Hold, Holder, Ticket};
 use tollgate_service::snapshot::ActiveConfig;
 
 use super::DecidedBy;
-
-const PATH: &str = "/tollgate.edge.v1.Holds/Update";
 
 /// Runs the holder on a thread of its own, which outlives the cores and their last requests.
 pub(super) struct HolderThread {
@@ -47,15 +42,15 @@ impl HolderThread {
             let DecidedBy::Nodes(credentials) = decided_by else {
                 return own.run(async |updates| decider.update_holds(updates, None).await).await;
             };
-            let nodes = GrpcClient::new(Arc::clone(decider.clock()));
+            let nodes = decider.called_nodes();
             own.run(async |updates| {
-                send(&nodes, &credentials, &decider, &updates).await.unwrap_or_default()
+                let results = nodes.update_holds(CallRules::default(), &credentials, &updates);
+                results.await.unwrap_or_default()
             })
             .await;
         };
         let thread = std::thread::Builder::new().name("holds".to_owned());
-        let thread =
-            thread.spawn(move || tokio::task::LocalSet::new().block_on(&runtime, run()))?;
+        let thread = thread.spawn(move || runtime.block_on(run()))?;
         Ok(Self { holder, thread })
     }
 
@@ -106,17 +101,4 @@ impl Completion for RequestHold {
         self.hold.set_costs(&costs);
         Some(costs.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ").into())
     }
-}
-
-async fn send(
-    nodes: &GrpcClient,
-    credentials: &HeaderMap,
-    decider: &Decider,
-    updates: &[HoldUpdate],
-) -> Option<Vec<UpdateResult>> {
-    let service = decider.snapshot().authorization.table.decided_by.clone()?;
-    let message = HoldUpdates::from(updates).encode_to_vec();
-    let decode = |bytes| UpdateResults::decode(bytes).ok()?.try_into().ok();
-    let is_failure = |all: &Vec<UpdateResult>| all.iter().all(|one| *one == UpdateResult::Failed);
-    nodes.call(&service, PATH, credentials, &message, decode, is_failure).await.ok()
 }

@@ -3,15 +3,18 @@
 
 mod access_log;
 mod decider;
+mod decision_result;
 pub mod events;
 mod holds;
 mod json_line;
 mod leg_metrics;
 mod local_decider;
 mod log_entry;
+mod node_access;
 mod proxy_protocol;
 mod recorder;
 mod refund;
+mod remote_check;
 mod remote_decider;
 mod remote_recheck;
 
@@ -41,8 +44,10 @@ use tollgate_telemetry::activity::Api;
 
 use self::access_log::AccessLog;
 use self::decider::EdgeDecider;
+use self::decision_result::VerdictBuilder;
 use self::holds::HolderThread;
 use self::local_decider::LocalDecider;
+use self::node_access::NodeAccess;
 use self::recorder::RequestRecorder;
 use self::remote_decider::RemoteDecider;
 
@@ -93,22 +98,26 @@ impl EdgeServer {
         let addresses = addresses(all, draining);
         let (clock, name) = (Arc::clone(decider.clock()), host_name());
         let holds = HolderThread::start(decider, decided_by.clone())?;
-        let holder = Arc::clone(&holds.holder);
+        let verdicts = VerdictBuilder {
+            holder: Arc::clone(&holds.holder),
+            has_access_log: config.log.is_some(),
+        };
+        let nodes = Arc::clone(decider.called_nodes());
         let decide = move || match &decided_by {
             DecidedBy::Local => EdgeDecider::Local(LocalDecider {
                 authorize: authorize.clone(),
-                holder: Arc::clone(&holder),
+                verdicts: verdicts.clone(),
             }),
-            DecidedBy::Nodes(credentials) => {
-                let (clock, name) = (Arc::clone(&clock), Arc::clone(&name));
-                EdgeDecider::Remote(RemoteDecider::new(
-                    authorize.clone(),
-                    Arc::clone(&holder),
-                    clock,
-                    name,
-                    Arc::clone(credentials),
-                ))
-            }
+            DecidedBy::Nodes(credentials) => EdgeDecider::Remote(RemoteDecider {
+                local: authorize.clone(),
+                verdicts: verdicts.clone(),
+                access: Rc::new(NodeAccess {
+                    nodes: Arc::clone(&nodes),
+                    credentials: Arc::clone(credentials),
+                }),
+                clock: Arc::clone(&clock),
+                name: Arc::clone(&name),
+            }),
         };
         let mut secret = [0; 16];
         getrandom::fill(&mut secret).context("cannot generate random bytes for request IDs")?;

@@ -11,8 +11,8 @@ use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use tollgate_auth::reasons;
 use tollgate_auth::{
-    AuthRequest, Authorized, Denial, Headers, NormalizedTarget, REPORTS_END_KEY, ROUTE_KEY,
-    body_context_value,
+    AuthRequest, AuthVerdict, Authorized, Denial, Headers, NormalizedTarget, REPORTS_END_KEY,
+    ROUTE_KEY, body_context_value,
 };
 use tollgate_core::error_code::ErrorCode;
 use tollgate_core::limit::headers as limit_headers;
@@ -22,12 +22,12 @@ use tollgate_edge::{
 use tollgate_service::authorize::{
     Admitted, AuthzResult, AuthzService, LOGS_LIMITS_KEY, MAY_WAIT_KEY, identity_values,
 };
-use tollgate_service::holds::Holder;
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::catch_panic::catch_panic_async;
 use tollgate_telemetry::trace::ParentSpan;
 
-use super::{holds, refund};
+use super::decision_result::{AdmissionResult, Caller, DecisionResult, Denied, VerdictBuilder};
+use super::refund;
 
 const GRPC: &str = "application/grpc";
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
@@ -51,7 +51,7 @@ impl Deref for Snapshot {
 #[derive(Clone)]
 pub(crate) struct LocalDecider {
     pub(crate) authorize: AuthzService,
-    pub(crate) holder: Arc<Holder>,
+    pub(crate) verdicts: VerdictBuilder,
 }
 
 impl Decide for LocalDecider {
@@ -72,7 +72,7 @@ impl Decide for LocalDecider {
 
     async fn decide(&self, snapshot: &Snapshot, request: &DecisionRequest<'_>) -> EdgeVerdict {
         if request.holds()
-            && let Some(earlier) = self.holder.earlier_ends(request.client)
+            && let Some(earlier) = self.verdicts.holder.earlier_ends(request.client)
         {
             earlier.await;
         }
@@ -82,28 +82,26 @@ impl Decide for LocalDecider {
             if let (Some(trace), Some(tightest)) = (request.trace, &result.tightest) {
                 tightest.limit_name(&snapshot.0).into_iter().for_each(|name| trace.set_limit(name));
             }
-            if let Some(admission) = request.admission {
-                if let Some(ticket) = result.ticket.take() {
-                    holds::attach(&self.holder, ticket, &snapshot.0, request);
+            let admission = request.admission.map(|state| {
+                let applied = state.is_logged.then(|| result.applied_limits(&auth));
+                let refund =
+                    |receipt| Box::pin(refund::local(self.authorize.clone(), receipt)) as _;
+                AdmissionResult {
+                    ticket: result.ticket.take(),
+                    refund: result.receipt.take().map(refund),
+                    delay: result.delay,
+                    applied: applied.flatten().map(Into::into),
                 }
-                if let Some(receipt) = result.receipt.take() {
-                    admission
-                        .refund
-                        .set(Some(Box::pin(refund::local(self.authorize.clone(), receipt))));
-                }
-                admission.delay.set(result.delay);
-                let applied = admission.is_logged.then(|| result.applied_limits(&auth));
-                admission.applied.set(applied.flatten().map(Into::into));
-            }
-            verdict(request, &auth, result)
+            });
+            let result = to_result(request, &auth, &result.verdict, result.headers, result.quotas);
+            self.verdicts.build(&snapshot.0, request, DecisionResult { admission, ..result })
         };
         let parent =
             request.trace.map(|trace| ParentSpan::sampled(trace.context, trace.state.clone()));
         let evaluation = self.authorize.check_with(&snapshot.0, &auth, parent, on_result);
         let panicked = || {
-            let denial = Denial::new(reasons::PANIC);
-            let response = denial_response(request, &denial, Vec::new());
-            EdgeVerdict::Denied { response, reason: denial.reason, subject: None }
+            let denied = to_denied(request, &Denial::new(reasons::PANIC), Vec::new());
+            self.verdicts.build(&snapshot.0, request, denied.into())
         };
         catch_panic_async(evaluation, panicked).await
     }
@@ -155,27 +153,30 @@ pub(super) fn auth_request<'a>(
     }
 }
 
-fn verdict(
+/// Converts the authorizer's verdict. Inlined, so that the result is not copied.
+#[inline(always)]
+pub(super) fn to_result<'a>(
     request: &DecisionRequest<'_>,
     auth: &AuthRequest<'_>,
-    result: AuthzResult<'_>,
-) -> EdgeVerdict {
-    let mut limit_headers = Vec::with_capacity(result.headers.len());
-    limit_headers.extend(result.headers.into_iter().filter_map(|(name, value)| {
+    verdict: &'a AuthVerdict<'_>,
+    headers: Vec<(&'static str, String)>,
+    quotas: Option<Box<str>>,
+) -> DecisionResult<'a> {
+    let mut limit_headers = Vec::with_capacity(headers.len());
+    limit_headers.extend(headers.into_iter().filter_map(|(name, value)| {
         Some((header_name(name)?, HeaderValue::try_from(value).ok()?))
     }));
-    match &result.verdict.outcome {
-        Ok(allowed) => {
-            let mut allowed = to_allowed(request, auth, allowed);
-            (allowed.limit_headers, allowed.quotas) = (limit_headers, result.quotas);
-            EdgeVerdict::Allowed(allowed)
-        }
-        Err(denied) => {
-            let response = denial_response(request, denied, limit_headers);
-            let identity = result.verdict.identity.as_deref();
-            let subject = identity.and_then(|it| it.user.as_deref().or(it.client.as_deref()));
-            EdgeVerdict::Denied { response, reason: denied.reason, subject: subject.map(Arc::from) }
-        }
+    match &verdict.outcome {
+        Ok(allowed) => DecisionResult {
+            outcome: Ok(to_allowed(request, auth, allowed, limit_headers, quotas)),
+            caller: Caller::new(allowed.identity()),
+            admission: None,
+        },
+        Err(denial) => DecisionResult {
+            outcome: Err(to_denied(request, denial, limit_headers)),
+            caller: verdict.identity.as_deref().map(Caller::new).unwrap_or_default(),
+            admission: None,
+        },
     }
 }
 
@@ -198,10 +199,13 @@ fn header_name(name: &str) -> Option<HeaderName> {
 }
 
 /// The header changes and identity for an allowed request.
-pub(super) fn to_allowed(
+#[inline(always)]
+fn to_allowed(
     request: &DecisionRequest<'_>,
     auth: &AuthRequest<'_>,
     allowed: &Authorized<'_>,
+    limit_headers: Vec<(HeaderName, HeaderValue)>,
+    quotas: Option<Box<str>>,
 ) -> Allowed {
     let (mutations, reserved) = (allowed.mutations(auth), allowed.reserved());
     let remove = mutations.remove.iter().filter(|name| !reserved.contains(name));
@@ -212,12 +216,13 @@ pub(super) fn to_allowed(
         remove: remove.filter_map(|name| header_name(name)).collect(),
         set: set.chain(cookies.map(|left| (COOKIE, left))).collect(),
         stripped_parameters: allowed.stripped_parameters().map(str::to_owned).collect(),
-        limit_headers: Vec::new(),
-        quotas: None,
+        limit_headers,
+        quotas,
         proof: (!allowed.identity().is_anonymous).then(|| Arc::clone(allowed.identity()) as _),
-        is_private: !allowed.identity().is_anonymous,
-        user: allowed.identity().user.as_deref().map(Arc::from),
-        client: allowed.identity().client.as_deref().map(Arc::from),
+        is_private: false,
+        user: None,
+        client: None,
+        logged: None,
         preferred_version: allowed.preferred_version().cloned(),
         identity: identity_values(request.route.identity.iter().cloned(), allowed.identity())
             .map(|(name, value)| (name, value.into()))
@@ -243,11 +248,11 @@ pub(super) fn encode_grpc_message(message: &str) -> Option<HeaderValue> {
 
 /// Builds the response for a denial, with further headers. gRPC clients get a 200 with the status
 /// in headers.
-pub(super) fn denial_response(
+pub(super) fn to_denied(
     request: &DecisionRequest<'_>,
     denied: &Denial,
     more: Vec<(HeaderName, HeaderValue)>,
-) -> Response<Bytes> {
+) -> Denied {
     let mut response = Response::new(Bytes::new());
     let mut headers = HeaderMap::with_capacity(DENIAL_HEADERS + more.len());
     let mut kinds = request.headers.get_all(CONTENT_TYPE).iter();
@@ -274,7 +279,7 @@ pub(super) fn denial_response(
         headers.append(name, value);
     }
     *response.headers_mut() = headers;
-    response
+    Denied { response, reason: denied.reason }
 }
 
 #[cfg(test)]
@@ -283,6 +288,7 @@ mod tests {
     use http::HeaderMap;
     use tollgate_core::time::{ManualClock, Wall};
     use tollgate_service::authorize::{SharedAuthState, testing};
+    use tollgate_service::holds::Holder;
 
     use tollgate_telemetry::activity::Api;
 
@@ -296,8 +302,11 @@ mod tests {
         let decider = testing::decider(Arc::new(ManualClock::starting_at(Wall::default())));
         let (sources, headers) = (SharedAuthState::none(), HeaderMap::new());
         let holder = Arc::new(Holder::new(None, Arc::clone(decider.clock()), *decider.secret()));
-        let edge =
-            LocalDecider { authorize: AuthzService::new(Arc::clone(&decider), Api::Edge), holder };
+        let verdicts = VerdictBuilder { holder, has_access_log: false };
+        let edge = LocalDecider {
+            authorize: AuthzService::new(Arc::clone(&decider), Api::Edge),
+            verdicts,
+        };
         let actions = |snapshot: &Snapshot| {
             let routes = snapshot.routes.iter().map(|(_, route)| match &route.action {
                 tollgate_edge::Action::Reply(reply) => Some(reply.status.as_u16()),

@@ -29,6 +29,7 @@ impl EntryFormatter {
         }
         JsonObject::write(out, |line| {
             line.add("time", &*self.time);
+            line.add("time_ms", record.received_at.as_nanos() / 1_000_000);
             add_request(line, record);
             add_result(line, record);
         });
@@ -57,7 +58,13 @@ fn add_result(line: &mut JsonObject<'_>, record: &AccessRecord) {
     line.add("status", u64::from(record.status.as_u16()));
     line.add_some("grpc_status", record.grpc_status.map(u64::from));
     line.add_some("reason", Some(record.reason).filter(|reason| !reason.is_empty()));
+    line.add_some("denial_reason", record.is_denied.then_some(record.reason));
     line.add_some("user", record.subject.as_deref().map(truncate));
+    if let Some(caller) = &record.caller {
+        line.add_some("client_id", caller.client_id.as_deref().map(truncate));
+        line.add_some("key_id", caller.key_id.as_deref());
+        line.add_some("tier", caller.tier.as_deref().map(truncate));
+    }
     line.add_some("route", record.route.as_deref());
     line.add_some("limits", record.limits.as_deref());
     line.add_some("settled", record.settled.as_deref());

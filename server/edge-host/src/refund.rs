@@ -1,18 +1,13 @@
 //! Redeems the receipt of a queued request that the edge has not forwarded.
 
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
-use http::HeaderMap;
-use prost::Message as _;
-use tollgate_edge::{GrpcClient, Service};
-use tollgate_proto::edge::{RedeemRequest, RedeemResponse};
+use tollgate_nodes::CallRules;
 use tollgate_service::authorize::AuthzService;
 
+use super::node_access::NodeAccess;
 use crate::events::{self, log};
-
-const PATH: &str = "/tollgate.edge.v1.Holds/Redeem";
 
 /// Together they span a receipt's validity, which outlasts an election.
 const ATTEMPTS: usize = 20;
@@ -22,19 +17,9 @@ pub(super) async fn local(service: AuthzService, receipt: Box<str>) {
     retry(async || service.redeem(&receipt).await).await;
 }
 
-pub(super) async fn remote(
-    nodes: Rc<GrpcClient>,
-    service: Arc<Service>,
-    metadata: Arc<HeaderMap>,
-    receipt: String,
-) {
-    let message = RedeemRequest { receipt }.encode_to_vec();
-    let decode = |bytes| RedeemResponse::decode(bytes).ok();
-    retry(async || {
-        let response = nodes.call(&service, PATH, &metadata, &message, decode, |_| false).await;
-        response.is_ok_and(|response| response.refunded)
-    })
-    .await;
+pub(super) async fn remote(access: Rc<NodeAccess>, receipt: String) {
+    let NodeAccess { nodes, credentials } = &*access;
+    retry(async || nodes.redeem(CallRules::default(), credentials, &receipt).await).await;
 }
 
 async fn retry(redeem: impl AsyncFn() -> bool) {

@@ -1,6 +1,5 @@
 //! Decisions for a standalone edge, which calls nodes over Envoy's ext_authz protocol.
 
-use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,39 +7,33 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderMap, RETRY_AFTER};
 use http::{HeaderName, HeaderValue, Response, StatusCode};
-use prost::Message as _;
-use tollgate_auth::reasons;
-use tollgate_auth::{Denial, REPORTS_END_KEY, ROUTE_KEY};
+use tokio_util::task::TaskTracker;
+use tollgate_auth::jwt::JwtError;
+use tollgate_auth::{Denial, DenialKind, reasons};
 use tollgate_core::error_code::ErrorCode;
 use tollgate_core::limit::headers::DEGRADED;
+use tollgate_core::path::PathError;
 use tollgate_core::time::Clock;
-use tollgate_edge::{
-    Allowed, Decide, DecisionRequest, EdgeVerdict, GrpcClient, GrpcError, OpenRequest, Service,
-};
-use tollgate_proto::authorization::{
-    self as wire, Address, AttributeContext, CheckRequest, CheckResponse, HeaderValueOption,
-    HttpAttributes, HttpResponse, ValueKind,
-};
+use tollgate_edge::{Allowed, Decide, DecisionRequest, EdgeVerdict, OpenRequest};
+use tollgate_nodes::{NodeError, Outcome, Reply};
+use tollgate_proto::authorization::{self as wire, CheckResponse, HeaderValueOption, HttpResponse};
 use tollgate_service::authorize::{
-    AuthzService, DELAY_METADATA, EDGE_KEY, FIRST_KEY, HOLD_METADATA, IDENTITY_KEY,
-    LIMITS_METADATA, PROOF_METADATA, QUOTAS_METADATA, RECEIPT_METADATA, ROUTE_HASH_KEY,
+    AuthzService, DELAY_METADATA, FIRST_KEY, HOLD_METADATA, LIMITS_METADATA, PROOF_METADATA,
+    QUOTAS_METADATA, RECEIPT_METADATA,
 };
-use tollgate_service::edge_checks::CheckStreams;
-use tollgate_service::holds::{Hold, Holder, Ticket};
+use tollgate_service::codes;
+use tollgate_service::holds::{Hold, Ticket};
 use tollgate_telemetry::metrics;
 
+use super::decision_result::{AdmissionResult, Caller, DecisionResult, Denied, VerdictBuilder};
 use super::local_decider::{
-    GRPC_MESSAGE, Snapshot, admission_context, auth_request, denial_response, encode_grpc_message,
-    to_allowed,
+    GRPC_MESSAGE, Snapshot, auth_request, encode_grpc_message, to_denied, to_result,
 };
+use super::node_access::NodeAccess;
+use super::remote_check::{Checked, RemoteCheck, check_request, judge, metadata_text};
 use super::remote_recheck::Unproven;
-use super::{holds, refund, remote_recheck};
+use super::{refund, remote_recheck};
 use crate::events::{self, log};
-
-const PATH: &str = "/envoy.service.auth.v3.Authorization/Check";
-
-/// Reasons of denials that show a problem of the node, which another node may not have.
-const NODE_FAILURES: [&str; 5] = ["no_leader", "timed_out", "not_loaded", "removed", "overloaded"];
 
 /// No limit has a longer `wait`.
 const DELAY_MAX: Duration = Duration::from_secs(60);
@@ -48,101 +41,12 @@ const DELAY_MAX: Duration = Duration::from_secs(60);
 /// Asks nodes for decisions about requests of the edge's own routes.
 pub(super) struct RemoteDecider {
     /// Has the routes, and decides nothing.
-    local: AuthzService,
-    holder: Arc<Holder>,
-    caller: Rc<GrpcClient>,
-    streams: CheckStreams,
-    /// The metadata that admits this edge.
-    credentials: Arc<HeaderMap>,
-    clock: Arc<dyn Clock>,
+    pub(super) local: AuthzService,
+    pub(super) verdicts: VerdictBuilder,
+    pub(super) access: Rc<NodeAccess>,
+    pub(super) clock: Arc<dyn Clock>,
     /// The name that nodes report for this edge.
-    name: Arc<str>,
-}
-
-impl RemoteDecider {
-    /// Creates one core's decider.
-    pub(super) fn new(
-        local: AuthzService,
-        holder: Arc<Holder>,
-        clock: Arc<dyn Clock>,
-        name: Arc<str>,
-        credentials: Arc<HeaderMap>,
-    ) -> Self {
-        let caller = Rc::new(GrpcClient::new(Arc::clone(&clock)));
-        let streams = CheckStreams::new(Arc::clone(&clock), Arc::clone(&credentials));
-        Self { local, holder, caller, streams, credentials, clock, name }
-    }
-
-    async fn check(
-        &self,
-        service: &Arc<Service>,
-        request: &DecisionRequest<'_>,
-    ) -> Result<CheckResponse, GrpcError> {
-        if request.holds()
-            && let Some(earlier) = self.holder.earlier_ends(request.client)
-        {
-            earlier.await;
-        }
-        let mut traced = self.local.tracer().call_metadata(request.headers);
-        let is_traced = !traced.is_empty();
-        let metadata = if is_traced {
-            traced.extend(HeaderMap::clone(&self.credentials));
-            &traced
-        } else {
-            &*self.credentials
-        };
-        let decode = |bytes| CheckResponse::decode(bytes).ok();
-        let is_failure = |response: &CheckResponse| {
-            metadata_text(response, "reason").is_some_and(|reason| NODE_FAILURES.contains(&reason))
-        };
-        for attempt in 0..Service::DECISION_ATTEMPTS {
-            // Cancels what a node may have held, if the client leaves or the node fails.
-            let expected = request.holds().then(|| self.holder.expect(request.client));
-            let message = check_request(request, &self.name, expected.as_ref()).encode_to_vec();
-            let single = self.caller.call(service, PATH, metadata, &message, decode, is_failure);
-            // A stream has no trace context, and cannot tell a node that the client has left.
-            let result = match attempt == 0 && !is_traced && expected.is_none() {
-                true => self.streams.call(service, &message, decode, is_failure, single).await,
-                false => single.await,
-            };
-            match result {
-                Err(GrpcError::Unavailable) => {}
-                Ok(response) if !is_failure(&response) => {
-                    expected.into_iter().for_each(Hold::answered);
-                    return Ok(response);
-                }
-                result => return result,
-            }
-        }
-        Err(GrpcError::Unavailable)
-    }
-
-    /// Decides on a route without credentials while no node responds. `allow_from` and the policies
-    /// need no node, and identity headers from the client are still stripped.
-    async fn decide_alone(
-        &self,
-        snapshot: &Snapshot,
-        request: &DecisionRequest<'_>,
-    ) -> EdgeVerdict {
-        let (auth, authorizer) = (auth_request(request, &[]), &snapshot.0.authorization.authorizer);
-        match authorizer.authorize(&auth, self.clock.wall()).await.outcome {
-            // The request resembles a route that needs a node.
-            Ok(allowed) if !allowed.fails_open() => unavailable(request, reasons::UNDECIDED),
-            Ok(allowed) => {
-                let degraded = HeaderName::try_from(DEGRADED).ok();
-                let degraded = degraded.map(|name| (name, HeaderValue::from_static("1")));
-                let limit_headers = degraded.into_iter().collect();
-                EdgeVerdict::Allowed(Allowed {
-                    limit_headers,
-                    ..to_allowed(request, &auth, &allowed)
-                })
-            }
-            Err(denial) => {
-                let response = denial_response(request, &denial, Vec::new());
-                EdgeVerdict::Denied { response, reason: denial.reason, subject: None }
-            }
-        }
-    }
+    pub(super) name: Arc<str>,
 }
 
 impl Decide for RemoteDecider {
@@ -153,140 +57,153 @@ impl Decide for RemoteDecider {
     }
 
     async fn recheck(&self, requests: &[OpenRequest]) -> Vec<Option<ErrorCode>> {
-        let Some(service) = self.snapshot().decided_by.clone() else { return Vec::new() };
-        remote_recheck::recheck(&self.caller, &self.credentials, &service, requests, &*self.clock)
-            .await
+        remote_recheck::recheck(&self.access, requests, &*self.clock).await
     }
 
     async fn decide(&self, snapshot: &Snapshot, request: &DecisionRequest<'_>) -> EdgeVerdict {
-        let Some(service) = &snapshot.decided_by else {
-            return unavailable(request, reasons::NOT_CONFIGURED);
+        let build = |result: DecisionResult<'_>| self.verdicts.build(&snapshot.0, request, result);
+        if snapshot.decided_by.is_none() {
+            return build(unavailable(request, reasons::NOT_CONFIGURED).into());
+        }
+        let Some(Checked { reply, asked }) = self.check(request).await else {
+            return build(unavailable(request, codes::OVERLOADED).into());
         };
-        match self.check(service, request).await {
-            Ok(response) => {
-                let text = request.admission.and_then(|_| metadata_text(&response, HOLD_METADATA));
-                if let Some((ticket, _)) = text.and_then(Ticket::parse) {
-                    holds::attach(&self.holder, Box::new(ticket), &snapshot.0, request);
-                }
-                if let Some(admission) = request.admission
-                    && let Some(receipt) = metadata_text(&response, RECEIPT_METADATA)
-                {
-                    let refund = refund::remote(
-                        Rc::clone(&self.caller),
-                        Arc::clone(service),
-                        Arc::clone(&self.credentials),
-                        receipt.to_owned(),
-                    );
-                    admission.refund.set(Some(Box::pin(refund)));
-                }
-                let mut verdict = verdict(request, response);
-                if let EdgeVerdict::Allowed(Allowed {
-                    is_private: true, proof: proof @ None, ..
-                }) = &mut verdict
-                {
-                    *proof = Some(Arc::new(Unproven(self.clock.monotonic())));
-                }
-                verdict
-            }
-            Err(error) => {
-                metrics::count_undecided();
-                log!(
-                    events::UNDECIDED,
-                    %error,
-                    "cannot get an authorization decision from any node"
-                );
-                if !request.route.fails_open {
-                    return unavailable(request, reasons::UNDECIDED);
-                }
-                self.decide_alone(snapshot, request).await
+        let error = match reply {
+            Ok(mut reply) => return build(self.read_reply(request, &mut reply, asked)),
+            Err(error) => error,
+        };
+        metrics::count_undecided();
+        log!(events::UNDECIDED, %error, "cannot get an authorization decision from any node");
+        if request.route.fails_open {
+            // `allow_from` and the policies need no node, and identity headers from the client are
+            // still stripped.
+            let auth = auth_request(request, &[]);
+            let authorizer = &snapshot.0.authorization.authorizer;
+            let verdict = authorizer.authorize(&auth, self.clock.wall()).await;
+            let headers = match &verdict.outcome {
+                // The request may resemble a route that needs a node.
+                Ok(allowed) => allowed.fails_open().then(|| vec![(DEGRADED, "1".to_owned())]),
+                Err(_) => Some(Vec::new()),
+            };
+            if let Some(headers) = headers {
+                return build(to_result(request, &auth, &verdict, headers, None));
             }
         }
+        let reason =
+            if let NodeError::Lost(_) = error { codes::TIMED_OUT } else { reasons::UNDECIDED };
+        build(unavailable(request, reason).into())
     }
 }
 
-/// `name` is the edge's.
-fn check_request(request: &DecisionRequest<'_>, name: &str, hold: Option<&Hold>) -> CheckRequest {
-    let headers = request.headers.iter().map(|(name, value)| wire::HeaderValue {
-        key: name.as_str().to_owned(),
-        raw_value: value.as_bytes().to_vec(),
-        ..wire::HeaderValue::default()
-    });
-    let http = HttpAttributes {
-        method: request.method.to_owned(),
-        path: request.target.to_owned(),
-        host: request.host.to_owned(),
-        scheme: request.scheme.to_owned(),
-        header_map: Some(wire::HeaderMap { headers: headers.collect() }),
-        ..HttpAttributes::default()
-    };
-    let address = request.client.map(|client| wire::SocketAddress {
-        address: client.to_string(),
-        ..wire::SocketAddress::default()
-    });
-    let address = address.map(|it| wire::AddressOf { address: Some(Address::SocketAddress(it)) });
-    let source = wire::Peer {
-        address,
-        principal: request.principal.unwrap_or_default().to_owned(),
-        // Nodes accept the fingerprint in place of the certificate, which is many times as long.
-        certificate: request.certificate.unwrap_or_default().to_owned(),
-        ..wire::Peer::default()
-    };
-    let context =
-        [(ROUTE_KEY, &*request.route.id), (ROUTE_HASH_KEY, &*request.route.hash), (EDGE_KEY, name)];
-    let mut context = HashMap::from(context.map(|(key, value)| (key.to_owned(), value.to_owned())));
-    if !request.route.identity.is_empty() {
-        let names = request.route.identity.iter().map(|name| &**name);
-        let (apart, listed): (Vec<_>, Vec<_>) = names.partition(|name| name.contains(','));
-        context.insert(IDENTITY_KEY.to_owned(), listed.join(","));
-        context.extend(apart.iter().map(|name| (format!("{IDENTITY_KEY}:{name}"), String::new())));
+impl RemoteDecider {
+    /// `None` if this core has too many open decisions.
+    async fn check(&self, request: &DecisionRequest<'_>) -> Option<Checked> {
+        let holder = request.holds().then(|| Arc::clone(&self.verdicts.holder));
+        if let Some(earlier) = holder.as_ref().and_then(|it| it.earlier_ends(request.client)) {
+            earlier.await;
+        }
+        let context = self.local.tracer().call_metadata(request.headers);
+        let mut traced = (!context.is_empty()).then_some(context);
+        if let Some(metadata) = &mut traced {
+            metadata.extend(HeaderMap::clone(&self.access.credentials));
+        }
+        let check = RemoteCheck {
+            access: Rc::clone(&self.access),
+            decision: self.access.nodes.open_decision()?,
+            message: check_request(request, &self.name),
+            traced,
+            holder,
+            client: request.client,
+        };
+        if !request.holds() {
+            return Some(check.run().await);
+        }
+        // If the client leaves, the task still ends within the call's timeout. Its result is then
+        // dropped, which cancels the holds after the node has taken them.
+        TaskTracker::new().spawn_local(check.run()).await.ok()
     }
-    let admission = admission_context(request.admission).into_iter();
-    context.extend(admission.map(|(key, value)| (key.to_owned(), value)));
-    context.extend(hold.map(|hold| (REPORTS_END_KEY.to_owned(), hold.id().to_string())));
-    let attributes = AttributeContext {
-        source: Some(source),
-        request: Some(wire::Request { http: Some(http), ..wire::Request::default() }),
-        context_extensions: context,
-        ..AttributeContext::default()
-    };
-    CheckRequest { attributes: Some(attributes) }
+
+    fn read_reply<'a>(
+        &self,
+        request: &DecisionRequest<'_>,
+        reply: &'a mut Reply<CheckResponse>,
+        asked: Vec<Hold>,
+    ) -> DecisionResult<'a> {
+        let meaning = judge(&reply.response);
+        let mut outcome = match meaning {
+            Outcome::Tentative | Outcome::Declined | Outcome::Failed if reply.is_in_doubt => {
+                Err(unavailable(request, codes::TIMED_OUT))
+            }
+            _ => read_outcome(request, &mut reply.response),
+        };
+        let reply = &*reply;
+        let metadata = |name| metadata_text(&reply.response, name);
+        let caller = read_caller(&reply.response);
+        if let Ok(Allowed { proof: proof @ None, .. }) = &mut outcome
+            && caller.is_authenticated
+        {
+            *proof = Some(Arc::new(Unproven(self.clock.monotonic())));
+        }
+        let admission = request.admission.map(|_| {
+            let ticket = metadata(HOLD_METADATA).and_then(Ticket::parse);
+            let is_degraded =
+                |it: &Allowed| it.limit_headers.iter().any(|(name, _)| name == DEGRADED);
+            let may_hold = reply.is_in_doubt
+                || ticket.is_some()
+                || matches!(meaning, Outcome::Failed | Outcome::Unknown)
+                || outcome.as_ref().is_ok_and(is_degraded);
+            let ticket = ticket.filter(|_| outcome.is_ok()).map(|(ticket, _)| Box::new(ticket));
+            for hold in asked {
+                if !may_hold || ticket.as_ref().is_some_and(|it| it.id.in_groups(0) == hold.id()) {
+                    hold.answered();
+                }
+            }
+            let micros = metadata(DELAY_METADATA).and_then(|micros| micros.parse().ok());
+            let refund = |receipt: &str| {
+                Box::pin(refund::remote(Rc::clone(&self.access), receipt.to_owned())) as _
+            };
+            AdmissionResult {
+                ticket,
+                refund: metadata(RECEIPT_METADATA).map(refund),
+                delay: Duration::from_micros(micros.unwrap_or(0)).min(DELAY_MAX),
+                applied: metadata(LIMITS_METADATA).map(Into::into),
+            }
+        });
+        DecisionResult { outcome, caller, admission }
+    }
 }
 
-/// Converts a response. Only status zero with an `ok_response` allows the request.
-fn verdict(request: &DecisionRequest<'_>, response: CheckResponse) -> EdgeVerdict {
+fn read_caller(response: &CheckResponse) -> Caller<'_> {
+    let [user, client, key_id, tier, provider] =
+        ["user", "client", "key_id", "tier", "provider"].map(|name| metadata_text(response, name));
+    let is_authenticated =
+        user.or(client).is_some() || provider.is_some_and(|it| it != "anonymous");
+    Caller { user, client, key_id, tier, is_authenticated }
+}
+
+/// Only status zero with an `ok_response` allows the request.
+#[expect(clippy::result_large_err, reason = "`Allowed` is larger")]
+fn read_outcome(
+    request: &DecisionRequest<'_>,
+    response: &mut CheckResponse,
+) -> Result<Allowed, Denied> {
     let code = response.status.as_ref().map(|status| status.code);
-    let metadata = |name: &str| metadata_text(&response, name);
-    if let Some(admission) = request.admission {
-        let micros = metadata(DELAY_METADATA).and_then(|micros| micros.parse().ok());
-        admission.delay.set(Duration::from_micros(micros.unwrap_or(0)).min(DELAY_MAX));
-        admission.applied.set(metadata(LIMITS_METADATA).map(Into::into));
-    }
-    let [user, client, preferred_version] =
-        ["user", "client", FIRST_KEY].map(|name| metadata(name).map(Arc::<str>::from));
+    let http_response = response.http_response.take();
+    let metadata = |name: &str| metadata_text(response, name);
     let identity = request.route.identity.iter();
     let identity = identity.filter_map(|name| Some((Arc::clone(name), metadata(name)?.into())));
-    let identity = identity.collect();
-    // A token can be valid and name neither a user nor a client.
-    let is_private = user.is_some()
-        || client.is_some()
-        || metadata("provider").is_some_and(|it| it != "anonymous");
     let is_asked = matches!(request.route.action, tollgate_edge::Action::Quotas);
-    let quotas = is_asked.then(|| metadata(QUOTAS_METADATA)).flatten().map(Box::from);
-    let proof = metadata(PROOF_METADATA).map(|text| Arc::new(text.to_owned()) as _);
-    match response.http_response {
-        Some(HttpResponse::OkResponse(ok)) if code == Some(0) => EdgeVerdict::Allowed(Allowed {
-            reserved: Arc::default(),
+    match http_response {
+        Some(HttpResponse::OkResponse(ok)) if code == Some(0) => Ok(Allowed {
             remove: ok.headers_to_remove.iter().filter_map(|name| name.parse().ok()).collect(),
             set: headers(ok.headers).collect(),
             stripped_parameters: ok.query_parameters_to_remove,
             limit_headers: headers(ok.response_headers_to_add).collect(),
-            is_private,
-            user,
-            client,
-            preferred_version,
-            quotas,
-            proof,
-            identity,
+            preferred_version: metadata(FIRST_KEY).map(Arc::from),
+            quotas: is_asked.then(|| metadata(QUOTAS_METADATA)).flatten().map(Box::from),
+            proof: metadata(PROOF_METADATA).map(|text| Arc::new(text.to_owned()) as _),
+            identity: identity.collect(),
+            ..Allowed::default()
         }),
         Some(HttpResponse::DeniedResponse(denied)) => {
             let status = denied.status.and_then(|status| u16::try_from(status.code).ok());
@@ -305,17 +222,16 @@ fn verdict(request: &DecisionRequest<'_>, response: CheckResponse) -> EdgeVerdic
             } else {
                 *response.status_mut() = status.unwrap_or(StatusCode::FORBIDDEN);
             }
-            EdgeVerdict::Denied { response, reason: "denied", subject: user.or(client) }
+            Err(Denied { response, reason: known_reason(metadata("reason").unwrap_or_default()) })
         }
-        _ => unavailable(request, reasons::UNREADABLE_RESPONSE),
+        _ => Err(unavailable(request, reasons::UNREADABLE_RESPONSE)),
     }
 }
 
-fn metadata_text<'a>(response: &'a CheckResponse, name: &str) -> Option<&'a str> {
-    match response.dynamic_metadata.as_ref()?.fields.get(name)?.kind.as_ref()? {
-        ValueKind::StringValue(text) => Some(text),
-        _ => None,
-    }
+/// A node's reason, unless only a later version knows it.
+fn known_reason(name: &str) -> &'static str {
+    let lists = [reasons::ALL, JwtError::CODES, PathError::CODES, wire::REASONS, codes::LEDGER];
+    lists.into_iter().flatten().map(|code| code.name()).find(|it| *it == name).unwrap_or("denied")
 }
 
 fn headers(all: Vec<HeaderValueOption>) -> impl Iterator<Item = (HeaderName, HeaderValue)> {
@@ -327,10 +243,9 @@ fn headers(all: Vec<HeaderValueOption>) -> impl Iterator<Item = (HeaderName, Hea
     })
 }
 
-fn unavailable(request: &DecisionRequest<'_>, reason: ErrorCode) -> EdgeVerdict {
-    let denial = Denial::new(reason);
-    let response = denial_response(request, &denial, vec![(RETRY_AFTER, 1.into())]);
-    EdgeVerdict::Denied { response, reason: denial.reason, subject: None }
+fn unavailable(request: &DecisionRequest<'_>, reason: ErrorCode) -> Denied {
+    let denial = Denial::with_kind(DenialKind::Unavailable, reason);
+    to_denied(request, &denial, vec![(RETRY_AFTER, 1.into())])
 }
 
 #[cfg(test)]
@@ -356,10 +271,7 @@ mod tests {
             trace: None,
             admission: None,
         };
-        match unavailable(&request, reasons::UNDECIDED) {
-            EdgeVerdict::Denied { response, .. } => response,
-            EdgeVerdict::Allowed(grant) => panic!("{grant:?}"),
-        }
+        unavailable(&request, reasons::UNDECIDED).response
     }
 
     #[test]

@@ -4,22 +4,21 @@
 
 use std::time::Duration;
 
-use http::HeaderMap;
 use prost::Message as _;
 use tollgate_auth::jwt::JwtError;
 use tollgate_auth::{Identity, reasons};
 use tollgate_core::error_code::ErrorCode;
 use tollgate_core::time::{Clock, Monotonic, Wall, saturating_nanos};
-use tollgate_edge::{GrpcClient, GrpcError, OpenRequest, Service};
+use tollgate_edge::OpenRequest;
+use tollgate_nodes::{Attempt, CallRules, Outcome};
 use tollgate_proto::edge::{self as wire, RecheckRequest, RecheckResponse};
 use tollgate_service::authorize::WITHDRAWALS;
+use tonic::Code;
 
+use super::node_access::NodeAccess;
 use crate::events::{self, log};
 
 const PATH: &str = "/tollgate.edge.v1.Checks/Recheck";
-
-const PERMISSION_DENIED: u16 = 7;
-const UNAUTHENTICATED: u16 = 16;
 
 /// Bytes of the proofs in one call, well below a node's bound. A longer proof goes alone, so that
 /// it cannot keep others from being checked.
@@ -33,16 +32,14 @@ pub(super) struct Unproven(pub(super) Monotonic);
 
 /// For each request in order, the reason to end it.
 pub(super) async fn recheck(
-    nodes: &GrpcClient,
-    metadata: &HeaderMap,
-    service: &Service,
+    access: &NodeAccess,
     requests: &[OpenRequest],
     clock: &dyn Clock,
 ) -> Vec<Option<ErrorCode>> {
     let mut all = Vec::with_capacity(requests.len());
     while all.len() < requests.len() {
         let batch = first_batch(&requests[all.len()..]);
-        match call(nodes, metadata, service, batch).await {
+        match call(access, batch).await {
             Some(response) => {
                 for (request, name) in batch.iter().zip(&response.reasons) {
                     all.push(parse_reason(name).or_else(|| unproven(request, clock.monotonic())));
@@ -63,28 +60,31 @@ fn first_batch(requests: &[OpenRequest]) -> &[OpenRequest] {
     &requests[..fitting.count().max(1)]
 }
 
-async fn call(
-    nodes: &GrpcClient,
-    metadata: &HeaderMap,
-    service: &Service,
-    batch: &[OpenRequest],
-) -> Option<RecheckResponse> {
+async fn call(access: &NodeAccess, batch: &[OpenRequest]) -> Option<RecheckResponse> {
     let requests = batch.iter().map(|request| wire::OpenRequest {
         proof: proof(request).to_owned(),
         address: request.address.map(|address| address.to_string()).unwrap_or_default(),
         closes_on_expiry: request.closes_on_expiry,
     });
-    // A slow issuer must not make the node look dead.
-    let max_wait = saturating_nanos(service.decision_timeout() / 4);
-    let message = RecheckRequest { requests: requests.collect(), max_wait }.encode_to_vec();
-    let decode = |bytes| RecheckResponse::decode(bytes).ok();
-    let is_failure = |response: &RecheckResponse| response.reasons.len() != batch.len();
-    match nodes.call(service, PATH, metadata, &message, decode, is_failure).await {
-        Ok(response) => Some(response).filter(|response| !is_failure(response)),
+    let send = |attempt: Attempt| {
+        // A slow issuer must not make the node look dead.
+        let max_wait = saturating_nanos(attempt.timeout / 4);
+        let message = RecheckRequest { requests: requests.clone().collect(), max_wait };
+        async move { attempt.node.send(PATH, &access.credentials, message.encode_to_vec()).await }
+    };
+    let is_complete = |response: &RecheckResponse| response.reasons.len() == batch.len();
+    let judge = |response: &_| if is_complete(response) { Outcome::Final } else { Outcome::Failed };
+    // No decision, so the wait for an issuer does not lengthen the node's timeouts.
+    match access.nodes.call(CallRules::default(), send, judge).await {
+        Ok(reply) => Some(reply.response).filter(is_complete),
         // This is no outage: the edge would never learn of a withdrawal again.
-        Err(GrpcError::Status(PERMISSION_DENIED | UNAUTHENTICATED)) => Some(RecheckResponse {
-            reasons: vec![reasons::PROXY_REFUSED.name().into(); batch.len()],
-        }),
+        Err(error)
+            if matches!(error.status().code(), Code::PermissionDenied | Code::Unauthenticated) =>
+        {
+            Some(RecheckResponse {
+                reasons: vec![reasons::PROXY_REFUSED.name().into(); batch.len()],
+            })
+        }
         Err(error) => {
             log!(events::RECHECK_FAILED, %error, "cannot check open requests; they continue");
             None

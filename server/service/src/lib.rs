@@ -1,13 +1,12 @@
 //! Decides requests: rate limits, authorization, and their gRPC and HTTP adapters.
 
 pub mod agent;
+mod agent_census;
 pub mod authorize;
 mod call_info;
-mod call_stream;
 pub mod codes;
 pub mod decide;
 pub mod decision_api;
-pub mod edge_checks;
 pub mod edge_control;
 pub mod error;
 pub mod events;

@@ -32,7 +32,6 @@ impl Counters {
         role: Role,
         joined: Option<&ClusterHandle>,
         stored: Option<StoredCounters>,
-        runtime: &tokio::runtime::Runtime,
         clock: &Arc<dyn Clock>,
     ) -> anyhow::Result<Self> {
         if role != Role::Agent {
@@ -42,8 +41,7 @@ impl Counters {
             });
         }
         let seed = getrandom::u64().context("cannot get random bytes from the operating system")?;
-        let (runtime, clock) = (runtime.handle().clone(), Arc::clone(clock));
-        Ok(Self::Nodes(NodeClient::new(&config.agent, seed, runtime, clock)))
+        Ok(Self::Nodes(NodeClient::new(&config.agent, seed, Arc::clone(clock))))
     }
 }
 

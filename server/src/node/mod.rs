@@ -124,7 +124,7 @@ fn start_and_serve(
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let sources = auth_sources(&registry, &runtime, role);
     let name = node_name(&config, member);
-    let counters = Counters::new(&config, role, joined.as_ref(), stored, &runtime, &any_clock)?;
+    let counters = Counters::new(&config, role, joined.as_ref(), stored, &any_clock)?;
     let decider = Arc::new(decider::build(&config, &name, secret, counters, any_clock)?);
     let publisher = origin.start_publisher(&decider, &config, domains, &sources);
     let otlp = telemetry::start_recording(&config, role, &name, &decider, &metrics, events)?;

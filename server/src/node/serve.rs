@@ -208,8 +208,7 @@ async fn maintain_upstreams(decider: &Decider, calls_nodes: bool) {
         || nodes.clone().unwrap_or_else(|| Arc::clone(&decider.active().authorization.table));
     let checks = async {
         if calls_nodes {
-            tollgate_edge::check_nodes(|| table().decided_by.clone(), Arc::clone(decider.clock()))
-                .await;
+            decider.called_nodes().check_health().await;
         }
     };
     tokio::join!(tollgate_edge::maintain(&table, Arc::clone(decider.clock())), checks);

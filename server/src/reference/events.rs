@@ -17,6 +17,7 @@ const CRATES: &[&[Event]] = &[
     tollgate_edge::events::ALL,
     tollgate_edge_host::events::ALL,
     tollgate_listen::events::ALL,
+    tollgate_nodes::events::ALL,
     tollgate_otlp::events::ALL,
     tollgate_raft::events::ALL,
     tollgate_registry::events::ALL,

@@ -205,3 +205,43 @@ async fn member_reports_being_cut_off() -> anyhow::Result<()> {
     cluster.kill("c")?;
     wait_status(|| callers.edge_status(), "/nodes/0/state", "failing").await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn agents_share_a_local_limit() -> anyhow::Result<()> {
+    let sections = "limits: {plan: {by: [ip], limit: 12, window: 365d, on_unavailable: local}}\n";
+    let mut node =
+        Tollgate::builder().decide("permissions: [agent]").sections(sections).start().await?;
+    let mut agents = Vec::new();
+    for name in ["x", "y", "z"] {
+        let agent = Agent::start(node.dir(), name, &[node.decide_addr()], "", sections).await?;
+        http::wait_metric(agent.address("admin")?, "tollgate_agent_connected 1", TIMEOUT).await?;
+        agents.push(agent);
+    }
+    node.kill()?;
+    let client = builder(&[agents[2].address("decide")?]).build()?;
+    for hit in 1..=5 {
+        ensure!(client.check(&check()).await?.allowed() == (hit <= 4), "hit {hit}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn frozen_node_holds_no_request() -> anyhow::Result<()> {
+    let fixture = Fixture::start().await?;
+    let (mut near, far) = tokio::try_join!(fixture.node(NEAR, ""), fixture.node(FAR, ""))?;
+    let link = SlowLink::start(far.decide_addr(), Duration::from_millis(60)).await?;
+    // No attempt of the edge times out during the test.
+    let callers =
+        fixture.callers(&[link.address, near.decide_addr()], "", ", timeout: 10m").await?;
+    wait_status(|| callers.edge_status(), "/nodes/0/state", "\"serving").await?;
+    wait_status(|| callers.agent_status(), "/nodes/0/state", "\"serving").await?;
+    callers.wait_for_node(NEAR).await?;
+    near.process().signal(Signal::Stop)?;
+    let check = check();
+    let (edge, agent) = tokio::join!(
+        http::get(callers.edge.address, "/", &[]),
+        callers.through_agent.check(&check)
+    );
+    ensure!(edge?.status == 200 && agent?.allowed());
+    Ok(())
+}

@@ -1,5 +1,6 @@
 //! The edge proxy, in a node and standalone.
 
+mod access_log;
 pub(crate) mod acme;
 mod affinity;
 mod body_transforms;
@@ -9,6 +10,7 @@ mod clients;
 mod compose;
 mod compose_values;
 mod compression;
+mod connection_age;
 mod cors;
 mod counting;
 mod edit_evasion;
@@ -22,6 +24,7 @@ mod logins;
 mod mirror;
 mod queue_refunds;
 mod queues;
+mod repeated_decisions;
 mod request_heads;
 mod retries;
 mod route_versions;

@@ -32,7 +32,7 @@ pub(super) use self::decoder::{INTERIM_MAX, MANY_INTERIM};
 use self::encoder::RequestEncoder;
 pub use self::head::ResponseError;
 use super::attempt_error::{AttemptError, Delivery, cause};
-use super::pool::Pool;
+use super::pool::{NEVER, Pool};
 use super::request_body::UploadError;
 use super::response_body::UpstreamBody;
 use super::transport::Transport;
@@ -85,6 +85,8 @@ pub(super) struct Http1Connection {
     was_reused: bool,
     /// When its last response finished.
     pub(super) last_used: Monotonic,
+    /// When it stops taking requests.
+    pub(super) expires_at: Monotonic,
 }
 
 impl Http1Connection {
@@ -102,6 +104,7 @@ impl Http1Connection {
             no_timeout: false,
             was_reused: false,
             last_used: Monotonic::from_nanos(0),
+            expires_at: NEVER,
         })
     }
 

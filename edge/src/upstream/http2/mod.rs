@@ -76,6 +76,8 @@ struct Http2Connection {
     has_request: Cell<bool>,
     /// When the last request on it was over.
     last_used: Cell<Monotonic>,
+    /// When it stops taking requests.
+    expires_at: Monotonic,
     clock: SharedClock,
 }
 
@@ -163,6 +165,7 @@ impl Http2Pool {
         &self,
         reuse: Reuse,
         is_fresh: impl Fn(Monotonic) -> bool,
+        expiry: impl FnOnce(Monotonic) -> Monotonic,
         open: impl FnOnce() -> O,
     ) -> Result<StreamGuard, AttemptError> {
         if let Some(stream) = self.try_take(reuse, &is_fresh) {
@@ -197,6 +200,7 @@ impl Http2Pool {
             number,
             has_request: Cell::default(),
             last_used,
+            expires_at: expiry(clock.now()),
             clock,
         });
         let stream = StreamGuard::new(&conn);
@@ -204,11 +208,13 @@ impl Http2Pool {
         Ok(stream)
     }
 
-    /// Drops closed and idle connections.
-    pub(super) fn sweep(&self, is_fresh: impl Fn(Monotonic) -> bool) {
+    /// Drops closed, idle and aged connections. Requests in flight keep theirs open.
+    pub(super) fn sweep(&self, now: Monotonic, is_fresh: impl Fn(Monotonic) -> bool) {
         let is_live =
             |one: &Rc<Http2Connection>| one.streams() > 0 || is_fresh(one.last_used.get());
-        self.open.borrow_mut().retain(|one| !one.is_closed() && is_live(one));
+        self.open
+            .borrow_mut()
+            .retain(|one| !one.is_closed() && now < one.expires_at && is_live(one));
     }
 }
 

@@ -98,8 +98,7 @@ pub(crate) struct RawEdgeListener {
     /// their gRPC listeners use plaintext TCP. `tollgate serve` always decides locally.
     ///
     /// Default timeouts grow with the round trip to the nodes. A `connect_timeout` or `timeout`
-    /// that the upstream sets applies unchanged. Each of the edge's two attempts gets half of
-    /// `timeout`.
+    /// that the upstream sets applies unchanged. An attempt gets at most half of `timeout`.
     pub(crate) decision_service: String,
     /// Admin token with the permission `edge`, as `${file:PATH}` or `${env:NAME}`. A standalone
     /// edge uses it to follow rollouts, to get ACME certificates, and to call nodes with
@@ -111,10 +110,13 @@ pub(crate) struct RawEdgeListener {
     /// Access log file, relative to this file, or `stdout`. Each request is logged as one line of
     /// JSON when its response ends. Default: none.
     ///
-    /// Request fields: `time`, `request_id`, `client` (the client address), `peer` (the
-    /// connection's address, if different), `method`, `host`, `path`, `protocol`, `user_agent`,
-    /// `user` (or the client ID) and `route`. The query is never logged. `method`, `host`,
-    /// `path` and `user_agent` may be empty.
+    /// Request fields: `time`, `time_ms` (UNIX milliseconds), `request_id`, `client` (the client
+    /// address), `peer` (the connection's address, if different), `method`, `host`, `path`,
+    /// `protocol`, `user_agent`, `user` (or the client ID) and `route`. The query is never logged.
+    /// `method`, `host`, `path` and `user_agent` may be empty.
+    ///
+    /// Decision fields: `client_id` (the client that is billed), `key_id`, `tier`, and
+    /// `denial_reason` if the decision denied the request.
     ///
     /// Response fields: `status`, `grpc_status`, `reason` (the edge's error code), `bytes_in` and
     /// `bytes_out` (body sizes), and `complete` (whether the client received the whole response).

@@ -261,8 +261,8 @@ pub(crate) enum RawOnUnavailable {
     Deny,
     /// Every hit is allowed and not counted.
     Allow,
-    /// Each node counts from zero against the limit divided by the number of nodes, rounded down. A
-    /// nonzero limit allows at least 1.
+    /// Each node and agent counts from zero against the limit divided by their number, rounded down. A
+    /// nonzero limit allows at least 1. An agent divides by the number of agents and members.
     Local,
 }
 

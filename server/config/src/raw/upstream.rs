@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::traffic::{REQUESTS_MAX, RawStatus};
 use super::traffic::{RawBreaker, RawOutliers};
 use super::{Range, RawStickyCookie, range};
-use crate::quantity::HumanDuration;
+use crate::quantity::{HumanDuration, Timeout};
 
 pub(crate) const UPSTREAMS_MAX: usize = 1_000;
 pub(crate) const ENDPOINTS_MAX: usize = 1_000;
@@ -99,6 +99,13 @@ pub(crate) struct RawUpstream {
     /// Set it below the endpoints' own idle timeout. Otherwise a `POST` can hit a closing
     /// connection and get 502. A shorter timeout in an endpoint's `Keep-Alive` header overrides it.
     pub(crate) idle_timeout: HumanDuration,
+    /// Age at which a connection stops taking requests, with 10% jitter. `off` or 0s disables the
+    /// limit. Default: 1m. Range: 0s to 365d.
+    ///
+    /// New connections reach the new servers behind one address, such as a Kubernetes Service.
+    /// Requests in flight, streams and WebSockets continue. An HTTP/2 connection can take requests
+    /// for one more second. A connection with an NTLM or Negotiate login has no maximum age.
+    pub(crate) max_connection_age: Timeout,
     /// Forwards interim responses, such as `103 Early Hints`, to HTTP/1.1 and HTTP/2 clients.
     /// Default: `true`.
     ///
@@ -163,6 +170,7 @@ impl Default for RawUpstream {
             timeout: seconds(15),
             per_try_timeout: seconds(0),
             idle_timeout: seconds(30),
+            max_connection_age: Timeout::After(seconds(60)),
             interim_responses: true,
             retries: 2,
             retry_on: None,

@@ -2,8 +2,9 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
-use tollgate_edge::{NodeSettings, Protocol, Service};
+use tollgate_edge::{Protocol, Service};
 
 use super::endpoints::Endpoints;
 use super::listeners::{
@@ -15,6 +16,10 @@ use super::{Field, Inputs};
 use crate::agent::AgentHttp;
 use crate::raw::{self, RawAgent};
 use crate::{Agent, Component};
+
+/// How long a call waits on a fast network: longer than a node waits for its cluster. An attempt
+/// gets half of its upstream's timeout.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1_250);
 
 pub(super) fn validate(root: &Field<'_>, raw: &RawAgent, inputs: &mut Inputs) -> Agent {
     let section = root.key("agent");
@@ -30,7 +35,7 @@ pub(super) fn validate(root: &Field<'_>, raw: &RawAgent, inputs: &mut Inputs) ->
     };
     let mut nodes = Service::new("nodes", addresses);
     nodes.protocol = Protocol::Http2;
-    nodes.node_settings = Some(NodeSettings::default());
+    nodes.response_timeout = 2 * ATTEMPT_TIMEOUT;
     nodes.tls = tls
         .as_ref()
         .and_then(|tls| upstream_tls(&section.key("tls"), tls, Protocol::Http2, inputs));

@@ -22,6 +22,15 @@ fn ineffective_revocation_gets_a_warning() {
 }
 
 #[test]
+fn forwarding_keys_of_nodes_get_warnings() {
+    let text = "listeners: {edge: {address: '127.0.0.1:8000', decision_service: n}}
+upstreams: {n: {endpoints: ['127.0.0.1:1'], protocol: http2, retries: 0, max_connection_age: off}}";
+    let mut paths = warned(text);
+    paths.retain(|path| path.starts_with("upstreams"));
+    assert_eq!(paths, ["upstreams.n.retries"]);
+}
+
+#[test]
 fn unknown_tier_gets_a_warning() {
     let optional = "requirements: {r: {any: [p], allow_missing: true, anonymous_tier: free}}";
     assert_eq!(warned(optional), [""; 0]);

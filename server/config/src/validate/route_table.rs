@@ -10,7 +10,8 @@ use tollgate_auth::{
 };
 use tollgate_core::route::{Match, Routes};
 use tollgate_edge::{
-    Admission, ClientFrom, NodeSettings, Protocol, Route, RouteTable, Service, TrustedProxies,
+    Admission, Balance, ClientFrom, ExplicitTimeouts, Protocol, Route, RouteTable, Service,
+    TrustedProxies,
 };
 use tollgate_json::Pointer;
 
@@ -37,10 +38,7 @@ pub(super) fn validate(
     rules: &RuleTable,
     inputs: &mut Inputs,
 ) -> (RouteTable, Arc<[Rollout]>) {
-    let mut services = services(root, &raw.upstreams, inputs);
-    if let Some(nodes) = services.get_mut(&raw.listeners.edge.decision_service) {
-        Arc::make_mut(nodes).node_settings = Some(node_settings(root, &nodes.name));
-    }
+    let services = services(root, &raw.upstreams, inputs);
     let rollouts = rollouts(root, raw, &services);
     let section = root.key("routes");
     let by_route = routes.chunk_by(|(_, one), (_, other)| Arc::ptr_eq(one, other));
@@ -88,6 +86,7 @@ pub(super) fn validate(
         routes: Routes::new(all).unwrap_or_default(),
         proxies: proxies(&edge, &raw.listeners.edge),
         decided_by: decided_by(&edge.key("decision_service"), raw, &services),
+        decision_timeouts: explicit_timeouts(root, &raw.listeners.edge.decision_service),
         services: services.into_values().collect(),
         rollouts: rollouts.edge,
         has_response_edits,
@@ -143,10 +142,37 @@ fn proxies(edge: &Field<'_>, raw: &RawEdgeListener) -> TrustedProxies {
     TrustedProxies { trusted, client_from }
 }
 
-/// The settings that the file states for the upstream of the nodes.
-fn node_settings(root: &Field<'_>, name: &str) -> NodeSettings {
-    let has = |key| root.document().is_set(&["upstreams", name, key]);
-    NodeSettings { has_connect_timeout: has("connect_timeout"), has_answer_timeout: has("timeout") }
+fn explicit_timeouts(root: &Field<'_>, upstream: &str) -> ExplicitTimeouts {
+    let has = |key| root.document().is_set(&["upstreams", upstream, key]);
+    ExplicitTimeouts { connect: has("connect_timeout"), response: has("timeout") }
+}
+
+/// Warns of the settings that only apply to forwarded requests.
+fn warn_of_forwarding_keys(upstream: &Field<'_>, service: &Service) {
+    let default = Service::new("", []);
+    let keys = [
+        ("slow_start", service.slow_start.is_some()),
+        ("idle_timeout", service.idle_max != default.idle_max),
+        ("retries", service.retries_max != default.retries_max),
+        ("retry_on", service.retry_on.is_some()),
+        ("circuit_breaker", service.ejection != default.ejection),
+        ("outlier_detection", service.outliers.is_some()),
+        ("max_requests", service.requests_max.is_some()),
+    ];
+    for (key, is_set) in keys {
+        if is_set {
+            upstream.key(key).warn(
+                format!("`{key}` has no effect on calls to the nodes of `decision_service`"),
+                "remove it: the edge retries these calls and avoids failing nodes by itself",
+            );
+        }
+    }
+    if matches!(service.balance, Balance::LeastRequests | Balance::Hash(_)) {
+        upstream.key("load_balancing").warn(
+            "this policy acts like `round_robin` on calls to the nodes of `decision_service`",
+            "write `round_robin`, or remove the key to prefer the nearest nodes",
+        );
+    }
 }
 
 /// The service that a standalone edge calls for decisions.
@@ -156,6 +182,7 @@ fn decided_by(field: &Field<'_>, raw: &RawConfig, services: &Services) -> Option
         return cluster_service(raw).map(Arc::new);
     }
     let service = find_service(field, name, services)?;
+    warn_of_forwarding_keys(&field.section("upstreams").key(name), &service);
     let is_reported = field.section("upstreams").key(name).key("protocol").is_reported();
     if service.protocol != Protocol::Http2 && !is_reported {
         field.reject(
@@ -195,7 +222,6 @@ fn cluster_service(raw: &RawConfig) -> Option<Service> {
         return None;
     }
     service.protocol = Protocol::Http2;
-    service.node_settings = Some(NodeSettings::default());
     service.connect_timeout = CONNECT_TIMEOUT;
     service.response_timeout = DECIDE_TIMEOUT;
     Some(service)

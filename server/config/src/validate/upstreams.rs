@@ -17,10 +17,10 @@ use super::endpoints::Endpoints;
 use super::traffic::{breaker_config, outlier_detection, status_set};
 use super::{Field, Inputs, is_header_name, sticky_cookie};
 use crate::Component;
-use crate::quantity::HumanDuration;
+use crate::quantity::{HumanDuration, Timeout};
 use crate::raw::{
-    IDLE_MAX, REQUESTS_MAX, RETRIES, RawBalance, RawHealthCheck, RawHealthCheckKind, RawProtocol,
-    RawUpstream, RawUpstreamTls, TIMEOUT_MAX, UPSTREAMS_MAX,
+    CONNECTION_AGE_MAX, IDLE_MAX, REQUESTS_MAX, RETRIES, RawBalance, RawHealthCheck,
+    RawHealthCheckKind, RawProtocol, RawUpstream, RawUpstreamTls, TIMEOUT_MAX, UPSTREAMS_MAX,
 };
 
 /// How long past the response timeout a probe's result is awaited.
@@ -88,6 +88,10 @@ fn build_service(field: &Field<'_>, name: &str, raw: &RawUpstream, inputs: &mut 
     let try_max = field.key("per_try_timeout").duration(raw.per_try_timeout, TIMEOUT_MAX);
     service.attempt_timeout = (!try_max.is_zero()).then_some(try_max);
     service.idle_max = field.key("idle_timeout").duration(raw.idle_timeout, IDLE_MAX);
+    if let Timeout::After(age) = raw.max_connection_age {
+        let age = field.key("max_connection_age").duration(age, CONNECTION_AGE_MAX);
+        service.connection_age_max = (!age.is_zero()).then_some(age);
+    }
     service.forwards_interim = raw.interim_responses;
     let retries = field.key("retries").integer(raw.retries, RETRIES);
     service.retries_max = u32::try_from(retries).unwrap_or(u32::MAX);

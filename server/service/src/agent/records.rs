@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use tokio::time::sleep;
 use tollgate_core::time::{Monotonic, Wall};
 use tollgate_core::time_range::TimeRange;
+use tollgate_nodes::{Node, NodeError};
 use tollgate_proto::agent::{
     RECORDS_MAX, ReadBlocksResponse, ReadRecordsRequest, ReadRecordsResponse,
 };
@@ -18,10 +19,10 @@ use tonic::{Code, Status};
 use super::block_file::BlockFile;
 use crate::decide::Decider;
 use crate::events::{self, log};
-use crate::ledger::{NodeClient, NodeConnection};
+use crate::ledger::NodeClient;
 
-/// On a fast network, a node that answers no sooner is left for the next one.
-const POLL_TIMEOUT: Duration = Duration::from_millis(500);
+/// How often the agent calls every node, so that each can count all agents.
+const CENSUS_INTERVAL: Duration = Duration::from_secs(5);
 /// The wait before the next node is tried.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// A node that has had no contact with its cluster for this long is left, too. The time grows with
@@ -69,23 +70,32 @@ impl RecordFollower {
     /// Polls once. After a failure, later calls go to the next node.
     async fn poll(&mut self) {
         let Some(nodes) = self.decider.nodes() else { return };
-        let Ok(connection) = nodes.connection() else { return };
-        let result = self.refresh(nodes, &connection).await;
+        let Some(mut node) = nodes.node() else { return };
+        let mut result = self.refresh(nodes, &node).await;
+        for _ in 1..nodes.nodes().all().len() {
+            if !result.as_ref().is_err_and(NodeError::is_connect_failure) {
+                break;
+            }
+            nodes.leave(&node);
+            node = nodes.node().unwrap_or(node);
+            result = self.refresh(nodes, &node).await;
+        }
         metrics::set_agent_connected(result.is_ok());
-        let Err(status) = result else {
+        let Err(error) = result else {
             self.registry.set_fenced(false);
-            nodes.node().into_iter().for_each(|node| node.health().set_failing(false));
+            node.health().set_failing(false);
             if std::mem::take(&mut self.failures) >= FAILURES_LOGGED {
                 nodes.set_problem(None);
                 log!(events::AGENT_CONNECTED, "the agent reconnected to a node");
             }
             return;
         };
+        let status = error.status();
         // The cache has that node's records, until another node replaces them.
         if status.code() == Code::DataLoss {
             self.registry.set_fenced(true);
         }
-        nodes.leave(&connection);
+        nodes.leave(&node);
         self.failures = self.failures.saturating_add(1);
         if self.failures == FAILURES_LOGGED {
             let advice = match status.code() {
@@ -123,27 +133,33 @@ impl RecordFollower {
                 pause.await;
             }
         };
-        tokio::join!(polls, saves, follow_best_node(nodes), follow_members(nodes));
+        tokio::join!(
+            polls,
+            saves,
+            follow_best_node(nodes),
+            follow_members(nodes),
+            follow_census(nodes)
+        );
     }
 
-    async fn refresh(&self, nodes: &NodeClient, connection: &NodeConnection) -> Result<(), Status> {
+    async fn refresh(&self, nodes: &NodeClient, node: &Node) -> Result<(), NodeError> {
         let Some(cache) = self.registry.record_cache() else { return Ok(()) };
-        let timeout = connection.node.health().call_timeout(POLL_TIMEOUT);
         let (sent_at, probe) =
             (self.decider.clock().monotonic(), ReadRecordsRequest::new(Vec::new()));
-        let status = nodes.read_records(&probe, timeout).await?;
+        let status = nodes.poll_records(node, &[]).await?;
+        nodes.set_deciders(nodes.deciders().max(deciders(&status)));
         if !self.registry.blocks().is_loaded() {
             // Even from a node that has lost its cluster, which enforces the same blocks itself.
-            self.follow_blocks(nodes, &status, timeout).await?;
+            self.follow_blocks(nodes, node, &status).await?;
         }
-        let age = checked_age(&status, connection)?;
+        let age = checked_age(&status, node)?;
         self.follow_time(nodes, &status, sent_at);
         cache.store(&probe, &status);
         for records in cache.unconfirmed(status.revision).chunks(RECORDS_MAX) {
             let request = ReadRecordsRequest::new(records.to_vec());
-            cache.store(&request, &nodes.read_records(&request, timeout).await?);
+            cache.store(&request, &nodes.poll_records(node, records).await?);
         }
-        self.follow_blocks(nodes, &status, timeout).await?;
+        self.follow_blocks(nodes, node, &status).await?;
         self.registry.set_synced(sent_at, age);
         Ok(())
     }
@@ -151,15 +167,15 @@ impl RecordFollower {
     async fn follow_blocks(
         &self,
         nodes: &NodeClient,
+        node: &Node,
         status: &ReadRecordsResponse,
-        timeout: Duration,
-    ) -> Result<(), Status> {
+    ) -> Result<(), NodeError> {
         let blocks = self.registry.blocks();
         for _ in 0..BLOCK_CALLS_MAX {
             let changes = if blocks.digest() == status.blocks_digest {
                 ReadBlocksResponse::default()
             } else {
-                nodes.read_blocks(&blocks.changes_request(), timeout).await?
+                nodes.poll_blocks(node, &blocks.changes_request()).await?
             };
             blocks.apply_changes(&changes);
             if !changes.has_more {
@@ -185,13 +201,14 @@ impl RecordFollower {
 async fn follow_members(nodes: &NodeClient) {
     loop {
         sleep(NodeClient::POLL_INTERVAL).await;
-        let poll = async |connection: Arc<NodeConnection>| {
-            let timeout = connection.node.health().call_timeout(POLL_TIMEOUT);
-            let status = nodes.read_status(&connection, timeout).await.ok()?;
-            checked_age(&status, &connection).ok()?;
-            (status.member != 0).then_some((status.member, connection))
+        let poll = async |node: Node| {
+            let status = nodes.poll_records(&node, &[]).await.ok()?;
+            checked_age(&status, &node).ok()?;
+            (status.member != 0).then_some((status.member, node))
         };
-        let members = join_all(nodes.leader_candidates().into_iter().map(poll)).await;
+        let candidates =
+            if nodes.leaders.take_demand() { nodes.nodes().preferred() } else { Vec::new() };
+        let members = join_all(candidates.into_iter().map(poll)).await;
         nodes.leaders.set_members(members.into_iter().flatten().collect());
     }
 }
@@ -201,21 +218,46 @@ async fn follow_members(nodes: &NodeClient) {
 async fn follow_best_node(nodes: &NodeClient) {
     loop {
         sleep(NodeClient::POLL_INTERVAL).await;
-        let Some(better) = nodes.connect_to_better() else { continue };
-        let health = better.node.health();
-        let status = nodes.read_status(&better, health.call_timeout(POLL_TIMEOUT)).await;
+        let Some(better) = nodes.better_node() else { continue };
+        let status = nodes.poll_records(&better, &[]).await;
         match status.and_then(|status| checked_age(&status, &better)) {
             Ok(_) => nodes.switch_to(better),
-            Err(_) => health.set_failing(true),
+            Err(_) => better.mark_silent(),
         }
     }
 }
 
+/// Has every node count this agent, and learns of agents that have left. Never returns.
+async fn follow_census(nodes: &NodeClient) {
+    let mut previous = nodes.deciders();
+    let mut voters = 0;
+    loop {
+        let all = nodes.nodes().all();
+        let may_be_balanced = all.len() < voters as usize;
+        let poll = async |node: &Node| match may_be_balanced {
+            true => nodes.poll_anew(node).await,
+            false => nodes.poll_records(node, &[]).await.ok(),
+        };
+        let responses = join_all(all.iter().map(poll)).await;
+        if let Some(highest) = responses.into_iter().flatten().max_by_key(deciders) {
+            // A node that has restarted needs one interval to count all agents.
+            nodes.set_deciders(previous.max(deciders(&highest)));
+            previous = deciders(&highest);
+            voters = highest.voters;
+        }
+        sleep(CENSUS_INTERVAL).await;
+    }
+}
+
+const fn deciders(status: &ReadRecordsResponse) -> u32 {
+    status.voters.saturating_add(status.agents)
+}
+
 /// The age of a node's records, unless it shows that the node has lost its cluster.
-fn checked_age(status: &ReadRecordsResponse, from: &NodeConnection) -> Result<Duration, Status> {
+fn checked_age(status: &ReadRecordsResponse, from: &Node) -> Result<Duration, NodeError> {
     let age = Duration::from_nanos(status.age);
-    if age > from.node.health().call_timeout(NODE_AGE_MAX) {
-        return Err(Status::unavailable("the node has lost contact with its cluster"));
+    if age > from.health().call_timeout(NODE_AGE_MAX) {
+        return Err(Status::unavailable("the node has lost contact with its cluster").into());
     }
     Ok(age)
 }

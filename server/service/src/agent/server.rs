@@ -10,6 +10,7 @@ use prost::Message as _;
 use tollgate_admin_api::role::Permission;
 use tollgate_core::descriptor::{Descriptor, Entry, INLINE_DOMAIN, Request as CoreRequest};
 use tollgate_listen::call_peer;
+use tollgate_nodes::{StreamCall, tag_codec};
 use tollgate_proto::RequestBounds;
 use tollgate_proto::agent::agents_server::Agents;
 use tollgate_proto::agent::{
@@ -26,7 +27,6 @@ use tollgate_telemetry::activity::Api;
 use tollgate_telemetry::catch_panic::catch_panic_async;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::call_stream::StreamCall;
 use crate::decide::{CallOptions, CallSource, Credential, DecideError, HoldRequest};
 use crate::decision_api::{self, DecisionApi, DecisionApiError, ResponseStream, StreamCheck};
 use crate::ledger::leases::LeaseRequest;
@@ -129,7 +129,6 @@ async fn decide(
     let (active, is_route) = (decider.active(), message.is_route);
     let (idempotency_key, wait_max) = (None, Duration::from_nanos(message.max_wait));
     let options = CallOptions {
-        decision: None,
         deadline,
         idempotency_key,
         source,
@@ -137,6 +136,8 @@ async fn decide(
         credential,
         wait_max,
         may_overdraw: message.may_overdraw,
+        decision: message.decision.and_then(tag_codec::from_message),
+        has_local_share: message.has_local_share,
     };
     let hold =
         HoldRequest { id: message.hold.map(Into::into), descriptors: message.held_descriptors };
@@ -260,22 +261,35 @@ impl Agents for AgentService {
         if request.get_ref().records.len() > RECORDS_MAX {
             return Err(malformed());
         }
-        self.registry.note_agent(request.get_ref().feature_level, || match call_peer::current() {
-            Some(Peer::Address(address)) => address.ip().to_canonical().to_string(),
-            _ => "Unix socket".to_owned(),
+        let address = match call_peer::current() {
+            Some(Peer::Address(address)) => Some(address.ip().to_canonical()),
+            _ => None,
+        };
+        self.registry.note_agent(request.get_ref().feature_level, || {
+            address.map_or_else(|| "Unix socket".to_owned(), |address| address.to_string())
         });
+        let decider = &self.decisions.api().shared.decider;
+        let agents =
+            decider.agents.count(request.get_ref().agent, address, decider.clock().monotonic());
         if self.registry.is_fenced() {
             return Err(Status::data_loss("the node is fenced; run `tollgate status` there"));
         }
         let records = self.registry.read_records(request.get_ref()).ok_or_else(cut_off)?;
-        let ledger = self.decisions.api().shared.decider.ledger();
+        let ledger = decider.ledger();
+        let voters = if ledger.is_replicated() { ledger.voters() } else { 0 };
         let now = ledger.time_range();
         let time = Some(NodeTime {
             earliest: now.earliest.as_nanos(),
             latest: now.latest.as_nanos(),
             is_single: !ledger.has_majority_time(),
         });
-        Ok(Response::new(ReadRecordsResponse { member: ledger.member(), time, ..records }))
+        Ok(Response::new(ReadRecordsResponse {
+            member: ledger.member(),
+            time,
+            agents,
+            voters,
+            ..records
+        }))
     }
 
     async fn read_blocks(

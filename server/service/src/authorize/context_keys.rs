@@ -12,6 +12,9 @@ pub const ROUTE_HASH_KEY: &str = "tollgate.route_hash";
 /// `dynamic_metadata`. A field whose name has a comma gets a key of its own, `tollgate.identity:NAME`.
 pub const IDENTITY_KEY: &str = "tollgate.identity";
 
+/// The context key for the decision's ID, in the form of [`tollgate_nodes::tag_codec`].
+pub const DECISION_KEY: &str = "tollgate.decision";
+
 /// Present if the edge can queue the request. The delay is returned as [`DELAY_METADATA`].
 pub const MAY_WAIT_KEY: &str = "tollgate.may_wait";
 

@@ -66,6 +66,10 @@ pub(crate) fn response<R>(
         metadata.extend(result.applied_limits(request).map(|text| (LIMITS_METADATA, text.into())));
     }
     metadata.extend(result.quotas.as_deref().map(|json| (QUOTAS_METADATA, json.into())));
+    // A denial has a ticket if its holds may exist, and the edge then cancels them.
+    if let Some((ticket, route)) = result.ticket.as_ref().zip(result.verdict.route) {
+        metadata.push((HOLD_METADATA, ticket.to_text(route).into()));
+    }
     let limit_headers = result.headers.iter().map(|(name, value)| (*name, Cow::from(&**value)));
     let allowed = match &result.verdict.outcome {
         Ok(allowed) => allowed,
@@ -84,8 +88,7 @@ pub(crate) fn response<R>(
     // Envoy sets only UTF-8 values.
     headers
         .extend(mutations.cookies.as_ref().map(|left| ("cookie", String::from_utf8_lossy(left))));
-    if let Some((ticket, route)) = result.ticket.as_ref().zip(result.verdict.route) {
-        metadata.push((HOLD_METADATA, ticket.to_text(route).into()));
+    if result.ticket.is_some() {
         // Envoy finds no usage in a compressed body.
         let costs = allowed.limits().iter().filter_map(RouteLimit::response_cost);
         if ResponseCost::selection(costs).reads_body() {
@@ -104,7 +107,7 @@ pub(crate) fn response<R>(
 /// The response to a request that was denied without a verdict.
 pub(crate) fn denied(denial: &Denial) -> CheckResponseView<'_> {
     let http = deny(&AuthRequest::default(), denial, std::iter::empty());
-    CheckResponseView { http, metadata: Vec::new() }
+    CheckResponseView { http, metadata: vec![("reason", denial.reason.into())] }
 }
 
 /// A denial, in gRPC form for gRPC clients.
@@ -161,6 +164,11 @@ fn metadata<'a>(
     let mut fields = Vec::with_capacity(entries.len());
     fields.extend(entries.into_iter().filter_map(|(name, value)| Some((name, value?.into()))));
     if let Some(identity) = identity {
+        if let Some(key) = identity.key.as_deref()
+            && request.context_value(EDGE_KEY).is_some()
+        {
+            fields.push(("key_id", key.into()));
+        }
         let names = request.context.iter().flat_map(|(key, names)| {
             let suffix = key.strip_prefix(IDENTITY_KEY);
             let listed = suffix.filter(|suffix| suffix.is_empty()).map(|_| names.split(','));

@@ -24,6 +24,7 @@ use super::context_keys::MAY_WAIT_KEY;
 use super::matched_limits::{AppliedLimit, MatchedLimits};
 use super::own_quotas;
 use super::preview::PreviewLog;
+use super::step::Step;
 use crate::decide::{CallOptions, DecideError, Decider, Tightest};
 use crate::holds::Ticket;
 use crate::snapshot::{ActiveConfig, Authorization};
@@ -169,10 +170,7 @@ struct LimitUse<'l, 'r> {
     limits: &'l [RouteLimit],
     identity: &'r Identity,
     route: &'r str,
-    /// Spends nothing, and denies if a limit is exhausted.
-    is_peek: bool,
-    /// The set is a route's, so it may queue the request.
-    is_route: bool,
+    step: Step,
 }
 
 impl<'a> RequestLimits<'a> {
@@ -187,12 +185,12 @@ impl<'a> RequestLimits<'a> {
                 Some(LimitDenial::Refused(Denial::new(reasons::BLOCKED).into()));
         }
         if !authorization.before.is_empty() {
-            self.charge_anonymous(&authorization.before, false, result).await;
+            self.charge_anonymous(&authorization.before, Step::BeforeAuth, result).await;
         }
         if !authorization.failed.is_empty() && result.denied.is_none() {
             // After too many failures, even a correct credential is refused.
             let mut failed = LimitResult { wait: result.wait, ..LimitResult::default() };
-            self.charge_anonymous(&authorization.failed, true, &mut failed).await;
+            self.charge_anonymous(&authorization.failed, Step::FailedPeek, &mut failed).await;
             // These limits do not pace a client that authenticates, so only a denial shows them.
             if failed.denied.is_some() {
                 *result = failed;
@@ -217,14 +215,15 @@ impl<'a> RequestLimits<'a> {
                 let is_failed = denied.kind == DenialKind::Unauthenticated
                     && denied.reason != reasons::NO_CREDENTIALS.name();
                 if is_failed && !failed.is_empty() {
-                    self.charge_anonymous(failed, false, &mut LimitResult::default()).await;
+                    self.charge_anonymous(failed, Step::FailedCharge, &mut LimitResult::default())
+                        .await;
                 }
                 return;
             }
         };
         let route = verdict.route.map_or("", |route| &**route);
         let (limits, identity) = (&*verdict.limits, &**allowed.identity());
-        let limits = LimitUse { limits, identity, route, is_peek: false, is_route: true };
+        let limits = LimitUse { limits, identity, route, step: Step::Route };
         match self.previous {
             None => self.charge(limits, limits.limits, result).await,
             Some(previous) => out_of_line(|| self.charge_previous(previous, limits, result)).await,
@@ -257,14 +256,15 @@ impl<'a> RequestLimits<'a> {
         let (kept, mut removed): (Vec<_>, Vec<_>) = all.limits.iter().partition(is_kept);
         // A request has one admission, and nothing is left to protect in a removed limit.
         removed.retain(|limit| limit.hold.is_none());
-        for (active, originals) in [(previous, removed), (self.active, kept)] {
+        let sets = [(previous, removed, Step::RemovedLimits), (self.active, kept, Step::Route)];
+        for (active, originals, step) in sets {
             if originals.is_empty() || result.denied.is_some() {
                 continue;
             }
             let current = |limit: &&RouteLimit| newest(limit).unwrap_or(limit).as_used_by(limit);
             let limits: Vec<_> = originals.iter().map(current).collect();
             let this = Self { active, ..*self };
-            this.charge(LimitUse { limits: &limits, ..all }, all.limits, result).await;
+            this.charge(LimitUse { limits: &limits, step, ..all }, all.limits, result).await;
             // Its limit's id would mean another limit in the active configuration.
             result.tightest.take_if(|_| std::ptr::eq(active, previous));
         }
@@ -273,23 +273,18 @@ impl<'a> RequestLimits<'a> {
     async fn charge_anonymous(
         &self,
         limits: &'a [RouteLimit],
-        is_peek: bool,
+        step: Step,
         result: &mut LimitResult<'a>,
     ) {
         let identity = &Identity::default();
-        self.charge(
-            LimitUse { limits, identity, route: "", is_peek, is_route: false },
-            limits,
-            result,
-        )
-        .await;
+        self.charge(LimitUse { limits, identity, route: "", step }, limits, result).await;
     }
 
     /// Decides on one set of limits. `originals` include the same limits, and lend `result` their
     /// names.
     async fn charge(
         &self,
-        LimitUse { limits, identity, route, is_peek, is_route }: LimitUse<'_, '_>,
+        LimitUse { limits, identity, route, step }: LimitUse<'_, '_>,
         originals: &'a [RouteLimit],
         result: &mut LimitResult<'a>,
     ) {
@@ -299,10 +294,11 @@ impl<'a> RequestLimits<'a> {
             Ok(matched) => matched,
             Err(denial) => return result.denied = Some(LimitDenial::Refused(denial)),
         };
+        let is_peek = step == Step::FailedPeek;
         let entries = matched.entries();
         let descriptors = matched.descriptors(&entries, identity, is_peek);
         let applied = || matched.applied.iter().map(|applied| applied.limit);
-        let may_wait = is_route
+        let may_wait = matches!(step, Step::Route | Step::RemovedLimits)
             && applied().any(|limit| !limit.wait.is_zero())
             && self.request.context_value(MAY_WAIT_KEY).is_some();
         let wait_max = if may_wait { Duration::MAX } else { Duration::ZERO };
@@ -311,6 +307,7 @@ impl<'a> RequestLimits<'a> {
             deadline: self.deadline,
             is_route: true,
             wait_max,
+            decision: step.tag(self.request),
             ..CallOptions::default()
         };
         let Self { decider, active, .. } = *self;

@@ -23,6 +23,7 @@ mod preview;
 mod recheck;
 mod route_version;
 mod shared_state;
+mod step;
 #[cfg(any(test, feature = "testing"))]
 #[allow(clippy::unwrap_used, reason = "a test fixture")]
 pub mod testing;
@@ -44,8 +45,9 @@ use tollgate_telemetry::trace::{ParentSpan, Tracer};
 pub use self::applied::LimitReport;
 pub use self::build::authorization;
 pub use self::context_keys::{
-    DELAY_METADATA, EDGE_KEY, HOLD_METADATA, IDENTITY_KEY, LIMITS_METADATA, LOGS_LIMITS_KEY,
-    MAY_WAIT_KEY, PROOF_METADATA, QUOTAS_METADATA, RECEIPT_METADATA, ROUTE_HASH_KEY,
+    DECISION_KEY, DELAY_METADATA, EDGE_KEY, HOLD_METADATA, IDENTITY_KEY, LIMITS_METADATA,
+    LOGS_LIMITS_KEY, MAY_WAIT_KEY, PROOF_METADATA, QUOTAS_METADATA, RECEIPT_METADATA,
+    ROUTE_HASH_KEY,
 };
 use self::decision_log::DecisionLogger;
 pub use self::envoy::{FIRST_KEY, identity_values};

@@ -27,6 +27,16 @@ pub struct HoldRequest {
 }
 
 impl HoldRequest {
+    /// The id of holds that may exist although `on_unavailable` answers. Only the sender of a
+    /// tagged admission may end them, so the answer must name them.
+    pub(super) fn left_to_sender(
+        self,
+        tag: Option<DecisionTag>,
+        error: DecideError,
+    ) -> Option<ReservationId> {
+        self.id.filter(|_| tag.is_some() && error.may_be_executed())
+    }
+
     /// Whether the plan's operation at `index` is held. An agent's file may not know that a limit
     /// has become a concurrency limit.
     pub(super) fn includes(self, plan: &Plan<'_>, index: usize) -> bool {
@@ -72,7 +82,10 @@ impl Decider {
                     (self.with_receipt(&plan, Some(hold), charged), is_held.then_some(id))
                 }
                 Ok(_) => return Err(DecideError::Internal),
-                Err(error) => (self.fall_back(&plan, active, error.into())?, None),
+                Err(error) => {
+                    let id = hold.left_to_sender(options.decision, error.into());
+                    (self.fall_back(&plan, active, error.into(), options.has_local_share)?, id)
+                }
             },
         };
         // An estimate counts when it is settled.

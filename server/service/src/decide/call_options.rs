@@ -29,6 +29,8 @@ pub struct CallOptions {
     pub wait_max: Duration,
     /// The hits may be for work that is already done, so limits with `overdraft` record them.
     pub may_overdraw: bool,
+    /// The caller is an agent that applies `on_unavailable: local` with a share of its own.
+    pub has_local_share: bool,
 }
 
 impl CallOptions {

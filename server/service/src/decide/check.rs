@@ -10,6 +10,7 @@ use tollgate_core::command::{Atomicity, Command, CommandError, DecisionTag, Repl
 use tollgate_core::decision::Decision;
 use tollgate_core::descriptor::{Charge, Request};
 use tollgate_core::key::ReservationId;
+use tollgate_core::limit::OnUnavailable;
 use tollgate_core::plan::Plan;
 use tollgate_core::time::{Now, saturating_nanos};
 use tollgate_proto::agent::DecideRequest;
@@ -76,7 +77,7 @@ impl Decider {
     /// [`DecideError`] if a bucket could not be charged. In a non-atomic domain, buckets that were
     /// charged before it stay charged: a limit may be reached early, never exceeded. An unavailable
     /// replicated ledger is an error only if a matched limit says so:
-    /// [`OnUnavailable`](tollgate_core::limit::OnUnavailable).
+    /// [`OnUnavailable`].
     pub async fn check<'a>(
         &self,
         active: &'a ActiveConfig,
@@ -189,9 +190,10 @@ impl Decider {
     ) -> Result<ChargeResult<'a>, DecideError> {
         let atomicity = Atomicity::for_plan(plan, active.responses.modes);
         let command = Command::Charge { charges: plan.charges(self.secret()), atomicity };
+        let has_local_share = options.has_local_share;
         match self.execute(command, options).await {
             Ok(reply) => self.read_reply(plan, active, reply),
-            Err(error) => self.fall_back(plan, active, error.into()),
+            Err(error) => self.fall_back(plan, active, error.into(), has_local_share),
         }
     }
 
@@ -229,16 +231,17 @@ impl Decider {
             domain: request.domain.to_owned(),
             descriptors: request.descriptors.iter().map(Into::into).collect(),
             hits_addend: tollgate_proto::large::saturate(request.hits_addend),
-            timeout: saturating_nanos(timeout),
             is_route: options.is_route,
             caller_authorization,
             max_wait: saturating_nanos(options.wait_max),
             may_overdraw: options.may_overdraw,
             hold: hold.and_then(|hold| hold.id).map(Into::into),
             held_descriptors: hold.map_or(0, |hold| hold.descriptors),
-            id: 0,
+            has_local_share: counts_locally(plan),
+            ..DecideRequest::default()
         };
-        match nodes.decide(message, plan.operations.first().map(|it| it.key), timeout).await {
+        let key = plan.operations.first().map(|it| it.key);
+        match nodes.decide(message, options.decision, key, timeout).await {
             Ok(response) => {
                 let names = || plan.operations.iter().filter_map(|one| one.limit?.name.as_ref());
                 let read = response.read(|name| names().find(|own| ***own == *name));
@@ -254,7 +257,10 @@ impl Decider {
             }
             // An unknown domain has no `on_unavailable`, and its limits may exist at the nodes.
             Err(error) if plan.domain.is_none() => Err(error),
-            Err(error) => Ok((self.fall_back(plan, active, error)?, None)),
+            Err(error) => {
+                let id = hold.and_then(|hold| hold.left_to_sender(options.decision, error));
+                Ok((self.fall_back(plan, active, error, false)?, id))
+            }
         }
     }
 
@@ -264,13 +270,21 @@ impl Decider {
         plan: &Plan<'a>,
         active: &ActiveConfig,
         error: DecideError,
+        caller_has_share: bool,
     ) -> Result<ChargeResult<'a>, DecideError> {
-        if !error.is_unavailable() {
+        if !error.is_unavailable() || caller_has_share && counts_locally(plan) {
             return Err(error);
         }
-        let (outcomes, now) = self.ledger.charge_fallback(plan, active.responses.modes, error)?;
+        let agents = self.agents.latest(self.clock().monotonic());
+        let (outcomes, now) =
+            self.ledger.charge_fallback(plan, active.responses.modes, error, agents)?;
         Ok(ChargeResult::new(plan, active, outcomes, now))
     }
+}
+
+fn counts_locally(plan: &Plan<'_>) -> bool {
+    let mut limits = plan.operations.iter().filter_map(|operation| operation.limit);
+    limits.any(|limit| limit.on_unavailable == OnUnavailable::Local)
 }
 
 /// Whether the plan would spend or refund slots, which can only be held.

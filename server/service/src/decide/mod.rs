@@ -30,6 +30,7 @@ use tollgate_core::command::{Call, Command};
 use tollgate_core::key::KeySecret;
 use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{Clock, Now};
+use tollgate_nodes::{Nodes, Settings};
 use tollgate_telemetry::activity::Activity;
 use tollgate_telemetry::metrics::{self, PrometheusHandle};
 use tollgate_telemetry::statistics::{Statistics, Totals};
@@ -52,6 +53,7 @@ use self::reporter::Reporter;
 pub use self::reporter::{CallSource, Tightest};
 pub use self::reserve::{ReserveError, ReserveResult};
 pub use self::settle::{SettleError, Settlement};
+use crate::agent_census::AgentCensus;
 pub use crate::ledger::DecideError;
 use crate::ledger::{
     Backend, LeaseBroker, Ledger, LedgerError, LedgerReply, NodeClient, RESERVATIONS_MAX,
@@ -69,6 +71,8 @@ pub struct Decider {
     room: DurableRoom,
     redeemed: RedeemedReceipts,
     pub(crate) reporter: Reporter,
+    pub(crate) agents: AgentCensus,
+    called_nodes: Arc<Nodes>,
 }
 
 impl Decider {
@@ -115,8 +119,18 @@ impl Decider {
 
     fn with_ledger(active: ActiveConfig, ledger: impl Into<Arc<Ledger>>) -> Self {
         let ledger: Arc<Ledger> = ledger.into();
+        let config = Arc::new(ConfigStore::new(active, ledger.secret, Arc::clone(&ledger.clock)));
+        let called_nodes = if let Some(agent) = ledger.nodes() {
+            Arc::clone(agent.nodes())
+        } else {
+            let config = Arc::clone(&config);
+            let source = move || Settings::of_edge(&config.load().authorization.table);
+            Arc::new(Nodes::new(source, Arc::clone(&ledger.clock)))
+        };
         Self {
-            config: Arc::new(ConfigStore::new(active, ledger.secret, Arc::clone(&ledger.clock))),
+            config,
+            called_nodes,
+            agents: AgentCensus::default(),
             leases: LeaseBroker::new(Arc::clone(&ledger)),
             origins: OriginLimiter::new(RESERVATIONS_MAX, OriginBounds::default()),
             room: DurableRoom::new(usize::MAX),
@@ -207,6 +221,20 @@ impl Decider {
     #[inline]
     pub fn nodes(&self) -> Option<&NodeClient> {
         self.ledger.nodes()
+    }
+
+    /// The nodes that an agent or a standalone edge calls.
+    pub const fn called_nodes(&self) -> &Arc<Nodes> {
+        &self.called_nodes
+    }
+
+    /// Whether calls with the same [`CallOptions::decision`] count once.
+    pub fn deduplicates(&self) -> bool {
+        match &self.ledger.backend {
+            Backend::Local(_) => true,
+            Backend::Replicated(store) => store.deduplicates(),
+            Backend::Agent(agent) => agent.nodes().deduplicate(),
+        }
     }
 
     /// The secret that keys are hashed with.

@@ -4,7 +4,9 @@
 //! a closed listener.
 
 use futures_util::future::BoxFuture;
-use tollgate_proto::v1::decisions_client::DecisionsClient;
+use http::header::AUTHORIZATION;
+use prost::Message;
+use tollgate_nodes::{CallRules, NodeError};
 use tollgate_proto::v1::subject::Kind;
 use tollgate_proto::v1::{
     CancelRequest, CancelResponse, CheckError, CheckRequest, CheckResponse, CommitRequest,
@@ -12,21 +14,18 @@ use tollgate_proto::v1::{
     ReserveResponse, ResetRequest, ResetResponse, to_duration,
 };
 use tollgate_registry::access::TOKEN_HEADER;
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
+use tonic::Request;
 use tonic_types::StatusExt as _;
 
 use super::{CallContext, DecisionApi, DecisionApiError};
 use crate::call_info::Deadline;
 use crate::ledger::transport_error;
 
-type Sent<R> = BoxFuture<'static, Result<Response<R>, Status>>;
-
 /// A request that a node can be sent.
-pub(super) trait Relayed: Clone + Send + Sync + 'static {
-    type Response: Send;
+pub(super) trait Relayed: Message + 'static {
+    type Response: Message + Default;
 
-    fn send(channel: Channel, request: Request<Self>) -> Sent<Self::Response>;
+    const PATH: &str;
 }
 
 macro_rules! relayed {
@@ -34,22 +33,20 @@ macro_rules! relayed {
         impl Relayed for $request {
             type Response = $response;
 
-            fn send(channel: Channel, request: Request<Self>) -> Sent<$response> {
-                Box::pin(async move { DecisionsClient::new(channel).$method(request).await })
-            }
+            const PATH: &str = concat!("/tollgate.v1.Decisions/", stringify!($method));
         }
     )+};
 }
 
 relayed! {
-    check: CheckRequest => CheckResponse,
-    peek: PeekRequest => CheckResponse,
-    reserve: ReserveRequest => ReserveResponse,
-    extend: ExtendRequest => ExtendResponse,
-    commit: CommitRequest => CommitResponse,
-    cancel: CancelRequest => CancelResponse,
-    refund: RefundRequest => CheckResponse,
-    reset: ResetRequest => ResetResponse,
+    Check: CheckRequest => CheckResponse,
+    Peek: PeekRequest => CheckResponse,
+    Reserve: ReserveRequest => ReserveResponse,
+    Extend: ExtendRequest => ExtendResponse,
+    Commit: CommitRequest => CommitResponse,
+    Cancel: CancelRequest => CancelResponse,
+    Refund: RefundRequest => CheckResponse,
+    Reset: ResetRequest => ResetResponse,
 }
 
 impl DecisionApi {
@@ -78,17 +75,15 @@ impl DecisionApi {
     ) -> Option<BoxFuture<'a, Result<M::Response, DecisionApiError>>> {
         let nodes = self.shared.decider.nodes()?;
         let timeout = nodes.timeout(call.deadline.map(|Deadline(end)| end));
-        let send = move |channel, mut request: Request<M>| {
-            request.set_timeout(timeout);
-            if let Some(token) = &nodes.token {
-                request.metadata_mut().as_mut().insert(TOKEN_HEADER, token.clone());
-            }
-            M::send(channel, request)
-        };
+        let mut head = Request::new(());
+        head.set_timeout(timeout);
+        let mut metadata = head.into_parts().0.into_headers();
+        metadata.extend(nodes.token.clone().map(|token| (TOKEN_HEADER, token)));
+        metadata.extend(call.authorization.map(|value| (AUTHORIZATION, value.clone())));
+        let rules = CallRules { is_decision: true, ..nodes.rules(timeout) };
         Some(Box::pin(async move {
-            let response = nodes.call(message, call.authorization, timeout, send);
-            let response = nodes.measure(response, |_| true).await;
-            response.map_err(|status| relayed_error(&status))
+            let response = nodes.nodes().unary(rules, M::PATH, &metadata, message).await;
+            response.map_err(|error| relayed_error(&error))
         }))
     }
 
@@ -115,8 +110,9 @@ impl DecisionApi {
 }
 
 /// A node's own error, or why there is none.
-fn relayed_error(status: &Status) -> DecisionApiError {
-    let Some(info) = status.get_details_error_info() else { return transport_error(status).into() };
+fn relayed_error(error: &NodeError) -> DecisionApiError {
+    let status = error.status();
+    let Some(info) = status.get_details_error_info() else { return transport_error(error).into() };
     let violation = status.get_details_bad_request().and_then(|mut it| it.field_violations.pop());
     let error = Box::new(CheckError {
         code: status.code() as i32,

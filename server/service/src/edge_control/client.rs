@@ -13,7 +13,8 @@ use tokio::time::{sleep, timeout};
 use tollgate_config::cluster::PeerSecret;
 use tollgate_core::time::Monotonic;
 use tollgate_core::traffic::NodeState;
-use tollgate_edge::{Node, RouteTable, Service};
+use tollgate_edge::{RouteTable, Service};
+use tollgate_nodes::Node;
 use tollgate_proto::edge::edge_message::Kind as FromEdge;
 use tollgate_proto::edge::{Report, Reports};
 use tollgate_registry::{EdgeReport, RolloutRecord, encode_stats};
@@ -92,11 +93,11 @@ impl ControlClient {
         let Some(nodes) = table.decided_by.clone().filter(|_| self.needs_records()) else {
             return;
         };
-        let tried = self.node_count(&nodes);
-        let mut result = self.attach(&nodes).await;
+        let tried = self.node_count();
+        let mut result = self.attach().await;
         // A name has been resolved to several addresses meanwhile.
-        if result.is_err() && self.node_count(&nodes) > tried {
-            result = self.attach(&nodes).await;
+        if result.is_err() && self.node_count() > tried {
+            result = self.attach().await;
         }
         self.loaded = Some((nodes, result));
     }
@@ -167,14 +168,15 @@ impl ControlClient {
         collect_reports(&self.edge.name, &table, records, now)
     }
 
-    fn node_count(&self, nodes: &Service) -> usize {
-        nodes.endpoint_statuses(self.decider.clock().monotonic()).len().max(1)
+    fn node_count(&self) -> usize {
+        self.decider.called_nodes().all().len().max(1)
     }
 
     /// Opens a stream and applies its first records. An edge with rollouts tries all nodes at once.
-    async fn attach(&mut self, nodes: &Arc<Service>) -> Result<NodeStream, Status> {
-        let count = if self.needs_records() { self.node_count(nodes) } else { 1 };
-        let (edge, ranked) = (self.edge.clone(), nodes.ranked_nodes(self.edge.instance));
+    async fn attach(&mut self) -> Result<NodeStream, Status> {
+        let count = if self.needs_records() { self.node_count() } else { 1 };
+        let edge = self.edge.clone();
+        let ranked = self.decider.called_nodes().ranked(edge.instance);
         let mut opening = pin!(async {
             let mut result = Err(Status::unavailable("cannot resolve the address of any node"));
             for nodes in ranked.chunks(count) {
@@ -217,7 +219,7 @@ impl ControlClient {
     async fn exchange(&mut self, nodes: Arc<Service>) -> Result<Infallible, Status> {
         let (mut stream, nodes) = match self.loaded.take() {
             Some((nodes, stream)) => (stream?, nodes),
-            None => (self.attach(&nodes).await?, nodes),
+            None => (self.attach().await?, nodes),
         };
         let (decider, edge) = (Arc::clone(&self.decider), self.edge.clone());
         let mut better = Box::pin(open_better(&decider, &edge, stream.node.clone()));
@@ -289,8 +291,7 @@ async fn open_better(decider: &Decider, edge: &EdgeIdentity, current: Node) -> O
         sleep(REPORT_INTERVAL).await;
         let now = decider.clock().monotonic();
         let is_leaving = current.health().state() >= NodeState::NotServing;
-        let nodes = decider.active().authorization.table.decided_by.clone();
-        let best = nodes.and_then(|nodes| nodes.ranked_nodes(edge.instance).into_iter().next());
+        let best = decider.called_nodes().ranked(edge.instance).into_iter().next();
         if let Some(best) = best
             && best != current
             && best.health().state() == NodeState::Serving

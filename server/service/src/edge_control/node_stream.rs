@@ -3,20 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::StreamExt as _;
 use futures_util::stream::{self, FuturesUnordered};
-use futures_util::{StreamExt as _, TryFutureExt as _};
-use http::{HeaderValue, Uri};
-use hyper_util::rt::TokioIo;
+use http::HeaderValue;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tollgate_config::cluster::PeerSecret;
-use tollgate_edge::Node;
+use tollgate_nodes::Node;
 use tollgate_proto::edge::edge_message::Kind as FromEdge;
 use tollgate_proto::edge::edges_client::EdgesClient;
 use tollgate_proto::edge::node_message::Kind as FromNode;
 use tollgate_proto::edge::{EdgeMessage, Hello, NodeMessage, Record};
 use tollgate_registry::RolloutRecord;
-use tonic::transport::{Channel, Endpoint};
 use tonic::{Status, Streaming};
 
 use super::challenge::{edge_credentials, prove};
@@ -29,12 +27,6 @@ const ATTACH_ROUND_TRIPS: u32 = 5;
 
 /// How long other nodes may take after the first has answered. That one may be behind its cluster.
 const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(500);
-
-/// The interval between pings.
-const PING_INTERVAL: Duration = Duration::from_secs(2);
-
-/// The timeout of a ping on a fast network.
-const PING_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Messages that wait to be sent: a node that reads none gets no further ones.
 const MESSAGES_MAX: usize = 4;
@@ -121,7 +113,7 @@ impl NodeStream {
         if let Some(token) = &edge.token {
             call.metadata_mut().as_mut().insert(http::header::AUTHORIZATION, token.clone());
         }
-        let client = EdgesClient::new(connect(node.clone()).await?);
+        let client = EdgesClient::new(node.dedicated_channel());
         let mut client = client.max_decoding_message_size(MESSAGE_BYTES_MAX);
         let incoming = client.attach(call).await?.into_inner();
         let mut stream = Self { node, progress: 0, received: Vec::new(), outgoing, incoming };
@@ -180,18 +172,4 @@ fn progress(records: &[RolloutRecord]) -> u128 {
 fn send(outgoing: &mpsc::Sender<EdgeMessage>, kind: FromEdge) -> Result<(), Status> {
     let sent = outgoing.try_send(EdgeMessage { kind: Some(kind) });
     sent.map_err(|_| Status::unavailable("the node has stopped reading the control stream"))
-}
-
-async fn connect(node: Node) -> Result<Channel, Status> {
-    let unavailable = |error: &dyn std::error::Error| Status::unavailable(error.to_string());
-    let ping_timeout = node.health().timeout(PING_TIMEOUT, 2);
-    let dial = tower::service_fn(move |_: Uri| node.clone().dial().map_ok(TokioIo::new));
-    // The name means nothing: `dial` knows where to go.
-    let endpoint = Endpoint::from_static("http://nodes");
-    // Abandon a hung node: another one has the rollout state.
-    let endpoint = endpoint
-        .http2_keep_alive_interval(PING_INTERVAL)
-        .keep_alive_timeout(ping_timeout)
-        .keep_alive_while_idle(true);
-    endpoint.connect_with_connector(dial).await.map_err(|error| unavailable(&error))
 }

@@ -9,6 +9,7 @@ use http::{HeaderMap, HeaderValue};
 use tollgate_auth::Identity;
 use tollgate_core::error_code::ErrorCode;
 use tollgate_edge::RECHECKS_MAX;
+use tollgate_nodes::StreamCall;
 use tollgate_proto::edge::checks_server::Checks;
 use tollgate_proto::edge::{Check, RecheckRequest, RecheckResponse};
 use tonic::{Request, Response, Status, Streaming};
@@ -16,7 +17,6 @@ use tonic::{Request, Response, Status, Streaming};
 use super::frame;
 use super::unary::UnaryServices;
 use crate::authorize::Admitted;
-use crate::call_stream::StreamCall;
 use crate::decision_api::{self, DecisionApi, DecisionApiError, ResponseStream, StreamCheck};
 
 /// Serves one core's streams.

@@ -14,6 +14,7 @@ use futures_util::{FutureExt as _, TryFutureExt as _};
 use http::{Request, Response};
 use http_body::Body as HttpBody;
 use tollgate_core::traffic::NodeCheck;
+use tollgate_nodes::{DEDUPLICATES_HEADER, StreamCall as _};
 use tollgate_proto::agent::agents_server::AgentsServer;
 use tollgate_proto::authorization::authorization_server::AuthorizationServer;
 use tollgate_proto::edge::edges_server::EdgesServer;
@@ -41,7 +42,7 @@ use super::unary::{SHOULD_RATE_LIMIT, UnaryServices};
 use super::{ExtAuthz, RateLimit, deadline};
 use crate::agent::AgentService;
 use crate::call_info::Deadline;
-use crate::call_stream::StreamCall as _;
+use crate::decide::Decider;
 use crate::decision_api::{self, DecisionApi, LeaseService};
 use crate::edge_control;
 use crate::holds::HoldService;
@@ -112,9 +113,10 @@ impl Router {
             authorization_stopwatch: stopwatches.authorization.clone(),
             message_bytes_max: bytes_max,
         };
-        let holds =
-            HoldsServer::new(HoldService(Arc::clone(&services.decision_api.shared.decider)))
-                .max_decoding_message_size(EDGE_MESSAGE_BYTES_MAX);
+        let decider = Arc::clone(&services.decision_api.shared.decider);
+        let health = services.health.max_decoding_message_size(bytes_max);
+        let holds = HoldsServer::new(HoldService(Arc::clone(&decider)))
+            .max_decoding_message_size(EDGE_MESSAGE_BYTES_MAX);
         let decisions = decision_api::Service::new(services.decision_api, draining.clone());
         // Absent in an agent, which relays checks as owned messages.
         let encoded = decision_api::EncodedCheckStream::new(&decisions, bytes_max).map(|stream| {
@@ -145,7 +147,7 @@ impl Router {
             generated("/tollgate.edge.v1.Holds/", holds),
             rate_limit_route(services.rate_limit, bytes_max).timed(stopwatches.rls),
             authorization_route(services.authorization, bytes_max).timed(stopwatches.authorization),
-            health_route(services.health.max_decoding_message_size(bytes_max), registry, draining),
+            health_route(health, decider, registry, draining),
         ];
         Self { routes: encoded.into_iter().chain(routes).collect(), unary }
     }
@@ -245,13 +247,18 @@ fn authorization_route(service: ExtAuthz, bytes_max: usize) -> Route {
 /// A watch of health lives as long as its connection, at most until the drain.
 fn health_route(
     server: HealthServer<HealthService>,
+    decider: Arc<Decider>,
     registry: Arc<Registry>,
     draining: DrainSignal,
 ) -> Route {
     Route::new(HEALTH, move |request| {
         let (call, draining) = (server.clone().call(request), draining.clone());
         let is_cut_off = registry.has_store() && registry.is_stale(CUT_OFF_AFTER);
+        let deduplicates = decider.deduplicates();
         Box::pin(call.map_ok(move |mut response| {
+            if deduplicates {
+                response.headers_mut().insert(DEDUPLICATES_HEADER, 1.into());
+            }
             if is_cut_off {
                 response.headers_mut().insert(NodeCheck::CUT_OFF_HEADER, 1.into());
             }

@@ -1,63 +1,63 @@
-//! An agent's connection to one node at a time.
+//! An agent's calls to its nodes. It prefers the node that answers its polls, or a counter's leader.
 
-use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 use http::HeaderValue;
+use http::header::AUTHORIZATION;
 use parking_lot::Mutex;
-use thread_local::ThreadLocal;
-use tokio::runtime::Handle;
+use tokio_util::task::TaskTracker;
 use tollgate_config::{Agent, BearerToken};
-use tollgate_core::command::{HoldUpdate, UpdateResult};
+use tollgate_core::command::{DecisionTag, HoldUpdate, UpdateResult};
+use tollgate_core::key::Key;
 use tollgate_core::lease::Grant;
 use tollgate_core::limit::Quota;
 use tollgate_core::time::{Clock, Monotonic};
 use tollgate_core::time_range::SharedTime;
-use tollgate_edge::{Node, Service};
+use tollgate_edge::{ExplicitTimeouts, Service};
+use tollgate_nodes::{CallRules, Node, NodeError, Nodes, Repeat, Settings};
 use tollgate_proto::agent::agents_client::AgentsClient;
 use tollgate_proto::agent::{
-    DecideRequest, DecideResponse, DescriptorRenewal, ReadBlocksRequest, ReadBlocksResponse,
-    ReadRecordsRequest, ReadRecordsResponse, RenewRequest, RenewResult,
+    DecideRequest, DecideResponse, DescriptorRenewal, KnownRecord, ReadBlocksRequest,
+    ReadBlocksResponse, ReadRecordsRequest, ReadRecordsResponse, RenewRequest, RenewResponse,
+    RenewResult,
 };
-use tollgate_proto::edge::holds_client::HoldsClient;
-use tollgate_proto::edge::{HoldUpdates, RedeemRequest};
-use tonic::transport::Channel;
-use tonic::{Code, Response, Status};
+use tonic::Code;
 
 use super::DecideError;
-use super::agent_errors::{cause, is_unprocessed, node_error, transport_error};
+use super::agent_decision::DecisionSender;
 use super::leader_hints::LeaderHints;
-use crate::call_stream::{CallStreams, StreamCall, channel_to};
-use tollgate_core::key::Key;
 
-/// How long a call waits on a fast network: longer than a node waits for its cluster.
-const CALL_TIMEOUT: Duration = Duration::from_millis(1_250);
+const RENEW: &str = "/tollgate.agent.v1.Agents/Renew";
+const READ_RECORDS: &str = "/tollgate.agent.v1.Agents/ReadRecords";
+const READ_BLOCKS: &str = "/tollgate.agent.v1.Agents/ReadBlocks";
+
+/// On a fast network, a node that answers a poll no sooner is left for the next one.
+const POLL_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The part of a caller's time that is kept for answering it, so that `on_unavailable` applies and
 /// not its own failure mode.
 const MARGIN_DIVISOR: u32 = 8;
-
-/// Resends of a call that no node has processed: enough to pass a minority of dead members.
-const RESENDS_MAX: usize = 8;
 
 /// How long the status reports a caller's deadline that was too short.
 const WARNING_PERIOD: Duration = Duration::from_secs(60);
 
 /// Calls the nodes. The poll of the records moves it to the best node.
 pub struct NodeClient {
-    nodes: Arc<Service>,
+    service: Arc<Service>,
+    sender: Arc<DecisionSender>,
     pub(crate) token: Option<HeaderValue>,
     staleness_max: Option<Duration>,
-    /// Chooses among equally good nodes.
+    /// Chooses among equally good nodes, and identifies the agent to them.
     seed: u64,
-    /// The runtime of the connections, which outlives those of the listeners.
-    runtime: Handle,
+    /// The members and agents that the nodes have reported.
+    deciders: AtomicU32,
     clock: Arc<dyn Clock>,
     /// `None` only without any node.
-    current: ArcSwapOption<NodeConnection>,
-    pub(crate) leaders: LeaderHints<NodeConnection>,
+    current: ArcSwapOption<Node>,
+    pub(crate) leaders: LeaderHints<Node>,
     /// The nodes' time, as of the last poll.
     pub(crate) time: SharedTime,
     problem: Mutex<Option<String>>,
@@ -65,26 +65,24 @@ pub struct NodeClient {
     short_deadline: Mutex<Option<(Monotonic, Duration)>>,
 }
 
-/// A channel to one node, which connects with its first call.
-pub(crate) struct NodeConnection {
-    pub(crate) node: Node,
-    channel: Channel,
-    /// Each core has a further channel for its streams.
-    decisions: ThreadLocal<(Channel, CallStreams<DecideRequest>)>,
-}
-
 impl NodeClient {
     /// How often the agent polls its node for changed records.
     pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
     /// A client that connects with its first call. A random `seed` spreads agents over the nodes.
-    pub fn new(agent: &Agent, seed: u64, runtime: Handle, clock: Arc<dyn Clock>) -> Self {
+    pub fn new(agent: &Agent, seed: u64, clock: Arc<dyn Clock>) -> Self {
+        let settings =
+            Settings { service: Arc::clone(&agent.nodes), explicit: ExplicitTimeouts::default() };
+        let nodes = Arc::new(Nodes::new(move || Some(settings.clone()), Arc::clone(&clock)));
+        let token = agent.token.iter().flatten().next().map(BearerToken::header);
+        let credentials = token.iter().map(|token| (AUTHORIZATION, token.clone())).collect();
         let client = Self {
-            nodes: Arc::clone(&agent.nodes),
-            token: agent.token.iter().flatten().next().map(BearerToken::header),
+            service: Arc::clone(&agent.nodes),
+            sender: Arc::new(DecisionSender { nodes, credentials, tasks: TaskTracker::new() }),
+            token,
             staleness_max: agent.staleness_max,
             seed,
-            runtime,
+            deciders: AtomicU32::new(0),
             clock,
             current: ArcSwapOption::empty(),
             leaders: LeaderHints::default(),
@@ -92,18 +90,22 @@ impl NodeClient {
             problem: Mutex::default(),
             short_deadline: Mutex::default(),
         };
-        client.current.store(client.connect_to_better());
+        client.current.store(client.better_node().map(Arc::new));
         client
     }
 
-    /// The nodes.
+    /// The nodes' upstream.
     pub fn service(&self) -> &Arc<Service> {
-        &self.nodes
+        &self.service
+    }
+
+    pub(crate) fn nodes(&self) -> &Arc<Nodes> {
+        &self.sender.nodes
     }
 
     /// The node that gets the calls.
     pub fn node(&self) -> Option<Node> {
-        self.current.load().as_ref().map(|current| current.node.clone())
+        self.current.load().as_deref().cloned()
     }
 
     /// Why no node answers, and which times are too short for the distance, with the remedies.
@@ -140,147 +142,68 @@ impl NodeClient {
     /// How long a call may wait for a node.
     pub(crate) fn timeout(&self, deadline: Option<Monotonic>) -> Duration {
         let current = self.current.load();
-        let Some(health) = current.as_ref().map(|it| it.node.health()) else { return CALL_TIMEOUT };
-        let own = health.call_timeout(CALL_TIMEOUT);
+        let Some(node) = &*current else { return Duration::ZERO };
+        let own = node.attempt_timeout();
         let Some(deadline) = deadline else { return own };
         let now = self.clock.monotonic();
         let left = deadline.since(now);
         let timeout = own.min(left - left / MARGIN_DIVISOR);
-        if Some(timeout) < health.round_trip() {
+        if Some(timeout) < node.health().round_trip() {
             *self.short_deadline.lock() = Some((now, left));
         }
         timeout
     }
 
-    /// The connection for calls.
-    pub(crate) fn connection(&self) -> Result<Arc<NodeConnection>, Status> {
-        self.current
-            .load_full()
-            .ok_or_else(|| Status::unavailable("cannot resolve the address of any node"))
+    /// The processes that share a limit during an outage; 0 until a node has reported them.
+    pub(crate) fn deciders(&self) -> u32 {
+        self.deciders.load(Ordering::Relaxed)
     }
 
-    /// A new connection to the best node, unless that node gets the calls already.
-    pub(crate) fn connect_to_better(&self) -> Option<Arc<NodeConnection>> {
-        let best = self.nodes.ranked_nodes(self.seed).into_iter().next()?;
-        (self.node().as_ref() != Some(&best)).then(|| self.connect(best))
+    pub(crate) fn set_deciders(&self, count: u32) {
+        self.deciders.store(count, Ordering::Relaxed);
     }
 
-    /// Sends later calls over `connection`. Calls in flight finish where they are.
-    pub(crate) fn switch_to(&self, connection: Arc<NodeConnection>) {
-        self.current.store(Some(connection));
+    /// The best node, unless it gets the calls already.
+    pub(crate) fn better_node(&self) -> Option<Node> {
+        let best = self.nodes().ranked(self.seed).into_iter().next()?;
+        (self.node().as_ref() != Some(&best)).then_some(best)
     }
 
-    /// Replaces a connection that has failed, by one to another node if there is any.
-    pub(crate) fn leave(&self, failed: &Arc<NodeConnection>) {
-        failed.node.health().set_failing(true);
-        let next = self.nodes.ranked_nodes(self.seed).into_iter().find(|it| *it != failed.node);
-        let next = self.connect(next.unwrap_or_else(|| failed.node.clone()));
-        // Calls that fail together move the agent once.
-        self.current.compare_and_swap(&Some(Arc::clone(failed)), Some(next));
+    /// Sends later calls to `node`. Calls in flight finish where they are.
+    pub(crate) fn switch_to(&self, node: Node) {
+        self.current.store(Some(Arc::new(node)));
     }
 
-    fn connect(&self, node: Node) -> Arc<NodeConnection> {
-        let _entered = self.runtime.enter();
-        let (channel, decisions) = (channel_to(node.clone()), ThreadLocal::new());
-        Arc::new(NodeConnection { node, channel, decisions })
-    }
-
-    /// Connections to the nodes that are as good as the current one, if decisions have named leaders
-    /// since the last call.
-    pub(crate) fn leader_candidates(&self) -> Vec<Arc<NodeConnection>> {
-        let Some(mut known) = self.leaders.take_demand() else { return Vec::new() };
-        known.splice(..0, self.connection().ok());
-        let connect = |node: Node| match known.iter().find(|it| it.node == node) {
-            Some(connection) => Arc::clone(connection),
-            None => self.connect(node),
-        };
-        self.nodes.nodes().into_iter().filter(Node::is_preferred).map(connect).collect()
-    }
-
-    /// Makes one call with these credentials. It is resent only if it cannot have counted.
-    pub(crate) async fn call<M: Clone, R, F: Future<Output = Result<Response<R>, Status>>>(
-        &self,
-        message: &M,
-        authorization: Option<&HeaderValue>,
-        timeout: Duration,
-        send: impl Fn(Channel, tonic::Request<M>) -> F,
-    ) -> Result<R, Status> {
-        within(timeout, self.attempts(message, authorization, send)).await
-    }
-
-    async fn attempts<M: Clone, R, F: Future<Output = Result<Response<R>, Status>>>(
-        &self,
-        message: &M,
-        authorization: Option<&HeaderValue>,
-        send: impl Fn(Channel, tonic::Request<M>) -> F,
-    ) -> Result<Response<R>, Status> {
-        let mut refused = Vec::new();
-        let mut resends = 0..RESENDS_MAX;
-        loop {
-            let connection = self.connection()?;
-            let sent = send(connection.channel.clone(), request(message.clone(), authorization));
-            let status = match sent.await {
-                Err(status) if is_unprocessed(&status) && resends.next().is_some() => status,
-                result => return result,
-            };
-            // A node that only closes a connection may take a new one.
-            if cause::<tonic::ConnectError>(&status).is_some() {
-                self.leave(&connection);
-                refused.push(connection.node.clone());
-                if self.node().is_none_or(|next| refused.contains(&next)) {
-                    return Err(status);
-                }
-            }
+    /// Leaves a node that has failed a poll, if there is another.
+    pub(crate) fn leave(&self, failed: &Node) {
+        failed.mark_silent();
+        if self.node().as_ref() == Some(failed)
+            && let Some(next) = self.nodes().ranked(self.seed).into_iter().find(|it| it != failed)
+        {
+            self.switch_to(next);
         }
     }
 
-    /// Awaits a call, and records its time if the node has decided it.
-    pub(crate) async fn measure<R>(
-        &self,
-        call: impl Future<Output = Result<R, Status>>,
-        is_decided: fn(&R) -> bool,
-    ) -> Result<R, Status> {
-        let (connection, started) = (self.connection()?, self.clock.monotonic());
-        let response = call.await?;
-        if is_decided(&response) {
-            connection.node.health().record_call(self.clock.monotonic().since(started));
-        }
-        Ok(response)
+    /// The rules of a call that begins at the current node, and is never executed twice.
+    pub(crate) fn rules(&self, timeout: Duration) -> CallRules {
+        CallRules { first: self.node(), timeout: Some(timeout), ..CallRules::default() }
     }
 
     /// Has a node decide a request whose first counter has this key: its leader, if that is known.
     pub(crate) async fn decide(
         &self,
         message: DecideRequest,
+        callers_tag: Option<DecisionTag>,
         key: Option<Key>,
         timeout: Duration,
     ) -> Result<DecideResponse, DecideError> {
-        let send = async |channel, request| AgentsClient::new(channel).decide(request).await;
-        let leader = key.and_then(|key| self.leaders.of(key));
-        let response = pin!(async {
-            let connection = leader.clone().map_or_else(|| self.connection(), Ok)?;
-            let open = || (channel_to(connection.node.clone()), CallStreams::new());
-            let (channel, streams) = connection.decisions.get_or(open);
-            let _call = streams.enter(|requests| {
-                let mut client = AgentsClient::new(channel.clone());
-                let request = request(requests, self.token.as_ref());
-                async move { client.decide_stream(request).await }
-            });
-            match streams.call(&message).await {
-                Some(result) => result.map(Response::new),
-                // Boxed, so that the future of a call over the stream stays small.
-                None => Box::pin(self.attempts(&message, self.token.as_ref(), send)).await,
-            }
-        });
-        let response = self.measure(within(timeout, response), |it| it.error.is_empty()).await;
-        let result = match response {
-            Ok(response) if response.error.is_empty() => Ok(response),
-            Ok(response) => Err(node_error(&response)),
-            Err(status) => Err(transport_error(&status)),
-        };
-        match (&result, key, &leader) {
-            (Ok(response), Some(key), _) => self.leaders.learn(key, response.leader),
-            (Err(error), _, Some(_)) if error.is_unavailable() => {
+        let first = key.and_then(|key| self.leaders.of(key)).or_else(|| self.node());
+        let rules =
+            CallRules { first, timeout: Some(timeout), repeat: Repeat::Tagged, is_decision: true };
+        let result = self.sender.decide(rules, message, callers_tag).await;
+        match (&result, key) {
+            (Ok(response), Some(key)) => self.leaders.learn(key, response.leader),
+            (Err(error), Some(key)) if error.is_unavailable() && self.leaders.of(key).is_some() => {
                 self.leaders.set_members(Vec::new());
             }
             _ => {}
@@ -296,12 +219,13 @@ impl NodeClient {
         timeout: Duration,
     ) -> Vec<Option<(Grant, Option<Quota>)>> {
         let message = RenewRequest { holder: holder.to_owned(), leases };
-        let send = async |channel, request| AgentsClient::new(channel).renew(request).await;
-        let response = self.call(&message, self.token.as_ref(), timeout, send).await;
+        let call =
+            self.nodes().unary(self.rules(timeout), RENEW, &self.sender.credentials, &message);
+        let response: RenewResponse = call.await.unwrap_or_default();
         let read = |RenewResult { grant, quota }| {
             Some((grant?.into(), quota.and_then(|quota| Quota::try_from(quota).ok())))
         };
-        response.map_or_else(|_| Vec::new(), |it| it.results.into_iter().map(read).collect())
+        response.results.into_iter().map(read).collect()
     }
 
     /// Sends updates of holds; `None` if no node answered.
@@ -310,86 +234,61 @@ impl NodeClient {
         updates: &[HoldUpdate],
         timeout: Duration,
     ) -> Option<Vec<UpdateResult>> {
-        let send = async |channel, request| HoldsClient::new(channel).update(request).await;
-        let message = HoldUpdates::from(updates);
-        self.call(&message, self.token.as_ref(), timeout, send).await.ok()?.try_into().ok()
+        self.nodes().update_holds(self.rules(timeout), &self.sender.credentials, updates).await
     }
 
     /// Has a node redeem a receipt, and returns whether it did.
     pub(crate) async fn redeem(&self, receipt: &str, timeout: Duration) -> bool {
-        let send = async |channel, request| HoldsClient::new(channel).redeem(request).await;
-        let message = RedeemRequest { receipt: receipt.to_owned() };
-        self.call(&message, self.token.as_ref(), timeout, send).await.is_ok_and(|it| it.refunded)
+        self.nodes().redeem(self.rules(timeout), &self.sender.credentials, receipt).await
     }
 
-    /// Reads records.
+    /// Reads the records that a request waits for.
     pub(crate) async fn read_records(
         &self,
         message: &ReadRecordsRequest,
         timeout: Duration,
-    ) -> Result<ReadRecordsResponse, Status> {
-        let send = async |channel, request| AgentsClient::new(channel).read_records(request).await;
-        self.call(message, self.token.as_ref(), timeout, send).await
+    ) -> Result<ReadRecordsResponse, NodeError> {
+        let rules = CallRules { repeat: Repeat::Always, ..self.rules(timeout) };
+        let message = self.records_request(&message.records);
+        self.nodes().unary(rules, READ_RECORDS, &self.sender.credentials, &message).await
+    }
+
+    /// Reads these records, and the state of all, at one node.
+    pub(crate) async fn poll_records(
+        &self,
+        node: &Node,
+        records: &[KnownRecord],
+    ) -> Result<ReadRecordsResponse, NodeError> {
+        let message = self.records_request(records);
+        node.call(READ_RECORDS, &self.sender.credentials, &message, poll_timeout(node)).await
+    }
+
+    /// Reads that state over a new connection, which a load balancer may give to another node.
+    pub(crate) async fn poll_anew(&self, node: &Node) -> Option<ReadRecordsResponse> {
+        let mut request = tonic::Request::new(self.records_request(&[]));
+        request.metadata_mut().as_mut().clone_from(&self.sender.credentials);
+        let mut client = AgentsClient::new(node.dedicated_channel());
+        let response = tokio::time::timeout(poll_timeout(node), client.read_records(request)).await;
+        Some(response.ok()?.ok()?.into_inner())
     }
 
     /// Reads the blocks that differ from the agent's. An older node reports no change.
-    pub(crate) async fn read_blocks(
+    pub(crate) async fn poll_blocks(
         &self,
+        node: &Node,
         message: &ReadBlocksRequest,
-        timeout: Duration,
-    ) -> Result<ReadBlocksResponse, Status> {
-        let send =
-            async |channel, request| match AgentsClient::new(channel).read_blocks(request).await {
-                Err(status) if status.code() == Code::Unimplemented => {
-                    Ok(tonic::Response::new(Default::default()))
-                }
-                result => result,
-            };
-        self.call(message, self.token.as_ref(), timeout, send).await
+    ) -> Result<ReadBlocksResponse, NodeError> {
+        match node.call(READ_BLOCKS, &self.sender.credentials, message, poll_timeout(node)).await {
+            Err(error) if error.status().code() == Code::Unimplemented => Ok(Default::default()),
+            result => result,
+        }
     }
 
-    /// Reads the state of the records over a connection that is not in use yet.
-    pub(crate) async fn read_status(
-        &self,
-        connection: &NodeConnection,
-        timeout: Duration,
-    ) -> Result<ReadRecordsResponse, Status> {
-        let request = request(ReadRecordsRequest::new(Vec::new()), self.token.as_ref());
-        within(timeout, AgentsClient::new(connection.channel.clone()).read_records(request)).await
+    fn records_request(&self, records: &[KnownRecord]) -> ReadRecordsRequest {
+        ReadRecordsRequest { agent: self.seed, ..ReadRecordsRequest::new(records.to_vec()) }
     }
 }
 
-impl StreamCall for DecideRequest {
-    type Response = DecideResponse;
-
-    const IN_FLIGHT_MAX: usize = 1_024;
-
-    // The least `max_message_size`, less the number.
-    const BYTES_MAX: usize = 1_024 - 16;
-
-    fn with_id(self, id: u64) -> Self {
-        Self { id, ..self }
-    }
-
-    fn id_of(response: &DecideResponse) -> u64 {
-        response.id
-    }
-}
-
-fn request<M>(message: M, authorization: Option<&HeaderValue>) -> tonic::Request<M> {
-    let mut request = tonic::Request::new(message);
-    if let Some(value) = authorization {
-        request.metadata_mut().as_mut().insert(http::header::AUTHORIZATION, value.clone());
-    }
-    request
-}
-
-async fn within<R>(
-    timeout: Duration,
-    call: impl Future<Output = Result<Response<R>, Status>>,
-) -> Result<R, Status> {
-    match tokio::time::timeout(timeout, call).await {
-        Ok(response) => response.map(Response::into_inner),
-        Err(_) => Err(Status::deadline_exceeded("the request to the node timed out")),
-    }
+fn poll_timeout(node: &Node) -> Duration {
+    node.health().call_timeout(POLL_TIMEOUT)
 }

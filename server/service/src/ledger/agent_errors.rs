@@ -1,33 +1,21 @@
 //! What an agent concludes from a failed call to a node.
 
 use tollgate_admin_api::role::Permission;
+use tollgate_nodes::NodeError;
 use tollgate_proto::agent::DecideResponse;
 use tollgate_registry::access::{AccessError, AuthnError, ForbiddenError};
-use tonic::{Code, Status};
+use tonic::Code;
 
 use super::DecideError;
 
-pub(super) fn cause<E: std::error::Error + 'static>(status: &Status) -> Option<&E> {
-    let mut causes = std::iter::successors(std::error::Error::source(status), |it| it.source());
-    causes.find_map(|cause| cause.downcast_ref())
-}
-
-/// Whether a call never left, or HTTP/2 reports it as unprocessed (RFC 9113 §8.7).
-pub(super) fn is_unprocessed(status: &Status) -> bool {
-    // GOAWAY is the error only of the streams above its last one.
-    let is_refused = |error: &h2::Error| {
-        error.is_remote()
-            && (error.is_go_away() || error.reason() == Some(h2::Reason::REFUSED_STREAM))
-    };
-    cause::<tonic::ConnectError>(status).is_some()
-        || cause(status).is_some_and(hyper::Error::is_canceled)
-        || cause(status).is_some_and(is_refused)
-}
-
 /// Why a call got no response from a node's decider.
-pub(crate) fn transport_error(status: &Status) -> DecideError {
-    match status.code() {
-        _ if is_unprocessed(status) => DecideError::NoNode,
+pub(crate) fn transport_error(error: &NodeError) -> DecideError {
+    let code = match error {
+        NodeError::Unprocessed(_) => return DecideError::NoNode,
+        NodeError::Lost(_) => return DecideError::TimedOut,
+        NodeError::Rejected(status) => status.code(),
+    };
+    match code {
         Code::Unauthenticated | Code::PermissionDenied | Code::Unimplemented => DecideError::NoNode,
         // Never `on_unavailable`: a caller could bring it about.
         Code::InvalidArgument | Code::OutOfRange => DecideError::Internal,

@@ -71,22 +71,27 @@ impl Fallback {
 
 impl Ledger {
     /// Decides a plan by its limits' `on_unavailable` after the ledger failed with `error`. Returns
-    /// the error if any limit asks for it.
+    /// the error if any limit asks for it. A node shares local limits with its `agents`.
     pub(crate) fn charge_fallback(
         &self,
         plan: &Plan<'_>,
         modes: Modes,
         error: DecideError,
+        agents: u32,
     ) -> Result<(Vec<Outcome>, Now), DecideError> {
         let policies: Vec<_> = plan.operations.iter().map(|one| policy_for(one, modes)).collect();
         if policies.contains(&OnUnavailable::Error) {
             metrics::count_unavailable_answer(OnUnavailable::Error);
             return Err(error);
         }
-        let (now, voters) = (self.local_now(), self.voters());
+        let now = self.local_now();
+        let deciders = self
+            .nodes()
+            .map_or(0, super::NodeClient::deciders)
+            .max(self.voters().saturating_add(agents));
         let local: Vec<_> = std::iter::zip(&plan.operations, &policies)
             .filter(|(_, policy)| **policy == OnUnavailable::Local)
-            .map(|(one, _)| Operation { quota: one.quota.shared_by(voters), ..*one })
+            .map(|(one, _)| Operation { quota: one.quota.shared_by(deciders), ..*one })
             .collect();
         let merge = |local: &[Outcome]| merge_outcomes(plan, &policies, local);
         let passes =

@@ -239,3 +239,27 @@ fn only_availability_changes_are_logged() {
     assert_eq!(events, [cycle, cycle].concat());
     assert_eq!((&lines[0]["level"], &lines[0]["reason"]), (&"WARN".into(), &"no_leader".into()));
 }
+
+#[test]
+fn node_shares_local_limits_with_agents() {
+    let fixture = Fixture::new();
+    for id in 1..=6 {
+        fixture.decider.agents.count(id, None, fixture.clock.monotonic());
+    }
+    assert_eq!(fixture.check_unavailable(&["local"]), Ok((OK, vec![(OK, 0)])));
+}
+
+#[test]
+fn unknown_billed_outcome_is_no_denial() {
+    let fixture = Fixture::new();
+    let active = fixture.decider.active();
+    let entries = [Entry { key: "deny", value: "a" }];
+    let descriptors = [Descriptor { entries: &entries, limit_override: None, charge: None }];
+    let request = Request { domain: "d", descriptors: &descriptors, hits_addend: 1 };
+    let mut plan = Plan::new(&active.limits, &request);
+    plan.is_billed = true;
+    for (_, error) in FAILURES {
+        let result = fixture.decider.ledger().charge_fallback(&plan, Modes::default(), error, 0);
+        assert_eq!(result.is_err(), error == DecideError::TimedOut, "{error}");
+    }
+}

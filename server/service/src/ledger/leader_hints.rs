@@ -15,10 +15,10 @@ const HINTS: u64 = 1 << 14;
 /// The bits of a hint that are those of the leader's random ID. The others are the key's.
 const LEADER_BITS: u64 = 0xffff;
 
-/// The leaders of recent counters, and a connection `C` to each member.
+/// The leaders of recent counters, and a handle `C` to each member.
 pub(crate) struct LeaderHints<C> {
     hints: Box<[AtomicU64]>,
-    members: ArcSwap<Vec<(u64, Arc<C>)>>,
+    members: ArcSwap<Vec<(u64, C)>>,
     is_wanted: AtomicBool,
 }
 
@@ -29,12 +29,12 @@ impl<C> Default for LeaderHints<C> {
     }
 }
 
-impl<C> LeaderHints<C> {
-    /// The connection to a counter's leader.
-    pub(super) fn of(&self, key: Key) -> Option<Arc<C>> {
+impl<C: Clone> LeaderHints<C> {
+    /// A counter's leader.
+    pub(super) fn of(&self, key: Key) -> Option<C> {
         let hint = self.hints.get((key.high() % HINTS) as usize)?.load(Ordering::Relaxed);
         let members = self.members.load();
-        members.iter().find(|(id, _)| hint == pack(key, *id)).map(|(_, it)| Arc::clone(it))
+        members.iter().find(|(id, _)| hint == pack(key, *id)).map(|(_, it)| it.clone())
     }
 
     /// Records a counter's leader, unless that is 0.
@@ -45,14 +45,13 @@ impl<C> LeaderHints<C> {
         }
     }
 
-    /// The connections so far, if a leader was recorded since the last call.
-    pub(super) fn take_demand(&self) -> Option<Vec<Arc<C>>> {
-        let connections = || self.members.load().iter().map(|(_, it)| Arc::clone(it)).collect();
-        self.is_wanted.swap(false, Ordering::Relaxed).then(connections)
+    /// Whether a leader was recorded since the last call.
+    pub(crate) fn take_demand(&self) -> bool {
+        self.is_wanted.swap(false, Ordering::Relaxed)
     }
 
     /// Replaces the members that may get calls.
-    pub(crate) fn set_members(&self, members: Vec<(u64, Arc<C>)>) {
+    pub(crate) fn set_members(&self, members: Vec<(u64, C)>) {
         self.members.store(Arc::new(members));
     }
 }
@@ -70,13 +69,13 @@ mod tests {
         let hints = LeaderHints::default();
         let (key, rival) = (Key::from_halves(1, 1 << 40), Key::from_halves(1 + HINTS, 2 << 40));
         hints.learn(key, 0);
-        assert_eq!(hints.take_demand(), None);
+        assert!(!hints.take_demand());
         hints.learn(key, 7);
-        assert_eq!((hints.of(key), hints.take_demand()), (None, Some(Vec::new())));
+        assert_eq!((hints.of(key), hints.take_demand()), (None, true));
 
-        hints.set_members(vec![(7, Arc::new("a")), (8, Arc::new("b"))]);
-        assert_eq!((hints.of(key), hints.of(rival)), (Some(Arc::new("a")), None));
+        hints.set_members(vec![(7, "a"), (8, "b")]);
+        assert_eq!((hints.of(key), hints.of(rival)), (Some("a"), None));
         hints.learn(rival, 8);
-        assert_eq!((hints.of(key), hints.of(rival)), (None, Some(Arc::new("b"))));
+        assert_eq!((hints.of(key), hints.of(rival)), (None, Some("b")));
     }
 }

@@ -5,6 +5,7 @@
 
 mod accounts;
 mod agent;
+mod agent_decision;
 mod agent_errors;
 mod clock;
 mod decisions;
@@ -27,7 +28,6 @@ use tollgate_telemetry::metrics;
 
 pub use self::accounts::{AccountCursor, AccountReader, CounterName};
 pub use self::agent::NodeClient;
-pub(crate) use self::agent::NodeConnection;
 pub(crate) use self::agent_errors::transport_error;
 pub use self::error::{ClockError, DecideError};
 use self::fallback::Fallback;

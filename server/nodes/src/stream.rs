@@ -10,19 +10,24 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use futures_util::{Stream, StreamExt as _, TryFutureExt as _};
-use http::Uri;
-use hyper_util::rt::TokioIo;
+use futures_util::{Stream, StreamExt as _};
+use http::HeaderMap;
+use http::uri::PathAndQuery;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
-use tollgate_edge::Node;
-use tonic::transport::{Channel, Endpoint};
-use tonic::{Response, Status};
+use tollgate_proto::agent::{DecideRequest, DecideResponse};
+use tollgate_proto::edge::Check;
+use tonic::transport::Channel;
+use tonic::{Response, Status, Streaming};
+use tonic_prost::ProstCodec;
 use tonic_types::StatusExt as _;
 
-use crate::codes::STREAM_ENDED;
+use crate::transport;
+
+/// The error of a stream whose unanswered requests the node has not executed.
+const STREAM_ENDED: &str = "STREAM_ENDED";
 
 /// How long a stream takes calls. It ends soon, because a node cuts the streams of a connection that
 /// has outlived its `max_connection_age`.
@@ -32,9 +37,12 @@ const LIFETIME: Duration = Duration::from_secs(1);
 const LINGER: Duration = Duration::from_secs(30);
 
 /// A request that a stream can carry.
-pub(crate) trait StreamCall: prost::Message + Clone + 'static {
+pub trait StreamCall: prost::Message + Clone + 'static {
     /// The response to this request.
-    type Response: Send + 'static;
+    type Response: prost::Message + Default + 'static;
+
+    /// The stream's method.
+    const PATH: &str;
 
     /// Calls in flight on one stream. A node reads as many, so none waits unread past its deadline.
     const IN_FLIGHT_MAX: usize;
@@ -50,11 +58,53 @@ pub(crate) trait StreamCall: prost::Message + Clone + 'static {
     fn id_of(response: &Self::Response) -> u64;
 }
 
-/// A channel to a node on the current runtime, which connects with its first call.
-pub(crate) fn channel_to(node: Node) -> Channel {
-    let dial = tower::service_fn(move |_: Uri| node.clone().dial().map_ok(TokioIo::new));
-    // The name means nothing: `dial` knows where to go.
-    Endpoint::from_static("http://nodes").connect_with_connector_lazy(dial)
+impl StreamCall for Check {
+    type Response = Self;
+
+    const PATH: &str = "/tollgate.edge.v1.Checks/Exchange";
+
+    const IN_FLIGHT_MAX: usize = 256;
+
+    const BYTES_MAX: usize = 8 * 1_024;
+
+    fn with_id(self, id: u64) -> Self {
+        Self { id, ..self }
+    }
+
+    fn id_of(response: &Self) -> u64 {
+        response.id
+    }
+}
+
+impl StreamCall for DecideRequest {
+    type Response = DecideResponse;
+
+    const PATH: &str = "/tollgate.agent.v1.Agents/DecideStream";
+
+    const IN_FLIGHT_MAX: usize = 1_024;
+
+    // The least `max_message_size`, less the number.
+    const BYTES_MAX: usize = 1_024 - 16;
+
+    fn with_id(self, id: u64) -> Self {
+        Self { id, ..self }
+    }
+
+    fn id_of(response: &DecideResponse) -> u64 {
+        response.id
+    }
+}
+
+/// Opens a stream for these requests.
+pub(crate) fn open<M: StreamCall>(
+    channel: &Channel,
+    credentials: &HeaderMap,
+    requests: Requests<M>,
+) -> impl Future<Output = Result<Response<Streaming<M::Response>>, Status>> + use<M> {
+    let client = transport::ready(channel.clone());
+    let request = transport::request(requests, credentials);
+    let path = PathAndQuery::from_static(M::PATH);
+    async move { client.await?.streaming(request, path, ProstCodec::default()).await }
 }
 
 /// Dropped, it means that the request was not executed.
@@ -183,7 +233,7 @@ async fn run<M: StreamCall, S: Stream<Item = Result<M::Response, Status>> + Unpi
     let is_unexecuted = |status: &Status| {
         status
             .get_details_error_info()
-            .is_some_and(|it| it.reason.eq_ignore_ascii_case(STREAM_ENDED.name()))
+            .is_some_and(|it| it.reason.eq_ignore_ascii_case(STREAM_ENDED))
     };
     let replies = sent.replies.lock().take().unwrap_or_default();
     if !status.is_ok_and(|status| status.is_some_and(|status| is_unexecuted(&status))) {
@@ -212,5 +262,5 @@ async fn deliver<M: StreamCall>(
 }
 
 #[cfg(test)]
-#[path = "call_stream_tests.rs"]
+#[path = "stream_tests.rs"]
 mod tests;

@@ -3,10 +3,9 @@
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::BoxStream;
-use tollgate_proto::agent::{DecideRequest, DecideResponse};
+use tonic_types::ErrorDetails;
 
 use super::*;
-use crate::decision_api::DecisionApiError;
 
 type Streams = CallStreams<DecideRequest>;
 type Responses = BoxStream<'static, Result<DecideResponse, Status>>;
@@ -63,7 +62,8 @@ async fn responses_reach_their_callers_in_any_order() {
 
 #[tokio::test(start_paused = true)]
 async fn only_unexecuted_calls_may_be_sent_again() {
-    let ended = Status::from(DecisionApiError::StreamEnded);
+    let details = ErrorDetails::with_error_info(STREAM_ENDED, "tollgate", HashMap::new());
+    let ended = Status::with_error_details(tonic::Code::Unavailable, "", details);
     let lost = Some(Err(tonic::Code::Unavailable));
     for (status, expected) in [(ended, None), (Status::unauthenticated(""), lost)] {
         let (streams, mut end) = opened().await;
