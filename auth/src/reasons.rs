@@ -95,9 +95,6 @@ declare_errors! {
         /// The request has no credential that the route accepts. Check the route's `auth` and
         /// the provider's `from`. With `allow_missing`, `scopes` or `allow` denied anonymous access.
         NO_CREDENTIALS = 401 "nothing_shown",
-        /// The request was routed by an earlier configuration, whose provider has since been
-        /// removed.
-        PROVIDER_GONE = 401 "provider_gone",
         /// The API key is revoked, and `authorization.api_keys.revoked` is `unauthenticated`.
         REVOKED_KEY_UNAUTHENTICATED = 401 "revoked_key",
         /// No API key matches, or its secret was rotated out. Check `tollgate keys list`.
@@ -179,8 +176,8 @@ declare_errors! {
         NOT_RECHECKABLE = 503 "not_recheckable",
         /// The standalone edge has no `listeners.edge.decision_service`.
         NOT_CONFIGURED = 503 "not_configured",
-        /// The edge's version of the route is unknown, and `authorization.on_route_mismatch` is
-        /// `reject`. Deploy the same routes everywhere.
+        /// The node lacks the edge's version of the route, or a limit of the agent's route.
+        /// Deploy the same routes everywhere.
         ROUTE_MISMATCH = 503 "route_mismatch",
         /// The node's API keys are not loaded, or older than `authorization.max_staleness`. Check
         /// `tollgate cluster status`.

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use crate::log::generated::Decision;
 pub use generated::*;
 use tollgate_core::decision::{self, Code, CurrentLimit, Decision};
 use tollgate_core::descriptor::{self as core, Charge, Entry, Override};
@@ -12,6 +11,7 @@ use tollgate_core::limit::Quota;
 use tollgate_core::time::{Now, saturating_nanos};
 
 use self::descriptor::{Charge as WireCharge, LimitOverride};
+pub use crate::log::v1::Decision as DecisionId;
 use crate::{RequestBounds, large, v1};
 
 #[expect(missing_docs, clippy::too_many_lines, reason = "the .proto file holds the words")]

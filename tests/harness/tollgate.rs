@@ -212,6 +212,11 @@ impl Tollgate {
         self.hold_ports()
     }
 
+    /// Replaces the sections of the file that the next start writes.
+    pub fn set_sections(&mut self, yaml: &str) {
+        yaml.clone_into(&mut self.settings.sections);
+    }
+
     /// Starts a stopped node again, on the same ports and files.
     ///
     /// # Errors

@@ -20,7 +20,7 @@ impl Authorizer {
     }
 
     /// Authorizes with these routes and the same-named providers of a newer configuration. Keys and
-    /// revocations are thus always current, and credentials of a removed provider are refused.
+    /// revocations are thus always current, except that a removed provider applies as it was.
     pub fn authorize_with<'a>(
         &'a self,
         newer: &'a Self,

@@ -237,31 +237,34 @@ impl Authorizer {
         request: &AuthRequest<'a>,
         now: Wall,
     ) -> Result<Vec<AuthnAttempt<'a>>, Denial> {
+        let is_newest = std::ptr::eq(self, newer);
         let resolve = |index: &usize| {
             let own = self.providers.get(*index);
             let own = own.ok_or(Denial::new(reasons::NO_PROVIDER))?;
-            let is_newest = std::ptr::eq(self, newer);
-            Ok(if is_newest { Ok(own) } else { newer.provider(&own.name).ok_or(own) })
+            Ok(if is_newest { own } else { newer.provider(&own.name).unwrap_or(own) })
         };
+        let all = if is_newest { &*self.providers } else { self.peers_under(newer) };
         let mut results = match providers {
             // Most routes have one provider.
-            [only] if let Ok(Ok(one)) = resolve(only) => {
-                let peers = Peers { all: &newer.providers, of_route: &[] };
-                vec![one.authenticate(request, peers, now).await]
+            [only] if let Ok(one) = resolve(only) => {
+                vec![one.authenticate(request, Peers { all, of_route: &[] }, now).await]
             }
-            all => {
-                let resolved = all.iter().map(resolve).collect::<Result<Vec<_>, Denial>>()?;
-                let of_route: Vec<_> = resolved.iter().flatten().copied().collect();
-                let peers = Peers { all: &newer.providers, of_route: &of_route };
-                let run = async |provider: Result<&'a Provider, &'a Provider>| match provider {
-                    Ok(provider) => provider.authenticate(request, peers, now).await,
-                    Err(removed) => removed.refuse(request),
-                };
-                out_of_line(|| join_all(resolved.into_iter().map(run))).await
+            several => {
+                let of_route = several.iter().map(resolve).collect::<Result<Vec<_>, Denial>>()?;
+                let peers = Peers { all, of_route: &of_route };
+                let run = |index: usize| of_route[index].authenticate(request, peers, now);
+                out_of_line(|| join_all((0..of_route.len()).map(run))).await
             }
         };
         deduplicate(&mut results);
         Ok(results)
+    }
+
+    /// The newer providers, unless they lack one that a route of this configuration may rely on.
+    #[cold]
+    fn peers_under<'a>(&'a self, newer: &'a Self) -> &'a [Provider] {
+        let has_all = self.providers.iter().all(|own| newer.provider(&own.name).is_some());
+        if has_all { &newer.providers } else { &self.providers }
     }
 
     fn provider(&self, name: &str) -> Option<&Provider> {

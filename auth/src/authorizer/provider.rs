@@ -172,23 +172,6 @@ impl Provider {
         }
     }
 
-    /// Refuses any credential for a provider that was removed, and sends it nowhere.
-    pub(super) fn refuse<'a>(&'a self, request: &AuthRequest<'a>) -> AuthnAttempt<'a> {
-        let gone = AuthnResult::Invalid(CredentialError::Refused(reasons::PROVIDER_GONE));
-        let mut attempt = match (&self.kind, find(self.sources(), request)) {
-            (ProviderKind::Certificate { certificates, trusted_proxies }, _) => {
-                identify_certificate(certificates, trusted_proxies, request)
-            }
-            // Any other provider that examines the same credential outranks it.
-            (_, Ok(found)) => AuthnAttempt::with_credential(found, gone.clone(), true),
-            (_, Err(result)) => AuthnAttempt::new(result),
-        };
-        if attempt.outcome.result != AuthnResult::Missing {
-            attempt.outcome.result = gone;
-        }
-        attempt
-    }
-
     fn sources(&self) -> &[CredentialSource] {
         match &self.kind {
             ProviderKind::Certificate { .. } => &[],

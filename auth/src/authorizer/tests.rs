@@ -327,8 +327,9 @@ fn old_route_uses_newest_keys() {
     for path in ["/corp", "/either", "/optional"] {
         assert_eq!(outcome(&newer.authorizer, path, &new), (200, ""), "{path}");
         assert_eq!(outcome(&newer.authorizer, path, &old).0, 401, "{path}");
-        // A removed provider neither authenticates nor falls back to anonymous.
+        // A removed provider applies as it was.
         let empty = Authorizer::default();
-        assert_eq!(outcome(&empty, path, &old), (401, "provider_gone"), "{path}");
+        assert_eq!(outcome(&empty, path, &old), (200, ""), "{path}");
+        assert_eq!(outcome(&empty, path, &new).0, 401, "{path}");
     }
 }

@@ -20,6 +20,42 @@ pub struct Receipt {
     #[prost(uint64, tag = "2")]
     pub due: u64,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SyncRoutesRequest {
+    /// The edge's host name, shown in status output.
+    #[prost(string, tag = "1")]
+    pub edge: ::prost::alloc::string::String,
+    /// The versions whose routes the edge has from an earlier response.
+    #[prost(fixed64, repeated, tag = "2")]
+    pub known: ::prost::alloc::vec::Vec<u64>,
+    /// The versions by which the node judges this edge's requests.
+    #[prost(fixed64, repeated, tag = "3")]
+    pub in_use: ::prost::alloc::vec::Vec<u64>,
+    /// Whether the edge's newest file has routes that the node lacks.
+    #[prost(bool, tag = "4")]
+    pub is_ahead: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SyncRoutesResponse {
+    /// The active version, and then the replaced ones, newest first.
+    #[prost(message, repeated, tag = "1")]
+    pub versions: ::prost::alloc::vec::Vec<RoutesVersion>,
+    /// Whether the node judges an unknown version of a route by its own.
+    #[prost(bool, tag = "2")]
+    pub uses_latest: bool,
+}
+/// The routes of one configuration.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RoutesVersion {
+    #[prost(fixed64, tag = "1")]
+    pub id: u64,
+    /// Two digests for each route, in ascending order. Empty if the version is `known`.
+    #[prost(fixed64, repeated, tag = "2")]
+    pub digests: ::prost::alloc::vec::Vec<u64>,
+    /// Whether the node may drop the version soon, so that no edge should change to it.
+    #[prost(bool, tag = "3")]
+    pub is_expiring: bool,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RecheckRequest {
     /// At most 256.
@@ -937,6 +973,32 @@ pub mod checks_client {
                 .insert(GrpcMethod::new("tollgate.edge.v1.Checks", "Recheck"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the versions of the routes that the node can judge by, and keeps those that the edge uses.
+        /// An edge calls each node about once a second.
+        pub async fn sync_routes(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SyncRoutesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SyncRoutesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tollgate.edge.v1.Checks/SyncRoutes",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tollgate.edge.v1.Checks", "SyncRoutes"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -969,6 +1031,15 @@ pub mod checks_server {
             &self,
             request: tonic::Request<super::RecheckRequest>,
         ) -> std::result::Result<tonic::Response<super::RecheckResponse>, tonic::Status>;
+        /// Lists the versions of the routes that the node can judge by, and keeps those that the edge uses.
+        /// An edge calls each node about once a second.
+        async fn sync_routes(
+            &self,
+            request: tonic::Request<super::SyncRoutesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SyncRoutesResponse>,
+            tonic::Status,
+        >;
     }
     /// Carries an edge's concurrent ext_authz calls, which need no credential. Older nodes lack it.
     #[derive(Debug)]
@@ -1119,6 +1190,49 @@ pub mod checks_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RecheckSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tollgate.edge.v1.Checks/SyncRoutes" => {
+                    #[allow(non_camel_case_types)]
+                    struct SyncRoutesSvc<T: Checks>(pub Arc<T>);
+                    impl<T: Checks> tonic::server::UnaryService<super::SyncRoutesRequest>
+                    for SyncRoutesSvc<T> {
+                        type Response = super::SyncRoutesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SyncRoutesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Checks>::sync_routes(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SyncRoutesSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

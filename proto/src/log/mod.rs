@@ -35,7 +35,7 @@ pub use snapshot::{
 /// The path by which other packages' generated code refers to this package's messages.
 pub(crate) mod v1 {
     pub(crate) use super::generated::{Call, Id, Now, Quota};
-    pub use super::generated::{HoldUpdates, UpdateResults};
+    pub use super::generated::{Decision, HoldUpdates, UpdateResults};
 }
 
 #[expect(unreachable_pub, reason = "written by a program")]

@@ -36,6 +36,8 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Interval between a stopping member's checks.
 const LEAVE_INTERVAL: Duration = Duration::from_millis(50);
 
+const NO_ROOM: &str = "no room for member";
+
 /// The settings of a cluster whose members join by themselves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AutoJoin {
@@ -43,6 +45,14 @@ pub struct AutoJoin {
     pub is_listed: bool,
     /// How long an unlisted member may be silent, or unable to write, before it is removed.
     pub remove_after: Duration,
+}
+
+impl AutoJoin {
+    /// Whether a refusal ends once the members have a new file, or one of them leaves. Older
+    /// members send the same text.
+    pub fn is_lack_of_room(refusal: &str) -> bool {
+        refusal.contains(NO_ROOM)
+    }
 }
 
 impl NodeOptions {
@@ -71,7 +81,7 @@ pub(super) fn check_room(
     let listed = spec.members().len() - unlisted;
     if options.is_unlisted(name) && unlisted + 1 >= listed {
         return Err(format!(
-            "no room for member `{name}`: a cluster with {listed} of `cluster.members` admits at \
+            "{NO_ROOM} `{name}`: a cluster with {listed} of `cluster.members` admits at \
              most {} others; run at most {} nodes, or set `cluster.replicas`",
             listed.saturating_sub(1),
             (2 * listed).saturating_sub(1)

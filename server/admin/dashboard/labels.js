@@ -124,7 +124,6 @@ export const REASONS = {
   overloaded: "cluster overloaded",
   panic: "internal error (panic)",
   policy: "denied by the route's policy",
-  provider_gone: "provider was removed from the configuration",
   removed: "node was removed from the cluster",
   repeated_member: "duplicate field in the JWT",
   reservations_full: "too many open reservations",

@@ -15,7 +15,9 @@ use tollgate_raft::gateway::{self, DenialCache, Gateway};
 use tollgate_raft::group::GroupId;
 use tollgate_raft::machine::ApplyWatcher;
 use tollgate_raft::meta::META_GROUP;
-use tollgate_raft::node::{Admission, Cluster, NodeOptions, NodeParts, Phase, system_random};
+use tollgate_raft::node::{
+    Admission, AutoJoin, Cluster, NodeOptions, NodeParts, Phase, system_random,
+};
 use tollgate_raft::snapshot::BlockingExecutor;
 use tollgate_registry::Registry;
 use tollgate_registry::access::Actor;
@@ -199,6 +201,8 @@ async fn wait_until_member(cluster: &Cluster, progress: &JoinProgress) -> Result
         let phase = phases.borrow_and_update().clone();
         match &phase {
             Phase::Member => return Ok(()),
+            // The node keeps asking.
+            Phase::Refused(why) if AutoJoin::is_lack_of_room(why) => {}
             Phase::Refused(why) | Phase::Removed(why) => {
                 return Err(JoinError::Refused(why.clone()));
             }

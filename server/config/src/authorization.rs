@@ -31,6 +31,8 @@ pub struct Authorization {
     pub rules: Arc<RuleTable>,
     /// The edge's view of the routes: their actions and upstreams.
     pub table: Arc<RouteTable>,
+    /// Identifies the routes to other processes.
+    pub version: Arc<crate::RoutesVersion>,
     /// The networks of all proxies that are trusted to name their clients.
     pub trusted_proxies: Vec<IpNet>,
     /// Forms of paths that pass.
@@ -88,9 +90,9 @@ pub struct InvalidKeyLimit {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OnRouteMismatch {
     /// Use the newest route of that name.
-    #[default]
     UseNewest,
     /// Refuse with a retryable error.
+    #[default]
     Refuse,
 }
 

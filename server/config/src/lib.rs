@@ -30,6 +30,7 @@ mod raw;
 mod report;
 mod rollout;
 mod route_defaults;
+mod routes_version;
 mod schema;
 mod service;
 mod snippet;
@@ -64,6 +65,7 @@ pub use self::quantity::{HumanDuration, KeyQuotaText, Rate};
 pub use self::raw::LEEWAY_MAX;
 pub use self::report::{ISSUES_MAX, Issue, Issues, Report, excerpt, truncate};
 pub use self::rollout::Rollout;
+pub use self::routes_version::{RouteDigests, RoutesVersion};
 pub use self::schema::SCHEMA;
 pub use self::service::{
     CertificateRole, HealthPolicy, IssueSettings, OriginBounds, ResponseOptions, UnitMultiplier,
@@ -127,6 +129,8 @@ pub struct Config {
     pub unresolved: Vec<UnresolvedReference>,
     /// The files that `${file:…}` names and that a reload reads again. They may hold secrets.
     pub referenced_files: Vec<PathBuf>,
+    /// The first 48 bits of the file's SHA-256; 0 without a file.
+    pub file_hash: u64,
 }
 
 /// Process resources.
@@ -204,9 +208,25 @@ impl Config {
     /// # Errors
     /// The file is no regular one or cannot be read, or everything that is wrong in it.
     pub fn load(path: &Path) -> Result<Self, Report> {
-        let text = document::read_regular(path)?;
+        let (text, file_hash) = document::read_hashed(path)?;
         let base_dir = path.parent().unwrap_or(Path::new(""));
-        Self::parse(&path.display().to_string(), &text, base_dir)
+        Ok(Self { file_hash, ..Self::parse(&path.display().to_string(), &text, base_dir)? })
+    }
+
+    /// Parses an earlier configuration for its routes. It skips sections that they do not need,
+    /// whose files may be gone.
+    ///
+    /// # Errors
+    /// As for [`Self::parse`], or a provider lacks a value.
+    pub fn parse_routes(source: &str, text: &str, base_dir: &Path) -> Result<Self, Report> {
+        const SKIPPED: [&str; 3] = ["ratelimit_files", "telemetry", "webhooks"];
+        let mut document = foreign_formats::parse(source, text).map_err(snippet::redact_report)?;
+        if let document::Kind::Mapping(sections) = &mut document.root.kind {
+            sections.retain(|(key, _)| key.as_text().is_none_or(|key| !SKIPPED.contains(&key)));
+        }
+        let (config, _) = Self::from_document(&mut document, base_dir)?;
+        config.require(&[Component::Authorizer])?;
+        Ok(config)
     }
 
     /// Parses a configuration. Errors name `source`; relative paths in it start at `base_dir`.

@@ -17,7 +17,7 @@ use tollgate_proto::authorization::{
     self as wire, Address, AttributeContext, CheckRequest, CheckResponse, HttpAttributes, ValueKind,
 };
 use tollgate_service::authorize::{
-    DECISION_KEY, EDGE_KEY, IDENTITY_KEY, ROUTE_HASH_KEY, WITHDRAWALS,
+    DECISION_KEY, EDGE_KEY, IDENTITY_KEY, ROUTE_HASH_KEY, ROUTES_VERSION_KEY, WITHDRAWALS,
 };
 use tollgate_service::holds::{Hold, Holder};
 use tonic::Code;
@@ -107,8 +107,12 @@ pub(super) fn metadata_text<'a>(response: &'a CheckResponse, name: &str) -> Opti
     }
 }
 
-/// `name` is the edge's.
-pub(super) fn check_request(request: &DecisionRequest<'_>, name: &str) -> CheckRequest {
+/// `name` is the edge's, and `version` identifies all its routes.
+pub(super) fn check_request(
+    request: &DecisionRequest<'_>,
+    name: &str,
+    version: u64,
+) -> CheckRequest {
     let headers = request.headers.iter().map(|(name, value)| wire::HeaderValue {
         key: name.as_str().to_owned(),
         raw_value: value.as_bytes().to_vec(),
@@ -137,6 +141,7 @@ pub(super) fn check_request(request: &DecisionRequest<'_>, name: &str) -> CheckR
     let context =
         [(ROUTE_KEY, &*request.route.id), (ROUTE_HASH_KEY, &*request.route.hash), (EDGE_KEY, name)];
     let mut context = HashMap::from(context.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    context.insert(ROUTES_VERSION_KEY.to_owned(), version.to_string());
     if !request.route.identity.is_empty() {
         let names = request.route.identity.iter().map(|name| &**name);
         let (apart, listed): (Vec<_>, Vec<_>) = names.partition(|name| name.contains(','));

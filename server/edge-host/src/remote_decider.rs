@@ -65,10 +65,13 @@ impl Decide for RemoteDecider {
         if snapshot.decided_by.is_none() {
             return build(unavailable(request, reasons::NOT_CONFIGURED).into());
         }
-        let Some(Checked { reply, asked }) = self.check(request).await else {
+        let Some(Checked { reply, asked }) = self.check(snapshot, request).await else {
             return build(unavailable(request, codes::OVERLOADED).into());
         };
         let error = match reply {
+            Ok(reply) if self.skips_own_guard(snapshot, request, &reply.response).await => {
+                return build(unavailable(request, reasons::ROUTE_MISMATCH).into());
+            }
             Ok(mut reply) => return build(self.read_reply(request, &mut reply, asked)),
             Err(error) => error,
         };
@@ -96,8 +99,28 @@ impl Decide for RemoteDecider {
 }
 
 impl RemoteDecider {
+    /// Whether a node has allowed an anonymous request that this edge's version of the route denies.
+    /// Nodes of earlier releases judge by their own version, and cannot say which that is.
+    async fn skips_own_guard(
+        &self,
+        snapshot: &Snapshot,
+        request: &DecisionRequest<'_>,
+        response: &CheckResponse,
+    ) -> bool {
+        let own = &snapshot.0.authorization;
+        if self.access.nodes.deduplicate()
+            || own.uses_latest()
+            || response.status.as_ref().is_none_or(|status| status.code != 0)
+            || read_caller(response).is_authenticated
+        {
+            return false;
+        }
+        let auth = auth_request(request, &[]);
+        Box::pin(own.authorizer.authorize(&auth, self.clock.wall())).await.outcome.is_err()
+    }
+
     /// `None` if this core has too many open decisions.
-    async fn check(&self, request: &DecisionRequest<'_>) -> Option<Checked> {
+    async fn check(&self, snapshot: &Snapshot, request: &DecisionRequest<'_>) -> Option<Checked> {
         let holder = request.holds().then(|| Arc::clone(&self.verdicts.holder));
         if let Some(earlier) = holder.as_ref().and_then(|it| it.earlier_ends(request.client)) {
             earlier.await;
@@ -110,7 +133,7 @@ impl RemoteDecider {
         let check = RemoteCheck {
             access: Rc::clone(&self.access),
             decision: self.access.nodes.open_decision()?,
-            message: check_request(request, &self.name),
+            message: check_request(request, &self.name, snapshot.0.authorization.version.id),
             traced,
             holder,
             client: request.client,

@@ -1,7 +1,7 @@
 //! A [`DecisionTag`] in an edge's context extension, and in an agent's message.
 
 use tollgate_core::command::DecisionTag;
-use tollgate_proto::agent::Decision;
+use tollgate_proto::agent::DecisionId;
 
 /// `SESSION.SEQUENCE.OLDEST.IS_RETRY`, in hexadecimal. The node adds the step.
 pub fn to_text(tag: DecisionTag) -> String {
@@ -12,7 +12,7 @@ pub fn to_text(tag: DecisionTag) -> String {
 pub fn parse(text: &str, step: u8) -> Option<DecisionTag> {
     let mut fields = text.split('.');
     let mut next = || u64::from_str_radix(fields.next()?, 16).ok();
-    from_message(Decision {
+    from_message(DecisionId {
         session: next()?,
         sequence: next()?,
         oldest: next()?,
@@ -23,7 +23,7 @@ pub fn parse(text: &str, step: u8) -> Option<DecisionTag> {
 }
 
 /// `None` for an ID that no sender makes. Such a call is charged like any other.
-pub fn from_message(message: Decision) -> Option<DecisionTag> {
+pub fn from_message(message: DecisionId) -> Option<DecisionTag> {
     DecisionTag::try_from(message).ok().filter(|tag| tag.oldest <= tag.sequence && tag.part == 0)
 }
 

@@ -11,6 +11,9 @@ tollgate_runtime::declare_events! {
         /// A new configuration is invalid. The previous one, if any, stays active. Action: Run
         /// `tollgate check` or `tollgate status` to list the errors, and fix them.
         pub(crate) CONFIG_REJECTED = ERROR "config_rejected" [issues, first, domains],
+        /// A standalone edge keeps its previous configuration until its nodes have the new routes.
+        /// `tollgate status` names the nodes.
+        pub(crate) CONFIG_WAITING = INFO "config_waiting" [],
         /// A setting is valid, but is unsafe or has no effect. Logged at startup and at each
         /// reload. Action: Follow the message. `tollgate status` lists the current warnings.
         pub(crate) CONFIG_WARNING = WARN "config_warning" [],

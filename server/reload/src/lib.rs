@@ -20,6 +20,7 @@ pub mod xds;
 
 use std::sync::Arc;
 
+use futures_util::future::OptionFuture;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tollgate_config::{Config, Domains, ratelimit};
 use tollgate_core::time::Clock;
@@ -27,7 +28,9 @@ use tollgate_registry::access::AccessControl;
 use tollgate_runtime::systemd;
 use tollgate_service::authorize::SharedAuthState;
 use tollgate_service::decide::Decider;
+use tollgate_service::route_sync::RouteGate;
 use tollgate_service::snapshot::Publisher;
+use tollgate_telemetry::metrics;
 
 use self::fingerprint::FileFingerprints;
 pub(crate) use self::load::Source;
@@ -98,6 +101,7 @@ impl Reload {
         decider: &Arc<Decider>,
     ) -> std::io::Result<Self> {
         let clock = Arc::clone(decider.clock());
+        metrics::set_config_file_hash(config.file_hash);
         let status = origin.report_load(publisher, &*clock);
         let orphaned = orphans::warnings(decider, &config.authorization);
         orphaned.iter().for_each(|warning| log!(events::COUNTERS_ORPHANED, "{warning}"));
@@ -140,6 +144,13 @@ impl Reload {
         }
     }
 
+    /// Makes each file wait until `gate` admits it.
+    pub fn wait_at(&mut self, gate: Arc<RouteGate>) {
+        if let Some(reload_loop) = &mut self.reload_loop {
+            reload_loop.worker.reloader.gate = Some(gate);
+        }
+    }
+
     /// The shared configuration status.
     pub fn status(&self) -> ConfigStatus {
         self.status.clone()
@@ -171,7 +182,9 @@ impl ReloadLoop {
         let mut schedule = Schedule::new(clock.monotonic());
         // Nothing was watched since the files were read.
         schedule.request_reload();
+        let gate = worker.reloader.gate.clone();
         loop {
+            let opened = OptionFuture::from(gate.as_deref().map(RouteGate::opened));
             tokio::select! {
                 // During a burst, check for the newest change only when the timer fires: events
                 // from a busy directory must not occupy the accept thread.
@@ -180,6 +193,7 @@ impl ReloadLoop {
                     systemd::reloading();
                     schedule.request_reload();
                 }
+                Some(()) = opened => schedule.request_reload(),
                 () = tokio::time::sleep(schedule.wait(clock.monotonic())) => {}
             }
             schedule.record_change(changes.newest());
@@ -192,7 +206,7 @@ impl ReloadLoop {
             worker = returned;
             if reloaded == ReloadOutcome::Unstable {
                 schedule.record_change(clock.monotonic());
-            } else if worker.reloader.is_refused() {
+            } else if worker.reloader.is_behind() {
                 systemd::ready("serving requests with the previous configuration; see the log");
             } else {
                 systemd::ready(systemd::SERVING);
@@ -214,7 +228,7 @@ impl ReloadWorker {
         let is_new = self.update_watch(due == Action::Poll);
         let fingerprints = FileFingerprints::capture(self.reloader.file(), &self.reloader.listed());
         let is_unchanged =
-            fingerprints == self.fingerprints && !is_new && !self.reloader.is_refused();
+            fingerprints == self.fingerprints && !is_new && !self.reloader.is_behind();
         self.fingerprints = fingerprints;
         if due == Action::Poll && is_unchanged {
             return ReloadOutcome::Stable;

@@ -159,6 +159,11 @@ impl Origin {
         matches!(self.source, Source::Embedded | Source::File(_))
     }
 
+    /// The directory at which the file's relative paths start, if there is a file.
+    pub fn base_dir(&self) -> Option<&Path> {
+        self.source.file()?.parent()
+    }
+
     /// False if the environment selects xDS instead of rate-limit files.
     pub(super) fn has_files(&self) -> bool {
         self.source != Source::Environment || self.xds.is_none()

@@ -7,7 +7,9 @@ use tollgate_config::{Authorization, Issue, Report};
 use tollgate_core::text::counted;
 use tollgate_service::decide::{DecideError, Decider};
 
-/// Refuses a reload that removes a credit or metered limit, or changes which counters it uses.
+use crate::events::{self, log};
+
+/// Refuses a reload that removes a credit limit, or changes the counters of a credit or metered one.
 pub(super) fn refuse(decider: &Decider, next: &Authorization, file: &str) -> Result<(), Report> {
     let active = decider.snapshot();
     if active.authorization.issuers.iter().any(|it| !it.is_named())
@@ -18,6 +20,9 @@ pub(super) fn refuse(decider: &Decider, next: &Authorization, file: &str) -> Res
     let billed =
         active.authorization.named.iter().filter(|it| it.quota.is_some_and(|it| it.is_billed()));
     let changed = billed.filter(|old| !next.named.iter().any(|new| new.has_counters_of(old)));
+    let changed = changed.filter(|old| {
+        is_defined(next, &old.name) || old.quota.is_some_and(|it| it.window.is_endless())
+    });
     // An entry that was left from an earlier change does not confirm another.
     let listed = &active.authorization.retired_limits;
     let is_left = |name: &str| listed.iter().any(|it| it == name) && is_defined(next, name);
@@ -42,6 +47,26 @@ pub(super) fn refuse(decider: &Decider, next: &Authorization, file: &str) -> Res
         counted(count, "counter")
     );
     Err(Issue::with_file(file, message).into())
+}
+
+/// Logs and returns a warning for each metered limit that `next` removes. A rollback cannot confirm
+/// that, and loses nothing by it.
+pub(super) fn warn_of_removed(decider: &Decider, next: &Authorization) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for limit in &decider.snapshot().authorization.named {
+        let name = &limit.name;
+        if limit.quota.is_some_and(|it| it.is_metered)
+            && !is_defined(next, name)
+            && !is_retired(next, name)
+        {
+            let warning = format!(
+                "metered limit `{name}` was removed; `tollgate usage` still exports its history"
+            );
+            log!(events::CONFIG_WARNING, "{warning}");
+            warnings.push(warning);
+        }
+    }
+    warnings
 }
 
 /// A warning for each limit that a starting node has orphaned. It starts anyway, because no

@@ -8,7 +8,9 @@ use tollgate_core::time::Clock;
 use tollgate_registry::access::AccessControl;
 use tollgate_service::authorize::{SharedAuthState, authorization};
 use tollgate_service::decide::Decider;
+use tollgate_service::route_sync::RouteGate;
 use tollgate_service::snapshot::{FileConfig, Publisher, Update};
+use tollgate_telemetry::metrics;
 
 use super::content_hash::ContentHash;
 use super::load::{self, EdgeConfigError, LoadError, LoadedConfig, Origin, Source};
@@ -70,6 +72,10 @@ pub(super) struct Reloader {
     /// The keys last logged as needing a restart.
     warned: Vec<&'static str>,
     unstable_reads: u32,
+    /// Present in a standalone edge.
+    pub(super) gate: Option<Arc<RouteGate>>,
+    /// The content that waits at the gate.
+    waiting: Option<ContentHash>,
     /// Gets each configuration that a reload has applied.
     pub(super) on_applied: Box<dyn Fn(&Config) + Send>,
 }
@@ -111,6 +117,8 @@ impl Reloader {
             node,
             warned: Vec::new(),
             unstable_reads: 0,
+            gate: None,
+            waiting: None,
             on_applied: Box::new(|_| {}),
         }
     }
@@ -125,9 +133,9 @@ impl Reloader {
         [&*self.listed, &*self.referenced, &*self.awaited].concat()
     }
 
-    /// Whether the newest content was refused.
-    pub(super) fn is_refused(&self) -> bool {
-        self.refused.is_some()
+    /// Whether the newest content was refused, or waits for the nodes.
+    pub(super) fn is_behind(&self) -> bool {
+        self.refused.is_some() || self.waiting.is_some()
     }
 
     /// Re-reads everything and applies all of it or nothing.
@@ -140,7 +148,12 @@ impl Reloader {
         }
         match load::read(&self.node.source, &self.node.config) {
             Ok(loaded) => match self.admit(&loaded.config) {
-                Ok(()) => self.accept(loaded),
+                Ok(()) => match &self.gate {
+                    Some(gate) if !gate.admits(&loaded.config.authorization) => {
+                        self.wait(&loaded.origin)
+                    }
+                    _ => self.accept(loaded),
+                },
                 Err(report) => {
                     // Watch a missing file, so that its arrival is noticed.
                     self.awaited = loaded.config.referenced_files;
@@ -161,6 +174,26 @@ impl Reloader {
         orphans::refuse(decider, &config.authorization, &source.to_string())
     }
 
+    fn wait(&mut self, origin: &Origin) -> ReloadOutcome {
+        if self.refused.take().is_some() {
+            self.node.status.recover();
+        }
+        if self.waiting.replace(origin.content) != Some(origin.content) {
+            log!(
+                events::CONFIG_WAITING,
+                "the previous configuration stays active until the nodes have the new routes"
+            );
+        }
+        if origin.is_stable { ReloadOutcome::Stable } else { ReloadOutcome::Unstable }
+    }
+
+    fn stop_waiting(&mut self) {
+        self.waiting = None;
+        if let Some(gate) = &self.gate {
+            gate.withdraw();
+        }
+    }
+
     fn accept(&mut self, loaded: LoadedConfig) -> ReloadOutcome {
         let LoadedConfig { config, domains, origin, .. } = loaded;
         let Origin { content, is_stable, warnings, .. } = origin;
@@ -171,15 +204,19 @@ impl Reloader {
         self.empty_files.clone_from(&config.empty_files);
         self.active = is_stable.then_some(content);
         self.unstable_reads = 0;
+        self.stop_waiting();
         if is_new {
+            let removed = orphans::warn_of_removed(&self.node.decider, &config.authorization);
             let update = update(&config, domains, &self.node.sources);
             // Wait for keys, so valid tokens are not briefly refused.
             self.node.sources.wait_blocking();
             self.node.publisher.publish(update);
+            metrics::set_config_file_hash(config.file_hash);
             self.node.access.replace_roles(&config.listeners.admin_roles);
             (self.on_applied)(&config);
             self.refused = None;
             let mut warnings = self.node.process.log_warnings(&config, &warnings, &[]);
+            warnings.extend(removed);
             warnings.extend(self.warn_of_restart(&config));
             self.node.status.set_warnings(warnings);
             let now = self.node.clock.wall();
@@ -192,6 +229,7 @@ impl Reloader {
 
     fn reject(&mut self, refused: LoadError) -> ReloadOutcome {
         let LoadError { report, content, is_stable } = refused;
+        self.stop_waiting();
         if !is_stable && self.unstable_reads < UNSTABLE_READS_MAX {
             self.unstable_reads += 1;
             return ReloadOutcome::Unstable;
@@ -211,6 +249,7 @@ impl Reloader {
 
     /// Clears an earlier refusal once the files match the active configuration.
     fn recover(&mut self) {
+        self.stop_waiting();
         self.unstable_reads = 0;
         if self.refused.take().is_some() {
             self.node.status.recover();

@@ -200,7 +200,7 @@ fn reverting_invalid_edit_clears_error() {
     let after = fixture.reload();
     assert_eq!((after.loads_ok, after.loads_failed, &after.error), (1, 1, &None));
     assert!(Arc::ptr_eq(&fixture.active(), &active));
-    assert!(!fixture.reloader.is_refused());
+    assert!(!fixture.reloader.is_behind());
 }
 
 #[test]

@@ -99,8 +99,13 @@ tollgate_runtime::declare_events! {
         pub(crate) REVOCATIONS_REFUSED = ERROR "revocations_refused" [error],
         /// An edge used a route version that this node does not know. Logged at most every 10
         /// minutes per edge and route. Action: Deploy the same routes to edges and nodes.
-        /// `authorization.on_route_mismatch: reject` rejects such requests.
         pub(crate) ROUTE_MISMATCH = WARN "route_mismatch" [edge, route],
+        /// The node cannot save or restore replaced routes, so an edge that still has them gets 503
+        /// after the node's restart. Action: Give the edges the nodes' file, and check `error`.
+        pub(crate) ROUTE_VERSIONS_NOT_KEPT = WARN "route_versions_not_kept" [error],
+        /// A starting edge found no node with all of its routes, and serves the others. Action: Run
+        /// `tollgate status` on the edge, and deploy the same routes to edges and nodes.
+        pub(crate) ROUTES_UNCONFIRMED = WARN "routes_unconfirmed" [reason],
         /// A reload removed a tier that API keys still use. `key` is one of them. Action: Restore
         /// the tier in `tiers`, or move the keys with `tollgate keys update`.
         pub(crate) TIER_REMOVED = WARN "tier_removed" [tier, key, client],

@@ -19,6 +19,7 @@ mod key_throttle;
 pub mod ledger;
 mod origin;
 pub mod respond;
+pub mod route_sync;
 pub mod snapshot;
 pub mod webhooks;
 

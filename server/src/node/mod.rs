@@ -12,6 +12,7 @@ mod hot_restart;
 mod listeners;
 mod restore;
 mod rollouts;
+mod route_sync;
 mod serve;
 mod services;
 mod shutdown;
@@ -50,6 +51,7 @@ use self::early_exit::EarlyExit;
 use self::fd_limits::{FdShares, ListenerSet};
 use self::hot_restart::InheritedSockets;
 use self::rollouts::RolloutRole;
+use self::route_sync::RouteSync;
 use self::serve::{Startup, serve};
 use self::sockets::Sockets;
 use self::startup_listener::{StartupAdmin, join_cluster, start_single_node};
@@ -126,11 +128,11 @@ fn start_and_serve(
     let name = node_name(&config, member);
     let counters = Counters::new(&config, role, joined.as_ref(), stored, &any_clock)?;
     let decider = Arc::new(decider::build(&config, &name, secret, counters, any_clock)?);
+    let routes = RouteSync::new(&file, &origin, role, &name, &decider, &sources);
     let publisher = origin.start_publisher(&decider, &config, domains, &sources);
     let otlp = telemetry::start_recording(&config, role, &name, &decider, &metrics, events)?;
     let access = open_access(&config, &decider, role, &registry, &runtime)?;
     let sockets = bind_sockets(&config, role, admin, admin_socket, inherited.as_mut(), &runtime)?;
-    let page = telemetry::bind(&config)?;
     let mut reload = {
         let (_entered, sources) = (runtime.enter(), Arc::clone(&sources));
         Reload::prepare(origin, &file, process, &publisher, &access, sources, &decider)?
@@ -143,13 +145,14 @@ fn start_and_serve(
         health,
         shares: shares(&config, role),
         budget,
-        page,
+        page: telemetry::bind(&config)?,
         access,
         sources,
         registry,
         cluster: joined.as_ref().map(ClusterHandle::ledger),
         role,
         rollouts: RolloutRole::new(&file, member, role),
+        routes,
         inherited,
         early_exit,
         is_restored,

@@ -33,6 +33,7 @@ use super::fd_limits::FdShares;
 use super::hot_restart::InheritedSockets;
 use super::listeners::{AdminCores, ListenerDeps, Listeners};
 use super::rollouts::RolloutRole;
+use super::route_sync::RouteSync;
 use super::shutdown::{self, Shutdown};
 use super::sockets::{Addresses, Sockets};
 use super::telemetry::{Telemetry, TelemetryDeps};
@@ -61,6 +62,7 @@ pub(super) struct Startup {
     pub(super) role: Role,
     /// How this process takes part in rollouts.
     pub(super) rollouts: RolloutRole,
+    pub(super) routes: RouteSync,
     /// The ACME certificate, and the task that keeps it current.
     pub(super) certificate: (ManagedCert, Option<Certificates>),
     /// The hot restart from the previous edge process.
@@ -116,7 +118,7 @@ pub(super) async fn serve(
     let rollouts = load_rollouts(start.rollouts, &decider, &start.registry, &attached);
     let (rollouts, ..) = tokio::join!(rollouts, start.sources.first_fetch(), records.first_poll());
     let certificates = keep_certificate(start.certificate.1, start.inherited.is_some())?;
-    announce(&state, &addresses);
+    let reloads = announce(start.routes, reload, &start.inherited, &state, &addresses).await?;
     let demo = print_banner(start.greeting, &addresses, &start.registry, &decider, &api).await?;
     // The sockets already listen, so new connections just wait briefly.
     let notified = start.inherited.map(InheritedSockets::notify_ready).transpose();
@@ -139,7 +141,7 @@ pub(super) async fn serve(
         // In the ticker's task, so that a hung ledger stops it too.
         () = systemd::feed_watchdog() => {}
         () = disk_space::watch(disk_space::data_dir(config, start.role, &start.name)) => {}
-        () = reload.run() => {}
+        () = reloads => {}
         served = serve_demo(demo, &addresses, &api) => served?,
         () = rollouts => {}
         () = certificates => {}
@@ -268,8 +270,24 @@ async fn initial_health(
     if state.is_out_of_sync() { Health::not_ready().await } else { Health::serving().await }
 }
 
-fn announce(state: &HealthState, addresses: &Addresses) {
-    state.set_ready();
+/// Reports the listeners and, when it is due, readiness. Returns the task that reloads the files.
+async fn announce<'a>(
+    routes: RouteSync,
+    reload: Reload,
+    inherited: &Option<InheritedSockets>,
+    state: &'a HealthState,
+    addresses: &Addresses,
+) -> anyhow::Result<LocalBoxFuture<'a, ()>> {
+    if inherited.is_some() {
+        routes.confirm_take_over().await?;
+        // It answers the probes of a process that was ready.
+        state.set_ready();
+    }
+    log_addresses(addresses);
+    Ok(Box::pin(routes.start(reload, move || report_ready(state))))
+}
+
+fn log_addresses(addresses: &Addresses) {
     let Addresses { decide, http, admin, edge, .. } = addresses;
     let all = [
         ("decide", decide.clone()),
@@ -284,6 +302,10 @@ fn announce(state: &HealthState, addresses: &Addresses) {
             log!(events::LISTENING, listener, %address, "listening for connections");
         });
     }
+}
+
+fn report_ready(state: &HealthState) {
+    state.set_ready();
     log!(events::READY, version = env!("CARGO_PKG_VERSION"), "ready to serve requests");
     systemd::ready(systemd::SERVING);
 }

@@ -26,8 +26,8 @@ use tollgate_proto::rls::rate_limit_response::Code;
 pub use self::authorization::{AuthCounters, count_unevaluated, set_registry};
 pub use self::config::{
     XdsResponse, config_accepted, config_rejected, count_xds_missing, count_xds_response,
-    init_config, init_xds, set_config_hash, set_config_success, set_xds_connected,
-    set_xds_domain_refused,
+    init_config, init_xds, set_config_file_hash, set_config_hash, set_config_success,
+    set_xds_connected, set_xds_domain_refused,
 };
 pub use self::connections::{refused_peers, set_connections, set_connections_max};
 pub use self::customers::{count_dropped_events, count_webhook_attempts, set_durable_max};

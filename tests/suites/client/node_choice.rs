@@ -198,7 +198,7 @@ async fn agent_resends_only_unprocessed_calls() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn member_reports_being_cut_off() -> anyhow::Result<()> {
     let fixture = Fixture::start().await?;
-    let (mut cluster, nodes) = open_cluster("").await?;
+    let (mut cluster, nodes) = open_cluster(&fixture.sections(1)).await?;
     let callers = fixture.callers(&nodes[..1], "", "").await?;
     wait_status(|| callers.edge_status(), "/nodes/0/state", "\"serving").await?;
     cluster.kill("b")?;

@@ -84,6 +84,34 @@ async fn unlisted_process_joins_and_leaves() -> anyhow::Result<()> {
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn member_without_room_waits_unready() -> anyhow::Result<()> {
+    let port = HeldPort::any()?;
+    let cluster = start(&port, None).await?;
+    let text = fs::read_to_string(cluster.config_file(UNLISTED))?;
+    let port = port.address()?.port();
+    let launch = |name: &'static str| {
+        let listen = format!("  listen: \"{name}:{port}\"\n  auto_join:");
+        fs::write(cluster.config_file(name), text.replace("  auto_join:", &listen))?;
+        cluster.launch(name)
+    };
+    let mut members = [launch("127.0.0.2")?, launch("127.0.0.3")?];
+    for member in &mut members {
+        startup::ready(member).await?;
+    }
+    let mut sixth = launch("127.0.0.4")?;
+    wait_logged(&sixth, "cluster_refused", "no room").await?;
+    let alive = startup::events(&sixth, "alive");
+    let admin = alive[0]["address"].as_str().unwrap_or_default().parse()?;
+    ensure!(http::get(admin, "/livez", &[]).await?.status == 200);
+    ensure!(http::get(admin, "/readyz", &[]).await?.status == 503);
+    for member in &mut members {
+        member.signal(Signal::Terminate)?;
+        member.wait_exit(TIMEOUT).await?;
+    }
+    startup::ready(&mut sixth).await.map(drop)
+}
+
 fn wipe_listed(cluster: &mut Cluster) -> anyhow::Result<()> {
     for name in NAMES {
         cluster.kill(name)?;

@@ -46,6 +46,6 @@ fn items<'a>(response: &'a Value, field: &str) -> anyhow::Result<&'a Vec<Value>>
 }
 
 /// The sum of an export's totals.
-fn used(export: &Value) -> anyhow::Result<u64> {
+pub(crate) fn used(export: &Value) -> anyhow::Result<u64> {
     Ok(items(export, "totals")?.iter().filter_map(|total| total["used"].as_u64()).sum())
 }

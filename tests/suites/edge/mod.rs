@@ -27,6 +27,7 @@ mod queues;
 mod repeated_decisions;
 mod request_heads;
 mod retries;
+mod route_sync;
 mod route_versions;
 mod shared_caches;
 mod shared_headers;

@@ -174,7 +174,8 @@ async fn lagging_edge_keeps_its_rule() -> anyhow::Result<()> {
 #[tokio::test]
 async fn node_reports_route_mismatch() -> anyhow::Result<()> {
     let upstreams = Upstreams::start().await?;
-    let (mut node, edge, dir) = start_standalone(&upstreams, "").await?;
+    let (mut node, edge, dir) =
+        start_standalone(&upstreams, "on_route_mismatch: use_latest").await?;
     change(&dir.path().join("edge.yaml"), &edge.process, "new").await?;
     for _ in 0..3 {
         expect(edge.address, "new", "old").await?;
@@ -193,17 +194,4 @@ async fn node_reports_route_mismatch() -> anyhow::Result<()> {
     let file = node.config_file();
     change(&file, node.process(), "new").await?;
     expect(edge.address, "new", "new").await
-}
-
-#[tokio::test]
-async fn node_can_refuse_unknown_routes() -> anyhow::Result<()> {
-    let upstreams = Upstreams::start().await?;
-    let (_node, edge, dir) = start_standalone(&upstreams, "on_route_mismatch: reject").await?;
-    expect(edge.address, "old", "old").await?;
-    change(&dir.path().join("edge.yaml"), &edge.process, "new").await?;
-    let refused = http::get(edge.address, "/r", &[]).await?;
-    ensure!(refused.status == 503 && refused.header("retry-after") == Some("1"), "{refused:?}");
-    let [old, new] = upstreams.0.each_ref().map(Upstream::received);
-    ensure!((old, new) == (1, 0), "{old} and {new} arrived");
-    Ok(())
 }

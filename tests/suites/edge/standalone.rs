@@ -82,7 +82,7 @@ impl StandaloneEdge {
     }
 }
 
-fn address_of(process: &Process, listener: &str) -> Option<SocketAddr> {
+pub(super) fn address_of(process: &Process, listener: &str) -> Option<SocketAddr> {
     let listening = startup::events(process, "listening");
     let found = listening.iter().find(|event| event["listener"] == listener)?;
     found["address"].as_str()?.parse().ok()

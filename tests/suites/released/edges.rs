@@ -158,6 +158,28 @@ async fn stream_of_an_old_node_ends_without_its_key() -> anyhow::Result<()> {
     upstream.wait_open(&["/open/events"]).await
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "`cargo xtask released` runs it"]
+async fn old_node_opens_no_newly_protected_route() -> anyhow::Result<()> {
+    let Some(version) = versions()?.into_iter().next() else { return Ok(()) };
+    let upstream = Upstream::start().await?;
+    let sections = sections(upstream.address());
+    let binary = version.binary();
+    let plan = ClusterOptions {
+        limits: LIMITS,
+        sections: &sections,
+        binary: Some(&binary),
+        ..ClusterOptions::default()
+    };
+    let cluster = Cluster::start_with_options(plan).await?;
+    let protected = sections.replace("require: none", "require: keys");
+    let (edge, _dir) =
+        start_edge(None, &[cluster.nodes()[0].addresses().decide], &protected).await?;
+    let response = http::get(edge.address, "/open", &[]).await?;
+    ensure!(response.status == 503 && upstream.received() == 0, "{response:?}");
+    Ok(())
+}
+
 /// An old edge reads no body, so its nodes cannot count by one.
 #[tokio::test]
 #[ignore = "`cargo xtask released` runs it"]

@@ -111,6 +111,7 @@ impl LocalNode {
     pub(crate) fn problems(&self) -> Vec<String> {
         let outdated = self.outdated_agents().into_iter().chain(self.full_durable_counters());
         let outdated = outdated.chain(self.shifted_calendar()).chain(self.wrong_clock());
+        let outdated = outdated.chain(self.decider.config().lag_messages());
         if let Some(cluster) = &self.cluster {
             let unsupported = (!self.registry.has_level_10())
                 .then(|| feature_level::below_10(&self.decider.snapshot()));

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use super::Skipped;
 use crate::document::{Document, KeyPath, Kind, Node, Position, push_index, push_key};
-use crate::report::Issue;
+use crate::report::{Issue, SourceText};
 
 /// A document whose valid parts were decoded.
 #[derive(Debug)]
@@ -19,6 +19,10 @@ pub(crate) struct PartialDocument<'a> {
 }
 
 impl PartialDocument<'_> {
+    pub(crate) fn text(&self) -> SourceText {
+        self.document.text.clone()
+    }
+
     /// An issue at a key path whose indexes refer to the decoded value.
     pub(crate) fn issue(&self, key_path: &KeyPath<'_>, message: impl Into<String>) -> Issue {
         let (path, position) = self.locate(key_path);

@@ -21,7 +21,7 @@ use super::report::{Issue, SourceText};
 pub(crate) use build::parse;
 pub use key_path::KeyPath;
 pub(crate) use key_path::{push_index, push_key};
-pub(crate) use read::{read, read_regular};
+pub(crate) use read::{read, read_hashed, read_regular};
 pub(crate) use scalar::{Resolved, Scalar, Tag};
 
 /// The start of the message of every syntax error.

@@ -8,6 +8,7 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
 
+use aws_lc_rs::digest::{SHA256, digest};
 use tollgate_runtime::files::open_regular;
 
 use super::{FILE_BYTES_MAX, encoding};
@@ -27,6 +28,16 @@ pub(crate) fn read(path: &Path) -> Result<String, Issue> {
 /// As for [`read`]. Anything but a regular file is refused without being opened.
 pub(crate) fn read_regular(path: &Path) -> Result<String, Issue> {
     read_from(path, open_regular(path))
+}
+
+/// Like [`read_regular`], with the first 48 bits of the SHA-256 of the file's bytes.
+pub(crate) fn read_hashed(path: &Path) -> Result<(String, u64), Issue> {
+    let source = path.display().to_string();
+    let bytes =
+        read_bytes(open_regular(path)).map_err(|message| Issue::with_file(&source, message))?;
+    let hash =
+        digest(&SHA256, &bytes).as_ref().first_chunk().copied().map_or(0, u64::from_be_bytes);
+    Ok((encoding::decode(&source, bytes)?, hash >> 16))
 }
 
 fn read_from(path: &Path, opened: io::Result<File>) -> Result<String, Issue> {

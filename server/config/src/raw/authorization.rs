@@ -80,11 +80,12 @@ pub(crate) struct RawAuthorization {
     ///
     /// `tollgate revocations create` does the same without a configuration change.
     pub(crate) revoked: Vec<RawRevocation>,
-    /// Handling of requests from a standalone edge whose version of the route this node has not had
-    /// in the last minute. Default: `use_latest`.
+    /// Handling of requests from a standalone edge whose version of the route this node does not
+    /// have. Default: `reject`.
     ///
     /// The node logs `route_mismatch` and counts these requests in
-    /// `tollgate_route_mismatches_total`.
+    /// `tollgate_route_mismatches_total`. The setting also applies to an agent's route with a limit
+    /// that this node does not have.
     pub(crate) on_route_mismatch: RawRouteMismatch,
     /// Decisions that are logged as the event `decision`, with their ID and reason. Credentials and
     /// queries are never logged. Default: `denied`.
@@ -197,10 +198,11 @@ pub(crate) enum RawPathTolerance {
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawRouteMismatch {
-    /// The node uses its newest route with the same ID, or returns 404 if it has none.
-    #[default]
+    /// The node uses its newest route with the same ID, or returns 404 if it has none. Edges do
+    /// not wait for this node, so one version's upstream can get requests that another allowed.
     UseLatest,
     /// The request gets 503 with `Retry-After: 1`.
+    #[default]
     Reject,
 }
 

@@ -25,6 +25,7 @@ mod listeners;
 mod long_term;
 mod placement;
 mod rollouts;
+mod route_digests;
 mod route_hash;
 mod route_table;
 mod route_warnings;
@@ -184,6 +185,7 @@ fn sections(root: &Field<'_>, raw: &RawConfig, inputs: &mut Inputs) -> Config {
         warnings: Vec::new(),
         deployment_warnings: Vec::new(),
         empty_files: Vec::new(),
+        file_hash: 0,
         unresolved: mem::take(&mut inputs.unresolved),
         referenced_files: mem::take(&mut inputs.files).into_iter().collect(),
     }

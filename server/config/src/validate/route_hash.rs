@@ -18,8 +18,8 @@
 //! 3. `1-` and the first 16 bytes in hexadecimal digits.
 //!
 //! A new route key is omitted when unset, so it changes no hash. Any other format change takes the
-//! next number: nodes with a different format then find no matching hash and look the route up by
-//! name.
+//! next number: nodes with a different format then find no matching hash, and apply
+//! `on_route_mismatch`. `route_digests.rs` covers further settings.
 
 use std::fmt::Write as _;
 use std::sync::Arc;

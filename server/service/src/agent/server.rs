@@ -30,6 +30,7 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::decide::{CallOptions, CallSource, Credential, DecideError, HoldRequest};
 use crate::decision_api::{self, DecisionApi, DecisionApiError, ResponseStream, StreamCheck};
 use crate::ledger::leases::LeaseRequest;
+use crate::route_sync::limits_for_agent;
 use crate::snapshot::RecordUse;
 
 /// Serves agents.
@@ -142,11 +143,13 @@ async fn decide(
     let hold =
         HoldRequest { id: message.hold.map(Into::into), descriptors: message.held_descriptors };
     let decide = pin!(async {
+        let previous = if is_route { limits_for_agent(decider, &active, &request)? } else { None };
+        let active = previous.as_ref().map_or(&**active, |previous| &previous.config);
         let (checked, id) = if hold.descriptors == 0 || request.has_refund_or_override() {
-            (decider.check(&active, &request, options).await?, None)
+            (decider.check(active, &request, options).await?, None)
         } else {
             // Boxed, so that the future of a plain decision stays small.
-            Box::pin(decider.admit(&active, &request, hold, options)).await?
+            Box::pin(decider.admit(active, &request, hold, options)).await?
         };
         // Only a stream numbers its requests.
         let first = checked.plan.operations.first().filter(|_| message.id != 0);

@@ -21,14 +21,15 @@ pub fn authorization(
     sources: &SharedAuthState,
 ) -> Authorization {
     // This also covers requests evaluated under a previous configuration.
-    if let Err(error) = sources.revoked.replace(config.revoked.clone()) {
+    let listed = sources.revocation_list(config);
+    if let Err(error) = listed.replace(config.revoked.clone()) {
         log!(
             events::REVOCATIONS_REFUSED,
             %error,
             "cannot apply `authorization.revoked`; the previous revocations stay active"
         );
     }
-    let (listed, registry) = (Arc::clone(&sources.revoked), Arc::clone(&sources.registry));
+    let registry = Arc::clone(&sources.registry);
     let revoked: Arc<dyn Revocations> =
         Arc::new(CombinedRevocations { listed, registry, staleness_max: config.staleness_max });
     let providers = config.providers.iter().map(|one| provider(one, sources, &revoked)).collect();
@@ -48,6 +49,7 @@ pub fn authorization(
         authorizer,
         hashes: table.routes.iter().map(|(_, route)| hash(route)).collect(),
         table,
+        version: Arc::clone(&config.version),
         trusted_proxies: config.trusted_proxies.clone(),
         blocks: Arc::clone(sources.registry.blocks()),
         clients: Some(Arc::clone(&sources.registry)),

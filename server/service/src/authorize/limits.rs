@@ -155,7 +155,7 @@ pub(super) struct RequestLimits<'a> {
     pub(super) decider: &'a Decider,
     pub(super) active: &'a ActiveConfig,
     /// The previous configuration whose route evaluates the request, if any.
-    pub(super) previous: Option<&'a ActiveConfig>,
+    pub(super) previous: Option<&'a Authorization>,
     pub(super) request: &'a AuthRequest<'a>,
     pub(super) deadline: Option<Monotonic>,
     /// When the request arrived.
@@ -233,7 +233,9 @@ impl<'a> RequestLimits<'a> {
         }
         if allowed.shows_quotas() && result.denied.is_none() && self.preview.is_none() {
             let input = LimitInput { request: self.request, identity, route, now: self.now };
-            match out_of_line(|| own_quotas::read(self.decider, self.active, &input, self.deadline))
+            let newest = self.previous.map(|_| self.decider.snapshot());
+            let active = newest.as_deref().unwrap_or(self.active);
+            match out_of_line(|| own_quotas::read(self.decider, active, &input, self.deadline))
                 .await
             {
                 Ok(json) => result.quotas = Some(json),
@@ -242,32 +244,17 @@ impl<'a> RequestLimits<'a> {
         }
     }
 
-    /// Charges a previous route's limits by their current definitions, so all versions share one
-    /// counter. Removed limits are charged first, as they were: hits spent there before a later
-    /// denial do not matter.
+    /// Charges a previous route's limits, with the current numbers of those that remain.
     async fn charge_previous(
         &self,
-        previous: &'a ActiveConfig,
+        previous: &Authorization,
         all: LimitUse<'a, '_>,
         result: &mut LimitResult<'a>,
     ) {
-        let newest = |limit: &RouteLimit| self.active.authorization.limit(&limit.name, all.route);
-        let is_kept = |limit: &&RouteLimit| newest(limit).is_some();
-        let (kept, mut removed): (Vec<_>, Vec<_>) = all.limits.iter().partition(is_kept);
-        // A request has one admission, and nothing is left to protect in a removed limit.
-        removed.retain(|limit| limit.hold.is_none());
-        let sets = [(previous, removed, Step::RemovedLimits), (self.active, kept, Step::Route)];
-        for (active, originals, step) in sets {
-            if originals.is_empty() || result.denied.is_some() {
-                continue;
-            }
-            let current = |limit: &&RouteLimit| newest(limit).unwrap_or(limit).as_used_by(limit);
-            let limits: Vec<_> = originals.iter().map(current).collect();
-            let this = Self { active, ..*self };
-            this.charge(LimitUse { limits: &limits, step, ..all }, all.limits, result).await;
-            // Its limit's id would mean another limit in the active configuration.
-            result.tightest.take_if(|_| std::ptr::eq(active, previous));
-        }
+        let newest = &self.active.authorization;
+        let limits: Vec<_> =
+            all.limits.iter().map(|it| newest.updated_limit(previous, all.route, it)).collect();
+        self.charge(LimitUse { limits: &limits, ..all }, all.limits, result).await;
     }
 
     async fn charge_anonymous(
@@ -298,7 +285,7 @@ impl<'a> RequestLimits<'a> {
         let entries = matched.entries();
         let descriptors = matched.descriptors(&entries, identity, is_peek);
         let applied = || matched.applied.iter().map(|applied| applied.limit);
-        let may_wait = matches!(step, Step::Route | Step::RemovedLimits)
+        let may_wait = step == Step::Route
             && applied().any(|limit| !limit.wait.is_zero())
             && self.request.context_value(MAY_WAIT_KEY).is_some();
         let wait_max = if may_wait { Duration::MAX } else { Duration::ZERO };

@@ -47,7 +47,7 @@ pub use self::build::authorization;
 pub use self::context_keys::{
     DECISION_KEY, DELAY_METADATA, EDGE_KEY, HOLD_METADATA, IDENTITY_KEY, LIMITS_METADATA,
     LOGS_LIMITS_KEY, MAY_WAIT_KEY, PROOF_METADATA, QUOTAS_METADATA, RECEIPT_METADATA,
-    ROUTE_HASH_KEY,
+    ROUTE_HASH_KEY, ROUTES_VERSION_KEY,
 };
 use self::decision_log::DecisionLogger;
 pub use self::envoy::{FIRST_KEY, identity_values};
@@ -216,7 +216,7 @@ impl AuthzService {
             let version = self.route_version(&active, request);
             let call =
                 CallInfo { parent: call.parent.or_else(|| self.request_parent(request)), ..call };
-            self.evaluate(&active, version, request, call, respond).await
+            self.evaluate(version.config(&active), &version, request, call, respond).await
         };
         after_delay(response, delay).await
     }
@@ -232,14 +232,14 @@ impl AuthzService {
     ) -> R {
         let call = CallInfo { deadline: None, parent };
         let (response, delay) =
-            self.evaluate(active, RouteVersion::Newest, request, call, respond).await;
+            self.evaluate(active, &RouteVersion::Newest, request, call, respond).await;
         after_delay(response, delay).await
     }
 
     async fn evaluate<R>(
         &self,
         active: &ActiveConfig,
-        version: RouteVersion,
+        version: &RouteVersion,
         request: &AuthRequest<'_>,
         call: CallInfo,
         respond: impl FnOnce(AuthzResult<'_>) -> R,
@@ -253,7 +253,9 @@ impl AuthzService {
         let authorization = &*active.authorization;
         let (mut headers, tightest, denied, queued, receipt, ticket, quotas) = {
             let mut limited = LimitResult::default();
-            limits.before_auth(&mut limited).await;
+            if !matches!(version, RouteVersion::Unknown) {
+                limits.before_auth(&mut limited).await;
+            }
             let mut stale = None;
             if let Some(denied) = &limited.denied {
                 verdict = early_denial(denied.to_denial());
@@ -261,7 +263,7 @@ impl AuthzService {
                 (verdict, stale) = (early_denial(denied), Some(Retry::After(Duration::ZERO)));
             } else {
                 let newest = &active.authorization.authorizer;
-                let routes = previous.map_or(newest, |previous| &previous.authorization.authorizer);
+                let routes = previous.map_or(newest, |previous| &previous.authorizer);
                 let authorized = match self.decider.nodes() {
                     None => routes.authorize_with(newest, request, time).await,
                     Some(nodes) => {

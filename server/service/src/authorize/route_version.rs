@@ -1,36 +1,43 @@
 //! Evaluates a standalone edge's requests against the route version in that edge's own
 //! configuration.
 //!
-//! The edge sends the route's id and hash. The node uses the route with that hash, even from a
-//! previous configuration. Failing that, it uses the newest route of that id or refuses, and
-//! reports the edge and route in log, metrics and status. Both values come from
+//! The node prefers the configuration with all of the edge's routes, because routes guard each
+//! other. Next comes the newest one whose route has the edge's hash. Failing that, it applies
+//! `on_route_mismatch`, and reports the edge and route in log, metrics and status. The values come from
 //! `context_extensions`, which only the ext_authz peer can set, never from the request itself.
 
 use std::sync::Arc;
 
 use tollgate_auth::reasons;
 use tollgate_auth::{AuthRequest, Denial, ROUTE_KEY};
-use tollgate_config::authorization::OnRouteMismatch;
 
 use super::AuthzService;
-use super::context_keys::{EDGE_KEY, ROUTE_HASH_KEY};
+use super::context_keys::{EDGE_KEY, ROUTE_HASH_KEY, ROUTES_VERSION_KEY};
 use crate::events::{self, log};
-use crate::snapshot::ActiveConfig;
+use crate::snapshot::{ActiveConfig, Authorization, Lag, PreviousConfig};
 
 /// Which configuration's route evaluates a request.
 pub(super) enum RouteVersion {
     /// The newest configuration's.
     Newest,
     /// A previous one that an edge still uses.
-    Previous(Arc<ActiveConfig>),
+    Previous(Arc<PreviousConfig>),
     /// None: the edge's is not known here.
     Unknown,
 }
 
 impl RouteVersion {
-    pub(super) fn previous(&self) -> Option<&ActiveConfig> {
+    /// The configuration that has the route's limits.
+    pub(super) fn config<'a>(&'a self, newest: &'a ActiveConfig) -> &'a ActiveConfig {
         match self {
-            Self::Previous(active) => Some(active),
+            Self::Previous(previous) => &previous.config,
+            Self::Newest | Self::Unknown => newest,
+        }
+    }
+
+    pub(super) fn previous(&self) -> Option<&Authorization> {
+        match self {
+            Self::Previous(previous) => Some(&previous.replaced.routes),
             Self::Newest | Self::Unknown => None,
         }
     }
@@ -53,19 +60,37 @@ impl AuthzService {
         let (Some(hash), Some(route)) = (value(ROUTE_HASH_KEY), value(ROUTE_KEY)) else {
             return RouteVersion::Newest;
         };
-        if active.authorization.has_route(route, hash) {
+        let store = self.decider.config();
+        store.set_followed();
+        let newest = &active.authorization;
+        let is_refused = !newest.uses_latest();
+        let is_current = newest.has_route(route, hash);
+        let id = value(ROUTES_VERSION_KEY).and_then(|id| id.parse::<u64>().ok());
+        let other_id = id.filter(|id| is_refused && *id != newest.version.id);
+        if is_current && other_id.is_none() {
             return RouteVersion::Newest;
         }
-        if let Some(previous) = self.decider.config().previous(route, hash) {
+        let edge = value(EDGE_KEY).unwrap_or_default();
+        let now = self.decider.clock().monotonic();
+        let has_route = |it: &PreviousConfig| it.replaced.routes.has_route(route, hash);
+        let whole =
+            other_id.and_then(|id| store.history.claim(now, |it| it.id() == id && has_route(it)));
+        if is_current && whole.is_none() {
+            return RouteVersion::Newest;
+        }
+        if let Some(previous) = whole.or_else(|| store.history.claim(now, has_route)) {
+            // An edge that sends its version also reports by itself.
+            if id.is_none() {
+                store.lag.report(Lag::EdgeBehind, edge, now);
+            }
             return RouteVersion::Previous(previous);
         }
-        let is_refused = active.authorization.on_route_mismatch == OnRouteMismatch::Refuse;
         let action = if is_refused {
             "rejecting requests for the route"
         } else {
             "deciding by this node's version of the route until both have the same configuration"
         };
-        let (edge, now) = (value(EDGE_KEY).unwrap_or_default(), self.decider.clock().wall());
+        let now = self.decider.clock().wall();
         let mismatches = &self.decider.statistics().route_mismatches;
         if let Some(mismatch) = mismatches.count(edge, route, now) {
             let (edge, route) = (&*mismatch.edge, &*mismatch.route);

@@ -84,6 +84,7 @@ fn any() -> AuthRequest<'static> {
     AuthRequest { method: "GET", host: "a", target: "/", ..AuthRequest::default() }
 }
 
+const USE_LATEST: &str = "authorization: {on_route_mismatch: use_latest}";
 const DENY: &str = "routes: [{id: r, require: deny}]";
 const OPEN: &str = "routes: [{id: r, require: none}]";
 const NEVER: &str = "routes: [{id: r, require: none, allow: 'false'}]";
@@ -104,18 +105,41 @@ fn edge_route_version_is_used() {
 }
 
 #[test]
-fn previous_configurations_last_one_minute() {
+fn used_version_lasts_one_hour() {
     let node = Node::new(DENY);
     node.advance(1_000);
+    let unused = Arc::downgrade(&node.authorize.snapshot().authorization);
+    node.load(NEVER);
     node.load(OPEN);
-    let retained =
-        Arc::downgrade(&node.authorize.decider.config().previous("r", &hash(DENY)).unwrap());
+    for minute in 0..60 {
+        assert_eq!(node.edge_check(NEVER), (403, "policy"));
+        assert_eq!(unused.upgrade().is_some(), minute < 5);
+        node.advance(60);
+    }
+    assert_eq!(node.edge_check(NEVER), (503, "route_mismatch"));
+}
+
+#[test]
+fn polls_keep_an_idle_version() {
+    let node = Node::new(DENY);
+    let in_use = vec![node.authorize.snapshot().authorization.version.id];
+    let request = tollgate_proto::edge::SyncRoutesRequest { in_use, ..Default::default() };
+    node.load(OPEN);
+    for _ in 0..30 {
+        crate::route_sync::list_versions(&node.authorize.decider, &request);
+        node.advance(60);
+    }
+    assert_eq!(node.edge_check(DENY), (403, "route"));
+}
+
+#[test]
+fn use_latest_applies_after_a_minute() {
+    let node = Node::new(DENY);
+    node.load(&format!("{OPEN}\n{USE_LATEST}"));
     node.advance(59);
     assert_eq!(node.edge_check(DENY), (403, "route"));
-    assert!(retained.upgrade().is_some());
     node.advance(1);
     assert_eq!(node.edge_check(DENY), (200, ""));
-    assert!(retained.upgrade().is_none());
     assert_eq!(node.mismatches(), 1);
 }
 
@@ -134,7 +158,7 @@ fn only_some_configurations_are_kept() {
 
 #[test]
 fn unknown_version_falls_back_or_refuses() {
-    let node = Node::new(DENY);
+    let node = Node::new(&format!("{DENY}\n{USE_LATEST}"));
     assert_eq!(node.edge_check(OPEN), (403, "route"));
     node.load(&format!("{OPEN}\nauthorization: {{on_route_mismatch: refuse}}"));
     assert_eq!(node.edge_check(NEVER), (503, "route_mismatch"));
@@ -188,7 +212,7 @@ fn route_versions_share_one_counter() {
         assert_eq!(node.allowed(&[&old, &new]), fresh, "{new}");
         let node = Node::new(&old);
         node.load(&new);
-        assert_eq!(node.allowed(&[&old, &new]), if least { 3 } else { 4 }, "{new}");
+        assert_eq!(node.allowed(&[&old, &new]), if least { 3 } else { 4 + fresh }, "{new}");
     }
 }
 
@@ -251,4 +275,7 @@ fn revocation_applies_to_every_version() {
         result.verdict.outcome.err().map(|denied| denied.reason)
     });
     assert_eq!(checked.now_or_never().unwrap(), Some("revoked"));
+    // Also after the entry has left the file together with its provider.
+    node.load(OPEN);
+    assert_eq!([check(&old), check(&new)], [(401, "revoked"); 2]);
 }

@@ -33,8 +33,8 @@ const TOKEN_CACHE_BYTES: u64 = 16 << 20;
 pub struct SharedAuthState {
     /// Entries are valid only for the configuration that verified them; the capacity is shared.
     pub(super) tokens: Arc<TokenCache>,
-    /// The newest configuration's JWT revocations.
-    pub(super) revoked: Arc<RevocationList>,
+    /// The newest configuration's JWT revocations, and the names of its providers.
+    revoked: Mutex<(Arc<RevocationList>, Vec<Arc<str>>)>,
     /// API keys and revocations, which no configuration has.
     pub(super) registry: Arc<Registry>,
     /// Recent invalid API keys.
@@ -108,7 +108,7 @@ impl SharedAuthState {
     pub fn new(registry: Arc<Registry>, runtime: Handle) -> Self {
         let tokens = Arc::new(TokenCache::new(TOKEN_CACHE_BYTES));
         let (key_sources, table, tasks) = (Mutex::default(), Mutex::default(), TaskTracker::new());
-        let (revoked, tiers) = (Arc::default(), Mutex::new(Arc::default()));
+        let (revoked, tiers) = (Mutex::default(), Mutex::new(Arc::default()));
         let proxies = Proxies::from_env(|name| std::env::var(name).ok());
         let (clock, is_fetching) = (SystemClock::start(), true);
         Self {
@@ -131,6 +131,21 @@ impl SharedAuthState {
     /// For a standalone edge, whose nodes hold the keys.
     pub fn without_fetching(self) -> Self {
         Self { is_fetching: false, ..self }
+    }
+
+    /// The list for the revocations of `config`. Previous routes may still use a provider that it
+    /// removes, which keeps its list: the entries tend to leave the file with it.
+    pub(super) fn revocation_list(
+        &self,
+        config: &tollgate_config::Authorization,
+    ) -> Arc<RevocationList> {
+        let names = Vec::from_iter(config.providers.iter().map(|it| Arc::clone(&it.name)));
+        let (list, before) = &mut *self.revoked.lock();
+        if !before.iter().all(|name| names.contains(name)) {
+            *list = Arc::default();
+        }
+        *before = names;
+        Arc::clone(list)
     }
 
     /// Carries the previous table's state over to the new one.

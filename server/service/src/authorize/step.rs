@@ -14,8 +14,6 @@ pub(super) enum Step {
     FailedPeek = 1,
     FailedCharge = 2,
     Route = 3,
-    /// The limits that only a previous version of the route has.
-    RemovedLimits = 4,
 }
 
 impl Step {

@@ -11,13 +11,16 @@ use tollgate_core::error_code::ErrorCode;
 use tollgate_edge::RECHECKS_MAX;
 use tollgate_nodes::StreamCall;
 use tollgate_proto::edge::checks_server::Checks;
-use tollgate_proto::edge::{Check, RecheckRequest, RecheckResponse};
+use tollgate_proto::edge::{
+    Check, RecheckRequest, RecheckResponse, SyncRoutesRequest, SyncRoutesResponse,
+};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::frame;
 use super::unary::UnaryServices;
 use crate::authorize::Admitted;
 use crate::decision_api::{self, DecisionApi, DecisionApiError, ResponseStream, StreamCheck};
+use crate::route_sync;
 
 /// Serves one core's streams.
 #[derive(Clone)]
@@ -40,6 +43,14 @@ impl Checks for CheckExchange {
         let services = Arc::clone(&self.services);
         let pair = move |check| EdgeCheck(check, Arc::clone(&services));
         Ok(self.streams.stream(request.map(|checks| checks.map_ok(pair).boxed())))
+    }
+
+    async fn sync_routes(
+        &self,
+        request: Request<SyncRoutesRequest>,
+    ) -> Result<Response<SyncRoutesResponse>, Status> {
+        let decider = &self.streams.api().shared.decider;
+        Ok(Response::new(route_sync::list_versions(decider, request.get_ref())))
     }
 
     async fn recheck(

@@ -125,7 +125,7 @@ impl Router {
         });
         let checks =
             CheckExchange { streams: decisions.clone(), services: Arc::new(unary.clone()) };
-        let rechecks =
+        let unary_checks =
             ChecksServer::new(checks.clone()).max_decoding_message_size(EDGE_MESSAGE_BYTES_MAX);
         let checks = ChecksServer::new(checks).max_decoding_message_size(2 * Check::BYTES_MAX);
         let registry = services.registry;
@@ -143,7 +143,7 @@ impl Router {
             generated("/tollgate.agent.v1.Agents/", agents),
             generated("/tollgate.edge.v1.Edges/", edges).streaming(),
             generated(EXCHANGE, checks).streaming(),
-            generated("/tollgate.edge.v1.Checks/Recheck", rechecks),
+            generated("/tollgate.edge.v1.Checks/", unary_checks),
             generated("/tollgate.edge.v1.Holds/", holds),
             rate_limit_route(services.rate_limit, bytes_max).timed(stopwatches.rls),
             authorization_route(services.authorization, bytes_max).timed(stopwatches.authorization),

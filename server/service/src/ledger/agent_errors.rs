@@ -43,6 +43,7 @@ pub(super) fn node_error(
         Removed,
         TimedOut,
         DecideError::UnknownDate,
+        DecideError::RouteMismatch,
     ];
     let permission = Permission::ALL.into_iter().find(|one| one.name() == permission);
     let access = permission.into_iter().flat_map(|permission| -> [AccessError; 3] {

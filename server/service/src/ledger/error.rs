@@ -79,6 +79,9 @@ pub enum DecideError {
          use Reserve and Cancel, or list the limit on a route"
     )]
     NeedsReservation,
+    /// The node lacks a limit of an agent's route. Nothing was executed.
+    #[error("the node lacks a limit of this route; give agents and nodes the same limits")]
+    RouteMismatch,
     /// The request has negative hits or an override that its caller may not send.
     #[error("cannot apply negative hits or a `limit` override to a named limit: {0}")]
     Access(#[from] AccessError),
@@ -162,6 +165,7 @@ impl DecideError {
             Self::Access(AccessError::Forbidden(_)) => codes::PERMISSION_DENIED,
             Self::FeatureLevel => codes::FEATURE_LEVEL,
             Self::ReservationsFull => codes::RESERVATIONS_FULL,
+            Self::RouteMismatch => tollgate_auth::reasons::ROUTE_MISMATCH,
             Self::NeedsReservation => codes::NEEDS_RESERVATION,
             Self::Internal => codes::BAD_REPLY,
         }

@@ -7,7 +7,7 @@ use tollgate_config::{Domains, ResponseOptions};
 use tollgate_core::descriptor::{Descriptor, INLINE_DOMAIN, Request};
 use tollgate_core::key::{Key, KeySecret};
 use tollgate_core::limit::{
-    Bound, Domain, HeaderStyle, Limit, LimitSet, NAMED_DOMAIN, QuotaSource,
+    Bound, Domain, HeaderStyle, Limit, LimitSet, NAMED_DOMAIN, QuotaSource, Rules,
 };
 use tollgate_core::plan::{Label, Operation, Plan};
 use tollgate_core::time::Wall;
@@ -87,12 +87,9 @@ impl ActiveConfig {
         Self { unavailable, ..self }
     }
 
-    /// The part retained after a reload: the routes and the limits that they name.
-    pub(super) fn routes_only(&self, secret: &KeySecret) -> Self {
-        let named = self.limits.domain(NAMED_DOMAIN);
-        let named = named.map(|one| (Arc::clone(one.name()), one.rules.clone(), one.options));
-        let limits = Self::new(named.into_iter().collect(), self.responses.clone(), secret);
-        limits.with_authorization(Arc::clone(&self.authorization))
+    /// The rules of the named limits, if there are any.
+    pub(crate) fn named_rules(&self) -> Option<&Rules> {
+        self.limits.domain(NAMED_DOMAIN).map(|domain| &domain.rules)
     }
 
     /// Whether it decides requests in `domain`.

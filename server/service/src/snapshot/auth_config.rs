@@ -10,7 +10,7 @@ use ipnet::IpNet;
 use tollgate_auth::jwt::Revocations;
 use tollgate_auth::{Authorizer, Client, ClientStore as _, Issuer, RouteLimit};
 use tollgate_config::authorization::{DecisionLog, InvalidKeyLimit, OnRouteMismatch};
-use tollgate_config::{IssueSettings, Rollout, Webhook};
+use tollgate_config::{IssueSettings, Rollout, RoutesVersion, Webhook};
 use tollgate_edge::RouteTable;
 use tollgate_registry::{BlockTable, Registry};
 
@@ -26,6 +26,8 @@ pub struct Authorization {
     pub table: Arc<RouteTable>,
     /// The hash of each route's configuration, by id.
     pub hashes: HashMap<Arc<str>, Arc<str>>,
+    /// Identifies the routes to other processes.
+    pub version: Arc<RoutesVersion>,
     /// The proxies that a block must not contain.
     pub trusted_proxies: Vec<IpNet>,
     /// The blocks, which no configuration has.
@@ -75,9 +77,10 @@ impl Authorization {
         self.hashes.get(route).is_some_and(|own| **own == *hash)
     }
 
-    /// Whether `other` has the same version of each route.
-    pub(crate) fn routes_are_in(&self, other: &Self) -> bool {
-        self.hashes.iter().all(|(route, hash)| other.has_route(route, hash))
+    /// Whether an unknown version of a route is judged by this one.
+    /// Whether a request may be judged by another version of its route.
+    pub fn uses_latest(&self) -> bool {
+        self.on_route_mismatch == OnRouteMismatch::UseNewest
     }
 
     pub(crate) fn route_count(&self) -> usize {
@@ -105,6 +108,34 @@ impl Authorization {
     pub fn limit(&self, name: &str, route: &str) -> Option<&RouteLimit> {
         let of_route = self.authorizer.limits(route).iter().find(|limit| *limit.name == *name);
         of_route.or_else(|| self.named_limit(name))
+    }
+
+    /// The limit that takes the place of an earlier configuration's: one with the same counters, or
+    /// one that applies before every version of a route.
+    pub(super) fn successor(&self, earlier: &RouteLimit) -> Option<&RouteLimit> {
+        let is_early = self.before.iter().chain(&self.failed).any(|it| it.name == earlier.name);
+        self.named_limit(&earlier.name).filter(|own| is_early || own.has_counters_of(earlier))
+    }
+
+    /// The `limit` of a route of `previous`, with its successor's numbers if it has one.
+    pub(crate) fn updated_limit(
+        &self,
+        previous: &Self,
+        route: &str,
+        limit: &RouteLimit,
+    ) -> RouteLimit {
+        let Some(named) = self.successor(limit) else { return limit.clone() };
+        if let Some(own) = self.authorizer.limits(route).iter().find(|it| it.name == limit.name) {
+            return own.as_used_by(limit);
+        }
+        let mut updated = named.as_used_by(limit);
+        // A route that was renamed or removed keeps its own tiers.
+        if named.has_counters_of(limit)
+            && previous.named_limit(&limit.name).is_some_and(|it| it.tiers != limit.tiers)
+        {
+            updated.tiers.clone_from(&limit.tiers);
+        }
+        updated
     }
 }
 

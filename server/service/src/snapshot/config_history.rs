@@ -1,128 +1,218 @@
-//! Recently replaced configurations, whose routes a standalone edge may still use.
+//! Replaced configurations, whose routes a standalone edge or an agent may still use.
 //!
-//! Only route rules and named limits are retained. Providers, keys, revocations and the numbers of
-//! limits that are still there are the newest configuration's
-//! ([`AuthzService`](crate::authorize::AuthzService)).
+//! Such a route is judged as it was. The newest configuration supplies only the providers and the
+//! numbers of the limits that it still has, so that keys are current and versions share counters.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tollgate_core::key::KeySecret;
-use tollgate_core::time::Monotonic;
+use tollgate_core::limit::{NAMED_DOMAIN, Options, Rules};
+use tollgate_core::time::{Clock, Monotonic, Wall};
 
-use super::ActiveConfig;
+use super::{ActiveConfig, Authorization};
 
-/// How long a replaced configuration is retained. Edges and nodes get a new file within this time.
-const RETENTION: Duration = Duration::from_secs(60);
+/// How long an edge can put off a change of policy.
+const RETENTION_MAX: Duration = Duration::from_secs(60 * 60);
+
+/// The same under `on_route_mismatch: use_latest`, where no request fails afterwards.
+const USE_LATEST_RETENTION: Duration = Duration::from_secs(60);
+
+/// How long an unused configuration is retained. An older edge shows its use only by requests.
+const IDLE_MAX: Duration = Duration::from_secs(5 * 60);
+
+/// An edge changes to a configuration only if it stays until a kubelet brings the node its file.
+const EXPIRY_MARGIN: Duration = Duration::from_secs(2 * 60);
 
 /// The most configurations retained.
 const COUNT_MAX: usize = 8;
 
-/// Maximum routes in total, though the newest entry always stays: twice what a file can have.
+/// Maximum routes in total, though one entry always stays: twice what a file can have.
 const ROUTES_MAX: usize = 20_000;
 
 /// The configurations, newest first.
 #[derive(Debug, Default)]
-pub(super) struct ConfigHistory(Mutex<VecDeque<PastConfig>>);
+pub(crate) struct ConfigHistory(Mutex<Vec<Entry>>);
 
+/// The retained part of a configuration.
 #[derive(Debug)]
-struct PastConfig {
-    active: Arc<ActiveConfig>,
-    replaced_at: Monotonic,
+pub(crate) struct Replaced {
+    pub(crate) routes: Arc<Authorization>,
+    /// The named limits.
+    pub(crate) rules: Rules,
+    pub(crate) at: Wall,
 }
 
-impl PastConfig {
-    fn is_retained(&self, now: Monotonic) -> bool {
-        now.since(self.replaced_at) < RETENTION
-    }
+/// A replaced configuration, ready to judge requests.
+#[derive(Debug)]
+pub(crate) struct PreviousConfig {
+    pub(crate) replaced: Arc<Replaced>,
+    /// The newest configuration with all limits of the replaced one, so that one atomic charge
+    /// covers a route.
+    pub(crate) config: ActiveConfig,
+}
+
+#[derive(Clone, Debug)]
+struct Entry {
+    previous: Arc<PreviousConfig>,
+    added_at: Monotonic,
+    used_at: Option<Monotonic>,
+    /// The end of its retention, even if it is in use.
+    ends_at: Monotonic,
 }
 
 impl ConfigHistory {
-    /// Retains `last`, which `next` replaces.
+    /// Retains a configuration beside `newest`.
     pub(super) fn push(
         &self,
-        last: &ActiveConfig,
-        next: &ActiveConfig,
+        replaced: Replaced,
+        newest: &ActiveConfig,
         secret: &KeySecret,
-        now: Monotonic,
+        clock: &dyn Clock,
     ) {
-        if last.authorization.routes_are_in(&next.authorization) {
+        let is_empty = replaced.routes.route_count() == 0 && replaced.rules.nodes().is_empty();
+        let id = replaced.routes.version.id;
+        if is_empty || id == newest.authorization.version.id {
             return;
         }
-        let past = PastConfig { active: Arc::new(last.routes_only(secret)), replaced_at: now };
+        let now = clock.monotonic();
+        let retention =
+            if newest.authorization.uses_latest() { USE_LATEST_RETENTION } else { RETENTION_MAX };
+        let ends_at = now.plus(retention.saturating_sub(clock.wall().since(replaced.at)));
+        let previous = Arc::new(PreviousConfig::new(Arc::new(replaced), newest, secret));
         let mut all = self.0.lock();
-        all.push_front(past);
-        let mut routes = 0;
-        let mut fits = all.iter().map(|past| {
-            routes += past.active.authorization.route_count();
-            routes <= ROUTES_MAX
-        });
-        let count = fits.position(|fits| !fits).unwrap_or(COUNT_MAX).clamp(1, COUNT_MAX);
-        let rest = if count < all.len() { all.split_off(count) } else { VecDeque::new() };
+        let mut dropped: Vec<_> = all.extract_if(.., |it| it.previous.id() == id).collect();
+        all.insert(0, Entry { previous, added_at: now, used_at: None, ends_at });
+        while all.len() > COUNT_MAX || route_count(&all) > ROUTES_MAX {
+            // No edge has had the time to claim the first.
+            let Some(idlest) = (1..all.len()).rev().min_by_key(|at| all[*at].used_at) else {
+                break;
+            };
+            dropped.push(all.remove(idlest));
+        }
         // Dropping may be slow, so unlock first.
         drop(all);
-        drop(rest);
     }
 
-    /// The last one whose route of this name has this hash.
-    pub(super) fn find(
+    /// Combines each configuration with `newest`.
+    pub(super) fn rebase(&self, newest: &ActiveConfig, secret: &KeySecret) {
+        let before = self.0.lock().clone();
+        for Entry { previous, .. } in before {
+            let rebased = PreviousConfig::new(Arc::clone(&previous.replaced), newest, secret);
+            if let Some(entry) =
+                self.0.lock().iter_mut().find(|it| it.previous.id() == previous.id())
+            {
+                entry.previous = Arc::new(rebased);
+            }
+        }
+    }
+
+    /// The newest configuration that `is_wanted` accepts, which then counts as used.
+    pub(crate) fn claim(
         &self,
-        route: &str,
-        hash: &str,
         now: Monotonic,
-    ) -> Option<Arc<ActiveConfig>> {
+        is_wanted: impl Fn(&PreviousConfig) -> bool,
+    ) -> Option<Arc<PreviousConfig>> {
+        let mut all = self.0.lock();
+        let entry = all.iter_mut().find(|it| it.is_retained(now) && is_wanted(&it.previous))?;
+        entry.used_at = Some(now);
+        Some(Arc::clone(&entry.previous))
+    }
+
+    /// Each configuration, and whether it may expire soon.
+    pub(crate) fn list(&self, now: Monotonic) -> Vec<(Arc<Replaced>, bool)> {
+        let soon = now.plus(EXPIRY_MARGIN);
         let all = self.0.lock();
-        let is_match = |past: &&PastConfig| {
-            past.is_retained(now) && past.active.authorization.has_route(route, hash)
-        };
-        all.iter().find(is_match).map(|past| Arc::clone(&past.active))
+        let retained = all.iter().filter(|it| it.is_retained(now));
+        retained.map(|it| (Arc::clone(&it.previous.replaced), !it.is_retained(soon))).collect()
     }
 
     /// Drops configurations past their retention.
     pub(super) fn sweep(&self, now: Monotonic) {
-        let mut all = self.0.lock();
-        let count = all.iter().take_while(|past| past.is_retained(now)).count();
-        let expired = all.split_off(count);
-        drop(all);
+        let expired: Vec<_> = self.0.lock().extract_if(.., |it| !it.is_retained(now)).collect();
         drop(expired);
     }
 }
 
+impl PreviousConfig {
+    fn new(replaced: Arc<Replaced>, newest: &ActiveConfig, secret: &KeySecret) -> Self {
+        let (kept, ended): (Vec<_>, Vec<_>) = replaced.rules.nodes().iter().partition(|node| {
+            let limit = replaced.routes.named_limit(&node.value);
+            limit.is_none_or(|limit| newest.authorization.successor(limit).is_some())
+        });
+        let current = newest.named_rules().into_iter().flat_map(Rules::nodes);
+        let mut rules = Rules::default();
+        for node in ended.into_iter().chain(current).chain(kept) {
+            // The first limit of each name wins.
+            drop(rules.add(node.clone()));
+        }
+        let domain = (NAMED_DOMAIN.into(), rules, Options { atomic: true, headers: None });
+        let config = ActiveConfig::new(vec![domain], newest.responses.clone(), secret);
+        Self { replaced, config: config.with_authorization(Arc::clone(&newest.authorization)) }
+    }
+
+    pub(crate) fn id(&self) -> u64 {
+        self.replaced.routes.version.id
+    }
+}
+
+impl Entry {
+    fn is_retained(&self, now: Monotonic) -> bool {
+        now < self.ends_at && now.since(self.used_at.unwrap_or(self.added_at)) < IDLE_MAX
+    }
+}
+
+fn route_count(entries: &[Entry]) -> usize {
+    entries.iter().map(|it| it.previous.replaced.routes.route_count()).sum()
+}
+
 #[cfg(test)]
 mod tests {
-    use tollgate_config::ResponseOptions;
+    use tollgate_config::{ResponseOptions, RoutesVersion};
+    use tollgate_core::time::ManualClock;
 
     use super::*;
-    use crate::snapshot::Authorization;
 
     const SECRET: KeySecret = KeySecret::new([3; 16]);
 
-    /// A configuration with this many routes, whose hashes all depend on `number`.
-    fn active(number: usize, routes: usize) -> ActiveConfig {
-        let route = |at: usize| (at.to_string().into(), number.to_string().into());
-        let hashes = (0..routes).map(route).collect();
-        let authorization = Authorization { hashes, ..Authorization::default() };
-        let nothing = ActiveConfig::new(Vec::new(), ResponseOptions::default(), &SECRET);
-        nothing.with_authorization(Arc::new(authorization))
+    fn push(history: &ConfigHistory, clock: &ManualClock, id: u64, routes: usize, at: Wall) {
+        let hashes = (0..routes).map(|at| (at.to_string().into(), "".into())).collect();
+        let mut version = RoutesVersion::default();
+        version.id = id;
+        let routes = Authorization { hashes, version: version.into(), ..Authorization::default() };
+        let newest = ActiveConfig::new(Vec::new(), ResponseOptions::default(), &SECRET);
+        history.push(
+            Replaced { routes: routes.into(), rules: Rules::default(), at },
+            &newest,
+            &SECRET,
+            clock,
+        );
     }
 
     #[test]
-    fn fewer_large_configurations_are_retained() {
-        let start = Monotonic::from_nanos(0);
-        for (routes, count) in [(1, 8), (5_000, 4), (9_000, 2), (30_000, 1)] {
+    fn unused_configurations_are_evicted_first() {
+        let clock = ManualClock::default();
+        for (routes, kept) in [(5_000, vec![9, 8, 7, 1]), (9_000, vec![9, 1]), (30_000, vec![9])] {
             let history = ConfigHistory::default();
-            for number in 0..10 {
-                let (last, next) = (active(number, routes), active(number + 1, routes));
-                history.push(&last, &next, &SECRET, start);
-                // A configuration whose routes are unchanged is not retained.
-                history.push(&next, &active(number + 1, routes + 1), &SECRET, start);
+            for id in 1..10 {
+                push(&history, &clock, id, routes, clock.wall());
+                history.claim(clock.monotonic(), |it| it.id() == 1);
             }
-            let is_retained =
-                |number: &usize| history.find("0", &number.to_string(), start).is_some();
-            let retained: Vec<_> = (0..10).filter(is_retained).collect();
-            assert_eq!(retained, (10 - count..10).collect::<Vec<_>>(), "{routes}");
+            let all = history.list(clock.monotonic());
+            assert_eq!(Vec::from_iter(all.iter().map(|it| it.0.routes.version.id)), kept);
         }
+    }
+
+    #[test]
+    fn restart_does_not_extend_retention() {
+        let clock = ManualClock::default();
+        let replaced_at = clock.wall();
+        clock.advance(RETENTION_MAX.saturating_sub(EXPIRY_MARGIN));
+        let history = ConfigHistory::default();
+        push(&history, &clock, 1, 1, replaced_at);
+        assert!(matches!(history.list(clock.monotonic())[..], [(_, true)]));
+        clock.advance(EXPIRY_MARGIN);
+        assert!(history.list(clock.monotonic()).is_empty());
     }
 }

@@ -14,6 +14,9 @@ declare_metrics! {
     CONFIG_LOADED_AT: Gauge = "tollgate_config_last_success_timestamp_seconds";
     /// The leading 53 bits of the active configuration's hash; equal on nodes with equal limits.
     CONFIG_HASH: Gauge = "tollgate_config_hash";
+    /// The first 12 hexadecimal digits of the active main file's SHA-256, as an integer; 0 without
+    /// a file.
+    CONFIG_FILE_HASH: Gauge = "tollgate_config_file_hash";
     /// 1 while the node is connected to the xDS server.
     XDS_CONNECTED: Gauge = "tollgate_xds_connected";
     /// Responses of the xDS server.
@@ -60,6 +63,11 @@ pub fn init_config() {
 pub fn set_config_hash(hash: u64) {
     const GAUGE_BITS: u32 = 53;
     gauge!(CONFIG_HASH).set((hash >> (u64::BITS - GAUGE_BITS)) as f64);
+}
+
+/// Sets the hash of the active main file, which has 48 bits.
+pub fn set_config_file_hash(hash: u64) {
+    gauge!(CONFIG_FILE_HASH).set(hash as f64);
 }
 
 /// The outcome of an xDS response.

@@ -90,6 +90,7 @@ pub(super) fn validate(
     let (table, rollouts) =
         route_table::validate(root, raw, &routes, published, &before, &rules, inputs);
     Authorization {
+        version: Arc::new(super::route_digests::routes_version(root, raw, &table)),
         trusted_proxies: trusted_proxies(listeners, &table),
         table: Arc::new(RouteTable { tolerated, ..table }),
         rules: Arc::new(rules),
