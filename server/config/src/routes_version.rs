@@ -18,7 +18,7 @@ pub struct RoutesVersion {
 /// Two digests of a route, because the files of an edge and a node may differ on purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RouteDigests {
-    /// The route's ID and hash. A node that lacks it cannot judge the route.
+    /// The route's ID, hash and requirements. A node that lacks it cannot judge the route.
     pub basic: u64,
     /// Also the other settings in which a decision and an action depend on each other.
     pub whole: u64,

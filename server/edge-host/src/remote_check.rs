@@ -8,6 +8,7 @@ use std::sync::Arc;
 use http::HeaderMap;
 use prost::Message as _;
 use tollgate_auth::{REPORTS_END_KEY, ROUTE_KEY, reasons};
+use tollgate_config::RoutesVersion;
 use tollgate_core::command::DecisionTag;
 use tollgate_edge::DecisionRequest;
 use tollgate_nodes::{
@@ -17,7 +18,8 @@ use tollgate_proto::authorization::{
     self as wire, Address, AttributeContext, CheckRequest, CheckResponse, HttpAttributes, ValueKind,
 };
 use tollgate_service::authorize::{
-    DECISION_KEY, EDGE_KEY, IDENTITY_KEY, ROUTE_HASH_KEY, ROUTES_VERSION_KEY, WITHDRAWALS,
+    DECISION_KEY, EDGE_KEY, IDENTITY_KEY, ROUTE_DIGEST_KEY, ROUTE_HASH_KEY, ROUTES_VERSION_KEY,
+    WITHDRAWALS,
 };
 use tollgate_service::holds::{Hold, Holder};
 use tonic::Code;
@@ -86,9 +88,6 @@ pub(super) fn judge(response: &CheckResponse) -> Outcome {
         return Outcome::Final;
     }
     let reason = metadata_text(response, "reason").unwrap_or_default();
-    if reason == reasons::ROUTE_MISMATCH.name() {
-        return Outcome::Declined;
-    }
     // A limit's own response can have any status.
     if reason == reasons::LIMIT.name() {
         return Outcome::Denied;
@@ -111,7 +110,7 @@ pub(super) fn metadata_text<'a>(response: &'a CheckResponse, name: &str) -> Opti
 pub(super) fn check_request(
     request: &DecisionRequest<'_>,
     name: &str,
-    version: u64,
+    version: &RoutesVersion,
 ) -> CheckRequest {
     let headers = request.headers.iter().map(|(name, value)| wire::HeaderValue {
         key: name.as_str().to_owned(),
@@ -141,7 +140,10 @@ pub(super) fn check_request(
     let context =
         [(ROUTE_KEY, &*request.route.id), (ROUTE_HASH_KEY, &*request.route.hash), (EDGE_KEY, name)];
     let mut context = HashMap::from(context.map(|(key, value)| (key.to_owned(), value.to_owned())));
-    context.insert(ROUTES_VERSION_KEY.to_owned(), version.to_string());
+    context.insert(ROUTES_VERSION_KEY.to_owned(), version.id.to_string());
+    if let Some(digests) = version.routes.get(&request.route.id) {
+        context.insert(ROUTE_DIGEST_KEY.to_owned(), digests.basic.to_string());
+    }
     if !request.route.identity.is_empty() {
         let names = request.route.identity.iter().map(|name| &**name);
         let (apart, listed): (Vec<_>, Vec<_>) = names.partition(|name| name.contains(','));

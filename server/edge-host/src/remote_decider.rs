@@ -70,7 +70,8 @@ impl Decide for RemoteDecider {
         };
         let error = match reply {
             Ok(reply) if self.skips_own_guard(snapshot, request, &reply.response).await => {
-                return build(unavailable(request, reasons::ROUTE_MISMATCH).into());
+                // Not `route_mismatch`, which promises that nothing was spent.
+                return build(unavailable(request, codes::TIMED_OUT).into());
             }
             Ok(mut reply) => return build(self.read_reply(request, &mut reply, asked)),
             Err(error) => error,
@@ -133,16 +134,14 @@ impl RemoteDecider {
         let check = RemoteCheck {
             access: Rc::clone(&self.access),
             decision: self.access.nodes.open_decision()?,
-            message: check_request(request, &self.name, snapshot.0.authorization.version.id),
+            message: check_request(request, &self.name, &snapshot.0.authorization.version),
             traced,
             holder,
             client: request.client,
         };
-        if !request.holds() {
-            return Some(check.run().await);
-        }
-        // If the client leaves, the task still ends within the call's timeout. Its result is then
-        // dropped, which cancels the holds after the node has taken them.
+        // If the client leaves, the task still ends within the call's timeout. The ledger accepts
+        // the decision's later steps until then. The result is dropped, which
+        // cancels the holds after the node has taken them.
         TaskTracker::new().spawn_local(check.run()).await.ok()
     }
 

@@ -61,7 +61,7 @@ pub enum Outcome {
     Denied,
     /// It is the result, unless an attempt in flight brings a final one.
     Tentative,
-    /// The node is well and has executed nothing, but each other serving node should be asked.
+    /// The node is well and has executed nothing, but each other reachable node should be asked.
     Declined,
     /// The node has a problem, and has not executed the call.
     Failed,
@@ -114,6 +114,7 @@ impl Outcome {
         match reason {
             "timed_out" | "disk_fault" => Some(Self::Unknown),
             "no_leader" | "not_loaded" | "removed" | "overloaded" => Some(Self::Failed),
+            "route_mismatch" => Some(Self::Declined),
             _ => None,
         }
     }
@@ -168,7 +169,7 @@ impl<'a> Attempts<'a> {
             }
             Outcome::Tentative => None,
             Outcome::Declined => {
-                self.untried(now).filter(|next| next.health().state() <= NodeState::Unknown)
+                self.untried(now).filter(|next| next.health().state() != NodeState::Unreachable)
             }
             Outcome::Failed | Outcome::Unknown => {
                 if outcome == Outcome::Failed || !self.is_hurried {
@@ -197,11 +198,14 @@ impl<'a> Attempts<'a> {
                 if self.count(|stage| stage == Stage::Unprocessed) > RESENDS_MAX {
                     return None;
                 }
-                if !error.is_connect_failure() {
+                // A node that closes a connection may take a new one, but gets one such resend
+                // before the others (gRFC A6).
+                let is_first = self.all[..index].iter().all(|sent| sent.node != node);
+                if is_first && !error.is_connect_failure() {
                     return Some(node);
                 }
                 node.health().set_failing(true);
-                self.untried(now)
+                self.untried(now).or(Some(node).filter(|_| !error.is_connect_failure()))
             }
             NodeError::Lost(_) => {
                 self.all[index].stage = Stage::Lost;

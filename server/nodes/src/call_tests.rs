@@ -122,11 +122,11 @@ async fn calls_repeat_only_where_allowed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn declined_call_visits_each_serving_node() {
+async fn declined_call_visits_each_reachable_node() {
     let nodes = five(false);
     respond(&nodes.all()[0], false, 1);
     let (result, sent) = run(&nodes, Repeat::TaggedOrLost, &[Says(Declined); 5]).await;
-    assert_eq!((&*result, sent.len(), nodes.preferred().len()), ("Declined", 4, 4));
+    assert_eq!((&*result, sent.len(), nodes.preferred().len()), ("Declined", 5, 4));
 }
 
 #[tokio::test(start_paused = true)]

@@ -10,6 +10,7 @@ pub mod decision_api;
 pub mod edge_control;
 pub mod error;
 pub mod events;
+mod finish_on_drop;
 pub mod grpc;
 pub mod holds;
 pub mod http;

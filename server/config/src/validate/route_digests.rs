@@ -34,7 +34,8 @@ pub(super) fn routes_version(
         let auth = requirements.entry(&route.auth).or_insert_with(|| auth_digest(raw, &route.auth));
         let used: BTreeMap<_, _> =
             route.limits.iter().map(|it| (&it.name, limits.get(&*it.name))).collect();
-        digests.whole = digest_of(&json!([digests.basic, auth, used, unhashed_keys(route)]));
+        digests.basic = digest_of(&json!([digests.basic, auth]));
+        digests.whole = digest_of(&json!([digests.basic, used, unhashed_keys(route)]));
         in_order.push(digests.whole);
     }
     let all = &raw.authorization;

@@ -4,15 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tollgate_auth::jwks::{KeyStore, log_skipped_key};
-use tollgate_auth::jwt::{self, RevocationKey, RevocationList, Revocations};
+use tollgate_auth::jwt::{self, RevocationKey, Revocations};
 use tollgate_auth::{ApiKeyStore as _, ApiKeys, Authorizer, Provider, ProviderKind};
 use tollgate_config::WebhookEvent;
 use tollgate_config::authorization::{KeySource, ProviderSettings};
 use tollgate_edge::Route;
 use tollgate_registry::Registry;
 
+use super::file_revocations::ListedRevocations;
 use super::{Authorization, SharedAuthState};
-use crate::events::{self, log};
 use crate::snapshot::ValueSources;
 
 /// Builds the state for `config`; keys come from `sources`.
@@ -20,15 +20,7 @@ pub fn authorization(
     config: &tollgate_config::Authorization,
     sources: &SharedAuthState,
 ) -> Authorization {
-    // This also covers requests evaluated under a previous configuration.
-    let listed = sources.revocation_list(config);
-    if let Err(error) = listed.replace(config.revoked.clone()) {
-        log!(
-            events::REVOCATIONS_REFUSED,
-            %error,
-            "cannot apply `authorization.revoked`; the previous revocations stay active"
-        );
-    }
+    let listed = sources.revoked.lock().update(config);
     let registry = Arc::clone(&sources.registry);
     let revoked: Arc<dyn Revocations> =
         Arc::new(CombinedRevocations { listed, registry, staleness_max: config.staleness_max });
@@ -129,7 +121,7 @@ fn provider(
 
 /// JWT revocations from the configuration and from operators.
 struct CombinedRevocations {
-    listed: Arc<RevocationList>,
+    listed: ListedRevocations,
     registry: Arc<Registry>,
     staleness_max: Option<Duration>,
 }

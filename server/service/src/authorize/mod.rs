@@ -11,6 +11,7 @@ mod cached_records;
 mod context_keys;
 mod decision_log;
 mod envoy;
+mod file_revocations;
 mod forward_auth;
 mod limits;
 mod matched_limits;
@@ -47,7 +48,7 @@ pub use self::build::authorization;
 pub use self::context_keys::{
     DECISION_KEY, DELAY_METADATA, EDGE_KEY, HOLD_METADATA, IDENTITY_KEY, LIMITS_METADATA,
     LOGS_LIMITS_KEY, MAY_WAIT_KEY, PROOF_METADATA, QUOTAS_METADATA, RECEIPT_METADATA,
-    ROUTE_HASH_KEY, ROUTES_VERSION_KEY,
+    ROUTE_DIGEST_KEY, ROUTE_HASH_KEY, ROUTES_VERSION_KEY,
 };
 use self::decision_log::DecisionLogger;
 pub use self::envoy::{FIRST_KEY, identity_values};

@@ -12,7 +12,7 @@ use tollgate_auth::reasons;
 use tollgate_auth::{AuthRequest, Denial, ROUTE_KEY};
 
 use super::AuthzService;
-use super::context_keys::{EDGE_KEY, ROUTE_HASH_KEY, ROUTES_VERSION_KEY};
+use super::context_keys::{EDGE_KEY, ROUTE_DIGEST_KEY, ROUTE_HASH_KEY, ROUTES_VERSION_KEY};
 use crate::events::{self, log};
 use crate::snapshot::{ActiveConfig, Authorization, Lag, PreviousConfig};
 
@@ -64,15 +64,26 @@ impl AuthzService {
         store.set_followed();
         let newest = &active.authorization;
         let is_refused = !newest.uses_latest();
-        let is_current = newest.has_route(route, hash);
+        // The hash has a released format, which names the requirements without their content.
+        let digest =
+            value(ROUTE_DIGEST_KEY).and_then(|it| it.parse::<u64>().ok()).filter(|_| is_refused);
+        let is_in = |routes: &Authorization| {
+            routes.has_route(route, hash)
+                && (digest.is_none()
+                    || digest == routes.version.routes.get(route).map(|it| it.basic))
+        };
+        let is_current = is_in(newest);
         let id = value(ROUTES_VERSION_KEY).and_then(|id| id.parse::<u64>().ok());
+        if id.is_none() {
+            store.history.note_unversioned_caller();
+        }
         let other_id = id.filter(|id| is_refused && *id != newest.version.id);
         if is_current && other_id.is_none() {
             return RouteVersion::Newest;
         }
         let edge = value(EDGE_KEY).unwrap_or_default();
         let now = self.decider.clock().monotonic();
-        let has_route = |it: &PreviousConfig| it.replaced.routes.has_route(route, hash);
+        let has_route = |it: &PreviousConfig| is_in(&it.replaced.routes);
         let whole =
             other_id.and_then(|id| store.history.claim(now, |it| it.id() == id && has_route(it)));
         if is_current && whole.is_none() {

@@ -111,12 +111,24 @@ fn used_version_lasts_one_hour() {
     let unused = Arc::downgrade(&node.authorize.snapshot().authorization);
     node.load(NEVER);
     node.load(OPEN);
-    for minute in 0..60 {
+    for _ in 0..60 {
         assert_eq!(node.edge_check(NEVER), (403, "policy"));
-        assert_eq!(unused.upgrade().is_some(), minute < 5);
+        // This edge does not name its version, so it may need the other one too.
+        assert!(unused.upgrade().is_some());
         node.advance(60);
     }
     assert_eq!(node.edge_check(NEVER), (503, "route_mismatch"));
+}
+
+#[test]
+fn unused_version_expires_early() {
+    let node = Node::new(DENY);
+    let unused = Arc::downgrade(&node.authorize.snapshot().authorization);
+    node.load(OPEN);
+    for minute in 0..7 {
+        assert_eq!(unused.upgrade().is_some(), minute < 5);
+        node.advance(60);
+    }
 }
 
 #[test]
@@ -278,4 +290,10 @@ fn revocation_applies_to_every_version() {
     // Also after the entry has left the file together with its provider.
     node.load(OPEN);
     assert_eq!([check(&old), check(&new)], [(401, "revoked"); 2]);
+    // Also for an entry that is added when the provider has another name.
+    node.load(&old);
+    assert_eq!(check(&old), (200, ""));
+    let renamed = old.replace(" p:", " q:").replace("require: p", "require: q");
+    node.load(&format!("{renamed}\nauthorization: {{revoked: [{{issuer: issuer, id: t}}]}}"));
+    assert_eq!(check(&old), (401, "revoked"));
 }

@@ -11,7 +11,7 @@ use tokio::runtime::Handle;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 use tollgate_auth::introspection::{Endpoint, Introspector};
 use tollgate_auth::jwks::{HttpFetcher, KeySet, KeyStore, Proxies, RemoteKeys};
-use tollgate_auth::jwt::{RevocationList, TokenCache};
+use tollgate_auth::jwt::TokenCache;
 use tollgate_auth::{ApiKey, Unavailable};
 use tollgate_config::authorization::{Introspection, RemoteJwks};
 use tollgate_core::time::{Clock as _, Monotonic};
@@ -19,6 +19,7 @@ use tollgate_edge::RouteTable;
 use tollgate_registry::{Client, Registry};
 use tollgate_runtime::clock::SystemClock;
 
+use super::file_revocations::FileRevocations;
 use crate::events::{self, log};
 use crate::key_throttle::KeyThrottle;
 
@@ -33,8 +34,8 @@ const TOKEN_CACHE_BYTES: u64 = 16 << 20;
 pub struct SharedAuthState {
     /// Entries are valid only for the configuration that verified them; the capacity is shared.
     pub(super) tokens: Arc<TokenCache>,
-    /// The newest configuration's JWT revocations, and the names of its providers.
-    revoked: Mutex<(Arc<RevocationList>, Vec<Arc<str>>)>,
+    /// The newest configuration's JWT revocations.
+    pub(super) revoked: Mutex<FileRevocations>,
     /// API keys and revocations, which no configuration has.
     pub(super) registry: Arc<Registry>,
     /// Recent invalid API keys.
@@ -131,21 +132,6 @@ impl SharedAuthState {
     /// For a standalone edge, whose nodes hold the keys.
     pub fn without_fetching(self) -> Self {
         Self { is_fetching: false, ..self }
-    }
-
-    /// The list for the revocations of `config`. Previous routes may still use a provider that it
-    /// removes, which keeps its list: the entries tend to leave the file with it.
-    pub(super) fn revocation_list(
-        &self,
-        config: &tollgate_config::Authorization,
-    ) -> Arc<RevocationList> {
-        let names = Vec::from_iter(config.providers.iter().map(|it| Arc::clone(&it.name)));
-        let (list, before) = &mut *self.revoked.lock();
-        if !before.iter().all(|name| names.contains(name)) {
-            *list = Arc::default();
-        }
-        *before = names;
-        Arc::clone(list)
     }
 
     /// Carries the previous table's state over to the new one.

@@ -13,6 +13,7 @@ use tollgate_proto::agent::{DecideRequest, DecideResponse};
 
 use super::DecideError;
 use super::agent_errors::{node_error, transport_error};
+use crate::finish_on_drop::FinishOnDrop;
 
 /// The pauses before the cancellations of an admission, which may still be on its way.
 const CANCEL_DELAYS: [Duration; 4] = [
@@ -41,17 +42,23 @@ impl DecisionSender {
         callers_tag: Option<DecisionTag>,
     ) -> Result<DecideResponse, DecideError> {
         if let Some(tag) = callers_tag {
-            return self.send(rules, &message, tag).await;
+            // The caller's earlier attempt may have counted.
+            let in_doubt = |error: DecideError| {
+                if tag.is_retry && error.is_unavailable() { DecideError::TimedOut } else { error }
+            };
+            return self.send(rules, &message, tag).await.map_err(in_doubt);
         }
         let decision = self.nodes.open_decision().ok_or(DecideError::Overloaded)?;
+        let this = Arc::clone(self);
         if message.held_descriptors == 0 {
-            return self.send(rules, &message, decision.tag()).await;
+            // The ledger accepts the decision's later steps only while it is open.
+            let call = async move { this.send(rules, &message, decision.tag()).await };
+            return FinishOnDrop::new(Box::pin(call)).await;
         }
         let id = message.hold.map_or_else(new_hold_id, |id| Ok(id.into()))?;
         message.hold = Some(id.into());
         let (reply, received) = oneshot::channel();
         let (acknowledge, acknowledged) = oneshot::channel();
-        let this = Arc::clone(self);
         // A node leaves a tagged admission to its sender, so this outlives the caller.
         self.tasks.spawn(async move {
             let result = this.send(rules, &message, decision.tag()).await;

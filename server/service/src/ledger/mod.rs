@@ -20,7 +20,7 @@ mod stored;
 
 use std::sync::Arc;
 
-use tollgate_core::command::{Call, Command, HoldOp, Reply};
+use tollgate_core::command::{Call, Command, HoldAction, HoldOp, HoldUpdate, Reply};
 use tollgate_core::key::{KeySecret, ReservationId};
 use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{Clock, LogClock, Monotonic, Now};
@@ -37,6 +37,7 @@ pub use self::local::{LocalLedger, RESERVATIONS_MAX};
 pub use self::queries::{LedgerView, OpenReservation};
 pub use self::replicated::{Groups, LedgerError, LedgerReply, ReplicatedClock, ReplicatedStore};
 pub use self::stored::{CounterFiles, StoredCounters};
+use crate::finish_on_drop::FinishOnDrop;
 
 /// A process's access to its counters and their time.
 pub struct Ledger {
@@ -108,7 +109,7 @@ impl Ledger {
         // A renewal has its holder's timeout, so it says nothing about availability.
         let is_renewal = matches!(call.command, Command::Renew { .. });
         let is_retry = call.decision.is_some_and(|tag| tag.is_retry);
-        let result = match store.submit(call, deadline).await {
+        let result = match submit(store, call, deadline).await {
             Ok(LedgerReply { reply: Reply::Failed(error), .. }) => Err(error.into()),
             result => result,
         };
@@ -186,6 +187,38 @@ impl Ledger {
             local.sweep(now);
         }
         now
+    }
+}
+
+/// A caller that leaves between the steps of a request must not get it charged in part.
+async fn submit(
+    store: &Arc<dyn ReplicatedStore>,
+    call: Call,
+    deadline: Option<Monotonic>,
+) -> Result<LedgerReply, LedgerError> {
+    match &call.command {
+        Command::Admit { charges, .. } if call.decision.is_none() && charges.len() > 1 => {
+            let store = Arc::clone(store);
+            let (has_caller, caller) = tokio::sync::oneshot::channel::<()>();
+            let mut admission = FinishOnDrop::new(Box::pin(async move {
+                let reply = store.submit(call, deadline).await?;
+                if let Reply::Held { id, is_held: true, .. } = reply.reply
+                    && has_caller.is_closed()
+                {
+                    let updates = vec![HoldUpdate { id, action: HoldAction::Cancel }];
+                    store.submit(Call::new(Command::UpdateHolds { updates }), None).await?;
+                }
+                Ok(reply)
+            }));
+            // Declared last, so that it is dropped before the task starts.
+            let _caller = caller;
+            (&mut admission).await
+        }
+        command if call.decision.is_some() || matches!(command, Command::Charge { .. }) => {
+            FinishOnDrop::new(store.submit(call, deadline)).await
+        }
+        // Dropping these releases their holds.
+        _ => store.submit(call, deadline).await,
     }
 }
 

@@ -11,6 +11,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tollgate_config::authorization::OnRouteMismatch;
 use tollgate_config::{Authorization, RoutesVersion};
+use tollgate_core::traffic::NodeState;
 use tollgate_edge::Service;
 use tollgate_nodes::{Node, Nodes, Settings};
 use tollgate_proto::edge::SyncRoutesRequest;
@@ -46,7 +47,7 @@ pub struct RouteGate {
     opened: Notify,
     /// Cancelled once any node has responded.
     reached: CancellationToken,
-    /// Cancelled once any node has had all active routes.
+    /// Cancelled once the serving nodes have had all active routes.
     served: CancellationToken,
 }
 
@@ -82,14 +83,15 @@ impl RouteGate {
 
     /// Whether `next` may become active. If not, load the file again after [`Self::opened`].
     pub fn admits(&self, next: &Arc<Authorization>) -> bool {
-        let active = &self.decider.snapshot().authorization.version;
+        let active = &self.decider.snapshot().authorization;
+        let stays = has_same_endpoints(active.table.decided_by.as_ref(), nodes_of(next));
         let mut waiting = self.waiting.lock();
         let may_pass = waiting.take().is_some_and(|it| {
             it.may_pass
                 && it.config.version.id == next.version.id
                 && has_same_endpoints(nodes_of(&it.config), nodes_of(next))
         });
-        if may_pass || Change::new(active, &next.version, &[]).is_empty() {
+        if may_pass || stays && Change::new(&active.version, &next.version, &[]).is_empty() {
             return true;
         }
         let settings = Settings::of_edge(&next.table);
@@ -109,14 +111,14 @@ impl RouteGate {
         self.opened.notified().await;
     }
 
-    /// Waits briefly for a node that has all active routes.
+    /// Waits briefly until the nodes have all active routes.
     ///
     /// # Errors
-    /// Why there is none.
+    /// Why they do not.
     pub async fn confirm(&self) -> Result<(), &'static str> {
         match timeout(SHORT_WAIT, self.served.cancelled()).await {
             Ok(()) => Ok(()),
-            Err(_) if self.reached.is_cancelled() => Err("no node has all routes of this file"),
+            Err(_) if self.reached.is_cancelled() => Err("a node lacks routes of this file"),
             Err(_) => Err("no node responds to this edge"),
         }
     }
@@ -149,6 +151,9 @@ impl RouteGate {
             next_links = link_all(next_nodes.unwrap_or_default(), next_links);
             let all = links.iter_mut().chain(&mut next_links);
             join_all(all.map(|link| self.poll(link, &active.version))).await;
+            if are_current(&links) {
+                self.served.cancel();
+            }
             if let Some(next) = &next {
                 let stays = has_same_endpoints(nodes, nodes_of(next));
                 let may_pass =
@@ -184,9 +189,6 @@ impl RouteGate {
         };
         self.reached.cancel();
         link.is_behind = !offer.serves(active);
-        if !link.is_behind {
-            self.served.cancel();
-        }
         if !offer.replaced_in_use(active).is_empty() {
             self.report(Lag::NodeAhead, link.node.address());
         }
@@ -212,10 +214,12 @@ impl RouteGate {
             return next.on_route_mismatch == OnRouteMismatch::UseNewest;
         }
         for link in deciding.iter_mut() {
-            link.is_behind = link.offer.as_ref().is_some_and(|it| !it.accepts(&change));
+            // Other nodes may lack unchanged routes too.
+            let has_rest = |it: &Offer| stays || is_failing || it.serves(&next.version);
+            link.is_behind =
+                link.offer.as_ref().is_some_and(|it| !it.accepts(&change) || !has_rest(it));
         }
-        deciding.iter().all(|link| !link.is_behind)
-            || is_failing && offers(deciding).any(|it| it.serves(&next.version))
+        are_current(deciding) || is_failing && offers(deciding).any(|it| it.serves(&next.version))
     }
 
     fn report(&self, lag: Lag, name: &str) {
@@ -230,6 +234,14 @@ fn link_all(nodes: Vec<Node>, mut before: Vec<Link>) -> Vec<Link> {
         None => Link { node, offer: None, is_behind: false },
     };
     nodes.into_iter().map(link).collect()
+}
+
+/// Whether the nodes that get calls have the routes. One that is cut off must hold nothing back.
+fn are_current(links: &[Link]) -> bool {
+    let responding = || links.iter().filter(|link| link.offer.is_some());
+    let state = |link: &Link| link.node.health().state().max(NodeState::Unknown);
+    let Some(best) = responding().map(state).min() else { return false };
+    responding().all(|link| !link.is_behind || state(link) > best)
 }
 
 fn offers(links: &[Link]) -> impl Iterator<Item = &Offer> {

@@ -50,6 +50,7 @@ pub(crate) fn limits_for_agent(
 ) -> Result<Option<Arc<PreviousConfig>>, DecideError> {
     let store = decider.config();
     store.set_followed();
+    store.history.note_unversioned_caller();
     let Some(limit) = unknown_limit(active, request) else { return Ok(None) };
     let now = decider.clock().monotonic();
     let previous = store.history.claim(now, |it| unknown_limit(&it.config, request).is_none());

@@ -4,6 +4,7 @@
 //! numbers of the limits that it still has, so that keys are current and versions share counters.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -19,7 +20,7 @@ const RETENTION_MAX: Duration = Duration::from_secs(60 * 60);
 /// The same under `on_route_mismatch: use_latest`, where no request fails afterwards.
 const USE_LATEST_RETENTION: Duration = Duration::from_secs(60);
 
-/// How long an unused configuration is retained. An older edge shows its use only by requests.
+/// How long an unused configuration is retained.
 const IDLE_MAX: Duration = Duration::from_secs(5 * 60);
 
 /// An edge changes to a configuration only if it stays until a kubelet brings the node its file.
@@ -33,7 +34,11 @@ const ROUTES_MAX: usize = 20_000;
 
 /// The configurations, newest first.
 #[derive(Debug, Default)]
-pub(crate) struct ConfigHistory(Mutex<Vec<Entry>>);
+pub(crate) struct ConfigHistory {
+    entries: Mutex<Vec<Entry>>,
+    /// Whether an agent or an older edge has called since the last sweep.
+    has_unversioned_caller: AtomicBool,
+}
 
 /// The retained part of a configuration.
 #[derive(Debug)]
@@ -56,7 +61,7 @@ pub(crate) struct PreviousConfig {
 #[derive(Clone, Debug)]
 struct Entry {
     previous: Arc<PreviousConfig>,
-    added_at: Monotonic,
+    idle_since: Monotonic,
     used_at: Option<Monotonic>,
     /// The end of its retention, even if it is in use.
     ends_at: Monotonic,
@@ -81,9 +86,9 @@ impl ConfigHistory {
             if newest.authorization.uses_latest() { USE_LATEST_RETENTION } else { RETENTION_MAX };
         let ends_at = now.plus(retention.saturating_sub(clock.wall().since(replaced.at)));
         let previous = Arc::new(PreviousConfig::new(Arc::new(replaced), newest, secret));
-        let mut all = self.0.lock();
+        let mut all = self.entries.lock();
         let mut dropped: Vec<_> = all.extract_if(.., |it| it.previous.id() == id).collect();
-        all.insert(0, Entry { previous, added_at: now, used_at: None, ends_at });
+        all.insert(0, Entry { previous, idle_since: now, used_at: None, ends_at });
         while all.len() > COUNT_MAX || route_count(&all) > ROUTES_MAX {
             // No edge has had the time to claim the first.
             let Some(idlest) = (1..all.len()).rev().min_by_key(|at| all[*at].used_at) else {
@@ -97,11 +102,11 @@ impl ConfigHistory {
 
     /// Combines each configuration with `newest`.
     pub(super) fn rebase(&self, newest: &ActiveConfig, secret: &KeySecret) {
-        let before = self.0.lock().clone();
+        let before = self.entries.lock().clone();
         for Entry { previous, .. } in before {
             let rebased = PreviousConfig::new(Arc::clone(&previous.replaced), newest, secret);
             if let Some(entry) =
-                self.0.lock().iter_mut().find(|it| it.previous.id() == previous.id())
+                self.entries.lock().iter_mut().find(|it| it.previous.id() == previous.id())
             {
                 entry.previous = Arc::new(rebased);
             }
@@ -114,23 +119,37 @@ impl ConfigHistory {
         now: Monotonic,
         is_wanted: impl Fn(&PreviousConfig) -> bool,
     ) -> Option<Arc<PreviousConfig>> {
-        let mut all = self.0.lock();
+        let mut all = self.entries.lock();
         let entry = all.iter_mut().find(|it| it.is_retained(now) && is_wanted(&it.previous))?;
         entry.used_at = Some(now);
+        entry.idle_since = now;
         Some(Arc::clone(&entry.previous))
     }
 
     /// Each configuration, and whether it may expire soon.
     pub(crate) fn list(&self, now: Monotonic) -> Vec<(Arc<Replaced>, bool)> {
         let soon = now.plus(EXPIRY_MARGIN);
-        let all = self.0.lock();
+        let all = self.entries.lock();
         let retained = all.iter().filter(|it| it.is_retained(now));
         retained.map(|it| (Arc::clone(&it.previous.replaced), !it.is_retained(soon))).collect()
     }
 
+    /// Notes a caller that does not name its version. It may need any of them for a quiet route.
+    pub(crate) fn note_unversioned_caller(&self) {
+        if !self.has_unversioned_caller.load(Ordering::Relaxed) {
+            self.has_unversioned_caller.store(true, Ordering::Relaxed);
+        }
+    }
+
     /// Drops configurations past their retention.
     pub(super) fn sweep(&self, now: Monotonic) {
-        let expired: Vec<_> = self.0.lock().extract_if(.., |it| !it.is_retained(now)).collect();
+        if self.has_unversioned_caller.swap(false, Ordering::Relaxed) {
+            for entry in self.entries.lock().iter_mut().filter(|it| it.is_retained(now)) {
+                entry.idle_since = now;
+            }
+        }
+        let expired: Vec<_> =
+            self.entries.lock().extract_if(.., |it| !it.is_retained(now)).collect();
         drop(expired);
     }
 }
@@ -159,7 +178,7 @@ impl PreviousConfig {
 
 impl Entry {
     fn is_retained(&self, now: Monotonic) -> bool {
-        now < self.ends_at && now.since(self.used_at.unwrap_or(self.added_at)) < IDLE_MAX
+        now < self.ends_at && now.since(self.idle_since) < IDLE_MAX
     }
 }
 
