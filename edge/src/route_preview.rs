@@ -97,7 +97,9 @@ fn serves_unmatched(table: &RouteTable, request: &PreviewRequest<'_>) -> bool {
     };
     let methods = table.routes.methods(&query);
     if methods.is_empty() {
-        return table.routes.iter().any(|(_, route)| has_action(route));
+        // `auth: deny` has such a response behind every proxy.
+        let denies = |route: &Route| matches!(&route.action, Action::Reply(it) if it.status == 403);
+        return table.routes.iter().any(|(_, route)| has_action(route) && !denies(route));
     }
     let find = |method| table.routes.find(&RouteRequest { method, ..query });
     methods.into_iter().filter_map(find).any(|(_, route)| has_action(route))

@@ -319,7 +319,7 @@ async fn agent_counts_or_fails_closed() -> anyhow::Result<()> {
 async fn stricter_requirement_fails_closed_at_start() -> anyhow::Result<()> {
     let lax = FILE.replace("auth: first-keys", "auth: users")
         + "requirements: {users: {any: [first-keys], allow_missing: true}}\n";
-    let node = Tollgate::builder().sections(&lax).start().await?;
+    let node = Tollgate::builder().node("data_dir: data").sections(&lax).start().await?;
     let edge = Edge::launch(&[&node], &lax.replace(", allow_missing: true", "")).await?;
     edge.wait_for_node(&node).await?;
     ensure!(http::get(edge.address, "/paid", &[]).await?.status == 503);
@@ -329,7 +329,11 @@ async fn stricter_requirement_fails_closed_at_start() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_nodes_need_the_routes_first() -> anyhow::Result<()> {
     let node = start_node().await?;
-    let other = Tollgate::builder().sections(&FILE.replace("first", "second")).start().await?;
+    let other = Tollgate::builder()
+        .node("data_dir: data")
+        .sections(&FILE.replace("first", "second"))
+        .start()
+        .await?;
     let edge = Edge::start(&[&node]).await?;
     edge.edit(&node.decide_addr().to_string(), &other.decide_addr().to_string())?;
     edge.wait_for_node(&other).await?;

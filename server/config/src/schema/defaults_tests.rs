@@ -57,7 +57,7 @@ fn validated(file: &Value) -> Result<Vec<String>, String> {
     let config = Config::parse("a.yaml", &file.to_string(), Path::new(""));
     let config = config.map_err(|report| report.to_string())?;
     let config = Config { warnings: Vec::new(), deployment_warnings: Vec::new(), ..config };
-    let text = format!("{config:?}");
+    let text = format!("{config:?}").replace(&format!("{:?}", config.authorization.version), "");
     Ok(text.split(", ").filter(|part| !part.contains("\"1-")).map(str::to_owned).collect())
 }
 
