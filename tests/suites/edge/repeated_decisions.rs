@@ -189,3 +189,19 @@ routes: [{id: all, auth: none, limits: [slots, seen]}]\n";
     ensure!(check(10_000).await == Some(tonic::Code::ResourceExhausted));
     Ok(())
 }
+
+#[tokio::test]
+async fn idempotency_key_survives_a_kill() -> anyhow::Result<()> {
+    let mut node = start_node().await?;
+    let mut attempt = async |name: &str| {
+        let check = Check::limit("invoice").value("client", name).idempotency_key(name);
+        ensure!(builder(&[node.decide_addr()]).build()?.check(&check).await?.allowed());
+        node.kill()?;
+        node.start_again().await?;
+        ensure!(builder(&[node.decide_addr()]).build()?.check(&check).await?.allowed());
+        billed(&node, name)
+    };
+    // On a busy machine, one restart can outlast the key.
+    ensure!(attempt("first").await? == 1 || attempt("second").await? == 1);
+    Ok(())
+}

@@ -154,7 +154,12 @@ impl Decider {
             Some(local) => {
                 let admit = || local.admit(id, &holds, &charges, &|| self.ledger.local_now());
                 match options.decision {
-                    Some(tag) => self.ledger.decisions.once(tag, self.ledger.local_now(), admit),
+                    Some(tag) => self.ledger.decisions.once(
+                        tag,
+                        plan.is_billed,
+                        self.ledger.local_now(),
+                        admit,
+                    ),
                     None => admit(),
                 }
             }

@@ -174,7 +174,7 @@ impl Decider {
         let passes =
             |outcomes: &[Outcome]| Decision::allows(plan, outcomes, active.responses.modes);
         let is_durable = || plan.operations.iter().any(|operation| operation.quota.is_durable());
-        let reply = self.ledger.decisions.once(tag, at, || {
+        let reply = self.ledger.decisions.once(tag, plan.is_billed, at, || {
             let charge = || local.charge_all(&plan.operations, plan.is_atomic(), at, passes);
             let outcomes = local.journaled(is_durable, charge)?.map_err(CommandError::from)?;
             Ok(LedgerReply { reply: Reply::Outcomes(outcomes), at, is_replay: false })

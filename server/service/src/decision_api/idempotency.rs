@@ -19,7 +19,8 @@ use tollgate_core::key::{Fingerprint, KeySecret, Shape};
 use tollgate_core::time::LogTime;
 
 use super::{CallContext, DecisionApi, DecisionApiError};
-use crate::decide::CallOptions;
+use crate::decide::{CallOptions, DecideError};
+use crate::ledger::{KeyLog, KeyState};
 
 /// Enough shards that cores rarely contend.
 const SHARDS: usize = 64;
@@ -112,7 +113,10 @@ impl DecisionApi {
             let idempotency_key = Some(Idempotency { key: key.as_str().into(), fingerprint });
             return execute(CallOptions { idempotency_key, ..call.options() }).await;
         }
-        self.idempotent_local(key, fingerprint, || execute(call.options()))
+        // A reservation bills nothing, and may not outlast the process.
+        let may_bill = verb != "reserve" && decider.active().has_long_term;
+        let log = decider.ledger().keys.as_deref().filter(|_| may_bill);
+        self.idempotent_local(key, fingerprint, log, || execute(call.options()))
     }
 
     /// A local ledger responds immediately, so the lock is never held across a wait.
@@ -120,6 +124,7 @@ impl DecisionApi {
         &self,
         key: IdempotencyKey<'_>,
         fingerprint: Fingerprint,
+        log: Option<&KeyLog>,
         execute: impl FnOnce() -> F,
     ) -> Result<T, DecisionApiError>
     where
@@ -129,10 +134,27 @@ impl DecisionApi {
         let decider = &self.shared.decider;
         let shard =
             self.idempotency.shard(key, decider.secret()).ok_or(DecisionApiError::Internal)?;
-        let mut shard = shard.lock();
-        let response = shard.get_or_execute(key, fingerprint, decider.now().log, || {
+        let execute = || {
             let response = execute().now_or_never().unwrap_or(Err(DecisionApiError::Internal));
             response.map(|response| Bytes::from(response.encode_to_vec()))
+        };
+        let mut shard = shard.lock();
+        let response = shard.get_or_execute(key, fingerprint, decider.now().log, || {
+            let Some(log) = log else { return execute() };
+            let now = decider.clock().wall();
+            match log.earlier(key.as_str(), now) {
+                Some((other, _)) if other != fingerprint => {
+                    return Err(DecideError::Conflict.into());
+                }
+                Some((_, KeyState::Responded(response))) => return Ok(response),
+                Some(_) => return Err(DecideError::TimedOut.into()),
+                None => log.write(key.as_str(), fingerprint, &KeyState::Started, now),
+            }
+            let response = execute();
+            let state =
+                response.as_ref().map_or(KeyState::Failed, |it| KeyState::Responded(it.clone()));
+            log.write(key.as_str(), fingerprint, &state, now);
+            response
         });
         drop(shard);
         match response {
@@ -145,6 +167,10 @@ impl DecisionApi {
 
     /// Drops expired responses. To be called about once a second by one owner.
     pub fn tick(&self) {
-        self.idempotency.sweep(self.shared.decider.now().log);
+        let decider = &self.shared.decider;
+        self.idempotency.sweep(decider.now().log);
+        if let Some(log) = &decider.ledger().keys {
+            log.sweep(decider.clock().wall());
+        }
     }
 }

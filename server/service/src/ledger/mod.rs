@@ -37,6 +37,7 @@ pub use self::local::{LocalLedger, RESERVATIONS_MAX};
 pub use self::queries::{LedgerView, OpenReservation};
 pub use self::replicated::{Groups, LedgerError, LedgerReply, ReplicatedClock, ReplicatedStore};
 pub use self::stored::{CounterFiles, StoredCounters};
+pub(crate) use self::stored::{KeyLog, KeyState};
 use crate::finish_on_drop::FinishOnDrop;
 
 /// A process's access to its counters and their time.
@@ -47,6 +48,8 @@ pub struct Ledger {
     time: LogClock,
     fallback: Fallback,
     pub(crate) decisions: Box<decisions::LocalDecisions>,
+    /// Only on a single node with a data directory.
+    pub(crate) keys: Option<Box<KeyLog>>,
 }
 
 /// The location of the counters.
@@ -81,6 +84,7 @@ impl Ledger {
             time,
             fallback: Fallback::new(bounds),
             decisions: Box::default(),
+            keys: None,
         }
     }
 
@@ -101,7 +105,7 @@ impl Ledger {
             Backend::Local(local) => {
                 let execute = || local.execute(&call.command, &|| self.local_now());
                 let Some(tag) = call.decision else { return execute() };
-                return self.decisions.once(tag, self.local_now(), execute);
+                return self.decisions.once(tag, false, self.local_now(), execute);
             }
             Backend::Replicated(store) => store,
             Backend::Agent(_) => return Err(LedgerError::NoLeader),

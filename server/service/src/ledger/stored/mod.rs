@@ -4,6 +4,7 @@
 //! counters/secret      the secret of the keys' hash
 //! counters/journal-N   every change of a durable counter
 //! counters/saved       all other counters, between an orderly stop and the next start
+//! counters/keys-N      the idempotency keys of the last seconds
 //! counters/end         what those files hold at least
 //! groups/0/counters-end  a recent copy of it
 //! ```
@@ -15,6 +16,7 @@ mod end;
 mod frames;
 mod inventory;
 mod journal;
+mod key_log;
 mod replay;
 mod saved;
 #[cfg(test)]
@@ -34,7 +36,9 @@ use tollgate_raft::durable::{DirLock, SYNC_INTERVAL, Tolerance, create_dir_synce
 
 use self::inventory::{Inventory, SECRET};
 pub(super) use self::journal::Journal;
+pub(crate) use self::key_log::{KeyLog, KeyState};
 use self::replay::{Replayed, replay};
+use super::decisions::LocalDecisions;
 use super::{Backend, Fallback, Ledger, LocalLedger};
 use crate::events::{self, log};
 
@@ -149,16 +153,12 @@ impl StoredCounters {
         // The secret stays, so the numbers of reservations must not repeat.
         local.next_id = AtomicU64::new(time.now(monotonic).log.as_nanos());
         let secret = KeySecret::new(files.secret.unwrap_or_default());
+        let keys = local.journal.is_some().then(|| Box::new(KeyLog::open(&files.dir, wall)));
+        let has_bills = local.shards.iter().any(|shard| shard.lock().accounts().bytes() > 0);
+        let decisions = Box::new(LocalDecisions::new(has_bills.then(|| time.now(monotonic))));
         let (backend, fallback) = (Backend::Local(local), Fallback::new(bounds));
         Ok(Self {
-            ledger: Arc::new(Ledger {
-                backend,
-                secret,
-                clock,
-                time,
-                fallback,
-                decisions: Box::default(),
-            }),
+            ledger: Arc::new(Ledger { backend, secret, clock, time, fallback, decisions, keys }),
             dir: files.dir,
             is_restored,
             losses: files.losses,
