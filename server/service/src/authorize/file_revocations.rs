@@ -1,7 +1,7 @@
 //! The revocations of `authorization.revoked`, for the newest configuration and for replaced ones.
 //!
 //! Replaced routes may still use a provider that was removed, and its entries tend to leave the file
-//! with it. So they obey both the newest list and the last one before that removal.
+//! with it. So they obey the newest list, and the last one before each later removal.
 
 use std::sync::{Arc, OnceLock};
 
@@ -13,7 +13,14 @@ use crate::events::{self, log};
 #[derive(Clone, Default)]
 pub(super) struct ListedRevocations {
     newest: Arc<RevocationList>,
-    before_removal: Arc<OnceLock<RevocationList>>,
+    next_removal: Arc<OnceLock<Removal>>,
+}
+
+/// The last list before a provider was removed.
+#[derive(Default)]
+struct Removal {
+    list: RevocationList,
+    next: Arc<OnceLock<Self>>,
 }
 
 /// What the newest file has listed.
@@ -26,8 +33,8 @@ pub(super) struct FileRevocations {
 
 impl ListedRevocations {
     pub(super) fn is_revoked(&self, token: RevocationKey<'_>) -> bool {
-        self.newest.is_revoked(token)
-            || self.before_removal.get().is_some_and(|it| it.is_revoked(token))
+        let mut removals = std::iter::successors(self.next_removal.get(), |it| it.next.get());
+        self.newest.is_revoked(token) || removals.any(|it| it.list.is_revoked(token))
     }
 }
 
@@ -36,9 +43,10 @@ impl FileRevocations {
     pub(super) fn update(&mut self, config: &tollgate_config::Authorization) -> ListedRevocations {
         let providers = Vec::from_iter(config.providers.iter().map(|it| Arc::clone(&it.name)));
         if !self.providers.iter().all(|name| providers.contains(name)) {
-            let kept = std::mem::take(&mut self.lists.before_removal);
+            let removal = self.lists.next_removal.get_or_init(Removal::default);
             // These entries were accepted before.
-            let _ = kept.get_or_init(RevocationList::default).replace(self.entries.clone());
+            let _ = removal.list.replace(self.entries.clone());
+            self.lists.next_removal = Arc::clone(&removal.next);
         }
         self.providers = providers;
         match self.lists.newest.replace(config.revoked.clone()) {
