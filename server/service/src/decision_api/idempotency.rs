@@ -150,9 +150,17 @@ impl DecisionApi {
                 Some(_) => return Err(DecideError::TimedOut.into()),
                 None => log.write(key.as_str(), fingerprint, &KeyState::Started, now),
             }
+            let had_fault = decider.ledger().has_disk_fault();
             let response = execute();
-            let state =
-                response.as_ref().map_or(KeyState::Failed, |it| KeyState::Responded(it.clone()));
+            let state = match &response {
+                Ok(response) => KeyState::Responded(response.clone()),
+                // The call that meets a disk fault has counted; later ones are refused beforehand.
+                Err(DecisionApiError::Unavailable { executed: true, .. }) if !had_fault => {
+                    log.keep_unknown(key.as_str(), fingerprint, now);
+                    KeyState::Started
+                }
+                Err(_) => KeyState::Failed,
+            };
             log.write(key.as_str(), fingerprint, &state, now);
             response
         });

@@ -65,11 +65,17 @@ impl KeyLog {
         Self { dir: dir.to_owned(), state: Mutex::new(state) }
     }
 
-    /// The call that the previous run has seen with this key, unless that failed.
+    /// The call with this key that the previous run has seen, or whose outcome is unknown.
     pub(crate) fn earlier(&self, key: &str, now: Wall) -> Option<(Fingerprint, KeyState)> {
         let state = self.state.lock();
         let record = state.earlier.get(key.as_bytes()).filter(|it| it.is_valid(now))?;
         (record.state != KeyState::Failed).then(|| (record.fingerprint, record.state.clone()))
+    }
+
+    /// Keeps a call with an unknown outcome from being executed again in this run.
+    pub(crate) fn keep_unknown(&self, key: &str, fingerprint: Fingerprint, at: Wall) {
+        let record = Record { at, fingerprint, state: KeyState::Started };
+        self.state.lock().earlier.insert(key.as_bytes().into(), record);
     }
 
     /// Records the state of a call.
@@ -94,12 +100,11 @@ impl KeyLog {
         }
     }
 
-    /// Frees the previous run's keys once all have expired.
+    /// Frees the expired keys.
     pub(crate) fn sweep(&self, now: Wall) {
         let earlier = &mut self.state.lock().earlier;
-        if !earlier.values().any(|record| record.is_valid(now)) {
-            *earlier = HashMap::new();
-        }
+        earlier.retain(|_, record| record.is_valid(now));
+        earlier.shrink_to_fit();
     }
 }
 

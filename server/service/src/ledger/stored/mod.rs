@@ -218,6 +218,10 @@ impl Ledger {
         self.journal()?.1.fault()
     }
 
+    pub(crate) fn has_disk_fault(&self) -> bool {
+        self.journal().is_some_and(|(_, journal)| journal.has_fault())
+    }
+
     fn journal(&self) -> Option<(&LocalLedger, &Journal)> {
         self.local().and_then(|local| Some((local, local.journal.as_ref()?)))
     }
