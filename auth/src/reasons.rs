@@ -185,7 +185,7 @@ declare_errors! {
         /// The node may have missed revocations: it was removed, or exceeds
         /// `authorization.max_staleness` with `strict_revocation`. Check `tollgate cluster status`.
         STALE_REVOCATIONS = 503 "stale_revocations",
-        /// No node responded to the standalone edge. Check `decision_service`.
+        /// No node accepted the standalone edge's call. Check `decision_service`.
         UNDECIDED = 503 "undecided",
         /// The standalone edge cannot interpret the node's response. Check that `decision_service`
         /// names Tollgate nodes.

@@ -70,6 +70,8 @@ impl Decide for RemoteDecider {
         };
         let error = match reply {
             Ok(reply) if self.skips_own_guard(snapshot, request, &reply.response).await => {
+                let error = "the node's version of the route is not protected; update its file";
+                log!(events::UNDECIDED, %error, "cannot use the decision of an older node");
                 // Not `route_mismatch`, which promises that nothing was spent.
                 return build(unavailable(request, codes::TIMED_OUT).into());
             }

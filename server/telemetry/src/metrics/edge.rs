@@ -30,8 +30,8 @@ declare_metrics! {
     pub(crate) LEG_SECONDS: Histogram = "tollgate_edge_leg_seconds" { route: "", leg: "" };
     /// Requests for which a standalone edge got no decision from a node.
     UNDECIDED: Counter = "tollgate_edge_undecided_total";
-    /// Requests from a standalone edge whose version of the route this node did not have in the
-    /// last minute. Alert on any increase.
+    /// Requests from a standalone edge whose version of the route this node does not have. Alert on
+    /// any increase.
     pub(crate) ROUTE_MISMATCHES: Counter = "tollgate_route_mismatches_total" {
         edge: "the edge's host name",
         route: "edge and route pairs after the first 100 are reported as `_other`",
