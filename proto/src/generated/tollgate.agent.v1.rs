@@ -39,6 +39,10 @@ pub struct DecideRequest {
     /// Whether the agent wants an outage reported, to apply `on_unavailable: local` with its own share.
     #[prost(bool, tag = "13")]
     pub has_local_share: bool,
+    /// Whether the descriptor has a named limit's values as a caller spelled them, because the agent's
+    /// file lacks that limit's routes.
+    #[prost(bool, tag = "14")]
+    pub has_raw_values: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Descriptor {

@@ -2,6 +2,7 @@
 
 mod agent;
 mod agent_http;
+mod agent_spellings;
 mod errors;
 mod example;
 pub(crate) mod failover;

@@ -108,9 +108,10 @@ async fn decide(
     message: &DecideRequest,
 ) -> Result<DecideResponse, Status> {
     let (shared, decider) = (&api.shared, &api.shared.decider);
-    let entries =
-        entries(&shared.bounds, &message.domain, &message.descriptors).ok_or_else(malformed)?;
-    let descriptors = &descriptors(&message.descriptors, &entries).ok_or_else(malformed)?;
+    let respelled = message.has_raw_values.then(|| respelled(api, &message.descriptors));
+    let wire = respelled.as_ref().unwrap_or(&message.descriptors);
+    let entries = entries(&shared.bounds, &message.domain, wire).ok_or_else(malformed)?;
+    let descriptors = &descriptors(wire, &entries).ok_or_else(malformed)?;
     let request = CoreRequest {
         domain: &message.domain,
         descriptors,
@@ -139,6 +140,7 @@ async fn decide(
         may_overdraw: message.may_overdraw,
         decision: message.decision.and_then(tag_codec::from_message),
         has_local_share: message.has_local_share,
+        names_values: false,
     };
     let hold =
         HoldRequest { id: message.hold.map(Into::into), descriptors: message.held_descriptors };
@@ -163,6 +165,20 @@ async fn decide(
     // A broken call would look like a lost node, and `on_unavailable` would apply.
     let response = catch_panic_async(decide, || Err(DecideError::Internal)).await;
     Ok(response.unwrap_or_else(error_response))
+}
+
+/// A named limit's descriptors, with their values as this node's routes count them.
+fn respelled(api: &DecisionApi, raw: &[agent::Descriptor]) -> Vec<agent::Descriptor> {
+    let (active, mut descriptors) = (api.shared.decider.active(), raw.to_vec());
+    let sources = &active.authorization.value_sources;
+    for (name, entries) in descriptors.iter_mut().filter_map(|it| it.entries.split_first_mut()) {
+        for entry in entries {
+            if let Some(value) = sources.respell(&name.value, &entry.key, &entry.value) {
+                entry.value = value.into_owned();
+            }
+        }
+    }
+    descriptors
 }
 
 impl StreamCheck for DecideRequest {

@@ -31,6 +31,8 @@ pub struct CallOptions {
     pub may_overdraw: bool,
     /// The caller is an agent that applies `on_unavailable: local` with a share of its own.
     pub has_local_share: bool,
+    /// The caller named a limit and its values, which count as that limit's routes spell them.
+    pub names_values: bool,
 }
 
 impl CallOptions {

@@ -191,8 +191,11 @@ impl Decider {
         let atomicity = Atomicity::for_plan(plan, active.responses.modes);
         let command = Command::Charge { charges: plan.charges(self.secret()), atomicity };
         let has_local_share = options.has_local_share;
+        let may_be_billed = plan.is_billed && options.idempotency_key.is_some();
         match self.execute(command, options).await {
             Ok(reply) => self.read_reply(plan, active, reply),
+            // An earlier call with this key may have counted, so a denial could be false.
+            Err(error) if may_be_billed => Err(error.into()),
             Err(error) => self.fall_back(plan, active, error.into(), has_local_share),
         }
     }
@@ -238,6 +241,8 @@ impl Decider {
             hold: hold.and_then(|hold| hold.id).map(Into::into),
             held_descriptors: hold.map_or(0, |hold| hold.descriptors),
             has_local_share: counts_locally(plan),
+            has_raw_values: options.names_values
+                && !active.authorization.value_sources.covers(request),
             ..DecideRequest::default()
         };
         let key = plan.operations.first().map(|it| it.key);

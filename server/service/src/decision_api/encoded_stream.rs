@@ -19,6 +19,7 @@ use tonic::server::Grpc;
 
 use super::stream::{StreamCheck, error_response};
 use super::{CallContext, DecisionApi, DecisionApiError, Service};
+use crate::decide::CallOptions;
 
 /// Room for the response to a check of one limit.
 const RESPONSE_BYTES: usize = 96;
@@ -136,14 +137,15 @@ impl DecisionApi {
         {
             return None;
         }
-        let (id, timeout) = (view.id, view.timeout);
+        let (id, timeout, names_values) = (view.id, view.timeout, view.limit().is_some());
         let subject = view.into_subject(&active.limits)?;
         let descriptors = subject.descriptors();
         let request = subject.request(&descriptors);
         let deadline = timeout.map(|timeout| self.deadline_after(timeout));
         let call = CallContext { deadline, ..CallContext::default() };
         self.check_deadline(call).ok()?;
-        Some(match self.shared.decider.check(&active, &request, call.options()).await {
+        let options = CallOptions { names_values, ..call.options() };
+        Some(match self.shared.decider.check(&active, &request, options).await {
             Ok(checked) => {
                 self.decisions.count_verdict(checked.decision.overall == Code::Ok);
                 let mut response = Vec::with_capacity(RESPONSE_BYTES);

@@ -183,7 +183,10 @@ impl DecisionApi {
         options: CallOptions,
     ) -> Result<CheckResponse, DecisionApiError> {
         let subject = message.subject.as_ref();
-        let options = CallOptions { wait_max: v1::max_wait(message.max_wait.as_ref())?, ..options };
+        let wait_max = v1::max_wait(message.max_wait.as_ref())?;
+        let names_values =
+            subject.is_some_and(|it| matches!(it.kind, Some(v1::subject::Kind::Limit(_))));
+        let options = CallOptions { wait_max, names_values, ..options };
         self.with_request(subject, message.hits, Blocks::Apply, call, async |active, request| {
             let checked = self.shared.decider.check(active, request, options).await;
             let checked = checked.map_err(|error| charge_error(error, active, request))?;

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tollgate_auth::{LimitAttribute, RouteLimit};
+use tollgate_core::descriptor::Request;
 
 /// The sources whose values routes respell, by the name of their limit and then by their key.
 #[derive(Debug, Default)]
@@ -28,6 +29,12 @@ impl ValueSources {
             }
         }
         all
+    }
+
+    /// Whether routes respell values of the named limit in this request.
+    pub(crate) fn covers(&self, request: &Request<'_>) -> bool {
+        let name = request.descriptors.first().and_then(|it| it.entries.first());
+        name.is_some_and(|name| self.0.contains_key(name.value))
     }
 
     /// The value as routes count it; `None` if they count it as it is.
