@@ -1,6 +1,7 @@
 //! Envoy's external authorization, version 3: the generated types, and borrowed views of the fields
 //! that Tollgate reads and writes.
 
+mod encoded_check;
 mod ignored;
 mod request;
 mod response;
@@ -22,5 +23,6 @@ pub use envoy_types::pb::google::protobuf::value::Kind as ValueKind;
 pub use envoy_types::pb::google::protobuf::{BoolValue, Struct, Value};
 pub use envoy_types::pb::google::rpc::Status;
 
+pub use self::encoded_check::EncodedCheck;
 pub use self::request::{CheckRequestView, REASONS};
 pub use self::response::{CheckResponseView, HttpResponseView, TextPair};

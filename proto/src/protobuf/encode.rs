@@ -39,6 +39,13 @@ impl<'a> Encoder<'a> {
         self.0.extend_from_slice(value.as_bytes());
     }
 
+    /// Appends encoded fields, or the content of a `bytes` field.
+    #[cfg(feature = "envoy")]
+    #[inline]
+    pub(crate) fn raw(&mut self, bytes: &[u8]) {
+        self.0.extend_from_slice(bytes);
+    }
+
     /// A nested message, whose fields `write` adds.
     #[inline]
     pub(crate) fn message(&mut self, number: u32, write: impl FnOnce(&mut Self)) {

@@ -49,7 +49,7 @@ use self::holds::HolderThread;
 use self::local_decider::LocalDecider;
 use self::node_access::NodeAccess;
 use self::recorder::RequestRecorder;
-use self::remote_decider::RemoteDecider;
+use self::remote_decider::{RemoteDecider, RemovedHeaders};
 
 /// Where the edge's decisions are made.
 #[derive(Clone, Debug)]
@@ -117,6 +117,7 @@ impl EdgeServer {
                 }),
                 clock: Arc::clone(&clock),
                 name: Arc::clone(&name),
+                removed: RemovedHeaders::default(),
             }),
         };
         let mut secret = [0; 16];

@@ -1,12 +1,10 @@
 //! A standalone edge's ext_authz call: its message, its ID, and the holds of its attempts.
 
-use std::collections::HashMap;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use http::HeaderMap;
-use prost::Message as _;
 use tollgate_auth::{REPORTS_END_KEY, ROUTE_KEY, reasons};
 use tollgate_config::RoutesVersion;
 use tollgate_core::command::DecisionTag;
@@ -14,9 +12,7 @@ use tollgate_edge::DecisionRequest;
 use tollgate_nodes::{
     Attempt, CallRules, NodeError, OpenDecision, Outcome, Repeat, Reply, tag_codec,
 };
-use tollgate_proto::authorization::{
-    self as wire, Address, AttributeContext, CheckRequest, CheckResponse, HttpAttributes, ValueKind,
-};
+use tollgate_proto::authorization::{CheckRequestView, CheckResponse, EncodedCheck, ValueKind};
 use tollgate_service::authorize::{
     DECISION_KEY, EDGE_KEY, IDENTITY_KEY, ROUTE_DIGEST_KEY, ROUTE_HASH_KEY, ROUTES_VERSION_KEY,
     WITHDRAWALS,
@@ -31,7 +27,7 @@ use super::node_access::NodeAccess;
 pub(super) struct RemoteCheck {
     pub(super) access: Rc<NodeAccess>,
     pub(super) decision: OpenDecision,
-    pub(super) message: CheckRequest,
+    pub(super) message: EncodedCheck,
     /// The credentials and the trace context of a sampled request.
     pub(super) traced: Option<HeaderMap>,
     /// Present if the request may hold slots or estimates.
@@ -48,13 +44,12 @@ pub(super) struct Checked {
 
 impl RemoteCheck {
     pub(super) async fn run(self) -> Checked {
-        let Self { access, decision, mut message, traced, holder, client } = self;
+        let Self { access, decision, message, traced, holder, client } = self;
         let mut asked = Vec::new();
         let mut tagged_hold = None;
         let send = |attempt: Attempt| {
-            let context = &mut message.attributes.get_or_insert_default().context_extensions;
             let tag = DecisionTag { is_retry: attempt.is_retry, ..decision.tag() };
-            context.insert(DECISION_KEY.to_owned(), tag_codec::to_text(tag));
+            let (mut tag, mut hold) = (Some(tag_codec::to_text(tag)), None);
             if let Some(holder) = &holder {
                 let mut new_hold = || {
                     let hold = holder.expect(client);
@@ -64,14 +59,16 @@ impl RemoteCheck {
                 };
                 let id = if attempt.node.ignores_tags() {
                     // Such a node rejects a reused ID, and one tag must not name two.
-                    context.remove(DECISION_KEY);
+                    tag = None;
                     new_hold()
                 } else {
                     *tagged_hold.get_or_insert_with(new_hold)
                 };
-                context.insert(REPORTS_END_KEY.to_owned(), id.to_string());
+                hold = Some(id.to_string());
             }
-            attempt.node.check(&access.credentials, traced.as_ref(), message.encode_to_vec())
+            let context = [(DECISION_KEY, tag.as_deref()), (REPORTS_END_KEY, hold.as_deref())];
+            let context = context.into_iter().filter_map(|(key, value)| Some((key, value?)));
+            attempt.node.check(&access.credentials, traced.as_ref(), message.to_message(context))
         };
         let rules =
             CallRules { repeat: Repeat::TaggedOrLost, is_decision: true, ..CallRules::default() };
@@ -111,52 +108,45 @@ pub(super) fn check_request(
     request: &DecisionRequest<'_>,
     name: &str,
     version: &RoutesVersion,
-) -> CheckRequest {
-    let headers = request.headers.iter().map(|(name, value)| wire::HeaderValue {
-        key: name.as_str().to_owned(),
-        raw_value: value.as_bytes().to_vec(),
-        ..wire::HeaderValue::default()
-    });
-    let http = HttpAttributes {
-        method: request.method.to_owned(),
-        path: request.target.to_owned(),
-        host: request.host.to_owned(),
-        scheme: request.scheme.to_owned(),
-        header_map: Some(wire::HeaderMap { headers: headers.collect() }),
-        ..HttpAttributes::default()
-    };
-    let address = request.client.map(|client| wire::SocketAddress {
-        address: client.to_string(),
-        ..wire::SocketAddress::default()
-    });
-    let address = address.map(|it| wire::AddressOf { address: Some(Address::SocketAddress(it)) });
-    let source = wire::Peer {
-        address,
-        principal: request.principal.unwrap_or_default().to_owned(),
+) -> EncodedCheck {
+    let route = request.route;
+    let version_id = version.id.to_string();
+    let digest = version.routes.get(&route.id).map(|it| it.basic.to_string());
+    let digest = digest.as_deref().map(|digest| (ROUTE_DIGEST_KEY, digest));
+    let always = [
+        (ROUTE_KEY, &*route.id),
+        (ROUTE_HASH_KEY, &*route.hash),
+        (EDGE_KEY, name),
+        (ROUTES_VERSION_KEY, &*version_id),
+    ];
+    let mut context: Vec<_> = always.into_iter().chain(digest).collect();
+    let identity = identity_context(&route.identity);
+    context.extend(identity.iter().map(|(key, value)| (&**key, &**value)));
+    let admission = admission_context(request.admission);
+    // Each attempt names its hold.
+    let admission = admission.iter().filter(|(key, _)| *key != REPORTS_END_KEY);
+    context.extend(admission.map(|(key, value)| (*key, &**value)));
+    EncodedCheck::new(&CheckRequestView {
+        method: request.method,
+        scheme: request.scheme,
+        host: request.host,
+        path: request.target,
+        headers: request.headers.iter().map(|(name, it)| (name.as_str(), it.as_bytes())).collect(),
+        source_address: &request.client.map(|client| client.to_string()).unwrap_or_default(),
+        principal: request.principal.unwrap_or_default(),
         // Nodes accept the fingerprint in place of the certificate, which is many times as long.
-        certificate: request.certificate.unwrap_or_default().to_owned(),
-        ..wire::Peer::default()
-    };
-    let context =
-        [(ROUTE_KEY, &*request.route.id), (ROUTE_HASH_KEY, &*request.route.hash), (EDGE_KEY, name)];
-    let mut context = HashMap::from(context.map(|(key, value)| (key.to_owned(), value.to_owned())));
-    context.insert(ROUTES_VERSION_KEY.to_owned(), version.id.to_string());
-    if let Some(digests) = version.routes.get(&request.route.id) {
-        context.insert(ROUTE_DIGEST_KEY.to_owned(), digests.basic.to_string());
+        certificate: request.certificate.unwrap_or_default(),
+        context,
+    })
+}
+
+/// The context extensions that ask for these fields of the identity.
+fn identity_context(names: &[Arc<str>]) -> Vec<(String, String)> {
+    if names.is_empty() {
+        return Vec::new();
     }
-    if !request.route.identity.is_empty() {
-        let names = request.route.identity.iter().map(|name| &**name);
-        let (apart, listed): (Vec<_>, Vec<_>) = names.partition(|name| name.contains(','));
-        context.insert(IDENTITY_KEY.to_owned(), listed.join(","));
-        context.extend(apart.iter().map(|name| (format!("{IDENTITY_KEY}:{name}"), String::new())));
-    }
-    let admission = admission_context(request.admission).into_iter();
-    context.extend(admission.map(|(key, value)| (key.to_owned(), value)));
-    let attributes = AttributeContext {
-        source: Some(source),
-        request: Some(wire::Request { http: Some(http), ..wire::Request::default() }),
-        context_extensions: context,
-        ..AttributeContext::default()
-    };
-    CheckRequest { attributes: Some(attributes) }
+    let (apart, listed): (Vec<_>, Vec<_>) =
+        names.iter().map(|name| &**name).partition(|name| name.contains(','));
+    let apart = apart.iter().map(|name| (format!("{IDENTITY_KEY}:{name}"), String::new()));
+    apart.chain([(IDENTITY_KEY.to_owned(), listed.join(","))]).collect()
 }

@@ -1,5 +1,6 @@
 //! Decisions for a standalone edge, which calls nodes over Envoy's ext_authz protocol.
 
+use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,6 +48,21 @@ pub(super) struct RemoteDecider {
     pub(super) clock: Arc<dyn Clock>,
     /// The name that nodes report for this edge.
     pub(super) name: Arc<str>,
+    pub(super) removed: RemovedHeaders,
+}
+
+/// The latest `headers_to_remove`. Most responses repeat it, and parsing costs more than comparing.
+#[derive(Default)]
+pub(super) struct RemovedHeaders(RefCell<Vec<HeaderName>>);
+
+impl RemovedHeaders {
+    fn parse(&self, names: &[String]) -> Vec<HeaderName> {
+        let mut latest = self.0.borrow_mut();
+        if !latest.iter().map(HeaderName::as_str).eq(names) {
+            *latest = names.iter().filter_map(|name| name.parse().ok()).collect();
+        }
+        latest.clone()
+    }
 }
 
 impl Decide for RemoteDecider {
@@ -158,7 +174,7 @@ impl RemoteDecider {
             Outcome::Tentative | Outcome::Declined | Outcome::Failed if reply.is_in_doubt => {
                 Err(unavailable(request, codes::TIMED_OUT))
             }
-            _ => read_outcome(request, &mut reply.response),
+            _ => read_outcome(request, &mut reply.response, &self.removed),
         };
         let reply = &*reply;
         let metadata = |name| metadata_text(&reply.response, name);
@@ -210,6 +226,7 @@ fn read_caller(response: &CheckResponse) -> Caller<'_> {
 fn read_outcome(
     request: &DecisionRequest<'_>,
     response: &mut CheckResponse,
+    removed: &RemovedHeaders,
 ) -> Result<Allowed, Denied> {
     let code = response.status.as_ref().map(|status| status.code);
     let http_response = response.http_response.take();
@@ -219,7 +236,7 @@ fn read_outcome(
     let is_asked = matches!(request.route.action, tollgate_edge::Action::Quotas);
     match http_response {
         Some(HttpResponse::OkResponse(ok)) if code == Some(0) => Ok(Allowed {
-            remove: ok.headers_to_remove.iter().filter_map(|name| name.parse().ok()).collect(),
+            remove: removed.parse(&ok.headers_to_remove),
             set: headers(ok.headers).collect(),
             stripped_parameters: ok.query_parameters_to_remove,
             limit_headers: headers(ok.response_headers_to_add).collect(),
