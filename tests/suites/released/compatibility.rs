@@ -80,6 +80,10 @@ fn old_configuration_keeps_its_meaning() -> anyhow::Result<()> {
         let mut example = yaml::document(&version.text(file)?)?;
         let sections = example.as_object_mut().context("no sections")?;
         sections.retain(|name, _| !EXAMPLE_SECTIONS.contains(&name.as_str()));
+        // A corrected wrong result: the old default let requests skip a route's new authentication.
+        if let Some(default) = example.pointer_mut("/authorization/on_route_mismatch") {
+            *default = "reject".into();
+        }
         broken.extend(changed_defaults("", &example, &defaults, &reference));
         version.expect_compatible(file, &broken)?;
     }
