@@ -30,11 +30,11 @@ pub struct RoutePreview<'t> {
 pub enum PreviewOutcome {
     /// The decision determines the response.
     Decided,
-    /// It answers a CORS preflight without a decision.
+    /// The edge answers a CORS preflight without a decision.
     Preflight,
-    /// It refuses the request without a decision.
+    /// The edge refuses the request without a decision.
     Refused(Refusal),
-    /// It refuses the request even if the decision allows it.
+    /// The edge refuses the request even if the decision allows it.
     RefusedIfAllowed(Refusal),
 }
 

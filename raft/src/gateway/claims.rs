@@ -16,7 +16,7 @@ use crate::meta::LEVEL_OF_DECISIONS;
 
 pub(super) const CONFLICT: CallError = CallError::Rejected(CommandError::Conflict);
 
-/// What a call does with a step.
+/// The purpose of one step of a call.
 #[derive(Clone, Copy)]
 pub(super) enum Purpose {
     Take,

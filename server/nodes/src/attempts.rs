@@ -41,25 +41,25 @@ pub struct CallRules {
 /// Whether a call whose outcome is unknown may be sent again.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Repeat {
-    /// It may not.
+    /// The call is never repeated.
     #[default]
     Never,
-    /// It has a decision's tag, so it may among nodes that deduplicate.
+    /// The call has a decision's tag, so it may be repeated among nodes that deduplicate.
     Tagged,
     /// As [`Self::Tagged`], and once at any node if it got no response. It can then count twice.
     TaggedOrLost,
-    /// It may, because a second execution changes nothing.
+    /// The call may be repeated, because a second execution changes nothing.
     Always,
 }
 
 /// What a node's response means for the call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It is the result.
+    /// The response is the result.
     Final,
     /// A limit denies the request. That is final, except from a first attempt whose retry may count.
     Denied,
-    /// It is the result, unless an attempt in flight brings a final one.
+    /// The response is the result, unless an attempt in flight brings a final one.
     Tentative,
     /// The node is well and has executed nothing, but each other reachable node should be asked.
     Declined,

@@ -29,7 +29,7 @@ struct Feature {
     except: BTreeMap<Kind, Exception>,
 }
 
-/// What a deployment does instead of a feature.
+/// A deployment's intended difference in one feature.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Exception {

@@ -58,7 +58,7 @@ type Versions = Vec<(Arc<RoutesVersion>, Option<Wall>)>;
 
 impl VersionFile {
     /// Restores the versions in `data_dir` other than `current`, which must be published afterwards.
-    /// Their relative paths start at `base_dir`.
+    /// Relative paths in those versions start at `base_dir`.
     pub fn restore(
         data_dir: &Path,
         base_dir: &Path,

@@ -33,10 +33,10 @@ pub(crate) struct KeyLog {
 /// What is known of the call with one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum KeyState {
-    /// Its outcome is unknown.
+    /// The call's outcome is unknown.
     Started,
     Responded(Bytes),
-    /// It has changed nothing.
+    /// The call has changed nothing.
     Failed,
 }
 
