@@ -14,8 +14,8 @@ pub use crate::key::{HashSlot, SLOTS};
 use crate::lease::Grant;
 use crate::limit::Quota;
 pub use crate::operands::{
-    AccountAction, AccountUpdate, ChargeOp, Combiner, HoldAction, HoldOp, HoldUpdate, LeaseOp,
-    all_allow, slot_of_label,
+    AccountAction, AccountUpdate, ChargeOp, Combiner, FinalCost, HoldAction, HoldOp, HoldUpdate,
+    LeaseOp, all_allow, slot_of_label,
 };
 use crate::plan::Plan;
 use crate::reservation::Reservation;
@@ -166,6 +166,8 @@ pub enum Command {
         op: Box<ChargeOp>,
         /// The hash of the caller's ID. A counter applies each once.
         id: u64,
+        /// The caller's ID.
+        name: Box<str>,
         /// The change of the balance.
         hits: i64,
     },

@@ -1,5 +1,7 @@
 //! The decision: a status for each descriptor and one code for the request.
 
+mod held;
+
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,6 +36,8 @@ pub struct Status<'a> {
     pub quota_mode: bool,
     /// Whether the limit is in shadow mode, and so never denies.
     pub shadow: bool,
+    /// Whether only the holds of other requests deny the hits. Set only for a route's limits.
+    pub is_held: bool,
 }
 
 /// The limit behind a status.
@@ -91,7 +95,7 @@ impl<'a> Decision<'a> {
             plan.operations.get(range).unwrap_or_default().iter().map(LimitInfo::from)
         };
         let status = |item: &Item<'a>| status(&item.into(), limits, outcomes, modes);
-        let statuses: Vec<_> = plan.items.iter().map(status).collect();
+        let mut statuses: Vec<_> = plan.items.iter().map(status).collect();
         let over = is_over(statuses.iter().copied());
         let overall = if over && !modes.shadow { Code::OverLimit } else { Code::Ok };
         let has_quotas = over && statuses.iter().any(|status| status.quota_mode);
@@ -107,6 +111,9 @@ impl<'a> Decision<'a> {
         let mut retry_after = binding.filter_map(wait).max();
         if has_quotas {
             retry_after = retry_after.max(wait_for_any_quota(&statuses));
+        }
+        if over && plan.ignores_quota_mode {
+            held::mark(plan, outcomes, &mut statuses);
         }
         let exceeds_limit = over && exceeds(plan, &statuses);
         Self { overall, shadowed: over && modes.shadow, statuses, retry_after, exceeds_limit }
@@ -210,6 +217,7 @@ impl Status<'_> {
             available: 0,
             quota_mode,
             shadow: false,
+            is_held: false,
         }
     }
 }
@@ -301,6 +309,7 @@ fn limit_status<'a>(limit: LimitInfo<'a>, outcome: Option<&Outcome>, modes: Mode
         available,
         quota_mode: modes.quota || quota_mode,
         shadow,
+        is_held: false,
     }
 }
 

@@ -39,6 +39,7 @@ fn operation(limit: &Limit) -> Operation<'_> {
         limit: Some(limit),
         label: Label { domain: "d", entries: &[], named: None },
         first_shared: None,
+        tier: None,
     }
 }
 
@@ -164,6 +165,7 @@ fn missing_outcome_counts_as_over() {
         limit: Some(&limit),
         label: Label { domain: "d", entries: &[], named: None },
         first_shared: None,
+        tier: None,
     });
     assert_eq!(Decision::new(&plan, &[], PLAIN).overall, Code::OverLimit);
     let dangling = Plan { items: vec![Item::Counted(3..9)], ..Plan::default() };
@@ -176,7 +178,7 @@ fn denial_waits_for_limits_that_it_exhausts() {
     let bucket = Quota { limit: 60, algorithm: Algorithm::TokenBucket { burst: 60 }, ..long };
     let mut plan = plan_of(short, 1, None);
     plan.items.push(Item::Counted(1..2));
-    plan.operations.push(plan.operations[0]);
+    plan.operations.push(plan.operations[0].clone());
     for (quota, remaining, wait) in [(long, 0, 3_600), (long, 1, 37), (bucket, 0, 60)] {
         plan.operations[1].quota = quota;
         let spent =
@@ -232,6 +234,7 @@ fn plan_of(quota: Quota, hits: u64, limit: Option<&Limit>) -> Plan<'_> {
         limit,
         label: Label { domain: "d", entries: &[], named: None },
         first_shared: None,
+        tier: None,
     };
     Plan { items: vec![Item::Counted(0..1)], operations: vec![operation], ..Plan::default() }
 }

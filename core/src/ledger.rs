@@ -4,11 +4,13 @@
 //! background sweeps are its own.
 
 mod admission;
+mod lapse;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use self::admission::{admit, update_hold};
+pub use self::lapse::restore_admission;
 use crate::bucket::{Bucket, Outcome};
 use crate::command::{
     AccountUpdate, Atomicity, ChargeOp, Combiner, Command, CommandError, HoldOp, LeaseOp, Reply,
@@ -39,6 +41,10 @@ pub trait LedgerState {
     /// Exclusive access to the reservations until the command ends, and the command's time. The
     /// first call may advance that time, so that a wait for a lock does not shorten a hold.
     fn reservations(&mut self) -> (&mut Reservations, Now);
+
+    /// Announces the next state of a [durable](Reservation::is_durable) admission, or its end. A
+    /// journal writes it together with the changes under the next [lock](Self::lock).
+    fn record(&mut self, _: ReservationId, _: Option<&Reservation>) {}
 }
 
 /// Executes a command.
@@ -70,7 +76,11 @@ pub fn execute(state: &mut impl LedgerState, command: &Command) -> Result<Reply,
         Command::Release { id } => {
             let (hold, parts) = find_open(state, *id)?;
             let released = release(state, hold, &parts);
-            close(state, *id, parts, released)
+            let reply = close(state, *id, parts, released)?;
+            if let Reply::Settled { reservation, .. } = &reply {
+                lapse::keep(state, reservation, None);
+            }
+            Ok(reply)
         }
         Command::Extend { id, hold_for } => extend(state, *id, *hold_for),
         Command::Admit { id, holds, charges } => admit(state, *id, holds, charges),
@@ -86,9 +96,9 @@ pub fn execute(state: &mut impl LedgerState, command: &Command) -> Result<Reply,
         Command::Reset { keys } => {
             Ok(Reply::Reset(keys.iter().map(|key| reset(state, *key)).collect()))
         }
-        Command::TopUp { op, id, hits } => {
+        Command::TopUp { op, id, name, hits } => {
             let mut shards = state.lock([op.key]);
-            match shards.shard(op.key).ok_or(StoreFullError)?.top_up(op, *id, *hits, now) {
+            match shards.shard(op.key).ok_or(StoreFullError)?.top_up(op, *id, name, *hits, now) {
                 Ok(balance) => Ok(Reply::ToppedUp(balance)),
                 Err(TopUpError::Full) => Err(CommandError::Full),
                 Err(TopUpError::Conflict) => Err(CommandError::Conflict),
@@ -199,7 +209,7 @@ fn make_room(
     match open.get(id) {
         // Senders never reuse an id, so keep the open reservation.
         Some(same) if same.expiry > now.log => return Err(CommandError::Malformed),
-        Some(_) => expire(state, id),
+        Some(_) => discard(state, id),
         None => {}
     }
     if !state.reservations().0.has_room(weight) {
@@ -297,18 +307,31 @@ fn close(
 pub fn expire_reservations(state: &mut impl LedgerState) {
     let open: Vec<_> = state.reservations().0.iter_after(None).map(|it| it.id).collect();
     for id in open {
-        expire(state, id);
+        discard(state, id);
     }
+}
+
+/// Lets a reservation expire, and takes no late costs for it.
+fn discard(state: &mut impl LedgerState, id: ReservationId) {
+    expire(state, id);
+    state.reservations().0.take(id);
 }
 
 /// Removes an expired reservation and its holds.
 pub(crate) fn expire(state: &mut impl LedgerState, id: ReservationId) {
     let Some(mut expired) = state.reservations().0.take_expired(id) else { return };
-    if expired.kind == ReservationKind::Running
-        && admission::spend(state, &mut expired, Some(&[])).is_ok()
-    {
-        return;
+    if expired.is_lapsed() {
+        return admission::record_end(state, &expired);
     }
+    if expired.kind == ReservationKind::Running {
+        let now = state.now();
+        lapse::keep(state, &expired, Some(now));
+        if admission::spend(state, &mut expired, Some(&[])).is_ok() {
+            return;
+        }
+        state.reservations().0.take(id);
+    }
+    lapse::keep(state, &expired, None);
     // The expiry error is expected.
     drop(release(state, expired.hold_key(), &expired.parts));
 }
@@ -330,8 +353,15 @@ fn reset(state: &mut impl LedgerState, key: Key) -> Option<(Bucket, Box<str>)> {
     state.read(key, |shard| shard.slot(key).map(drop))??;
     let mut shards = state.lock([key]);
     let shard = shards.shard(key)?;
-    let previous = shard.slot(key).map(|slot| (slot.bucket.clone(), slot.text.into()));
+    let mut previous = shard.slot(key).map(|slot| (slot.bucket.clone(), slot.text.into()));
     shard.reset(key);
+    // The reply must stay small, and nobody reads these from it.
+    if let Some((Bucket::Account(account), _)) = &mut previous
+        && account.keeps_books
+    {
+        account.grants = None;
+        account.past_lines = None;
+    }
     previous
 }
 
@@ -341,3 +371,5 @@ mod admission_tests;
 mod debt_tests;
 #[cfg(test)]
 mod fixtures;
+#[cfg(test)]
+mod lapse_tests;

@@ -14,7 +14,7 @@ use crate::key::{DomainTag, Key};
 use crate::limit::{Bound, Domain, Excess, Limit, LimitSet, NAMED_DOMAIN, Quota, RuleMatch};
 
 /// One charge of one bucket.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Operation<'a> {
     /// The bucket's key.
     pub key: Key,
@@ -30,6 +30,8 @@ pub struct Operation<'a> {
     pub label: Label<'a>,
     /// The pattern that stands for the value of the first entry in the key, if buckets share one.
     pub first_shared: Option<&'a str>,
+    /// The caller's tier, for a metered counter.
+    pub tier: Option<Arc<str>>,
 }
 
 impl Operation<'_> {
@@ -154,7 +156,8 @@ impl<'a> Plan<'a> {
             let charge = request.charge_of(descriptor);
             let label = Label { domain: INLINE_LABEL, entries: descriptor.entries, named: None };
             let (limit, first_shared) = (None, None);
-            let operation = Operation { key, quota, charge, domain, limit, label, first_shared };
+            let operation =
+                Operation { key, quota, charge, domain, limit, label, first_shared, tier: None };
             plan.operations.push(operation);
             plan.items.push(Item::Counted(at..at + 1));
         }
@@ -178,7 +181,8 @@ impl<'a> Plan<'a> {
             let quota = Quota { counts_refused: !domain.options.atomic, ..quota };
             let key = bucket_key(domain, entries, None, &quota, 0);
             let (domain, limit, first_shared) = (domain.tag(), None, None);
-            let operation = Operation { key, quota, charge, domain, limit, label, first_shared };
+            let operation =
+                Operation { key, quota, charge, domain, limit, label, first_shared, tier: None };
             self.operations.push(operation);
             return Item::Counted(start..start + 1);
         }
@@ -208,7 +212,8 @@ impl<'a> Plan<'a> {
                 }
             };
             let (domain, limit) = (set.tag(limit), Some(limit));
-            let operation = Operation { key, quota, charge, domain, limit, label, first_shared };
+            let operation =
+                Operation { key, quota, charge, domain, limit, label, first_shared, tier: None };
             self.operations.push(operation);
         }
         if start == self.operations.len() {
@@ -229,7 +234,9 @@ impl<'a> Plan<'a> {
                 Item::Counted(range) => {
                     let start = retained.len();
                     let all = &self.operations[range.clone()];
-                    retained.extend(all.iter().filter(|operation| !is_replaced(operation.limit)));
+                    retained.extend(
+                        all.iter().filter(|operation| !is_replaced(operation.limit)).cloned(),
+                    );
                     *item = if retained.len() == start {
                         Item::Replaced
                     } else {

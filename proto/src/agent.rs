@@ -100,6 +100,7 @@ impl DecideResponse {
             available_64: large::split(status.available).1,
             quota_mode: status.quota_mode,
             shadow: status.shadow,
+            is_held: status.is_held,
             hidden: status.current.is_some_and(|current| current.is_hidden),
         };
         Self {
@@ -128,13 +129,21 @@ impl DecideResponse {
         let status = |status: &Status| {
             let remaining = large::join(status.remaining, status.remaining_64);
             let available = large::join(status.available, status.available_64);
-            let Status { quota_mode, shadow, hidden: is_hidden, .. } = *status;
+            let Status { quota_mode, shadow, is_held, hidden: is_hidden, .. } = *status;
             let (name, reset_after) =
                 (find_name(&status.name), Duration::from_nanos(status.reset_after));
             let quota = status.quota.map(Quota::try_from).transpose().ok()?;
             let current = quota.map(|quota| CurrentLimit { quota, name, reset_after, is_hidden });
             let code = code(status.allowed);
-            Some(decision::Status { code, current, remaining, available, quota_mode, shadow })
+            Some(decision::Status {
+                code,
+                current,
+                remaining,
+                available,
+                quota_mode,
+                shadow,
+                is_held,
+            })
         };
         let decision = Decision {
             overall: code(self.allowed),

@@ -86,6 +86,7 @@ impl<'a> ParsedCheck<'a> {
                 limit: Some(limit),
                 label: Label { domain: &self.domain, entries, named: None },
                 first_shared: None,
+                tier: None,
             });
         }
         then(

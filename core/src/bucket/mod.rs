@@ -17,8 +17,8 @@ mod token_bucket;
 use std::time::Duration;
 
 pub use account::{
-    Account, DAYS_MAX, History, NOTICES_MAX, Notice, OTHER_THRESHOLDS_MAX, Redating, TOP_UPS_MAX,
-    TopUpConflict, WINDOWS_MAX, WindowTotal,
+    Account, DAYS_MAX, GRANTS_MAX, Grant, Grants, History, Line, NOTICES_MAX, Notice,
+    OTHER_THRESHOLDS_MAX, Redating, Span, Terms, TopUpConflict, WINDOWS_MAX, WindowTotal,
 };
 pub(crate) use clock_step::ClockStep;
 use compact::PackedDuration;
@@ -99,6 +99,10 @@ impl Bucket {
     /// The state of a durable counter.
     #[inline]
     pub fn account(&self) -> Option<&Account> {
+        if let Self::Account(account) = self { Some(account) } else { None }
+    }
+
+    pub(crate) fn account_mut(&mut self) -> Option<&mut Account> {
         if let Self::Account(account) = self { Some(account) } else { None }
     }
 

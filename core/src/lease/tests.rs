@@ -40,6 +40,7 @@ impl Ledger {
             text: "key".into(),
             shadow: false,
             quota_mode: false,
+            tier: None,
         };
         let shard = Shard::new(ShardBounds { keys_max: 1, bytes_max: 1 << 20 });
         Self { shard, op, mode: Mode::Leased }

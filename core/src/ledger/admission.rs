@@ -3,18 +3,17 @@
 //! An admission is a reservation whose estimates are spent unless its holder reports other costs.
 //! It is stored without a mask of groups, so that a holder who never got the reply can name it.
 
-use std::sync::Arc;
-
 use smallvec::SmallVec;
 
-use super::{LedgerState, make_room};
+use super::{LedgerState, lapse, make_room};
 use crate::bucket::Outcome;
 use crate::command::{
-    ChargeOp, Combiner, CommandError, HoldAction, HoldOp, HoldUpdate, Reply, UpdateResult,
+    ChargeOp, Combiner, CommandError, FinalCost, HoldAction, HoldOp, HoldUpdate, Reply,
+    UpdateResult,
 };
 use crate::key::{HoldKey, ReservationId};
 use crate::reservation::{HOLD_MAX, HOLD_MIN, HOLD_TERM, Reservation, ReservationKind};
-use crate::store::{self, Cost, Part, SettleError};
+use crate::store::{self, Cost, Part, SettleError, Shards as _};
 
 /// Executes [`Command::Admit`](crate::command::Command::Admit).
 ///
@@ -34,7 +33,7 @@ pub fn admit(
     if is_held {
         let held = Reservation::from_holds(hold, holds, &outcomes, Combiner::default());
         let (expiry, kind) = (now.log.plus(HOLD_TERM), ReservationKind::Admitted);
-        state.reservations().0.insert(Reservation { expiry, kind, ..held });
+        insert(state, Reservation { expiry, kind, ..held });
     }
     Ok(Reply::Held { id, outcomes, is_held })
 }
@@ -50,19 +49,30 @@ pub fn update_hold(state: &mut impl LedgerState, update: &HoldUpdate) -> UpdateR
             open.insert(admission);
             return UpdateResult::Unknown;
         }
+        HoldAction::Renew(_) if admission.is_lapsed() => {
+            open.insert(admission);
+            return UpdateResult::Unknown;
+        }
         HoldAction::Renew(hold_for) => {
             admission.expiry = now.log.plus((*hold_for).clamp(HOLD_MIN, HOLD_MAX));
-            open.insert(Reservation { kind: ReservationKind::Running, ..admission });
+            match admission.kind {
+                ReservationKind::Running => open.insert(admission),
+                _ => insert(state, Reservation { kind: ReservationKind::Running, ..admission }),
+            }
             return UpdateResult::Applied(Vec::new());
         }
         HoldAction::Settle(costs) => Some(&**costs),
         HoldAction::Cancel => None,
     };
+    record_end(state, &admission);
+    if admission.is_lapsed() {
+        return lapse::settle(state, admission, costs);
+    }
     match spend(state, &mut admission, costs) {
         Ok(budgets) => UpdateResult::Applied(budgets),
         Err(_) => {
             admission.kind = ReservationKind::Running;
-            state.reservations().0.insert(admission);
+            insert(state, admission);
             UpdateResult::Failed
         }
     }
@@ -75,7 +85,7 @@ pub fn update_hold(state: &mut impl LedgerState, update: &HoldUpdate) -> UpdateR
 pub(super) fn spend(
     state: &mut impl LedgerState,
     admission: &mut Reservation,
-    costs: Option<&[(Arc<str>, u64)]>,
+    costs: Option<&[FinalCost]>,
 ) -> Result<Vec<(Part, Outcome)>, SettleError> {
     let (hold, now) = (admission.hold_key(), state.now());
     let parts = &mut admission.parts;
@@ -87,11 +97,44 @@ pub(super) fn spend(
     }
     for part in parts.iter_mut() {
         part.quota = part.quota.with_overdraft();
-        part.cost = costs.map_or(Cost::Fixed(0), |costs| {
-            let reported = costs.iter().find(|(name, _)| Some(name) == part.name.as_ref());
-            reported.map_or(part.cost, |(_, hits)| Cost::Fixed(*hits))
-        });
+        part.cost = Cost::Fixed(final_cost(part, costs).0);
     }
     let outcomes = store::settle(&mut shards, parts, hold, 0, now)?.outcomes;
+    for part in parts.iter() {
+        if let (hits, true) = final_cost(part, costs)
+            && let Some(shard) = shards.shard(part.key)
+        {
+            shard.mark_estimated(part, hits.cast_signed(), shard.latest());
+        }
+    }
     Ok(parts.drain(..).zip(outcomes).collect())
+}
+
+/// The hits that a budget is charged, and whether they are estimated.
+#[inline]
+pub(super) fn final_cost(part: &Part, costs: Option<&[FinalCost]>) -> (u64, bool) {
+    let Some(costs) = costs else { return (0, false) };
+    let reported = costs.iter().find(|cost| Some(&cost.limit) == part.name.as_ref());
+    reported.map_or((estimate(part), true), |cost| (cost.hits, cost.is_estimated))
+}
+
+pub(super) const fn estimate(part: &Part) -> u64 {
+    if let Cost::Fixed(hits) = part.cost { hits } else { 0 }
+}
+
+/// Stores an admission in a new state.
+#[inline]
+pub(super) fn insert(state: &mut impl LedgerState, admission: Reservation) {
+    if admission.is_durable() {
+        state.record(admission.id, Some(&admission));
+    }
+    let (open, _) = state.reservations();
+    if admission.is_lapsed() { open.insert_lapsed(admission) } else { open.insert(admission) }
+}
+
+#[inline]
+pub(super) fn record_end(state: &mut impl LedgerState, admission: &Reservation) {
+    if admission.is_durable() {
+        state.record(admission.id, None);
+    }
 }

@@ -122,7 +122,7 @@ impl Model {
         let Some((estimate, ..)) = self.open.remove(&number) else { return false };
         match action {
             HoldAction::Renew(term) => self.open.extend([(number, (estimate, now + *term, true))]),
-            HoldAction::Settle(costs) => self.spent += costs.first().map_or(estimate, |it| it.1),
+            HoldAction::Settle(costs) => self.spent += costs.first().map_or(estimate, |it| it.hits),
             HoldAction::Cancel => {}
         }
         true

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use crate::bucket::Outcome;
 use crate::command::{
-    Atomicity, ChargeOp, Combiner, Command, GroupBounds, HoldAction, HoldOp, HoldUpdate, Reply,
-    UpdateResult,
+    Atomicity, ChargeOp, Combiner, Command, FinalCost, GroupBounds, HoldAction, HoldOp, HoldUpdate,
+    Reply, UpdateResult,
 };
 use crate::descriptor::Charge;
 use crate::key::ReservationId;
@@ -36,7 +36,7 @@ pub(super) fn id(number: u64) -> ReservationId {
 
 /// Settles every budget with this cost.
 pub(super) fn cost(hits: u64) -> HoldAction {
-    HoldAction::Settle(vec![("budget".into(), hits)])
+    HoldAction::Settle(vec![FinalCost::measured("budget", hits)])
 }
 
 #[derive(Clone)]

@@ -118,6 +118,9 @@ pub struct Quota {
     /// Whether the history keeps its last days that had hits, however old. Otherwise days expire by
     /// their date, so one hit under a clock that is far ahead deletes them all.
     pub keeps_old_days: bool,
+    /// Whether the rules of feature level 16 apply: a durable counter keeps its grants and its
+    /// [lines](crate::bucket::Line), and an admission can be settled after its expiry.
+    pub keeps_books: bool,
     /// The setting that supplied the numbers.
     pub source: QuotaSource,
 }
@@ -144,6 +147,7 @@ impl Quota {
             is_metered: false,
             notifies: false,
             keeps_old_days: false,
+            keeps_books: false,
             source: QuotaSource::LIMIT,
         }
     }
@@ -188,15 +192,16 @@ impl Quota {
     pub fn to_short_term(self) -> Self {
         let window = Window::from_duration(Duration::from_nanos(self.window.nanos()));
         let plain = Self::per_window(self.limit, window.unwrap_or(self.window));
-        let Self { window, period, storage, is_metered, notifies, keeps_old_days, .. } = plain;
-        Self { window, period, storage, is_metered, notifies, keeps_old_days, ..self }
+        plain.with_numbers_of(self)
     }
 
     /// The numbers of `other`, such as a tier's, with the calendar and the storage of this quota.
     #[inline]
     pub const fn with_numbers_of(self, other: Self) -> Self {
-        let Self { window, period, storage, is_metered, notifies, keeps_old_days, .. } = self;
-        Self { window, period, storage, is_metered, notifies, keeps_old_days, ..other }
+        let Self {
+            window, period, storage, is_metered, notifies, keeps_old_days, keeps_books, ..
+        } = self;
+        Self { window, period, storage, is_metered, notifies, keeps_old_days, keeps_books, ..other }
     }
 
     /// The window that contains `at`. For credits, that is the month of their history.

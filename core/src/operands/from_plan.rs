@@ -59,6 +59,7 @@ impl Operation<'_> {
             charge: self.charge,
             domain: self.domain,
             text: self.label.to_text(),
+            tier: self.tier.clone(),
             shadow: self.limit.is_some_and(|limit| limit.shadow),
             quota_mode: self.limit.is_some_and(|limit| limit.quota_mode),
         }

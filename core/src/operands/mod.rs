@@ -34,6 +34,8 @@ pub struct ChargeOp {
     pub domain: DomainTag,
     /// The key's printable text.
     pub text: Box<str>,
+    /// The caller's tier, for a metered counter.
+    pub tier: Option<Arc<str>>,
     /// The limit's mode: see [`Limit::shadow`](crate::limit::Limit::shadow).
     pub shadow: bool,
     /// The limit's mode: see [`Limit::quota_mode`](crate::limit::Limit::quota_mode).
@@ -67,11 +69,28 @@ pub enum HoldAction {
     /// The request is running: its holds last this much longer, and its estimates are spent if they
     /// expire.
     Renew(Duration),
-    /// The request has ended with these costs, by the limit's name. Any other limit is charged its
-    /// estimate.
-    Settle(Vec<(Arc<str>, u64)>),
+    /// The request has ended with these costs. Any other limit is charged its estimate.
+    Settle(Vec<FinalCost>),
     /// The request never ran, and spends nothing.
     Cancel,
+}
+
+/// The cost of an ended request in one limit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FinalCost {
+    /// The limit's name.
+    pub limit: Arc<str>,
+    /// The hits to charge.
+    pub hits: u64,
+    /// Whether the hits were estimated or approximated.
+    pub is_estimated: bool,
+}
+
+impl FinalCost {
+    /// A cost that the response has reported.
+    pub fn measured(limit: &str, hits: u64) -> Self {
+        Self { limit: limit.into(), hits, is_estimated: false }
+    }
 }
 
 /// A change to a durable counter that needs no quota. It can be repeated safely.

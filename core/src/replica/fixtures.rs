@@ -7,8 +7,8 @@ use proptest::prelude::*;
 
 use super::{Batch, CallResult, Replica, Session, SessionSnapshot, SnapshotHead, Totals};
 use crate::command::{
-    AccountAction, AccountUpdate, Atomicity, Call, ChargeOp, Combiner, Command, GroupBounds,
-    HoldAction, HoldOp, HoldUpdate, Idempotency, Reply,
+    AccountAction, AccountUpdate, Atomicity, Call, ChargeOp, Combiner, Command, FinalCost,
+    GroupBounds, HoldAction, HoldOp, HoldUpdate, Idempotency, Reply,
 };
 use crate::decision::{DescriptorMatch, Modes};
 use crate::descriptor::Charge;
@@ -81,6 +81,7 @@ pub(crate) fn charge_op(limit: u64, charge: Charge) -> ChargeOp {
         text: format!("text of {limit}").into(),
         shadow: limit == 5,
         quota_mode: limit == 6,
+        tier: None,
     }
 }
 
@@ -222,7 +223,8 @@ fn admission_command() -> impl Strategy<Value = Command> {
         charges.pop();
         Command::Admit { id: id(number), holds: holds.into_iter().map(hold).collect(), charges }
     });
-    let cost = (0..LIMITS, 0..9_u64).prop_map(|(of, hits)| (format!("text of {of}").into(), hits));
+    let cost = (0..LIMITS, 0..9_u64)
+        .prop_map(|(of, hits)| FinalCost::measured(&format!("text of {of}"), hits));
     let action = prop_oneof![
         (0..2_000_u64).prop_map(|millis| HoldAction::Renew(Duration::from_millis(millis))),
         proptest::collection::vec(cost, 0..9).prop_map(HoldAction::Settle),
@@ -249,7 +251,7 @@ fn durable_command() -> impl Strategy<Value = Command> {
     });
     (op, charges(), 0..4_u64, -3..9_i64).prop_map(|(op, mut charges, id, hits)| match id {
         0 if op.quota.window.is_endless() => {
-            Command::TopUp { op: Box::new(op), id: hits as u64 % 3, hits }
+            Command::TopUp { op: Box::new(op), id: hits as u64 % 3, name: "a".into(), hits }
         }
         0 => Command::UpdateAccounts {
             updates: vec![AccountUpdate { key: op.key, action: AccountAction::Delete }],

@@ -273,7 +273,7 @@ impl Replica {
     /// Every reservation that is open, in a fixed order.
     pub fn reservations(&self) -> impl Iterator<Item = &Reservation> {
         let now = self.state.latest.log;
-        self.state.open.iter_after(None).filter(move |reservation| reservation.expiry > now)
+        self.state.open.iter_after(None).filter(move |reservation| reservation.is_open(now))
     }
 
     /// Whether it has any keys, leases, reservations or idempotency keys that can expire. Stops at

@@ -16,7 +16,7 @@ use crate::key::HoldKey;
 pub use crate::key::{InvalidIdError, ReservationId};
 use crate::operands::{ChargeOp, Combiner, HoldOp};
 use crate::store::{Cost, Part};
-use crate::time::LogTime;
+use crate::time::{LogTime, Now};
 
 /// Minimum TTL of a reservation.
 pub const HOLD_MIN: Duration = Duration::from_secs(1);
@@ -31,6 +31,9 @@ pub const HOLD_DEFAULT: Duration = Duration::from_secs(60);
 /// The time for which a slot or an admission lasts without a renewal. With the sweep and an
 /// election, a dead holder's slots are free within 30 seconds.
 pub const HOLD_TERM: Duration = Duration::from_secs(25);
+/// The time for which a lapsed admission waits for its costs: longer than any outage or stream.
+pub const LAPSED_TERM: Duration = Duration::from_secs(7 * 86_400);
+
 /// Part capacity of the table per unit of reservation capacity; a descriptor that matches no limit
 /// counts as one. Most have one or two; without this bound requests of a hundred descriptors would
 /// take a hundred times the memory.
@@ -61,6 +64,11 @@ pub enum ReservationKind {
     Admitted,
     /// The holder has confirmed that the request runs. Expiry spends its estimates.
     Running,
+    /// The admission has expired or was released. It holds nothing, and only waits for its costs.
+    Lapsed {
+        /// When its estimates were spent, if they were.
+        charged_at: Option<Now>,
+    },
 }
 
 impl Reservation {
@@ -86,6 +94,24 @@ impl Reservation {
     #[inline]
     pub(crate) fn weight(&self) -> usize {
         self.parts.len().max(self.combiner.items.len())
+    }
+
+    /// Whether it is [`ReservationKind::Lapsed`].
+    #[inline]
+    pub const fn is_lapsed(&self) -> bool {
+        matches!(self.kind, ReservationKind::Lapsed { .. })
+    }
+
+    /// Whether it still holds its hits at `now`.
+    pub fn is_open(&self, now: LogTime) -> bool {
+        self.expiry > now && !self.is_lapsed()
+    }
+
+    /// Whether it is an admission that a crash must not lose, because a durable counter gets its cost.
+    #[inline]
+    pub fn is_durable(&self) -> bool {
+        self.kind != ReservationKind::Api
+            && self.parts.iter().any(|part| part.quota.is_durable() && part.quota.keeps_books)
     }
 
     /// The key of its holds in the store.
@@ -118,6 +144,7 @@ fn part(hold: &HoldOp, outcome: &Outcome, modes: Modes) -> Part {
         quota,
         domain,
         text: hold.op.text.clone(),
+        tier: hold.op.tier.clone(),
         cost: match hold.is_fixed {
             _ if quota.is_concurrent() => Cost::Fixed(0),
             true => Cost::Fixed(hits),

@@ -11,6 +11,9 @@ use crate::time::Now;
 /// Number of partitions. A write copies one while a clone of the table exists.
 pub const PARTITIONS: usize = 64;
 
+/// Lapsed admissions that a partition keeps beyond its share, because ids spread unevenly.
+const LAPSED_SPARE: usize = 128;
+
 /// The table of reservations, bounded in number and in weight. The default has no capacity.
 #[derive(Clone, Debug)]
 pub struct Reservations {
@@ -26,6 +29,8 @@ pub struct Reservations {
 struct Partition {
     by_id: BTreeMap<ReservationId, Reservation>,
     by_expiry: BTreeSet<HoldKey>,
+    /// The lapsed admissions, which have a capacity of their own.
+    lapsed: BTreeSet<HoldKey>,
 }
 
 impl Default for Reservations {
@@ -70,15 +75,29 @@ impl Reservations {
     pub(crate) fn insert(&mut self, reservation: Reservation) {
         let Some(partition) = self.partitions.get_mut(index(reservation.id)) else { return };
         let partition = Arc::make_mut(partition);
-        self.count += 1;
-        self.weight += reservation.weight();
+        if reservation.is_lapsed() {
+            partition.lapsed.insert(reservation.expiry_key());
+        } else {
+            self.count += 1;
+            self.weight += reservation.weight();
+        }
         partition.by_expiry.insert(reservation.expiry_key());
         partition.by_id.insert(reservation.id, reservation);
     }
 
+    /// Inserts a lapsed admission. At the capacity, the oldest of its partition gives way.
+    pub(crate) fn insert_lapsed(&mut self, admission: Reservation) {
+        let max = self.capacity / PARTITIONS + LAPSED_SPARE;
+        let full = self.partitions.get(index(admission.id)).filter(|it| it.lapsed.len() >= max);
+        if let Some(&oldest) = full.and_then(|partition| partition.lapsed.first()) {
+            self.take(oldest.id);
+        }
+        self.insert(admission);
+    }
+
     /// Looks up an unexpired reservation.
     pub(crate) fn find(&self, id: ReservationId, now: Now) -> Option<&Reservation> {
-        self.get(id).filter(|reservation| reservation.expiry > now.log)
+        self.get(id).filter(|reservation| reservation.is_open(now.log))
     }
 
     /// Removes a reservation that was committed or cancelled.
@@ -87,14 +106,18 @@ impl Reservations {
         let partition = Arc::make_mut(self.partitions.get_mut(index(id))?);
         let taken = partition.by_id.remove(&id)?;
         partition.by_expiry.remove(&taken.expiry_key());
-        self.count -= 1;
-        self.weight = self.weight.saturating_sub(taken.weight());
+        if taken.is_lapsed() {
+            partition.lapsed.remove(&taken.expiry_key());
+        } else {
+            self.count -= 1;
+            self.weight = self.weight.saturating_sub(taken.weight());
+        }
         Some(taken)
     }
 
     /// Removes a reservation and counts it as expired.
     pub(crate) fn take_expired(&mut self, id: ReservationId) -> Option<Reservation> {
-        self.take(id).inspect(|_| self.expired += 1)
+        self.take(id).inspect(|taken| self.expired += u64::from(!taken.is_lapsed()))
     }
 
     /// The id of a reservation that has expired by `now`.

@@ -27,6 +27,7 @@ fn reservation(id: ReservationId, expiry: u64, parts: usize) -> Reservation {
         name: None,
         shadow: false,
         quota_mode: false,
+        tier: None,
     };
     Reservation {
         kind: crate::reservation::ReservationKind::Api,

@@ -1,5 +1,7 @@
 //! A charge as input to a shard, from a request, a log command or a reservation.
 
+use std::sync::Arc;
+
 use super::holds::HeldHits;
 use crate::bucket::{Bucket, Outcome};
 use crate::descriptor::Charge;
@@ -23,6 +25,8 @@ pub struct ChargeRequest<'a> {
     pub domain: DomainTag,
     /// The key's label.
     pub text: KeyText<'a>,
+    /// The caller's tier, for a metered counter.
+    pub tier: Option<&'a Arc<str>>,
 }
 
 /// A key's label: rendered when the bucket is created, or in advance.
@@ -47,14 +51,28 @@ impl KeyText<'_> {
 impl<'a> From<&'a Operation<'_>> for ChargeRequest<'a> {
     fn from(operation: &'a Operation<'_>) -> Self {
         let Operation { key, quota, charge, domain, label, .. } = operation;
-        Self { key: *key, quota, charge: *charge, domain: *domain, text: KeyText::Label(label) }
+        Self {
+            key: *key,
+            quota,
+            charge: *charge,
+            domain: *domain,
+            text: KeyText::Label(label),
+            tier: operation.tier.as_ref(),
+        }
     }
 }
 
 impl<'a> From<&'a ChargeOp> for ChargeRequest<'a> {
     fn from(op: &'a ChargeOp) -> Self {
         let ChargeOp { key, quota, charge, domain, text, .. } = op;
-        Self { key: *key, quota, charge: *charge, domain: *domain, text: KeyText::Rendered(text) }
+        Self {
+            key: *key,
+            quota,
+            charge: *charge,
+            domain: *domain,
+            text: KeyText::Rendered(text),
+            tier: op.tier.as_ref(),
+        }
     }
 }
 

@@ -6,8 +6,10 @@
 use super::accounts::{Accounts, DurableCounter};
 use super::charge_request::{ChargeRequest, apply};
 use super::holds::HeldHits;
+use super::settle::Part;
 use super::shard::{Shard, StoreFullError};
-use crate::bucket::{Bucket, Outcome};
+use crate::bucket::{Account, Bucket, Outcome, Terms};
+use crate::descriptor::Charge;
 use crate::key::Key;
 use crate::limit::Storage;
 use crate::operands::{AccountAction, AccountUpdate, ChargeOp};
@@ -53,8 +55,45 @@ impl Shard {
     ) -> Result<Outcome, StoreFullError> {
         let mut counter = self.copy_account(request, now);
         let outcome = apply(request, held, &mut counter.bucket, now);
+        if let Some(account) = counter.bucket.account_mut() {
+            if let Charge::Hits(hits @ 1..) = request.charge
+                && outcome.over
+                && !request.quota.overdraws()
+            {
+                account.note_denial(request.quota, hits, now.epoch);
+            }
+            let before = self.accounts.get(request.key).and_then(DurableCounter::account);
+            account.itemize(
+                before.unwrap_or(&Account::default()),
+                &Terms::new(request.tier, request.quota),
+            );
+        }
         self.store_account(request, counter)?;
         Ok(outcome)
+    }
+
+    /// Takes hits back from a durable counter; `None` if there is none.
+    pub(super) fn lower_account(
+        &mut self,
+        request: &ChargeRequest<'_>,
+        change: impl FnOnce(&mut Bucket),
+    ) -> Option<()> {
+        self.accounts.update(request.key, |bucket| {
+            let before = bucket.account()?.clone();
+            change(bucket);
+            bucket.account_mut()?.itemize(&before, &Terms::new(request.tier, request.quota));
+            Some(())
+        })?
+    }
+
+    /// Changes how many of the hits that `part` was charged at `at` count as estimated.
+    pub(crate) fn mark_estimated(&mut self, part: &Part, hits: i64, at: Now) {
+        let terms = Terms::new(part.tier.as_ref(), &part.quota);
+        self.accounts.update(part.key, |bucket| {
+            if let Bucket::Account(account) = bucket {
+                account.mark_estimated(&terms, hits, at.epoch, part.quota.period.utc_offset);
+            }
+        });
     }
 
     /// Adds `hits` to the credits of `op`, once for each `id`.
@@ -62,13 +101,15 @@ impl Shard {
         &mut self,
         op: &ChargeOp,
         id: u64,
+        name: &str,
         hits: i64,
         now: Now,
     ) -> Result<Balance, TopUpError> {
         let (now, request) = (self.advance_clock(now), &op.into());
         let mut counter = self.copy_account(request, now);
         let Bucket::Account(account) = &mut counter.bucket else { return Err(TopUpError::Full) };
-        let is_new = account.top_up(&op.quota, id, hits, now).map_err(|_| TopUpError::Conflict)?;
+        let is_new =
+            account.top_up(&op.quota, id, name, hits, now).map_err(|_| TopUpError::Conflict)?;
         let hits = account.balance(op.quota.limit);
         self.store_account(request, counter).map_err(|_| TopUpError::Full)?;
         Ok(Balance { hits, is_repeated: !is_new })

@@ -27,6 +27,7 @@ fn charge_op(limit: u32, counter: u64, hits: u64) -> ChargeOp {
         text: format!("{limit:04} {counter:05}").into(),
         shadow: false,
         quota_mode: false,
+        tier: None,
     }
 }
 

@@ -236,8 +236,14 @@ impl Shard {
         }
         let quota = leased.quota.for_admitted();
         let (domain, text) = (leased.domain, KeyText::Rendered(&leased.text));
-        let request =
-            ChargeRequest { key, quota: &quota, charge: Charge::Hits(hits), domain, text };
+        let request = ChargeRequest {
+            key,
+            quota: &quota,
+            charge: Charge::Hits(hits),
+            domain,
+            text,
+            tier: None,
+        };
         match self.charge_with(&request, &[key], None, now) {
             Ok(outcome) if outcome.over => {
                 // These are not the numbers that the counter should remember.

@@ -130,7 +130,7 @@ mod tests {
                 let charge = |(name, algorithm)| operation((name, quota(algorithm)), Charge::Hits(hits));
                 let mut all: Vec<_> = names.into_iter().zip(ALL).map(charge).collect();
                 // The same bucket once more, which may admit the one and refuse the other.
-                all.push(all[0]);
+                all.push(all[0].clone());
                 all.push(operation(("a", quota(ALL[0])), Charge::Hits(hits / 8)));
                 let passes = |outcomes: &[Outcome]| {
                     !is_atomic || outcomes.iter().all(|outcome| !outcome.over)

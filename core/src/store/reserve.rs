@@ -1,9 +1,10 @@
 //! A shard's reservation operations: hold, spend and release.
 
-use super::charge_request::{ChargeRequest, KeyText};
+use super::charge_request::ChargeRequest;
+use super::eviction::Demand;
 use super::holds::HeldHits;
 use super::settle::Part;
-use super::shard::{Shard, StoreFullError};
+use super::shard::{OVERHEAD_BYTES, Shard, ShardBounds, StoreFullError};
 use super::slots::fill;
 use crate::bucket::Outcome;
 use crate::descriptor::Charge;
@@ -17,7 +18,7 @@ impl Shard {
     /// hold nothing.
     ///
     /// # Errors
-    /// [`StoreFullError`] if the shard cannot store the refusal.
+    /// [`StoreFullError`] if the shard cannot store the refusal, or has no room for the bucket.
     #[inline]
     pub fn hold<'a>(
         &mut self,
@@ -53,6 +54,9 @@ impl Shard {
         }
         if self.refuse_new_account(&request) {
             return Err(StoreFullError);
+        }
+        if quota.keeps_books && !quota.is_durable() && self.slot(request.key).is_none() {
+            self.make_room(&Demand::new(&request, 1, OVERHEAD_BYTES, pinned), now)?;
         }
         self.holds.add(request.key, hold, hits);
         // A route's headers count its estimate as spent.
@@ -101,7 +105,7 @@ impl Shard {
     }
 
     /// Undoes [`Self::remove_hold`].
-    pub(super) fn restore_hold(&mut self, key: Key, hold: HoldKey, hits: u64) {
+    pub(crate) fn restore_hold(&mut self, key: Key, hold: HoldKey, hits: u64) {
         self.holds.add(key, hold, hits);
     }
 
@@ -131,9 +135,17 @@ impl Shard {
         now: Now,
     ) -> Result<Outcome, StoreFullError> {
         let quota = part.quota.for_admitted();
-        let (key, domain, text) = (part.key, part.domain, KeyText::Rendered(&part.text));
-        let charge = Charge::Hits(hits);
-        self.charge(ChargeRequest { key, quota: &quota, charge, domain, text }, pinned, now)
+        let request = ChargeRequest { quota: &quota, ..part.request(hits) };
+        let spent = self.charge(request, pinned, now);
+        if spent.is_ok() || !(quota.keeps_books && part.is_held) {
+            return spent;
+        }
+        // There was room when the hits were held, so only running requests exceed the bounds.
+        let bounds = self.bounds;
+        self.set_bounds(ShardBounds { keys_max: usize::MAX, bytes_max: usize::MAX });
+        let spent = self.charge(request, pinned, now);
+        self.bounds = bounds;
+        spent
     }
 
     /// Peeks at a copy of the bucket, so that a finished settlement or rollback can neither fail

@@ -82,7 +82,7 @@ impl Shard {
     ) {
         let now = self.advance_clock(now);
         let Charge::Hits(hits) = request.charge else { return };
-        let durable = self.accounts.update(request.key, |bucket| change(bucket, hits, now));
+        let durable = self.lower_account(request, |bucket| change(bucket, hits, now));
         if durable.is_some() || is_cleared {
             return;
         }

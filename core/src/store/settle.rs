@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::atomic::{Shards, release_holds, restore};
+use super::charge_request::{ChargeRequest, KeyText};
 use super::shard::{Shard, StoreFullError};
 use crate::bucket::Outcome;
+use crate::descriptor::Charge;
 use crate::key::{DomainTag, HoldKey, Key};
 use crate::limit::Quota;
 use crate::time::Now;
@@ -31,6 +33,8 @@ pub struct Part {
     pub domain: DomainTag,
     /// The key's printable text.
     pub text: Box<str>,
+    /// The caller's tier, for a metered counter.
+    pub tier: Option<Arc<str>>,
     /// The reservation's cost in this bucket.
     pub cost: Cost,
     /// Whether the part has a hold; false if it was over or requested no hits.
@@ -43,6 +47,15 @@ pub struct Part {
     pub shadow: bool,
     /// The limit's mode: see [`Limit::quota_mode`](crate::limit::Limit::quota_mode).
     pub quota_mode: bool,
+}
+
+impl Part {
+    /// A charge of its bucket.
+    pub(crate) fn request(&self, hits: u64) -> ChargeRequest<'_> {
+        let (text, tier) = (KeyText::Rendered(&self.text), self.tier.as_ref());
+        let charge = Charge::Hits(hits);
+        ChargeRequest { key: self.key, quota: &self.quota, charge, domain: self.domain, text, tier }
+    }
 }
 
 /// The result of settling a reservation.

@@ -49,6 +49,7 @@ impl Store {
             limit: None,
             label: Label { domain: "d", entries: &entries, named: None },
             first_shared: None,
+            tier: None,
         };
         self.shard.charge(&operation, &[operation.key], now)
     }
@@ -266,6 +267,7 @@ fn request_never_evicts_its_own_buckets() {
         limit: None,
         label: Label { domain: "d", entries: &entries, named: None },
         first_shared: None,
+        tier: None,
     };
     let both = [a, operation.key];
     assert_eq!(store.shard.charge(&operation, &both, at_second(0)), Err(StoreFullError));

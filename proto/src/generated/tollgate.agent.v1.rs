@@ -43,6 +43,9 @@ pub struct DecideRequest {
     /// file lacks that limit's routes.
     #[prost(bool, tag = "14")]
     pub has_raw_values: bool,
+    /// The tier of the agent's caller, which metered counters record.
+    #[prost(string, optional, tag = "15")]
+    pub tier: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Descriptor {
@@ -133,6 +136,9 @@ pub struct Status {
     pub remaining_64: u64,
     #[prost(uint64, tag = "11")]
     pub available_64: u64,
+    /// Whether only the holds of other requests deny the hits.
+    #[prost(bool, tag = "12")]
+    pub is_held: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RenewRequest {

@@ -152,6 +152,9 @@ pub struct ChargeOp {
     pub shadow: bool,
     #[prost(bool, tag = "10")]
     pub quota_mode: bool,
+    /// The caller's tier, for a metered counter. Requires feature level 16.
+    #[prost(string, optional, tag = "11")]
+    pub tier: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Quota {
@@ -196,6 +199,10 @@ pub struct Quota {
     /// it, and the rest is a hash of its name. Requires feature level 15.
     #[prost(uint32, tag = "15")]
     pub source: u32,
+    /// If true, a durable counter keeps its grants and lines, and an admission can be settled after its
+    /// expiry. Requires feature level 16.
+    #[prost(bool, tag = "16")]
+    pub keeps_books: bool,
 }
 /// The part of a quota that calendar windows, credits and metering add.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -390,6 +397,9 @@ pub struct Cost {
     pub limit: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
     pub hits: u64,
+    /// Whether the hits were not measured. Ignored below feature level 16.
+    #[prost(bool, tag = "3")]
+    pub is_estimated: bool,
 }
 /// Requires feature level 11.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -400,6 +410,9 @@ pub struct TopUp {
     pub id: u64,
     #[prost(sint64, tag = "3")]
     pub hits: i64,
+    /// The text of which `id` is the hash. Ignored below feature level 16.
+    #[prost(string, tag = "4")]
+    pub name: ::prost::alloc::string::String,
 }
 /// Requires feature level 11.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -624,6 +637,8 @@ pub struct Part {
     pub shadow: bool,
     #[prost(bool, tag = "11")]
     pub quota_mode: bool,
+    #[prost(string, optional, tag = "12")]
+    pub tier: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Reservation {
@@ -640,6 +655,11 @@ pub struct Reservation {
     pub is_admission: bool,
     #[prost(bool, tag = "6")]
     pub is_running: bool,
+    /// Whether the admission only waits for its costs, and when its estimates were spent, if they were.
+    #[prost(bool, tag = "7")]
+    pub is_lapsed: bool,
+    #[prost(message, optional, tag = "8")]
+    pub charged_at: ::core::option::Option<Now>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Settled {
@@ -781,6 +801,29 @@ pub struct Account {
     /// See Quota.source.
     #[prost(uint32, tag = "21")]
     pub source: u32,
+    /// See Quota.keeps_books. The fields below require it.
+    #[prost(bool, tag = "22")]
+    pub keeps_books: bool,
+    /// The highest limit under which a denial was noted.
+    #[prost(uint64, optional, tag = "23")]
+    pub denied_limit: ::core::option::Option<u64>,
+    /// The hits and the removals that a starting balance has paid.
+    #[prost(uint64, tag = "24")]
+    pub start_spent: u64,
+    #[prost(uint64, tag = "25")]
+    pub start_removed: u64,
+    /// The tiers, quotas and estimated hits of the latest and of the earlier totals, as varints.
+    #[prost(bytes = "vec", tag = "26")]
+    pub lines: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "vec", tag = "27")]
+    pub past_lines: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint64, repeated, tag = "28")]
+    pub hits_before_day: ::prost::alloc::vec::Vec<u64>,
+    /// The times and the IDs as text, without those of the first top-ups that lack them.
+    #[prost(fixed64, repeated, tag = "29")]
+    pub top_up_times: ::prost::alloc::vec::Vec<u64>,
+    #[prost(string, repeated, tag = "30")]
+    pub top_up_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WindowTotal {
@@ -1264,6 +1307,10 @@ pub struct DurableCounter {
     /// In a journal: the text, the past and the top-ups are left out, because they have not changed.
     #[prost(bool, tag = "5")]
     pub is_partial: bool,
+    /// In a journal, in place of a counter: the encoded Reservation whose ID is the key, or nothing if
+    /// that has ended.
+    #[prost(bytes = "vec", optional, tag = "6")]
+    pub admission: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeyHold {

@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use tollgate_core::bucket::{
-    Account, Bucket, BucketSnapshot, InvalidBucketError, Notice, PlainSnapshot, Redating,
-    WindowTotal,
+    Account, Bucket, BucketSnapshot, Grant, Grants, InvalidBucketError, Line, Notice,
+    PlainSnapshot, Redating, WindowTotal,
 };
 use tollgate_core::command::{AccountAction, AccountUpdate};
 use tollgate_core::key::{DomainTag, Key};
 use tollgate_core::limit::{Day, QuotaSource};
+use tollgate_core::reservation::{Reservation, ReservationId};
 use tollgate_core::store::DurableCounter;
 use tollgate_core::time::{LogTime, Wall};
 
@@ -18,11 +19,13 @@ use super::generated as wire;
 use super::primitives::{read_text, required};
 use wire::account_update::Action;
 
-/// A journal's record of one counter.
+/// A journal's record of one counter, or of one admission.
 #[derive(Clone, Debug)]
 pub struct JournalRecord {
     /// The counter's key.
     pub key: Key,
+    /// In place of a counter: an admission, with its state unless it has ended.
+    pub admission: Option<(ReservationId, Option<Reservation>)>,
     counter: Option<DurableCounter>,
     is_partial: bool,
 }
@@ -38,7 +41,11 @@ impl JournalRecord {
         let accounts =
             before.and_then(DurableCounter::account).zip(after.and_then(DurableCounter::account));
         let message = match accounts {
-            Some((old, new)) if old.past == new.past && old.top_ups == new.top_ups => {
+            Some((old, new))
+                if old.past == new.past
+                    && old.past_lines == new.past_lines
+                    && old.grants == new.grants =>
+            {
                 let account = Some(Box::new(write_recent(new)));
                 wire::DurableCounter { account, is_partial: true, ..Default::default() }
             }
@@ -48,15 +55,30 @@ impl JournalRecord {
         let _ = wire::DurableCounter { key: Some(key.into()), ..message }.encode(buffer);
     }
 
+    /// Appends the record of an admission's state, or of its end.
+    pub fn encode_admission(id: ReservationId, state: Option<&Reservation>, buffer: &mut Vec<u8>) {
+        let key = Some(Key::from_halves(id.high(), id.low()).into());
+        let bytes = state.map(|it| wire::Reservation::from(it).encode_to_vec()).unwrap_or_default();
+        let _ = wire::DurableCounter { key, admission: Some(bytes), ..Default::default() }
+            .encode(buffer);
+    }
+
     /// Decodes a record.
     ///
     /// # Errors
     /// [`MalformedError`].
     pub fn decode(bytes: &[u8]) -> Result<Self, MalformedError> {
         let message = wire::DurableCounter::decode(bytes)?;
-        let (key, is_partial) = (required("durable.key", message.key)?.into(), message.is_partial);
+        let key = Key::from(required("durable.key", message.key)?);
+        let (id, is_partial) =
+            (ReservationId::from_halves(key.high(), key.low()), message.is_partial);
+        let admission = match message.admission.as_deref() {
+            None => None,
+            Some([]) => Some((id, None)),
+            Some(bytes) => Some((id, Some(wire::Reservation::decode(bytes)?.try_into()?))),
+        };
         let counter = message.account.is_some().then(|| read_counter(message)).transpose()?;
-        Ok(Self { key, counter, is_partial })
+        Ok(Self { key, admission, counter, is_partial })
     }
 
     /// The counter without its label and history, if the record leaves those out.
@@ -73,7 +95,9 @@ impl JournalRecord {
                 return None;
             };
             let old = before.account()?;
-            (new.past, new.top_ups) = (old.past.clone(), old.top_ups.clone());
+            new.past.clone_from(&old.past);
+            new.past_lines.clone_from(&old.past_lines);
+            new.grants.clone_from(&old.grants);
             (counter.text, counter.domain) = (Arc::clone(&before.text), before.domain);
         }
         Some(counter)
@@ -116,6 +140,12 @@ fn write_recent(account: &Account) -> wire::Account {
         is_endless: account.is_endless,
         notifies: account.notifies,
         keeps_old_days: account.keeps_old_days,
+        keeps_books: account.keeps_books,
+        denied_limit: account.denied_limit,
+        start_spent: account.start_spent,
+        start_removed: account.start_removed,
+        lines: Line::pack(&account.lines),
+        hits_before_day: account.hits_before_day.clone(),
         threshold: account.threshold.into(),
         granted: account.granted,
         hits_at_top_up: account.hits_at_top_up,
@@ -133,10 +163,19 @@ fn write_recent(account: &Account) -> wire::Account {
 
 impl From<&Account> for wire::Account {
     fn from(account: &Account) -> Self {
-        let top_ups = account.top_ups.as_deref().unwrap_or_default();
-        let (top_up_ids, top_up_hits) = top_ups.iter().copied().unzip();
-        let past = account.past.as_deref().unwrap_or_default().to_vec();
-        Self { past, top_up_ids, top_up_hits, ..write_recent(account) }
+        let grants = account.grants().iter();
+        let (top_up_ids, top_up_hits) = grants.clone().map(|grant| (grant.id, grant.hits)).unzip();
+        let timed = grants.clone().map(|grant| grant.at.as_nanos()).skip_while(|at| *at == 0);
+        let named = grants.map(|grant| grant.name.to_string()).skip_while(String::is_empty);
+        Self {
+            past: account.past.as_deref().unwrap_or_default().to_vec(),
+            past_lines: account.past_lines.as_deref().unwrap_or_default().to_vec(),
+            top_up_ids,
+            top_up_hits,
+            top_up_times: timed.collect(),
+            top_up_names: named.collect(),
+            ..write_recent(account)
+        }
     }
 }
 
@@ -150,6 +189,14 @@ impl TryFrom<wire::Account> for Account {
             return Err(InvalidBucketError::Account.into());
         }
         let top_ups = message.top_up_ids.into_iter().zip(message.top_up_hits);
+        let grant = |(id, hits)| Grant { id, name: Box::default(), hits, at: Wall::default() };
+        let mut grants: Vec<_> = top_ups.map(grant).collect();
+        for (grant, at) in grants.iter_mut().rev().zip(message.top_up_times.into_iter().rev()) {
+            grant.at = Wall::from_nanos(at);
+        }
+        for (grant, name) in grants.iter_mut().rev().zip(message.top_up_names.into_iter().rev()) {
+            grant.name = name.into();
+        }
         let notice = |notice: wire::Notice| {
             Ok::<_, MalformedError>(Notice {
                 at: Wall::from_nanos(notice.at),
@@ -166,6 +213,13 @@ impl TryFrom<wire::Account> for Account {
             is_endless: message.is_endless,
             notifies: message.notifies,
             keeps_old_days: message.keeps_old_days,
+            keeps_books: message.keeps_books,
+            denied_limit: message.denied_limit,
+            start_spent: message.start_spent,
+            start_removed: message.start_removed,
+            lines: Line::unpack(&message.lines).ok_or(InvalidBucketError::Account)?,
+            past_lines: (!message.past_lines.is_empty()).then(|| message.past_lines.into()),
+            hits_before_day: message.hits_before_day,
             threshold: narrow("account.threshold", message.threshold)?,
             granted: message.granted,
             hits_at_top_up: message.hits_at_top_up,
@@ -173,7 +227,7 @@ impl TryFrom<wire::Account> for Account {
             day: Day(narrow("account.day", message.day)?),
             day_hits: message.day_hits,
             past: (!message.past.is_empty()).then(|| message.past.into()),
-            top_ups: (top_ups.len() > 0).then(|| top_ups.collect()),
+            grants: Grants::new(grants),
             notices: message.notices.into_iter().map(notice).collect::<Result<_, _>>()?,
             notices_dropped: message.notices_dropped,
             kept_until: Wall::from_nanos(message.kept_until),

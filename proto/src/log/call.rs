@@ -13,7 +13,7 @@ use super::bounds::{CHARGES_MAX, RESET_MAX};
 use super::charge_op::{read_charge, write_charge};
 use super::error::MalformedError;
 use super::generated as wire;
-use super::primitives::{read_all, read_weights, required, write_weights};
+use super::primitives::{read_all, read_text, read_weights, required, truncate, write_weights};
 use wire::call::Command as Kind;
 
 impl From<&Call> for wire::Call {
@@ -129,9 +129,10 @@ impl From<&Command> for Kind {
             Command::Reset { keys } => {
                 Self::Reset(wire::Reset { keys: keys.iter().map(|key| (*key).into()).collect() })
             }
-            Command::TopUp { op, id, hits } => Self::TopUp(Box::new(wire::TopUp {
+            Command::TopUp { op, id, name, hits } => Self::TopUp(Box::new(wire::TopUp {
                 op: Some((&**op).into()),
                 id: *id,
+                name: truncate(name).to_owned(),
                 hits: *hits,
             })),
             Command::UpdateAccounts { updates } => Self::UpdateAccounts(wire::AccountUpdates {
@@ -203,10 +204,7 @@ impl TryFrom<Kind> for Command {
                 MalformedError::check_max(RESET_MAX, "keys", message.keys.len())?;
                 Self::Reset { keys: message.keys.into_iter().map(Key::from).collect() }
             }
-            Kind::TopUp(message) => {
-                let wire::TopUp { op, id, hits } = *message;
-                Self::TopUp { op: Box::new(required("top_up.op", op)?.try_into()?), id, hits }
-            }
+            Kind::TopUp(message) => read_top_up(*message)?,
             Kind::UpdateAccounts(message) => {
                 Self::UpdateAccounts { updates: read_all(CHARGES_MAX, "updates", message.updates)? }
             }
@@ -246,4 +244,9 @@ fn read_undo(message: wire::RollBack) -> Result<Command, MalformedError> {
         before: message.before,
         charged_at: required("charged_at", message.charged_at)?.into(),
     })
+}
+
+fn read_top_up(wire::TopUp { op, id, name, hits }: wire::TopUp) -> Result<Command, MalformedError> {
+    let op = Box::new(required("top_up.op", op)?.try_into()?);
+    Ok(Command::TopUp { op, id, name: read_text(name)?, hits })
 }

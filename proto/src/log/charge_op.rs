@@ -31,6 +31,7 @@ impl From<&ChargeOp> for wire::ChargeOp {
             refund,
             domain: op.domain.0,
             text: truncate(&op.text).to_owned(),
+            tier: write_name(op.tier.as_ref()),
             shadow: op.shadow,
             quota_mode: op.quota_mode,
         }
@@ -52,6 +53,7 @@ impl TryFrom<wire::ChargeOp> for ChargeOp {
             charge: if op.refund { Charge::Refund(hits) } else { Charge::Hits(hits) },
             domain: DomainTag(op.domain),
             text: read_text(op.text)?,
+            tier: read_name(op.tier)?,
             shadow: op.shadow,
             quota_mode: op.quota_mode,
         })

@@ -6,7 +6,8 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use tollgate_core::command::{
     AccountAction, AccountUpdate, Atomicity, Call, ChargeOp, Combiner, Command, DecisionTag,
-    DescriptorMatch, GroupBounds, HashSlot, HoldAction, HoldOp, HoldUpdate, Idempotency, SLOTS,
+    DescriptorMatch, FinalCost, GroupBounds, HashSlot, HoldAction, HoldOp, HoldUpdate, Idempotency,
+    SLOTS,
 };
 use tollgate_core::decision::Modes;
 use tollgate_core::descriptor::{Charge, HITS_MAX};
@@ -45,6 +46,7 @@ pub(super) fn charge_op(number: u64, quota: Quota) -> ChargeOp {
         text: format!("edge\u{1e}client\u{1f}{number:026}").into(),
         shadow: false,
         quota_mode: false,
+        tier: None,
     }
 }
 
@@ -101,7 +103,17 @@ pub(super) fn any_charge_op() -> impl Strategy<Value = ChargeOp> {
             let domain = DomainTag(domain % 3);
             let text = text.into();
             let quota = Quota { source: QuotaSource(u32::from(slot.0) % 6), ..quota };
-            ChargeOp { charge, domain, slot, text, shadow, quota_mode, ..charge_op(number, quota) }
+            let tier = quota.keeps_books.then(|| format!("tier {}", slot.0 % 3).into());
+            ChargeOp {
+                charge,
+                domain,
+                slot,
+                text,
+                tier,
+                shadow,
+                quota_mode,
+                ..charge_op(number, quota)
+            }
         },
     )
 }
@@ -118,6 +130,7 @@ fn long_term(number: u64, plain: Quota) -> Quota {
         is_metered: number > 10,
         notifies: plain.tracks_last_request,
         keeps_old_days: number > 12,
+        keeps_books: number > 11,
         excess: if number == 13 { Excess::Record } else { Excess::Deny },
         ..Quota::per_window(plain.limit, window)
     }
@@ -165,10 +178,11 @@ fn hold_op() -> impl Strategy<Value = HoldOp> {
 }
 
 fn hold_update() -> impl Strategy<Value = HoldUpdate> {
+    let cost = ("[ab]{0,2}".prop_map(Into::into), number_below(400), any::<bool>())
+        .prop_map(|(limit, hits, is_estimated)| FinalCost { limit, hits, is_estimated });
     let action = prop_oneof![
         (0..5 * SECOND).prop_map(|nanos| HoldAction::Renew(Duration::from_nanos(nanos))),
-        vec(("[ab]{0,2}".prop_map(Into::into), number_below(400)), 0..4)
-            .prop_map(HoldAction::Settle),
+        vec(cost, 0..4).prop_map(HoldAction::Settle),
         Just(HoldAction::Cancel),
     ];
     (id(), action).prop_map(|(id, action)| HoldUpdate { id, action })
@@ -205,7 +219,7 @@ fn command() -> impl Strategy<Value = Command> {
                 .prop_map(|(id, holds, charges)| Command::Admit { id, holds, charges }),
             3 => vec(hold_update(), 0..4).prop_map(|updates| Command::UpdateHolds { updates }),
             1 => (any_charge_op(), 0..3_u64, -9..50_i64)
-                .prop_map(|(op, id, hits)| Command::TopUp { op: Box::new(op), id, hits }),
+                .prop_map(|(op, id, hits)| Command::TopUp { op: Box::new(op), id, name: "a".into(), hits }),
             1 => vec(account_update(), 0..3).prop_map(|updates| Command::UpdateAccounts { updates }),
             1 => Just(Command::Tick),
             1 => Just(Command::SetClock),

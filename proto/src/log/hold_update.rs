@@ -1,9 +1,8 @@
 //! Codec for updates of admissions, and their results. Edges and agents send the same messages.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use tollgate_core::command::{HoldAction, HoldUpdate, UpdateResult};
+use tollgate_core::command::{FinalCost, HoldAction, HoldUpdate, UpdateResult};
 use tollgate_core::descriptor::HITS_MAX;
 use tollgate_core::store::Part;
 use tollgate_core::time::saturating_nanos;
@@ -19,8 +18,11 @@ const NAME_BYTES_MAX: usize = 64;
 
 impl From<&[HoldUpdate]> for wire::HoldUpdates {
     fn from(updates: &[HoldUpdate]) -> Self {
-        let cost =
-            |(limit, hits): &(Arc<str>, u64)| wire::Cost { limit: limit.to_string(), hits: *hits };
+        let cost = |cost: &FinalCost| wire::Cost {
+            limit: cost.limit.to_string(),
+            hits: cost.hits,
+            is_estimated: cost.is_estimated,
+        };
         let update = |HoldUpdate { id, action }: &HoldUpdate| {
             let action = match action {
                 HoldAction::Renew(hold_for) => Action::Renew(saturating_nanos(*hold_for)),
@@ -56,12 +58,13 @@ impl TryFrom<wire::HoldUpdate> for HoldUpdate {
     }
 }
 
-impl TryFrom<wire::Cost> for (Arc<str>, u64) {
+impl TryFrom<wire::Cost> for FinalCost {
     type Error = MalformedError;
 
     fn try_from(cost: wire::Cost) -> Result<Self, MalformedError> {
         MalformedError::check_max(NAME_BYTES_MAX, "limit name bytes", cost.limit.len())?;
-        Ok((cost.limit.into(), cost.hits.min(HITS_MAX)))
+        let wire::Cost { limit, hits, is_estimated } = cost;
+        Ok(Self { limit: limit.into(), hits: hits.min(HITS_MAX), is_estimated })
     }
 }
 

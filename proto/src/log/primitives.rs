@@ -105,6 +105,7 @@ impl From<&Quota> for wire::Quota {
             unlimited: quota.is_unlimited(),
             overdraws: quota.overdraws(),
             source: quota.source.0,
+            keeps_books: quota.keeps_books,
             long_term: quota.is_long_term().then(|| write_long_term(quota)),
         }
     }
@@ -144,6 +145,7 @@ impl TryFrom<wire::Quota> for Quota {
                 Excess::queue(Duration::from_millis(quota.wait_millis.into()))
             },
             source: QuotaSource(quota.source),
+            keeps_books: quota.keeps_books,
             ..Self::per_window(limit, read_window(quota.window)?)
         };
         quota.long_term.map_or(Ok(read), |more| read_long_term(read, more))

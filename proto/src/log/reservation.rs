@@ -23,6 +23,7 @@ impl From<&Part> for wire::Part {
             quota: Some((&part.quota).into()),
             domain: part.domain.0,
             text: truncate(&part.text).to_owned(),
+            tier: write_name(part.tier.as_ref()),
             fixed_cost,
             is_held: part.is_held,
             is_enforced: part.is_enforced,
@@ -42,6 +43,7 @@ impl TryFrom<wire::Part> for Part {
             quota: required("part.quota", part.quota)?.try_into()?,
             domain: DomainTag(part.domain),
             text: read_text(part.text)?,
+            tier: read_name(part.tier)?,
             cost: part.fixed_cost.map_or(Cost::Variable, Cost::Fixed),
             is_held: part.is_held,
             is_enforced: part.is_enforced,
@@ -61,6 +63,11 @@ impl From<&Reservation> for wire::Reservation {
             combiner: Some((&reservation.combiner).into()),
             is_admission: reservation.kind != ReservationKind::Api,
             is_running: reservation.kind == ReservationKind::Running,
+            is_lapsed: reservation.is_lapsed(),
+            charged_at: match reservation.kind {
+                ReservationKind::Lapsed { charged_at } => charged_at.map(Into::into),
+                _ => None,
+            },
         }
     }
 }
@@ -76,6 +83,9 @@ impl TryFrom<wire::Reservation> for Reservation {
             combiner: required("reservation.combiner", message.combiner)?.try_into()?,
             kind: match (message.is_admission, message.is_running) {
                 (false, _) => ReservationKind::Api,
+                _ if message.is_lapsed => {
+                    ReservationKind::Lapsed { charged_at: message.charged_at.map(Into::into) }
+                }
                 (true, false) => ReservationKind::Admitted,
                 (true, true) => ReservationKind::Running,
             },

@@ -143,6 +143,7 @@ mod tests {
             available: 2,
             quota_mode: false,
             shadow: false,
+            is_held: false,
         };
         let free = Status {
             code: Code::Ok,
@@ -151,6 +152,7 @@ mod tests {
             available: 1 << 40,
             quota_mode: false,
             shadow: false,
+            is_held: false,
         };
         let decision = Decision {
             overall: Code::OverLimit,

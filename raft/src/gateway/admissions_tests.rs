@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::{ChargeOp, HoldAction, HoldOp};
+use tollgate_core::command::{ChargeOp, FinalCost, HoldAction, HoldOp};
 use tollgate_core::key::ReservationId;
 use tollgate_core::limit::{Quota, Unit};
 use tollgate_core::reservation::HOLD_TERM;
@@ -32,7 +32,7 @@ fn rate() -> ChargeOp {
 }
 
 fn cost(hits: u64) -> HoldAction {
-    HoldAction::Settle(vec![("budget".into(), hits)])
+    HoldAction::Settle(vec![FinalCost::measured("budget", hits)])
 }
 
 async fn pass(time: Duration) {

@@ -35,6 +35,7 @@ fn charging(number: u64, hits: u64) -> ChargeOp {
         text: "d".into(),
         shadow: false,
         quota_mode: false,
+        tier: None,
     }
 }
 

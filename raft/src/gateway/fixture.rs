@@ -85,6 +85,7 @@ pub(super) fn hits(number: u16, quota: Quota, hits: u64) -> ChargeOp {
         text: "d".into(),
         shadow: false,
         quota_mode: false,
+        tier: None,
     }
 }
 

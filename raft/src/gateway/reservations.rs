@@ -211,6 +211,7 @@ fn excess(
             text: part.text.clone(),
             shadow: part.shadow,
             quota_mode: part.quota_mode,
+            tier: part.tier.clone(),
         };
         let over = outcome.over;
         *outcome = rolled_back_outcome(&charging, &Outcome { over: false, ..*outcome });

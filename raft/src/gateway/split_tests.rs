@@ -18,6 +18,7 @@ fn charging(slot: u16, shadow: bool, quota_mode: bool) -> ChargeOp {
         text: "d".into(),
         shadow,
         quota_mode,
+        tier: None,
     }
 }
 

@@ -57,6 +57,7 @@ fn charging(number: u64, charge: Charge) -> ChargeOp {
         text: format!("tenant/{number}").into(),
         shadow: false,
         quota_mode: false,
+        tier: None,
     }
 }
 

@@ -2,6 +2,8 @@
 //! exchange them and data directories outlive versions, so these files never change; a new level
 //! gets its own (`TOLLGATE_WRITE_GENERATED=1` writes missing ones).
 
+mod accounts;
+
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,7 +13,7 @@ use bytes::Bytes;
 use tollgate_core::bucket::{Redating, WindowTotal};
 use tollgate_core::command::{
     AccountAction, AccountUpdate, Atomicity, Call, ChargeOp, Combiner, Command, DecisionTag,
-    GroupBounds, HashSlot, HoldAction, HoldOp, HoldUpdate, LeaseOp,
+    FinalCost, GroupBounds, HashSlot, HoldAction, HoldOp, HoldUpdate, LeaseOp,
 };
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::{DomainTag, Key, ReservationId};
@@ -61,6 +63,7 @@ fn charging(number: u64, charge: Charge) -> ChargeOp {
         text: format!("tenant/{number}").into(),
         shadow: number == 2,
         quota_mode: number == 3,
+        tier: None,
     }
 }
 
@@ -115,7 +118,7 @@ fn batches(level: u32) -> Vec<Batch> {
         commands.extend(admissions());
     }
     if level >= LEVEL_OF_CUSTOMERS {
-        commands.extend(accounts(level));
+        commands.extend(accounts::commands(level));
     }
     if level >= LEVEL_OF_CLOCK_REPAIRS {
         commands.extend(clock_repair());
@@ -191,7 +194,10 @@ fn admissions() -> Vec<Command> {
     let admit =
         |number| Command::Admit { id: id(number), holds: holds.to_vec(), charges: vec![op(7, 1)] };
     let hold_for = Duration::from_secs(9);
-    let settle = HoldAction::Settle(vec![("tenant/4".into(), 1 << 53), ("tenant/5".into(), 3)]);
+    let settle = HoldAction::Settle(vec![
+        FinalCost::measured("tenant/4", 1 << 53),
+        FinalCost::measured("tenant/5", 3),
+    ]);
     let updates = [
         (1, HoldAction::Renew(hold_for)),
         (2, settle),
@@ -212,40 +218,6 @@ fn admissions() -> Vec<Command> {
         Command::Charge { charges, atomicity: Atomicity::Independent },
     ];
     (1..=5).map(admit).chain(rest).collect()
-}
-
-/// A metered month and credits, with top-ups, notices and a deletion.
-fn accounts(level: u32) -> Vec<Command> {
-    let period =
-        Period { boundaries: [1_698_793_200, 1_701_385_200, 1_704_063_600], utc_offset: 60 };
-    let op = |number: u64, window, hits| {
-        let (storage, is_metered, notifies) = (Storage::Durable, number != 21, true);
-        let quota =
-            Quota { period, storage, is_metered, notifies, ..Quota::per_window(10, window) };
-        let quota = Quota { keeps_old_days: level >= LEVEL_OF_OLD_DAYS, ..quota };
-        let quota = Quota { source: QuotaSource(u32::from(level >= LEVEL_OF_DECISIONS)), ..quota };
-        ChargeOp { quota, ..charging(number, Charge::Hits(hits)) }
-    };
-    let (month, credits) = (op(18, Window::calendar(Unit::Month), 8), op(21, Window::ENDLESS, 14));
-    let shadow =
-        ChargeOp { quota: Quota { excess: Excess::Record, ..month.quota }, ..month.clone() };
-    let refused = op(24, Window::ENDLESS, 1);
-    let refused = ChargeOp {
-        quota: Quota { storage: Storage::DurableIfPresent, ..refused.quota },
-        ..refused
-    };
-    let deleted = op(27, Window::calendar(Unit::Month), 1);
-    let updates = vec![
-        AccountUpdate { key: deleted.key, action: AccountAction::Delete },
-        AccountUpdate { key: month.key, action: AccountAction::Acknowledge(Wall::default()) },
-    ];
-    let each = |charges| Command::Charge { charges, atomicity: Atomicity::Independent };
-    vec![
-        Command::TopUp { op: Box::new(credits.clone()), id: 9, hits: 5 },
-        each(vec![month, shadow, credits, deleted]),
-        each(vec![refused]),
-        Command::UpdateAccounts { updates },
-    ]
 }
 
 /// All keys are in one shard, which grows, and is then trimmed and compacted.
@@ -317,7 +289,8 @@ fn clock_repair() -> [Command; 2] {
         Command::TopUp { op, .. } => Some(AccountUpdate { key: op.key, action }),
         _ => None,
     };
-    let updates = accounts(LEVEL_OF_CLOCK_REPAIRS).into_iter().filter_map(redate).collect();
+    let updates =
+        accounts::commands(LEVEL_OF_CLOCK_REPAIRS).into_iter().filter_map(redate).collect();
     [Command::SetClock, Command::UpdateAccounts { updates }]
 }
 

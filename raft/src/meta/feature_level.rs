@@ -23,7 +23,7 @@
 /// | 13 | repairs of the clock |
 /// | 14 | daily totals that expire by their number |
 /// | 15 | sources of quotas; IDs of decisions; undoing by counter; idempotency keys across groups |
-pub const LEVEL_MAX: u32 = 15;
+pub const LEVEL_MAX: u32 = 16;
 
 /// The first level.
 pub const LEVEL_MIN: u32 = 1;
@@ -80,3 +80,7 @@ pub const LEVEL_OF_OLD_DAYS: u32 = 14;
 /// The first level at which counters know their quotas, a retried decision counts once, a charge is
 /// undone whatever happened to other counters, and an idempotency key can be freed.
 pub const LEVEL_OF_DECISIONS: u32 = 15;
+
+/// The first level at which counters keep bought credits apart and itemize their totals, and at
+/// which a request can be settled after its holds have expired.
+pub const LEVEL_OF_BOOKS: u32 = 16;

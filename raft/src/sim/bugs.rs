@@ -134,7 +134,7 @@ pub(super) fn mishandle_updates(replica: &mut Replica, mut batch: Batch) -> Batc
                 (Some(InjectedBug::DoubleSettlement), HoldAction::Settle(costs))
                     if replica.reservations().all(|open| open.id != update.id.in_groups(0)) =>
                 {
-                    costs.iter().for_each(|(name, hits)| charge_budget(replica, name, *hits));
+                    costs.iter().for_each(|it| charge_budget(replica, &it.limit, it.hits));
                 }
                 _ => {}
             }
@@ -149,7 +149,8 @@ fn charge_budget(replica: &mut Replica, name: &str, hits: u64) {
     let found = replica.reservations().flat_map(|open| &open.parts).find(is_named).cloned();
     let Some(Part { key, quota, domain, text, shadow, quota_mode, .. }) = found else { return };
     let (slot, charge) = (HashSlot(0), Charge::Hits(hits));
-    let charges = vec![ChargeOp { key, slot, quota, charge, domain, text, shadow, quota_mode }];
+    let charges =
+        vec![ChargeOp { key, slot, quota, charge, domain, text, shadow, quota_mode, tier: None }];
     let command = Command::Charge { charges, atomicity: Atomicity::Independent };
     replica.apply_call(&Call::new(command), replica.latest());
 }

@@ -5,7 +5,9 @@
 
 use std::time::Duration;
 
-use tollgate_core::command::{Call, Command, HoldAction, HoldOp, HoldUpdate, Reply, UpdateResult};
+use tollgate_core::command::{
+    Call, Command, FinalCost, HoldAction, HoldOp, HoldUpdate, Reply, UpdateResult,
+};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::ReservationId;
 use tollgate_core::reservation::HOLD_TERM;
@@ -75,7 +77,9 @@ impl Caller {
         // A budget without a cost is charged its estimate.
         let cost = |limit: &SimLimit| {
             let factor = if rng.percent(5) { 20 } else { 1 };
-            rng.percent(85).then(|| (limit.name(), rng.between(0, factor * limit.hits_max)))
+            rng.percent(85).then(|| {
+                FinalCost::measured(&limit.name(), rng.between(0, factor * limit.hits_max))
+            })
         };
         let settle = HoldAction::Settle(limits.iter().filter_map(cost).collect());
         self.update(id, if rng.percent(80) { settle } else { HoldAction::Cancel }, rng).await;

@@ -1,32 +1,69 @@
-//! Writes usage totals as CSV that a spreadsheet opens without running anything.
+//! Writes usage totals and balances as CSV that a spreadsheet opens without running anything.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::view::UsageTotal;
-
-const COLUMNS: [&str; 9] =
-    ["client", "limit", "scope", "date", "start", "end", "used", "closed", "tier"];
+use crate::view::{CreditBalance, UsageTotal};
 
 /// A header, and a line for each total, sorted. Each label gets a column, such as `label.account`.
+/// Columns of later versions follow those, so that none changes its position.
 pub fn write(totals: &[UsageTotal]) -> String {
     let mut totals = Vec::from_iter(totals);
     totals.sort_unstable();
-    let labels: BTreeSet<_> = totals.iter().flat_map(|total| total.labels.keys()).collect();
-    let headings: Vec<_> = labels.iter().map(|label| format!("label.{label}")).collect();
-    let mut text = String::new();
-    push_line(&mut text, COLUMNS.into_iter().chain(headings.iter().map(String::as_str)));
+    let columns = ["client", "limit", "scope", "date", "start", "end", "used", "closed", "tier"];
+    let mut csv = Csv::new(&columns, totals.iter().map(|it| &it.labels), &["quota", "estimated"]);
     for total in totals {
         let [client, start, end, tier] = [&total.client, &total.start, &total.end, &total.tier]
             .map(|it| it.as_deref().unwrap_or_default());
         let (used, closed) = (total.used.to_string(), total.closed.to_string());
         let own = [client, &total.limit, &total.of, &total.date, start, end, &used, &closed, tier];
-        let values = labels.iter().map(|label| total.labels.get(*label).map_or("", String::as_str));
-        push_line(&mut text, own.into_iter().chain(values));
+        let quota = total.quota.map(|quota| quota.to_string()).unwrap_or_default();
+        csv.push(&own, &total.labels, &[quota, total.estimated.to_string()]);
     }
-    text
+    csv.text
 }
 
-fn push_line<'a>(text: &mut String, cells: impl Iterator<Item = &'a str>) {
+/// The same for balances.
+pub fn write_balances(balances: &[CreditBalance]) -> String {
+    let mut balances = Vec::from_iter(balances);
+    balances.sort_unstable();
+    let labels = balances.iter().map(|it| &it.labels);
+    let mut csv = Csv::new(&["client", "limit", "scope"], labels, &["balance", "bought", "spent"]);
+    for CreditBalance { client, limit, of, balance, bought, spent, labels, .. } in balances {
+        let numbers = [balance.to_string(), bought.to_string(), spent.to_string()];
+        csv.push(&[client.as_deref().unwrap_or_default(), limit, of], labels, &numbers);
+    }
+    csv.text
+}
+
+/// Lines of texts, labels and numbers.
+struct Csv<'a> {
+    labels: BTreeSet<&'a String>,
+    text: String,
+}
+
+impl<'a> Csv<'a> {
+    fn new(
+        texts: &[&str],
+        labels: impl Iterator<Item = &'a BTreeMap<String, String>>,
+        numbers: &[&str],
+    ) -> Self {
+        let labels: BTreeSet<_> = labels.flat_map(BTreeMap::keys).collect();
+        let headings: Vec<_> = labels.iter().map(|label| format!("label.{label}")).collect();
+        let headings: Vec<_> = headings.iter().map(String::as_str).collect();
+        let mut text = String::new();
+        push_cells(&mut text, [texts, &headings, numbers].concat().into_iter());
+        Self { labels, text: text + "\n" }
+    }
+
+    /// The numbers are not escaped, or a debt would become text.
+    fn push(&mut self, texts: &[&str], labels: &BTreeMap<String, String>, numbers: &[String]) {
+        let values = self.labels.iter().map(|label| labels.get(*label).map_or("", String::as_str));
+        push_cells(&mut self.text, texts.iter().copied().chain(values));
+        self.text.extend(numbers.iter().flat_map(|number| [",", number]).chain(["\n"]));
+    }
+}
+
+fn push_cells<'a>(text: &mut String, cells: impl Iterator<Item = &'a str>) {
     for (at, cell) in cells.enumerate() {
         let is_plain = |(at, byte): (usize, &u8)| {
             byte.is_ascii_alphanumeric() || at > 0 && matches!(byte, b'-' | b'_' | b':' | b'.')
@@ -54,7 +91,6 @@ fn push_line<'a>(text: &mut String, cells: impl Iterator<Item = &'a str>) {
         }
         text.push_str(quote);
     }
-    text.push('\n');
 }
 
 #[cfg(test)]
@@ -74,8 +110,8 @@ mod tests {
             ("\t=1\r\n", "'\u{fffd}=1\u{fffd}\u{fffd}"),
         ] {
             let mut text = String::new();
-            push_line(&mut text, [cell].into_iter());
-            assert_eq!(text, format!("{expected}\n"));
+            push_cells(&mut text, [cell].into_iter());
+            assert_eq!(text, expected);
         }
     }
 
@@ -88,7 +124,7 @@ mod tests {
         };
         let text = write(&[total("b"), total("a")]);
         assert!(
-            text.ends_with(",tier,label.a,label.b\n,,,,,,7,false,,x,\n,,,,,,7,false,,,x\n"),
+            text.ends_with(",tier,label.a,label.b,quota,estimated\n,,,,,,7,false,,x,,,0\n,,,,,,7,false,,,x,,0\n"),
             "{text}"
         );
     }

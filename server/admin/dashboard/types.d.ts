@@ -138,6 +138,7 @@ export interface UsageTotal {
   of: string;
   date: string;
   used: number;
+  estimated: number;
   closed: boolean;
 }
 

@@ -48,6 +48,7 @@ pub(crate) enum AdminOp {
     ChangeCredits,
     Usage,
     UsageHistory,
+    Balances,
     DeleteUsage,
     SetClock,
     ListRollouts,
@@ -61,7 +62,7 @@ impl AdminOp {
     pub(crate) const fn reports_records(self) -> bool {
         matches!(self, Self::ListKeys | Self::ShowKey | Self::ListClients | Self::ShowClient)
             || matches!(self, Self::ListRevocations | Self::ListBlocks | Self::ListTokens)
-            || matches!(self, Self::Usage | Self::UsageHistory)
+            || matches!(self, Self::Usage | Self::UsageHistory | Self::Balances)
     }
 }
 
@@ -129,6 +130,7 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     endpoint("POST", "/v1/credits", Role::Operator, AdminOp::ChangeCredits),
     endpoint("GET", "/v1/usage", Role::Viewer, AdminOp::Usage),
     endpoint("GET", "/v1/usage/history", Role::Viewer, AdminOp::UsageHistory),
+    endpoint("GET", "/v1/usage/balances", Role::Viewer, AdminOp::Balances),
     endpoint("POST", "/v1/usage/delete", Role::Admin, AdminOp::DeleteUsage),
     endpoint("POST", "/v1/usage/set-clock", Role::Admin, AdminOp::SetClock),
     endpoint("GET", "/v1/rollouts", Role::Viewer, AdminOp::ListRollouts),

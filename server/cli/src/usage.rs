@@ -34,6 +34,7 @@ its last 13 windows and 62 days.
 
 Examples:
   tollgate usage --period 2026-11 -o csv   November's totals, for invoices
+  tollgate usage --balances -o csv         All balances of credits
   tollgate usage --period all --by day --client acme
   tollgate usage --client acme             every limit that applies to acme
   tollgate usage --user ann --watch

@@ -1,11 +1,11 @@
-//! `tollgate usage --period`: the totals of metered limits.
+//! `tollgate usage --period` and `--balances`: the totals of metered limits, and credits.
 
 use std::collections::BTreeSet;
 
 use clap::Args;
 use tollgate_admin_api::query::encode;
 use tollgate_admin_api::usage_csv;
-use tollgate_admin_api::view::{UsageHistory, UsageTotal};
+use tollgate_admin_api::view::{CreditBalance, CreditBalances, UsageHistory, UsageTotal};
 
 use super::client::{AdminClient, ListRequest, Watch};
 use super::error::{CliError, CliResult, next};
@@ -19,21 +19,27 @@ const NICENESS: i32 = 19;
 #[derive(Debug, Args)]
 pub(super) struct HistoryArgs {
     /// Print the totals of this year, month or day, such as `2026-11`, or of `all`
-    #[arg(long, conflicts_with_all = ["user", "tier", "after", "watch"])]
+    #[arg(long, group = "export", conflicts_with_all = ["user", "tier", "after", "watch"])]
     period: Option<String>,
-    /// With `--period`, one row for each `window` or each `day` [default: window]
-    #[arg(long, value_name = "UNIT", requires = "period", value_parser = ["window", "day"])]
+    /// Print the balances of credits
+    #[arg(long, group = "export", conflicts_with_all = ["user", "tier", "after", "watch", "by"])]
+    balances: bool,
+    /// With `--period`, one row for each `window`, `day`, or `tier` of a window [default: window]
+    #[arg(long, value_name = "UNIT", requires = "period", value_parser = ["window", "day", "tier"])]
     #[arg(hide_possible_values = true)]
     by: Option<String>,
-    /// With `--period`, only the limit with this name
-    #[arg(long, value_name = "NAME", requires = "period")]
+    /// With `--period` or `--balances`, only the limit with this name
+    #[arg(long, value_name = "NAME", requires = "export")]
     limit: Option<String>,
 }
 
 impl HistoryArgs {
     /// Prints the history, if it was asked for.
     pub(super) fn run(&self, node: &AdminClient, client: Option<&str>) -> Option<CliResult> {
-        let (period, name) = (Some(self.period.as_deref()?), self.limit.as_deref());
+        let (period, name) = (self.period.as_deref(), self.limit.as_deref());
+        if period.is_none() && !self.balances {
+            return None;
+        }
         // An unset shell variable must not export everything.
         let filters = [("period", period), ("limit", name), ("client", client)];
         if let Some((flag, _)) = filters.into_iter().find(|(_, value)| *value == Some("")) {
@@ -42,6 +48,14 @@ impl HistoryArgs {
         }
         let [period, by, name, client] =
             [period, self.by.as_deref(), name, client].map(|it| encode(it.unwrap_or_default()));
+        // An export often runs beside its node, whose requests must not wait for a core.
+        let _ = rustix::process::nice(NICENESS);
+        if self.balances {
+            return Some(print_balances(
+                node,
+                format!("/v1/usage/balances?name={name}&client={client}"),
+            ));
+        }
         let target =
             format!("/v1/usage/history?period={period}&by={by}&name={name}&client={client}");
         Some(print(node, target))
@@ -49,8 +63,6 @@ impl HistoryArgs {
 }
 
 fn print(node: &AdminClient, target: String) -> CliResult {
-    // An export often runs beside its node, whose requests must not wait for a core.
-    let _ = rustix::process::nice(NICENESS);
     let ((is_csv, node), request) =
         (node.without_csv(), ListRequest::paged(target, "totals", None, None));
     if is_csv {
@@ -75,9 +87,14 @@ fn table(history: &UsageHistory, style: &Style) -> String {
     let mut totals: Vec<_> = history.totals.iter().collect();
     totals.sort_unstable();
     let scope = if totals.iter().all(|total| total.of.is_empty()) { "+SCOPE" } else { "SCOPE" };
-    let mut table =
-        Table::new(&["CLIENT", "LIMIT", scope, "DATE", "+START", "+END", ">USED", "STATE", "TIER"]);
-    for UsageTotal { client, limit, of, date, start, end, used, closed, tier, .. } in totals {
+    let estimated =
+        if totals.iter().all(|it| it.estimated == 0) { "+>ESTIMATED" } else { ">ESTIMATED" };
+    let mut table = Table::new(&[
+        "CLIENT", "LIMIT", scope, "DATE", "+START", "+END", ">USED", "STATE", "TIER", "+>QUOTA",
+        estimated,
+    ]);
+    for total in totals {
+        let UsageTotal { client, limit, of, date, start, end, used, closed, tier, .. } = total;
         let state = if *closed { "closed" } else { "open" };
         table.row([
             cell(client.as_ref()),
@@ -89,7 +106,48 @@ fn table(history: &UsageHistory, style: &Style) -> String {
             used.to_string(),
             state.to_owned(),
             cell(tier.as_ref()),
+            cell(total.quota),
+            total.estimated.to_string(),
         ]);
     }
     table.text(style, "No metered usage in this period")
+}
+
+fn print_balances(node: &AdminClient, target: String) -> CliResult {
+    let ((is_csv, node), request) =
+        (node.without_csv(), ListRequest::paged(target, "balances", None, None));
+    if is_csv {
+        let (mut balances, mut warnings) = (Vec::new(), BTreeSet::new());
+        node.read_pages(&request, |page| {
+            let mut page = page.read::<CreditBalances>()?;
+            balances.append(&mut page.balances);
+            warnings.extend(page.warnings);
+            Ok(page.next)
+        })?;
+        print_warnings(&warnings);
+        print_out(&usage_csv::write_balances(&balances))?;
+    } else {
+        let names =
+            |all: &CreditBalances| all.balances.iter().filter_map(|it| it.client.clone()).collect();
+        node.list(Watch::default(), &request, names, balance_table)?;
+    }
+    Ok(Exit::Success)
+}
+
+fn balance_table(all: &CreditBalances, style: &Style) -> String {
+    let mut balances: Vec<_> = all.balances.iter().collect();
+    balances.sort_unstable();
+    let scope = if balances.iter().all(|it| it.of.is_empty()) { "+SCOPE" } else { "SCOPE" };
+    let mut table = Table::new(&["CLIENT", "LIMIT", scope, ">BALANCE", ">BOUGHT", ">SPENT"]);
+    for CreditBalance { client, limit, of, balance, bought, spent, .. } in balances {
+        table.row([
+            cell(client.as_ref()),
+            limit.clone(),
+            cell(Some(of).filter(|of| !of.is_empty())),
+            balance.to_string(),
+            bought.to_string(),
+            spent.to_string(),
+        ]);
+    }
+    table.text(style, "No credits were spent or added")
 }

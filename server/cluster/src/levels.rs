@@ -5,9 +5,9 @@ use tollgate_core::key::KeySecret;
 use tollgate_core::limit::{ColdStartMode, Excess, NAMED_DOMAIN, Quota, QuotaSource};
 use tollgate_core::plan::{INLINE_LABEL, Label};
 use tollgate_raft::meta::{
-    LEVEL_MIN, LEVEL_OF_ADMISSIONS, LEVEL_OF_BLOCKS, LEVEL_OF_CLOCK_REPAIRS, LEVEL_OF_COLD_STARTS,
-    LEVEL_OF_CUSTOMERS, LEVEL_OF_DECISIONS, LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_OLD_DAYS,
-    LEVEL_OF_ROUND_TRIPS,
+    LEVEL_MIN, LEVEL_OF_ADMISSIONS, LEVEL_OF_BLOCKS, LEVEL_OF_BOOKS, LEVEL_OF_CLOCK_REPAIRS,
+    LEVEL_OF_COLD_STARTS, LEVEL_OF_CUSTOMERS, LEVEL_OF_DECISIONS, LEVEL_OF_NOTED_REQUESTS,
+    LEVEL_OF_OLD_DAYS, LEVEL_OF_ROUND_TRIPS,
 };
 
 /// The level below which a command has no equivalent. The months of rate-limit files have one: they
@@ -52,6 +52,7 @@ pub(super) fn downgrade(level: u32, secret: &KeySecret, command: &mut Command) {
         if level < LEVEL_OF_DECISIONS {
             quota.source = QuotaSource::UNKNOWN;
         }
+        quota.keeps_books &= level >= LEVEL_OF_BOOKS;
         quota.keeps_old_days &= level >= LEVEL_OF_OLD_DAYS;
         if level < LEVEL_OF_CUSTOMERS && quota.is_long_term() {
             let excess = if quota.excess == Excess::Record { Excess::Deny } else { quota.excess };
@@ -73,6 +74,7 @@ pub(super) fn downgrade(level: u32, secret: &KeySecret, command: &mut Command) {
     };
     let charge = |charging: &mut ChargeOp| {
         change(&mut charging.quota);
+        charging.tier.take_if(|_| level < LEVEL_OF_BOOKS);
         let domain = Label::domain_of(&charging.text);
         if domain != INLINE_LABEL && level < LEVEL_OF_NOTED_REQUESTS {
             charging.domain = secret.domain_tag(domain);
@@ -82,6 +84,7 @@ pub(super) fn downgrade(level: u32, secret: &KeySecret, command: &mut Command) {
         Command::Charge { charges, .. }
         | Command::Preview { charges, .. }
         | Command::RollBack { charges, .. }
+        | Command::Undo { charges, .. }
         | Command::Penalize { charges } => {
             charges.iter_mut().for_each(charge);
         }
@@ -124,6 +127,7 @@ mod tests {
             text: Label { domain, entries, named: None }.to_text(),
             shadow: false,
             quota_mode: false,
+            tier: None,
         };
         let entries = [Entry { key: "host", value: "a" }];
         let charges = vec![charging("d", &entries), charging(INLINE_LABEL, &entries)];

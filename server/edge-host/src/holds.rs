@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use anyhow::Context as _;
+use tollgate_core::command::{HoldUpdate, UpdateResult};
 use tollgate_core::key::KeySecret;
 use tollgate_core::response::ResponseSummary;
 use tollgate_edge::{Completion, DecisionRequest};
@@ -32,23 +33,12 @@ impl HolderThread {
         let mut secret = [0; 16];
         getrandom::fill(&mut secret)
             .context("cannot generate random bytes for the IDs of holds")?;
-        let local = (matches!(decided_by, DecidedBy::Local) && !decider.may_wait())
-            .then(|| Arc::clone(decider));
-        let holder =
-            Arc::new(Holder::new(local, Arc::clone(decider.clock()), KeySecret::new(secret)));
+        let is_local = matches!(decided_by, DecidedBy::Local) && !decider.may_wait();
+        let holder = Arc::new(Holder::new(decider, is_local, KeySecret::new(secret)));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (own, decider) = (Arc::clone(&holder), Arc::clone(decider));
-        let run = async move || {
-            let DecidedBy::Nodes(credentials) = decided_by else {
-                return own.run(async |updates| decider.update_holds(updates, None).await).await;
-            };
-            let nodes = decider.called_nodes();
-            own.run(async |updates| {
-                let results = nodes.update_holds(CallRules::default(), &credentials, &updates);
-                results.await.unwrap_or_default()
-            })
-            .await;
-        };
+        let run =
+            async move || own.run(async |it| decided_by.update_holds(&decider, it).await).await;
         let thread = std::thread::Builder::new().name("holds".to_owned());
         let thread = thread.spawn(move || runtime.block_on(run()))?;
         Ok(Self { holder, thread })
@@ -58,6 +48,21 @@ impl HolderThread {
     pub(super) fn shutdown(self) {
         self.holder.stop();
         let _ = self.thread.join();
+    }
+}
+
+impl DecidedBy {
+    /// Sends updates to the ledger that has admitted their requests.
+    pub async fn update_holds(
+        &self,
+        decider: &Decider,
+        updates: Vec<HoldUpdate>,
+    ) -> Vec<UpdateResult> {
+        let Self::Nodes(credentials) = self else {
+            return decider.update_holds(updates, None).await;
+        };
+        let nodes = decider.called_nodes();
+        nodes.update_holds(CallRules::default(), credentials, &updates).await.unwrap_or_default()
     }
 }
 

@@ -301,7 +301,7 @@ mod tests {
     fn request_keeps_its_snapshot_across_reload() {
         let decider = testing::decider(Arc::new(ManualClock::starting_at(Wall::default())));
         let (sources, headers) = (SharedAuthState::none(), HeaderMap::new());
-        let holder = Arc::new(Holder::new(None, Arc::clone(decider.clock()), *decider.secret()));
+        let holder = Arc::new(Holder::new(&decider, false, *decider.secret()));
         let verdicts = VerdictBuilder { holder, has_access_log: false };
         let edge = LocalDecider {
             authorize: AuthzService::new(Arc::clone(&decider), Api::Edge),

@@ -37,14 +37,20 @@ tollgate_runtime::declare_events! {
         /// The records of some clients name a provider or a tier that the configuration lacks;
         /// `client` is the first. Action: Restore the name, or run `tollgate clients set`.
         pub(crate) CLIENTS_STRANDED = WARN "clients_stranded" [client],
+        /// The costs of ended requests could be neither reported nor kept, so those requests are
+        /// charged their estimates. Action: Correct the bills from `settled` in the access log.
+        pub(crate) COSTS_LOST = ERROR "costs_lost" [number, error],
+        /// A stopping process could not report the costs of its last requests, and has saved them.
+        /// Action: Start it again with the same file within seven days.
+        pub(crate) COSTS_SAVED = WARN "costs_saved" [number, file],
         /// A stopping node could not save its counters. Action: Repair the disk.
         pub(crate) COUNTERS_NOT_SAVED = ERROR "counters_not_saved" [folder, error],
         /// The durable counters have reached their bound, so requests that need a new one fail.
         /// Action: Raise `counter_store.max_durable_counters`, or run `tollgate counters purge`.
         pub(crate) DURABLE_COUNTERS_FULL = ERROR "durable_counters_full" [max],
-        /// A request's slots and estimates were gone before it ended, or its end could not be
-        /// reported. Its real cost was not charged. Action: Check the connection to the nodes;
-        /// behind Envoy, raise the route's `hold_for`.
+        /// A request's slots and estimates were gone before it ended, so other requests could take
+        /// them. Action: Check the connection to the nodes; behind Envoy, raise the route's
+        /// `hold_for`.
         pub(crate) HOLD_LOST = WARN "hold_lost" [number],
         /// A single node cannot write its durable counters, so their limits return 503. It retries
         /// every second. Action: Repair the disk.

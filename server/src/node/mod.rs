@@ -9,6 +9,7 @@ mod disk_space;
 mod early_exit;
 mod fd_limits;
 mod hot_restart;
+mod late_costs;
 mod listeners;
 mod restore;
 mod rollouts;

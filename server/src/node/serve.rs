@@ -2,6 +2,7 @@
 
 use std::io::Write as _;
 use std::net::TcpListener;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Context as _;
@@ -31,6 +32,7 @@ use super::acceptors::Acceptors;
 use super::early_exit::EarlyExit;
 use super::fd_limits::FdShares;
 use super::hot_restart::InheritedSockets;
+use super::late_costs::LateCosts;
 use super::listeners::{AdminCores, ListenerDeps, Listeners};
 use super::rollouts::RolloutRole;
 use super::route_sync::RouteSync;
@@ -82,17 +84,16 @@ pub(super) async fn serve(
     metrics: PrometheusHandle,
     reload: Reload,
 ) -> anyhow::Result<bool> {
+    let late_costs = late_costs(config, &start, &sockets);
     // Before reporting ready, so that an early signal is not lost.
     let mut signals = start.early_exit.listen()?;
-    let shutdown = Shutdown::default();
-    let state = shutdown.state.clone();
-    let health = initial_health(start.health, &decider, start.cluster.as_deref(), &state).await;
+    let shutdown @ Shutdown { state, .. } = &Shutdown::default();
+    let health = initial_health(start.health, &decider, start.cluster.as_deref(), state).await;
     let mut records = follow_records(&decider, &start.registry, &sockets);
     let Sockets { decide, http, admin, edge, admin_socket, addresses, hot_restart } = sockets;
-    let budget = start.budget;
-    let attached = Arc::<AttachedEdges>::default();
+    let (budget, attached) = (start.budget, Arc::<AttachedEdges>::default());
     let telemetry =
-        start_telemetry(config, start.page, budget, &decider, &metrics, &reload, &shutdown)?;
+        start_telemetry(config, start.page, budget, &decider, &metrics, &reload, shutdown)?;
     let parts = ListenerDeps {
         name: start.name.clone(),
         decider: Arc::clone(&decider),
@@ -118,14 +119,14 @@ pub(super) async fn serve(
     let rollouts = load_rollouts(start.rollouts, &decider, &start.registry, &attached);
     let (rollouts, ..) = tokio::join!(rollouts, start.sources.first_fetch(), records.first_poll());
     let certificates = keep_certificate(start.certificate.1, start.inherited.is_some())?;
-    let reloads = announce(start.routes, reload, &start.inherited, &state, &addresses).await?;
+    let reloads = announce(start.routes, reload, &start.inherited, state, &addresses).await?;
     let demo = print_banner(start.greeting, &addresses, &start.registry, &decider, &api).await?;
     // The sockets already listen, so new connections just wait briefly.
     let notified = start.inherited.map(InheritedSockets::notify_ready).transpose();
     notified.context("cannot take over from the running edge")?;
     let accepting = acceptors.accept(decide, http, edge, shutdown.callers.watch());
     let (cluster, registry) = (start.cluster.as_deref(), &*start.registry);
-    let ticker = Ticker::new(&decider, cluster, registry, &acceptors, &health, &state);
+    let ticker = Ticker::new(&decider, cluster, registry, &acceptors, &health, state);
     // A standalone edge has no counters that could be missing.
     let may_start_cold = start.role == Role::Node && !start.is_restored;
     let result = async {
@@ -148,11 +149,12 @@ pub(super) async fn serve(
         () = maintain_upstreams(&decider, start.role != Role::Node) => {}
         () = decider.leases().keep_renewed() => {}
         () = records.run() => {}
+        () = late_costs.run(&decider) => {}
         () = webhooks::deliver(&decider, registry), if start.role == Role::Node => {}
         result = tls::renew(renewals) => result?,
         result = telemetry.run() => result?,
     }
-    finish(&shutdown, &mut signals, &decider, operators, telemetry).await?;
+    finish(shutdown, &mut signals, &decider, &late_costs, operators, telemetry).await?;
     Ok(shutdown.removed.watch().has_started())
 }
 
@@ -161,10 +163,11 @@ async fn finish(
     shutdown: &Shutdown,
     signals: &mut Signals,
     decider: &Decider,
+    late_costs: &LateCosts,
     operators: AdminCores,
     telemetry: Telemetry,
 ) -> anyhow::Result<()> {
-    decider.leases().return_all().await;
+    tokio::join!(decider.leases().return_all(), late_costs.stop(decider));
     shutdown.stop_admin();
     shutdown::join(signals, || operators.join()).await?;
     shutdown::wait(signals, telemetry.finish()).await
@@ -195,10 +198,20 @@ fn follow_records(
     registry: &Arc<Registry>,
     sockets: &Sockets,
 ) -> RecordFollower {
+    RecordFollower::new(Arc::clone(decider), Arc::clone(registry), beside_socket(sockets, "blocks"))
+}
+
+fn late_costs(config: &Config, start: &Startup, sockets: &Sockets) -> LateCosts {
+    let in_data =
+        disk_space::data_dir(config, start.role, &start.name).map(|dir| dir.join("costs"));
+    let file = in_data.or_else(|| beside_socket(sockets, "costs"));
+    LateCosts { file, decided_by: start.rollouts.decided_by() }
+}
+
+fn beside_socket(sockets: &Sockets, extension: &str) -> Option<PathBuf> {
     // An abstract socket has no file.
     let socket = sockets.admin_socket.as_ref().filter(|socket| socket.path().exists());
-    let block_file = socket.map(|socket| socket.path().with_added_extension("blocks"));
-    RecordFollower::new(Arc::clone(decider), Arc::clone(registry), block_file)
+    socket.map(|socket| socket.path().with_added_extension(extension))
 }
 
 /// Maintains the active configuration's upstream endpoints, or an agent's nodes. Never returns.

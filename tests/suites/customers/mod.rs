@@ -3,6 +3,7 @@
 mod backups;
 mod clocks;
 mod months;
+mod plans;
 mod receiver;
 mod records;
 mod reports;

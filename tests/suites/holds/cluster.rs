@@ -11,6 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tollgate_core::reservation::HOLD_TERM;
 use tollgate_tests::cluster::{Cluster, ClusterOptions};
+use tollgate_tests::process::Signal;
 use tollgate_tests::wait::{self, Probe};
 
 use super::model::{Model, TOKENS};
@@ -27,6 +28,10 @@ struct Fleet {
 
 impl Fleet {
     async fn start() -> anyhow::Result<Self> {
+        Self::start_with("").await
+    }
+
+    async fn start_with(keys: &str) -> anyhow::Result<Self> {
         let model = Model::start().await?;
         let sections = format!(
             "limits:
@@ -44,7 +49,7 @@ upstreams:
         );
         let options = ClusterOptions { limits: LIMITS, sections: &sections, ..Default::default() };
         let cluster =
-            Cluster::start_with_options(ClusterOptions { has_fixed_decide: true, ..options })
+            Cluster::start_with_options(ClusterOptions { has_fixed_decide: true, keys, ..options })
                 .await?;
         wait_level(&cluster, NEW).await?;
         let nodes = Vec::from_iter(cluster.nodes().iter().map(|node| node.addresses().decide));
@@ -170,4 +175,21 @@ async fn only_a_dead_edge_loses_holds() -> anyhow::Result<()> {
     wait_remaining(fleet.node(), "slots", 7, HOLD_TERM + TIMEOUT).await?;
     fleet.model.finish();
     wait_remaining(fleet.node(), "tokens", 400 - TOKENS, TIMEOUT).await
+}
+
+#[tokio::test]
+async fn cost_outlasts_an_outage_and_its_edge() -> anyhow::Result<()> {
+    let mut fleet = Fleet::start_with("  durability: os\n  data_dir: data\n").await?;
+    let (status, mut stream) = open(fleet.edge(0), "/chat").await?;
+    ensure!(status == 200);
+    ["a", "b", "c"].into_iter().try_for_each(|name| fleet.cluster.kill(name))?;
+    fleet.model.finish();
+    stream.read_to_end(&mut Vec::new()).await?;
+    let (mut edge, dir) = fleet.edges.remove(0);
+    edge.process.signal(Signal::Terminate)?;
+    edge.process.wait_exit(TIMEOUT).await?;
+    fleet.cluster.start_all_again(&["a", "b", "c"]).await?;
+    wait_remaining(fleet.node(), "slots", 8, HOLD_TERM + TIMEOUT).await?;
+    let _edge = StandaloneEdge::start(&dir, &[]).await?;
+    wait_remaining(fleet.node(), "tokens", 500 - TOKENS, TIMEOUT).await
 }

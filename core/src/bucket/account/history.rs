@@ -3,7 +3,7 @@
 //! They change once a day and are copied with every savepoint, so a counter stores them as shared
 //! varints: about a kibibyte at most.
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use super::Account;
@@ -100,6 +100,11 @@ impl History {
 }
 
 impl Account {
+    pub(super) fn hits_of_days(&self, days: RangeInclusive<Day>) -> u64 {
+        let totals = self.history().days.into_iter().filter(|(day, _)| days.contains(day));
+        totals.map(|(_, hits)| hits).fold(0, u64::saturating_add)
+    }
+
     pub(super) fn unpack_past(&self) -> History {
         self.past.as_deref().and_then(History::unpack).unwrap_or_default()
     }
@@ -116,7 +121,7 @@ impl Account {
     }
 }
 
-fn write(mut number: u64, bytes: &mut Vec<u8>) {
+pub(super) fn write(mut number: u64, bytes: &mut Vec<u8>) {
     while number >= 0x80 {
         bytes.push(number as u8 | 0x80);
         number >>= 7;
@@ -124,7 +129,7 @@ fn write(mut number: u64, bytes: &mut Vec<u8>) {
     bytes.push(number as u8);
 }
 
-fn read(bytes: &mut &[u8]) -> Option<u64> {
+pub(super) fn read(bytes: &mut &[u8]) -> Option<u64> {
     let mut number = 0;
     for shift in (0..u64::BITS).step_by(7) {
         let byte = *bytes.split_off_first()?;

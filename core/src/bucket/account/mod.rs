@@ -3,23 +3,25 @@
 //! It has two counts. `hits` is compared with the limit, and a reset clears it. The window's total
 //! is what a bill reads, and only a refund lowers it. Denied hits are in neither.
 
+mod credits;
 mod history;
+mod lines;
 mod notice;
 mod redating;
+mod window;
 
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use self::credits::{GRANTS_MAX, Grant, Grants, TopUpConflict};
 pub use self::history::{DAYS_MAX, History, WINDOWS_MAX, WindowTotal};
+pub use self::lines::{Line, Span, Terms};
 pub use self::notice::{NOTICES_MAX, Notice, OTHER_THRESHOLDS_MAX};
 pub use self::redating::Redating;
 use super::Outcome;
 use crate::charge::{Charge, HITS_MAX};
-use crate::limit::{Alignment, Day, Quota, QuotaSource};
+use crate::limit::{Day, Quota, QuotaSource};
 use crate::time::{LogTime, Now, Wall};
-
-/// Top-ups whose IDs a counter remembers.
-pub const TOP_UPS_MAX: usize = 256;
 
 /// How long a counter's history is kept at least.
 const KEPT_MIN: Duration = Duration::from_secs(DAYS_MAX as u64 * 86_400);
@@ -44,12 +46,20 @@ pub struct Account {
     pub notifies: bool,
     /// See [`Quota::keeps_old_days`].
     pub keeps_old_days: bool,
+    /// See [`Quota::keeps_books`]. Once set, it stays.
+    pub keeps_books: bool,
+    /// The highest limit under which a denial was noted.
+    pub denied_limit: Option<u64>,
     /// The highest threshold that was noted, in percent.
     pub threshold: u8,
     /// The noted threshold of each other limit in this window: a client's keys may differ in tier.
     pub other_thresholds: Vec<(u64, u8)>,
     /// The sum of the top-ups.
     pub granted: i64,
+    /// The part of `hits` that a starting balance has paid. Top-ups pay the rest.
+    pub start_spent: u64,
+    /// The credits that were removed from a starting balance, for lack of bought ones.
+    pub start_removed: u64,
     /// `hits` at the latest top-up, from which the use of the balance is measured.
     pub hits_at_top_up: u64,
     /// When hits were last cleared. Those of an earlier charge may be gone, and cannot be rolled back.
@@ -60,8 +70,14 @@ pub struct Account {
     pub day_hits: u64,
     /// The packed [`History`] of earlier windows and dates.
     pub past: Option<Arc<[u8]>>,
-    /// The hashed ID and the hits of the latest top-ups, oldest first.
-    pub top_ups: Option<Arc<[(u64, i64)]>>,
+    /// The lines of the latest window and date.
+    pub lines: Vec<Line>,
+    /// The packed lines of earlier ones.
+    pub past_lines: Option<Arc<[u8]>>,
+    /// Without metering: `hits` at the start of each day of the running week or month.
+    pub hits_before_day: Vec<u64>,
+    /// The latest top-ups.
+    pub grants: Option<Arc<Grants>>,
     /// Undelivered notices, oldest first.
     pub notices: Vec<Notice>,
     /// Notices that gave way to newer ones since the last acknowledgement.
@@ -69,10 +85,6 @@ pub struct Account {
     /// The earliest time at which it may be removed.
     pub kept_until: Wall,
 }
-
-/// A top-up's ID was used for another number of hits.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TopUpConflict;
 
 impl Account {
     /// Continues an evictable counter that has `hits` until `ends`.
@@ -135,7 +147,9 @@ impl Account {
     pub(super) fn spend(&mut self, quota: &Quota, hits: u64, now: Now) {
         self.use_limit(quota);
         if self.counts(quota) {
+            self.note_day(quota, now);
             self.hits = self.hits.saturating_add(hits);
+            self.pay_from_start();
         }
         if quota.is_metered || self.window.hits > 0 {
             let today = Day::at(now.epoch, quota.period.utc_offset);
@@ -155,17 +169,20 @@ impl Account {
         let is_running = charged_at.epoch >= self.window.starts;
         if (is_running || self.is_endless) && self.cleared_at < charged_at.log && self.counts(quota)
         {
-            self.hits = self.hits.saturating_sub(hits);
-            self.hits_at_top_up = self.hits_at_top_up.min(self.hits);
+            self.give_back(hits);
         }
         let reached = self.reached_threshold();
         let is_undone = |it: &Notice| it.at >= charged_at.epoch && it.threshold > Some(reached);
         if self.notices.iter().any(is_undone) {
             self.notices.retain(|notice| !is_undone(notice));
             self.threshold = reached;
+            self.denied_limit = None;
         }
+        let day = Day::at(charged_at.epoch, quota.period.utc_offset);
         if is_running && self.window.hits > 0 {
-            return self.unmeter(hits);
+            let has_day =
+                self.keeps_books && self.hits_of_days(self.window.first_day..=day) >= hits;
+            return self.unmeter(hits, if has_day { day } else { self.day });
         }
         if !quota.is_metered {
             return;
@@ -178,44 +195,18 @@ impl Account {
         let closed = self.notices.iter_mut().filter(|notice| notice.threshold.is_none());
         closed.for_each(|notice| lower(&mut notice.window));
         self.edit_past(|past| past.windows.iter_mut().for_each(lower));
-        self.unmeter_days(hits, Day::at(charged_at.epoch, quota.period.utc_offset));
-    }
-
-    /// Adds `hits` to the balance, and returns whether this is the first top-up with `id`.
-    ///
-    /// # Errors
-    /// [`TopUpConflict`].
-    pub fn top_up(
-        &mut self,
-        quota: &Quota,
-        id: u64,
-        hits: i64,
-        now: Now,
-    ) -> Result<bool, TopUpConflict> {
-        let known = self.top_ups.as_deref().unwrap_or_default();
-        if let Some((_, earlier)) = known.iter().find(|(known, _)| *known == id) {
-            return if *earlier == hits { Ok(false) } else { Err(TopUpConflict) };
-        }
-        let kept = known.iter().skip((known.len() + 1).saturating_sub(TOP_UPS_MAX));
-        self.top_ups = Some(kept.copied().chain([(id, hits)]).collect());
-        self.advance(quota, now);
-        self.limit = Some(quota.limit);
-        self.source = quota.source;
-        self.granted = self.granted.saturating_add(hits);
-        // A debt stays visible as used hits.
-        self.hits_at_top_up = self.hits.min(self.capacity(quota.limit));
-        (self.threshold, self.other_thresholds) = (0, Vec::new());
-        Ok(true)
+        self.unmeter_days(hits, day);
     }
 
     /// Gives the limit's own hits back. Credits from top-ups stay as they are, and so do the totals.
     pub(super) fn reset(&mut self, now: Now) {
         if self.is_endless {
-            let bought = self.hits.saturating_sub(self.limit.unwrap_or(0));
+            let bought = self.hits.saturating_sub(self.limit.unwrap_or(0).max(self.start_spent));
             self.granted = self.granted.saturating_sub_unsigned(bought);
         }
-        (self.hits, self.hits_at_top_up, self.threshold) = (0, 0, 0);
-        (self.cleared_at, self.other_thresholds) = (now.log, Vec::new());
+        self.give_back(self.hits);
+        self.rearm_notices();
+        self.cleared_at = now.log;
     }
 
     /// Moves the total of a window that has ended into the history.
@@ -226,29 +217,6 @@ impl Account {
             self.note(None, window.hits, now);
             self.window.hits = 0;
         }
-    }
-
-    /// The credits that are left under this limit; negative after an overrun.
-    pub fn balance(&self, limit: u64) -> i64 {
-        let balance = i128::from(limit) + i128::from(self.granted) - i128::from(self.hits);
-        balance.clamp(i64::MIN.into(), i64::MAX.into()) as i64
-    }
-
-    /// Hits that count against [`Self::quota`], and credits that were removed beyond it.
-    pub fn used(&self) -> u64 {
-        let removed = self.granted.min(0).unsigned_abs();
-        let owed = self.limit.map_or(0, |limit| removed.saturating_sub(limit));
-        self.hits.saturating_sub(self.hits_at_top_up).saturating_add(owed)
-    }
-
-    /// The limit of the latest charge; for credits, the balance after the latest top-up.
-    pub fn quota(&self) -> Option<u64> {
-        Some(self.quota_for(self.limit?))
-    }
-
-    /// The [quota](Self::quota) that the counter would have under `limit`.
-    pub const fn quota_for(&self, limit: u64) -> u64 {
-        self.capacity(limit).saturating_sub(self.hits_at_top_up)
     }
 
     /// All totals, with those of the latest window and date.
@@ -273,7 +241,8 @@ impl Account {
     pub(crate) fn is_blank(&self) -> bool {
         (self.hits, self.granted, self.window.hits, self.day_hits) == (0, 0, 0, 0)
             && self.past.is_none()
-            && self.top_ups.is_none()
+            && self.grants.is_none()
+            && self.denied_limit.is_none()
             && self.notices.is_empty()
     }
 
@@ -313,35 +282,12 @@ impl Account {
         let shared = |len: usize| len + 2 * size_of::<usize>();
         size_of::<Self>()
             + self.past.as_deref().map_or(0, |past| shared(past.len()))
-            + self.top_ups.as_deref().map_or(0, |all| shared(size_of_val(all)))
+            + self.past_lines.as_deref().map_or(0, |past| shared(past.len()))
+            + self.grants.as_deref().map_or(0, |all| shared(all.bytes()))
+            + size_of_val(&*self.lines)
+            + size_of_val(&*self.hits_before_day)
             + size_of_val(&*self.notices)
             + size_of_val(&*self.other_thresholds)
-    }
-
-    /// Starts the window of `now` if the latest has ended. After a change of the calendar, the two
-    /// overlap. The new one then starts late, and carries the hits of the overlap, so that the change
-    /// grants no fresh quota.
-    fn advance(&mut self, quota: &Quota, now: Now) {
-        (self.is_endless, self.notifies) = (quota.window.is_endless(), quota.notifies);
-        self.keeps_old_days = quota.keeps_old_days;
-        if now.epoch < self.window.ends {
-            return;
-        }
-        self.close(now.epoch);
-        let (next, offset) = (quota.window_at(now.epoch), quota.period.utc_offset);
-        if !self.is_endless {
-            let hits = u128::from(self.hits.min(self.limit.unwrap_or(quota.limit)));
-            let overlap = self.window.ends.since(next.start).as_nanos();
-            self.hits =
-                (hits * overlap).div_ceil(next.end.since(next.start).as_nanos().max(1)) as u64;
-            self.threshold = self.threshold.min(self.reached_threshold());
-            self.other_thresholds = Vec::new();
-        }
-        let starts = next.start.max(self.window.ends);
-        let is_midnight = starts == next.start && quota.window.alignment() != Alignment::Epoch;
-        let first_day =
-            if is_midnight { Day::starting_at(starts, offset) } else { Day::at(starts, offset) };
-        self.window = WindowTotal { starts, ends: next.end, first_day, hits: 0 };
     }
 
     fn refund(&mut self, quota: &Quota, hits: u64, now: Now) {
@@ -349,17 +295,25 @@ impl Account {
             if hits > self.hits {
                 self.cleared_at = now.log;
             }
-            self.hits = self.hits.saturating_sub(hits);
-            self.hits_at_top_up = self.hits_at_top_up.min(self.hits);
+            self.give_back(hits);
         }
-        self.unmeter(hits);
+        self.unmeter(hits, self.day);
+    }
+
+    /// Lowers the hits that count against the limit. Bought credits return first.
+    fn give_back(&mut self, hits: u64) {
+        self.hits = self.hits.saturating_sub(hits);
+        let marks = [&mut self.hits_at_top_up, &mut self.start_spent];
+        for mark in marks.into_iter().chain(&mut self.hits_before_day) {
+            *mark = self.hits.min(*mark);
+        }
     }
 
     /// Lowers the totals of the running window. A closed one may have been billed.
-    fn unmeter(&mut self, hits: u64) {
+    fn unmeter(&mut self, hits: u64, day: Day) {
         let hits = hits.min(self.window.hits);
         self.window.hits -= hits;
-        self.unmeter_days(hits, self.day);
+        self.unmeter_days(hits, day);
     }
 
     /// Takes hits from the totals of `from`, and then of the dates before it.
@@ -383,11 +337,9 @@ impl Account {
     const fn counts(&self, quota: &Quota) -> bool {
         !(self.is_endless && quota.is_unlimited())
     }
-
-    const fn capacity(&self, limit: u64) -> u64 {
-        limit.saturating_add_signed(self.granted)
-    }
 }
 
+#[cfg(test)]
+mod books_tests;
 #[cfg(test)]
 mod tests;

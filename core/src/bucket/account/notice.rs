@@ -4,7 +4,7 @@
 //! as durable as the hits, and any node can deliver it.
 
 use super::{Account, WindowTotal};
-use crate::limit::{AppliedQuota, Quota, QuotaNumbers};
+use crate::limit::{AppliedQuota, Quota, QuotaNumbers, Storage};
 use crate::time::Wall;
 
 /// Notices that one counter keeps: five days of a daily window. The oldest gives way.
@@ -14,7 +14,9 @@ pub const NOTICES_MAX: usize = 16;
 pub const OTHER_THRESHOLDS_MAX: usize = 4;
 
 /// The shares of a quota, in percent, whose crossing is a notice.
-const THRESHOLDS: [u8; 2] = [80, 100];
+const THRESHOLDS: [u8; 2] = [80, EXHAUSTED];
+
+const EXHAUSTED: u8 = 100;
 
 /// An event of one counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +31,34 @@ pub struct Notice {
     pub quota: Option<u64>,
 }
 
+impl Notice {
+    /// Whether a denial caused it, before the hits had reached the quota.
+    pub fn is_denial(&self) -> bool {
+        self.threshold == Some(EXHAUSTED)
+            && self.quota.is_some_and(|quota| quota == 0 || self.window.hits < quota)
+    }
+}
+
 impl Account {
+    /// Records the first denial for lack of quota, unless its exhaustion was noted already. Hits
+    /// that fit were denied only by the holds of other requests.
+    pub(crate) fn note_denial(&mut self, quota: &Quota, hits: u64, now: Wall) {
+        let fits = self.hits.saturating_add(hits) <= self.capacity(quota.limit);
+        // Strangers without any quota must not fill the store.
+        let may_store = !self.is_blank() || quota.limit > 0 && quota.storage == Storage::Durable;
+        let is_first = self.threshold < EXHAUSTED && self.denied_limit < Some(quota.limit);
+        if self.keeps_books && self.notifies && !fits && may_store && is_first {
+            self.denied_limit = Some(quota.limit);
+            self.note(Some(EXHAUSTED), self.used(), now);
+        }
+    }
+
+    pub(super) fn rearm_notices(&mut self) {
+        self.threshold = 0;
+        self.other_thresholds = Vec::new();
+        self.denied_limit = None;
+    }
+
     /// The quota of the latest charge.
     pub fn applied_quota(&self) -> AppliedQuota {
         let limited = |limit| QuotaNumbers::Limited { limit, burst: limit };
@@ -74,6 +103,8 @@ impl Account {
         let (before, reached) = (self.threshold, self.reached_threshold());
         for threshold in THRESHOLDS.into_iter().filter(|it| before < *it && *it <= reached) {
             self.note(Some(threshold), self.used(), now);
+            // One early request that was too large must not hide the real end.
+            self.denied_limit = None;
         }
         self.threshold = before.max(reached);
     }

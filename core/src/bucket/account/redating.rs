@@ -62,6 +62,7 @@ impl Account {
         }
         let mut history = self.history();
         window.hits = 0;
+        let first_moved = history.windows.iter().find(|it| it.ends > now.epoch).map(|it| it.starts);
         for moved in history.windows.extract_if(.., |it| it.ends > now.epoch) {
             window.hits = window.hits.saturating_add(moved.hits);
             // The quota has the hits of the latest window already, and credits have all.
@@ -79,6 +80,8 @@ impl Account {
         self.day = day;
         self.window = window;
         self.set_past(history);
+        self.redate_lines(first_moved.unwrap_or(window.starts));
+        self.hits_before_day = Vec::new();
         self.cleared_at = self.cleared_at.min(now.log);
         self.notices.retain(|it| it.threshold.is_some() || it.window.ends <= now.epoch);
         for notice in self.notices.iter_mut().filter(|it| it.window.ends > now.epoch) {

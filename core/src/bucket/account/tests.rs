@@ -10,23 +10,23 @@ use crate::time::NANOS_PER_SECOND;
 const DAY: u32 = 86_400;
 
 /// Noon of a day since the epoch.
-fn noon(day: u32) -> Now {
+pub(super) fn noon(day: u32) -> Now {
     let nanos = u64::from(day * DAY + DAY / 2) * NANOS_PER_SECOND;
     Now { log: LogTime::from_nanos(nanos), epoch: Wall::from_nanos(nanos) }
 }
 
 /// Months of 30 days, of which one starts on `first`.
-fn monthly(limit: u64, first: u32) -> Quota {
+pub(super) fn monthly(limit: u64, first: u32) -> Quota {
     let period = Period { boundaries: [0, 30, 60].map(|days| (first + days) * DAY), utc_offset: 0 };
     let plain = Quota::per_window(limit, Window::calendar(Unit::Month));
     Quota { period, storage: Storage::Durable, is_metered: true, notifies: true, ..plain }
 }
 
-fn credits(limit: u64) -> Quota {
+pub(super) fn credits(limit: u64) -> Quota {
     Quota { window: Window::ENDLESS, ..monthly(limit, 30) }
 }
 
-fn hit(account: &mut Account, quota: &Quota, hits: u64, day: u32) -> Outcome {
+pub(super) fn hit(account: &mut Account, quota: &Quota, hits: u64, day: u32) -> Outcome {
     account.charge(quota, Charge::Hits(hits), noon(day))
 }
 
@@ -34,7 +34,7 @@ fn totals(account: &Account) -> Vec<u64> {
     account.history().windows.iter().map(|window| window.hits).collect()
 }
 
-fn thresholds(account: &Account) -> Vec<Option<u8>> {
+pub(super) fn thresholds(account: &Account) -> Vec<Option<u8>> {
     account.notices.iter().map(|notice| notice.threshold).collect()
 }
 
@@ -80,9 +80,9 @@ fn each_threshold_is_noted_once_for_each_quota() {
 fn top_up_applies_once_and_outlasts_windows() {
     let (mut account, quota) = (Account::default(), credits(5));
     hit(&mut account, &quota, 5, 31);
-    assert_eq!(account.top_up(&quota, 1, 10, noon(32)), Ok(true));
-    assert_eq!(account.top_up(&quota, 1, 10, noon(32)), Ok(false));
-    assert_eq!(account.top_up(&quota, 1, 11, noon(32)), Err(TopUpConflict));
+    assert_eq!(account.top_up(&quota, 1, "a", 10, noon(32)), Ok(true));
+    assert_eq!(account.top_up(&quota, 1, "a", 10, noon(32)), Ok(false));
+    assert_eq!(account.top_up(&quota, 1, "a", 11, noon(32)), Err(TopUpConflict));
     hit(&mut account, &quota, 3, 70);
     assert_eq!((account.balance(5), account.used(), account.quota()), (7, 3, Some(10)));
     assert!(hit(&mut account, &quota, 8, 4_000).over);
@@ -99,7 +99,7 @@ fn full_history_takes_less_than_a_kibibyte() {
         (history.windows.len(), history.days.len()),
         (WINDOWS_MAX + 1, usize::from(DAYS_MAX) + 1)
     );
-    assert!(Bucket::Account(Box::new(account)).heap_bytes() < 800);
+    assert!(Bucket::Account(Box::new(account)).heap_bytes() < 1_024);
 }
 
 #[test]

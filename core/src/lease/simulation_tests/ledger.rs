@@ -73,6 +73,7 @@ impl Ledger {
             text: Box::default(),
             shadow: false,
             quota_mode: false,
+            tier: None,
         }
     }
 

@@ -28,11 +28,13 @@ struct Model<'a> {
     now: LogTime,
     seen: BTreeSet<ReservationId>,
     open: BTreeMap<ReservationId, Admission<'a>>,
+    /// Expired admissions that still take their costs.
+    lapsed: BTreeMap<ReservationId, Admission<'a>>,
     spent: BTreeMap<Key, u64>,
 }
 
 struct Admission<'a> {
-    holds: &'a [HoldOp],
+    holds: Vec<&'a HoldOp>,
     expiry: LogTime,
     is_confirmed: bool,
 }
@@ -97,15 +99,20 @@ impl<'a> Model<'a> {
         }
         if is_held {
             let expiry = self.now.plus(TERM);
-            self.open.insert(id, Admission { holds, expiry, is_confirmed: false });
+            self.open.insert(
+                id,
+                Admission { holds: holds.iter().collect(), expiry, is_confirmed: false },
+            );
         }
         Ok(())
     }
 
     fn update(&mut self, update: &HoldUpdate, result: &UpdateResult) -> Checked {
         let id = update.id.in_groups(0);
-        let holds = match (self.open.remove(&id), result) {
-            (Some(admission), UpdateResult::Applied(_)) => admission.holds,
+        let open = self.open.remove(&id).map(|admission| admission.holds);
+        let is_end = !matches!(update.action, HoldAction::Renew(_));
+        let holds = match (open.or_else(|| is_end.then(|| self.take_lapsed(id))?), result) {
+            (Some(holds), UpdateResult::Applied(_)) => holds,
             (None, UpdateResult::Unknown) => return Ok(()),
             _ => return Err(("holds end", format!("{update:?} gets {result:?}"))),
         };
@@ -116,8 +123,8 @@ impl<'a> Model<'a> {
             }
             HoldAction::Settle(costs) => {
                 for hold in holds {
-                    let cost = costs.iter().find(|(name, _)| hold.name.as_ref() == Some(name));
-                    self.spend(hold, cost.map_or(estimate(hold), |(_, hits)| *hits));
+                    let cost = costs.iter().find(|it| hold.name.as_ref() == Some(&it.limit));
+                    self.spend(hold, cost.map_or(estimate(hold), |it| it.hits));
                 }
             }
             HoldAction::Cancel => {}
@@ -127,9 +134,22 @@ impl<'a> Model<'a> {
 
     fn sweep(&mut self) {
         let expired: Vec<_> = self.open.extract_if(.., |_, it| it.expiry <= self.now).collect();
-        for hold in expired.iter().filter(|(_, it)| it.is_confirmed).flat_map(|(_, it)| it.holds) {
+        for hold in expired.iter().filter(|(_, it)| it.is_confirmed).flat_map(|(_, it)| &it.holds) {
             self.spend(hold, estimate(hold));
         }
+        for (id, mut admission) in expired {
+            admission.holds.retain(|hold| hold.op.quota.keeps_books);
+            self.lapsed.extend((!admission.holds.is_empty()).then_some((id, admission)));
+        }
+    }
+
+    /// Takes back the estimates of an expired admission.
+    fn take_lapsed(&mut self, id: ReservationId) -> Option<Vec<&'a HoldOp>> {
+        let admission = self.lapsed.remove(&id)?;
+        for hold in admission.holds.iter().filter(|_| admission.is_confirmed) {
+            *self.spent.get_mut(&hold.op.key)? -= estimate(hold);
+        }
+        Some(admission.holds)
     }
 
     fn spend(&mut self, hold: &HoldOp, hits: u64) {
@@ -142,7 +162,7 @@ impl<'a> Model<'a> {
     }
 
     fn count(&self, key: Key) -> Count {
-        let holds = self.open.values().flat_map(|admission| admission.holds);
+        let holds = self.open.values().flat_map(|admission| &admission.holds).copied();
         let held = holds.filter(|hold| hold.op.key == key).map(estimate).sum();
         Count { held, spent: self.spent.get(&key).copied().unwrap_or(0) }
     }

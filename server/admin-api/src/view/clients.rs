@@ -145,10 +145,66 @@ pub struct UsageTotal {
     pub used: u64,
     /// Whether the window has ended, so that the total is final.
     pub closed: bool,
-    /// The tier in the client's record now.
+    /// The caller's tier at the latest of these hits. For hits from before feature level 16, the tier
+    /// in the client's record now.
     pub tier: Option<String>,
     /// The labels in the client's record now.
     pub labels: BTreeMap<String, String>,
+    /// The quota or starting balance at that hit. Null if it was unlimited, or is unknown.
+    #[serde(default)]
+    pub quota: Option<u64>,
+    /// The part of `used` that was estimated, because the response did not report its cost.
+    #[serde(default)]
+    pub estimated: u64,
+}
+
+/// The response of `GET /v1/usage/balances`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct CreditBalances {
+    /// A balance for each counter that has had a hit or a top-up, in no meaningful order.
+    pub balances: Vec<CreditBalance>,
+    /// The value of `after` for the next page. Absent on the last page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<String>,
+    /// Warnings, such as an unknown limit.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+/// The credits of one counter.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct CreditBalance {
+    /// The client. Null if the limit does not count by `client`.
+    pub client: Option<String>,
+    /// The limit's name.
+    pub limit: String,
+    /// The counter's other values, such as `route=orders`. May be empty.
+    pub of: String,
+    /// The credits that are left, including those that running requests hold. Negative for a debt.
+    pub balance: i64,
+    /// The part of the balance that top-ups have added, which no change of the plan takes away.
+    pub bought: u64,
+    /// The credits that were spent since the counter was created or reset.
+    pub spent: u64,
+    /// The labels in the client's record now.
+    pub labels: BTreeMap<String, String>,
+    /// If `client` is given: the last 256 top-ups from feature level 16 on, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub grants: Vec<CreditGrant>,
+}
+
+/// One top-up.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct CreditGrant {
+    /// The first 128 bytes of its ID.
+    pub id: String,
+    /// The credits that it added; negative for a removal.
+    pub amount: i64,
+    /// The time, in RFC 3339 format.
+    pub at: String,
 }
 
 /// The response of `POST /v1/usage/set-clock`.

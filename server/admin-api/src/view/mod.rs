@@ -29,8 +29,8 @@ pub use self::blocks::{
     BlockCreated, BlockRow, Blocks, BlocksDeleted, BlocksImported, RefusedBlock,
 };
 pub use self::clients::{
-    ClientChanged, ClientRow, Clients, ClockSet, CreditsChanged, TrailRow, UsageDeleted,
-    UsageHistory, UsageTotal,
+    ClientChanged, ClientRow, Clients, ClockSet, CreditBalance, CreditBalances, CreditGrant,
+    CreditsChanged, TrailRow, UsageDeleted, UsageHistory, UsageTotal,
 };
 pub use self::cluster::{
     ClusterChanged, ClusterHealth, ClusterView, GatewayView, GroupView, LayoutView, MemberView,

@@ -67,8 +67,9 @@ export function historyCard(client, { days, windows }, limits) {
 }
 
 /** @param {UsageTotal} total @returns {[string, string]} */
-function windowTotal({ date, used, closed }) {
-  return [`From ${date}`, `${number(used)}${closed ? "" : " so far"}`];
+function windowTotal({ date, used, closed, estimated }) {
+  const unmeasured = estimated ? `, ${number(estimated)} estimated` : "";
+  return [`From ${date}`, `${number(used)}${closed ? "" : " so far"}${unmeasured}`];
 }
 
 /**

@@ -4,14 +4,14 @@ use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderValue, StatusCode};
 use serde::Serialize;
 use tollgate_admin_api::usage_csv;
-use tollgate_admin_api::view::{CounterRow, Counters, ReservationsReleased, Reset, UsageHistory};
+use tollgate_admin_api::view::{CounterRow, Counters, ReservationsReleased, Reset};
 use tollgate_core::escape;
 use tollgate_registry::access::Caller;
 use tollgate_service::http::FullResponse;
 use tollgate_service::respond;
 
 use super::Api;
-use crate::clients::HistoryQuery;
+use crate::clients::{ExportQuery, HistoryQuery};
 use crate::counters::{Search, SortBy, usage};
 use crate::endpoints::{AdminOp, EndpointMatch};
 use crate::error::{ApiError, ApiResult};
@@ -136,6 +136,7 @@ impl Call<'_> {
             | Op::DeleteClient
             | Op::ChangeCredits
             | Op::UsageHistory
+            | Op::Balances
             | Op::SetClock
             | Op::DeleteUsage => self.dispatch_clients().await?,
             Op::ListRollouts => json(&api.rollouts().list(query)?),
@@ -174,10 +175,21 @@ impl Call<'_> {
             Op::ChangeCredits => json(&clients.top_up(write()?, parse_body(body, CREDITS)?).await?),
             Op::SetClock => json(&clients.set_clock(write()?, body).await?),
             Op::DeleteUsage => json(&clients.purge(write()?, parse_body(body, PURGE)?).await?),
+            Op::Balances => {
+                let query = ExportQuery::parse(query)?;
+                let page = clients.balances(&query).await?;
+                match query.is_csv {
+                    true => csv(usage_csv::write_balances(&page.balances), &page.warnings),
+                    false => json(&page),
+                }
+            }
             _ => {
                 let query = HistoryQuery::parse(query)?;
                 let history = clients.history(&query).await?;
-                if query.is_csv { csv(&history) } else { json(&history) }
+                match query.export.is_csv {
+                    true => csv(usage_csv::write(&history.totals), &history.warnings),
+                    false => json(&history),
+                }
             }
         })
     }
@@ -233,9 +245,9 @@ fn json_no_store(created: &impl Serialize) -> FullResponse {
     response
 }
 
-fn csv(history: &UsageHistory) -> FullResponse {
-    let mut response = respond::text(StatusCode::OK, usage_csv::write(&history.totals));
-    for warning in &history.warnings {
+fn csv(text: String, warnings: &[String]) -> FullResponse {
+    let mut response = respond::text(StatusCode::OK, text);
+    for warning in warnings {
         let printable = warning.replace(|c: char| !c.is_ascii_graphic(), " ");
         if let Ok(value) = HeaderValue::try_from(printable) {
             response.headers_mut().append("tollgate-warning", value);

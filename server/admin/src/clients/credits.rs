@@ -2,10 +2,12 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use tollgate_admin_api::view::{CreditsChanged, UsageDeleted};
 use tollgate_auth::{LimitAttribute, RouteLimit};
 use tollgate_config::excerpt;
+use tollgate_core::bucket::{Account, GRANTS_MAX};
 use tollgate_core::command::{AccountAction, AccountUpdate};
 use tollgate_core::descriptor::{Descriptor, HITS_MAX, Request};
 use tollgate_core::limit::{NAMED_DOMAIN, Quota};
@@ -26,6 +28,9 @@ use crate::keys::quote;
 use crate::keys::request::text;
 use crate::request::Write;
 use crate::warnings;
+
+/// The time for which a billing backend may repeat a top-up.
+const ID_KEPT_MIN: Duration = Duration::from_secs(90 * 86_400);
 
 /// Counters that one command deletes.
 const DELETED_PER_COMMAND: usize = 256;
@@ -52,25 +57,22 @@ impl ClientHandler<'_> {
             let message = "the client is given twice; remove `client`, or its entry in `values`";
             return Err(ApiError::bad_request(message));
         }
-        let named = credit_limit(&active, &limit)?;
+        let named = credit_limit(&active, &limit).map_err(ApiError::bad_request)?;
         let spelled = counted_values(&active, named, &values)?;
         let entries: Vec<_> = named.entries(&spelled).collect();
         let descriptors = [Descriptor { entries: &entries, limit_override: None, charge: None }];
         let request = Request { domain: NAMED_DOMAIN, descriptors: &descriptors, hits_addend: 1 };
         let plan = self.decider.plan(&active, &request, RecordUse::Quotas);
         let Some(mut operation) =
-            plan.operations.first().copied().filter(|it| it.quota.is_durable())
+            plan.operations.first().cloned().filter(|it| it.quota.is_durable())
         else {
             return Err(ApiError::bad_request(format!(
                 "cannot keep credits in this counter of `{limit}`, because it can be evicted; count \
                  by `client`, `user`, `key` or a claim"
             )));
         };
-        operation.quota = self.owner_quota(&active, &operation).await?;
-        // An unlimited tier has no balance, so show the one that the client has without it.
-        if let Some(default) = named.quota.filter(|_| operation.quota.is_unlimited()) {
-            operation.quota = operation.quota.with_numbers_of(default);
-        }
+        let account = self.read_account(&operation).await?;
+        operation.quota = self.owner_quota(&active, named, &operation, &account);
         let of = format_entries(entries.iter().skip(1));
         let (label, client) = (format!("{limit} {of}"), values.get("client").map(String::as_str));
         let balance = match write.dry_run {
@@ -88,6 +90,8 @@ impl ClientHandler<'_> {
             );
             self.registry.note_in_trail(client, &entry).await;
         }
+        let stranger = client.and_then(|client| self.warn_of_stranger(client));
+        let forgotten = self.warn_of_forgotten_id(&account).filter(|_| !balance.is_repeated);
         Ok(CreditsChanged {
             key: format_key(operation.key),
             limit,
@@ -95,28 +99,40 @@ impl ClientHandler<'_> {
             amount,
             balance: balance.hits,
             repeated: balance.is_repeated,
-            warnings: Vec::from_iter(client.and_then(|client| self.warn_of_stranger(client))),
+            warnings: stranger.into_iter().chain(forgotten).collect(),
             dry_run: write.dry_run,
         })
     }
 
+    async fn read_account(&self, operation: &Operation<'_>) -> Result<Account, DecideError> {
+        let ledger = self.decider.ledger().read_operations(std::slice::from_ref(operation)).await?;
+        Ok(ledger.bucket(operation.key).and_then(|it| it.account().cloned()).unwrap_or_default())
+    }
+
     /// The credits that the counter's owner starts with, which a key's tier may set.
-    async fn owner_quota(
+    fn owner_quota(
         &self,
         active: &ActiveConfig,
+        limit: &RouteLimit,
         operation: &Operation<'_>,
-    ) -> Result<Quota, DecideError> {
-        let ledger = self.decider.ledger().read_operations(std::slice::from_ref(operation)).await?;
-        let Some(limit) = active.named_limit_of(operation) else { return Ok(operation.quota) };
+        account: &Account,
+    ) -> Quota {
         let owner = quotas::Owner::of(limit, operation);
         let keys = &quotas::newest_keys(self.registry, self.decider.ledger().wall(), owner);
-        let applied =
-            ledger.bucket(operation.key).and_then(|it| Some(it.account()?.applied_quota()));
-        Ok(quotas::Caller { tier: None, keys }.quota(
-            active,
-            operation,
-            applied.unwrap_or_default(),
-        ))
+        let applied = if account.is_endless { account.applied_quota() } else { Default::default() };
+        let quota = quotas::Caller { tier: None, keys }.quota(active, operation, applied);
+        // An unlimited tier has no balance, so show the one that the client has without it.
+        limit.quota.filter(|_| quota.is_unlimited()).map_or(quota, |it| quota.with_numbers_of(it))
+    }
+
+    fn warn_of_forgotten_id(&self, account: &Account) -> Option<String> {
+        let age = self.decider.now().epoch.since(account.next_forgotten()?.at);
+        (age < ID_KEPT_MIN).then(|| {
+            format!(
+                "this counter has had {GRANTS_MAX} top-ups within 90 days, and forgets the IDs of \
+                 earlier ones; do not repeat those, and add credits in larger steps"
+            )
+        })
     }
 
     async fn apply_top_up(
@@ -227,12 +243,15 @@ fn top_up_error(error: DecideError, id: &str) -> ApiError {
     }
 }
 
-fn credit_limit<'a>(active: &'a ActiveConfig, name: &str) -> ApiResult<&'a RouteLimit> {
+pub(super) fn credit_limit<'a>(
+    active: &'a ActiveConfig,
+    name: &str,
+) -> Result<&'a RouteLimit, String> {
     let has_credits = |limit: &&RouteLimit| limit.quota.is_some_and(|it| it.window.is_endless());
     active.authorization.named_limit(name).filter(has_credits).ok_or_else(|| {
         let no_credits =
             || format!("limit `{}` has no credits; they require `window: never`", excerpt(name));
-        ApiError::bad_request(warnings::limit_name(active, name).unwrap_or_else(no_credits))
+        warnings::limit_name(active, name).unwrap_or_else(no_credits)
     })
 }
 

@@ -8,19 +8,14 @@ use time::macros::{date, format_description};
 use time::util::days_in_year;
 use tollgate_admin_api::view::{UsageHistory, UsageTotal};
 use tollgate_config::excerpt;
-use tollgate_core::bucket::{Account, DAYS_MAX, WINDOWS_MAX, WindowTotal};
-use tollgate_core::descriptor::Entry;
+use tollgate_core::bucket::{Account, DAYS_MAX, Line, Span, Terms, WINDOWS_MAX, WindowTotal};
 use tollgate_core::limit::Day;
-use tollgate_core::plan::Label;
-use tollgate_core::store::DurableCounter;
 use tollgate_core::time::Wall;
-use tollgate_service::decide::DecideError;
-use tollgate_service::ledger::{AccountCursor, CounterName, Groups, LedgerError};
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format::rfc3339;
 
 use super::ClientHandler;
-use crate::counters::format_entries;
+use super::export::{ExportQuery, Exported};
 use crate::error::{ApiError, ApiResult};
 use crate::request::Query;
 use crate::warnings;
@@ -28,84 +23,32 @@ use crate::warnings;
 /// In seconds.
 const HOUR: u64 = 3_600;
 
-/// Rows of a CSV response, which has no pages.
-const CSV_ROWS_MAX: usize = 50_000;
-
-/// Counters that are exported before the thread offers its core to others, on average.
-const COUNTERS_PER_TURN: u64 = 16;
-
 /// The parameters of `GET /v1/usage/history`.
 pub(crate) struct HistoryQuery {
     /// `None` for all that is kept.
     period: Option<Range<Day>>,
     is_by_day: bool,
-    client: Option<String>,
-    name: Option<String>,
-    after: AccountCursor,
-    rows: usize,
-    pub(crate) is_csv: bool,
+    /// Whether a window has a row for each tier and quota.
+    is_by_tier: bool,
+    pub(crate) export: ExportQuery,
 }
 
 impl HistoryQuery {
     pub(crate) fn parse(query: &str) -> ApiResult<Self> {
         let query =
             Query::parse(query, &["period", "by", "client", "name", "format", "after", "limit"])?;
-        let is = |name, [default, other]: [&str; 2]| match query.text(name) {
-            Some(found) if found != default && found != other => Err(ApiError::bad_request(
-                format!("`{name}` must be `{default}` or `{other}`, found `{found}`"),
-            )),
-            found => Ok(found == Some(other)),
-        };
-        let (is_by_day, is_csv) = (is("by", ["window", "day"])?, is("format", ["json", "csv"])?);
-        if is_csv && query.text("limit").is_some() {
+        let by = query.text("by").unwrap_or("window");
+        if !["window", "day", "tier"].contains(&by) {
             let message =
-                "`limit` is the size of a page, and CSV has none; select a limit with `name`";
+                format!("`by` must be `window`, `day` or `tier`, found `{}`", excerpt(by));
             return Err(ApiError::bad_request(message));
         }
-        let invalid =
-            || ApiError::bad_request("invalid `after`: pass the `next` value of the previous page");
-        let after = query.text("after").map(|it| AccountCursor::parse(it).ok_or_else(invalid));
         Ok(Self {
             period: query.text("period").filter(|it| *it != "all").map(parse_period).transpose()?,
-            is_by_day,
-            client: query.text("client").map(str::to_owned),
-            name: query.text("name").map(str::to_owned),
-            after: after.transpose()?.unwrap_or_default(),
-            rows: if is_csv { CSV_ROWS_MAX } else { query.page_size()? },
-            is_csv,
+            is_by_day: by == "day",
+            is_by_tier: by == "tier",
+            export: ExportQuery::new(&query)?,
         })
-    }
-
-    fn is_wanted(&self, counter: &DurableCounter) -> bool {
-        // Most labels fail the cheap test, which runs under a lock.
-        let has = |value: &String| counter.text.contains(value);
-        let may_match = self.name.iter().all(has)
-            && (self.client.iter().all(has) || Label::is_truncated(&counter.text));
-        may_match
-            && counter.account().is_some_and(|it| it.window.hits > 0 || it.past.is_some())
-            && CounterName::parse(&counter.text).is_some_and(|name| {
-                self.client
-                    .as_deref()
-                    .is_none_or(|client| name.is_truncated || name.client() == Some(client))
-                    && self.name.as_deref().is_none_or(|limit| name.limit == limit)
-            })
-    }
-
-    /// The first value of all wanted counters, which chooses their group. Nothing says by what a
-    /// retired or removed limit has counted.
-    fn first_entry(&self, active: &ActiveConfig) -> Option<Entry<'_>> {
-        let first = Entry { key: "client", value: self.client.as_deref()? };
-        let is_selected = |limit: &str| self.name.as_deref().is_none_or(|name| name == limit);
-        let mut is_known = false;
-        for limit in active.authorization.named.iter().filter(|it| is_selected(&it.name)) {
-            let is_later = limit.by.iter().skip(1).any(|(key, _)| **key == *first.key);
-            if is_later && limit.quota.is_some_and(|quota| quota.is_durable()) {
-                return None;
-            }
-            is_known = true;
-        }
-        let is_retired = active.authorization.retired_limits.iter().any(|it| is_selected(it));
-        (is_known && !is_retired).then_some(first)
     }
 
     fn includes(&self, day: Day) -> bool {
@@ -123,70 +66,17 @@ impl HistoryQuery {
 }
 
 impl ClientHandler<'_> {
-    /// One page of totals. It ends after a whole counter, so it may exceed its size by one's rows.
+    /// One page of totals.
     pub(crate) async fn history(&self, query: &HistoryQuery) -> ApiResult<UsageHistory> {
-        let (ledger, active) = (self.decider.ledger(), self.decider.snapshot());
-        let after = ledger.resume_at(query.after).ok_or_else(|| {
-            let message = "invalid `after`: the order of the counters has changed; start again";
-            ApiError::bad_request(message)
-        })?;
-        let (groups, skipped) = self.catch_up(query, &active).await.map_err(DecideError::from)?;
+        let active = self.decider.snapshot();
         let now = self.decider.now().epoch;
-        let mut export = Export {
-            query,
-            active: &active,
-            now,
-            totals: Vec::new(),
-            cut: BTreeSet::new(),
-            has_truncated: false,
-        };
-        let (mut accounts, mut cursor, mut page) =
-            (ledger.accounts(groups), Some(after), Vec::new());
-        while let Some(from) = cursor.filter(|_| export.totals.len() < query.rows) {
-            let read = accounts.read(from, |counter| query.is_wanted(counter), &mut page);
-            cursor = read.await.map_err(DecideError::from)?;
-            for (key, counter) in page.drain(..) {
-                export.now = accounts.time();
-                export.add(&counter);
-                // On a machine with few cores, a worker may be waiting for this one.
-                if key.low().is_multiple_of(COUNTERS_PER_TURN) {
-                    std::thread::yield_now();
-                }
-                if export.totals.len() >= query.rows {
-                    cursor = Some(from.after(key));
-                    break;
-                }
-            }
-            tokio::task::yield_now().await;
-        }
-        let warnings = export.warnings().into_iter().chain(skipped).collect();
-        let totals = export.totals;
-        if query.is_csv {
-            let message = "the CSV would be too long; set `client`, or run `tollgate usage --period PERIOD -o csv`";
-            cursor.map_or(Ok(()), |_| Err(ApiError::bad_request(message)))?;
-        }
-        Ok(UsageHistory { totals, next: cursor.map(|it| it.to_string()), warnings })
-    }
-
-    /// The groups to read, all up to date, and a warning if those are only the client's.
-    async fn catch_up(
-        &self,
-        query: &HistoryQuery,
-        active: &ActiveConfig,
-    ) -> Result<(Groups, Option<String>), LedgerError> {
-        let ledger = self.decider.ledger();
-        match (ledger.catch_up(Groups::ALL).await, query.first_entry(active)) {
-            (Err(LedgerError::Unreadable(lost)), Some(first)) => {
-                let own = Groups::from_iter([ledger.group_of(first)]);
-                ledger.catch_up(own).await?;
-                let warning = format!(
-                    "Raft group {lost} is unavailable, so only this client's group was read; it has \
-                     all of the client's totals for the configured limits"
-                );
-                Ok((own, Some(warning)))
-            }
-            (result, _) => result.map(|()| (Groups::ALL, None)),
-        }
+        let mut export = Export { query, active: &active, now, cut: BTreeSet::new() };
+        let has_totals = |it: &Account| it.window.hits > 0 || it.past.is_some();
+        let page = self
+            .export(&query.export, &active, has_totals, |counter| export.rows(&counter))
+            .await?;
+        let warnings = export.warnings().into_iter().chain(page.warnings).collect();
+        Ok(UsageHistory { totals: page.rows, next: page.next, warnings })
     }
 }
 
@@ -195,73 +85,71 @@ struct Export<'a> {
     query: &'a HistoryQuery,
     active: &'a ActiveConfig,
     now: Wall,
-    totals: Vec<UsageTotal>,
     /// The limits with a counter whose windows do not reach back to the period.
     cut: BTreeSet<String>,
-    /// Whether a counter was left out whose truncated label may be the client's.
-    has_truncated: bool,
 }
 
 impl Export<'_> {
-    fn add(&mut self, counter: &DurableCounter) {
-        let (Some(account), Some(name)) = (counter.account(), CounterName::parse(&counter.text))
-        else {
-            return;
-        };
-        if name.is_truncated && self.query.client.is_some() {
-            self.has_truncated = true;
-            return;
+    fn rows(&mut self, counter: &Exported<'_>) -> Vec<UsageTotal> {
+        let Exported { account, now, .. } = *counter;
+        let (history, lines, query) = (account.history(), account.all_lines(), self.query);
+        let running = usize::from(account.window.hits > 0);
+        if !query.is_by_day && query.precedes(&history.windows[..history.windows.len() - running]) {
+            self.cut.insert(counter.limit.clone());
         }
-        let record = name.client().and_then(|client| self.active.authorization.client(client));
-        let others = name.values.iter().filter(|entry| entry.key != "client");
-        let of = match name.is_truncated {
-            true => Label::printable(&counter.text),
-            false => format_entries(others),
-        };
-        let total = |day: Day, used, closed| UsageTotal {
-            client: name.client().map(str::to_owned),
-            limit: name.limit.to_owned(),
-            of: of.clone(),
+        let total = |day: Day, Line { terms, hits, estimated, .. }, closed| UsageTotal {
+            client: counter.client.clone(),
+            limit: counter.limit.clone(),
+            of: counter.of.clone(),
             date: date(day),
-            used,
+            used: hits,
+            estimated,
             closed,
-            tier: record.as_ref().and_then(|record| record.tier.clone()).map(String::from),
-            labels: record.as_ref().map(|record| record.labels.clone()).unwrap_or_default(),
+            quota: terms.as_ref().and_then(|terms| terms.quota),
+            tier: match &terms {
+                Some(terms) => terms.tier.as_deref(),
+                None => counter.record.as_ref().and_then(|record| record.tier.as_deref()),
+            }
+            .map(String::from),
+            labels: counter.labels(),
             ..UsageTotal::default()
         };
-        let (history, query, now) = (account.history(), self.query, self.now);
         if query.is_by_day {
             let days = history.days.into_iter().filter(|(day, _)| query.includes(*day));
-            return self
-                .totals
-                .extend(days.map(|(day, used)| total(day, used, is_closed(account, day, now))));
+            let row = |(day, hits)| {
+                total(day, Line::sum(&lines, Span::Day(day), hits), is_closed(account, day, now))
+            };
+            return days.map(row).collect();
         }
-        let windows = history.windows.iter().filter(|window| query.includes(window.first_day));
-        self.totals.extend(windows.map(|it| UsageTotal {
-            start: Some(rfc3339(it.starts)),
-            end: Some(rfc3339(it.ends)),
-            ..total(it.first_day, it.hits, it.ends <= now)
-        }));
-        let running = usize::from(account.window.hits > 0);
-        if query.precedes(&history.windows[..history.windows.len() - running])
-            && !self.cut.contains(name.limit)
-        {
-            self.cut.insert(name.limit.to_owned());
+        let mut rows = Vec::new();
+        for window in history.windows.iter().filter(|window| query.includes(window.first_day)) {
+            let span = Span::window(window.starts);
+            let parts = match query.is_by_tier {
+                true => Line::of_total(&lines, span, window.hits),
+                false => vec![Line::sum(&lines, span, window.hits)],
+            };
+            let is_split = parts.len() > 1;
+            for mut line in parts {
+                // Beside known tiers, the record's tier would be a misleading guess.
+                line.terms = line.terms.or(is_split.then_some(Terms { tier: None, quota: None }));
+                rows.push(UsageTotal {
+                    start: Some(rfc3339(window.starts)),
+                    end: Some(rfc3339(window.ends)),
+                    ..total(window.first_day, line, window.ends <= now)
+                });
+            }
         }
+        rows
     }
 
     fn warnings(&self) -> Vec<String> {
-        let HistoryQuery { period, is_by_day, name, .. } = self.query;
+        let HistoryQuery { period, is_by_day, export: ExportQuery { name, .. }, .. } = self.query;
         let cut = |name| {
             format!(
                 "totals of `{name}` are missing, because a counter keeps its last {WINDOWS_MAX} windows; for recent days, use `--by day`"
             )
         };
         let mut warnings: Vec<_> = self.cut.iter().map(cut).collect();
-        if self.has_truncated {
-            let message = "counters with truncated labels may be this client's; export all clients";
-            warnings.push(message.to_owned());
-        }
         let oldest = Day(Day::at(self.now, 0).0.saturating_sub(DAYS_MAX));
         if *is_by_day && period.as_ref().is_some_and(|period| period.start < oldest) {
             warnings.push(format!(

@@ -1,7 +1,9 @@
 //! Admin endpoints for the records of clients, their credits and their usage history.
 
+mod balances;
 mod clock;
 mod credits;
+mod export;
 mod history;
 pub(crate) mod request;
 
@@ -15,6 +17,7 @@ use tollgate_service::decide::Decider;
 use tollgate_service::snapshot::Authorization;
 use tollgate_telemetry::time_format::rfc3339;
 
+pub(crate) use self::export::ExportQuery;
 pub(crate) use self::history::HistoryQuery;
 use self::request::{CreateClientRequest, UpdateClientRequest};
 use crate::error::{ApiError, ApiResult};

@@ -40,7 +40,10 @@ impl Reading {
 /// The quota as operators see it: for credits, the balance after the counter's latest top-up.
 pub(crate) fn with_credits(quota: Quota, bucket: impl FnOnce() -> Option<Bucket>) -> Quota {
     let bucket = quota.window.is_endless().then(bucket).flatten();
-    let Some(account) = bucket.as_ref().and_then(Bucket::account) else { return quota };
+    let Some(Bucket::Account(mut account)) = bucket else { return quota };
+    if quota.keeps_books {
+        account.open_books();
+    }
     Quota { limit: account.quota_for(quota.limit), ..quota }
 }
 

@@ -71,6 +71,7 @@ const TABLE: &[(AdminOp, [u16; 9])] = &[
     (AdminOp::DeleteClient, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
     (AdminOp::ChangeCredits, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
     (AdminOp::UsageHistory, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::Balances, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
     (AdminOp::DeleteUsage, [401, 401, 401, 401, 403, 403, 200, 403, 200]),
     (AdminOp::SetClock, [401, 401, 401, 401, 403, 403, 200, 403, 200]),
     (AdminOp::ListRollouts, [401, 401, 401, 401, 200, 200, 200, 403, 200]),

@@ -62,21 +62,30 @@ pub(super) fn operation(builder: OperationBuilder<'_>) -> Operation {
             let about = "Sets the counters' clock to the machines', and redates future hits.";
             builder.returning::<view::ClockSet>("setClock", about).dry_run()
         }
+        AdminOp::Balances => export(
+            builder
+                .returning::<view::CreditBalances>("balances", "Returns the balances of credits."),
+        ),
         _ => history(builder),
     })
 }
 
 fn history(builder: OperationBuilder<'_>) -> Operation {
     let period = "A year, month or day, such as `2026-11`. Selects the windows that start in it. Default: `all`.";
-    let format = "`csv` returns up to 50,000 sorted rows without pages, and warnings in the header `Tollgate-Warning`. Default: `json`.";
-    let mut operation = builder
+    let operation = builder
         .returning::<view::UsageHistory>("usageHistory", "Returns the totals of metered counters.")
         .query("period", period, &text())
         .query(
             "by",
-            "One row per window or per day. Default: `window`.",
-            &json!({ "enum": ["", "window", "day"] }),
-        )
+            "One row per window, per day, or per tier and quota of a window. Default: `window`.",
+            &json!({ "enum": ["", "window", "day", "tier"] }),
+        );
+    export(operation)
+}
+
+fn export(operation: Operation) -> Operation {
+    let format = "`csv` returns up to 50,000 sorted rows without pages, and warnings in the header `Tollgate-Warning`. Default: `json`.";
+    let mut operation = operation
         .query("client", "Filters by client.", &text())
         .query("name", "Filters by the limit's name.", &text())
         .query("format", format, &json!({ "enum": ["", "json", "csv"] }))

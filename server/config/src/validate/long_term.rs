@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tollgate_auth::LimitAttribute;
 use tollgate_core::limit::{Algorithm, Alignment, Calendar, Quota, Storage, Unit};
-use tollgate_raft::meta::LEVEL_OF_CUSTOMERS;
+use tollgate_raft::meta::{LEVEL_OF_BOOKS, LEVEL_OF_CUSTOMERS};
 
 use super::{Field, Inputs};
 use crate::calendar::ZonedCalendar;
@@ -52,7 +52,10 @@ pub(super) fn validate(
     require_storage(field, config, inputs);
     let mut events = config.webhooks.values().flat_map(|webhook| webhook.events());
     let notifies = events.any(|event| *event != WebhookEvent::RolloutEnded);
-    (Quota { storage: Storage::Durable, notifies, keeps_old_days: true, ..quota }, calendar)
+    // A single node's ledger knows no feature level, and an earlier version must open its journal.
+    let keeps_books = !(1..LEVEL_OF_BOOKS.into()).contains(&config.cluster.max_feature_level);
+    let storage = Storage::Durable;
+    (Quota { storage, notifies, keeps_old_days: true, keeps_books, ..quota }, calendar)
 }
 
 /// Warns if `ratelimit.calendar_month` counts in memory alone.

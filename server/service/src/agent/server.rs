@@ -141,6 +141,7 @@ async fn decide(
         decision: message.decision.and_then(tag_codec::from_message),
         has_local_share: message.has_local_share,
         names_values: false,
+        tier: message.tier.as_deref().map(Arc::from),
     };
     let hold =
         HoldRequest { id: message.hold.map(Into::into), descriptors: message.held_descriptors };

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use http::StatusCode;
 use smallvec::SmallVec;
 use tollgate_auth::reasons;
 use tollgate_auth::{
@@ -120,8 +121,14 @@ impl<'a> LimitResult<'a> {
         denial: fn(Retry, Option<Arc<CustomResponse>>) -> LimitDenial,
     ) {
         let (is_first, mut first_over) = (self.states.is_empty(), None);
+        let mut first_held = None;
         for ((name, limit), status) in limits.zip(&decision.statuses) {
-            if status.code == Code::OverLimit {
+            if status.code == Code::OverLimit && status.is_held {
+                // Clients must retry such a denial, so it cannot have another status.
+                let is_usual =
+                    |it: &&Arc<CustomResponse>| it.status == StatusCode::TOO_MANY_REQUESTS;
+                first_held = first_held.or(limit.response.as_ref().filter(is_usual));
+            } else if status.code == Code::OverLimit {
                 first_over = first_over.or(Some(&limit.response));
             } else if let Some(current) = status.current.filter(|_| status.is_exhausted()) {
                 self.wait = self.wait.max(current.quota.wait_for(1, current.reset_after));
@@ -135,7 +142,7 @@ impl<'a> LimitResult<'a> {
             }
             self.states.push(LimitState { name, ..state });
         }
-        let response = || first_over.cloned().flatten();
+        let response = || first_over.map_or(first_held, Option::as_ref).cloned();
         self.denied = Retry::for_decision(decision).map(|retry| denial(retry, response()));
     }
 
@@ -295,6 +302,7 @@ impl<'a> RequestLimits<'a> {
             is_route: true,
             wait_max,
             decision: step.tag(self.request),
+            tier: identity.tier.as_deref().filter(|_| self.active.has_long_term).map(Arc::from),
             ..CallOptions::default()
         };
         let Self { decider, active, .. } = *self;

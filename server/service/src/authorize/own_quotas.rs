@@ -79,7 +79,7 @@ pub(super) async fn read(
             .map(|it| (it.plan, it.decision, it.current))?
     };
     let metered: Vec<_> =
-        plan.operations.iter().filter(|it| it.quota.is_metered).copied().collect();
+        plan.operations.iter().filter(|it| it.quota.is_metered).cloned().collect();
     let ledger = decider.ledger().read_operations(&metered).await?;
     let all = limits.iter().zip(&plan.operations).zip(&decision.statuses).enumerate();
     let resources = all.map(|(at, (((limit, _), operation), status))| {

@@ -60,8 +60,8 @@ impl Decider {
         hits: i64,
     ) -> Result<Balance, DecideError> {
         let op = Box::new(operation.to_charge_op(self.secret()));
-        let id = self.hash_top_up_id(id);
-        match self.execute(Command::TopUp { op, id, hits }, CallOptions::default()).await?.reply {
+        let command = Command::TopUp { op, id: self.hash_top_up_id(id), name: id.into(), hits };
+        match self.execute(command, CallOptions::default()).await?.reply {
             Reply::ToppedUp(balance) => Ok(balance),
             _ => Err(DecideError::Internal),
         }
@@ -77,9 +77,10 @@ impl Decider {
         id: &str,
         hits: i64,
     ) -> Result<Balance, DecideError> {
-        let bucket = self.ledger.read_operations(&[*operation]).await?.bucket(*key);
+        let bucket =
+            self.ledger.read_operations(std::slice::from_ref(operation)).await?.bucket(*key);
         let mut account = bucket.and_then(|it| it.account().cloned()).unwrap_or_default();
-        let applied = account.top_up(quota, self.hash_top_up_id(id), hits, self.now());
+        let applied = account.top_up(quota, self.hash_top_up_id(id), id, hits, self.now());
         let is_new = applied.map_err(|TopUpConflict| DecideError::Conflict)?;
         Ok(Balance { hits: account.balance(quota.limit), is_repeated: !is_new })
     }

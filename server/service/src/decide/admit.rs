@@ -198,6 +198,9 @@ impl Decider {
             op.shadow |= active.responses.modes.shadow;
             if hold.includes(plan, index) {
                 let name = operation.limit.and_then(|limit| limit.name.clone());
+                // A full store must not deny a request for a shadow limit.
+                let is_evictable = !op.quota.is_durable() && !op.quota.is_concurrent();
+                op.quota.keeps_books |= is_evictable && !op.shadow;
                 holds.push(HoldOp { op, is_fixed: true, name });
             } else {
                 charges.push(op);

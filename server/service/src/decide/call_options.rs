@@ -1,5 +1,6 @@
 //! The options of one call, besides its request.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tollgate_core::command::{DecisionTag, Idempotency};
@@ -33,9 +34,21 @@ pub struct CallOptions {
     pub has_local_share: bool,
     /// The caller named a limit and its values, which count as that limit's routes spell them.
     pub names_values: bool,
+    /// The caller's tier, which metered counters record unless the client's record has one.
+    pub tier: Option<Arc<str>>,
 }
 
 impl CallOptions {
+    pub(super) fn add_tier(&self, plan: &mut Plan<'_>) {
+        // A route has chosen the quota by its own copy of the record.
+        let has_precedence = self.is_route && self.tier.is_some();
+        for operation in plan.operations.iter_mut().filter(|it| it.quota.is_metered) {
+            if has_precedence || operation.tier.is_none() {
+                operation.tier.clone_from(&self.tier);
+            }
+        }
+    }
+
     /// Plans a request for this caller.
     #[inline]
     pub(super) fn plan<'a>(
@@ -47,6 +60,9 @@ impl CallOptions {
         let record_use = if self.is_route { RecordUse::BillingDay } else { RecordUse::All };
         let mut plan = decider.plan(active, request, record_use);
         plan.ignores_quota_mode = self.is_route;
+        if plan.is_billed {
+            self.add_tier(&mut plan);
+        }
         if self.may_overdraw {
             plan.allow_overdraft();
         }

@@ -235,6 +235,7 @@ impl Decider {
             descriptors: request.descriptors.iter().map(Into::into).collect(),
             hits_addend: tollgate_proto::large::saturate(request.hits_addend),
             is_route: options.is_route,
+            tier: options.tier.as_deref().map(str::to_owned),
             caller_authorization,
             max_wait: saturating_nanos(options.wait_max),
             may_overdraw: options.may_overdraw,
@@ -283,7 +284,9 @@ impl Decider {
         let agents = self.agents.latest(self.clock().monotonic());
         let (outcomes, now) =
             self.ledger.charge_fallback(plan, active.responses.modes, error, agents)?;
-        Ok(ChargeResult::new(plan, active, outcomes, now))
+        let mut charged = ChargeResult::new(plan, active, outcomes, now);
+        charged.decision.statuses.iter_mut().for_each(|status| status.is_held = false);
+        Ok(charged)
     }
 }
 

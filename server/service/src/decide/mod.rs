@@ -54,6 +54,7 @@ pub use self::reporter::{CallSource, Tightest};
 pub use self::reserve::{ReserveError, ReserveResult};
 pub use self::settle::{SettleError, Settlement};
 use crate::agent_census::AgentCensus;
+use crate::backlog::Backlog;
 pub use crate::ledger::DecideError;
 use crate::ledger::{
     Backend, LeaseBroker, Ledger, LedgerError, LedgerReply, NodeClient, RESERVATIONS_MAX,
@@ -73,6 +74,7 @@ pub struct Decider {
     pub(crate) reporter: Reporter,
     pub(crate) agents: AgentCensus,
     called_nodes: Arc<Nodes>,
+    backlog: Arc<Backlog>,
 }
 
 impl Decider {
@@ -130,6 +132,7 @@ impl Decider {
         Self {
             config,
             called_nodes,
+            backlog: Arc::default(),
             agents: AgentCensus::default(),
             leases: LeaseBroker::new(Arc::clone(&ledger)),
             origins: OriginLimiter::new(RESERVATIONS_MAX, OriginBounds::default()),
@@ -226,6 +229,11 @@ impl Decider {
     /// The nodes that an agent or a standalone edge calls.
     pub const fn called_nodes(&self) -> &Arc<Nodes> {
         &self.called_nodes
+    }
+
+    /// The ends of requests that the ledger has not taken yet.
+    pub const fn backlog(&self) -> &Arc<Backlog> {
+        &self.backlog
     }
 
     /// Whether calls with the same [`CallOptions::decision`] count once.

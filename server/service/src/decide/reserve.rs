@@ -68,6 +68,7 @@ impl Decider {
     ) -> Result<ReserveResult<'a>, ReserveError> {
         let observation = options.source.as_ref().map(|source| self.reporter.begin(source));
         let mut plan = self.plan(active, request, RecordUse::All);
+        options.add_tier(&mut plan);
         for operation in &mut plan.operations {
             operation.quota.counts_refused = false;
             // A bill must have the whole cost.

@@ -186,7 +186,7 @@ impl DecisionApi {
         let wait_max = v1::max_wait(message.max_wait.as_ref())?;
         let names_values =
             subject.is_some_and(|it| matches!(it.kind, Some(v1::subject::Kind::Limit(_))));
-        let options = CallOptions { wait_max, names_values, ..options };
+        let options = CallOptions { wait_max, names_values, tier: named_tier(subject), ..options };
         self.with_request(subject, message.hits, Blocks::Apply, call, async |active, request| {
             let checked = self.shared.decider.check(active, request, options).await;
             let checked = checked.map_err(|error| charge_error(error, active, request))?;
@@ -332,6 +332,11 @@ impl DecisionApi {
             CallError::Unavailable(*error).count_by_origin(self.shared.decider.statistics());
         }
     }
+}
+
+fn named_tier(subject: Option<&Subject>) -> Option<Arc<str>> {
+    let Some(Kind::Limit(limit)) = &subject?.kind else { return None };
+    (!limit.tier.is_empty()).then(|| limit.tier.as_str().into())
 }
 
 /// The quota that the caller's tier has for a limit; `None` if the limit's own applies.

@@ -4,10 +4,7 @@
 //! to Envoy, and such holds must expire soon and unspent. The second, at the stream's end, settles.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use tokio::sync::Semaphore;
-use tokio_util::task::TaskTracker;
 use tollgate_auth::{ResponseCost, RouteLimit};
 use tollgate_core::command::{HoldAction, HoldUpdate, UpdateResult};
 use tollgate_core::descriptor::Request;
@@ -15,8 +12,10 @@ use tollgate_core::reservation::HOLD_TERM;
 
 use super::reporter::HoldReporter;
 use super::{SettledCost, Ticket};
+use crate::backlog::Backlog;
 use crate::decide::{DecideError, Decider};
 use crate::error::CallError;
+use crate::finish_on_drop::FinishOnDrop;
 
 /// The domain of these calls.
 pub(crate) const DOMAIN: &str = "tollgate.settle";
@@ -25,24 +24,15 @@ const START_KEY: &str = "start";
 /// The key of the ticket in the second.
 const HOLD_KEY: &str = "hold";
 
-/// Settlements that may outlive their calls, during an election.
-const RETRYING_MAX: usize = 16_384;
-const RETRY_INTERVAL: Duration = Duration::from_millis(250);
-
 /// Confirms and settles Envoy's requests.
 pub(crate) struct EnvoyHolds {
     decider: Arc<Decider>,
-    retrying: Arc<Semaphore>,
     reporter: HoldReporter,
 }
 
 impl EnvoyHolds {
     pub(crate) fn new(decider: Arc<Decider>) -> Self {
-        Self {
-            decider,
-            retrying: Arc::new(Semaphore::new(RETRYING_MAX)),
-            reporter: HoldReporter::default(),
-        }
+        Self { decider, reporter: HoldReporter::default() }
     }
 
     /// Applies one call. Envoy also calls for requests that hold nothing, without a ticket.
@@ -68,14 +58,9 @@ impl EnvoyHolds {
             .inspect_err(|error| self.reporter.invalid(error));
         // A mistake in Envoy's configuration charges the estimates, and frees the slots.
         let costs = response.as_ref().map(|it| ticket.costs(limits, it)).unwrap_or_default();
-        let permit = Arc::clone(&self.retrying).try_acquire_owned();
-        let (this, permit) = (Arc::clone(self), permit.map_err(|_| DecideError::Overloaded)?);
-        // Envoy waits only briefly and never repeats the call, so a task does.
-        let settled = TaskTracker::new().spawn(async move {
-            this.settle(&ticket, &costs).await;
-            drop(permit);
-        });
-        settled.await.map_err(|_| DecideError::Internal)?;
+        let this = Arc::clone(self);
+        // Envoy waits only briefly, and never repeats the call.
+        FinishOnDrop::new(Box::pin(async move { this.settle(&ticket, &costs).await })).await;
         response.map(drop).map_err(|error| CallError::Malformed(error.to_string()))
     }
 
@@ -92,23 +77,31 @@ impl EnvoyHolds {
     }
 
     async fn settle(&self, ticket: &Ticket, costs: &[SettledCost]) {
-        let clock = self.decider.clock();
-        let (until, mut is_repeated) = (clock.monotonic().plus(HOLD_TERM), false);
-        while clock.monotonic() < until {
-            match self.send(ticket, SettledCost::action(costs)).await {
-                UpdateResult::Unknown if !is_repeated => break,
-                UpdateResult::Applied(_) | UpdateResult::Unknown => {
-                    return self.reporter.settled(costs);
-                }
-                UpdateResult::Failed => is_repeated = true,
-            }
-            tokio::time::sleep(RETRY_INTERVAL).await;
+        let action = SettledCost::action(costs);
+        let end = Some(HoldUpdate { id: ticket.id, action: action.clone() });
+        let mut guard = EndGuard { backlog: self.decider.backlog(), end };
+        let result = self.send(ticket, action).await;
+        guard.end.take_if(|_| result != UpdateResult::Failed);
+        match result {
+            UpdateResult::Unknown => self.reporter.lost(),
+            UpdateResult::Applied(_) | UpdateResult::Failed => self.reporter.settled(costs),
         }
-        self.reporter.lost();
     }
 
     async fn send(&self, ticket: &Ticket, action: HoldAction) -> UpdateResult {
         let updates = vec![HoldUpdate { id: ticket.id, action }];
         self.decider.update_holds(updates, None).await.pop().unwrap_or(UpdateResult::Failed)
+    }
+}
+
+/// Moves an end to the backlog if its attempt fails, or if a shutdown drops it.
+struct EndGuard<'a> {
+    backlog: &'a Backlog,
+    end: Option<HoldUpdate>,
+}
+
+impl Drop for EndGuard<'_> {
+    fn drop(&mut self) {
+        self.end.take().into_iter().for_each(|end| self.backlog.push(end));
     }
 }

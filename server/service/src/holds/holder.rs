@@ -2,6 +2,7 @@
 //!
 //! A request owns a [`Hold`], whose drop ends it, so no way in which a request ends leaks a slot.
 //! Updates are repeated until the ledger has taken them, or until expiry has made them needless.
+//! An end with costs never becomes needless, and moves to the [`Backlog`] instead.
 
 use std::hash::BuildHasher as _;
 use std::net::IpAddr;
@@ -22,6 +23,7 @@ use tollgate_proto::log::UPDATES_MAX;
 
 use super::reporter::HoldReporter;
 use super::{SettledCost, Ticket};
+use crate::backlog::Backlog;
 use crate::decide::Decider;
 
 /// A fifth of the term, so that holds outlast an outage of 20 seconds.
@@ -47,6 +49,7 @@ const FLUSH_MAX: Duration = Duration::from_secs(5);
 pub struct Holder {
     /// The decider of a single node, whose ledger takes an update at once.
     local: Option<Arc<Decider>>,
+    backlog: Arc<Backlog>,
     clock: Arc<dyn Clock>,
     secret: KeySecret,
     next_id: AtomicU64,
@@ -75,6 +78,8 @@ struct Pending {
     /// When a newer renewal or the expiry replaces the update.
     until: Monotonic,
     is_repeated: bool,
+    /// Whether it ends a request that has estimates.
+    has_costs: bool,
 }
 
 /// One request's slots and estimates. Dropping it ends them; without costs, they spend nothing.
@@ -83,6 +88,7 @@ pub struct Hold {
     id: ReservationId,
     client: Option<IpAddr>,
     stage: Stage,
+    has_costs: bool,
 }
 
 enum Stage {
@@ -94,18 +100,38 @@ enum Stage {
 }
 
 impl Holder {
-    /// A holder for which [`Self::run`] must run. `local` is the decider if the counters are in this
+    /// A holder for which [`Self::run`] must run. `is_local` says that the counters are in this
     /// process alone, and `secret` must be random.
-    pub fn new(local: Option<Arc<Decider>>, clock: Arc<dyn Clock>, secret: KeySecret) -> Self {
+    pub fn new(decider: &Arc<Decider>, is_local: bool, secret: KeySecret) -> Self {
+        let local = is_local.then(|| Arc::clone(decider));
+        let (backlog, clock) = (Arc::clone(decider.backlog()), Arc::clone(decider.clock()));
         let last_ends = (0..CLIENTS).map(|_| AtomicU64::new(0)).collect();
         let (next_id, state, wake, rounds, hasher, reporter) = Default::default();
-        Self { local, clock, secret, next_id, state, wake, rounds, last_ends, hasher, reporter }
+        Self {
+            local,
+            backlog,
+            clock,
+            secret,
+            next_id,
+            state,
+            wake,
+            rounds,
+            last_ends,
+            hasher,
+            reporter,
+        }
     }
 
     /// Chooses the id for a call to a node, so that a lost response leaks nothing.
     pub fn expect(self: &Arc<Self>, client: Option<IpAddr>) -> Hold {
         let id = self.secret.reservation_id(self.next_id.fetch_add(1, Ordering::Relaxed));
-        Hold { holder: Arc::clone(self), id: id.in_groups(0), client, stage: Stage::Asked }
+        Hold {
+            holder: Arc::clone(self),
+            id: id.in_groups(0),
+            client,
+            stage: Stage::Asked,
+            has_costs: false,
+        }
     }
 
     /// Takes over the holds of an admitted request. The request must await the future, if there is
@@ -116,14 +142,23 @@ impl Holder {
         ticket: &Ticket,
         client: Option<IpAddr>,
     ) -> (Hold, Option<BoxFuture<'static, ()>>) {
+        let has_costs = !ticket.estimates.is_empty();
+        // Only durable counters outlive this process.
+        if let Some(local) = self.local.as_ref().filter(|it| has_costs && it.active().has_long_term)
+        {
+            local.update_local_hold(&HoldUpdate {
+                id: ticket.id,
+                action: HoldAction::Renew(HOLD_TERM),
+            });
+        }
         let (id, mut state) = (ticket.id, self.state.lock());
         state.running.insert(id);
-        let confirmed = (self.local.is_none() && !ticket.estimates.is_empty()).then(|| {
+        let confirmed = (self.local.is_none() && has_costs).then(|| {
             self.push(&mut state, id, HoldAction::Renew(HOLD_TERM), Duration::ZERO);
             self.end_of_round(state.round + 1)
         });
         let stage = Stage::Running(HoldAction::Cancel);
-        (Hold { holder: Arc::clone(self), id, client, stage }, confirmed)
+        (Hold { holder: Arc::clone(self), id, client, stage, has_costs }, confirmed)
     }
 
     /// Waits until the ends of this client's earlier requests were sent, if any are pending. A client
@@ -170,9 +205,11 @@ impl Holder {
                 .for_each_concurrent(BATCHES_MAX, send_batch)
                 .await;
             self.rounds.send_replace(round);
-            let Some(next) = self.next_due(renew_at) else { return };
+            let Some(next) = self.next_due(renew_at) else { break };
             drop(timeout(next.since(self.clock.monotonic()), self.wake.notified()).await);
         }
+        let rest = std::mem::take(&mut self.state.lock().pending);
+        rest.into_iter().filter(|it| it.has_costs).for_each(|it| self.backlog.push(it.update));
     }
 
     fn renew_all(&self) {
@@ -195,11 +232,16 @@ impl Holder {
     fn record(&self, batch: &[Pending], results: &[UpdateResult]) {
         let (now, mut state) = (self.clock.monotonic(), self.state.lock());
         let results = results.iter().chain(std::iter::repeat(&UpdateResult::Failed));
-        for (Pending { update, until, is_repeated, .. }, result) in batch.iter().zip(results) {
+        for (sent, result) in batch.iter().zip(results) {
+            let Pending { update, until, is_repeated, .. } = sent;
             let is_lost = match (result, &update.action) {
                 (UpdateResult::Failed, _) if now < *until => {
                     let (update, due) = (update.clone(), now.plus(RETRY_INTERVAL));
-                    state.pending.push(Pending { update, due, until: *until, is_repeated: true });
+                    state.pending.push(Pending { update, due, is_repeated: true, ..*sent });
+                    false
+                }
+                (UpdateResult::Failed, _) if sent.has_costs => {
+                    self.backlog.push(update.clone());
                     false
                 }
                 (UpdateResult::Failed, HoldAction::Settle(_)) => true,
@@ -224,17 +266,21 @@ impl Holder {
             due,
             until,
             is_repeated: false,
+            has_costs: false,
         });
         self.wake.notify_one();
     }
 
-    fn end(&self, id: ReservationId, action: HoldAction, client: Option<IpAddr>) {
+    fn end(&self, id: ReservationId, action: HoldAction, client: Option<IpAddr>, has_costs: bool) {
         let update = HoldUpdate { id, action };
         if self.local.as_ref().is_some_and(|decider| decider.update_local_hold(&update)) {
             return;
         }
         let mut state = self.state.lock();
         self.push(&mut state, id, update.action, Duration::ZERO);
+        if let Some(end) = state.pending.last_mut() {
+            end.has_costs = has_costs;
+        }
         self.last_end(client).store(state.round + 1, Ordering::Relaxed);
     }
 
@@ -264,7 +310,7 @@ impl Hold {
 
 impl Drop for Hold {
     fn drop(&mut self) {
-        let Self { holder, id, client, stage } = self;
+        let Self { holder, id, client, stage, has_costs } = self;
         let mut state = holder.state.lock();
         let action = match std::mem::replace(stage, Stage::Ended) {
             Stage::Asked if state.pending.len() < PENDING_MAX => {
@@ -273,11 +319,11 @@ impl Drop for Hold {
                 }
                 HoldAction::Cancel
             }
-            // Otherwise the loss is already reported.
-            Stage::Running(action) if state.running.remove(id) => action,
+            // Holds that were lost need no end, but their costs do.
+            Stage::Running(action) if state.running.remove(id) || *has_costs => action,
             _ => return,
         };
         drop(state);
-        holder.end(*id, action, *client);
+        holder.end(*id, action, *client, *has_costs);
     }
 }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use tollgate_auth::{CostBasis, Estimate, RouteLimit};
-use tollgate_core::command::HoldAction;
+use tollgate_core::command::{FinalCost, HoldAction};
 use tollgate_core::key::ReservationId;
 use tollgate_core::response::ResponseSummary;
 
@@ -52,7 +52,12 @@ impl Ticket {
 impl SettledCost {
     /// The update that charges these costs.
     pub(super) fn action(all: &[Self]) -> HoldAction {
-        HoldAction::Settle(all.iter().map(|cost| (Arc::clone(&cost.limit), cost.hits)).collect())
+        let cost = |it: &Self| FinalCost {
+            limit: Arc::clone(&it.limit),
+            hits: it.hits,
+            is_estimated: it.basis != CostBasis::Response,
+        };
+        HoldAction::Settle(all.iter().map(cost).collect())
     }
 }
 

@@ -91,7 +91,7 @@ impl Ledger {
             .max(self.voters().saturating_add(agents));
         let local: Vec<_> = std::iter::zip(&plan.operations, &policies)
             .filter(|(_, policy)| **policy == OnUnavailable::Local)
-            .map(|(one, _)| Operation { quota: one.quota.shared_by(deciders), ..*one })
+            .map(|(one, _)| Operation { quota: one.quota.shared_by(deciders), ..one.clone() })
             .collect();
         let merge = |local: &[Outcome]| merge_outcomes(plan, &policies, local);
         let passes =

@@ -6,12 +6,11 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crossbeam_utils::CachePadded;
-use parking_lot::{Mutex, MutexGuard};
-use smallvec::SmallVec;
+use parking_lot::Mutex;
 use tollgate_core::bucket::Outcome;
 use tollgate_core::command::{ChargeOp, Command, HoldOp, HoldUpdate, UpdateResult};
 use tollgate_core::key::{Key, KeySecret, ReservationId};
-use tollgate_core::ledger::{self, LedgerState};
+use tollgate_core::ledger;
 use tollgate_core::plan::Operation;
 use tollgate_core::reservation::Reservations;
 use tollgate_core::store::{
@@ -39,9 +38,6 @@ const SHARD_MIN: ShardBounds = ShardBounds { keys_max: 250, bytes_max: 32 << 10 
 
 /// Maximum shards, which bounds the memory of an empty ledger.
 const SHARDS_MAX: usize = 16_384;
-
-/// Keys of one command whose locks need no allocation.
-const KEYS_USUAL: usize = 4;
 
 /// Ticks in a full background sweep.
 const SWEEP_TICKS: u16 = 30;
@@ -116,7 +112,7 @@ impl LocalLedger {
         if shard.accounts().has_changes()
             && let Some(journal) = &self.journal
         {
-            journal.append_changes(shard.accounts_mut());
+            journal.append_changes(&[], [shard.accounts_mut()]);
         }
     }
 
@@ -216,39 +212,20 @@ impl LocalLedger {
                 (seen, after) = (seen + 1, Some(reservation.id));
                 let hold = reservation.hold_key();
                 let held = |key| self.read(key, |shard| shard.held_by(key, hold, now)).unwrap_or(0);
-                if reservation.expiry > now.log {
+                if reservation.is_open(now.log) {
                     visit(&OpenReservation { reservation, now, held: &held });
                 }
             }
         }
     }
 
-    fn begin<'a>(&'a self, clock: &'a dyn Fn() -> Now) -> Transaction<'a> {
-        Transaction { ledger: self, clock, now: clock(), reservations: None }
-    }
-
-    #[inline]
-    fn begin_with_reservations<'a>(&'a self, clock: &'a dyn Fn() -> Now) -> Transaction<'a> {
-        let reservations = Some(self.reservations.lock());
-        Transaction { ledger: self, clock, now: clock(), reservations }
-    }
-
     /// The low half of a key hashes inside its shard, so the high half chooses the shard.
-    fn index(&self, key: Key) -> usize {
+    pub(super) fn index(&self, key: Key) -> usize {
         key.high() as usize % self.shards.len()
     }
 
     pub(super) fn shard(&self, key: Key) -> Option<&Mutex<Shard>> {
         self.shards.get(self.index(key)).map(|shard| &**shard)
-    }
-
-    /// Locks the shards of all keys in index order, to avoid deadlock.
-    fn lock_all(&self, keys: impl Iterator<Item = Key>) -> LockedShards<'_> {
-        let mut indexes: SmallVec<[_; KEYS_USUAL]> = keys.map(|key| self.index(key)).collect();
-        indexes.sort_unstable();
-        indexes.dedup();
-        let lock = |at: usize| self.shards.get(at).map(|shard| (at, shard.lock()));
-        LockedShards { ledger: self, shards: indexes.into_iter().filter_map(lock).collect() }
     }
 
     /// Ends expired leases and reservations, and frees expired buckets in a part of every shard, so
@@ -302,61 +279,6 @@ fn changes_accounts(command: &Command) -> bool {
         _ => false,
     }
 }
-
-/// The time and the locks of one command.
-struct Transaction<'a> {
-    ledger: &'a LocalLedger,
-    clock: &'a dyn Fn() -> Now,
-    now: Now,
-    reservations: Option<MutexGuard<'a, Reservations>>,
-}
-
-impl LedgerState for Transaction<'_> {
-    fn now(&self) -> Now {
-        self.now
-    }
-
-    fn read<R>(&self, key: Key, read: impl FnOnce(&Shard) -> R) -> Option<R> {
-        self.ledger.read(key, read)
-    }
-
-    fn lock(&mut self, keys: impl IntoIterator<Item = Key>) -> impl Shards {
-        self.ledger.lock_all(keys.into_iter())
-    }
-
-    #[inline]
-    fn reservations(&mut self) -> (&mut Reservations, Now) {
-        let locked = self.reservations.get_or_insert_with(|| {
-            let locked = self.ledger.reservations.lock();
-            self.now = (self.clock)();
-            locked
-        });
-        (locked, self.now)
-    }
-}
-
-/// Shards that are locked together, by number.
-struct LockedShards<'a> {
-    ledger: &'a LocalLedger,
-    shards: SmallVec<[(usize, MutexGuard<'a, Shard>); KEYS_USUAL]>,
-}
-
-impl Drop for LockedShards<'_> {
-    #[inline]
-    fn drop(&mut self) {
-        if self.ledger.journal.is_some() {
-            self.shards.iter_mut().for_each(|(_, shard)| self.ledger.write_changes(shard));
-        }
-    }
-}
-
-impl Shards for LockedShards<'_> {
-    fn shard(&mut self, key: Key) -> Option<&mut Shard> {
-        let index = self.ledger.index(key);
-        self.shards.iter_mut().find(|(at, _)| *at == index).map(|(_, shard)| &mut **shard)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

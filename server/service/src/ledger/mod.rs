@@ -17,6 +17,7 @@ mod local;
 mod queries;
 mod replicated;
 mod stored;
+mod transaction;
 
 use std::sync::Arc;
 

@@ -179,6 +179,10 @@ impl ActiveConfig {
                     is_month.then(|| self.client_of(operation)?.billing_day).flatten();
                 operation.quota.period = calendar.period_for_command(now, billing_day.unwrap_or(1));
             }
+            if operation.quota.is_metered {
+                let client = self.client_of(operation);
+                operation.tier = client.and_then(|client| client.tier.as_deref().map(Arc::from));
+            }
             let is_address =
                 |key| operation.named_value(key).is_some_and(|it| it.starts_with("ip:"));
             if is_address("client") || is_address("user") {

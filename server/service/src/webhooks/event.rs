@@ -4,7 +4,7 @@ use aws_lc_rs::digest;
 use bytes::Bytes;
 use serde_json::{Map, Value, json};
 use tollgate_config::WebhookEvent;
-use tollgate_core::bucket::Notice;
+use tollgate_core::bucket::{Line, Notice, Span};
 use tollgate_core::key::Key;
 use tollgate_core::plan::Label;
 use tollgate_core::store::DurableCounter;
@@ -119,6 +119,13 @@ fn counter_data(counter: &DurableCounter, notice: &Notice, authorization: &Autho
     });
     if let Some(percent) = notice.threshold {
         data["threshold"] = percent.into();
+        data["denied"] = notice.is_denial().into();
+    } else if let Some(account) = counter.account() {
+        let span = Span::window(notice.window.starts);
+        let line = Line::sum(&account.all_lines(), span, notice.window.hits);
+        data["estimated"] = line.estimated.into();
+        data["tier"] = line.terms.as_ref().and_then(|terms| terms.tier.as_deref()).into();
+        data["quota"] = line.terms.map_or(notice.quota, |terms| terms.quota).into();
     }
     if name.is_none_or(|name| name.is_truncated) {
         data["counter"] = Label::printable(&counter.text).into();

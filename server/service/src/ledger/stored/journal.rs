@@ -34,7 +34,7 @@ const SYNC_EVERY: u64 = 8 << 20;
 const GROWTH_MIN: u64 = 16 << 20;
 
 /// Counters that a compaction copies under one lock.
-const COPIED_PER_LOCK: usize = 128;
+pub(super) const COPIED_PER_LOCK: usize = 128;
 
 /// The files to which a ledger's changes go.
 pub(in crate::ledger) struct Journal {
@@ -109,14 +109,23 @@ impl Journal {
         self.writer.lock().fault.clone()
     }
 
-    /// Writes the changes of a locked shard.
+    /// Writes the records of admissions and the changes of locked shards at once.
     #[inline(never)]
-    pub(in crate::ledger) fn append_changes(&self, accounts: &mut Accounts) {
+    pub(in crate::ledger) fn append_changes<'a>(
+        &self,
+        records: &[u8],
+        shards: impl IntoIterator<Item = &'a mut Accounts>,
+    ) {
         self.append(|buffer, is_base_synced| {
-            accounts.take_changes(|key, before, after| {
-                let before = before.filter(|_| is_base_synced);
-                frames::push(buffer, |buffer| JournalRecord::encode(key, before, after, buffer));
-            });
+            buffer.extend(records);
+            for accounts in shards {
+                accounts.take_changes(|key, before, after| {
+                    let before = before.filter(|_| is_base_synced);
+                    frames::push(buffer, |buffer| {
+                        JournalRecord::encode(key, before, after, buffer);
+                    });
+                });
+            }
         });
     }
 
@@ -244,8 +253,9 @@ impl Journal {
         Ok(())
     }
 
-    /// Appends every counter, and syncs them.
+    /// Appends every admission and counter, and syncs them.
     fn copy_counters(&self, ledger: &LocalLedger) -> io::Result<()> {
+        self.copy_admissions(ledger);
         for shard in &ledger.shards {
             let (mut after, mut is_copied) = (None, false);
             while !is_copied {

@@ -2,13 +2,14 @@
 //!
 //! ```text
 //! counters/secret      the secret of the keys' hash
-//! counters/journal-N   every change of a durable counter
+//! counters/journal-N   every change of a durable counter, and the requests that it will charge
 //! counters/saved       all other counters, between an orderly stop and the next start
 //! counters/keys-N      the idempotency keys of the last seconds
 //! counters/end         what those files hold at least
 //! groups/0/counters-end  a recent copy of it
 //! ```
 
+mod admissions;
 mod backup;
 #[cfg(test)]
 mod damage_tests;
@@ -148,7 +149,11 @@ impl StoredCounters {
                 (LocalLedger::new(bounds, time.now(monotonic)), time)
             }
         };
-        let replayed = replay(&mut files, &local)?;
+        let mut replayed = replay(&mut files, &local)?;
+        if !is_restored {
+            let open = std::mem::take(&mut replayed.admissions).into_values();
+            admissions::restore(&files, open, &local, time.now(monotonic));
+        }
         local.journal = accept(&files, &replayed, &local)?;
         // The secret stays, so the numbers of reservations must not repeat.
         local.next_id = AtomicU64::new(time.now(monotonic).log.as_nanos());

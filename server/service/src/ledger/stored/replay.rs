@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use parking_lot::Mutex;
 use tollgate_core::key::Key;
 use tollgate_core::plan::Label;
+use tollgate_core::reservation::{Reservation, ReservationId};
 use tollgate_core::store::DurableCounter;
 use tollgate_proto::log::JournalRecord;
 
@@ -20,7 +21,7 @@ use super::{in_file, saved};
 use crate::ledger::LocalLedger;
 
 /// More than a counter with every bound reached.
-const RECORD_BYTES_MAX: usize = 16 << 10;
+const RECORD_BYTES_MAX: usize = 512 << 10;
 
 /// What a replay found, apart from counters and damage.
 #[derive(Default)]
@@ -29,12 +30,15 @@ pub(super) struct Replayed {
     pub(super) only_file: Option<FileEnd>,
     /// The files whose unsynced tail was dropped, with its bytes.
     pub(super) tails: Vec<(PathBuf, u64)>,
+    /// The admissions that have not ended.
+    pub(super) admissions: BTreeMap<ReservationId, Reservation>,
 }
 
 /// Reads the journal into `ledger`, and reports damage to `files`.
 pub(super) fn replay(files: &mut Inventory, ledger: &LocalLedger) -> io::Result<Replayed> {
     let mut replayed = Replayed::default();
-    let mut replay = Replay { files, ledger, doubtful: BTreeMap::new(), baseless: BTreeSet::new() };
+    let (doubtful, baseless, admissions) = Default::default();
+    let mut replay = Replay { files, ledger, doubtful, baseless, admissions };
     let numbers = replay.files.journals.clone();
     for &number in &numbers {
         let path = journal_path(&replay.files.dir, number);
@@ -50,7 +54,7 @@ pub(super) fn replay(files: &mut Inventory, ledger: &LocalLedger) -> io::Result<
         let what = format!("has the balance of {name}, but may lack its name and its history");
         replay.files.report(&replay.files.dir.clone(), what);
     }
-    Ok(replayed)
+    Ok(Replayed { admissions: replay.admissions, ..replayed })
 }
 
 struct Replay<'a> {
@@ -60,6 +64,7 @@ struct Replay<'a> {
     doubtful: BTreeMap<Key, DurableCounter>,
     /// The counters that were rebuilt from a partial record.
     baseless: BTreeSet<Key>,
+    admissions: BTreeMap<ReservationId, Reservation>,
 }
 
 impl Replay<'_> {
@@ -103,6 +108,10 @@ impl Replay<'_> {
     }
 
     fn apply(&mut self, record: JournalRecord) {
+        if let Some((id, state)) = record.admission {
+            self.admissions.remove(&id);
+            return self.admissions.extend(state.map(|state| (id, state)));
+        }
         let key = record.key;
         let Some(mut shard) = self.ledger.shard(key).map(Mutex::lock) else { return };
         let before = shard.accounts().get(key);
@@ -124,7 +133,9 @@ impl Replay<'_> {
 
     fn report_gap(&mut self, path: &Path, gap: &Gap) {
         let mut what = format!("has {} damaged bytes at byte {}", gap.bytes, gap.at);
-        if let Ok(record) = JournalRecord::decode(&gap.record) {
+        if let Ok(record) = JournalRecord::decode(&gap.record)
+            && record.admission.is_none()
+        {
             let key = record.key;
             self.doubtful.extend(record.apply(None).map(|counter| (key, counter)));
             what += &format!(", which probably changed {}", self.name(key));

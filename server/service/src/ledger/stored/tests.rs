@@ -4,7 +4,7 @@ use std::fs;
 
 use tempfile::TempDir;
 use tollgate_config::ResponseOptions;
-use tollgate_core::command::{ChargeOp, HashSlot, HoldAction, HoldOp, HoldUpdate};
+use tollgate_core::command::{ChargeOp, FinalCost, HashSlot, HoldAction, HoldOp, HoldUpdate};
 use tollgate_core::descriptor::{Charge, Descriptor, Entry, Request};
 use tollgate_core::key::{DomainTag, Key, ReservationId};
 use tollgate_core::limit::{NAMED_DOMAIN, NAMED_KEY, Quota, Storage, Unit};
@@ -101,21 +101,18 @@ fn deleted_journal_is_written_again() {
     assert_eq!(Node::start(&dir, START, 1_000).hit("monthly", "a"), 98);
 }
 
-#[test]
-fn export_charges_running_requests() {
-    let dir = tempfile::tempdir().unwrap();
-    fs::create_dir_all(dir.path().join("groups/0")).unwrap();
-    fs::write(dir.path().join("identity"), "").unwrap();
-    let node = Node::start(&dir, START, 1_000);
+/// Starts a request that holds 7 hits.
+fn admit(node: &Node, quota: Quota) {
     let op = ChargeOp {
         key: Key::from_halves(1, 1),
         slot: HashSlot(0),
-        quota: Quota { storage: Storage::Durable, ..Quota::per_unit(100, Unit::Year) },
+        quota,
         charge: Charge::Hits(7),
         domain: DomainTag(1),
         text: "tokens".into(),
         shadow: false,
         quota_mode: false,
+        tier: None,
     };
     let holds = [HoldOp { op, is_fixed: true, name: Some("tokens".into()) }];
     let ledger = &node.stored.ledger;
@@ -124,8 +121,38 @@ fn export_charges_running_requests() {
     local.admit(id, &holds, &[], &clock).unwrap();
     let action = HoldAction::Renew(Duration::from_secs(9));
     local.update_hold(&HoldUpdate { id, action }, &clock);
+}
+
+#[test]
+fn export_charges_running_requests() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::create_dir_all(dir.path().join("groups/0")).unwrap();
+    fs::write(dir.path().join("identity"), "").unwrap();
+    let node = Node::start(&dir, START, 1_000);
+    admit(&node, Quota { storage: Storage::Durable, ..Quota::per_unit(100, Unit::Year) });
     node.stop();
     let clock = Arc::new(ManualClock::starting_at(START));
     let exported = StoredCounters::export(dir.path(), clock, Tolerance::None).unwrap().unwrap();
-    assert_eq!(exported.group.bucket(holds[0].op.key).unwrap().account().unwrap().hits, 7);
+    assert_eq!(exported.group.bucket(Key::from_halves(1, 1)).unwrap().account().unwrap().hits, 7);
+}
+
+#[test]
+fn crash_keeps_running_requests() {
+    let plain = Quota::per_unit(100, Unit::Year);
+    let quota = Quota { storage: Storage::Durable, keeps_books: true, ..plain };
+    let (key, id) = (Key::from_halves(1, 1), ReservationId::from_halves(1, 1));
+    let dir = tempfile::tempdir().unwrap();
+    admit(&Node::start(&dir, START, 1_000), quota);
+    let action = HoldAction::Settle(vec![FinalCost::measured("tokens", 40)]);
+    let end = HoldUpdate { id, action };
+    // The second start rewrites the journal.
+    (0..2).for_each(|_| drop(Node::start(&dir, START, 1_000)));
+    for (held, budgets) in [(7, 1), (0, 0), (0, 0)] {
+        let ledger = Node::start(&dir, START, 1_000).stored.ledger;
+        let (local, now) = (ledger.local().unwrap(), ledger.local_now());
+        assert_eq!(local.read(key, |shard| shard.held(key, now).total()), Some(held));
+        assert_eq!(local.update_hold(&end, &|| now).budgets().len(), budgets);
+        let spent = local.read(key, |shard| Some(shard.accounts().get(key)?.account()?.hits));
+        assert_eq!(spent.flatten(), Some(40));
+    }
 }

@@ -1,0 +1,68 @@
+//! The commands on durable counters whose effect each feature level must keep.
+
+use super::*;
+use crate::meta::LEVEL_OF_BOOKS;
+
+/// A metered month and credits, with top-ups, notices and a deletion.
+pub(super) fn commands(level: u32) -> Vec<Command> {
+    let keeps_books = level >= LEVEL_OF_BOOKS;
+    let period =
+        Period { boundaries: [1_698_793_200, 1_701_385_200, 1_704_063_600], utc_offset: 60 };
+    let op = |number: u64, window, hits| {
+        let (storage, is_metered, notifies) = (Storage::Durable, number != 21, true);
+        let quota =
+            Quota { period, storage, is_metered, notifies, ..Quota::per_window(10, window) };
+        let quota = Quota { keeps_old_days: level >= LEVEL_OF_OLD_DAYS, keeps_books, ..quota };
+        let quota = Quota { source: QuotaSource(u32::from(level >= LEVEL_OF_DECISIONS)), ..quota };
+        ChargeOp { quota, ..charging(number, Charge::Hits(hits)) }
+    };
+    let (month, credits) = (op(18, Window::calendar(Unit::Month), 8), op(21, Window::ENDLESS, 14));
+    let shadow =
+        ChargeOp { quota: Quota { excess: Excess::Record, ..month.quota }, ..month.clone() };
+    let refused = op(24, Window::ENDLESS, 1);
+    let refused = ChargeOp {
+        quota: Quota { storage: Storage::DurableIfPresent, ..refused.quota },
+        ..refused
+    };
+    let deleted = op(27, Window::calendar(Unit::Month), 1);
+    let updates = vec![
+        AccountUpdate { key: deleted.key, action: AccountAction::Delete },
+        AccountUpdate { key: month.key, action: AccountAction::Acknowledge(Wall::default()) },
+    ];
+    let each = |charges| Command::Charge { charges, atomicity: Atomicity::Independent };
+    let (name, books) =
+        if keeps_books { ("payment".into(), books(&month)) } else { Default::default() };
+    let all = [
+        Command::TopUp { op: Box::new(credits.clone()), id: 9, name, hits: 5 },
+        each(vec![month, shadow, credits, deleted]),
+        each(vec![refused]),
+        Command::UpdateAccounts { updates },
+    ];
+    all.into_iter().chain(books).collect()
+}
+
+/// A denial, an estimated cost, and two released admissions of which one gets its cost later.
+fn books(month: &ChargeOp) -> Vec<Command> {
+    let op = |hits| ChargeOp {
+        key: Key::from_halves(30, 30),
+        charge: Charge::Hits(hits),
+        tier: Some("pro".into()),
+        ..month.clone()
+    };
+    let id = |number| ReservationId::from_halves(number, 2).in_groups(0);
+    let admit = |number, hits| {
+        let holds = vec![HoldOp { op: op(hits), is_fixed: true, name: Some("month".into()) }];
+        Command::Admit { id: id(number), holds, charges: Vec::new() }
+    };
+    let settle = |number, costs| HoldUpdate { id: id(number), action: HoldAction::Settle(costs) };
+    let updates = vec![settle(11, Vec::new()), settle(12, vec![FinalCost::measured("month", 3)])];
+    vec![
+        admit(10, 11),
+        admit(11, 2),
+        admit(12, 2),
+        admit(13, 2),
+        Command::Release { id: id(12) },
+        Command::Release { id: id(13) },
+        Command::UpdateHolds { updates },
+    ]
+}

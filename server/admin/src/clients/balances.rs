@@ -1,0 +1,59 @@
+//! Exports the balances of credit counters.
+
+use tollgate_admin_api::view::{CreditBalance, CreditBalances, CreditGrant};
+use tollgate_core::bucket::Grant;
+use tollgate_service::snapshot::ActiveConfig;
+use tollgate_telemetry::time_format::rfc3339;
+
+use super::ClientHandler;
+use super::credits::credit_limit;
+use super::export::{ExportQuery, Exported};
+use crate::error::ApiResult;
+use crate::request::Query;
+
+impl ExportQuery {
+    /// The parameters of `GET /v1/usage/balances`.
+    pub(crate) fn parse(query: &str) -> ApiResult<Self> {
+        Self::new(&Query::parse(query, &["client", "name", "format", "after", "limit"])?)
+    }
+}
+
+impl ClientHandler<'_> {
+    /// One page of balances.
+    pub(crate) async fn balances(&self, query: &ExportQuery) -> ApiResult<CreditBalances> {
+        let active = self.decider.snapshot();
+        let has_grants = query.client.is_some() && !query.is_csv;
+        let row = |counter: Exported<'_>| vec![balance(&active, counter, has_grants)];
+        let mut page = self.export(query, &active, |account| account.is_endless, row).await?;
+        page.warnings
+            .extend(query.name.as_ref().and_then(|name| credit_limit(&active, name).err()));
+        Ok(CreditBalances { balances: page.rows, next: page.next, warnings: page.warnings })
+    }
+}
+
+fn balance(active: &ActiveConfig, counter: Exported<'_>, has_grants: bool) -> CreditBalance {
+    let account = counter.account;
+    let quota = active.with_operation_at(counter.key, counter.text, counter.now, |operation| {
+        let quota = active.current_quota(operation, account.applied_quota());
+        // An unlimited tier has no balance, so show the one that the client has without it.
+        if quota.is_unlimited() { operation.quota } else { quota }
+    });
+    // Below feature level 16 too, the starting balance has paid for the first hits.
+    let mut migrated = account.clone();
+    migrated.open_books();
+    let account = if quota.is_some_and(|quota| quota.keeps_books) { &migrated } else { account };
+    let balance = account.balance(quota.map(|quota| quota.limit).or(account.limit).unwrap_or(0));
+    let named = account.grants().iter().filter(|grant| has_grants && !grant.name.is_empty());
+    let grant =
+        |it: &Grant| CreditGrant { id: it.name.to_string(), amount: it.hits, at: rfc3339(it.at) };
+    CreditBalance {
+        labels: counter.labels(),
+        client: counter.client,
+        limit: counter.limit,
+        of: counter.of,
+        balance,
+        bought: migrated.bought().min(balance.try_into().unwrap_or(0)),
+        spent: account.hits,
+        grants: named.map(grant).collect(),
+    }
+}
