@@ -24,6 +24,7 @@ mod limit;
 pub mod minted;
 mod policy;
 pub mod reasons;
+mod renames;
 mod request;
 mod requirement;
 #[cfg(test)]
@@ -62,6 +63,7 @@ pub use self::limit::{
 pub use self::policy::{
     Expression, Inputs, Policy, PolicyContext, PolicyError, PolicyResult, ResultType,
 };
+pub use self::renames::{Aliases, Renames};
 pub use self::request::{AuthRequest, Headers, NormalizedTarget};
 pub use self::requirement::{AuthnOutcome, Requirement};
 pub use self::trusted_proxy::{TrustedProxy, network_contains, parse_network};

@@ -29,18 +29,36 @@ impl Authorizer {
         }
         let record =
             identity.client.as_deref().and_then(|name| self.clients.as_ref()?.client(name));
-        let Some(record) = record else { return Ok(Arc::clone(verdict.identity.insert(identity))) };
+        let Some(record) = record else {
+            return Ok(Arc::clone(verdict.identity.insert(self.rename_tier(identity))));
+        };
         let is_known = !is_assumed || self.provider(&identity.provider).is_some();
-        if is_known && !record.accepts(&identity.provider) {
+        if is_known
+            && !record.accepts(&identity.provider)
+            && !self.renames.providers.all(&identity.provider).iter().any(|it| record.accepts(it))
+        {
             verdict.identity = Some(identity);
             return Err(Denial::new(reasons::CLIENT_PROVIDER));
         }
         let is_suspended = record.is_suspended;
-        let identity = verdict.identity.insert(record.apply_to(identity));
+        let identity = verdict.identity.insert(self.rename_tier(record.apply_to(identity)));
         if is_suspended {
             return Err(suspended());
         }
         Ok(Arc::clone(identity))
+    }
+
+    /// Policies, upstreams and logs see a tier's current name.
+    #[inline]
+    fn rename_tier(&self, mut identity: Arc<Identity>) -> Arc<Identity> {
+        if !self.renames.tiers.is_empty()
+            && let Some(tier) = &identity.tier
+            && let Some(current) = self.renames.tiers.all(tier).last()
+            && **current != **tier
+        {
+            Arc::make_mut(&mut identity).tier = Some(Box::from(&**current));
+        }
+        identity
     }
 }
 

@@ -50,7 +50,7 @@ use crate::denial::Denial;
 use crate::reasons;
 use crate::{
     AuthRequest, AuthnResult, Carrier, ClientStore, CredentialError, Identity, NormalizedTarget,
-    Policy, PolicyContext, PolicyResult, RouteLimit, jwt,
+    Policy, PolicyContext, PolicyResult, Renames, RouteLimit, jwt,
 };
 
 /// The context key with which a proxy names a request's route.
@@ -70,6 +70,7 @@ pub struct Authorizer {
     /// The identity of every request on a public route.
     anonymous: Arc<Identity>,
     clients: Option<Arc<dyn ClientStore>>,
+    renames: Arc<Renames>,
 }
 
 /// Common credential headers, possibly meant only for the upstream.
@@ -111,13 +112,27 @@ impl Authorizer {
         let carriers = CARRIERS.into_iter().chain(providers.iter().flat_map(Provider::headers));
         let carriers = carriers.map(Into::into).collect();
         let anonymous = Arc::new(Identity::anonymous(None));
-        Self { table, providers, carriers, tolerated, anonymous, clients: None }
+        Self {
+            table,
+            providers,
+            carriers,
+            tolerated,
+            anonymous,
+            clients: None,
+            renames: Arc::default(),
+        }
     }
 
     /// Applies the records of `clients` to every identity.
     #[must_use]
     pub fn with_clients(self, clients: Arc<dyn ClientStore>) -> Self {
         Self { clients: Some(clients), ..self }
+    }
+
+    /// Accepts the former names of tiers and providers in credentials and records.
+    #[must_use]
+    pub fn with_renames(self, renames: Arc<Renames>) -> Self {
+        Self { renames, ..self }
     }
 
     /// Whether nothing at all is allowed, because there are no routes.

@@ -122,6 +122,20 @@ impl LimitAttribute {
         }
     }
 
+    /// The value of `key` in a counter, where a tier or provider keeps its oldest name.
+    pub fn stored_value<'v>(
+        &self,
+        renames: &'v crate::Renames,
+        key: &str,
+        value: &'v str,
+    ) -> &'v str {
+        match (self, key) {
+            (Self::Tier, _) | (_, "tier") => renames.tiers.stored(value),
+            (Self::Provider, _) | (_, "provider") => renames.providers.stored(value),
+            _ => value,
+        }
+    }
+
     /// The unusable claim that would have supplied its value.
     pub(super) fn unusable<'i>(&self, identity: &'i Identity) -> Option<&'i UnusableClaim> {
         identity.unusable.iter().find(|unusable| match (self, unusable.field) {

@@ -40,7 +40,7 @@ impl RouteLimit {
     /// The estimate of a request that holds `hits`, if the limit has a cost to settle.
     pub fn estimate(&self, hits: u64, input: &LimitInput<'_>) -> Option<Estimate> {
         let saved = save(self.response_cost()?, input);
-        Some(Estimate { limit: self.name.to_string(), hits, saved })
+        Some(Estimate { limit: self.stored_name().to_string(), hits, saved })
     }
 
     /// The slots or hits that a request holds.

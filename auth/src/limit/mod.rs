@@ -27,13 +27,17 @@ pub use self::quotas::Tier;
 pub use self::response_cost::{CostBasis, Estimate, ResponseCost, UsageSource};
 use self::source::ValueFault;
 pub use self::source::{BODY_KEY, Location, ValueSource, body_context_value};
-use crate::{CustomResponse, Denial, Expression, Policy, PolicyResult, network_contains, reasons};
+use crate::{
+    CustomResponse, Denial, Expression, Policy, PolicyResult, Renames, network_contains, reasons,
+};
 
 /// A named limit, as a route uses it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RouteLimit {
     /// The limit's name.
     pub name: Arc<str>,
+    /// Present if the limit was renamed, or if any tier or provider was.
+    pub renames: Option<Arc<Renames>>,
     /// The attributes that key the limit, with their descriptor keys.
     pub by: Box<[(Arc<str>, LimitAttribute)]>,
     /// Per-tier quotas that differ from the default.
@@ -129,11 +133,26 @@ impl RouteLimit {
         Ok(cost)
     }
 
-    /// The entries of its descriptor in the domain of named limits: its name, and one for each
-    /// value.
+    /// The entries of its descriptor in the domain of named limits: its stored name, and one for
+    /// each value.
     pub fn entries<'a>(&'a self, values: &'a [Cow<'_, str>]) -> impl Iterator<Item = Entry<'a>> {
-        let by = self.by.iter().zip(values).map(|((key, _), value)| Entry { key, value });
-        std::iter::once(Entry { key: NAMED_KEY, value: &self.name }).chain(by)
+        let by = self.by.iter().zip(values).map(|((key, by), value)| match &self.renames {
+            None => Entry { key, value },
+            Some(renames) => Entry { key, value: by.stored_value(renames, key, value) },
+        });
+        std::iter::once(Entry { key: NAMED_KEY, value: self.stored_name() }).chain(by)
+    }
+
+    /// The name that the limit has in counters, holds and records: its oldest.
+    #[inline]
+    pub fn stored_name(&self) -> &Arc<str> {
+        self.renames.as_ref().and_then(|it| it.limits.all(&self.name).first()).unwrap_or(&self.name)
+    }
+
+    /// Whether this is the limit's name, or a former one.
+    #[inline]
+    pub fn has_name(&self, name: &str) -> bool {
+        *self.name == *self.renames.as_ref().map_or(name, |it| it.limits.current(name))
     }
 
     /// The values for [`Self::by`] that all of a caller's requests have; `None` if they depend on

@@ -39,7 +39,7 @@ impl RouteLimit {
         tier: Option<&str>,
     ) -> Option<Quota> {
         let own = |all: &[QuotaOverride], source| {
-            let custom = all.iter().find(|custom| *custom.limit == *self.name)?;
+            let custom = all.iter().find(|custom| self.has_name(&custom.limit))?;
             Some(Quota { source, ..self.quota_of(custom)? })
         };
         if let Some(quota) = own(of_key, QuotaSource::KEY) {
@@ -52,6 +52,7 @@ impl RouteLimit {
         }
         // A route's tiers have replaced those of the same name.
         let tier = tier?;
+        let tier = self.renames.as_ref().map_or(tier, |it| it.tiers.current(tier));
         self.tiers.iter().find(|one| *one.name == *tier).map(|tier| tier.quota)
     }
 
@@ -65,7 +66,7 @@ impl RouteLimit {
     /// Whether both count in the same counters.
     pub fn has_counters_of(&self, other: &Self) -> bool {
         let shape = |limit: &Self| limit.quota.map(|quota| quota.shape(0));
-        self.name == other.name
+        self.stored_name() == other.stored_name()
             && self.by.iter().map(|by| &by.0).eq(other.by.iter().map(|by| &by.0))
             && shape(self) == shape(other)
     }

@@ -18,6 +18,7 @@ pub(crate) enum AdminOp {
     Explain,
     ExplainRequest,
     Status,
+    Dependencies,
     Cluster,
     ChangeCluster,
     Backup,
@@ -61,7 +62,7 @@ impl AdminOp {
     pub(crate) const fn reports_records(self) -> bool {
         matches!(self, Self::ListKeys | Self::ShowKey | Self::ListClients | Self::ShowClient)
             || matches!(self, Self::ListRevocations | Self::ListBlocks | Self::ListTokens)
-            || matches!(self, Self::Usage | Self::UsageHistory)
+            || matches!(self, Self::Usage | Self::UsageHistory | Self::Dependencies)
     }
 }
 
@@ -99,6 +100,7 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     endpoint("POST", "/v1/explain", Role::Viewer, AdminOp::Explain),
     endpoint("POST", "/v1/explain/request", Role::Viewer, AdminOp::ExplainRequest),
     endpoint("GET", "/v1/status", Role::Viewer, AdminOp::Status),
+    endpoint("GET", "/v1/dependencies", Role::Viewer, AdminOp::Dependencies),
     endpoint("GET", "/v1/cluster", Role::Viewer, AdminOp::Cluster),
     endpoint("POST", "/v1/cluster", Role::Admin, AdminOp::ChangeCluster),
     endpoint("POST", "/v1/backup", Role::Admin, AdminOp::Backup),

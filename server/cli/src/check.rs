@@ -3,9 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use tollgate_config::{FileKind, InspectHost, Issue, Report, Summary, annotate, check, ratelimit};
+use tollgate_admin_api::view::Dependencies;
+use tollgate_config::stranded::Finding;
+use tollgate_config::{
+    FileKind, InspectHost, Issue, Issues, Report, Summary, annotate, check, ratelimit,
+};
 use tollgate_core::text::counted;
 
+use super::client::AdminClient;
 use super::error::{CliError, CliResult};
 use super::exit::{Cause, Exit};
 use super::output::{self, Diagnostics, JsonOutput, Output, Tone, sanitize};
@@ -78,8 +83,24 @@ fn issue_views(issues: &[Issue]) -> Vec<IssueView> {
 ///
 /// # Errors
 /// If a file is invalid, or writing to standard output fails.
-pub(super) fn run(files: &[PathBuf], output: Output, inspect_host: InspectHost) -> CliResult {
-    let results = check(files, ratelimit::Options::default(), inspect_host);
+pub(super) fn run(
+    files: &[PathBuf],
+    is_live: bool,
+    node: &AdminClient,
+    inspect_host: InspectHost,
+) -> CliResult {
+    let output = node.output;
+    let mut results = check(files, ratelimit::Options::default(), inspect_host);
+    if is_live || node.names_node() {
+        let stored = node.get("/v1/dependencies")?.read()?;
+        for (path, result) in &mut results {
+            if let Ok(summary) = result
+                && let Some(report) = find_stranded(&path.display().to_string(), summary, &stored)
+            {
+                *result = Err(report);
+            }
+        }
+    }
     if output.is_human() {
         for (path, result) in &results {
             print_result(&path.display().to_string(), result, output)?;
@@ -103,6 +124,26 @@ pub(super) fn run(files: &[PathBuf], output: Output, inspect_host: InspectHost) 
         all => format!("found errors in {invalid} of {}", counted(all.len(), "file")),
     };
     Err(CliError::new(Cause::Configuration, message, "tollgate check --help"))
+}
+
+/// Reports the data that a file would strand, and adds warnings for data that is stranded already.
+fn find_stranded(path: &str, summary: &mut Summary, stored: &Dependencies) -> Option<Report> {
+    let mut file = summary.definitions.take()?;
+    file.has_tiers |= stored.has_tiers;
+    let issues = |is_stranded: bool| {
+        let rows = stored.dependencies.iter().filter(|row| row.stranded == is_stranded);
+        let findings = Finding::collect(rows, |on| file.unconfirmed_lack(on));
+        findings.into_iter().map(|finding| Issue::with_file(path, finding.to_string()))
+    };
+    summary.notes.extend(issues(true));
+    let mut errors = Issues::default();
+    for issue in issues(false) {
+        errors.push(issue);
+    }
+    if stored.more {
+        errors.push(Issue::with_file(path, "the node's data has too many distinct names to check"));
+    }
+    errors.into_report()
 }
 
 fn error_summary(path: &Path, report: &Report) -> String {

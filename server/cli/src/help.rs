@@ -116,11 +116,15 @@ settings that are unsafe or have no effect, and what would stop a process on
 this machine: its addresses, directories, sockets, access log and tokens file.
 
 A file may be a Tollgate configuration, a rate-limit file or a pipe. A
-configuration is checked with the files it lists; stored data is not read.
+configuration is checked with the files it lists.
 Rate-limit files from one directory are checked together as one set.
 For a Kubernetes object, a Helm template or another gateway's configuration, the
 error names the format and how to convert it. Source lines are printed without
 comments, and with `<redacted>` in place of any value that may be a secret.
+
+`--live` compares a configuration with the data of a running node; `--socket`
+and `--endpoint` imply it. The file is not sent. Data that the file would strand
+is an error, and data that is already stranded is a warning.
 
 `--env` prints each variable's value, with secrets shown as `(set)`, and its
 effect in Tollgate. It also checks the rate-limit files that the variables name.

@@ -58,7 +58,6 @@ use self::help::{
 };
 use self::invocation::Invocation;
 pub use self::launch::{AddressArgs, Launch};
-use self::output::Output;
 
 /// The footer of the top-level help.
 fn after_help() -> String {
@@ -127,8 +126,11 @@ enum Command {
         /// List and validate the variables of envoyproxy/ratelimit
         #[arg(long, conflicts_with = "files")]
         env: bool,
+        /// Ask a running node which API keys, clients and counters the file would strand
+        #[arg(long, conflicts_with = "env")]
+        live: bool,
         #[command(flatten)]
-        output: Output,
+        node: client::AdminClient,
     },
     /// Print the JSON Schema of `tollgate.yaml`
     #[command(after_help = SCHEMA_HELP)]
@@ -251,8 +253,12 @@ pub fn run(
         }
         Some(Command::Edge { config, take_over }) => launch(Launch::Edge { config, take_over }),
         Some(Command::Agent { config }) => launch(Launch::Agent { config }),
-        Some(Command::Check { env: true, output, .. }) => environment::check(output, inspect_host),
-        Some(Command::Check { files, output, .. }) => check::run(&files, output, inspect_host),
+        Some(Command::Check { env: true, node, .. }) => {
+            environment::check(node.output, inspect_host)
+        }
+        Some(Command::Check { files, live, node, .. }) => {
+            check::run(&files, live, &node, inspect_host)
+        }
         Some(Command::Schema) => print_document(SCHEMA),
         Some(Command::Openapi) => print_document(openapi::COMMITTED),
         Some(Command::Dashboard(dashboard)) => dashboard.run(),

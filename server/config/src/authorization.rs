@@ -10,8 +10,8 @@ use rustls::ClientConfig;
 use tollgate_auth::jwks::{self, StaticKeys};
 use tollgate_auth::jwt::{self, Revocation};
 use tollgate_auth::{
-    ApiKeySettings, Certificates, CredentialSource, RouteLimit, Rule, RuleTable, TrustedProxy,
-    introspection,
+    ApiKeySettings, Certificates, CredentialSource, Renames, RouteLimit, Rule, RuleTable,
+    TrustedProxy, introspection,
 };
 use tollgate_core::path::PathOptions;
 use tollgate_core::route::Match;
@@ -65,15 +65,19 @@ pub struct Authorization {
     pub acme: Option<Arc<crate::Acme>>,
     /// Limits whose balances and history a reload may orphan.
     pub retired_limits: Arc<[String]>,
+    /// The former names of limits, tiers and providers.
+    pub renames: Arc<Renames>,
     /// Files that keys were read from.
     pub files: Vec<PathBuf>,
 }
 
 impl Authorization {
-    /// The name and issuer of each provider of JWTs or opaque tokens.
+    /// The stored name and the issuer of each provider of JWTs or opaque tokens.
     pub fn token_providers(&self) -> Vec<(Arc<str>, tollgate_auth::Issuer)> {
         let settings = self.providers.iter().filter_map(|provider| provider.claims());
-        settings.map(|it| (Arc::clone(&it.name), it.issuer.clone())).collect()
+        settings
+            .map(|it| (self.renames.providers.stored(&it.name).into(), it.issuer.clone()))
+            .collect()
     }
 }
 

@@ -2,14 +2,15 @@
 //!
 //! Limit `login` by `[ip, route]` becomes `limit=login` → `ip` → `route`, with the limit at the
 //! end: a request matches it with the descriptor `limit=login, ip=…, route=…`.
+//! A renamed limit has one such rule for each of its names. All count under the oldest name.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use tollgate_core::descriptor::Entry;
 use tollgate_core::limit::{
-    Bound, Calendar, DuplicateKeyError, Limit, Mode, NAMED_DOMAIN, NAMED_KEY, NamedLimitRef, Node,
-    OnUnavailable, Quota, Rules,
+    Bound, Calendar, Domain, DuplicateKeyError, Limit, LimitSet, Mode, NAMED_DOMAIN, NAMED_KEY,
+    NamedLimitRef, Node, OnUnavailable, Quota, Rules,
 };
 
 /// A named limit's options beside its quota.
@@ -24,13 +25,15 @@ pub(super) struct LimitOptions {
     pub(super) is_hidden: bool,
 }
 
-/// Adds the limit `name`, which counts by the keys `by`, to the domain's rules.
+/// Adds the limit `name`, which counts by the keys `by`, to the domain's rules. `aliases` has all
+/// names of a renamed limit.
 ///
 /// # Errors
 /// Another limit matches the same descriptors.
 pub(super) fn add(
     rules: &mut Rules,
     name: &str,
+    aliases: &[Arc<str>],
     by: &[String],
     quota: Quota,
     options: LimitOptions,
@@ -51,8 +54,24 @@ pub(super) fn add(
         overdraft,
         is_hidden,
         calendar,
+        named: aliases.first().map(|stored| NamedLimitRef {
+            name: Arc::clone(stored),
+            by: by.iter().map(|key| key.as_str().into()).collect(),
+        }),
         ..Limit::new(Bound::Limited(quota), Arc::from(path))
     };
+    for former in aliases.iter().filter(|it| ***it != *name) {
+        add_rule(rules, former, by, limit.clone())?;
+    }
+    add_rule(rules, name, by, limit)
+}
+
+fn add_rule(
+    rules: &mut Rules,
+    name: &str,
+    by: &[String],
+    limit: Limit,
+) -> Result<(), DuplicateKeyError> {
     let keys = by.iter().map(|key| (key.as_str(), ""));
     let steps: Vec<_> = std::iter::once((NAMED_KEY, name)).chain(keys).collect();
     let mut limits: Box<[Limit]> = Box::new([limit]);
@@ -72,7 +91,7 @@ pub(super) fn add(
     inner.map_or(Ok(()), |node| rules.add(node))
 }
 
-/// The limit `name` of these rules, with the keys that it counts by.
+/// The limit `name` of these rules, with its stored name and the keys that it counts by.
 pub(super) fn find<'a>(rules: &'a Rules, name: &str) -> Option<(&'a Limit, NamedLimitRef)> {
     let entry = Entry { key: NAMED_KEY, value: name };
     let mut node = rules.find(&[entry], |_| ())?.node;
@@ -82,10 +101,18 @@ pub(super) fn find<'a>(rules: &'a Rules, name: &str) -> Option<(&'a Limit, Named
         by.push(Arc::from(&*node.key));
     }
     let limit = node.limits.first()?;
-    Some((limit, NamedLimitRef { name: name.into(), by: by.into() }))
+    let name = limit.named.as_ref().map_or_else(|| name.into(), |it| Arc::clone(&it.name));
+    Some((limit, NamedLimitRef { name, by: by.into() }))
 }
 
 /// The names of all limits of these rules.
 pub(super) fn names(rules: &Rules) -> impl Iterator<Item = &str> {
     rules.nodes().iter().map(|node| &*node.value)
+}
+
+/// All limits with their domains, and a renamed limit only once.
+pub fn distinct_limits(set: &LimitSet) -> Vec<(&Domain, &Limit)> {
+    let mut all: Vec<_> = set.limits().collect();
+    all.dedup_by(|next, one| **one.0.name() == *NAMED_DOMAIN && one.1.path == next.1.path);
+    all
 }

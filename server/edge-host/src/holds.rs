@@ -88,7 +88,7 @@ impl Completion for RequestHold {
         active.authorization.authorizer.limits(route).iter().any(|limit| {
             !limit.is_shadow
                 && limit.response_cost().is_some_and(|cost| cost.usage.is_some())
-                && ticket.estimates.iter().any(|it| *it.limit == *limit.name)
+                && ticket.estimates.iter().any(|it| *it.limit == **limit.stored_name())
         })
     }
 

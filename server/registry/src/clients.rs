@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use prost::Message as _;
-use tollgate_auth::{Client, ClientStore};
+use tollgate_auth::{Aliases, Client, ClientStore};
 use tollgate_core::time::Wall;
 use tollgate_proto::records as message;
 use tollgate_raft::meta::{Precondition, Record, RecordWrite, VALUE_BYTES_MAX};
@@ -63,7 +63,8 @@ impl Registry {
     /// A client with the revision of its record.
     pub fn get_client(&self, name: &str) -> Option<(Client, u64)> {
         let record = self.index.find(&record_key::client(name))?;
-        Some((codec::decode_client(name, record.value()), record.revision()))
+        let client = codec::decode_client(name, record.value());
+        Some((self.respell_client(client, Aliases::current), record.revision()))
     }
 
     /// The number of clients that have a record.
@@ -86,6 +87,7 @@ impl Registry {
         });
         let rest = names.filter(|(name, _)| Some(*name) != after);
         let all = rest.map(|(name, record)| codec::decode_client(name, record.value()));
+        let all = all.map(|client| self.respell_client(client, Aliases::current));
         let mut clients: Vec<_> = all.filter(filter).take(count.saturating_add(1)).collect();
         let has_more = clients.len() > count;
         clients.truncate(count);
@@ -106,6 +108,7 @@ impl Registry {
         if revision == 0 {
             self.check_capacity(2)?;
         }
+        let client = &self.respell_client(client.clone(), Aliases::stored);
         let (key, value) = (record_key::client(&client.name), codec::encode_client(client).into());
         let record = RecordWrite { key, value: Some(value), precondition: expecting(revision) };
         self.try_write(vec![record, self.extend_trail(&client.name, entry)]).await

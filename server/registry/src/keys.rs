@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tollgate_auth::minted::{self, MintedToken};
-use tollgate_auth::{ApiKey, ApiKeyStore as _, KeySecret, KeyStatus, SECRETS_MAX, SecretHash};
+use tollgate_auth::{
+    Aliases, ApiKey, ApiKeyStore as _, KeySecret, KeyStatus, SECRETS_MAX, SecretHash,
+};
 use tollgate_config::IssueSettings;
 use tollgate_core::time::Wall;
 use tollgate_raft::meta::{Precondition, Record, RecordWrite};
@@ -136,7 +138,7 @@ impl Registry {
     /// Writes a key that nobody has yet.
     pub async fn add_key(&self, key: &ApiKey) -> Result<(), KeyError> {
         self.check_capacity(1)?;
-        self.write(vec![put(key, Precondition::Absent)]).await?;
+        self.write(vec![self.put(key, Precondition::Absent)]).await?;
         Ok(())
     }
 
@@ -224,7 +226,7 @@ impl Registry {
                 let id = minted::new_id()?;
                 let mut key = spec.clone().into_key(&id, now);
                 key.secrets = vec![secret(sealed, true, now)];
-                writes.push(put(&key, Precondition::Absent));
+                writes.push(self.put(&key, Precondition::Absent));
                 let (key, value) = (record_key::imported(&sealed), Some(Bytes::from(id)));
                 writes.push(RecordWrite { key, value, precondition: Precondition::Absent });
             }
@@ -305,6 +307,7 @@ impl Registry {
             let id = std::str::from_utf8(record.key().get(1..)?).ok()?;
             codec::decode_key(id, record.value())
         });
+        let keys = keys.map(|key| self.respell_key(key, Aliases::current));
         let mut keys: Vec<_> = keys.filter(filter).take(count.saturating_add(1)).collect();
         let has_more = keys.len() > count;
         keys.truncate(count);
@@ -315,7 +318,7 @@ impl Registry {
         let record = self.index.find(&record_key::api_key(id));
         let stored = record.and_then(|record| {
             let key = codec::decode_key(id, record.value())?;
-            Some((record, key))
+            Some((record, self.respell_key(key, Aliases::current)))
         });
         stored.ok_or_else(|| KeyError::Unknown(id.to_owned()))
     }
@@ -335,7 +338,7 @@ impl Registry {
             };
             let gone = before.secrets.iter().filter(is_removed);
             let mut writes: Vec<_> = gone.filter_map(delete_lookup).collect();
-            writes.push(put(&after, Precondition::Revision(record.revision())));
+            writes.push(self.put(&after, Precondition::Revision(record.revision())));
             if self.try_write(writes).await? {
                 return Ok((before, after, edited));
             }
@@ -351,11 +354,12 @@ impl Registry {
             Err(other) => Err(other),
         }
     }
-}
 
-fn put(key: &ApiKey, expects: Precondition) -> RecordWrite {
-    let value = Some(codec::encode_key(key).into());
-    RecordWrite { key: record_key::api_key(&key.id), value, precondition: expects }
+    fn put(&self, key: &ApiKey, expects: Precondition) -> RecordWrite {
+        let key = &self.respell_key(key.clone(), Aliases::stored);
+        let value = Some(codec::encode_key(key).into());
+        RecordWrite { key: record_key::api_key(&key.id), value, precondition: expects }
+    }
 }
 
 /// The write that deletes an imported secret's lookup record.

@@ -25,6 +25,7 @@ mod index;
 mod key_spec;
 mod key_store;
 mod keys;
+mod names;
 mod provider_scope;
 mod record_cache;
 mod record_key;

@@ -1,5 +1,6 @@
 //! Revocations of JWTs before they expire.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use prost::Message as _;
@@ -150,6 +151,18 @@ impl Registry {
         self.blocks().token_providers.store(providers.into());
     }
 
+    /// The active configuration's providers.
+    pub fn token_providers(&self) -> Arc<Vec<TokenProvider>> {
+        self.blocks().token_providers.load_full()
+    }
+
+    /// Whether a revocation or block was meant for a provider that is not among these.
+    pub fn lacks_scoped_provider(&self, providers: &[TokenProvider]) -> bool {
+        let revocations = self.revocations(None, 1, |it| it.scope.lacks_provider(providers));
+        let blocks = self.blocks().list(None, 1, |it| it.scope.lacks_provider(providers));
+        !(providers.is_empty() || revocations.is_empty() && blocks.is_empty())
+    }
+
     /// The scope of a new revocation or block for this issuer.
     pub fn scope_for(&self, issuer: &str) -> ProviderScope {
         if issuer != Issuer::UNNAMED {
@@ -256,9 +269,8 @@ impl Revocations for Registry {
         }
         let is_revoked_at = |provider| {
             self.revokes(RevocationKey { issuer: Issuer::UNNAMED, ..token }, |record| {
-                RevocationRecord::read(record).is_some_and(|it| {
-                    it.scope.covers(provider, token.issuer, &self.blocks().token_providers.load())
-                })
+                RevocationRecord::read(record)
+                    .is_some_and(|it| self.blocks().covers(&it.scope, provider, token.issuer))
             })
         };
         self.revokes(token, |_| true)

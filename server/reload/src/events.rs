@@ -20,10 +20,15 @@ tollgate_runtime::declare_events! {
         /// Watching the configuration files failed. Tollgate polls them every 30 s instead. Action:
         /// Check `error` and the inotify limits. SIGHUP reloads at once.
         pub(crate) CONFIG_WATCH_FAILED = WARN "config_watch_failed" [error],
-        /// The node started with balances or usage history that no limit uses, or with revocations
-        /// that no provider applies. Action: Restore the limit or provider, or list the limit in
-        /// `retired_limits`.
+        /// Durable counters or revocations depend on something that the configuration lacks.
+        /// Action: Restore it, set `renamed_from`, or list the limit in `retired_limits`.
         pub(crate) COUNTERS_ORPHANED = WARN "counters_orphaned" [],
+        /// Clients, or the own quotas of their API keys, depend on something that the configuration
+        /// lacks. Action: Restore it, set `renamed_from`, or change the records.
+        pub(crate) CLIENTS_STRANDED = WARN "clients_stranded" [client],
+        /// API keys have a tier that the configuration lacks. `key` is one of them. Action: Define
+        /// the tier in `tiers`, set `renamed_from`, or move the keys with `tollgate keys update`.
+        pub(crate) TIER_REMOVED = WARN "tier_removed" [tier, key, client],
         /// A limit counts by a value that clients choose, so one client can fill the counter
         /// store. Action: Add a limit that counts by address, client or user to the same requests.
         pub(crate) LIMIT_KEY_CHOSEN_BY_CLIENTS = WARN "limit_key_chosen_by_clients" [limit],

@@ -9,11 +9,11 @@ mod content_hash;
 pub mod events;
 mod fingerprint;
 mod load;
-mod orphans;
 mod reloader;
 mod restart_required;
 mod schedule;
 mod status;
+mod stranded;
 mod warnings;
 mod watch;
 pub mod xds;
@@ -75,6 +75,7 @@ impl Origin {
 /// Keeps the active configuration in step with its files and its xDS server.
 pub struct Reload {
     status: ConfigStatus,
+    monitor: stranded::Monitor,
     reload_loop: Option<ReloadLoop>,
     client: Option<(xds::Client, Signal)>,
 }
@@ -103,10 +104,9 @@ impl Reload {
         let clock = Arc::clone(decider.clock());
         metrics::set_config_file_hash(config.file_hash);
         let status = origin.report_load(publisher, &*clock);
-        let orphaned = orphans::warnings(decider, &config.authorization);
-        orphaned.iter().for_each(|warning| log!(events::COUNTERS_ORPHANED, "{warning}"));
+        let monitor = stranded::Monitor::new(Arc::clone(decider), status.clone());
         let warnings = process.log_warnings(config, &origin.warnings, &process.warnings);
-        status.set_warnings([warnings, orphaned].concat());
+        status.set_warnings(warnings);
         let mut client = None;
         if let Some(settings) = origin.xds.clone() {
             let options = ratelimit::Options { merge_domains: config.merge_domains };
@@ -114,7 +114,7 @@ impl Reload {
             client = Some((xds, signal(SignalKind::hangup())?));
         }
         if origin.source == Source::Embedded || !origin.has_files() {
-            return Ok(Self { status, reload_loop: None, client });
+            return Ok(Self { status, monitor, reload_loop: None, client });
         }
         let hangup = signal(SignalKind::hangup())?;
         let changes = Arc::<ChangeSignal>::default();
@@ -134,7 +134,7 @@ impl Reload {
         });
         let worker = ReloadWorker { reloader, watch, fingerprints: FileFingerprints::default() };
         let reload_loop = Some(ReloadLoop { worker, changes, clock, hangup });
-        Ok(Self { status, reload_loop, client })
+        Ok(Self { status, monitor, reload_loop, client })
     }
 
     /// Passes each configuration that a reload applies to `callback`, which must not block.
@@ -171,7 +171,7 @@ impl Reload {
                                         the process to apply changes");
             }
         };
-        tokio::join!(xds, files);
+        tokio::join!(xds, files, self.monitor.run());
         std::future::pending::<()>().await;
     }
 }

@@ -15,7 +15,7 @@ use tollgate_telemetry::metrics;
 use super::content_hash::ContentHash;
 use super::load::{self, EdgeConfigError, LoadError, LoadedConfig, Origin, Source};
 use super::status::ConfigStatus;
-use super::{orphans, restart_required};
+use super::{restart_required, stranded};
 use crate::events::{self, log};
 
 /// Consecutive re-reads of invalid content that changes while being read, before it is refused: it
@@ -96,7 +96,7 @@ pub(super) struct ReloadContext {
     pub(super) access: Arc<AccessControl>,
     /// Keys that are fetched.
     pub(super) sources: Arc<SharedAuthState>,
-    /// Has the counters that a change may orphan.
+    /// Has the counters that a change may strand.
     pub(super) decider: Arc<Decider>,
     /// For status timestamps.
     pub(super) clock: Arc<dyn Clock>,
@@ -171,7 +171,7 @@ impl Reloader {
             return Err(emptied.issue().into());
         }
         process.admit(config, source)?;
-        orphans::refuse(decider, &config.authorization, &source.to_string())
+        stranded::refuse(decider, &config.authorization, &source.to_string())
     }
 
     fn wait(&mut self, origin: &Origin) -> ReloadOutcome {
@@ -206,7 +206,6 @@ impl Reloader {
         self.unstable_reads = 0;
         self.stop_waiting();
         if is_new {
-            let removed = orphans::warn_of_removed(&self.node.decider, &config.authorization);
             let update = update(&config, domains, &self.node.sources);
             // Wait for keys, so valid tokens are not briefly refused.
             self.node.sources.wait_blocking();
@@ -216,7 +215,6 @@ impl Reloader {
             (self.on_applied)(&config);
             self.refused = None;
             let mut warnings = self.node.process.log_warnings(&config, &warnings, &[]);
-            warnings.extend(removed);
             warnings.extend(self.warn_of_restart(&config));
             self.node.status.set_warnings(warnings);
             let now = self.node.clock.wall();

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use tollgate_config::distinct_limits;
 use tollgate_core::time::Wall;
 use tollgate_service::snapshot::Publisher;
 use tollgate_telemetry::metrics;
@@ -37,6 +38,7 @@ struct State {
     name: String,
     sources: BTreeMap<SourceKind, SourceState>,
     warnings: Vec<String>,
+    stranded: Vec<String>,
     /// The warning about domains that both sources define.
     overlap: Option<String>,
     server: Option<ServerState>,
@@ -134,7 +136,8 @@ impl ConfigStatus {
         self.warn_of_overlap(publisher);
         self.accept(hash, at);
         let (active, hash) = (publisher.active(), format!("{:016x}", self.snapshot().hash));
-        let (domains, limits) = (active.limits.domains().len(), active.limits.limit_count());
+        let (domains, limits) =
+            (active.limits.domains().len(), distinct_limits(&active.limits).len());
         log!(events::CONFIG_LOADED, hash, domains, limits, "configuration loaded");
     }
 
@@ -164,6 +167,15 @@ impl ConfigStatus {
     /// Clears this source's error, and returns whether it had one.
     pub(crate) fn recover(&self) -> bool {
         self.update(|source| source.error.take().is_some())
+    }
+
+    /// The warnings about stored data that the configuration strands.
+    pub fn stranded(&self) -> Vec<String> {
+        self.state.lock().stranded.clone()
+    }
+
+    pub(crate) fn set_stranded(&self, warnings: Vec<String>) {
+        self.state.lock().stranded = warnings;
     }
 
     /// Replaces the warnings of the files and of the process.
@@ -229,7 +241,13 @@ impl State {
                 at: first.at.max(second.at),
                 report: format!("{}\n{}", first.report, second.report),
             }),
-            warnings: self.warnings.iter().chain(&self.overlap).cloned().collect(),
+            warnings: self
+                .warnings
+                .iter()
+                .chain(&self.overlap)
+                .chain(&self.stranded)
+                .cloned()
+                .collect(),
             server: self.server.clone(),
         }
     }

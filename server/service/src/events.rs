@@ -34,9 +34,6 @@ tollgate_runtime::declare_events! {
         /// The cluster had resumed by a wrong clock, and now follows the majority; `count` durable
         /// counters were redated. Action: Correct the clock that `tollgate status` warns of.
         pub(crate) CLOCK_CORRECTED = WARN "clock_corrected" [from, to, count],
-        /// The records of some clients name a provider or a tier that the configuration lacks;
-        /// `client` is the first. Action: Restore the name, or run `tollgate clients set`.
-        pub(crate) CLIENTS_STRANDED = WARN "clients_stranded" [client],
         /// A stopping node could not save its counters. Action: Repair the disk.
         pub(crate) COUNTERS_NOT_SAVED = ERROR "counters_not_saved" [folder, error],
         /// The durable counters have reached their bound, so requests that need a new one fail.
@@ -106,9 +103,6 @@ tollgate_runtime::declare_events! {
         /// A starting edge found no node with all of its routes, and serves the others. Action: Run
         /// `tollgate status` on the edge, and deploy the same routes to edges and nodes.
         pub(crate) ROUTES_UNCONFIRMED = WARN "routes_unconfirmed" [reason],
-        /// A reload removed a tier that API keys still use. `key` is one of them. Action: Restore
-        /// the tier in `tiers`, or move the keys with `tollgate keys update`.
-        pub(crate) TIER_REMOVED = WARN "tier_removed" [tier, key, client],
         /// An address exceeded `authorization.api_keys.invalid_key_rate`. Its invalid API keys now
         /// get 429. Action: Fix the client's key, or block `address` if it is guessing keys.
         pub(crate) WRONG_KEYS_SLOWED = WARN "wrong_keys_slowed" [number, address],

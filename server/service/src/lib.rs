@@ -7,6 +7,7 @@ mod call_info;
 pub mod codes;
 pub mod decide;
 pub mod decision_api;
+pub mod dependencies;
 pub mod edge_control;
 pub mod error;
 pub mod events;

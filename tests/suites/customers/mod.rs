@@ -5,6 +5,7 @@ mod clocks;
 mod months;
 mod receiver;
 mod records;
+mod renames;
 mod reports;
 mod single_node;
 mod webhooks;

@@ -5,6 +5,7 @@ mod costs;
 mod debt;
 mod model;
 mod proxies;
+mod renames;
 mod seen;
 
 use std::net::SocketAddr;

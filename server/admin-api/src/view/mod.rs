@@ -8,6 +8,7 @@ mod blocks;
 mod clients;
 mod cluster;
 mod counters;
+mod dependencies;
 mod keys;
 mod large;
 mod reservations;
@@ -36,6 +37,7 @@ pub use self::cluster::{
     ClusterChanged, ClusterHealth, ClusterView, GatewayView, GroupView, LayoutView, MemberView,
 };
 pub use self::counters::{CounterRow, Counters, LeaseRow, Reset};
+pub use self::dependencies::{Dependencies, Dependency, DependencyKind, DependencyRow};
 pub use self::keys::{
     KeyChanged, KeyIssued, KeyRow, Keys, KeysImported, RevocationChanged, RevocationRow,
     Revocations, SecretRow, Usage, UsageRow,

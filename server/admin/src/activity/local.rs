@@ -90,7 +90,7 @@ fn node_row(node: &LocalNode, query: &ActivityQuery) -> NodeRow {
         name: node.name.clone(),
         error: None,
         config_hash: format!("{:016x}", config.hash),
-        problems: own.chain(node.problems()).collect(),
+        problems: own.chain(node.problems()).chain(node.config.stranded()).collect(),
         changes: 0,
         dropped: dropped.decisions + dropped.keys + dropped.events,
         status: is_detailed.then(|| Box::new(node.status())),

@@ -68,8 +68,10 @@ struct Call<'a> {
 
 const fn takes_parameters(op: AdminOp) -> bool {
     use AdminOp as Op;
-    !matches!(op, Op::ShowCounter | Op::ShowKey | Op::Explain | Op::ExplainRequest)
-        && !matches!(op, Op::Status | Op::Whoami | Op::ListTokens | Op::ShowClient)
+    !matches!(
+        op,
+        Op::ShowCounter | Op::ShowKey | Op::Explain | Op::ExplainRequest | Op::Dependencies
+    ) && !matches!(op, Op::Status | Op::Whoami | Op::ListTokens | Op::ShowClient)
 }
 
 impl Call<'_> {
@@ -98,6 +100,7 @@ impl Call<'_> {
             Op::Explain => json(&rate_limit::explain(decider, &api.bounds, body).await?),
             Op::ExplainRequest => json(&request::explain(decider, body).await?),
             Op::Status => json(&api.node.status()),
+            Op::Dependencies => json(&api.dependencies().await?),
             Op::Activity => json(&api.feed.read(query).await?),
             Op::Cluster => {
                 let with_hashes = Query::parse(query, &["hashes"])?.flag("hashes")?;

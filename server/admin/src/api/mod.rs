@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 use tollgate_admin_api::role::Role;
-use tollgate_admin_api::view::Counters;
+use tollgate_admin_api::view::{Counters, Dependencies};
 use tollgate_listen::state::HealthState;
 use tollgate_proto::ratelimit;
 use tollgate_registry::Registry;
@@ -20,7 +20,9 @@ use tollgate_registry::access::AccessControl;
 use tollgate_reload::ConfigStatus;
 use tollgate_service::decide::DecideError;
 use tollgate_service::decide::Decider;
+use tollgate_service::dependencies::Census;
 use tollgate_service::edge_control::AttachedEdges;
+use tollgate_service::ledger::Groups;
 
 use crate::activity::{self, Feed};
 use crate::blocks::BlockHandler;
@@ -95,6 +97,15 @@ impl Api {
     /// The listeners that the status reports.
     pub fn listeners(&self) -> &ListenerRegistry {
         &self.node.listeners
+    }
+
+    /// All dependencies of the stored data on a configuration.
+    pub(crate) async fn dependencies(&self) -> Result<Dependencies, DecideError> {
+        self.node.decider.ledger().catch_up(Groups::ALL).await?;
+        let mut census = Census::new(&self.node.decider, &|_| true);
+        census.read_counters(Groups::ALL).await?;
+        census.read_records();
+        Ok(census.finish())
     }
 
     /// Answers other members' queries about activity from now on.

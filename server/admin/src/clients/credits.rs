@@ -166,9 +166,11 @@ impl ClientHandler<'_> {
                 "`limit` or `client` is required: select the counters to delete",
             ));
         }
+        let active = self.decider.snapshot();
+        let limits = &active.authorization.renames.limits;
         let is_wanted = |counter: &DurableCounter| {
             CounterName::parse(&counter.text).is_some_and(|name| {
-                (limit.is_empty() || name.limit == limit)
+                (limit.is_empty() || limits.stored(name.limit) == limits.stored(&limit))
                     && (client.is_empty() || name.client() == Some(&client))
             })
         };

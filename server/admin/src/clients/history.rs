@@ -7,6 +7,7 @@ use time::Date;
 use time::macros::{date, format_description};
 use time::util::days_in_year;
 use tollgate_admin_api::view::{UsageHistory, UsageTotal};
+use tollgate_auth::Aliases;
 use tollgate_config::excerpt;
 use tollgate_core::bucket::{Account, DAYS_MAX, WINDOWS_MAX, WindowTotal};
 use tollgate_core::descriptor::Entry;
@@ -76,10 +77,10 @@ impl HistoryQuery {
         })
     }
 
-    fn is_wanted(&self, counter: &DurableCounter) -> bool {
+    fn is_wanted(&self, counter: &DurableCounter, limits: &Aliases) -> bool {
         // Most labels fail the cheap test, which runs under a lock.
         let has = |value: &String| counter.text.contains(value);
-        let may_match = self.name.iter().all(has)
+        let may_match = self.name.iter().all(|name| has(name) || !limits.is_empty())
             && (self.client.iter().all(has) || Label::is_truncated(&counter.text));
         may_match
             && counter.account().is_some_and(|it| it.window.hits > 0 || it.past.is_some())
@@ -87,7 +88,10 @@ impl HistoryQuery {
                 self.client
                     .as_deref()
                     .is_none_or(|client| name.is_truncated || name.client() == Some(client))
-                    && self.name.as_deref().is_none_or(|limit| name.limit == limit)
+                    && self
+                        .name
+                        .as_deref()
+                        .is_none_or(|limit| limits.stored(name.limit) == limits.stored(limit))
             })
     }
 
@@ -95,7 +99,10 @@ impl HistoryQuery {
     /// retired or removed limit has counted.
     fn first_entry(&self, active: &ActiveConfig) -> Option<Entry<'_>> {
         let first = Entry { key: "client", value: self.client.as_deref()? };
-        let is_selected = |limit: &str| self.name.as_deref().is_none_or(|name| name == limit);
+        let limits = &active.authorization.renames.limits;
+        let is_selected = |limit: &str| {
+            self.name.as_deref().is_none_or(|name| limits.stored(name) == limits.stored(limit))
+        };
         let mut is_known = false;
         for limit in active.authorization.named.iter().filter(|it| is_selected(&it.name)) {
             let is_later = limit.by.iter().skip(1).any(|(key, _)| **key == *first.key);
@@ -143,7 +150,8 @@ impl ClientHandler<'_> {
         let (mut accounts, mut cursor, mut page) =
             (ledger.accounts(groups), Some(after), Vec::new());
         while let Some(from) = cursor.filter(|_| export.totals.len() < query.rows) {
-            let read = accounts.read(from, |counter| query.is_wanted(counter), &mut page);
+            let limits = &active.authorization.renames.limits;
+            let read = accounts.read(from, |counter| query.is_wanted(counter, limits), &mut page);
             cursor = read.await.map_err(DecideError::from)?;
             for (key, counter) in page.drain(..) {
                 export.now = accounts.time();
@@ -218,14 +226,19 @@ impl Export<'_> {
             true => Label::printable(&counter.text),
             false => format_entries(others),
         };
+        let renames = &self.active.authorization.renames;
+        let limit = renames.limits.current(name.limit);
         let total = |day: Day, used, closed| UsageTotal {
             client: name.client().map(str::to_owned),
-            limit: name.limit.to_owned(),
+            limit: limit.to_owned(),
             of: of.clone(),
             date: date(day),
             used,
             closed,
-            tier: record.as_ref().and_then(|record| record.tier.clone()).map(String::from),
+            tier: record
+                .as_ref()
+                .and_then(|record| record.tier.as_deref())
+                .map(|tier| renames.tiers.current(tier).to_owned()),
             labels: record.as_ref().map(|record| record.labels.clone()).unwrap_or_default(),
             ..UsageTotal::default()
         };
@@ -244,9 +257,9 @@ impl Export<'_> {
         }));
         let running = usize::from(account.window.hits > 0);
         if query.precedes(&history.windows[..history.windows.len() - running])
-            && !self.cut.contains(name.limit)
+            && !self.cut.contains(limit)
         {
-            self.cut.insert(name.limit.to_owned());
+            self.cut.insert(limit.to_owned());
         }
     }
 
@@ -276,7 +289,7 @@ impl Export<'_> {
             .iter()
             .filter(|it| it.quota.is_some_and(|it| it.is_metered));
         match name {
-            Some(name) if !metered.any(|limit| *limit.name == **name) => {
+            Some(name) if !metered.any(|limit| limit.has_name(name)) => {
                 let unmetered = || {
                     format!("limit `{}` is not metered; set `metered: true` on it", excerpt(name))
                 };

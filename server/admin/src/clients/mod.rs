@@ -45,6 +45,8 @@ impl ClientHandler<'_> {
                 "`status` must be `active` or `suspended`, found `{other}`"
             )));
         }
+        let active = self.decider.snapshot();
+        let tier = tier.map(|tier| active.authorization.renames.tiers.current(tier));
         let is_match = |client: &Client| {
             let labels = client.labels.iter().map(|(name, value)| format!("{name}={value}"));
             let mut texts = std::iter::once(client.name.to_string()).chain(labels);

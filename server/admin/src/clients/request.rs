@@ -134,8 +134,11 @@ impl UpdateClientRequest {
     ) -> ApiResult<Client> {
         let Self { tier, limits, billing_day, labels, providers, status } = self.clone();
         if let Some(tier) = tier {
-            client.tier = optional("tier", tier)?;
+            client.tier = optional("tier", authorization.renames.tiers.current(&tier).to_owned())?;
         }
+        let current =
+            |(name, it): (String, _)| (authorization.renames.limits.current(&name).to_owned(), it);
+        let limits: BTreeMap<_, _> = limits.into_iter().map(current).collect();
         client.quotas.retain(|own| !limits.contains_key(&*own.limit));
         let set: BTreeMap<_, _> =
             limits.into_iter().filter_map(|(name, it)| Some((name, it?))).collect();

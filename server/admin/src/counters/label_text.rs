@@ -23,6 +23,11 @@ impl<'a> LabelText<'a> {
         let mut respelled = Vec::new();
         for limit in &active.authorization.named {
             let respell = |word: &str| {
+                let name = word.strip_prefix(NAMED_KEY).and_then(|it| it.strip_prefix('='));
+                if limit.has_name(name.unwrap_or(word)) {
+                    let key = word.strip_suffix(name.unwrap_or(word))?;
+                    return Some(format!("{key}{}", limit.stored_name()));
+                }
                 let (key, value) = word.split_once('=')?;
                 Some(format!("{key}={}", sources.respell(&limit.name, key, value)?))
             };
@@ -30,7 +35,7 @@ impl<'a> LabelText<'a> {
                 text.split(' ').map(|word| respell(word).unwrap_or_else(|| word.to_owned()));
             let counted = words.collect::<Vec<_>>().join(" ");
             if counted != text {
-                let limit = format!("{NAMED_KEY}={} ", limit.name);
+                let limit = format!("{NAMED_KEY}={} ", limit.stored_name());
                 respelled.push(Respelled { limit, text: counted });
             }
         }

@@ -48,10 +48,7 @@ pub(crate) async fn page(
         (Some(client), None) => Owner::default().with(&LimitAttribute::Client, client),
         (None, Some(user)) => Owner::default().with(&LimitAttribute::User, user),
         (None, None) => Owner::default(),
-        _ => {
-            let message = "`client` cannot be combined with `user`";
-            return Err(ApiError::bad_request(message));
-        }
+        _ => return Err(ApiError::bad_request("`client` cannot be combined with `user`")),
     };
     let keys = quotas::newest_keys(counters.registry, counters.decider.ledger().wall(), owner);
     let caller = Caller { tier, keys: &keys };
@@ -109,7 +106,8 @@ pub(crate) async fn page(
         .warnings
         .extend(tier.and_then(|tier| warnings::tier(&active, tier)).into_iter().chain(cut));
     let (client, user) = (client.map(str::to_owned), user.map(str::to_owned));
-    Ok(Usage { client, user, tier: identity.tier.map(String::from), ..usage })
+    let tier = identity.tier.map(|it| active.authorization.renames.tiers.current(&it).to_owned());
+    Ok(Usage { client, user, tier, ..usage })
 }
 
 /// The limit, key and value under which routes count a name that they read from the request.
@@ -244,7 +242,7 @@ async fn live_usage(
     let has_truncated = AtomicBool::new(false);
     let is_wanted = |label: &str| {
         let Some((_, entries)) = Label::parse(label) else {
-            let start = |one: &Selection<'_>| format!("{NAMED_KEY}={} ", one.limit.name);
+            let start = |one: &Selection<'_>| format!("{NAMED_KEY}={} ", one.limit.stored_name());
             let is_selected = |one| label_contains(label, &start(one));
             has_truncated.fetch_or(selections.iter().any(is_selected), Ordering::Relaxed);
             return false;
@@ -294,7 +292,7 @@ impl<'a> Selection<'a> {
     }
 
     fn matches(&self, entries: &[Entry<'_>]) -> bool {
-        entries.first() == Some(&Entry { key: NAMED_KEY, value: &self.limit.name })
+        entries.first() == Some(&Entry { key: NAMED_KEY, value: self.limit.stored_name() })
             && self.entry.is_none_or(|entry| entries.contains(&entry))
     }
 

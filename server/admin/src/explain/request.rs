@@ -170,7 +170,9 @@ fn assumptions(
     let Some(applied) = verdict.identity.as_ref().filter(|_| !is_anonymous) else { return notes };
     if applied.is_anonymous {
         notes.push("the assumed identity has no effect, because the route has `auth: none`".into());
-    } else if identity.tier.is_some() && identity.tier != applied.tier {
+    } else if let Some(tier) = &identity.tier
+        && applied.tier.as_deref() != Some(active.authorization.renames.tiers.current(tier))
+    {
         notes.push("the assumed tier has no effect, because the client's record sets one".into());
     }
     notes

@@ -178,7 +178,7 @@ pub(crate) fn numbers(
 ) -> ApiResult<Vec<QuotaOverride>> {
     check_count("limits", limits.len())?;
     let number = |(limit, KeyQuotaText(quota)): (String, KeyQuotaText)| {
-        let Some(charged) = personal.iter().find(|one| *one.name == *limit) else {
+        let Some(charged) = personal.iter().find(|one| one.has_name(&limit)) else {
             let names: Vec<_> = personal.iter().map(|one| &*one.name).collect();
             let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
             return Err(ApiError::bad_request(format!(
@@ -186,7 +186,7 @@ pub(crate) fn numbers(
                      in its `by` (available: {names})"
             )));
         };
-        let number = QuotaOverride { limit: limit.into(), quota };
+        let number = QuotaOverride { limit: Box::from(&*charged.name), quota };
         let KeyQuota::Rate { hits, per, burst } = quota else { return Ok(number) };
         if !per.is_zero() && charged.quota.is_some_and(|own| own.is_concurrent()) {
             let message = format!(

@@ -3,7 +3,8 @@
 mod reading;
 
 use tollgate_admin_api::view::{LimitRow, Limits};
-use tollgate_core::limit::{Bound, Domain, Limit, LimitSet, Quota, Unit};
+use tollgate_config::distinct_limits;
+use tollgate_core::limit::{Bound, Domain, Limit, LimitSet, NAMED_DOMAIN, Quota, Unit};
 use tollgate_core::plan::is_unprintable;
 use tollgate_core::time::NANOS_PER_SECOND;
 use tollgate_reload::{ServerState, StatusSnapshot};
@@ -31,7 +32,8 @@ fn list(set: &LimitSet, domain: Option<&str>, path: Option<&str>) -> Limits {
         domain.is_none_or(|name| name == &**in_domain.name())
             && path.is_none_or(|path| path == &*limit.path)
     };
-    let found = set.limits().filter(|(domain, limit)| is_selected(domain, limit));
+    let found =
+        distinct_limits(set).into_iter().filter(|(domain, limit)| is_selected(domain, limit));
     let limits = found.map(|(domain, limit)| row(domain.name(), limit)).collect();
     Limits { limits, warnings: Vec::new() }
 }
@@ -49,6 +51,7 @@ fn row(domain: &str, limit: &Limit) -> LimitRow {
         Bound::Limited(quota) => Some(quota),
         Bound::Unlimited => None,
     };
+    let is_shared = limit.named.is_some() && domain != NAMED_DOMAIN;
     let windowed = quota.filter(|quota| !quota.is_concurrent());
     let seconds = |quota: Quota| quota.window.nanos() as f64 / NANOS_PER_SECOND as f64;
     LimitRow {
@@ -69,7 +72,7 @@ fn row(domain: &str, limit: &Limit) -> LimitRow {
         shadow: limit.shadow,
         quota_mode: limit.quota_mode,
         unlimited: quota.is_none(),
-        named: limit.named.as_ref().map(|named| named.name.to_string()),
+        named: limit.name.as_deref().filter(|_| is_shared).map(str::to_owned),
         on_unavailable: quota.map(|_| limit.on_unavailable.name().to_owned()),
         mode: quota.map(|_| limit.mode.name().to_owned()),
         cold_start: windowed.map(|quota| quota.cold_start.name().to_owned()),
@@ -99,7 +102,7 @@ pub(crate) fn rlconfig(set: &LimitSet, status: &StatusSnapshot) -> String {
             text.push('\n');
         }
     }
-    for (_, limit) in set.limits() {
+    for (_, limit) in distinct_limits(set) {
         // An unlimited rule has neither unit nor number there; these are its zero values. A window
         // that is no whole unit has none either.
         let (unit, number) = match limit.bound {

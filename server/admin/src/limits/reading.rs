@@ -68,5 +68,5 @@ pub(crate) fn has_response_cost(active: &ActiveConfig, name: &str) -> bool {
     let routes = active.authorization.table.routes.iter();
     let mut limits =
         routes.flat_map(|(_, route)| active.authorization.authorizer.limits(&route.id));
-    limits.any(|limit| limit.response_cost().is_some() && *limit.name == *name)
+    limits.any(|limit| limit.response_cost().is_some() && limit.has_name(name))
 }

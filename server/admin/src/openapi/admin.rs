@@ -58,6 +58,10 @@ impl OperationBuilder<'_> {
             AdminOp::Status => {
                 self.returning::<view::Status>("status", "Returns the node's status.")
             }
+            AdminOp::Dependencies => self.returning::<view::Dependencies>(
+                "dependencies",
+                "Counts the API keys, clients and durable counters by what they need from the configuration.",
+            ),
             AdminOp::Cluster => self
                 .returning::<view::ClusterView>(
                     "cluster",

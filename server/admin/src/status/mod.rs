@@ -79,7 +79,7 @@ impl LocalNode {
                 failure: config.error.as_ref().map(|error| error.report.clone()),
                 warnings: config.warnings.iter().cloned().chain(refusal).collect(),
                 domains: active.limits.domains().len(),
-                limits: active.limits.limit_count(),
+                limits: tollgate_config::distinct_limits(&active.limits).len(),
                 server: config.server.as_ref().map(server),
             },
             route_mismatches: mismatches.iter().map(mismatch).collect(),

@@ -39,6 +39,7 @@ pub(crate) fn clocks(decider: &Decider, effect: &str) -> Option<String> {
 
 /// Warns of a tier without quotas. Policies and upstreams may still use it.
 pub(crate) fn tier(active: &ActiveConfig, tier: &str) -> Option<String> {
+    let tier = active.authorization.renames.tiers.current(tier);
     let tiers = active.authorization.tiers.iter().map(AsRef::as_ref);
     let help = help_unless_known("tier", tier, tiers)?;
     let tier = excerpt(tier);
@@ -48,7 +49,8 @@ pub(crate) fn tier(active: &ActiveConfig, tier: &str) -> Option<String> {
 /// Warns of a key's tier that its client's record replaces.
 pub(crate) fn replaced_tier(active: &ActiveConfig, key: &ApiKey) -> Option<String> {
     let (own, client) = (key.tier.as_ref()?, active.authorization.client(&key.client)?);
-    let tier = client.tier.as_ref().filter(|tier| *tier != own)?;
+    let tiers = &active.authorization.renames.tiers;
+    let tier = Some(tiers.current(client.tier.as_ref()?)).filter(|it| *it != tiers.current(own))?;
     Some(format!(
         "the API key's tier `{}` has no effect, because its client has tier `{}`",
         excerpt(own),
@@ -93,6 +95,7 @@ pub(crate) fn client(active: &ActiveConfig, client: &Client) -> Vec<String> {
 
 /// Warns of a name that no provider has.
 pub(crate) fn provider(active: &ActiveConfig, name: &str) -> Option<String> {
+    let name = active.authorization.renames.providers.current(name);
     let providers = active.authorization.authorizer.providers().iter().map(|it| &*it.name);
     let help = help_unless_known("provider", name, providers)?;
     Some(format!("unknown provider `{}`; {help}", excerpt(name)))
@@ -100,6 +103,7 @@ pub(crate) fn provider(active: &ActiveConfig, name: &str) -> Option<String> {
 
 /// Warns of a name that no limit has.
 pub(crate) fn limit_name(active: &ActiveConfig, name: &str) -> Option<String> {
+    let name = active.authorization.renames.limits.current(name);
     let help =
         help_unless_known("limit", name, active.authorization.named.iter().map(|it| &*it.name))?;
     Some(format!("unknown limit `{}`; {help}", excerpt(name)))
@@ -108,7 +112,7 @@ pub(crate) fn limit_name(active: &ActiveConfig, name: &str) -> Option<String> {
 /// Warns of a key's own rate that no limit accepts.
 pub(crate) fn own_rate(active: &ActiveConfig, own: &QuotaOverride) -> Option<String> {
     let mut limits = active.authorization.personal.iter();
-    let is_accepted = limits.any(|one| *one.name == *own.limit && one.accepts(own));
+    let is_accepted = limits.any(|one| one.has_name(&own.limit) && one.accepts(own));
     let (noun, shape) = match own.quota {
         KeyQuota::Rate { per, .. } if per.is_zero() => ("concurrency", "`concurrent`"),
         _ => ("rate", "window"),
@@ -127,7 +131,7 @@ pub(crate) fn burst(active: &ActiveConfig, own: &QuotaOverride) -> Option<String
     let QuotaOverride { limit, quota: KeyQuota::Rate { hits, burst: None, .. } } = own else {
         return None;
     };
-    let quota = active.authorization.personal.iter().find(|one| *one.name == **limit)?.quota?;
+    let quota = active.authorization.personal.iter().find(|one| one.has_name(limit))?.quota?;
     let burst = quota.burst();
     (burst != quota.limit && ![0, quota.limit].contains(hits)).then(|| {
         format!(

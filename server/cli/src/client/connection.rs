@@ -32,14 +32,14 @@ pub(super) struct ConnectionArgs {
     /// Only the node's user and root can use the socket, and they need no token. The command also
     /// finds an abstract socket of the same name.
     #[arg(long, global = true, value_name = "PATH", conflicts_with = "endpoint")]
-    socket: Option<PathBuf>,
+    pub(super) socket: Option<PathBuf>,
     /// URL of the node: `http://HOST:PORT`, `https://HOST:PORT` or `unix:/PATH` [default:
     /// `$TOLLGATE_ENDPOINT`, else the admin socket]
     ///
     /// A call times out after 30 s, or after 5 s without a connection. The token and certificate
     /// flags are usage errors with a socket.
     #[arg(long, global = true, value_name = "URL")]
-    endpoint: Option<String>,
+    pub(super) endpoint: Option<String>,
     /// File with your admin token, for HTTP and HTTPS endpoints [default: `$TOLLGATE_TOKEN_FILE`]
     ///
     /// The command sends a token in plaintext only to `localhost`, `127.0.0.0/8` and `::1`. It

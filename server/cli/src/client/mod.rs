@@ -50,10 +50,15 @@ pub(super) struct AdminClient {
     #[command(flatten)]
     flags: ConnectionArgs,
     #[command(flatten)]
-    output: Output,
+    pub(super) output: Output,
 }
 
 impl AdminClient {
+    /// Whether a flag selects the node.
+    pub(super) const fn names_node(&self) -> bool {
+        self.flags.socket.is_some() || self.flags.endpoint.is_some()
+    }
+
     /// Sends a GET.
     pub(super) fn get(&self, target: &str) -> Result<JsonOutput, CliError> {
         self.session()?.send(Method::GET, target, "")

@@ -19,6 +19,7 @@ use super::exposure::{Remedy, SERVES_NOBODY, nodes_without_tls};
 use super::preflight::{self, InspectHost};
 use super::ratelimit::{self, LoadedFiles, Options};
 use super::report::{Issue, Issues, Report};
+use super::stranded::Definitions;
 use super::{
     Cluster, Component, Config, Document, EmptyFile, Listeners, document, environment,
     foreign_formats,
@@ -36,7 +37,7 @@ pub enum FileKind {
 }
 
 /// The summary of a valid file.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Summary {
     /// The detected kind of file.
     pub kind: FileKind,
@@ -52,6 +53,8 @@ pub struct Summary {
     pub limits: usize,
     /// Settings that are valid, but are unsafe, have no effect or would stop some process.
     pub notes: Vec<Issue>,
+    /// The parts of a configuration that stored data can depend on.
+    pub definitions: Option<Definitions>,
 }
 
 impl fmt::Display for Summary {
@@ -159,7 +162,11 @@ fn check_one(
     // A route has one entry for each of its paths.
     let routes = config.authorization.routes.chunk_by(|one, next| one.1.id == next.1.id).count();
     let upstreams = config.authorization.table.services.len();
-    Ok((Summary { routes, upstreams, ..summary(FileKind::Tollgate, loaded) }, role))
+    let definitions = Some(Definitions::new(&config.authorization));
+    let mut summary = summary(FileKind::Tollgate, loaded);
+    // Each former name has a rule.
+    summary.limits -= config.limits.nodes().len() - config.authorization.named.len();
+    Ok((Summary { routes, upstreams, definitions, ..summary }, role))
 }
 
 /// A reference without a value is an error if the process that the file is written for needs it,
@@ -222,7 +229,16 @@ fn summary(kind: FileKind, loaded: LoadedFiles) -> Summary {
     let limits = loaded.domains.iter().map(|(_, rules, _)| limits(rules)).sum();
     let file_domains = loaded.domains.iter().filter(|(name, ..)| &**name != NAMED_DOMAIN).count();
     let domains = loaded.domains.len();
-    Summary { kind, domains, file_domains, routes: 0, upstreams: 0, limits, notes: loaded.notes }
+    Summary {
+        kind,
+        domains,
+        file_domains,
+        routes: 0,
+        upstreams: 0,
+        limits,
+        notes: loaded.notes,
+        definitions: None,
+    }
 }
 
 fn limits(rules: &Rules) -> usize {

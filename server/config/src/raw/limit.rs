@@ -26,6 +26,12 @@ pub(crate) struct RawLimit {
     /// `*`.
     #[serde(default)]
     pub(crate) by: Vec<String>,
+    /// Former names, oldest first. The limit keeps its counters, balances, history and own quotas.
+    /// Default: none. Range: at most 8 entries.
+    ///
+    /// See `docs/quotas.md#change-or-remove-a-limit`.
+    #[serde(default)]
+    pub(crate) renamed_from: Vec<String>,
     /// Hits per period, such as `600/min`, `10r/s` or `100/15s`. Replaces `limit` and `window`. A
     /// rate of 0 denies every hit. Default: none. Range: 0 to 9007199254740992 hits per 1ms to 365d.
     ///

@@ -87,7 +87,7 @@ pub(super) use self::telemetry::{
     RawTimeUnit, STATSD_PORT,
 };
 pub use self::telemetry::{LogFormat, LogLevel};
-pub(super) use self::tier::{RawTierBucket, RawTierQuota, RawTiers};
+pub(super) use self::tier::{RawTier, RawTierBucket, RawTierQuota, RawTiers};
 pub(super) use self::traffic::{
     FAILURES, INTERVAL, MIRROR_BYTES, MIRROR_REQUESTS, OPEN_MAX, REQUESTS_MAX, REQUESTS_MIN,
     ROLLOUT_DEADLINE, ROLLOUTS_MAX, RawBreaker, RawFallback, RawMirror, RawOutliers, RawRollout,
@@ -216,7 +216,7 @@ pub(super) struct RawConfig {
     /// `{rate: 10000/m, burst: 500}`, or `unlimited`. Tiers apply on routes, and to callers of the
     /// decision API that name one. Clients without a listed tier get the limit's own quota. A
     /// client that changes tier keeps its counter.
-    pub(super) tiers: RawTiers,
+    pub(super) tiers: BTreeMap<String, RawTier>,
     /// Settings that every route inherits, unless it has `inherit: false`.
     ///
     /// See `docs/routes.md#defaults`.

@@ -42,6 +42,12 @@ pub(crate) struct RawProvider {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawCertificate"))]
     pub(crate) certificate: Option<RawCertificate>,
+    /// Former names, oldest first. Clients that list one of them accept this provider.
+    /// Default: none. Range: at most 8 entries.
+    ///
+    /// See `docs/quotas.md#change-or-remove-a-limit`.
+    #[serde(default)]
+    pub(crate) renamed_from: Vec<String>,
 }
 
 /// A JWT issuer.

@@ -13,6 +13,20 @@ use crate::quantity::Rate;
 /// Quotas by tier and limit name: `{pro: {plan: 10000/m}}`.
 pub(crate) type RawTiers = BTreeMap<String, BTreeMap<String, RawTierQuota>>;
 
+/// A tier at the top of the file.
+#[derive(Clone, Debug, Default, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+pub(crate) struct RawTier {
+    /// Former names, oldest first. Clients, API keys and tokens that have one of them are in this tier.
+    /// Default: none. Range: at most 8 entries.
+    ///
+    /// See `docs/quotas.md#change-or-remove-a-limit`.
+    #[serde(default)]
+    pub(crate) renamed_from: Vec<String>,
+    #[serde(flatten)]
+    pub(crate) quotas: BTreeMap<String, RawTierQuota>,
+}
+
 /// A rate such as `10000/m`, the hits in the limit's window or the requests in flight, a rate with
 /// a burst, or `unlimited`.
 #[derive(Clone, Copy, Debug, Serialize)]
@@ -82,5 +96,33 @@ impl<'de> Deserialize<'de> for RawTierQuota {
             }
         }
         deserializer.deserialize_any(Visitor)
+    }
+}
+
+/// By hand, because `flatten` loses the position of an error.
+impl<'de> Deserialize<'de> for RawTier {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Visitor;
+
+        impl<'de> de::Visitor<'de> for Visitor {
+            type Value = RawTier;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a map")
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+                let mut tier = RawTier::default();
+                while let Some(key) = map.next_key::<String>()? {
+                    if key == "renamed_from" {
+                        tier.renamed_from = map.next_value()?;
+                    } else {
+                        tier.quotas.insert(key, map.next_value()?);
+                    }
+                }
+                Ok(tier)
+            }
+        }
+        deserializer.deserialize_map(Visitor)
     }
 }

@@ -290,7 +290,9 @@ fn warn_of_revocations(root: &Field<'_>, raw: &RawConfig, inputs: &Inputs) {
 /// Without any `tiers`, a tier is only a label for headers and policies.
 fn warn_of_unknown_tiers(root: &Field<'_>, raw: &RawConfig) {
     let of_routes = raw.routes.iter().flat_map(|route| route.tiers.keys());
-    let tiers: Vec<_> = raw.tiers.keys().chain(of_routes).map(String::as_str).collect();
+    let former = raw.tiers.values().flat_map(|tier| &tier.renamed_from);
+    let tiers: Vec<_> =
+        raw.tiers.keys().chain(of_routes).chain(former).map(String::as_str).collect();
     let check = |field: &Field<'_>, name: &str| {
         if name.is_empty() || tiers.is_empty() || tiers.contains(&name) {
             return;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use tollgate_auth::Aliases;
 use tollgate_core::limit::{Mode, Quota, Rules};
 
 use super::{Field, Inputs, LIST_LEN_MAX, long_term};
@@ -21,6 +22,7 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 pub(super) fn validate(
     root: &Field<'_>,
     raw: &RawConfig,
+    aliases: &Aliases,
     entries_max: usize,
     inputs: &mut Inputs,
 ) -> Rules {
@@ -54,7 +56,9 @@ pub(super) fn validate(
         if let Some(message) = options.mode.conflict(&quota) {
             field.key("mode").error(message);
         }
-        if named_limits::add(&mut rules, name, &limit.by, quota, options).is_err() {
+        if named_limits::add(&mut rules, name, aliases.all(name), &limit.by, quota, options)
+            .is_err()
+        {
             field.error(format!(
                 "limit `{}` matches the same descriptors as another limit",
                 excerpt(name)
@@ -83,7 +87,7 @@ fn wait(field: &Field<'_>, raw: &RawLimit, quota: &Quota) -> Duration {
     wait
 }
 
-fn limit_name(field: &Field<'_>, name: &str) {
+pub(super) fn limit_name(field: &Field<'_>, name: &str) {
     let allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-');
     let fits = (1..=LIMIT_NAME_BYTES_MAX).contains(&name.len());
     if !fits || !name.bytes().all(allowed) {

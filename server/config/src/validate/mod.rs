@@ -24,6 +24,7 @@ mod limits;
 mod listeners;
 mod long_term;
 mod placement;
+mod renames;
 mod rollouts;
 mod route_digests;
 mod route_hash;
@@ -164,9 +165,11 @@ fn add_placeholder_hint(issue: Issue, placeholders: &[Issue]) -> Issue {
 fn sections(root: &Field<'_>, raw: &RawConfig, inputs: &mut Inputs) -> Config {
     let bounds = bounds(root, &raw.bounds);
     let listeners = listeners::validate(root, &raw.listeners, &inputs.base_dir);
-    let limits = limits::validate(root, raw, bounds.entries_max, inputs);
+    let renames = Arc::new(renames::validate(root, raw));
+    let limits = limits::validate(root, raw, &renames.limits, bounds.entries_max, inputs);
     long_term::warn_of_volatile_months(root, raw);
-    let authorization = Arc::new(authorization::validate(root, raw, &limits, &listeners, inputs));
+    let authorization =
+        Arc::new(authorization::validate(root, raw, &limits, renames, &listeners, inputs));
     Config {
         node: node(root, raw, &inputs.base_dir),
         bounds,

@@ -13,11 +13,11 @@ use aws_lc_rs::digest::{SHA256, digest};
 use crossbeam_utils::sync::{ShardedLock, ShardedLockReadGuard};
 use foldhash::HashMap;
 use ipnet::IpNet;
-use tollgate_auth::{Identity, Issuer};
+use tollgate_auth::{Identity, Issuer, Renames};
 use tollgate_core::time::Wall;
 
 use super::{Block, BlockId, BlockTarget};
-use crate::TokenProvider;
+use crate::{ProviderScope, TokenProvider};
 
 /// Blocks are divided by the first byte of their IDs, so that agents can fetch only what changed.
 pub(super) const PARTITIONS: usize = 256;
@@ -31,6 +31,8 @@ pub struct BlockTable {
     pub(super) is_loaded: AtomicBool,
     /// The active configuration's providers, which records for the issuer `none` depend on.
     pub(crate) token_providers: ArcSwap<Vec<TokenProvider>>,
+    /// The same configuration's former names.
+    pub(crate) renames: ArcSwap<Renames>,
     /// Sharded, so that the cores that read it write no common cache line.
     blocks: ShardedLock<Blocks>,
 }
@@ -49,6 +51,14 @@ pub(crate) struct Blocks {
 }
 
 impl BlockTable {
+    /// Whether a record covers a token that this provider has accepted, under any of its names.
+    pub(crate) fn covers(&self, scope: &ProviderScope, provider: &str, issuer: &str) -> bool {
+        let configured = self.token_providers.load();
+        let renames = self.renames.load();
+        let mut names = renames.providers.all(provider).iter().map(|it| &**it).chain([provider]);
+        names.any(|name| scope.covers(name, issuer, &configured))
+    }
+
     /// The active block that covers a client's address.
     #[inline]
     pub fn for_address(&self, address: Option<IpAddr>, now: Wall) -> Option<Arc<Block>> {
@@ -88,11 +98,7 @@ impl BlockTable {
                     identity.issuers().any(|own| {
                         own == &**issuer
                             || &**issuer == Issuer::UNNAMED
-                                && block.scope.covers(
-                                    &identity.provider,
-                                    own,
-                                    &self.token_providers.load(),
-                                )
+                                && self.covers(&block.scope, &identity.provider, own)
                     })
                 };
                 issuer.is_empty() || identity.is_some_and(is_covered)

@@ -8,6 +8,7 @@ use tollgate_auth::jwt::{self, RevocationKey, Revocations};
 use tollgate_auth::{ApiKeyStore as _, ApiKeys, Authorizer, Provider, ProviderKind};
 use tollgate_config::WebhookEvent;
 use tollgate_config::authorization::{KeySource, ProviderSettings};
+use tollgate_config::stranded::Definitions;
 use tollgate_edge::Route;
 use tollgate_registry::Registry;
 
@@ -27,13 +28,13 @@ pub fn authorization(
     let providers = config.providers.iter().map(|one| provider(one, sources, &revoked)).collect();
     let authorizer = Authorizer::new(Arc::clone(&config.rules), providers, config.tolerated);
     let authorizer = authorizer.with_clients(Arc::clone(&sources.registry) as _);
+    let authorizer = authorizer.with_renames(Arc::clone(&config.renames));
     let mut events = config.webhooks.iter().flat_map(|webhook| &webhook.events);
     sources.registry.report_ended_rollouts(events.any(|it| *it == WebhookEvent::RolloutEnded));
     let (before, failed) = (config.before.clone(), config.failed.clone());
     let table = Arc::clone(&config.table);
     sources.resume(&table);
-    sources.warn_removed_tiers(&config.tiers);
-    sources.warn_of_stranded_clients(config);
+    sources.registry.set_renames(Arc::clone(&config.renames));
     sources.registry.set_token_providers(config.token_providers());
     let issuers = config.token_providers().into_iter().map(|(_, issuer)| issuer);
     let hash = |route: &Route| (Arc::clone(&route.id), Arc::clone(&route.hash));
@@ -61,13 +62,15 @@ pub fn authorization(
         rollouts: Arc::clone(&config.rollouts),
         webhooks: Arc::clone(&config.webhooks),
         acme: config.acme.clone(),
+        renames: Arc::clone(&config.renames),
+        definitions: Arc::new(Definitions::new(config)),
         retired_limits: Arc::clone(&config.retired_limits),
     }
 }
 
 fn value_sources(config: &tollgate_config::authorization::Authorization) -> ValueSources {
     let of_routes = config.routes.iter().flat_map(|(_, rule)| &rule.limits);
-    ValueSources::new(of_routes.chain(&config.before).chain(&config.failed))
+    ValueSources::new(of_routes.chain(&config.before).chain(&config.failed), &config.renames)
 }
 
 /// Builds one authentication provider.

@@ -9,14 +9,14 @@ use futures_util::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
+use tollgate_auth::Unavailable;
 use tollgate_auth::introspection::{Endpoint, Introspector};
 use tollgate_auth::jwks::{HttpFetcher, KeySet, KeyStore, Proxies, RemoteKeys};
 use tollgate_auth::jwt::TokenCache;
-use tollgate_auth::{ApiKey, Unavailable};
 use tollgate_config::authorization::{Introspection, RemoteJwks};
 use tollgate_core::time::{Clock as _, Monotonic};
 use tollgate_edge::RouteTable;
-use tollgate_registry::{Client, Registry};
+use tollgate_registry::Registry;
 use tollgate_runtime::clock::SystemClock;
 
 use super::file_revocations::FileRevocations;
@@ -44,8 +44,6 @@ pub struct SharedAuthState {
     introspectors: Mutex<Vec<(Introspection, Weak<Introspector>)>>,
     /// The edge's current route table.
     table: Mutex<Arc<RouteTable>>,
-    /// The tiers of the last configuration.
-    tiers: Mutex<Arc<[Box<str>]>>,
     /// HTTP proxies for key fetches, read once from the environment.
     proxies: Proxies,
     clock: SystemClock,
@@ -109,18 +107,16 @@ impl SharedAuthState {
     pub fn new(registry: Arc<Registry>, runtime: Handle) -> Self {
         let tokens = Arc::new(TokenCache::new(TOKEN_CACHE_BYTES));
         let (key_sources, table, tasks) = (Mutex::default(), Mutex::default(), TaskTracker::new());
-        let (revoked, tiers) = (Mutex::default(), Mutex::new(Arc::default()));
         let proxies = Proxies::from_env(|name| std::env::var(name).ok());
         let (clock, is_fetching) = (SystemClock::start(), true);
         Self {
             tokens,
-            revoked,
+            revoked: Mutex::default(),
             registry,
             key_throttle: Arc::default(),
             key_sources,
             introspectors: Mutex::default(),
             table,
-            tiers,
             proxies,
             clock,
             tasks,
@@ -139,56 +135,6 @@ impl SharedAuthState {
         let mut current = self.table.lock();
         table.inherit(&current);
         *current = Arc::clone(table);
-    }
-
-    /// Warns of API keys whose tier was removed; they fall back to the default quotas.
-    pub(super) fn warn_removed_tiers(&self, tiers: &Arc<[Box<str>]>) {
-        let before = std::mem::replace(&mut *self.tiers.lock(), Arc::clone(tiers));
-        let removed = before.iter().filter(|tier| tiers.binary_search(tier).is_err());
-        let removed: Vec<_> = removed.cloned().collect();
-        if removed.is_empty() || self.registry.key_count() == 0 {
-            return;
-        }
-        let registry = Arc::clone(&self.registry);
-        // There may be millions of keys, and a reload must not block.
-        self.tasks.spawn_blocking_on(
-            move || {
-                for tier in removed {
-                    let has_tier = |key: &ApiKey| key.tier.as_ref() == Some(&tier);
-                    let (keys, _) = registry.list_keys(None, 1, has_tier);
-                    if let Some(key) = keys.first() {
-                        log!(
-                            events::TIER_REMOVED, %tier, key = %key.id, client = %key.client,
-                            "some API keys use a tier that is no longer configured"
-                        );
-                    }
-                }
-            },
-            &self.runtime,
-        );
-    }
-
-    /// Warns of a client whose record names a tier or only providers that are not configured.
-    pub(super) fn warn_of_stranded_clients(&self, config: &tollgate_config::Authorization) {
-        if !self.registry.has_clients() {
-            return;
-        }
-        let (registry, tiers) = (Arc::clone(&self.registry), Arc::clone(&config.tiers));
-        let providers = Vec::from_iter(config.providers.iter().map(|it| it.name.to_string()));
-        let warn = move || {
-            let warn = |problem: &str, is_stranded: &dyn Fn(&Client) -> bool| {
-                if let Some(client) = registry.list_clients(None, 1, is_stranded).0.first() {
-                    log!(events::CLIENTS_STRANDED, client = %client.name, "{problem}");
-                }
-            };
-            warn("some clients list no configured provider, so routes deny them", &|client| {
-                !providers.is_empty() && !providers.iter().any(|name| client.accepts(name))
-            });
-            warn("some clients have a tier that is not configured", &|client| {
-                !tiers.is_empty() && client.tier.iter().any(|it| tiers.binary_search(it).is_err())
-            });
-        };
-        self.tasks.spawn_blocking_on(warn, &self.runtime);
     }
 
     /// A source's keys; starts fetching unless they are already held. If only other settings

@@ -197,7 +197,9 @@ impl Decider {
             let mut op = operation.to_charge_op_in(slot);
             op.shadow |= active.responses.modes.shadow;
             if hold.includes(plan, index) {
-                let name = operation.limit.and_then(|limit| limit.name.clone());
+                // The holder's file may have another name for the limit.
+                let stored = operation.label.named.map(|named| &named.name);
+                let name = stored.or_else(|| operation.limit?.name.as_ref()).cloned();
                 holds.push(HoldOp { op, is_fixed: true, name });
             } else {
                 charges.push(op);

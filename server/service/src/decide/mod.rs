@@ -12,7 +12,6 @@ mod check;
 mod clock_repair;
 mod durable_room;
 mod origins;
-mod orphans;
 mod permissions;
 mod preview;
 mod receipt;

@@ -9,7 +9,7 @@ use tollgate_core::bucket::Outcome;
 use tollgate_core::decision::{Code, Decision};
 use tollgate_core::descriptor::Request;
 use tollgate_core::key::{DomainTag, HoldKey};
-use tollgate_core::limit::{Bound, LimitSet};
+use tollgate_core::limit::{Bound, LimitSet, NAMED_DOMAIN};
 use tollgate_core::plan::{Label, Operation, Plan};
 use tollgate_core::time::{Now, Wall};
 use tollgate_telemetry::activity::{
@@ -110,7 +110,9 @@ impl Reporter {
         let mut by_limit = BTreeMap::new();
         let configured = (count > 0).then(|| limits.limits()).into_iter().flatten();
         // A rule that counts in a named limit has its tag.
-        for (domain, limit) in configured.filter(|(_, limit)| limit.named.is_none()) {
+        for (domain, limit) in configured
+            .filter(|(domain, limit)| limit.named.is_none() || **domain.name() == *NAMED_DOMAIN)
+        {
             let is_concurrent = matches!(limit.bound, Bound::Limited(it) if it.is_concurrent());
             if let Some(hits) = by_tag.remove(&(limits.tag(limit), is_concurrent)) {
                 let (domain, path) = (Arc::clone(domain.name()), Arc::clone(&limit.path));

@@ -340,7 +340,8 @@ fn tier_quota(
     limit: &v1::NamedLimit,
 ) -> Result<Option<Quota>, DecisionApiError> {
     let authorization = &active.authorization;
-    if !authorization.tiers.iter().any(|tier| **tier == *limit.tier) {
+    let current = authorization.renames.tiers.current(&limit.tier);
+    if !authorization.tiers.iter().any(|tier| **tier == *current) {
         return Err(v1::FieldErrorKind::UnknownTier.at("subject.limit.tier").into());
     }
     Ok(authorization

@@ -19,7 +19,7 @@ pub(super) struct HoldReporter {
 impl HoldReporter {
     #[inline]
     pub(super) fn settled(&self, costs: &[SettledCost]) {
-        for SettledCost { limit, hits, basis } in costs {
+        for SettledCost { limit, hits, basis, .. } in costs {
             metrics::count_settlement(limit, basis.name(), *hits);
             if *basis == CostBasis::CostFailed
                 && let Some(number) = self.failed.count()

@@ -21,6 +21,8 @@ pub struct Ticket {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SettledCost {
     pub(super) limit: Arc<str>,
+    /// The name of the hold.
+    stored_name: Arc<str>,
     pub(super) hits: u64,
     pub(super) basis: CostBasis,
 }
@@ -41,9 +43,14 @@ impl Ticket {
     /// left out, and so charged its estimate.
     pub fn costs(&self, limits: &[RouteLimit], response: &ResponseSummary) -> Vec<SettledCost> {
         let settle = |limit: &RouteLimit| {
-            let estimate = self.estimates.iter().find(|it| *it.limit == *limit.name)?;
+            let estimate = self.estimates.iter().find(|it| *it.limit == **limit.stored_name())?;
             let (hits, basis) = limit.response_cost()?.settle(estimate, response);
-            Some(SettledCost { limit: Arc::clone(&limit.name), hits, basis })
+            Some(SettledCost {
+                limit: Arc::clone(&limit.name),
+                stored_name: Arc::clone(limit.stored_name()),
+                hits,
+                basis,
+            })
         };
         limits.iter().filter_map(settle).collect()
     }
@@ -52,7 +59,9 @@ impl Ticket {
 impl SettledCost {
     /// The update that charges these costs.
     pub(super) fn action(all: &[Self]) -> HoldAction {
-        HoldAction::Settle(all.iter().map(|cost| (Arc::clone(&cost.limit), cost.hits)).collect())
+        HoldAction::Settle(
+            all.iter().map(|cost| (Arc::clone(&cost.stored_name), cost.hits)).collect(),
+        )
     }
 }
 

@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 use tollgate_auth::jwt::Revocations;
-use tollgate_auth::{Authorizer, Client, ClientStore as _, Issuer, RouteLimit};
+use tollgate_auth::{Authorizer, Client, ClientStore as _, Issuer, Renames, RouteLimit};
 use tollgate_config::authorization::{DecisionLog, InvalidKeyLimit, OnRouteMismatch};
+use tollgate_config::stranded::Definitions;
 use tollgate_config::{IssueSettings, Rollout, RoutesVersion, Webhook};
 use tollgate_edge::RouteTable;
 use tollgate_registry::{BlockTable, Registry};
@@ -69,6 +70,10 @@ pub struct Authorization {
     pub acme: Option<Arc<tollgate_config::Acme>>,
     /// Limits whose balances and history may be orphaned.
     pub retired_limits: Arc<[String]>,
+    /// The former names of limits, tiers and providers.
+    pub renames: Arc<Renames>,
+    /// The parts that stored data can depend on.
+    pub definitions: Arc<Definitions>,
 }
 
 impl Authorization {
@@ -93,28 +98,30 @@ impl Authorization {
         self.clients.as_ref().is_some_and(|clients| clients.has_clients())
     }
 
-    /// The record of a client.
+    /// The record of a client, with its stored names.
     pub fn client(&self, name: &str) -> Option<Arc<Client>> {
         self.clients.as_ref()?.client(name)
     }
 
-    /// The named limit, with the top-level tiers.
+    /// The limit that has or had this name, with the top-level tiers.
     pub fn named_limit(&self, name: &str) -> Option<&RouteLimit> {
         // They are sorted by name.
-        self.named.get(self.named.binary_search_by_key(&name, |limit| &limit.name).ok()?)
+        let find = |name: &str| self.named.binary_search_by_key(&name, |limit| &limit.name).ok();
+        self.named.get(find(name).or_else(|| find(self.renames.limits.current(name)))?)
     }
 
     /// The named limit as this route charges it, else its global definition.
     pub fn limit(&self, name: &str, route: &str) -> Option<&RouteLimit> {
-        let of_route = self.authorizer.limits(route).iter().find(|limit| *limit.name == *name);
+        let of_route = self.authorizer.limits(route).iter().find(|limit| limit.has_name(name));
         of_route.or_else(|| self.named_limit(name))
     }
 
     /// The limit that takes the place of an earlier configuration's: one with the same counters, or
     /// one that applies before every version of a route.
     pub(super) fn successor(&self, earlier: &RouteLimit) -> Option<&RouteLimit> {
-        let is_early = self.before.iter().chain(&self.failed).any(|it| it.name == earlier.name);
-        self.named_limit(&earlier.name).filter(|own| is_early || own.has_counters_of(earlier))
+        let name = earlier.stored_name();
+        let is_early = self.before.iter().chain(&self.failed).any(|it| it.has_name(name));
+        self.named_limit(name).filter(|own| is_early || own.has_counters_of(earlier))
     }
 
     /// The `limit` of a route of `previous`, with its successor's numbers if it has one.
@@ -125,15 +132,23 @@ impl Authorization {
         limit: &RouteLimit,
     ) -> RouteLimit {
         let Some(named) = self.successor(limit) else { return limit.clone() };
-        if let Some(own) = self.authorizer.limits(route).iter().find(|it| it.name == limit.name) {
-            return own.as_used_by(limit);
-        }
-        let mut updated = named.as_used_by(limit);
+        let own = self.authorizer.limits(route).iter().find(|it| it.name == named.name);
+        let mut updated = own.unwrap_or(named).as_used_by(limit);
         // A route that was renamed or removed keeps its own tiers.
-        if named.has_counters_of(limit)
+        if own.is_none()
+            && named.has_counters_of(limit)
             && previous.named_limit(&limit.name).is_some_and(|it| it.tiers != limit.tiers)
         {
             updated.tiers.clone_from(&limit.tiers);
+        }
+        if self.renames != previous.renames {
+            // The identity has the names of `previous`.
+            updated.name = Arc::clone(&limit.name);
+            updated.renames.clone_from(&limit.renames);
+            for tier in &mut updated.tiers {
+                let stored = self.renames.tiers.stored(&tier.name);
+                tier.name = previous.renames.tiers.current(stored).into();
+            }
         }
         updated
     }

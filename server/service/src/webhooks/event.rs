@@ -108,7 +108,7 @@ fn counter_data(counter: &DurableCounter, notice: &Notice, authorization: &Autho
     let has_window =
         notice.threshold.is_none() || counter.account().is_some_and(|it| !it.is_endless);
     let mut data = json!({
-        "limit": name.as_ref().map(|name| name.limit),
+        "limit": name.as_ref().map(|name| authorization.renames.limits.current(name.limit)),
         "client": client,
         "labels": record.map(|record| record.labels.clone()).unwrap_or_default(),
         "values": values,

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use tollgate_auth::{Expression, Policy, PolicyError, ResultType, parse_network};
+use tollgate_auth::{Expression, Policy, PolicyError, Renames, ResultType, parse_network};
 
 use super::Field;
 
@@ -17,20 +17,43 @@ pub(super) struct Expressions {
     /// `None` for one whose error is reported.
     policies: RefCell<HashMap<String, Option<Arc<Policy>>>>,
     others: RefCell<HashMap<(String, ResultType), Compiled<Expression>>>,
+    renames: Arc<Renames>,
 }
 
 impl Expressions {
+    pub(super) fn new(renames: Arc<Renames>) -> Self {
+        Self { renames, ..Self::default() }
+    }
+
     /// The condition in `text`; `None` if it is empty or invalid.
     pub(super) fn policy(&self, field: &Field<'_>, text: &str) -> Option<Arc<Policy>> {
         if text.is_empty() {
             return None;
         }
+        self.refuse_former_names(field, text);
         // nginx's `allow` has an address.
         let help = "this key is a CEL expression; to allow only some addresses, use the route's \
                     `allow_from`";
         let report = |error| field.error_with_help(error, parse_network(text).map(|_| help));
         let compile = || Policy::compile(text).map_err(report).ok().map(Arc::new);
         self.policies.borrow_mut().entry(text.to_owned()).or_insert_with(compile).clone()
+    }
+
+    /// After a rename, `identity.tier != 'OLD'` would hold for every caller.
+    pub(super) fn refuse_former_names(&self, field: &Field<'_>, text: &str) {
+        let Renames { tiers, providers, .. } = &*self.renames;
+        for (variable, aliases) in [("identity.tier", tiers), ("identity.provider", providers)] {
+            for term in text.split(['&', '|', '?']).filter(|term| term.contains(variable)) {
+                let literals = || term.split(['\'', '"']).skip(1).step_by(2);
+                let is_stale = |name: &&str| !literals().any(|it| it == aliases.current(name));
+                if let Some(former) = literals().find(is_stale) {
+                    field.reject(
+                        format!("`{variable}` is never `{former}`, which is a former name"),
+                        format!("write `{}`", aliases.current(former)),
+                    );
+                }
+            }
+        }
     }
 
     /// The expression in `text`.

@@ -136,6 +136,7 @@ fn hits(
             Cost::One
         }
         Some(RawCost::Expression(text)) => {
+            expressions.refuse_former_names(field, text);
             field.check(expressions.expression(text, result)).map_or(Cost::One, Cost::Expression)
         }
     }

@@ -1,8 +1,9 @@
 //! Validates the quotas that tiers have for named limits.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tollgate_auth::Tier;
+use tollgate_auth::{Aliases, Tier};
 use tollgate_core::limit::{Quota, QuotaSource};
 
 use super::Field;
@@ -12,23 +13,24 @@ use crate::raw::{RawLimit, RawLimitUse, RawTierBucket, RawTierQuota, RawTiers};
 use crate::report::excerpt;
 
 /// The quotas that the tiers in `field` have for the limit `name`, whose own quota is `own`.
-pub(super) fn of_limit(
+pub(super) fn of_limit<'a>(
     field: &Field<'_>,
-    tiers: &RawTiers,
+    tiers: impl Iterator<Item = (&'a String, &'a BTreeMap<String, RawTierQuota>)>,
+    aliases: &Aliases,
     route: Option<&str>,
     name: &str,
     own: &Quota,
     limit: &RawLimit,
 ) -> Vec<Tier> {
-    let tier = |(tier, quotas): (&String, &std::collections::BTreeMap<String, RawTierQuota>)| {
+    let tier = |(tier, quotas): (&String, &BTreeMap<String, RawTierQuota>)| {
         let field = field.key(tier);
         let quota = tier_quota(&field.key(name), own, limit, *quotas.get(name)?)?;
         Some(Tier {
             name: tier.as_str().into(),
-            quota: Quota { source: QuotaSource::tier(tier, route), ..quota },
+            quota: Quota { source: QuotaSource::tier(aliases.stored(tier), route), ..quota },
         })
     };
-    tiers.iter().filter_map(tier).collect()
+    tiers.filter_map(tier).collect()
 }
 
 /// A tier's quota for a limit. It uses the limit's own bucket, so usage survives a change of tier.

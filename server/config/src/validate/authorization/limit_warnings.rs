@@ -220,7 +220,7 @@ pub(super) fn warn_of_unused(root: &Field<'_>, raw: &RawConfig) {
         let (shown, is_early) = (excerpt(name), early.iter().any(|list| list.contains(name)));
         // Without routes, or with a key of its own, the limit is meant for the decision API.
         let is_for_routes = limit.by.iter().all(|key| LimitAttribute::from_key(key).is_some());
-        let with_quota = raw.tiers.iter().filter(|(_, quotas)| quotas.contains_key(name));
+        let with_quota = raw.tiers.iter().filter(|(_, tier)| tier.quotas.contains_key(name));
         for (tier, _) in with_quota.filter(|_| is_for_routes && !raw.routes.is_empty()) {
             tiers.key(tier).key(name).warn(
                 format!("the tier's rate has no effect on routes: no route uses the limit `{shown}`"),

@@ -23,6 +23,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ipnet::IpNet;
+use tollgate_auth::Renames;
 use tollgate_auth::jwt::{REVOCATIONS_MAX, Revocation};
 use tollgate_core::limit::Rules;
 use tollgate_core::path::PathOptions;
@@ -64,14 +65,15 @@ pub(super) fn validate(
     root: &Field<'_>,
     raw: &raw::RawConfig,
     limits: &Rules,
+    renames: Arc<Renames>,
     listeners: &Listeners,
     inputs: &mut Inputs,
 ) -> Authorization {
     let (issuing, api_keys) = api_keys::validate(root, &raw.authorization, &inputs.base_dir);
     let providers = jwt::providers(root, &raw.providers, &api_keys, inputs);
     let requirements = requirements::validate(root, &raw.requirements, &providers);
-    let expressions = Expressions::default();
-    let named = NamedLimits::new(root, raw, limits, &expressions, &providers);
+    let expressions = Expressions::new(Arc::clone(&renames));
+    let named = NamedLimits::new(root, raw, limits, &renames, &expressions, &providers);
     limit_warnings::warn_of_unused(root, raw);
     let mut routes = routes::validate(root, raw, &named, &requirements, &providers, &expressions);
     let published = resources::publish(root, raw, &providers, &mut routes);
@@ -118,6 +120,7 @@ pub(super) fn validate(
         webhooks: super::webhooks::validate(root, raw, inputs),
         acme: super::acme::validate(root, raw, inputs),
         retired_limits: raw.retired_limits.as_slice().into(),
+        renames,
         files: std::mem::take(&mut inputs.key_files),
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ipnet::IpNet;
-use tollgate_auth::{LimitAttribute, RouteAccess, RouteLimit};
+use tollgate_auth::{LimitAttribute, Renames, RouteAccess, RouteLimit};
 use tollgate_core::limit::{Bound, NamedLimitRef, Rules};
 use tollgate_core::route::PathPattern;
 
@@ -27,6 +27,7 @@ type Key = (Arc<str>, LimitAttribute);
 /// The named limits, before any route adds its values, condition and cost.
 pub(super) struct NamedLimits<'a> {
     raw: &'a RawConfig,
+    renames: &'a Arc<Renames>,
     expressions: &'a Expressions,
     providers: &'a [Provider],
     by_name: BTreeMap<Arc<str>, RouteLimit>,
@@ -42,6 +43,7 @@ impl<'a> NamedLimits<'a> {
         root: &Field<'_>,
         raw: &'a RawConfig,
         rules: &Rules,
+        renames: &'a Arc<Renames>,
         expressions: &'a Expressions,
         providers: &'a [Provider],
     ) -> Self {
@@ -56,6 +58,7 @@ impl<'a> NamedLimits<'a> {
         }
         let mut all = Self {
             raw,
+            renames,
             expressions,
             providers,
             by_name: BTreeMap::new(),
@@ -69,8 +72,8 @@ impl<'a> NamedLimits<'a> {
             let defined = all.define(root, rules, name, limit, &exempt);
             all.by_name.extend(defined.map(|limit| (Arc::clone(&limit.name), limit)));
         }
-        for (tier, quotas) in &raw.tiers {
-            for limit in quotas.keys() {
+        for (tier, settings) in &raw.tiers {
+            for limit in settings.quotas.keys() {
                 all.find(&root.key("tiers").key(tier).key(limit), limit);
             }
         }
@@ -117,7 +120,8 @@ impl<'a> NamedLimits<'a> {
             };
             let mut tiers = limit_tiers::of_limit(
                 &field.key("tiers"),
-                &route.tiers,
+                route.tiers.iter(),
+                &self.renames.tiers,
                 Some(&route.id),
                 &limit.name,
                 quota,
@@ -176,23 +180,28 @@ impl<'a> NamedLimits<'a> {
             own => [own, always_exempt].concat().into(),
         };
         let response = limit_response::validate(&field, raw);
-        let (limit, NamedLimitRef { name, by }) = named_limits::find(rules, name)?;
+        let (limit, NamedLimitRef { by, .. }) = named_limits::find(rules, name)?;
         let Bound::Limited(quota) = limit.bound else { return None };
         let no_patterns = Arc::default();
         let parser = self.parser(raw, &no_patterns);
         let attribute = |key: &str| parser.parse(key).unwrap_or(LimitAttribute::Supplied);
+        let Renames { limits, tiers, providers } = &**self.renames;
+        let has_renames =
+            !(limits.all(name).is_empty() && tiers.is_empty() && providers.is_empty());
         Some(RouteLimit {
             by: by.iter().map(|key| (Arc::clone(key), attribute(key))).collect(),
             tiers: limit_tiers::of_limit(
                 &root.key("tiers"),
-                &self.raw.tiers,
+                self.raw.tiers.iter().map(|(name, tier)| (name, &tier.quotas)),
+                tiers,
                 None,
-                &name,
+                name,
                 &quota,
                 raw,
             )
             .into(),
-            name,
+            name: name.into(),
+            renames: has_renames.then(|| Arc::clone(self.renames)),
             quota: Some(quota),
             is_shadow: limit.shadow || self.raw.ratelimit.shadow_mode,
             is_hidden: limit.is_hidden,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use tollgate_core::key::DomainTag;
 use tollgate_core::lease::{Lease, TERM};
-use tollgate_core::limit::LimitSet;
+use tollgate_core::limit::{LimitSet, NAMED_DOMAIN};
 use tollgate_core::time::Now;
 use tollgate_telemetry::metrics::{self, LimitLeases};
 
@@ -38,7 +38,10 @@ impl LeaseBroker {
             }
         });
         // A rule that counts in a named limit has its tag.
-        for (domain, limit) in limits.limits().filter(|(_, limit)| limit.named.is_none()) {
+        for (domain, limit) in limits
+            .limits()
+            .filter(|(domain, limit)| limit.named.is_none() || **domain.name() == *NAMED_DOMAIN)
+        {
             if by_limit.is_empty() {
                 break;
             }

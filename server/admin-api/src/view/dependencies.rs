@@ -1,0 +1,72 @@
+//! Response types for the parts of a configuration that stored data refers to.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+/// The response of `GET /v1/dependencies`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Dependencies {
+    /// One row for each distinct dependency.
+    pub dependencies: Vec<DependencyRow>,
+    /// Whether the active configuration has `tiers`. Without any, a tier is only a label.
+    pub has_tiers: bool,
+    /// Whether there are more dependencies than a response can hold.
+    pub more: bool,
+}
+
+/// The API keys, clients or counters that have one dependency.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct DependencyRow {
+    /// The part of the configuration that they need.
+    pub on: Dependency,
+    /// Their number.
+    pub count: usize,
+    /// The client of one of them; empty if that has none.
+    pub client: String,
+    /// The ID of one of the API keys; empty for clients and counters.
+    pub key: String,
+    /// Whether the active configuration lacks that part.
+    pub stranded: bool,
+}
+
+/// A limit, tier or provider, in the form in which stored data needs it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Dependency {
+    /// The kind of stored data.
+    pub kind: DependencyKind,
+    /// The stored name of the limit, tier or provider. Empty for a client without providers.
+    pub name: String,
+    /// The window's length; 0 for a quota without a period. Null if any length fits.
+    pub window_ms: Option<u64>,
+    /// The keys of the counters. Null for records, and for a truncated label.
+    pub by: Option<Vec<String>>,
+    /// The counters' values that name a route, tier or provider, by key.
+    pub values: BTreeMap<String, String>,
+}
+
+/// A kind of stored data that refers to the configuration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum DependencyKind {
+    /// A counter with a balance.
+    Credits,
+    /// A counter with metered totals.
+    History,
+    /// Any other durable counter with hits in a running window.
+    Hits,
+    /// A provider in a client's record.
+    ClientProvider,
+    /// A client's tier.
+    ClientTier,
+    /// A client's own quota.
+    ClientQuota,
+    /// An API key's tier.
+    KeyTier,
+    /// An API key's own quota.
+    KeyQuota,
+}

@@ -1,0 +1,114 @@
+//! Tells an operator how many keys, clients or counters are stranded, and what to do.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use tollgate_admin_api::view::{Dependency, DependencyKind as Kind, DependencyRow};
+use tollgate_core::plan::Label;
+use tollgate_core::text::counted;
+
+use crate::report::truncate;
+
+/// The keys, clients or counters that lack the same part of a configuration.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Finding {
+    /// Their number, and one of them.
+    pub row: DependencyRow,
+    /// The part that they lack.
+    pub lack: Lack,
+}
+
+/// The part of a configuration that stored data lacks.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Lack {
+    /// A limit of that name.
+    Limit,
+    /// The limit's earlier `by` or window.
+    Form,
+    /// A limit that counts under these names: `renamed_from` starts with another one.
+    StoredName,
+    /// This tier.
+    Tier(String),
+    /// This provider.
+    Provider(String),
+    /// This route.
+    Route(String),
+}
+
+impl Finding {
+    /// Sums the rows that have the same lack. Balances come first.
+    pub fn collect<'a>(
+        rows: impl IntoIterator<Item = &'a DependencyRow>,
+        lack_of: impl Fn(&Dependency) -> Option<Lack>,
+    ) -> Vec<Self> {
+        let mut all = BTreeMap::<_, Self>::new();
+        for row in rows {
+            let Some(lack) = lack_of(&row.on) else { continue };
+            all.entry((row.on.kind, &row.on.name, lack.clone()))
+                .and_modify(|it| it.row.count = it.row.count.saturating_add(row.count))
+                .or_insert_with(|| Self { row: row.clone(), lack });
+        }
+        all.into_values().collect()
+    }
+
+    /// The cause, and the change of the file that removes it.
+    fn cause(&self) -> (String, String) {
+        let limit = shown(&self.row.on.name);
+        let missing = |noun: &str, name: &str| {
+            let name = shown(name);
+            let repair = format!("define it, give its successor `renamed_from: {name}`");
+            (format!("{noun} `{name}` is not configured"), repair)
+        };
+        match &self.lack {
+            Lack::Limit => missing("limit", &limit),
+            Lack::Tier(name) => missing("tier", name),
+            Lack::Provider(name) => missing("provider", name),
+            Lack::Route(id) => (missing("route", id).0, "restore the route's `id`".to_owned()),
+            Lack::Form => {
+                (format!("limit `{limit}` has another `by` or window"), "restore them".to_owned())
+            }
+            Lack::StoredName => (
+                format!("`renamed_from` makes limit `{limit}` count under another name"),
+                "start that list with the name that the counters have".to_owned(),
+            ),
+        }
+    }
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let DependencyRow { on, count, client, key, .. } = &self.row;
+        let name = shown(&on.name);
+        let (holders, other) = match on.kind {
+            Kind::Credits | Kind::History | Kind::Hits => {
+                (counted(*count, "counter"), format!("confirm with `retired_limits: [{name}]`"))
+            }
+            Kind::ClientProvider | Kind::ClientTier | Kind::ClientQuota => (
+                format!("{}, such as `{}`", counted(*count, "client"), shown(client)),
+                "run `tollgate clients set`".to_owned(),
+            ),
+            Kind::KeyTier | Kind::KeyQuota => (
+                format!("{}, such as `{}`", counted(*count, "API key"), shown(key)),
+                "run `tollgate keys update`".to_owned(),
+            ),
+        };
+        let effect = match on.kind {
+            Kind::ClientProvider if name.is_empty() => {
+                return write!(f, "no provider may name {holders}; {other} with `--provider`");
+            }
+            Kind::Credits => "the balance of",
+            Kind::History => "the usage history of",
+            Kind::Hits => "the running window of",
+            Kind::ClientProvider => "the credentials of",
+            Kind::ClientTier | Kind::KeyTier => "the plan of",
+            Kind::ClientQuota | Kind::KeyQuota => "the own quota of",
+        };
+        let (cause, repair) = self.cause();
+        write!(f, "{cause}, which strands {effect} {holders}; {repair}, or {other}")
+    }
+}
+
+/// Callers choose some of these names.
+fn shown(name: &str) -> String {
+    Label::printable(&truncate(name))
+}

@@ -1,0 +1,159 @@
+//! Counts the API keys, clients and durable counters by what they need from a configuration.
+//!
+//! A census reads all of them, so it must not run on a thread that decides requests.
+//! [`tollgate_config::stranded`] judges the result.
+
+use std::collections::BTreeMap;
+
+use tollgate_admin_api::view::{Dependencies, Dependency, DependencyKind as Kind, DependencyRow};
+use tollgate_auth::{KeyQuota, KeyStatus, QuotaOverride};
+use tollgate_core::descriptor::Entry;
+use tollgate_core::key::Key;
+use tollgate_core::limit::{NAMED_DOMAIN, NAMED_KEY, Quota, Unit, Window};
+use tollgate_core::store::DurableCounter;
+use tollgate_core::time::Wall;
+
+use crate::decide::{DecideError, Decider};
+use crate::ledger::{AccountCursor, CounterName, Groups};
+
+/// Distinct dependencies in a census: twice the routes or limits that a file can have.
+const ROWS_MAX: usize = 20_000;
+
+/// The dependencies that were read so far.
+pub struct Census<'a> {
+    decider: &'a Decider,
+    is_wanted: &'a (dyn Fn(&Dependency) -> bool + Sync),
+    rows: BTreeMap<Dependency, DependencyRow>,
+    has_more: bool,
+}
+
+impl<'a> Census<'a> {
+    /// An empty census of the dependencies that `is_wanted` accepts.
+    pub fn new(decider: &'a Decider, is_wanted: &'a (dyn Fn(&Dependency) -> bool + Sync)) -> Self {
+        Self { decider, is_wanted, rows: BTreeMap::new(), has_more: false }
+    }
+
+    /// Adds the clients, and the API keys that are neither revoked nor expired.
+    pub fn read_records(&mut self) {
+        let active = self.decider.snapshot();
+        let Some(registry) = &active.authorization.clients else { return };
+        registry.visit_stored_clients(|client| {
+            let tier = client.tier.iter().map(|tier| on_name(Kind::ClientTier, tier));
+            let quotas = client.quotas.iter().map(|own| on_quota(Kind::ClientQuota, own));
+            let none = client.providers.is_empty().then_some("");
+            let providers = client.providers.iter().map(|it| &**it).chain(none);
+            for on in
+                tier.chain(quotas).chain(providers.map(|it| on_name(Kind::ClientProvider, it)))
+            {
+                self.add(on, &client.name, "");
+            }
+        });
+        let now = self.decider.ledger().wall();
+        registry.visit_stored_keys(|key| {
+            if key.status == KeyStatus::Revoked || key.has_expired(now) {
+                return;
+            }
+            if let Some(tier) = &key.tier
+                && registry.get_client(&key.client).is_none_or(|(client, _)| client.tier.is_none())
+            {
+                self.add(on_name(Kind::KeyTier, tier), &key.client, &key.id);
+            }
+            for own in &key.overrides {
+                self.add(on_quota(Kind::KeyQuota, own), &key.client, &key.id);
+            }
+        });
+    }
+
+    /// Adds the durable counters of these groups.
+    ///
+    /// # Errors
+    /// [`DecideError`] if a group on other members cannot be read.
+    pub async fn read_counters(&mut self, groups: Groups) -> Result<(), DecideError> {
+        let mut accounts = self.decider.ledger().accounts(groups);
+        let mut cursor = Some(AccountCursor::default());
+        let mut page = Vec::new();
+        while let Some(from) = cursor {
+            cursor = accounts.read(from, |_| true, &mut page).await?;
+            for (key, counter) in page.drain(..) {
+                self.add_counter(key, &counter, accounts.time());
+            }
+            tokio::task::yield_now().await;
+        }
+        Ok(())
+    }
+
+    /// The result.
+    pub fn finish(self) -> Dependencies {
+        let has_tiers = self.decider.active().authorization.definitions.has_tiers;
+        Dependencies {
+            dependencies: self.rows.into_values().collect(),
+            has_tiers,
+            more: self.has_more,
+        }
+    }
+
+    fn add_counter(&mut self, key: Key, counter: &DurableCounter, now: Wall) {
+        let Some(account) = counter.account() else { return };
+        let Some(name) = CounterName::parse(&counter.text) else { return };
+        let kind = if account.is_endless {
+            Kind::Credits
+        } else if account.has_records() {
+            Kind::History
+        } else if account.hits > 0 && now < account.window.ends {
+            Kind::Hits
+        } else {
+            return;
+        };
+        let active = self.decider.active();
+        let mut on = on_name(kind, name.limit);
+        for Entry { key, value } in &name.values {
+            if active.authorization.definitions.counts_by_name(name.limit, key) {
+                on.values.insert((*key).to_owned(), (*value).to_owned());
+            }
+        }
+        if !name.is_truncated {
+            on.by = Some(name.values.iter().map(|it| it.key.to_owned()).collect());
+        }
+        if !name.is_truncated && kind != Kind::Credits {
+            // Only the hash in its key says for which length of window a counter counts.
+            let mut hasher = self.decider.secret().hasher(NAMED_DOMAIN);
+            hasher.entry(Entry { key: NAMED_KEY, value: name.limit });
+            for entry in &name.values {
+                hasher.entry(*entry);
+            }
+            let quota = active.authorization.named_limit(name.limit).and_then(|it| it.quota);
+            let latest = Window::from_duration(account.window.ends.since(account.window.starts));
+            let units = Unit::ALL.map(Window::from_unit);
+            let mut windows = quota.map(|it| it.window).into_iter().chain(latest).chain(units);
+            let found =
+                windows.find(|it| hasher.clone().finish(Quota::per_window(1, *it).shape(0)) == key);
+            on.window_ms = Some(found.map_or(0, |window| window.nanos() / 1_000_000));
+        }
+        self.add(on, name.client().unwrap_or_default(), "");
+    }
+
+    fn add(&mut self, on: Dependency, client: &str, key: &str) {
+        if let Some(row) = self.rows.get_mut(&on) {
+            row.count += 1;
+        } else if self.rows.len() >= ROWS_MAX {
+            self.has_more |= (self.is_wanted)(&on);
+        } else if (self.is_wanted)(&on) {
+            let stranded = self.decider.active().authorization.definitions.lack(&on).is_some();
+            let row =
+                DependencyRow { on, count: 1, client: client.into(), key: key.into(), stranded };
+            self.rows.insert(row.on.clone(), row);
+        }
+    }
+}
+
+fn on_name(kind: Kind, name: &str) -> Dependency {
+    Dependency { kind, name: name.to_owned(), window_ms: None, by: None, values: BTreeMap::new() }
+}
+
+fn on_quota(kind: Kind, own: &QuotaOverride) -> Dependency {
+    let window_ms = match own.quota {
+        KeyQuota::Rate { per, .. } => per.as_millis().try_into().ok(),
+        KeyQuota::Unlimited => None,
+    };
+    Dependency { window_ms, ..on_name(kind, &own.limit) }
+}
