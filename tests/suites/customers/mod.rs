@@ -6,6 +6,7 @@ mod months;
 mod plans;
 mod receiver;
 mod records;
+mod renames;
 mod reports;
 mod single_node;
 mod webhooks;

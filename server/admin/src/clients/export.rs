@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use tollgate_auth::Client;
+use tollgate_auth::{Aliases, Client};
 use tollgate_config::excerpt;
 use tollgate_core::bucket::Account;
 use tollgate_core::descriptor::Entry;
@@ -84,17 +84,20 @@ impl ExportQuery {
         })
     }
 
-    fn is_wanted(&self, counter: &DurableCounter) -> bool {
+    fn is_wanted(&self, counter: &DurableCounter, limits: &Aliases) -> bool {
         // Most labels fail the cheap test, which runs under a lock.
         let has = |value: &String| counter.text.contains(value);
-        let may_match = self.name.iter().all(has)
+        let may_match = self.name.iter().all(|name| has(name) || !limits.is_empty())
             && (self.client.iter().all(has) || Label::is_truncated(&counter.text));
         may_match
             && CounterName::parse(&counter.text).is_some_and(|name| {
                 self.client
                     .as_deref()
                     .is_none_or(|client| name.is_truncated || name.client() == Some(client))
-                    && self.name.as_deref().is_none_or(|limit| name.limit == limit)
+                    && self
+                        .name
+                        .as_deref()
+                        .is_none_or(|limit| limits.stored(name.limit) == limits.stored(limit))
             })
     }
 
@@ -102,7 +105,10 @@ impl ExportQuery {
     /// retired or removed limit has counted.
     fn first_entry(&self, active: &ActiveConfig) -> Option<Entry<'_>> {
         let first = Entry { key: "client", value: self.client.as_deref()? };
-        let is_selected = |limit: &str| self.name.as_deref().is_none_or(|name| name == limit);
+        let limits = &active.authorization.renames.limits;
+        let is_selected = |limit: &str| {
+            self.name.as_deref().is_none_or(|name| limits.stored(name) == limits.stored(limit))
+        };
         let mut is_known = false;
         for limit in active.authorization.named.iter().filter(|it| is_selected(&it.name)) {
             let is_later = limit.by.iter().skip(1).any(|(key, _)| **key == *first.key);
@@ -133,7 +139,7 @@ impl<'a> Exported<'a> {
             text: &counter.text,
             account: counter.account()?,
             now,
-            limit: name.limit.to_owned(),
+            limit: active.authorization.renames.limits.current(name.limit).to_owned(),
             client: name.client().map(str::to_owned),
             of,
             record: name.client().and_then(|client| active.authorization.client(client)),
@@ -160,8 +166,9 @@ impl ClientHandler<'_> {
             ApiError::bad_request(message)
         })?;
         let (groups, skipped) = self.catch_up(query, active).await.map_err(DecideError::from)?;
+        let limits = &active.authorization.renames.limits;
         let is_wanted =
-            |it: &DurableCounter| it.account().is_some_and(has_rows) && query.is_wanted(it);
+            |it: &DurableCounter| it.account().is_some_and(has_rows) && query.is_wanted(it, limits);
         let (mut accounts, mut cursor) = (ledger.accounts(groups), Some(after));
         let (mut counters, mut rows, mut has_truncated) = (Vec::new(), Vec::new(), false);
         while let Some(from) = cursor.filter(|_| rows.len() < query.rows) {

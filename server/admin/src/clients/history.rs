@@ -110,7 +110,7 @@ impl Export<'_> {
                 Some(terms) => terms.tier.as_deref(),
                 None => counter.record.as_ref().and_then(|record| record.tier.as_deref()),
             }
-            .map(String::from),
+            .map(|tier| self.active.authorization.renames.tiers.current(tier).to_owned()),
             labels: counter.labels(),
             ..UsageTotal::default()
         };
@@ -164,7 +164,7 @@ impl Export<'_> {
             .iter()
             .filter(|it| it.quota.is_some_and(|it| it.is_metered));
         match name {
-            Some(name) if !metered.any(|limit| *limit.name == **name) => {
+            Some(name) if !metered.any(|limit| limit.has_name(name)) => {
                 let unmetered = || {
                     format!("limit `{}` is not metered; set `metered: true` on it", excerpt(name))
                 };

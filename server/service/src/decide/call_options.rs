@@ -39,12 +39,12 @@ pub struct CallOptions {
 }
 
 impl CallOptions {
-    pub(super) fn add_tier(&self, plan: &mut Plan<'_>) {
-        // A route has chosen the quota by its own copy of the record.
-        let has_precedence = self.is_route && self.tier.is_some();
+    pub(super) fn add_tier(&self, active: &ActiveConfig, plan: &mut Plan<'_>) {
+        let Some(tier) = &self.tier else { return };
         for operation in plan.operations.iter_mut().filter(|it| it.quota.is_metered) {
-            if has_precedence || operation.tier.is_none() {
-                operation.tier.clone_from(&self.tier);
+            // A route has chosen the quota by its own copy of the record.
+            if self.is_route || operation.tier.is_none() {
+                operation.tier = Some(active.authorization.renames.tiers.stored(tier).into());
             }
         }
     }
@@ -61,7 +61,7 @@ impl CallOptions {
         let mut plan = decider.plan(active, request, record_use);
         plan.ignores_quota_mode = self.is_route;
         if plan.is_billed {
-            self.add_tier(&mut plan);
+            self.add_tier(active, &mut plan);
         }
         if self.may_overdraw {
             plan.allow_overdraft();

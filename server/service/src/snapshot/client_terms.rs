@@ -181,7 +181,8 @@ impl ActiveConfig {
             }
             if operation.quota.is_metered {
                 let client = self.client_of(operation);
-                operation.tier = client.and_then(|client| client.tier.as_deref().map(Arc::from));
+                let tier = client.as_ref().and_then(|client| client.tier.as_deref());
+                operation.tier = tier.map(|it| self.authorization.renames.tiers.stored(it).into());
             }
             let is_address =
                 |key| operation.named_value(key).is_some_and(|it| it.starts_with("ip:"));

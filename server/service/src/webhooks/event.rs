@@ -108,7 +108,7 @@ fn counter_data(counter: &DurableCounter, notice: &Notice, authorization: &Autho
     let has_window =
         notice.threshold.is_none() || counter.account().is_some_and(|it| !it.is_endless);
     let mut data = json!({
-        "limit": name.as_ref().map(|name| name.limit),
+        "limit": name.as_ref().map(|name| authorization.renames.limits.current(name.limit)),
         "client": client,
         "labels": record.map(|record| record.labels.clone()).unwrap_or_default(),
         "values": values,
@@ -124,7 +124,8 @@ fn counter_data(counter: &DurableCounter, notice: &Notice, authorization: &Autho
         let span = Span::window(notice.window.starts);
         let line = Line::sum(&account.all_lines(), span, notice.window.hits);
         data["estimated"] = line.estimated.into();
-        data["tier"] = line.terms.as_ref().and_then(|terms| terms.tier.as_deref()).into();
+        let tier = line.terms.as_ref().and_then(|terms| terms.tier.as_deref());
+        data["tier"] = tier.map(|tier| authorization.renames.tiers.current(tier)).into();
         data["quota"] = line.terms.map_or(notice.quota, |terms| terms.quota).into();
     }
     if name.is_none_or(|name| name.is_truncated) {
