@@ -67,12 +67,17 @@ pub fn mint(prefix: &str) -> Result<String, getrandom::Error> {
 pub fn mint_with_id(prefix: &str, id: &str) -> Result<String, getrandom::Error> {
     let mut bytes = [0; SECRET_BYTES];
     getrandom::fill(&mut bytes)?;
+    Ok(format(prefix, id, bytes))
+}
+
+/// Writes a credential whose secret is these unguessable bytes.
+pub fn format(prefix: &str, id: &str, mut bytes: [u8; SECRET_BYTES]) -> String {
     let secret: [u8; SECRET_DIGITS] = base62(&mut bytes);
     let mut text = format!("{prefix}_{id}_");
     text.extend(secret.map(char::from));
     let checksum = checksum(text.as_bytes());
     text.extend(checksum.map(char::from));
-    Ok(text)
+    text
 }
 
 /// An ID of random bits.

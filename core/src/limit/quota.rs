@@ -217,6 +217,13 @@ impl Quota {
         matches!(self.excess, Excess::Overdraw)
     }
 
+    /// Whether refused hits should count, but the counter may be a durable one, which counts them
+    /// only as debt.
+    #[inline]
+    pub const fn counts_refused_by_debt(&self) -> bool {
+        self.counts_refused && matches!(self.window.alignment(), Alignment::Calendar)
+    }
+
     /// Whether a charge that was `over` or not has recorded hits that a denial must roll back.
     #[inline]
     pub const fn is_rolled_back(&self, over: bool) -> bool {

@@ -5,8 +5,11 @@ use arrayvec::ArrayString;
 use crate::descriptor::Entry;
 use crate::limit::{NAMED_DOMAIN, NamedLimitRef};
 
-/// Maximum length of a stored label, in bytes.
+/// Maximum length of a stored label, in bytes, without the client that follows an incomplete one.
 pub const LABEL_BYTES_MAX: usize = 256;
+
+/// Maximum length of that client. With it, a label fits the 1,024 bytes that every version's log takes.
+const CLIENT_BYTES_MAX: usize = 512;
 
 /// Replaces the domain in the labels of inline limits.
 pub const INLINE_LABEL: &str = "(inline)";
@@ -31,7 +34,7 @@ const TRUNCATED: char = '\u{18}';
 
 impl<'a> Label<'a> {
     /// Renders at most [`LABEL_BYTES_MAX`] bytes for [`Label::parse`]. A label that is longer or
-    /// contains separators is truncated or marked, and can then only be displayed.
+    /// contains separators is truncated or marked, and then yields only [its client](Self::kept_client).
     pub fn to_text(&self) -> Box<str> {
         let mut text = String::with_capacity(64);
         let entries = match self.named {
@@ -49,11 +52,37 @@ impl<'a> Label<'a> {
         if !is_complete {
             text.truncate(text.floor_char_boundary(LABEL_BYTES_MAX - TRUNCATED.len_utf8()));
             text.push(TRUNCATED);
+            self.keep_client(&mut text);
         }
         text.into_boxed_str()
     }
 
-    /// The same text as [`Self::to_text`], without an allocation.
+    /// Appends a named limit's client, whose bill needs it, at an offset that no other value reaches.
+    #[cold]
+    fn keep_client(&self, text: &mut String) {
+        let is_client = |entry: &Entry<'_>| entry.key == "client";
+        let client = match self.named {
+            Some(named) => named.entries(self.entries).find(is_client),
+            None if self.domain == NAMED_DOMAIN => self.entries.iter().copied().find(is_client),
+            None => None,
+        };
+        if let Some(Entry { value, .. }) = client {
+            text.extend(std::iter::repeat_n(TRUNCATED, LABEL_BYTES_MAX - text.len()));
+            text.push_str(&value[..value.floor_char_boundary(CLIENT_BYTES_MAX)]);
+            text.push(TRUNCATED);
+        }
+    }
+
+    /// The client of a named limit's incomplete label. That of an earlier version has the client only
+    /// if it is the first value.
+    pub fn kept_client(text: &'a str) -> Option<Entry<'a>> {
+        match text.get(LABEL_BYTES_MAX..).and_then(|rest| rest.strip_suffix(TRUNCATED)) {
+            Some(value) => Some(Entry { key: "client", value }),
+            None => Self::parse_start(text)?.1.get(1).copied().filter(|it| it.key == "client"),
+        }
+    }
+
+    /// The text of [`Self::to_text`] without a kept client, and without an allocation.
     pub fn to_inline(&self) -> ArrayString<LABEL_BYTES_MAX> {
         match self.named {
             None => inline_label(self.domain, self.entries.iter().copied()),
@@ -77,6 +106,7 @@ impl<'a> Label<'a> {
 
     /// Parses the entries that precede the cut of a label that was too long.
     pub(crate) fn parse_start(text: &'a str) -> Option<(&'a str, Vec<Entry<'a>>)> {
+        let text = without_client(text);
         // A shorter one is marked because a value contains separators.
         let is_cut = text.len() + size_of::<char>() > LABEL_BYTES_MAX;
         Self::parse(text.rsplit_once(ENTRY).filter(|_| is_cut)?.0)
@@ -115,7 +145,7 @@ impl<'a> Label<'a> {
             c if is_unprintable(c) => char::REPLACEMENT_CHARACTER,
             c => c,
         };
-        text.chars().map(render).collect()
+        without_client(text).chars().map(render).collect()
     }
 }
 
@@ -125,6 +155,14 @@ pub fn is_unprintable(c: char) -> bool {
     let is_bidi = matches!(c,
         '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     c.is_control() || matches!(c, '\u{2028}' | '\u{2029}') || is_bidi
+}
+
+/// Removes a kept client and its padding.
+fn without_client(text: &str) -> &str {
+    match text.get(..LABEL_BYTES_MAX) {
+        Some(head) if head.ends_with(TRUNCATED) => &head[..=head.trim_end_matches(TRUNCATED).len()],
+        _ => text,
+    }
 }
 
 /// Adds entries until the text is full; returns how many it added.

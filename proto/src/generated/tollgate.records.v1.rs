@@ -115,6 +115,22 @@ pub struct Secret {
     #[prost(uint64, optional, tag = "5")]
     pub until: ::core::option::Option<u64>,
 }
+/// A call with an idempotency key has created or rotated an API key. Earlier versions store this
+/// record without reading it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct IssueReceipt {
+    #[prost(string, tag = "1")]
+    pub key_id: ::prost::alloc::string::String,
+    /// The SHA-256 of the call's parameters.
+    #[prost(bytes = "vec", tag = "2")]
+    pub request: ::prost::alloc::vec::Vec<u8>,
+    /// The only stored input from which the secret was derived.
+    #[prost(bytes = "vec", tag = "3")]
+    pub salt: ::prost::alloc::vec::Vec<u8>,
+    /// In seconds since the UNIX epoch.
+    #[prost(uint64, tag = "4")]
+    pub created: u64,
+}
 /// Revoked JWTs of an issuer.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Revocation {

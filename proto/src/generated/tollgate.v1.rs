@@ -1755,6 +1755,10 @@ pub struct CreateApiKeyRequest {
     /// If true, describes the key without creating it.
     #[prost(bool, tag = "9")]
     pub dry_run: bool,
+    /// Up to 128 printable ASCII characters. For at least 30 days, a repeat with the same admin token
+    /// returns the same key and secret. Nodes up to 48efc3a ignore this field.
+    #[prost(string, tag = "10")]
+    pub idempotency_key: ::prost::alloc::string::String,
 }
 /// An API key with its newly issued secret.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1767,6 +1771,9 @@ pub struct ApiKeyIssued {
     /// Whether the key is lost when this node stops, because it is not persisted.
     #[prost(bool, tag = "3")]
     pub ends_with_node: bool,
+    /// Whether an earlier call had the same idempotency key, so that this one changed nothing.
+    #[prost(bool, tag = "4")]
+    pub repeated: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RotateApiKeyRequest {
@@ -1778,6 +1785,9 @@ pub struct RotateApiKeyRequest {
     pub overlap_seconds: ::core::option::Option<u64>,
     #[prost(bool, tag = "3")]
     pub dry_run: bool,
+    /// As in `CreateApiKeyRequest`.
+    #[prost(string, tag = "4")]
+    pub idempotency_key: ::prost::alloc::string::String,
 }
 /// Unset fields are left unchanged.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -232,7 +232,8 @@ impl Gateway {
         now: Monotonic,
     ) -> Vec<(usize, (Outcome, Now))> {
         // A debt must reach the ledger, even if its request is denied.
-        if self.denials.is_empty() || charges.iter().any(|it| it.quota.records_debt()) {
+        let is_debt = |it: &ChargeOp| it.quota.records_debt() && !it.quota.counts_refused_by_debt();
+        if self.denials.is_empty() || charges.iter().any(is_debt) {
             return Vec::new();
         }
         let lookup = |(position, charging)| Some((position, self.denials.lookup(charging, now)?));

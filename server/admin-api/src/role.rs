@@ -5,11 +5,13 @@ use std::fmt;
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
-/// An admin role. Each role includes the ones before it.
+/// An admin role. From `viewer` on, each role includes the one before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
+    /// Manages clients, API keys and credits, and reads their usage. Has no other access.
+    Billing,
     /// Has read-only access.
     Viewer,
     /// Also manages counters, reservations, clients, credits, API keys, revocations and rollouts,
@@ -23,6 +25,7 @@ impl Role {
     /// The name in configuration, APIs and logs.
     pub const fn name(self) -> &'static str {
         match self {
+            Self::Billing => "billing",
             Self::Viewer => "viewer",
             Self::Operator => "operator",
             Self::Admin => "admin",
@@ -32,7 +35,7 @@ impl Role {
     /// The permissions that the role includes.
     pub const fn permissions(self) -> PermissionSet {
         match self {
-            Self::Viewer => PermissionSet::NONE,
+            Self::Billing | Self::Viewer => PermissionSet::NONE,
             Self::Operator | Self::Admin => PermissionSet::ALL,
         }
     }
@@ -172,7 +175,7 @@ mod tests {
 
     #[test]
     fn serde_and_clap_names_agree() {
-        for role in [Role::Viewer, Role::Operator, Role::Admin] {
+        for role in [Role::Billing, Role::Viewer, Role::Operator, Role::Admin] {
             let written = serde_json::to_value(role).unwrap();
             assert_eq!(written, role.name());
             assert_eq!(role.to_possible_value().unwrap().get_name(), role.name());

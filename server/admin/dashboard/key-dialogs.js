@@ -60,8 +60,13 @@ export function createKey(client, then) {
     ],
     verb: "Create",
     done: "Created",
-    send: (values) =>
-      call("POST", "keys", { client: client ?? values.client, user: values.user, ...read(values) }),
+    send: (values, idempotency_key) =>
+      call("POST", "keys", {
+        client: client ?? values.client,
+        user: values.user,
+        ...read(values),
+        idempotency_key,
+      }),
   });
 }
 
@@ -76,8 +81,8 @@ export function rotateKey(key, then) {
     ],
     verb: "Rotate",
     done: "Rotated",
-    send: ({ overlap }) =>
-      call("POST", `keys/${key.id}/rotate`, { overlap_seconds: Number(overlap) }),
+    send: ({ overlap }, idempotency_key) =>
+      call("POST", `keys/${key.id}/rotate`, { overlap_seconds: Number(overlap), idempotency_key }),
   });
 }
 
@@ -152,14 +157,16 @@ function read({ name, tier, expires, roles, scopes }) {
  * @param {import("./types.js").Child} options.body
  * @param {string} options.verb
  * @param {string} options.done The verb's past tense.
- * @param {(values: Values) => Promise<{issued: Key, key: string}>} options.send
+ * @param {(values: Values, id: string) => Promise<{issued: Key, key: string}>} options.send
  */
 function issue(then, { done, send, ...question }) {
   let secret = "";
+  // Confirming again after a lost response must not issue a second secret.
+  const idempotencyKey = crypto.getRandomValues(new Uint8Array(24)).join("-");
   confirm({
     ...question,
     async run(values) {
-      const { issued, key } = await send(values);
+      const { issued, key } = await send(values, idempotencyKey);
       secret = key;
       return outcome(`${done} API key ${issued.id}`, issued.warnings);
     },

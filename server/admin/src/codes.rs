@@ -33,6 +33,11 @@ declare_errors! {
         NO_TOKEN = 404 "no_token",
         /// No open reservation has this ID.
         UNKNOWN_RESERVATION = 404 "unknown_reservation",
+        /// The idempotency key was used to create or rotate an API key with other parameters.
+        IDEMPOTENCY_CONFLICT = 409 "idempotency_conflict",
+        /// An earlier call with this idempotency key succeeded, but its secret is no longer valid, or
+        /// went to another admin credential. The message names the API key.
+        ALREADY_ISSUED = 409 "already_issued",
         /// The current state does not allow the change, as when resuming a revoked API key. The
         /// message has the cause.
         CONFLICT = 409 "conflict",

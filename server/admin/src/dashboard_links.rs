@@ -51,6 +51,11 @@ pub(crate) fn create(
     };
     let request: LinkRequest = parse_body(body, "the optional field `role`")?;
     let role = request.role.unwrap_or(Role::Viewer);
+    if role == Role::Billing {
+        let message =
+            "the role `billing` cannot use the dashboard; choose `viewer`, `operator` or `admin`";
+        return Err(ApiError::bad_request(message));
+    }
     let url = (!dry_run).then(|| url(access, listeners, uid, role)).transpose();
     let url = url.map_err(|error| {
         ApiError::internal(format!("cannot generate a random dashboard link: {error}"))

@@ -4,6 +4,7 @@
 //! caller.
 
 use tollgate_admin_api::role::Role;
+use tollgate_registry::access::{Caller, ForbiddenError};
 
 /// The operation of an endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,6 +45,7 @@ pub(crate) enum AdminOp {
     CreateClient,
     ShowClient,
     ChangeClient,
+    UpsertClient,
     DeleteClient,
     ChangeCredits,
     Usage,
@@ -57,9 +59,11 @@ pub(crate) enum AdminOp {
 }
 
 impl AdminOp {
-    /// Whether its response shows records, which must then be current.
+    /// Whether its response shows records, which must then be current. A change of a client writes
+    /// nothing if the record already looks right.
     pub(crate) const fn reports_records(self) -> bool {
         matches!(self, Self::ListKeys | Self::ShowKey | Self::ListClients | Self::ShowClient)
+            || matches!(self, Self::ChangeClient | Self::UpsertClient | Self::DeleteClient)
             || matches!(self, Self::ListRevocations | Self::ListBlocks | Self::ListTokens)
             || matches!(self, Self::Usage | Self::UsageHistory)
     }
@@ -71,7 +75,7 @@ pub(crate) struct Endpoint {
     pub(crate) method: &'static str,
     /// A segment in capitals is a path parameter.
     pub(crate) path: &'static str,
-    /// The minimum role.
+    /// The minimum role, apart from `billing`.
     pub(crate) role: Role,
     pub(crate) op: AdminOp,
     /// The method of `tollgate.v1.Admin` that does the same.
@@ -125,6 +129,7 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     endpoint("POST", "/v1/clients", Role::Operator, AdminOp::CreateClient),
     endpoint("GET", "/v1/clients/NAME", Role::Viewer, AdminOp::ShowClient),
     endpoint("PATCH", "/v1/clients/NAME", Role::Operator, AdminOp::ChangeClient),
+    endpoint("PUT", "/v1/clients/NAME", Role::Operator, AdminOp::UpsertClient),
     endpoint("DELETE", "/v1/clients/NAME", Role::Operator, AdminOp::DeleteClient),
     endpoint("POST", "/v1/credits", Role::Operator, AdminOp::ChangeCredits),
     endpoint("GET", "/v1/usage", Role::Viewer, AdminOp::Usage),
@@ -136,6 +141,9 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     endpoint("GET", "/v1/activity", Role::Viewer, AdminOp::Activity),
     endpoint("POST", "/v1/dashboard/links", Role::Admin, AdminOp::CreateDashboardLink),
 ];
+
+/// The resources that the role `billing` may use as an operator does.
+const BILLING_RESOURCES: [&str; 5] = ["clients", "credits", "keys", "usage", "whoami"];
 
 /// A matched endpoint and its path parameter.
 #[derive(Clone, Debug)]
@@ -191,6 +199,23 @@ impl Endpoint {
 
     const fn blocking(self) -> Self {
         Self { is_blocking: true, ..self }
+    }
+
+    /// Whether the role `billing` may call the endpoint. An import would tell it whether a guessed
+    /// key exists.
+    pub(crate) fn admits_billing(&self) -> bool {
+        let resource = self.path.split('/').nth(2).unwrap_or_default();
+        BILLING_RESOURCES.contains(&resource)
+            && self.role < Role::Admin
+            && self.op != AdminOp::ImportKeys
+    }
+
+    /// Checks the caller's role.
+    pub(crate) fn authorize(&self, caller: &Caller) -> Result<(), ForbiddenError> {
+        if caller.role == Some(Role::Billing) && self.admits_billing() {
+            return Ok(());
+        }
+        caller.require_role(self.role)
     }
 
     /// The text before and after the path parameter, if there is one.

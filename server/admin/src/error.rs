@@ -82,6 +82,10 @@ impl From<KeyError> for ApiError {
             KeyError::Revoked(_) | KeyError::Rotating(..) | KeyError::Busy | KeyError::NoPepper => {
                 Self::conflict(message)
             }
+            KeyError::OtherRequest => Self::new(codes::IDEMPOTENCY_CONFLICT, message),
+            KeyError::IssuedAndGone(_) | KeyError::SecretUnavailable(_) => {
+                Self::new(codes::ALREADY_ISSUED, message)
+            }
             KeyError::NotWritten(error) => error.into(),
             KeyError::Random(_) => Self::internal(message),
         }

@@ -142,6 +142,8 @@ enum TokenRole {
     Operator,
     /// Also create and revoke admin tokens
     Admin,
+    /// Manage clients, API keys and credits, and read their usage; nothing else
+    Billing,
     /// No access to the admin API; for callers of the decision API
     Caller,
 }
@@ -152,6 +154,7 @@ impl TokenRole {
             Self::Viewer => Some(Role::Viewer),
             Self::Operator => Some(Role::Operator),
             Self::Admin => Some(Role::Admin),
+            Self::Billing => Some(Role::Billing),
             Self::Caller => None,
         }
     }

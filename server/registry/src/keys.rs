@@ -10,11 +10,10 @@ use tollgate_config::IssueSettings;
 use tollgate_core::time::Wall;
 use tollgate_raft::meta::{Precondition, Record, RecordWrite};
 use tollgate_raft::node::WriteError;
-use tollgate_telemetry::time_format::rfc3339;
 
 use super::record_key::{self, RecordKind};
 use super::store::{deletion, deletion_of};
-use super::{KeySpec, KeyUpdate, Registry, codec};
+use super::{IdempotentIssue, KeyError, KeySpec, KeyUpdate, Registry, codec};
 
 /// Attempts for a change that conflicts with another.
 pub(super) const ATTEMPTS: usize = 8;
@@ -66,46 +65,6 @@ impl ImportSummary {
     }
 }
 
-/// Why a key was not made or changed.
-#[derive(Debug, thiserror::Error)]
-pub enum KeyError {
-    /// There is none of that ID.
-    #[error("unknown API key `{0}`")]
-    Unknown(String),
-    /// The key was permanently revoked.
-    #[error("API key `{0}` is permanently revoked; create a new key")]
-    Revoked(String),
-    /// Two secrets are already valid.
-    #[error(
-        "cannot rotate API key `{0}`: the previous secret is valid until {until}; wait, or pass \
-         `--overlap 0s` to invalidate both existing secrets",
-        until = rfc3339(*.1)
-    )]
-    Rotating(String, Wall),
-    /// Others change it at the same time, again and again.
-    #[error("the change conflicted with concurrent changes; try again")]
-    Busy,
-    /// Without a pepper, anyone with a copy of the records could guess imported keys.
-    #[error(
-        "importing API keys requires a pepper to hash them; create one with `openssl rand -hex 32 \
-         > pepper`, and set `authorization.api_keys.peppers` to `[\"${{file:pepper}}\"]`"
-    )]
-    NoPepper,
-    /// The record could not be written.
-    #[error(transparent)]
-    NotWritten(#[from] WriteError),
-    /// The system has no random bytes.
-    #[error("cannot generate a random API key: {0}")]
-    Random(#[from] getrandom::Error),
-}
-
-impl KeyError {
-    /// Whether the write may have succeeded anyway.
-    pub fn may_be_written(&self) -> bool {
-        matches!(self, Self::NotWritten(error) if error.is_in_doubt())
-    }
-}
-
 impl Registry {
     /// Makes a key.
     ///
@@ -117,8 +76,8 @@ impl Registry {
         spec: KeySpec,
         now: Wall,
     ) -> Result<IssuedKey, KeyError> {
-        let issued = Self::mint_key(settings, spec, now)?;
-        self.add_key(&issued.key).await?;
+        let issued = Self::mint_key(settings, spec, None, now)?;
+        self.add_key(&issued.key, None).await?;
         Ok(issued)
     }
 
@@ -126,17 +85,24 @@ impl Registry {
     pub fn mint_key(
         settings: &IssueSettings,
         spec: KeySpec,
+        call: Option<&IdempotentIssue>,
         now: Wall,
     ) -> Result<IssuedKey, KeyError> {
         let mut key = spec.into_key(&minted::new_id()?, now);
-        let text = add_secret(&mut key, settings, now)?;
+        let text = add_secret(&mut key, settings, call, now)?;
         Ok(IssuedKey { key, text })
     }
 
     /// Writes a key that nobody has yet.
-    pub async fn add_key(&self, key: &ApiKey) -> Result<(), KeyError> {
-        self.check_capacity(1)?;
-        self.write(vec![put(key, Precondition::Absent)]).await?;
+    pub async fn add_key(
+        &self,
+        key: &ApiKey,
+        call: Option<&IdempotentIssue>,
+    ) -> Result<(), KeyError> {
+        let mut writes = vec![put(key, Precondition::Absent)];
+        writes.extend(call.map(|call| call.receipt(&key.id, key.created)));
+        self.check_capacity(writes.len())?;
+        self.write(writes).await?;
         Ok(())
     }
 
@@ -146,11 +112,16 @@ impl Registry {
         settings: &IssueSettings,
         id: &str,
         overlap: Duration,
+        call: Option<&IdempotentIssue>,
         now: Wall,
     ) -> Result<IssuedKey, KeyError> {
+        if call.is_some() {
+            self.check_capacity(1)?;
+        }
+        let receipt = call.map(|call| call.receipt(id, now));
         let until = now.plus(overlap);
         let (_, key, text) = self
-            .edit(id, |key| {
+            .edit(id, receipt, |key| {
                 if key.status == KeyStatus::Revoked {
                     return Err(KeyError::Revoked(id.to_owned()));
                 }
@@ -164,7 +135,7 @@ impl Registry {
                     // There is no way to know which one the owner uses.
                     return Err(KeyError::Rotating(id.to_owned(), expiry.unwrap_or(until)));
                 }
-                add_secret(key, settings, now)
+                add_secret(key, settings, call, now)
             })
             .await?;
         Ok(IssuedKey { key, text })
@@ -176,7 +147,7 @@ impl Registry {
         id: &str,
         change: KeyUpdate,
     ) -> Result<(ApiKey, ApiKey), KeyError> {
-        let changed = self.edit(id, |key| change.clone().apply_to(id, key));
+        let changed = self.edit(id, None, |key| change.clone().apply_to(id, key));
         let (before, after, ()) = changed.await?;
         Ok((before, after))
     }
@@ -324,6 +295,7 @@ impl Registry {
     async fn edit<T>(
         &self,
         id: &str,
+        receipt: Option<RecordWrite>,
         edit: impl Fn(&mut ApiKey) -> Result<T, KeyError>,
     ) -> Result<(ApiKey, ApiKey, T), KeyError> {
         for _ in 0..ATTEMPTS {
@@ -336,8 +308,12 @@ impl Registry {
             let gone = before.secrets.iter().filter(is_removed);
             let mut writes: Vec<_> = gone.filter_map(delete_lookup).collect();
             writes.push(put(&after, Precondition::Revision(record.revision())));
+            writes.extend(receipt.clone());
             if self.try_write(writes).await? {
                 return Ok((before, after, edited));
+            }
+            if receipt.as_ref().is_some_and(|it| self.index.find(&it.key).is_some()) {
+                break;
             }
         }
         Err(KeyError::Busy)
@@ -364,8 +340,16 @@ fn delete_lookup(secret: &KeySecret) -> Option<RecordWrite> {
 }
 
 /// Gives a key a new secret, and returns the text for its owner.
-fn add_secret(key: &mut ApiKey, settings: &IssueSettings, now: Wall) -> Result<String, KeyError> {
-    let text = minted::mint_with_id(&settings.prefix, &key.id)?;
+fn add_secret(
+    key: &mut ApiKey,
+    settings: &IssueSettings,
+    call: Option<&IdempotentIssue>,
+    now: Wall,
+) -> Result<String, KeyError> {
+    let text = match call {
+        Some(call) => call.mint(settings, &key.id),
+        None => minted::mint_with_id(&settings.prefix, &key.id)?,
+    };
     let sealed =
         MintedToken::parse(&text).map(|minted| settings.peppers.hash(minted.secret.as_bytes()));
     let sealed = sealed.unwrap_or(SecretHash::NONE);

@@ -29,10 +29,12 @@ pub(super) enum RecordKind {
     EndedRollout,
     /// The parts of the ACME certificate's state.
     Acme,
+    /// Calls that issued a secret, by the hash of their idempotency key.
+    IssueReceipt,
 }
 
 impl RecordKind {
-    pub(super) const ALL: [Self; 11] = [
+    pub(super) const ALL: [Self; 12] = [
         Self::ApiKey,
         Self::Imported,
         Self::Revocation,
@@ -44,6 +46,7 @@ impl RecordKind {
         Self::Trail,
         Self::EndedRollout,
         Self::Acme,
+        Self::IssueReceipt,
     ];
 
     pub(super) const fn prefix(self) -> &'static [u8] {
@@ -59,6 +62,7 @@ impl RecordKind {
             Self::Trail => b"t",
             Self::EndedRollout => b"w",
             Self::Acme => b"m",
+            Self::IssueReceipt => b"q",
         }
     }
 
@@ -81,6 +85,12 @@ pub(super) fn admin_token(id: &str) -> Bytes {
 /// The record key of a part of the ACME state.
 pub(super) fn acme(index: u16) -> Bytes {
     [RecordKind::Acme.prefix(), &index.to_be_bytes()].concat().into()
+}
+
+/// The record key of the receipt for an idempotency key.
+pub(super) fn issue_receipt(idempotency_key: &str) -> Bytes {
+    let hash = digest::digest(&digest::SHA256, idempotency_key.as_bytes());
+    [RecordKind::IssueReceipt.prefix(), hash.as_ref()].concat().into()
 }
 
 /// The record key of a block.

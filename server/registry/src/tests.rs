@@ -93,7 +93,7 @@ fn rotated_secret_expires_after_overlap() {
         registry.create_key(&issuing, key_spec("acme"), NOW).block_on().unwrap();
     let hour = Duration::from_secs(3_600);
     let rotate = |overlap, now| {
-        registry.rotate_key(&issuing, &key.id, overlap, now).block_on().unwrap().text
+        registry.rotate_key(&issuing, &key.id, overlap, None, now).block_on().unwrap().text
     };
     let second = rotate(hour, NOW);
     let is_valid =
@@ -101,7 +101,7 @@ fn rotated_secret_expires_after_overlap() {
     assert!(is_valid(&first, NOW) && is_valid(&second, NOW));
     assert!(!is_valid(&first, NOW.plus(hour)) && is_valid(&second, NOW.plus(hour)));
     // The owner may still use either secret, so another rotation must not expire one.
-    let again = registry.rotate_key(&issuing, &key.id, hour / 2, NOW).block_on();
+    let again = registry.rotate_key(&issuing, &key.id, hour / 2, None, NOW).block_on();
     assert!(matches!(again, Err(KeyError::Rotating(_, until)) if until == NOW.plus(hour)));
     let third = rotate(hour, NOW.plus(hour));
     assert!(is_valid(&second, NOW.plus(hour)) && is_valid(&third, NOW.plus(hour)));
@@ -132,7 +132,7 @@ fn imported_keys_deduplicate_and_rotate() {
     let (all, _) = registry.list_keys(None, 10, |_| true);
     for key in &all {
         let rotated =
-            registry.rotate_key(&issuing, &key.id, Duration::ZERO, NOW).block_on().unwrap();
+            registry.rotate_key(&issuing, &key.id, Duration::ZERO, None, NOW).block_on().unwrap();
         assert!(matches!(verify(&registry, &rotated.text, NOW), AuthnResult::Verified(_)));
     }
     let gone = verify(&registry, "sk-first-key", NOW);

@@ -17,6 +17,10 @@ tollgate_runtime::declare_events! {
         /// the caller an admin token, or raise `counter_store.anonymous_reservations_percent`.
         pub(crate) ANONYMOUS_RESERVATION_REFUSED = WARN "anonymous_reservation_refused"
             [origin, number],
+        /// A rate-limit call with a `hits_addend` was denied, and the limit did not record those hits.
+        /// That is right for a cost that is sent before the request runs. Action: If Envoy sends it
+        /// with `apply_on_stream_done`, set `overdraft: true` on the limit.
+        pub(crate) CHARGE_DROPPED = WARN "charge_dropped" [limit, hits, number],
         /// A cost from the response failed or was negative, so its request was charged the
         /// estimate. Action: Let `cost` cover every model, and test for values that can be absent,
         /// as in `'/cost' in response.body`.

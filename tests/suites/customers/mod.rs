@@ -1,7 +1,9 @@
 //! Clients, calendar quotas, credits, usage history and webhooks.
 
+mod backend;
 mod backups;
 mod clocks;
+mod late_charges;
 mod months;
 mod receiver;
 mod records;

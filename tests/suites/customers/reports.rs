@@ -158,13 +158,19 @@ async fn reports_resume_after_a_group_starts_over() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn export_warns_of_a_truncated_client() -> anyhow::Result<()> {
+async fn long_values_keep_their_client() -> anyhow::Result<()> {
     let sections = "limits: {paths: {by: [user, client], limit: 9, window: month, metered: true}}";
     let node = Tollgate::builder().node("data_dir: data").sections(sections).start().await?;
-    let values = json!({"user": "u".repeat(250), "client": "acme"});
-    let body = json!({"subject": {"limit": {"name": "paths", "values": values}}});
-    ensure!(post(node.http_addr(), "/v1/check", &[], body.to_string()).await?.status == 200);
+    for (user, client) in [
+        ("ü".repeat(125), "acme"),
+        ("ü".repeat(125), "bolt"),
+        ("u\u{1e}client\u{1f}bolt".into(), "acme"),
+    ] {
+        let values = json!({"user": user, "client": client});
+        let body = json!({"subject": {"limit": {"name": "paths", "values": values}}});
+        ensure!(post(node.http_addr(), "/v1/check", &[], body.to_string()).await?.status == 200);
+    }
     let export = node.run_json(&words("usage --period all --client acme"))?;
-    ensure!(items(&export, "warnings")?.len() == 1, "{export}");
+    ensure!(used(&export)? == 2 && export["totals"][0]["client"] == "acme", "{export}");
     Ok(())
 }

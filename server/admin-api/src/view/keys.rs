@@ -73,10 +73,13 @@ pub struct Keys {
 pub struct KeyIssued {
     /// The key's metadata.
     pub issued: KeyRow,
-    /// The secret key that the client sends. It is returned only this once. Null in a dry run.
+    /// The secret key that the client sends. Only this call returns it. Null in a dry run.
     pub key: Option<String>,
     /// Whether the key is kept in memory only, and lost on shutdown.
     pub end_with_node: bool,
+    /// Whether an earlier call had the same idempotency key, so that this one changed nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub repeated: bool,
     /// Whether this was a dry run, which changes nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,

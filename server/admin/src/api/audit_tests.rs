@@ -20,8 +20,15 @@ fn post(fixture: &Fixture, path: &str, body: &str) -> (StatusCode, Vec<Value>) {
 fn call(fixture: &Fixture, method: &str, path: &str, body: &str) -> (StatusCode, Vec<Value>) {
     let found = find(method, path).unwrap();
     let (response, mut lines) = capture_logs(|| {
-        crate::api::json::handle(&fixture.api, &found, "", body.as_bytes(), &Caller::owner(7))
-            .block_on()
+        crate::api::json::handle(
+            &fixture.api,
+            &found,
+            "",
+            &http::HeaderMap::new(),
+            body.as_bytes(),
+            &Caller::owner(7),
+        )
+        .block_on()
     });
     lines.retain(|line| line["event"] == "audit");
     (response.status(), lines)

@@ -1,7 +1,7 @@
 //! Dispatches the JSON API: parses a call's parameters, runs its handler and encodes the result.
 
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
-use http::{HeaderValue, StatusCode};
+use http::{HeaderMap, HeaderValue, StatusCode};
 use serde::Serialize;
 use tollgate_admin_api::usage_csv;
 use tollgate_admin_api::view::{CounterRow, Counters, ReservationsReleased, Reset, UsageHistory};
@@ -24,7 +24,7 @@ use crate::{cluster, codes, dashboard_links, limits, reservations, tokens};
 
 // The shapes of bodies, with which their parse errors begin.
 const KEY: &str = "the API key fields `client`, `name`, `user`, `tier`, `roles`, `scopes`, \
-    `limits` and `expires_seconds`";
+    `limits`, `expires_seconds` and `idempotency_key`";
 const KEY_CHANGE: &str = "any of the API key fields `name`, `tier`, `roles`, `scopes`, `limits`, \
     `expires_seconds` and `status`";
 const RELEASE: &str = "the field `ids`, or any of the filters `contains`, `key`, `address` and \
@@ -40,7 +40,7 @@ const CLIENT_CHANGE: &str =
     "any of the client fields `tier`, `limits`, `billing_day`, `labels`, `providers` and `status`";
 const CREDITS: &str = "the fields `limit`, `amount` and `id`, and `client` or `values`";
 const PURGE: &str = "the field `limit`, `client` or both";
-const ROTATION: &str = "the optional field `overlap_seconds`";
+const ROTATION: &str = "the optional fields `overlap_seconds` and `idempotency_key`";
 const REVOCATION: &str = "the field `issuer`, either `token` or `user`, and optionally \
     `issued_before` and `expires_seconds`";
 
@@ -49,10 +49,12 @@ pub(crate) async fn handle(
     api: &Api,
     matched: &EndpointMatch,
     query: &str,
+    headers: &HeaderMap,
     body: &[u8],
     caller: &Caller,
 ) -> FullResponse {
-    let call = Call { api, op: matched.endpoint.op, id: &matched.param, query, body, caller };
+    let call =
+        Call { api, op: matched.endpoint.op, id: &matched.param, query, headers, body, caller };
     call.dispatch().await.unwrap_or_else(|error| error.to_response())
 }
 
@@ -62,6 +64,7 @@ struct Call<'a> {
     /// The path parameter.
     id: &'a str,
     query: &'a str,
+    headers: &'a HeaderMap,
     body: &'a [u8],
     caller: &'a Caller,
 }
@@ -75,7 +78,7 @@ const fn takes_parameters(op: AdminOp) -> bool {
 impl Call<'_> {
     async fn dispatch(&self) -> ApiResult<FullResponse> {
         use AdminOp as Op;
-        let Self { api, op, id, query, body, caller } = *self;
+        let Self { api, op, id, query, body, caller, .. } = *self;
         api.refuse_at_agent(op)?;
         if !takes_parameters(op) {
             Query::parse(query, &[])?;
@@ -133,6 +136,7 @@ impl Call<'_> {
             | Op::ShowClient
             | Op::CreateClient
             | Op::ChangeClient
+            | Op::UpsertClient
             | Op::DeleteClient
             | Op::ChangeCredits
             | Op::UsageHistory
@@ -152,10 +156,14 @@ impl Call<'_> {
     async fn issue_key(&self) -> ApiResult<FullResponse> {
         let (keys, write) = (self.api.keys(), self.write()?);
         Ok(match self.op {
-            AdminOp::RotateKey => {
-                json_no_store(&keys.rotate(write, self.id, parse_body(self.body, ROTATION)?).await?)
+            AdminOp::RotateKey => json_no_store(
+                &keys
+                    .rotate(write, self.headers, self.id, parse_body(self.body, ROTATION)?)
+                    .await?,
+            ),
+            _ => {
+                json_no_store(&keys.create(write, self.headers, parse_body(self.body, KEY)?).await?)
             }
-            _ => json_no_store(&keys.create(write, parse_body(self.body, KEY)?).await?),
         })
     }
 
@@ -169,6 +177,9 @@ impl Call<'_> {
             Op::CreateClient => json(&clients.create(write()?, parse_body(body, CLIENT)?).await?),
             Op::ChangeClient => {
                 json(&clients.update(write()?, name, parse_body(body, CLIENT_CHANGE)?).await?)
+            }
+            Op::UpsertClient => {
+                json(&clients.upsert(write()?, name, parse_body(body, CLIENT_CHANGE)?).await?)
             }
             Op::DeleteClient => json(&clients.delete(write()?, name).await?),
             Op::ChangeCredits => json(&clients.top_up(write()?, parse_body(body, CREDITS)?).await?),

@@ -86,7 +86,7 @@ impl HistoryQuery {
             && CounterName::parse(&counter.text).is_some_and(|name| {
                 self.client
                     .as_deref()
-                    .is_none_or(|client| name.is_truncated || name.client() == Some(client))
+                    .is_none_or(|client| name.client().map_or(name.is_truncated, |it| it == client))
                     && self.name.as_deref().is_none_or(|limit| name.limit == limit)
             })
     }
@@ -208,7 +208,7 @@ impl Export<'_> {
         else {
             return;
         };
-        if name.is_truncated && self.query.client.is_some() {
+        if name.is_truncated && name.client().is_none() && self.query.client.is_some() {
             self.has_truncated = true;
             return;
         }

@@ -16,7 +16,7 @@ use tollgate_service::snapshot::Authorization;
 use tollgate_telemetry::time_format::rfc3339;
 
 pub(crate) use self::history::HistoryQuery;
-use self::request::{CreateClientRequest, UpdateClientRequest};
+use self::request::{CreateClientRequest, UpdateClientRequest, client_name};
 use crate::error::{ApiError, ApiResult};
 use crate::keys::quote;
 use crate::request::{Query, Write};
@@ -83,31 +83,53 @@ impl ClientHandler<'_> {
         write: Write<'_>,
         request: CreateClientRequest,
     ) -> ApiResult<ClientChanged> {
-        let ((name, mut change), active) = (request.split()?, self.decider.snapshot());
-        let mut notes = Vec::new();
+        let (name, change) = request.split()?;
+        let create = |before: Option<&Client>, notes: &mut Vec<String>| match before {
+            None => self.new_client(&name, change.clone(), notes).map(Some),
+            Some(_) => Err(ApiError::conflict(format!(
+                "client `{}` already exists; change it with `tollgate clients set`",
+                excerpt(&name)
+            ))),
+        };
+        self.edit(write, &name, create).await
+    }
+
+    pub(crate) async fn upsert(
+        &self,
+        write: Write<'_>,
+        name: &str,
+        change: UpdateClientRequest,
+    ) -> ApiResult<ClientChanged> {
+        let name = client_name(name.to_owned())?;
+        let upsert = |before: Option<&Client>, notes: &mut Vec<String>| match before {
+            None => self.new_client(&name, change.clone(), notes).map(Some),
+            Some(client) => {
+                change.apply_to(client.clone(), &self.decider.active().authorization).map(Some)
+            }
+        };
+        self.edit(write, &name, upsert).await
+    }
+
+    fn new_client(
+        &self,
+        name: &str,
+        mut change: UpdateClientRequest,
+        notes: &mut Vec<String>,
+    ) -> ApiResult<Client> {
+        let active = self.decider.active();
         if change.providers.is_none() {
-            change.providers = Some(default_providers(&active.authorization, &mut notes)?);
+            change.providers = Some(default_providers(&active.authorization, notes)?);
         }
         if !self.registry.is_durable() {
             notes.push(
                 "clients are lost on restart; set `node.data_dir` or `cluster.data_dir`".to_owned(),
             );
         }
-        let new = Client {
-            name: name.clone(),
-            created: self.decider.ledger().wall(),
-            ..Client::default()
-        };
-        let create = |before: Option<&Client>| match before {
-            None => change.apply_to(new.clone(), &active.authorization).map(Some),
-            Some(_) => Err(ApiError::conflict(format!(
-                "client `{}` already exists; change it with `tollgate clients set`",
-                excerpt(&name)
-            ))),
-        };
-        let mut changed = self.edit(write, &name, Action::ClientCreated, create).await?;
-        changed.after.iter_mut().for_each(|row| row.warnings.append(&mut notes));
-        Ok(changed)
+        let created = self.decider.ledger().wall();
+        change.apply_to(
+            Client { name: name.into(), created, ..Client::default() },
+            &active.authorization,
+        )
     }
 
     pub(crate) async fn update(
@@ -117,31 +139,39 @@ impl ClientHandler<'_> {
         change: UpdateClientRequest,
     ) -> ApiResult<ClientChanged> {
         let active = self.decider.snapshot();
-        let update = |before: Option<&Client>| {
+        let update = |before: Option<&Client>, _: &mut Vec<String>| {
             change
                 .apply_to(before.ok_or_else(|| unknown(name))?.clone(), &active.authorization)
                 .map(Some)
         };
-        self.edit(write, name, Action::ClientChanged, update).await
+        self.edit(write, name, update).await
     }
 
     pub(crate) async fn delete(&self, write: Write<'_>, name: &str) -> ApiResult<ClientChanged> {
-        let delete = |before: Option<&Client>| before.map(|_| None).ok_or_else(|| unknown(name));
-        self.edit(write, name, Action::ClientDeleted, delete).await
+        let delete = |before: Option<&Client>, _: &mut Vec<String>| {
+            before.map(|_| None).ok_or_else(|| unknown(name))
+        };
+        self.edit(write, name, delete).await
     }
 
-    /// Replaces a record by compare-and-swap. `None` stands for no record.
+    /// Replaces a record by compare-and-swap. `None` stands for no record, and `edit` may add warnings.
     async fn edit(
         &self,
         Write { actor, dry_run }: Write<'_>,
         name: &str,
-        action: Action,
-        edit: impl Fn(Option<&Client>) -> ApiResult<Option<Client>>,
+        edit: impl Fn(Option<&Client>, &mut Vec<String>) -> ApiResult<Option<Client>>,
     ) -> ApiResult<ClientChanged> {
         for _ in 0..ATTEMPTS {
             let (before, revision) = self.registry.get_client(name).unzip();
             let (revision, now) = (revision.unwrap_or(0), self.decider.ledger().wall());
-            let after = edit(before.as_ref())?.map(|client| Client { changed: now, ..client });
+            let mut notes = Vec::new();
+            let after =
+                edit(before.as_ref(), &mut notes)?.map(|client| Client { changed: now, ..client });
+            let action = match (&before, &after) {
+                (None, _) => Action::ClientCreated,
+                (_, None) => Action::ClientDeleted,
+                _ => Action::ClientChanged,
+            };
             let [old, new] =
                 [&before, &after].map(|it| it.as_ref().map(describe).unwrap_or_default());
             let log = |write: fn(&AuditEvent<'_>)| {
@@ -171,8 +201,12 @@ impl ClientHandler<'_> {
                 }
                 log(audit::write);
             }
-            let [before, after] =
-                [&before, &after].map(|it| it.as_ref().map(|client| self.row(client)));
+            let stored = if old == new { &before } else { &after };
+            let [before, mut after] =
+                [&before, stored].map(|it| it.as_ref().map(|client| self.row(client)));
+            if let Some(row) = &mut after {
+                row.warnings.extend(notes);
+            }
             return Ok(ClientChanged { before, after, dry_run });
         }
         Err(KeyError::Busy.into())

@@ -34,7 +34,7 @@ pub(crate) struct CreateClientRequest {
     pub(crate) providers: Option<Vec<String>>,
 }
 
-/// The body of `PATCH /v1/clients/NAME`. Absent fields are not changed.
+/// The body of `PUT` and `PATCH /v1/clients/NAME`. Absent fields are not changed.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ClientChange"))]
 #[serde(default, deny_unknown_fields)]
@@ -99,20 +99,6 @@ impl CreateClientRequest {
     /// The name, and the change that makes this client of an empty one.
     pub(super) fn split(self) -> ApiResult<(Box<str>, UpdateClientRequest)> {
         let Self { name, tier, limits, billing_day, labels, providers } = self;
-        let problem = match &*name {
-            "" => Some("is required".to_owned()),
-            "." | ".." => Some(format!("cannot be `{name}`")),
-            _ if name.len() > CLIENT_BYTES_MAX => {
-                Some(format!("must be at most {CLIENT_BYTES_MAX} bytes, found {}", name.len()))
-            }
-            _ if name.trim() != name => Some("cannot start or end with a space".to_owned()),
-            _ => FALLBACK_PREFIXES.iter().find(|it| name.starts_with(**it)).map(|prefix| {
-                format!("cannot start with `{prefix}`, which stands for callers without a client")
-            }),
-        };
-        if let Some(problem) = problem {
-            return Err(ApiError::bad_request(format!("`name` {problem}")));
-        }
         let change = UpdateClientRequest {
             tier: Some(tier),
             limits: limits.into_iter().map(|(name, quota)| (name, Some(quota))).collect(),
@@ -121,7 +107,7 @@ impl CreateClientRequest {
             providers,
             status: None,
         };
-        Ok((text("name", name)?, change))
+        Ok((client_name(name)?, change))
     }
 }
 
@@ -165,6 +151,25 @@ impl UpdateClientRequest {
             status.map_or(client.is_suspended, |it| it == ClientStatus::Suspended);
         Ok(client)
     }
+}
+
+/// Validates the name of a new record.
+pub(super) fn client_name(name: String) -> ApiResult<Box<str>> {
+    let problem = match &*name {
+        "" => Some("is required".to_owned()),
+        "." | ".." => Some(format!("cannot be `{name}`")),
+        _ if name.len() > CLIENT_BYTES_MAX => {
+            Some(format!("must be at most {CLIENT_BYTES_MAX} bytes, found {}", name.len()))
+        }
+        _ if name.trim() != name => Some("cannot start or end with a space".to_owned()),
+        _ => FALLBACK_PREFIXES.iter().find(|it| name.starts_with(**it)).map(|prefix| {
+            format!("cannot start with `{prefix}`, which stands for callers without a client")
+        }),
+    };
+    if let Some(problem) = problem {
+        return Err(ApiError::bad_request(format!("`name` {problem}")));
+    }
+    text("name", name)
 }
 
 /// In a merge patch (RFC 7396), null removes a value.

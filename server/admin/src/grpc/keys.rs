@@ -11,6 +11,7 @@ use tollgate_proto::v1::{
     RotateApiKeyRequest, UpdateApiKeyRequest,
 };
 use tollgate_registry::access::Actor;
+use tonic::Request;
 
 use super::{RpcResult, count};
 use crate::api::Api;
@@ -44,8 +45,9 @@ pub(super) fn show(api: &Api, message: &GetApiKeyRequest) -> RpcResult<ApiKey> {
 pub(super) async fn create(
     api: &Api,
     actor: &Actor,
-    message: CreateApiKeyRequest,
+    call: Request<CreateApiKeyRequest>,
 ) -> RpcResult<ApiKeyIssued> {
+    let (metadata, _, message) = call.into_parts();
     let request = CreateKeyRequest {
         client: message.client,
         name: message.name,
@@ -55,18 +57,22 @@ pub(super) async fn create(
         scopes: message.scopes,
         limits: rates(message.limits)?,
         expires_seconds: message.expires_seconds,
+        idempotency_key: message.idempotency_key,
     };
-    Ok(issued(api.keys().create(Write { actor, dry_run: message.dry_run }, request).await?))
+    let write = Write { actor, dry_run: message.dry_run };
+    Ok(issued(api.keys().create(write, &metadata.into_headers(), request).await?))
 }
 
 pub(super) async fn rotate(
     api: &Api,
     actor: &Actor,
-    message: RotateApiKeyRequest,
+    call: Request<RotateApiKeyRequest>,
 ) -> RpcResult<ApiKeyIssued> {
-    let RotateApiKeyRequest { id, overlap_seconds, dry_run } = message;
-    let request = RotateKeyRequest { overlap_seconds };
-    Ok(issued(api.keys().rotate(Write { actor, dry_run }, &id, request).await?))
+    let (metadata, _, message) = call.into_parts();
+    let RotateApiKeyRequest { id, overlap_seconds, dry_run, idempotency_key } = message;
+    let request = RotateKeyRequest { overlap_seconds, idempotency_key };
+    let write = Write { actor, dry_run };
+    Ok(issued(api.keys().rotate(write, &metadata.into_headers(), &id, request).await?))
 }
 
 pub(super) async fn update(
@@ -171,5 +177,6 @@ fn issued(issued: KeyIssued) -> ApiKeyIssued {
         api_key: Some(key(issued.issued)),
         key: issued.key.unwrap_or_default(),
         ends_with_node: issued.end_with_node,
+        repeated: issued.repeated,
     }
 }

@@ -93,11 +93,11 @@ impl Admin for GrpcService {
     }
 
     async fn create_api_key(&self, request: Request<CreateApiKeyRequest>) -> Reply<ApiKeyIssued> {
-        handle(keys::create(&self.0, &actor(&request)?, request.into_inner())).await
+        handle(keys::create(&self.0, &actor(&request)?, request)).await
     }
 
     async fn rotate_api_key(&self, request: Request<RotateApiKeyRequest>) -> Reply<ApiKeyIssued> {
-        handle(keys::rotate(&self.0, &actor(&request)?, request.into_inner())).await
+        handle(keys::rotate(&self.0, &actor(&request)?, request)).await
     }
 
     async fn update_api_key(&self, request: Request<UpdateApiKeyRequest>) -> Reply<ApiKey> {

@@ -1,5 +1,6 @@
-//! Admin endpoints for API keys. A key's text appears in one response and nowhere else.
+//! Admin endpoints for API keys. A key's text appears only in the response that issues it.
 
+mod idempotency;
 mod import;
 pub(crate) mod request;
 #[cfg(test)]
@@ -14,8 +15,8 @@ use tollgate_config::KeyQuotaText;
 use tollgate_core::time::Wall;
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
-use tollgate_registry::{IssuedKey, KeyError, Registry, TrailEntry};
-use tollgate_service::decide::Decider;
+use tollgate_registry::{IdempotentIssue, IssuedKey, KeyError, Registry, TrailEntry};
+use tollgate_service::decide::{DecideError, Decider};
 use tollgate_telemetry::time_format::rfc3339;
 
 use self::request::KeyValidator;
@@ -88,9 +89,10 @@ impl KeyHandler<'_> {
         Ok(self.row(&self.registry.get_key(id)?, self.decider.ledger().wall()))
     }
 
-    pub(crate) async fn create(
+    async fn add(
         &self,
         Write { actor, dry_run }: Write<'_>,
+        call: Option<&IdempotentIssue>,
         request: CreateKeyRequest,
     ) -> ApiResult<KeyIssued> {
         let (active, now) = (self.decider.active(), self.decider.ledger().wall());
@@ -106,22 +108,22 @@ impl KeyHandler<'_> {
             // The real key will get another ID.
             return Ok(self.issued(row(&spec.into_key("", now)), None));
         }
-        let IssuedKey { key, text } = Registry::mint_key(&authorization.issuing, spec, now)?;
+        let IssuedKey { key, text } = Registry::mint_key(&authorization.issuing, spec, call, now)?;
         let (action, after) = (Action::ApiKeyCreated, describe(&key));
         let unknown = || audit_key(audit::write_unknown, actor, action, &key, [&NOTHING, &after]);
-        audit::track(self.registry.add_key(&key), KeyError::may_be_written, unknown).await?;
+        audit::track(self.registry.add_key(&key, call), KeyError::may_be_written, unknown).await?;
         audit_key(audit::write, actor, action, &key, [&NOTHING, &after]);
         self.note_in_trail(actor, action, &key).await;
         Ok(self.issued(row(&key), Some(text)))
     }
 
-    pub(crate) async fn rotate(
+    async fn replace_secret(
         &self,
         Write { actor, dry_run }: Write<'_>,
+        call: Option<&IdempotentIssue>,
         id: &str,
-        RotateKeyRequest { overlap_seconds }: RotateKeyRequest,
+        overlap: Duration,
     ) -> ApiResult<KeyIssued> {
-        let overlap = overlap_seconds.map_or(OVERLAP_DEFAULT, Duration::from_secs);
         if overlap > ROTATION_OVERLAP_MAX {
             let max = ROTATION_OVERLAP_MAX.as_secs();
             return Err(ApiError::bad_request(format!(
@@ -129,14 +131,15 @@ impl KeyHandler<'_> {
                 overlap.as_secs()
             )));
         }
+        let current = self.find(id).await?;
         let (active, now) = (self.decider.active(), self.decider.ledger().wall());
         if dry_run {
-            return Ok(self.issued(self.row(&self.registry.get_key(id)?, now), None));
+            return Ok(self.issued(self.row(&current, now), None));
         }
-        let (issuing, current) = (&active.authorization.issuing, self.registry.get_key(id)?);
+        let issuing = &active.authorization.issuing;
         let after = format!("new secret; the previous secret expires in {}s", overlap.as_secs());
         let action = Action::ApiKeyRotated;
-        let rotated = self.registry.rotate_key(issuing, id, overlap, now);
+        let rotated = self.registry.rotate_key(issuing, id, overlap, call, now);
         let unknown =
             || audit_key(audit::write_unknown, actor, action, &current, [&NOTHING, &after]);
         let IssuedKey { key, text } =
@@ -161,6 +164,7 @@ impl KeyHandler<'_> {
             KeyValidator { personal: &active.authorization.personal, now }.change(request)?;
         let overrides = change.numbers.iter().flatten();
         warnings.extend(overrides.filter_map(|own| warnings::burst(&active, own)));
+        self.find(id).await?;
         let (mut before, mut after) = self.registry.preview_change(id, change.clone())?;
         if !dry_run {
             let log = |write: fn(&AuditEvent<'_>), before: &ApiKey, after: &ApiKey| {
@@ -189,7 +193,7 @@ impl KeyHandler<'_> {
         Write { actor, dry_run }: Write<'_>,
         id: &str,
     ) -> ApiResult<KeyChanged> {
-        let mut key = self.registry.get_key(id)?;
+        let mut key = self.find(id).await?;
         if !dry_run {
             let log = |write: fn(&AuditEvent<'_>), key: &ApiKey| {
                 audit_key(write, actor, Action::ApiKeyForgotten, key, [&describe(key), &NOTHING]);
@@ -207,6 +211,15 @@ impl KeyHandler<'_> {
         })
     }
 
+    /// The key to change. Another member may just have created it, and a backend takes a 404 to mean
+    /// that its deletion is done.
+    async fn find(&self, id: &str) -> ApiResult<ApiKey> {
+        if self.registry.get_key(id).is_err() && !self.registry.catch_up().await {
+            return Err(DecideError::Unreadable(0).into());
+        }
+        Ok(self.registry.get_key(id)?)
+    }
+
     async fn note_in_trail(&self, actor: &Actor, action: Action, key: &ApiKey) {
         let (detail, now) =
             (format!("key {}: {}", key.id, describe(key)), self.decider.ledger().wall());
@@ -217,7 +230,13 @@ impl KeyHandler<'_> {
 
     fn issued(&self, issued: KeyRow, key: Option<String>) -> KeyIssued {
         let dry_run = key.is_none();
-        KeyIssued { issued, key, end_with_node: !self.registry.is_durable(), dry_run }
+        KeyIssued {
+            issued,
+            key,
+            end_with_node: !self.registry.is_durable(),
+            repeated: false,
+            dry_run,
+        }
     }
 
     fn row(&self, key: &ApiKey, now: Wall) -> KeyRow {

@@ -38,6 +38,9 @@ pub(crate) struct CreateKeyRequest {
     pub(crate) limits: BTreeMap<String, KeyQuotaText>,
     /// Time until the key expires. Default: 0, which means never.
     pub(crate) expires_seconds: u64,
+    /// Up to 128 printable ASCII characters. For at least 30 days, a repeat with the same admin
+    /// token returns the same secret and changes nothing.
+    pub(crate) idempotency_key: String,
 }
 
 /// The body of `PATCH /v1/keys/ID`. Absent fields are not changed.
@@ -75,7 +78,7 @@ pub(crate) enum RequestedStatus {
 }
 
 /// The body of `POST /v1/keys/ID/rotate`.
-#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ApiKeyRotation"))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RotateKeyRequest {
@@ -83,6 +86,9 @@ pub(crate) struct RotateKeyRequest {
     /// immediately.
     #[cfg_attr(test, schemars(range(max = ROTATION_OVERLAP_MAX.as_secs())))]
     pub(crate) overlap_seconds: Option<u64>,
+    /// Up to 128 printable ASCII characters. For at least 30 days, a repeat with the same admin
+    /// token returns the same secret and changes nothing.
+    pub(crate) idempotency_key: String,
 }
 
 /// The body of `POST /v1/keys/import`.
@@ -133,8 +139,22 @@ pub(super) struct KeyValidator<'a> {
 
 impl KeyValidator<'_> {
     pub(super) fn spec(&self, request: CreateKeyRequest) -> ApiResult<KeySpec> {
-        let CreateKeyRequest { client, name, user, tier, roles, scopes, limits, expires_seconds } =
-            request;
+        let CreateKeyRequest {
+            client,
+            name,
+            user,
+            tier,
+            roles,
+            scopes,
+            limits,
+            expires_seconds,
+            ..
+        } = request;
+        // A creation has taken its own out.
+        if !request.idempotency_key.is_empty() {
+            let message = "an import is safe to repeat without `idempotency_key`; remove it";
+            return Err(ApiError::bad_request(message));
+        }
         if client.is_empty() {
             return Err(ApiError::bad_request(
                 "`client` is required: name the client that owns the API key",

@@ -68,6 +68,7 @@ const TABLE: &[(AdminOp, [u16; 9])] = &[
     (AdminOp::CreateClient, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
     (AdminOp::ShowClient, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
     (AdminOp::ChangeClient, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::UpsertClient, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
     (AdminOp::DeleteClient, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
     (AdminOp::ChangeCredits, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
     (AdminOp::UsageHistory, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
@@ -255,8 +256,15 @@ fn only_writes_emit_one_audit_event() {
             let (path, body) = fixture.target(endpoint);
             let found = find(endpoint.method, &path).unwrap();
             let (response, lines) = capture_logs(|| {
-                crate::api::json::handle(&fixture.api, &found, query, body.as_bytes(), &caller)
-                    .block_on()
+                crate::api::json::handle(
+                    &fixture.api,
+                    &found,
+                    query,
+                    &http::HeaderMap::new(),
+                    body.as_bytes(),
+                    &caller,
+                )
+                .block_on()
             });
             assert_eq!(response.status(), StatusCode::OK, "{endpoint:?}");
             let events = lines.iter().filter(|line| line["event"] == "audit").collect::<Vec<_>>();

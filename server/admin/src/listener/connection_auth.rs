@@ -9,7 +9,9 @@ use std::time::Duration;
 use http::HeaderMap;
 use tollgate_admin_api::role::Role;
 use tollgate_listen::tls::PeerCertificate;
-use tollgate_registry::access::{AccessControl, AccessError, Caller, PeerIdentity};
+use tollgate_registry::access::{AccessControl, AccessError, Caller, ForbiddenError, PeerIdentity};
+
+use crate::endpoints::Endpoint;
 
 /// How long an idle connection may outlive its credentials. Requests are checked on arrival.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -37,22 +39,28 @@ impl ConnectionAuth {
     /// Authenticates a call with these headers; the caller must have some role.
     pub(super) fn caller(&self, headers: &HeaderMap) -> Result<Caller, AccessError> {
         let caller = self.access.authenticate_admin(headers, self.identity())?;
-        caller.require_role(Role::Viewer).inspect_err(|reason| {
-            self.access.log_forbidden(Some(&caller.actor), self.listener(), reason);
-        })?;
+        if caller.role.is_none() {
+            let reason = ForbiddenError::Role(Role::Viewer);
+            self.access.log_forbidden(Some(&caller.actor), self.listener(), &reason);
+            return Err(reason.into());
+        }
         Ok(caller)
     }
 
-    /// Like [`Self::caller`], where having no role is no failure to count or log.
+    /// The caller, if it may read everything. Any other is no failure to count or log.
     pub(super) fn identify(&self, headers: &HeaderMap) -> Option<Caller> {
         let caller = self.access.identify_admin(headers, self.identity());
-        caller.ok().filter(|caller| caller.role.is_some())
+        caller.ok().filter(|caller| caller.require_role(Role::Viewer).is_ok())
     }
 
-    /// Like [`Self::caller`], but requires `role`.
-    pub(super) fn caller_as(&self, role: Role, headers: &HeaderMap) -> Result<Caller, AccessError> {
+    /// Like [`Self::caller`], but requires the endpoint's role.
+    pub(super) fn caller_of(
+        &self,
+        endpoint: &Endpoint,
+        headers: &HeaderMap,
+    ) -> Result<Caller, AccessError> {
         let caller = self.caller(headers)?;
-        caller.require_role(role)?;
+        endpoint.authorize(&caller)?;
         Ok(caller)
     }
 

@@ -42,15 +42,15 @@ pub(super) async fn call(
         )
         .into_http();
     };
-    if let Err(forbidden) = caller.require_role(endpoint.role) {
+    if let Err(forbidden) = endpoint.authorize(&caller) {
         return refuse(forbidden.into());
     }
     if let Err(refusal) = api.refuse_at_agent(endpoint.op) {
         return Status::from(DecisionApiError::from(refusal)).into_http();
     }
     request.extensions_mut().insert(caller);
-    let (auth, headers, role) = (Arc::clone(auth), request.headers().clone(), endpoint.role);
-    let authorize = move || auth.caller_as(role, &headers).map(drop);
+    let (auth, headers) = (Arc::clone(auth), request.headers().clone());
+    let authorize = move || auth.caller_of(endpoint, &headers).map(drop);
     let service = GrpcService(Arc::clone(api));
     let mut server = AdminServer::new(service).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let Ok(response) = server

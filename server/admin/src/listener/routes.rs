@@ -58,7 +58,7 @@ pub(super) struct BodyLimits {
 impl BodyLimits {
     /// Reads the body of a method that has one.
     async fn read(&self, head: &Parts, incoming: Incoming) -> Result<Bytes, Box<FullResponse>> {
-        if !matches!(head.method, Method::POST | Method::PATCH) {
+        if !matches!(head.method, Method::POST | Method::PUT | Method::PATCH) {
             return Ok(Bytes::new());
         }
         Body::new(incoming, self.budget, self.bounds).read().await.map_err(|error| {
@@ -244,8 +244,7 @@ impl Admin {
                     }
                 },
             )?;
-        let role = route.endpoint.role;
-        caller.require_role(role).map_err(|forbidden| refuse(&forbidden.into()))?;
+        route.endpoint.authorize(caller).map_err(|forbidden| refuse(&forbidden.into()))?;
         if route.endpoint.op == AdminOp::Activity && activity::is_requested(&head.headers) {
             let (auth, headers) = (Arc::clone(auth), head.headers.clone());
             let is_authorized = Box::new(move || auth.identify(&headers).is_some());
@@ -254,7 +253,8 @@ impl Admin {
         }
         let body = limits.read(&head, incoming).await?;
         // The caller may have lost its role while the body came.
-        let caller = auth.caller_as(role, &head.headers).map_err(|refused| refuse(&refused))?;
+        let caller =
+            auth.caller_of(route.endpoint, &head.headers).map_err(|refused| refuse(&refused))?;
         if route.endpoint.op == AdminOp::Backup {
             self.api.refuse_at_agent(AdminOp::Backup).map_err(|error| error.to_response())?;
             let query = head.uri.query().unwrap_or_default();
@@ -262,19 +262,20 @@ impl Admin {
                 backup::stream(&self.api.node, &self.api.backup_turn, &caller.actor, query);
             return stream.await.map_err(|error| error.to_response().into());
         }
-        Ok(self.run(route, &head, body, caller).await.map(tonic::body::Body::new))
+        Ok(self.run(route, head, body, caller).await.map(tonic::body::Body::new))
     }
 
     async fn run(
         &self,
         route: EndpointMatch,
-        head: &Parts,
+        head: Parts,
         body: Bytes,
         caller: Caller,
     ) -> FullResponse {
         let query = head.uri.query().unwrap_or_default().to_owned();
         let (waits, api) = (route.endpoint.is_blocking, Arc::clone(&self.api));
-        let response = async move { json::handle(&api, &route, &query, &body, &caller).await };
+        let response =
+            async move { json::handle(&api, &route, &query, &head.headers, &body, &caller).await };
         let response = catch_panic_async(response, respond::internal);
         if !waits {
             return response.await;

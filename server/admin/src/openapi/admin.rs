@@ -110,12 +110,13 @@ impl OperationBuilder<'_> {
     pub(super) fn returning<Reply: JsonSchema>(self, id: &'static str, about: &str) -> Operation {
         let Self { verb, schemas } = self;
         let response = json_response("Success.", &schemas.response::<Reply>());
+        let billing = if verb.admits_billing() { ", or `billing`" } else { "" };
         let mut operation = Operation {
             path: path(verb),
             method: verb.method,
             id,
             tags: &["admin"],
-            summary: format!("{about} Minimum role: `{}`.", verb.role),
+            summary: format!("{about} Minimum role: `{}`{billing}.", verb.role),
             security: Security::Token,
             parameters: Vec::new(),
             body: None,

@@ -44,6 +44,14 @@ pub(super) fn operation(builder: OperationBuilder<'_>) -> Operation {
             )
             .dry_run()
         }
+        AdminOp::UpsertClient => {
+            let about =
+                "Creates a client's record, or changes the given fields of an existing one.";
+            builder
+                .with_body::<UpdateClientRequest, view::ClientChanged>("upsertClient", about)
+                .path_param("The client's name.", &text())
+                .dry_run()
+        }
         AdminOp::DeleteClient => {
             let about = "Deletes a client's record. Its API keys, credits and history stay.";
             of_one(builder.returning::<view::ClientChanged>("deleteClient", about)).dry_run()

@@ -96,9 +96,15 @@ pub(super) const OPERATIONS: &[(&str, &str)] = &[
          returns `unknown_reservation` and uses nothing.",
     ),
     (
+        "createKey",
+        "With `idempotency_key` or the header `Idempotency-Key`, a repeat returns the same key and \
+         secret. It returns 409 `idempotency_conflict` if the request differs, and 409 \
+         `already_issued` if the secret cannot be returned again.",
+    ),
+    (
         "rotateKey",
         "A key has at most two valid secrets. While both are valid, it can be rotated only with \
-         `overlap_seconds` 0, which invalidates both.",
+         `overlap_seconds` 0, which invalidates both. Repeats work as in `createKey`.",
     ),
     (
         "healthcheck",

@@ -41,8 +41,15 @@ pub(super) fn request() -> Value {
 }
 
 fn object<const N: usize>(properties: [(&str, Value); N]) -> Value {
-    let properties: Map<_, _> =
+    let mut properties: Map<_, _> =
         properties.into_iter().map(|(name, schema)| (name.to_owned(), schema)).collect();
+    for (name, schema) in &mut properties {
+        // oapi-codegen rejects the whole document if two spellings give one Go name.
+        if name.contains(char::is_uppercase) {
+            schema["x-go-name"] = format!("Camel_{name}").into();
+        }
+        schema["x-omitempty"] = true.into();
+    }
     json!({ "type": "object", "properties": properties, "additionalProperties": false })
 }
 

@@ -57,6 +57,11 @@ impl Schemas {
     /// All that was referred to, by name.
     pub(super) fn into_definitions(mut self) -> Map<String, Value> {
         let mut all = self.request.take_definitions(true);
+        for schema in all.values_mut() {
+            if let Ok(schema) = <&mut Schema>::try_from(schema) {
+                RecursiveTransform(omit_unset_fields).transform(schema);
+            }
+        }
         all.extend(self.response.take_definitions(true));
         for schema in all.values_mut() {
             if let Ok(schema) = <&mut Schema>::try_from(schema) {
@@ -64,6 +69,21 @@ impl Schemas {
             }
         }
         all
+    }
+}
+
+/// Keeps generated clients from sending a field that their caller did not set. openapi-typescript
+/// requires a field that has a `default`, and oapi-codegen sends null for a nullable one.
+fn omit_unset_fields(schema: &mut Schema) {
+    let required = schema.get("required").and_then(Value::as_array).cloned().unwrap_or_default();
+    let Some(Value::Object(properties)) = schema.get_mut("properties") else { return };
+    for (name, property) in properties {
+        if let Value::Object(property) = property
+            && !required.contains(&json!(name))
+        {
+            property.retain(|keyword, _| keyword != "default");
+            property.insert("x-omitempty".to_owned(), true.into());
+        }
     }
 }
 

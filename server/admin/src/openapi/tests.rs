@@ -134,3 +134,15 @@ fn request_and_response_names_differ() {
     admin::operations(&mut schemas);
     assert_eq!(schemas.shared(), Vec::<String>::new());
 }
+
+#[test]
+fn generators_omit_unset_request_fields() {
+    let document = value();
+    for name in ["ClientChange", "ApiKeyChange", "ApiKeyRotation", "CreditsRequest"] {
+        let properties = document["components"]["schemas"][name]["properties"].as_object().unwrap();
+        for (field, schema) in properties {
+            assert!(schema.get("default").is_none(), "{name}.{field}");
+            assert_eq!(schema["x-omitempty"], true, "{name}.{field}");
+        }
+    }
+}

@@ -69,6 +69,11 @@ impl AdminClient {
         self.session()?.send(Method::PATCH, target, body)
     }
 
+    /// Sends a PUT.
+    pub(super) fn put(&self, target: &str, body: &str) -> Result<JsonOutput, CliError> {
+        self.session()?.send(Method::PUT, target, body)
+    }
+
     /// Sends a DELETE.
     pub(super) fn delete(&self, target: &str) -> Result<JsonOutput, CliError> {
         self.session()?.send(Method::DELETE, target, "")

@@ -96,6 +96,9 @@ enum ClientsCommand {
         target: Target,
         #[command(flatten)]
         settings: Settings,
+        /// Create the record if the client has none
+        #[arg(long)]
+        create: bool,
     },
     /// List the clients that have a record
     #[command(after_help = LIST_HELP)]
@@ -240,7 +243,10 @@ impl ClientsArgs {
                 body["name"] = json!(name);
                 node.post(&format!("/v1/clients?dry_run={dry_run}"), &body.to_string())
             }
-            ClientsCommand::Set { target, settings } => change(target, settings.body(true)),
+            ClientsCommand::Set { target, settings, create: true } => {
+                node.put(&path(&target.name, target.dry_run), &settings.body(true).to_string())
+            }
+            ClientsCommand::Set { target, settings, .. } => change(target, settings.body(true)),
             ClientsCommand::Suspend(target) => change(target, json!({"status": "suspended"})),
             ClientsCommand::Resume(target) => change(target, json!({"status": "active"})),
             ClientsCommand::Delete { name, consent } => {

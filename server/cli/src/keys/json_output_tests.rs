@@ -34,10 +34,16 @@ fn keys_have_their_fields() {
     assert_eq!(fields(&key()), expected);
     let page = Keys { keys: Vec::new(), next: some(), end_with_node: true };
     assert_eq!(fields(&page), "end_with_node keys next");
-    let issued = KeyIssued { issued: key(), key: some(), end_with_node: true, dry_run: true };
+    let issued = KeyIssued {
+        issued: key(),
+        key: some(),
+        end_with_node: true,
+        repeated: true,
+        dry_run: true,
+    };
     let issued = fields(&issued);
     assert!(issued.starts_with("dry_run end_with_node issued issued.client"), "{issued}");
-    assert!(issued.ends_with("issued.user issued.warnings key"), "{issued}");
+    assert!(issued.ends_with("issued.user issued.warnings key repeated"), "{issued}");
     let changed = KeyChanged { before: key(), after: None, dry_run: true };
     assert!(fields(&changed).starts_with("after before before.client"));
 }

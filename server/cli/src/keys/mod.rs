@@ -9,6 +9,7 @@ mod render;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::{Value, json};
 use tollgate_admin_api::keys::ROTATION_OVERLAP_MAX;
@@ -51,6 +52,9 @@ enum KeysCommand {
         user: String,
         #[command(flatten)]
         known: KeyAttributes,
+        /// Random text, such as a UUID; a repeat with it prints the same secret
+        #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
+        idempotency_key: Option<String>,
         /// Print the result without creating a key
         #[arg(long)]
         dry_run: bool,
@@ -102,6 +106,9 @@ enum KeysCommand {
         /// Time for which the previous secret stays valid, from `0s` to `365d`
         #[arg(long, value_name = "TIME", default_value = "1d", value_parser = overlap)]
         overlap: Duration,
+        /// Random text, such as a UUID; a repeat with it prints the same secret
+        #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
+        idempotency_key: Option<String>,
         /// Print the key without rotating it
         #[arg(long)]
         dry_run: bool,
@@ -234,12 +241,13 @@ impl KeysArgs {
     pub(super) fn run(&self) -> CliResult {
         let admin = &self.reach;
         match &self.command {
-            KeysCommand::Create { client, user, known, dry_run } => {
+            KeysCommand::Create { client, user, known, idempotency_key, dry_run } => {
                 let mut body = known.fields()?;
                 body["client"] = json!(client);
                 body["user"] = json!(user);
                 let target = format!("/v1/keys?dry_run={dry_run}");
-                self.issue(&target, &body, if *dry_run { "Would create" } else { "Created" })?;
+                let verb = if *dry_run { "Would create" } else { "Created" };
+                self.issue(&target, body, idempotency_key.as_deref(), verb)?;
             }
             KeysCommand::List { client, contains, status, n, after } => {
                 let [client, contains] = [client, contains].map(|text| encode(text));
@@ -261,10 +269,15 @@ impl KeysArgs {
                 }
                 self.update(id, &body, *dry_run)?;
             }
-            KeysCommand::Rotate { id, overlap, dry_run } => {
+            KeysCommand::Rotate { id, overlap, idempotency_key, dry_run } => {
                 let body = json!({"overlap_seconds": overlap.as_secs()});
                 let verb = if *dry_run { "Would rotate" } else { "Rotated" };
-                self.issue(&key_target(id, "/rotate", *dry_run), &body, verb)?;
+                self.issue(
+                    &key_target(id, "/rotate", *dry_run),
+                    body,
+                    idempotency_key.as_deref(),
+                    verb,
+                )?;
             }
             KeysCommand::Suspend(changed) => self.set_status(changed, "suspended")?,
             KeysCommand::Resume { id } => self.update(id, &json!({"status": "active"}), false)?,
@@ -296,7 +309,16 @@ impl KeysArgs {
         self.print_change(&self.reach.patch(&key_target(id, "", dry_run), &body.to_string())?)
     }
 
-    fn issue(&self, target: &str, body: &Value, verb: &str) -> Result<(), CliError> {
+    fn issue(
+        &self,
+        target: &str,
+        mut body: Value,
+        idempotency_key: Option<&str>,
+        verb: &str,
+    ) -> Result<(), CliError> {
+        if let Some(key) = idempotency_key {
+            body["idempotency_key"] = json!(key);
+        }
         let response = self.reach.post(target, &body.to_string())?;
         print_warnings(&response.read::<KeyIssued>()?.issued.warnings);
         // Print the key rather than its ID: it cannot be retrieved later.

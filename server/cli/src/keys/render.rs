@@ -61,6 +61,7 @@ pub(super) fn detail(key: &KeyRow, style: &Style) -> String {
 
 pub(super) fn issued(issued: &KeyIssued, verb: &str) -> String {
     let row = &issued.issued;
+    let verb = if issued.repeated { "Already issued" } else { verb };
     let mut text = format!("{verb} {} ({})\n", title(row), summary(row));
     match &issued.key {
         Some(key) => {

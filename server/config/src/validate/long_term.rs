@@ -37,7 +37,8 @@ pub(super) fn validate(
         refuse_inexact(field, name, config, raw);
     }
     if let Some(key) = chosen_key(name, config, raw) {
-        if quota.is_billed() {
+        // Nobody expects an address to have an account.
+        if quota.is_billed() || key != "ip" {
             field.key("by").warn(
                 format!(
                     "clients choose the value of `{}`, so the limit's counters can be evicted, and \
@@ -183,7 +184,7 @@ fn refuse_inexact(field: &Field<'_>, name: &str, config: &RawConfig, raw: &RawLi
     }
 }
 
-/// A key of which a stranger can send any number of values.
+/// A key of which a stranger can send any number of values; `ip` only if there is no other.
 fn chosen_key<'a>(name: &str, config: &'a RawConfig, raw: &'a RawLimit) -> Option<&'a str> {
     let is_chosen = |source: &str| match LimitAttribute::from_key(source) {
         Some(attribute) => attribute.is_pre_auth(),
@@ -191,7 +192,7 @@ fn chosen_key<'a>(name: &str, config: &'a RawConfig, raw: &'a RawLimit) -> Optio
     };
     let uses = config.routes.iter().flat_map(|route| &route.limits).filter(|it| it.name == name);
     let sources = raw.by.iter().chain(uses.flat_map(|entry| entry.values.values()));
-    sources.map(String::as_str).find(|source| is_chosen(source))
+    sources.map(String::as_str).filter(|source| is_chosen(source)).min_by_key(|it| *it == "ip")
 }
 
 fn require_storage(field: &Field<'_>, config: &RawConfig, inputs: &mut Inputs) {

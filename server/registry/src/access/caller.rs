@@ -190,9 +190,9 @@ pub enum ForbiddenError {
     /// This role is required.
     #[error("this operation requires the role `{0}`")]
     Role(Role),
-    /// A viewer has called a listener with `anonymous: false`.
-    #[error("the role `viewer` cannot request decisions; use a token with the role `caller`")]
-    ReadOnly,
+    /// A token of this role has called a listener with `anonymous: false`.
+    #[error("the role `{0}` cannot request decisions; use a token with the role `caller`")]
+    NoDecisions(Role),
 }
 
 /// Why access is denied.
@@ -216,6 +216,7 @@ mod tests {
             |role| Caller { actor: Actor::Anonymous, role, permissions: PermissionSet::NONE };
         for (own, is_allowed) in [
             (None, [false, false, false]),
+            (Some(Role::Billing), [false, false, false]),
             (Some(Role::Viewer), [true, false, false]),
             (Some(Role::Operator), [true, true, false]),
             (Some(Role::Admin), [true, true, true]),

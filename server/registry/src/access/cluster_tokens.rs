@@ -148,7 +148,7 @@ fn encode(record: &TokenRecord) -> AdminToken {
 
 /// Decodes a record; `None` if it is revoked or unreadable, which makes the token invalid.
 fn decode(id: &str, token: &AdminToken) -> Option<TokenRecord> {
-    let mut roles = [Role::Viewer, Role::Operator, Role::Admin].into_iter();
+    let mut roles = [Role::Billing, Role::Viewer, Role::Operator, Role::Admin].into_iter();
     let role = match &*token.role {
         "" => None,
         name => Some(roles.find(|role| role.name() == name)?),

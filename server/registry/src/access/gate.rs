@@ -100,9 +100,11 @@ impl Gate {
             return Ok(());
         }
         let record = self.access.tokens.find(bearer(token).unwrap_or(token), now)?;
-        // A viewer that was given a permission is meant to call.
-        if record.role == Some(Role::Viewer) && record.permissions == PermissionSet::NONE {
-            return Err(ForbiddenError::ReadOnly.into());
+        // A token that was given a permission is meant to call.
+        if let Some(role @ (Role::Billing | Role::Viewer)) = record.role
+            && record.permissions == PermissionSet::NONE
+        {
+            return Err(ForbiddenError::NoDecisions(role).into());
         }
         Ok(())
     }

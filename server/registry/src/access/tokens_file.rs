@@ -1,4 +1,4 @@
-//! The tokens file and its sibling with the revocations: mode 0600, each replaced atomically.
+//! The tokens file and its siblings: mode 0600, each replaced atomically.
 //!
 //! Writes go to a temporary sibling, which is synced and renamed, so a crash leaves one complete
 //! version. If the path is a symlink, its target is replaced.
@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
+use tollgate_admin_api::role::Role;
 use tollgate_admin_api::tokens::NAME_BYTES_MAX;
 use tollgate_runtime::files::open_regular;
 use tollgate_runtime::private_fs;
@@ -32,6 +33,10 @@ const FILE_BYTES_MAX: usize = TOKEN_SET_MAX * RECORD_BYTES_MAX;
 
 /// The suffix of the revocations file.
 const REVOKED_SUFFIX: &str = ".revoked";
+
+/// The suffix of the file of `billing` tokens. An earlier version would refuse to start if the main
+/// file had that role.
+const BILLING_SUFFIX: &str = ".billing";
 
 /// The suffix of the list of IDs by which [`TokensFile::deleted`] finds missing tokens.
 const KNOWN_SUFFIX: &str = ".known";
@@ -69,11 +74,13 @@ impl TokensFile {
         Self { path }
     }
 
-    /// Reads both files; missing ones are empty. A revoked token may still be listed if an old file
+    /// Reads all files; missing ones are empty. A revoked token may still be listed if an old file
     /// was restored or an earlier version wrote it.
     pub(super) fn read(&self) -> Result<TokenSet, TokensFileError> {
         let target = self.resolve().map_err(|error| file_error(&self.path, unreadable(&error)))?;
-        let tokens = read(&self.path, file_format::read_tokens)?.unwrap_or_default();
+        let mut tokens = read(&self.path, file_format::read_tokens)?.unwrap_or_default();
+        let billing = read(&with_suffix(&target, BILLING_SUFFIX), file_format::read_tokens)?;
+        tokens.extend(billing.unwrap_or_default());
         let revoked = read(&with_suffix(&target, REVOKED_SUFFIX), file_format::read_revoked)?
             .unwrap_or_default();
         Ok(TokenSet { tokens, revoked })
@@ -103,9 +110,13 @@ impl TokensFile {
         }
         // After a crash or failure between the writes, the token is gone here and returns from any
         // other copy; the revocation was never acknowledged.
-        if !all.has_same_tokens(&stored) {
-            let text = file_format::encode_tokens(&all).map_err(io::Error::from);
-            text.and_then(|text| replace_atomically(&target, &text)).map_err(unwritable)?;
+        for (path, is_billing) in [(&target, false), (&with_suffix(&target, BILLING_SUFFIX), true)]
+        {
+            let part = tokens_of_file(&all, is_billing);
+            if !part.has_same_tokens(&tokens_of_file(&stored, is_billing)) {
+                let text = file_format::encode_tokens(&part).map_err(io::Error::from);
+                text.and_then(|text| replace_atomically(path, &text)).map_err(unwritable)?;
+            }
         }
         if !all.has_same_revoked(&stored) {
             let text = file_format::encode_revoked(&all).map_err(io::Error::from);
@@ -135,8 +146,11 @@ impl TokensFile {
         let target = self.resolve().map_err(|error| file_error(&self.path, unreadable(&error)))?;
         let path = with_suffix(&target, KNOWN_SUFFIX);
         let known = read(&path, file_format::read_known)?;
-        let set =
-            if is_needed.unwrap_or(known.is_some()) { self.read()? } else { TokenSet::default() };
+        let set = if is_needed.unwrap_or(known.is_some()) {
+            tokens_of_file(&self.read()?, false)
+        } else {
+            TokenSet::default()
+        };
         if known.unwrap_or_default().keys().eq(set.tokens.keys()) {
             return Ok(());
         }
@@ -169,6 +183,13 @@ impl TokensFile {
             Err(_) => Ok(self.path.clone()),
         }
     }
+}
+
+/// The tokens that belong in the file of `billing` tokens, or else in the main file.
+fn tokens_of_file(set: &TokenSet, is_billing: bool) -> TokenSet {
+    let mut tokens = set.tokens.clone();
+    tokens.retain(|_, record| (record.role == Some(Role::Billing)) == is_billing);
+    TokenSet { tokens, ..TokenSet::default() }
 }
 
 fn file_error(path: &Path, message: impl Into<String>) -> TokensFileError {

@@ -47,8 +47,8 @@ impl CallOptions {
         let record_use = if self.is_route { RecordUse::BillingDay } else { RecordUse::All };
         let mut plan = decider.plan(active, request, record_use);
         plan.ignores_quota_mode = self.is_route;
-        if self.may_overdraw {
-            plan.allow_overdraft();
+        if active.keeps_late_charges && self.may_overdraw {
+            ActiveConfig::keep_late_charges(&mut plan);
         }
         // In shadow mode nothing may slow a request.
         if !self.wait_max.is_zero() && !active.responses.modes.shadow {

@@ -86,6 +86,7 @@ impl Decider {
     ) -> Result<CheckResult<'a>, DecideError> {
         let observation = options.source.as_ref().map(|source| self.reporter.begin(source));
         let mut plan = options.plan(self, active, request);
+        let may_overdraw = options.may_overdraw;
         let charged = match &self.ledger.backend {
             _ if !active.can_decide(request.domain) => Err(DecideError::NotLoaded),
             _ if needs_reservation(&plan) => Err(DecideError::NeedsReservation),
@@ -121,6 +122,9 @@ impl Decider {
         if !charged.is_replay {
             self.reporter.count_unknown_domain(&plan, request);
             self.reporter.count(&plan, &charged, active);
+            if may_overdraw && names_cost(request) {
+                self.reporter.count_dropped(&plan, &charged, active);
+            }
             self.reporter.observe_charged(observation, request, &plan, &charged);
         }
         Ok(charged.with_plan(plan))
@@ -285,6 +289,13 @@ impl Decider {
             self.ledger.charge_fallback(plan, active.responses.modes, error, agents)?;
         Ok(ChargeResult::new(plan, active, outcomes, now))
     }
+}
+
+/// Whether a rate-limit call sets `hits_addend`. Nothing else marks a charge that Envoy sends after
+/// the response.
+#[inline]
+fn names_cost(request: &Request<'_>) -> bool {
+    request.hits_addend > 1 || request.descriptors.iter().any(|it| it.charge.is_some())
 }
 
 fn counts_locally(plan: &Plan<'_>) -> bool {

@@ -32,7 +32,7 @@ pub struct AccountCursor {
 pub struct CounterName<'a> {
     /// The limit's name.
     pub limit: &'a str,
-    /// The values that it counts by; none if the label is truncated.
+    /// The values that it counts by; at most the client if the label is truncated.
     pub values: Vec<Entry<'a>>,
     /// Whether the values were too long for the label.
     pub is_truncated: bool,
@@ -43,7 +43,8 @@ impl<'a> CounterName<'a> {
     pub fn parse(text: &'a str) -> Option<Self> {
         let (domain, first) = Label::first_entry(text)?;
         let values = Label::parse(text).map(|(_, mut all)| all.split_off(1));
-        let (is_truncated, values) = (values.is_none(), values.unwrap_or_default());
+        let is_truncated = values.is_none();
+        let values = values.unwrap_or_else(|| Vec::from_iter(Label::kept_client(text)));
         (domain == NAMED_DOMAIN && first.key == NAMED_KEY).then_some(Self {
             limit: first.value,
             values,

@@ -30,6 +30,8 @@ pub struct ActiveConfig {
     pub authorization: Arc<Authorization>,
     /// Whether any limit has a calendar or durable counters.
     pub(crate) has_long_term: bool,
+    /// Whether any limit has `overdraft`, or rules count in calendar months.
+    pub(crate) keeps_late_charges: bool,
     /// Domains that get no decisions.
     unavailable: UnavailableDomains,
     /// The route of each tier that has one; built for the first report that needs it.
@@ -60,6 +62,8 @@ impl ActiveConfig {
             responses.calendar_month || limits.limits().any(|(_, it)| is_long_term(it));
         Self {
             has_long_term,
+            keeps_late_charges: responses.calendar_month
+                || limits.limits().any(|(_, it)| it.overdraft),
             limits,
             responses,
             is_loaded: true,

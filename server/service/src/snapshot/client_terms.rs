@@ -8,8 +8,8 @@ use tollgate_config::ZonedCalendar;
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::Key;
 use tollgate_core::limit::{
-    Algorithm, AppliedQuota, Bound, Excess, Limit, OnUnavailable, Quota, QuotaSource, Storage,
-    Unit, Window,
+    Algorithm, AppliedQuota, Bound, Excess, Limit, Mode, OnUnavailable, Quota, QuotaSource,
+    Storage, Unit, Window,
 };
 use tollgate_core::plan::{INLINE_LABEL, Operation, Plan};
 use tollgate_core::time::Wall;
@@ -192,6 +192,25 @@ impl ActiveConfig {
                 quota.excess = Excess::Record;
             }
             plan.is_billed |= quota.is_billed();
+        }
+    }
+
+    /// Lets limits with `overdraft` record the hits that they deny. A rule's calendar month does so
+    /// too, as in envoyproxy/ratelimit.
+    pub(crate) fn keep_late_charges(plan: &mut Plan<'_>) {
+        plan.allow_overdraft();
+        for operation in plan.operations.iter_mut().filter(|it| it.quota.counts_refused_by_debt()) {
+            if operation.quota.records_debt() {
+                // No cached denial may answer for a real debt.
+                operation.quota.counts_refused = false;
+            } else if !operation.is_named()
+                // With an overdraft, a call without hits would be denied at exactly the limit.
+                && matches!(operation.charge, Charge::Hits(1..))
+                && operation.quota.penalty_max.is_none()
+                && operation.limit.is_none_or(|limit| limit.mode == Mode::Exact)
+            {
+                operation.quota = operation.quota.with_overdraft();
+            }
         }
     }
 

@@ -24,6 +24,8 @@ declare_metrics! {
     SETTLED_HITS: Counter = "tollgate_settled_hits_total" { name: "as above", basis: "as above" };
     /// Hits that were recorded beyond a limit, by a settlement or with `overdraft`.
     DEBT: Counter = "tollgate_debt_hits_total" { limit: "" };
+    /// Hits of denied rate-limit calls with a `hits_addend`, which `overdraft` would have recorded.
+    DROPPED: Counter = "tollgate_dropped_hits_total" { limit: "" };
     /// Requests whose holds were gone before they ended, or whose end could not be reported.
     LOST: Counter = "tollgate_holds_lost_total";
 }
@@ -68,6 +70,11 @@ pub fn count_settlement(limit: &str, basis: &'static str, hits: u64) {
 /// Counts hits that were recorded beyond a configured limit.
 pub fn count_debt(limit: &str, hits: u64) {
     counter!(DEBT, "limit" => limit.to_owned()).increment(hits);
+}
+
+/// Counts hits that a configured limit without `overdraft` did not record.
+pub fn count_dropped_hits(limit: &str, hits: u64) {
+    counter!(DROPPED, "limit" => limit.to_owned()).increment(hits);
 }
 
 /// Counts a request that lost its holds.

@@ -68,7 +68,7 @@ fn tier_quota(
                 "a tier's rate must use the limit's period: expected `N/{window}`, found `{rate}`"
             ),
             "for a plan with another window, define a second limit, and choose between the two \
-             with `when: \"identity.tier == 'NAME'\"`",
+             with `when: \"has(identity.tier) && identity.tier == 'NAME'\"`",
         );
         return None;
     }

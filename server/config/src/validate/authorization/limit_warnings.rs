@@ -16,8 +16,18 @@ const ADDRESS_HEADERS: [&str; 5] =
 const USE_IDENTITY: &str = "read `identity` or `claims` instead, unless the upstream acts on the \
                             same value or a proxy overwrites it";
 
-/// Warns of a condition with which a client can turn a limit off.
+/// Warns of a condition with which a client can turn a limit off, or that selects a tier's limit for
+/// callers without a tier.
 pub(super) fn warn_of_condition(field: &Field<'_>, when: Option<&Policy>) {
+    let source: String = when.map_or("", Policy::source).split_whitespace().collect();
+    // For `!=`, a failure has the intended result.
+    let needs_tier = source.split("identity.tier").skip(1).any(|rest| !rest.starts_with("!="));
+    if needs_tier && !source.contains("has(identity.tier)") {
+        field.warn(
+            "`when` fails for callers without a tier, so the limit also applies to them",
+            "test for the tier first, as in `has(identity.tier) && identity.tier == 'pro'`",
+        );
+    }
     if when.is_some_and(|when| when.inputs().has_parameters) {
         field.warn(
             "`when` reads a header or query parameter, so a client can choose whether the limit \

@@ -1,0 +1,60 @@
+//! The errors of operations on API keys.
+
+use tollgate_core::time::Wall;
+use tollgate_raft::node::WriteError;
+use tollgate_telemetry::time_format::rfc3339;
+
+/// Why a key was not made or changed.
+#[derive(Debug, thiserror::Error)]
+pub enum KeyError {
+    /// There is none of that ID.
+    #[error("unknown API key `{0}`")]
+    Unknown(String),
+    /// The key was permanently revoked.
+    #[error("API key `{0}` is permanently revoked; create a new key")]
+    Revoked(String),
+    /// Two secrets are already valid.
+    #[error(
+        "cannot rotate API key `{0}`: the previous secret is valid until {until}; wait, or pass \
+         `--overlap 0s` to invalidate both existing secrets",
+        until = rfc3339(*.1)
+    )]
+    Rotating(String, Wall),
+    /// An idempotency key was reused.
+    #[error("the idempotency key was already used for another request; choose a new one")]
+    OtherRequest,
+    /// The key of a repeated call was revoked or deleted.
+    #[error(
+        "this call already issued API key `{0}`, which has since been revoked or deleted; to \
+         create another key, choose a new idempotency key"
+    )]
+    IssuedAndGone(String),
+    /// The secret of a repeated call cannot be derived, or is no longer valid.
+    #[error(
+        "this call already issued a secret for API key `{0}`, but to another admin credential, or \
+         that secret has been replaced; if you need one, rotate the key with a new idempotency key"
+    )]
+    SecretUnavailable(String),
+    /// Others change it at the same time, again and again.
+    #[error("the change conflicted with concurrent changes; try again")]
+    Busy,
+    /// Without a pepper, anyone with a copy of the records could guess imported keys.
+    #[error(
+        "importing API keys requires a pepper to hash them; create one with `openssl rand -hex 32 \
+         > pepper`, and set `authorization.api_keys.peppers` to `[\"${{file:pepper}}\"]`"
+    )]
+    NoPepper,
+    /// The record could not be written.
+    #[error(transparent)]
+    NotWritten(#[from] WriteError),
+    /// The system has no random bytes.
+    #[error("cannot generate a random API key: {0}")]
+    Random(#[from] getrandom::Error),
+}
+
+impl KeyError {
+    /// Whether the write may have succeeded anyway.
+    pub fn may_be_written(&self) -> bool {
+        matches!(self, Self::NotWritten(error) if error.is_in_doubt())
+    }
+}

@@ -1,0 +1,73 @@
+//! Costs that Envoy sends after the response are recorded or reported, and `check` warns of limits
+//! that count otherwise than they seem to.
+
+use anyhow::ensure;
+use serde_json::{Value, json};
+use tollgate_tests::http::post;
+use tollgate_tests::tollgate::Tollgate;
+
+const RULES: &str = "domain: llm
+descriptors: [{key: user, rate_limit: {unit: month, requests_per_unit: 1000}}]";
+
+/// The number of five requests that pass, if each is charged `cost` afterwards.
+async fn served(node: &Tollgate, domain: &str, entries: Value, cost: u64) -> anyhow::Result<u64> {
+    let call = |hits: u64| {
+        let body =
+            json!({"domain": domain, "descriptors": [{"entries": entries, "hits_addend": hits}]});
+        post(node.http_addr(), "/json", &[], body.to_string())
+    };
+    let mut served = 0;
+    while served < 5 && call(0).await?.status == 200 {
+        call(cost).await?;
+        served += 1;
+    }
+    Ok(served)
+}
+
+#[tokio::test]
+async fn calendar_month_of_rule_runs_out() -> anyhow::Result<()> {
+    let node = Tollgate::builder().node("data_dir: data").limits("llm.yaml", RULES);
+    let node = node.sections("ratelimit: {calendar_month: true}").start().await?;
+    // envoyproxy/ratelimit allows a call without hits at exactly the limit.
+    for (cost, expected) in [(600, 2), (500, 3), (2000, 1)] {
+        let entries = json!([{"key": "user", "value": cost.to_string()}]);
+        ensure!(served(&node, "llm", entries, cost).await? == expected, "{cost}");
+    }
+    ensure!(!node.admin_get("/metrics").await?.text().contains("tollgate_dropped_hits_total{"));
+    Ok(())
+}
+
+#[tokio::test]
+async fn dropped_charge_is_logged_and_counted() -> anyhow::Result<()> {
+    let sections = "limits:
+  kept: {by: [client], limit: 1000, window: year, metered: true, overdraft: true}
+  lost: {by: [client], limit: 1000, window: year, metered: true}";
+    let node = Tollgate::builder().node("data_dir: data").sections(sections).start().await?;
+    for (limit, expected) in [("kept", 2), ("lost", 5)] {
+        let entries = json!([{"key": "limit", "value": limit}, {"key": "client", "value": "a"}]);
+        ensure!(served(&node, "tollgate", entries, 600).await? == expected, "{limit}");
+    }
+    let limit = node.wait_events("charge_dropped", 1).await?[0]["limit"].to_string();
+    ensure!(limit.contains("lost"), "{limit}");
+    let series = format!("tollgate_dropped_hits_total{{limit={limit}}}");
+    ensure!(node.admin_get("/metrics").await?.metric(&series) == Some(2400));
+    Ok(())
+}
+
+#[tokio::test]
+async fn check_warns_of_misleading_limits() -> anyhow::Result<()> {
+    let sections = r#"providers: {keys: {api_key: {}}}
+limits:
+  a: {by: [ip, "header:x-org"], limit: 1, window: month}
+  b: {by: [ip], limit: 1, window: month}
+  c: {by: [client], rate: 1/s, when: "identity.tier == 'pro'"}
+  d: {by: [client], rate: 1/s, when: "identity.tier != 'pro'"}
+  e: {by: [client], rate: 1/s, when: "has(identity.tier) && identity.tier == 'pro'"}
+routes: [{id: api, auth: keys, limits: [a, b, c, d, e]}]"#;
+    let node = Tollgate::builder().sections(sections).start().await?;
+    let report = node.run_json(&["check", &node.config_file().to_string_lossy()])?.to_string();
+    let warned = ["a.by", "b.by", "c.when", "d.when", "e.when"]
+        .map(|it| report.contains(&format!("limits.{it}")));
+    ensure!(warned == [true, false, true, false, false], "{report}");
+    Ok(())
+}
