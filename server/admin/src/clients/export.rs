@@ -93,7 +93,7 @@ impl ExportQuery {
             && CounterName::parse(&counter.text).is_some_and(|name| {
                 self.client
                     .as_deref()
-                    .is_none_or(|client| name.is_truncated || name.client() == Some(client))
+                    .is_none_or(|client| name.client().map_or(name.is_truncated, |it| it == client))
                     && self
                         .name
                         .as_deref()

@@ -63,8 +63,8 @@ impl CallOptions {
         if plan.is_billed {
             self.add_tier(active, &mut plan);
         }
-        if self.may_overdraw {
-            plan.allow_overdraft();
+        if active.keeps_late_charges && self.may_overdraw {
+            ActiveConfig::keep_late_charges(&mut plan);
         }
         // In shadow mode nothing may slow a request.
         if !self.wait_max.is_zero() && !active.responses.modes.shadow {
