@@ -30,6 +30,9 @@ const REPAIR_PAUSE_FACTOR: u32 = 25;
 /// other members store counters.
 const RESCAN_INTERVAL: Duration = Duration::from_secs(60);
 
+/// A starting member reads only its own replicas for this long, because others may be starting too.
+const STARTUP_PERIOD: Duration = Duration::from_secs(30);
+
 /// Findings about records, or about counters, that the status and the log show.
 const FINDINGS_MAX: usize = 10;
 
@@ -45,6 +48,7 @@ pub(crate) struct Monitor {
     /// Stays set, so that removing the last tier is reported.
     has_tiers: bool,
     has_lost_scope: bool,
+    groups: Groups,
     records: Scan,
     counters: Scan,
 }
@@ -66,6 +70,7 @@ impl Monitor {
             scanned: Arc::default(),
             has_tiers: false,
             has_lost_scope: false,
+            groups: Groups::NONE,
             records: Scan::default(),
             counters: Scan::default(),
         }
@@ -75,6 +80,7 @@ impl Monitor {
     pub(crate) async fn run(mut self) {
         let registry = self.decider.active().authorization.clients.clone();
         let Some(registry) = registry.filter(|it| it.record_cache().is_none()) else { return };
+        let started = self.decider.clock().monotonic();
         loop {
             let active = Arc::clone(&self.decider.active().authorization.definitions);
             if !Arc::ptr_eq(&active, &self.scanned) {
@@ -84,6 +90,12 @@ impl Monitor {
                 self.counters = Scan::default();
             }
             let now = self.decider.clock().monotonic();
+            let is_starting = now.since(started) < STARTUP_PERIOD;
+            let groups = if is_starting { self.decider.ledger().own_groups() } else { Groups::ALL };
+            if std::mem::replace(&mut self.groups, groups) != groups {
+                self.counters.version = None;
+                self.counters.paused_until = now;
+            }
             let records = self.records.is_due(registry.revision(), now);
             let counters = self.counters.is_due(self.decider.totals().durable as u64, now);
             if registry.has_store() && (records || counters) {
@@ -118,7 +130,7 @@ impl Monitor {
         if has_counters {
             self.counters.repeat(decider, &config, |census| {
                 let count = decider.totals().durable as u64;
-                read_counters(census).ok().map(|()| count)
+                read_counters(census, self.groups).ok().map(|()| count)
             });
         }
         let mut warnings = Vec::from_iter(self.has_lost_scope.then(|| LOST_SCOPE.to_owned()));
@@ -186,7 +198,7 @@ pub(crate) fn refuse(decider: &Decider, next: &Authorization, file: &str) -> Res
     let is_refused = |on: &Dependency| next.refusal(active, on).is_some();
     let mut census = Census::new(decider, &is_refused);
     census.read_records();
-    read_counters(&mut census).map_err(|error| {
+    read_counters(&mut census, Groups::ALL).map_err(|error| {
         Issue::with_file(
             file,
             format!("cannot check whether this change strands counters: {error}"),
@@ -204,9 +216,9 @@ pub(crate) fn refuse(decider: &Decider, next: &Authorization, file: &str) -> Res
 }
 
 /// The read waits only for the cluster's runtime.
-fn read_counters(census: &mut Census<'_>) -> Result<(), DecideError> {
+fn read_counters(census: &mut Census<'_>, groups: Groups) -> Result<(), DecideError> {
     let runtime = tokio::runtime::Builder::new_current_thread().build();
-    runtime.map_err(|_| DecideError::Internal)?.block_on(census.read_counters(Groups::ALL))
+    runtime.map_err(|_| DecideError::Internal)?.block_on(census.read_counters(groups))
 }
 
 fn log_finding(finding: &Finding) {

@@ -24,7 +24,7 @@ steps:
         renamed-jwt: {auth: users, allow: "identity.tier == 'argent'", limits: [pouch]}
   - {request: /renamed, key: key, expect: {status: 200, left: {pouch: 13, tempo: 48}, log: {tier: argent}}}
   - {request: /renamed-jwt, jwt: {sub: early, tier: silver}, needs: routes, expect: {status: 200, quota: {pouch: 10}}}
-  - {call: peek, needs: calls, limit: {name: purse, values: {client: mover}, tier: silver}, with: {hits: 0}, expect: {left: {pouch: 13}}}
+  - {call: peek, needs: calls, limit: {name: purse, values: {client: mover}, tier: silver}, with: {hits: 0}, expect: {body: {statuses: [{remaining: 13}]}}}
   - {change: credits add pouch 5 --client mover --id first, expect: {balance: 13, repeated: true}}
   - {change: credits add pouch 7 --client mover --id second, expect: {balance: 20}}
   - {change: clients set mover --tier argent --limit tempo=70/365d}

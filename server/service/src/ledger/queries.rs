@@ -169,7 +169,7 @@ impl Ledger {
 
     /// The groups that need no other member.
     #[inline]
-    pub(crate) fn own_groups(&self) -> Groups {
+    pub fn own_groups(&self) -> Groups {
         match &self.backend {
             Backend::Replicated(store) => store.remote_groups().complement(),
             Backend::Local(_) | Backend::Agent(_) => Groups::ALL,
