@@ -44,9 +44,10 @@ fn object<const N: usize>(properties: [(&str, Value); N]) -> Value {
     let mut properties: Map<_, _> =
         properties.into_iter().map(|(name, schema)| (name.to_owned(), schema)).collect();
     for (name, schema) in &mut properties {
-        // oapi-codegen rejects the whole document if two spellings give one Go name.
+        // oapi-codegen fails if two spellings give one name to a field or to its type.
         if name.contains(char::is_uppercase) {
             schema["x-go-name"] = format!("Camel_{name}").into();
+            schema["x-go-type"] = "any".into();
         }
         schema["x-omitempty"] = true.into();
     }

@@ -68,6 +68,12 @@ impl Schemas {
                 RecursiveTransform(complete).transform(schema);
             }
         }
+        // oapi-codegen uses these names for its HTTP client and its operations' results.
+        for (name, schema) in &mut all {
+            if name == "Client" || name.ends_with("Response") {
+                schema["x-go-name"] = format!("{name}Body").into();
+            }
+        }
         all
     }
 }
