@@ -39,8 +39,8 @@ pub use self::api_key::{
 };
 pub use self::authn_result::{AuthnResult, CredentialError};
 pub use self::authorizer::{
-    AuthVerdict, Authorized, Authorizer, EDGE_KEY, EdgeGuards, FORM_METHODS_KEY, Provider,
-    ProviderKind, ROUTE_KEY, RouteAccess, Rule, RuleTable,
+    AuthVerdict, Authorized, Authorizer, EdgeGuards, FORM_METHODS_KEY, Provider, ProviderKind,
+    ROUTE_KEY, RouteAccess, Rule, RuleTable,
 };
 pub use self::certificate::{
     CertificateNames, CertificateSettings, CertificateSource, Certificates, Fingerprint, NameKind,
@@ -56,13 +56,13 @@ pub use self::identity::{
 pub use self::issuer::Issuer;
 pub use self::limit::{
     BODY_KEY, Cost, CostBasis, Estimate, FALLBACK_PREFIXES, HoldSettings, LimitAttribute,
-    LimitInput, Location, OnMissing, REPORTS_END_KEY, REQUEST_SIZE_KEY, ResponseCost, RouteLimit,
-    Tier, Uncounted, UsageSource, ValueSource, body_context_value,
+    LimitInput, Location, OnMissing, Price, REPORTS_END_KEY, REQUEST_SIZE_KEY, ResponseCost,
+    RouteLimit, Tier, Uncounted, UsageSource, ValueSource, body_context_value,
 };
 pub use self::policy::{
     Expression, Inputs, Policy, PolicyContext, PolicyError, PolicyResult, ResultType,
 };
-pub use self::request::{AuthRequest, Headers, NormalizedTarget};
+pub use self::request::{AuthRequest, EDGE_KEY, Headers, NormalizedTarget};
 pub use self::requirement::{AuthnOutcome, Requirement};
 pub use self::trusted_proxy::{TrustedProxy, network_contains, parse_network};
 pub use self::unavailable::Unavailable;

@@ -6,6 +6,9 @@ use std::net::IpAddr;
 use tollgate_core::path::NormalizedPath;
 use tollgate_core::route::{HeaderLookup, RouteRequest};
 
+/// The context key for a standalone edge's name, used in logs and metrics.
+pub const EDGE_KEY: &str = "tollgate.edge";
+
 /// A request to authorize. All fields are as the client sent them, borrowed from the proxy's
 /// message.
 #[derive(Clone, Debug, Default)]
@@ -34,6 +37,11 @@ pub struct AuthRequest<'a> {
 }
 
 impl<'a> AuthRequest<'a> {
+    /// Whether the proxy is Tollgate's edge, in this process or standalone.
+    pub(crate) fn is_at_edge(&self) -> bool {
+        self.normalized.is_some() || self.context_value(EDGE_KEY).is_some()
+    }
+
     /// The text after `?`, or empty.
     pub fn query(&self) -> &'a str {
         self.target.split_once('?').map_or("", |(_, query)| query)

@@ -173,16 +173,25 @@ impl<'a> Plan<'a> {
         let charge = request.charge_of(descriptor);
         let label = Label { domain: request.domain, entries, named: None };
         let start = self.operations.len();
+        let matched = domain.rules.find(entries, |_| ());
         if let Some(Override::PerUnit { requests_per_unit, window }) = descriptor.limit_override {
+            // An override must not switch a meter off, so it counts beside a billed rule.
+            let is_billed =
+                |it: &Limit| matches!(it.bound, Bound::Limited(quota) if quota.is_billed());
+            let keeps_rule =
+                matched.as_ref().is_some_and(|it| it.node.limits.iter().any(is_billed));
             let quota = Quota::per_window(requests_per_unit.into(), window);
             let quota = Quota { counts_refused: !domain.options.atomic, ..quota };
-            let key = bucket_key(domain, entries, None, &quota, 0);
+            let key =
+                bucket_key(domain, entries, None, &quota, if keeps_rule { u8::MAX } else { 0 });
             let (domain, limit, first_shared) = (domain.tag(), None, None);
             let operation = Operation { key, quota, charge, domain, limit, label, first_shared };
             self.operations.push(operation);
-            return Item::Counted(start..start + 1);
+            if !keeps_rule {
+                return Item::Counted(start..start + 1);
+            }
         }
-        let Some(matched) = domain.rules.find(entries, |_| ()) else {
+        let Some(matched) = matched else {
             return Item::Unmatched;
         };
         for (index, limit) in matched.node.limits.iter().enumerate() {

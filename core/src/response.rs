@@ -15,16 +15,19 @@ pub enum UsageFormat {
     Anthropic,
     /// Gemini's `generateContent` and `streamGenerateContent`.
     Gemini,
+    /// Gemini's Interactions API.
+    GeminiInteractions,
 }
 
 impl UsageFormat {
     /// Every format.
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::OpenAiChat,
         Self::OpenAiResponses,
         Self::OpenAiEmbeddings,
         Self::Anthropic,
         Self::Gemini,
+        Self::GeminiInteractions,
     ];
 
     /// The name in configuration.
@@ -35,7 +38,13 @@ impl UsageFormat {
             Self::OpenAiEmbeddings => "openai_embeddings",
             Self::Anthropic => "anthropic",
             Self::Gemini => "gemini",
+            Self::GeminiInteractions => "gemini_interactions",
         }
+    }
+
+    /// Whether a request can have the model work on after its response has ended.
+    pub const fn has_background_mode(self) -> bool {
+        matches!(self, Self::OpenAiResponses | Self::GeminiInteractions)
     }
 }
 
@@ -54,7 +63,7 @@ pub struct Usage {
     pub reasoning: u64,
     /// The model's name; empty if unknown.
     pub model: String,
-    /// Whether these are the upstream's final numbers. Otherwise they are lower bounds.
+    /// Whether these are the upstream's final numbers. Otherwise they cover only what was seen.
     pub is_final: bool,
 }
 
@@ -78,13 +87,46 @@ impl ResponseSelection {
     }
 }
 
+/// The parts of a request to a language model from which missing usage is approximated.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Prompt {
+    /// The approximate tokens of its text.
+    pub tokens: u64,
+    /// Whether it asks for work that no text shows, such as images or reasoning.
+    pub has_hidden_work: bool,
+    /// Whether it asks for a background response.
+    pub is_background: bool,
+    /// The most output tokens of all its answers, if it bounds them.
+    pub output_cap: Option<u64>,
+    /// The model's name; empty if unknown.
+    pub model: String,
+}
+
+/// The output that an upstream has sent.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Output {
+    /// No body, or only events without content.
+    #[default]
+    None,
+    /// Generated text, which [`Usage::output`] covers.
+    Text,
+    /// Other bytes.
+    Opaque,
+}
+
 /// How a request ended, with the values of its route's [`ResponseSelection`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ResponseSummary {
     /// Whether an upstream may have processed the request.
     pub reached_upstream: bool,
-    /// The upstream's status, if it responded.
+    /// The upstream's status, or the proxy's if the upstream failed without one.
     pub status: Option<u16>,
+    /// Whether the upstream timed out, broke off, or sent an error after a successful status.
+    pub has_failed: bool,
+    /// The kind of output so far.
+    pub output: Output,
+    /// The request's prompt, if the proxy has read it.
+    pub prompt: Option<Prompt>,
     /// Whether the upstream's response was read to its end.
     pub is_complete: bool,
     /// Whether the stream sent `[DONE]`. OpenAI's SDK hangs up there, before the body's end.

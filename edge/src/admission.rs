@@ -9,9 +9,7 @@ use std::time::Duration;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, Method};
 use http_body::Body as _;
-use tokio::sync::oneshot;
 use tokio::time::sleep;
-use tokio_util::task::TaskTracker;
 use tollgate_core::method_override::Form;
 use tollgate_core::route::HeaderLookup as _;
 use tollgate_json::{Json, Pointer};
@@ -65,6 +63,7 @@ impl<D: Decide> Edge<D> {
             may_wait: permit.is_some(),
             is_logged: admission.is_logged,
             holds: admission.holds,
+            refunds: admission.refunds,
             ..AdmissionState::default()
         };
         let trace = exchange.record.trace.as_deref();
@@ -73,7 +72,6 @@ impl<D: Decide> Edge<D> {
         // Before the wait, so that a queued request can be ended too.
         exchange.start_watch(&mut verdict, ctx);
         let delay = state.delay.get();
-        let cancel_refund = state.refund.take().map(|refund| schedule_refund(refund, delay));
         exchange.record.limits = state.applied.take();
         let meter = state.completion.take().map(|it| Meter::new(it, admission.response.as_ref()));
         *exchange.meter = meter.map(Rc::new);
@@ -84,14 +82,11 @@ impl<D: Decide> Edge<D> {
             exchange.record.queued = Some(delay);
             out_of_line(|| self.wait(delay, ctx, parts, exchange)).await?;
         }
-        if let Some(cancel) = cancel_refund {
-            let _ = cancel.send(());
-        }
         match (&*exchange.meter, &ctx.route.action) {
             (Some(meter), Action::Forward(forward))
-                if meter.must_ask_for_usage() && forward.transform.is_none() =>
+                if meter.usage_format().is_some() && forward.transform.is_none() =>
             {
-                out_of_line(|| self.ask_for_usage(forward, parts, exchange)).await?;
+                out_of_line(|| self.read_prompt(forward, true, parts, exchange)).await?;
             }
             (None, _) | (_, Action::Forward(_)) => {}
             (Some(meter), _) => meter.start_local(),
@@ -199,22 +194,6 @@ impl<D: Decide> Edge<D> {
     }
 }
 
-/// Runs `refund` after `delay`, if the returned sender is dropped unused.
-fn schedule_refund(
-    refund: impl Future<Output = ()> + 'static,
-    delay: Duration,
-) -> oneshot::Sender<()> {
-    let (cancel, cancelled) = oneshot::channel();
-    let due = sleep(delay);
-    TaskTracker::new().spawn_local(async move {
-        if cancelled.await.is_err() {
-            due.await;
-            refund.await;
-        }
-    });
-    cancel
-}
-
 fn is_short(values: &[String]) -> bool {
     values.iter().map(|value| value.len() + 1).sum::<usize>() <= VALUE_BYTES_MAX
 }
@@ -253,11 +232,13 @@ impl Admission {
                 .filter(|all| is_short(all)),
         };
         let size = |key: &Arc<str>| {
-            let texts = |RequestSize { bytes, output_cap, choices, model }| {
-                let cap = output_cap.map(|cap| cap.to_string()).unwrap_or_default();
+            let texts = |RequestSize { bytes, output_cap, is_cap_binding, choices, model }| {
+                let sign = if is_cap_binding { "" } else { "+" };
+                let cap = output_cap.map(|cap| format!("{sign}{cap}")).unwrap_or_default();
                 vec![bytes.to_string(), cap, choices.to_string(), model]
             };
-            BodyValues { key: Arc::clone(key), values: body.map(request_size).map(texts) }
+            let size = body.and_then(|body| request_size(self.response.as_ref()?.usage?, body));
+            BodyValues { key: Arc::clone(key), values: size.map(texts) }
         };
         self.body_members.iter().map(read).chain(self.size_key.iter().map(size)).collect()
     }

@@ -48,6 +48,9 @@ declare_errors! {
         UNDERSCORE = 400 "underscore",
         /// The client closed the connection in the middle of the request head.
         UNFINISHED_HEAD = 400 "unfinished_head",
+        /// The route charges a model's tokens, but the request is a WebSocket, or asks for a
+        /// background response without an output cap.
+        UNMETERED_REQUEST = 400 "unmetered_request",
         /// No route matches, or the route has no action for the edge, such as `upstream`.
         NO_ROUTE = 404 "no_route",
         /// The method is `CONNECT` or `TRACE`, or a route matches only with another method. `Allow`

@@ -96,14 +96,14 @@ pub struct AdmissionState {
     pub is_logged: bool,
     /// Whether the edge will report the request's end.
     pub holds: bool,
-    /// Output: the slots and estimates that the allowed request holds.
+    /// Whether the edge returns the billed hits of a request that reaches no upstream.
+    pub refunds: bool,
+    /// Output: the slots, estimates and billed hits that the allowed request holds.
     pub completion: Cell<Option<Box<dyn Completion>>>,
     /// Output: completes when the request may leave, if its holds must be confirmed first.
     pub confirmed: Cell<Option<Pin<Box<dyn Future<Output = ()> + Send>>>>,
     /// Output: how long the allowed request must wait.
     pub delay: Cell<Duration>,
-    /// Output: refunds the billed hits of a waiting request. It must start when the request is due.
-    pub refund: Cell<Option<Pin<Box<dyn Future<Output = ()>>>>>,
     /// Output: the limits with the values, conditions and costs that applied.
     pub applied: Cell<Option<Box<str>>>,
 }

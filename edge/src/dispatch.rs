@@ -1,6 +1,7 @@
 //! HOT PATH: dispatches a forwarded request to a service version, through the route's circuit
 //! breaker, or to the fallback.
 
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use crate::exchange::Edge;
 use crate::failure::{BODY_TOO_LONG, EdgeError};
 use crate::framing::InterimSender;
 use crate::headers::{HeaderLines, hop_by_hop};
+use crate::meter::Meter;
 use crate::request_context::RequestContext;
 use crate::response::ResponseBody;
 use crate::route_table::{Fallback, Forward, ResponseTimeout};
@@ -37,6 +39,7 @@ pub(crate) struct Dispatch<'a> {
     /// Where interim responses go, if the client gets them.
     pub(crate) interim: Option<&'a InterimSender<'a>>,
     pub(crate) logins: &'a Logins,
+    pub(crate) meter: &'a Option<Rc<Meter>>,
 }
 
 impl<'a> Dispatch<'a> {
@@ -60,6 +63,7 @@ impl<'a> Dispatch<'a> {
             has_fallback,
             sticky_endpoint: None,
             logins: Some(self.logins),
+            was_connected: self.meter.as_ref().map(|meter| &meter.was_connected),
         }
     }
 }

@@ -70,7 +70,7 @@ impl<D: Decide> Edge<D> {
         let (caller, meter) = (allowed.caller(ctx.client), &*exchange.meter);
         let trailers = hop_options.trailers || meter.as_deref().is_some_and(Meter::reads_trailers);
         let logins = &exchange.conn.logins;
-        let dispatch = Dispatch { forward, caller, deadline, trailers, interim, logins };
+        let dispatch = Dispatch { forward, caller, deadline, trailers, interim, logins, meter };
         let affinity = Affinity::new(forward, service, ctx, &headers);
         self.set_upstream_headers(&mut headers, ctx, &exchange.conn.forwarded, forward, &allowed);
         let mut head = request_head(ctx, forward, service, uri, headers);
@@ -78,7 +78,7 @@ impl<D: Decide> Edge<D> {
         call.sticky_endpoint = affinity.as_ref().and_then(|affinity| affinity.endpoint);
         let is_h1 = service.protocol == Protocol::Http1;
         let is_only_h1 = is_h1 && forward.fallback.is_none();
-        meter.iter().for_each(|it| it.start(&mut head.headers, is_only_h1));
+        meter.iter().for_each(|it| it.start(&mut head.headers, is_only_h1, deadline));
         if let (Some(client), Some(active), &Method::GET, true) =
             (upgrade, exchange.active, ctx.method, is_h1)
         {
@@ -233,7 +233,11 @@ fn measure(
         Ok(response) if response.body().is_relayed() || response.status().is_informational() => {
             ResponseBody::attach_meter(response, meter);
         }
-        _ => meter.fail(record.reached_upstream),
+        Ok(_) | Err(UpstreamError::Deadline) => meter.fail(record.reached_upstream, None),
+        Err(error) => {
+            let status = Some(EdgeError::from(*error).status).filter(StatusCode::is_server_error);
+            meter.fail(record.reached_upstream, status);
+        }
     }
 }
 

@@ -1,30 +1,37 @@
-//! Follows a request that holds slots or estimates, and tells the decider how it ended.
+//! Follows a request that holds slots, estimates or billed hits, and tells the decider how it ended.
 //!
 //! The request's log record, its upstream body and its WebSocket tunnel share one [`Meter`]. The
 //! holds end when the last of them is dropped, so every way in which a request ends is covered.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::fmt;
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, RANGE};
 use http::{HeaderMap, HeaderValue, StatusCode};
 use http_body::{Body, Frame};
 use tokio_util::task::TaskTracker;
-use tollgate_core::response::{ResponseSelection, ResponseSummary, UsageFormat};
+use tollgate_core::response::{Output, Prompt, ResponseSelection, ResponseSummary, UsageFormat};
 use tollgate_usage::{BodyHead, Scanner};
 
 use crate::grpc::grpc_status;
 
-type Polled = Option<Result<Frame<Bytes>, Box<dyn std::error::Error + Send + Sync>>>;
+type BodyError = Box<dyn std::error::Error + Send + Sync>;
+type Polled = Option<Result<Frame<Bytes>, BodyError>>;
+type BoxBody = Box<dyn Body<Data = Bytes, Error = BodyError> + Unpin>;
 
 /// Lines that are kept of one header or trailer.
 const LINES_MAX: usize = 8;
 
-/// The slots and estimates of one request. Dropping it ends them.
+/// The longest wait for the usage after the client has left. Servers send it right after the text.
+const READ_ON_MAX: Duration = Duration::from_secs(2);
+
+/// The slots, estimates and billed hits of one request. Dropping it ends them.
 pub trait Completion {
     /// Whether the request holds estimates, and not only slots.
     fn has_estimates(&self) -> bool;
@@ -39,7 +46,19 @@ pub trait Completion {
 /// A running request's holds, and what is known of its response.
 pub(crate) struct Meter {
     selection: Option<Arc<ResponseSelection>>,
+    /// Whether any attempt has had a connection.
+    pub(crate) was_connected: Cell<bool>,
     state: RefCell<State>,
+}
+
+/// The client's side of a request's end.
+#[derive(Clone, Copy)]
+pub(crate) struct RequestEnd {
+    /// The whole response was sent.
+    pub(crate) is_sent: bool,
+    /// The response is an error of the edge itself.
+    pub(crate) is_edge_error: bool,
+    pub(crate) duration: Duration,
 }
 
 #[derive(Default)]
@@ -57,6 +76,12 @@ struct State {
     owns_connection: bool,
     /// The upstream's stream may still be open.
     is_cut_short: bool,
+    /// The caller's own timeout.
+    deadline: Option<Duration>,
+    /// The edge's status for an upstream that did not respond.
+    failure_status: Option<StatusCode>,
+    /// A body that nobody else reads, and whose usage is still to come.
+    rest: Option<BoxBody>,
 }
 
 impl Meter {
@@ -66,12 +91,20 @@ impl Meter {
         selection: Option<&Arc<ResponseSelection>>,
     ) -> Self {
         let selection = selection.filter(|_| completion.has_estimates()).cloned();
-        Self { selection, state: State { completion: Some(completion), ..State::default() }.into() }
+        Self {
+            selection,
+            was_connected: Cell::new(false),
+            state: State { completion: Some(completion), ..State::default() }.into(),
+        }
     }
 
-    /// Whether a stream has usage only if the request asks for it.
-    pub(crate) fn must_ask_for_usage(&self) -> bool {
-        self.selection.as_ref().is_some_and(|it| it.usage == Some(UsageFormat::OpenAiChat))
+    /// The API whose usage a cost reads.
+    pub(crate) fn usage_format(&self) -> Option<UsageFormat> {
+        self.selection.as_ref()?.usage
+    }
+
+    pub(crate) fn set_prompt(&self, prompt: Prompt) {
+        self.state.borrow_mut().response.prompt = Some(prompt);
     }
 
     pub(crate) fn enforces_usage(&self) -> bool {
@@ -99,8 +132,14 @@ impl Meter {
 
     /// Notes that the request leaves for its upstream, and asks for a body that can be scanned.
     #[inline]
-    pub(crate) fn start(&self, headers: &mut HeaderMap, owns_connection: bool) {
+    pub(crate) fn start(
+        &self,
+        headers: &mut HeaderMap,
+        owns_connection: bool,
+        deadline: Option<Duration>,
+    ) {
         let state = &mut *self.state.borrow_mut();
+        state.deadline = deadline;
         (state.response.reached_upstream, state.owns_connection) = (true, owns_connection);
         if self.selection.as_ref().is_some_and(|it| it.reads_body()) {
             headers.insert(ACCEPT_ENCODING, HeaderValue::from_static("identity"));
@@ -108,9 +147,16 @@ impl Meter {
         }
     }
 
-    /// Notes that no upstream has responded.
-    pub(crate) fn fail(&self, reached_upstream: bool) {
-        self.state.borrow_mut().response.reached_upstream = reached_upstream;
+    /// Notes that no upstream has responded. `status` is the edge's, unless the caller is at fault.
+    pub(crate) fn fail(&self, reached_upstream: bool, status: Option<StatusCode>) {
+        let mut state = self.state.borrow_mut();
+        state.response.reached_upstream = reached_upstream;
+        state.failure_status = status;
+    }
+
+    /// Notes that the upstream's body timed out.
+    pub(crate) fn time_out(&self) {
+        self.state.borrow_mut().response.has_failed = true;
     }
 
     /// Reads the response's head, and returns whether its body must pass through [`Self::poll`].
@@ -125,7 +171,8 @@ impl Meter {
         let Some(selection) = &self.selection else { return false };
         state.response.headers = lines(headers, &selection.headers);
         // A gRPC response without a message has its trailers in the head.
-        if grpc_status(headers).is_some() {
+        if let Some(code) = grpc_status(headers) {
+            state.response.has_failed = code != 0;
             state.response.trailers = lines(headers, &selection.trailers);
         }
         if selection.reads_body() && !is_end {
@@ -151,7 +198,7 @@ impl Meter {
     /// Reads the next frame of the upstream's body.
     pub(crate) fn poll<B>(&self, body: &mut B, cx: &mut Context<'_>) -> Poll<Polled>
     where
-        B: Body<Data = Bytes, Error = Box<dyn std::error::Error + Send + Sync>> + Unpin,
+        B: Body<Data = Bytes, Error = BodyError> + Unpin,
     {
         let State { response, scanner, end, .. } = &mut *self.state.borrow_mut();
         if let Some(end) = end.take() {
@@ -161,6 +208,9 @@ impl Meter {
         if let Some(Ok(frame)) = &mut polled
             && let Some(data) = frame.data_mut()
         {
+            if !data.is_empty() {
+                response.output = Output::Opaque;
+            }
             if let Some(scanner) = scanner {
                 *data = scanner.scan(std::mem::take(data));
             }
@@ -170,6 +220,7 @@ impl Meter {
         }
         response.is_complete = !matches!(polled, Some(Err(_)));
         let trailers = polled.iter().flatten().find_map(Frame::trailers_ref);
+        response.has_failed |= !response.is_complete || trailers.and_then(grpc_status) > Some(0);
         if let Some((trailers, selection)) = trailers.zip(self.selection.as_ref()) {
             response.trailers = lines(trailers, &selection.trailers);
         }
@@ -180,16 +231,51 @@ impl Meter {
         Poll::Ready(Some(Ok(Frame::data(rest))))
     }
 
-    /// Sets the final costs, and describes them. `is_sent` means that the whole response was sent.
-    pub(crate) fn settle(&self, is_sent: bool) -> Option<Box<str>> {
-        let State { completion, response, scanner, owns_connection, is_cut_short, .. } =
-            &mut *self.state.borrow_mut();
-        let has_ended = response.is_complete || is_sent && response.status.is_some();
-        *is_cut_short = response.reached_upstream && !has_ended && !*owns_connection;
-        if let Some(scanner) = scanner.take() {
+    /// Whether the answer seems to be over, and its usage is still to come.
+    pub(crate) fn awaits_usage(&self) -> bool {
+        let State { response, scanner, .. } = &*self.state.borrow();
+        !response.is_complete
+            && !response.has_failed
+            && scanner.as_ref().is_some_and(|it| it.awaits_usage())
+    }
+
+    /// Keeps an abandoned body for [`Self::read_on`].
+    pub(crate) fn keep(&self, body: BoxBody) {
+        self.state.borrow_mut().rest = Some(body);
+    }
+
+    pub(crate) fn must_read_on(&self) -> bool {
+        self.state.borrow().rest.is_some()
+    }
+
+    /// Reads the kept body until its usage arrives, or more text shows that the answer goes on.
+    pub(crate) async fn read_on(&self) {
+        let Some(mut body) = self.state.borrow_mut().rest.take() else { return };
+        let read = async {
+            while self.awaits_usage() && poll_fn(|cx| self.poll(&mut body, cx)).await.is_some() {}
+        };
+        let _ = tokio::time::timeout(READ_ON_MAX, read).await;
+    }
+
+    /// Sets the final costs, and describes them.
+    pub(crate) fn settle(&self, end: RequestEnd) -> Option<Box<str>> {
+        let state = &mut *self.state.borrow_mut();
+        let response = &mut state.response;
+        let has_ended = response.is_complete || end.is_sent && response.status.is_some();
+        state.is_cut_short = response.reached_upstream && !has_ended && !state.owns_connection;
+        let is_served = response.status.is_some() && !(state.is_local && end.is_edge_error);
+        response.reached_upstream &= is_served || self.was_connected.get();
+        if let Some(scanner) = state.scanner.take() {
             scanner.finish(response);
         }
-        completion.as_mut()?.settle(response)
+        // A deadline counts as leaving. An upstream that knows it gives up a little earlier.
+        if state.deadline.is_some_and(|deadline| end.duration >= deadline * 9 / 10) {
+            response.is_complete &= !std::mem::take(&mut response.has_failed);
+        } else if let Some(status) = state.failure_status {
+            response.status = Some(status.as_u16());
+            response.has_failed = true;
+        }
+        state.completion.as_mut()?.settle(response)
     }
 }
 

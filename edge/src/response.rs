@@ -9,6 +9,7 @@ use http::header::CONTENT_LENGTH;
 use http::{HeaderMap, Method, Response, Version};
 use http_body::{Body, Frame, SizeHint};
 use http_body_util::Full;
+use tokio_util::task::TaskTracker;
 use tollgate_core::path::PathError;
 
 use crate::access_record::{AccessRecord, RequestObserver};
@@ -17,7 +18,7 @@ use crate::failure::{self, EdgeError};
 use crate::framing::ActiveRequest;
 use crate::grpc::grpc_status;
 use crate::headers::hop_by_hop;
-use crate::meter::Meter;
+use crate::meter::{Meter, RequestEnd};
 use crate::upstream::{
     BodyError, BreakerPermit, RouteCircuit, SharedClock, StreamBody, Upload, UpstreamBody, cause,
 };
@@ -48,6 +49,13 @@ pub(crate) struct RecordGuard {
     pub(crate) clock: SharedClock,
     /// Until the response is written, the connection is not idle.
     pub(crate) active: Option<ActiveRequest>,
+}
+
+/// Reports a request on drop, once the edge has read on for its usage.
+struct LateReport {
+    record: AccessRecord,
+    meter: Rc<Meter>,
+    observer: Rc<dyn RequestObserver>,
 }
 
 /// The response's HTTP version, independent of the upstream's. An HTTP/1.0 client needs a length or
@@ -102,8 +110,11 @@ impl ResponseBody {
 
     /// Records that the upstream body timed out.
     pub(crate) fn time_out(&mut self) {
-        if let BodySource::Upstream(relayed, _) = &mut self.body {
+        if let BodySource::Upstream(relayed, meter) = &mut self.body {
             relayed.time_out();
+            if let Some(meter) = meter {
+                meter.time_out();
+            }
         }
     }
 
@@ -195,6 +206,12 @@ impl Body for ResponseBody {
 impl Drop for ResponseBody {
     fn drop(&mut self) {
         let is_complete = self.is_end_stream();
+        if matches!(&self.body, BodySource::Upstream(_, Some(meter)) if meter.awaits_usage())
+            && let BodySource::Upstream(body, Some(meter)) =
+                std::mem::replace(&mut self.body, BodySource::Local(Full::default()))
+        {
+            meter.keep(body);
+        }
         let Some(mut guard) = self.guard.take() else { return };
         guard.record.is_complete |= is_complete;
         if guard.meter.is_some() {
@@ -223,13 +240,44 @@ impl Drop for RecordGuard {
         record.count_version();
         watch.finish(record);
         if let Some(meter) = meter {
-            record.settled = meter.settle(record.is_complete);
+            if meter.must_read_on() {
+                return LateReport::spawn(record, meter, observer);
+            }
+            record.settle(meter);
         }
         observer.on_complete(record);
     }
 }
 
+impl LateReport {
+    /// Each such task has a hold, so the ledger's reservations bound their number.
+    #[cold]
+    fn spawn(record: &AccessRecord, meter: &Rc<Meter>, observer: &Rc<dyn RequestObserver>) {
+        let report =
+            Self { record: record.clone(), meter: Rc::clone(meter), observer: Rc::clone(observer) };
+        TaskTracker::new().spawn_local(async move {
+            report.meter.read_on().await;
+            drop(report);
+        });
+    }
+}
+
+impl Drop for LateReport {
+    fn drop(&mut self) {
+        self.record.settle(&self.meter);
+        self.observer.on_complete(&self.record);
+    }
+}
+
 impl AccessRecord {
+    fn settle(&mut self, meter: &Meter) {
+        self.settled = meter.settle(RequestEnd {
+            is_sent: self.is_complete,
+            is_edge_error: !self.reason.is_empty(),
+            duration: self.duration,
+        });
+    }
+
     /// Turns an error into a local reply and records it.
     pub(crate) fn or_local_reply(
         &mut self,

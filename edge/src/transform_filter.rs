@@ -8,6 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::header::{ACCEPT_ENCODING, CONTENT_TYPE, IF_NONE_MATCH};
 use http::{HeaderMap, Method, Response, StatusCode};
+use http_body::Body as _;
+use tollgate_core::response::UsageFormat;
 
 use crate::buffer::{
     BufferBudget, BufferError, BufferedBody, Encoding, READ_TIMEOUT, decompress, gzip,
@@ -35,6 +37,16 @@ const BODY_MAX: u64 = 64 << 10;
 /// The timeout for reading an error's body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The longest body that is buffered only to approximate its prompt.
+const PROMPT_BYTES_MAX: u64 = 1 << 20;
+
+const UNCAPPED: EdgeError =
+    EdgeError::new(codes::UNMETERED_REQUEST, "a background request must set `max_output_tokens`");
+const UNMETERED_UPGRADE: EdgeError = EdgeError::new(
+    codes::UNMETERED_REQUEST,
+    "cannot count the tokens of a WebSocket; use HTTP requests",
+);
+
 impl<D: Decide> Edge<D> {
     /// Forwards a request on a route that changes more than headers.
     pub(crate) async fn transform(
@@ -59,9 +71,8 @@ impl<D: Decide> Edge<D> {
         }
         // Some servers reject the member, and report their usage without it.
         let mut removed = transform.request.iter().flat_map(|it| &it.edits.remove);
-        if !removed.any(|pointer| pointer.covers(&["stream_options", "include_usage"])) {
-            self.ask_for_usage(forward, &mut message, &mut exchange).await.map_err(charged)?;
-        }
+        let may_ask = !removed.any(|pointer| pointer.covers(&["stream_options", "include_usage"]));
+        self.read_prompt(forward, may_ask, &mut message, &mut exchange).await.map_err(charged)?;
         let mut has_edited_copy = false;
         if let Some(edits) = &transform.response {
             request_readable(&mut message.headers);
@@ -148,21 +159,30 @@ impl<D: Decide> Edge<D> {
         Ok(())
     }
 
-    /// Makes a streamed chat completion report its usage, if a cost needs that. It follows the
-    /// route's own edits, and ignores the media type, as many servers do.
-    pub(crate) async fn ask_for_usage(
+    /// Shows a request to a language model to its meter. With `may_ask`, makes a chat stream report
+    /// its usage. Follows the route's own edits, and ignores the media type, as many servers do.
+    pub(crate) async fn read_prompt(
         &self,
         forward: &Forward,
+        may_ask: bool,
         message: &mut RequestParts,
         exchange: &mut Exchange<'_, D::Snapshot>,
     ) -> Result<(), EdgeError> {
-        let Some(meter) = exchange.meter.clone().filter(|it| it.must_ask_for_usage()) else {
+        let Some(meter) = exchange.meter.clone() else { return Ok(()) };
+        let Some(format) = meter.usage_format() else { return Ok(()) };
+        let asks = may_ask && format == UsageFormat::OpenAiChat;
+        // In these APIs, a member of the body can switch the usage off.
+        let is_strict = (asks || format.has_background_mode()) && meter.enforces_usage();
+        if is_strict && format.has_background_mode() && message.upgrade.is_some() {
+            return Err(UNMETERED_UPGRADE);
+        }
+        if !asks && !is_strict && !self.is_cheap_to_read(message, exchange) {
             return Ok(());
-        };
+        }
         let (max, failed) =
             (forward.body_bytes_max, |error| TransformError::Buffer(error).to_request_error());
         let encoding = match Encoding::from_headers(&message.headers) {
-            Err(_) if !meter.enforces_usage() => return Ok(()),
+            Err(_) if !is_strict => return Ok(()),
             encoding => encoding.map_err(failed)?,
         };
         let body = self.read_request(message.edited.take(), exchange, max).await?;
@@ -170,10 +190,19 @@ impl<D: Decide> Edge<D> {
             return Ok(());
         }
         let mut body = decompress(body, encoding, max).map_err(failed)?;
-        let edited = match tollgate_usage::ask_for_usage(&body.bytes) {
-            Ok(edited) => edited,
+        let read = tollgate_usage::read_prompt(format, &body.bytes).and_then(|prompt| {
+            Ok((prompt, if asks { tollgate_usage::ask_for_usage(&body.bytes)? } else { None }))
+        });
+        let edited = match read {
+            Ok((prompt, _)) if is_strict && prompt.is_background && prompt.output_cap.is_none() => {
+                return Err(UNCAPPED);
+            }
+            Ok((prompt, edited)) => {
+                meter.set_prompt(prompt);
+                edited
+            }
             // No server reads a multipart upload as JSON.
-            Err(_) if body.bytes.starts_with(b"--") || !meter.enforces_usage() => None,
+            Err(_) if body.bytes.starts_with(b"--") || !is_strict => None,
             Err(_) => return Err(TransformError::Json.to_request_error()),
         };
         if edited.is_some() || encoding != Encoding::Identity {
@@ -185,6 +214,21 @@ impl<D: Decide> Edge<D> {
         }
         message.edited = Some(Upload::from_bytes(body.into()));
         Ok(())
+    }
+
+    /// Whether the body is plain, short or already in memory, and finds room in the buffers.
+    fn is_cheap_to_read(
+        &self,
+        message: &RequestParts,
+        exchange: &Exchange<'_, D::Snapshot>,
+    ) -> bool {
+        let length = match (&message.edited, &*exchange.unread) {
+            (Some(read), _) => read.body().size_hint().exact(),
+            (None, Some(body)) => body.size_hint().exact().filter(|it| *it <= PROMPT_BYTES_MAX),
+            (None, None) => None,
+        };
+        Encoding::from_headers(&message.headers) == Ok(Encoding::Identity)
+            && length.is_some_and(|length| self.buffers.reserve(length as usize).is_ok())
     }
 
     /// Reads the whole request body, up to the given size. `read` is the body, if limits have

@@ -4,7 +4,9 @@ use bytes::Bytes;
 use serde_json::Value;
 use tollgate_core::descriptor::Entry;
 use tollgate_core::response::{ResponseSelection, ResponseSummary, UsageFormat};
-use tollgate_usage::{BodyHead, Scanner, ask_for_usage, request_size, summary_from_envoy};
+use tollgate_usage::{
+    BodyHead, Scanner, ask_for_usage, read_prompt, request_size, summary_from_envoy,
+};
 
 /// Chunk boundaries never change the usage, and no chat stream avoids asking for it.
 pub fn usage(data: &[u8]) {
@@ -47,8 +49,14 @@ fn scan(
 }
 
 fn check_request(body: &[u8]) {
-    let size = request_size(body);
-    assert!(size.choices >= 1 && size.model.len() <= 128 && size.output_cap != Some(0));
+    for format in UsageFormat::ALL {
+        if let Some(size) = request_size(format, body) {
+            assert!(size.choices >= 1 && size.model.len() <= 128 && size.output_cap != Some(0));
+        }
+        if let Ok(prompt) = read_prompt(format, body) {
+            assert!(prompt.tokens <= body.len() as u64);
+        }
+    }
     let Ok(edited) = ask_for_usage(body) else { return };
     let sent = edited.as_deref().unwrap_or(body);
     assert_eq!(ask_for_usage(sent), Ok(None));

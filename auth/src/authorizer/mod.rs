@@ -56,9 +56,6 @@ use crate::{
 /// The context key with which a proxy names a request's route.
 pub const ROUTE_KEY: &str = "route";
 
-/// The context key for a standalone edge's name, used in logs and metrics.
-pub const EDGE_KEY: &str = "tollgate.edge";
-
 /// Authorizes requests under one immutable configuration.
 #[derive(Default)]
 pub struct Authorizer {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tollgate_core::time::Wall;
 
 use super::provider::{Peers, check_binding};
-use super::{Authorizer, EDGE_KEY, Provider, ProviderKind};
+use super::{Authorizer, Provider, ProviderKind};
 use crate::introspection::Introspector;
 use crate::jwt::{Revocations, Token};
 use crate::{
@@ -50,9 +50,8 @@ pub(super) async fn verify(
     let checked = token.check(&introspector.settings().claims, revocations, now).and_then(|()| {
         token.registered.bound_to.map_or(Ok(()), |bound| check_binding(&bound, request, peers.all))
     });
-    let is_at_edge = request.normalized.is_some() || request.context_value(EDGE_KEY).is_some();
     Some(match checked {
-        Ok(()) if is_at_edge => {
+        Ok(()) if request.is_at_edge() => {
             let opaque = OpaqueToken { text: text.into(), endpoint: introspector.endpoint_id() };
             AuthnResult::Verified(Arc::new(token.identity.with_opaque_token(opaque)))
         }

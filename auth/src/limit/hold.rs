@@ -15,12 +15,16 @@ pub const REPORTS_END_KEY: &str = "tollgate.reports_end";
 
 /// The context key for the size of the request's body, in the form of
 /// [`body_context_value`](super::body_context_value): its bytes, its output cap or an empty text,
-/// its number of choices, and its model.
+/// its number of choices, and its model. A cap that the upstream may ignore starts with `+`.
 pub const REQUEST_SIZE_KEY: &str = "tollgate.request_size";
 
 /// Bytes of the variables that one cost saves. Those of all of a route's limits travel through
 /// Envoy in one descriptor value, and a client must not be able to make that too long.
 const SAVED_BYTES_MAX: usize = 384;
+
+/// The headers with which a caller can shorten Envoy's timeout.
+const DEADLINE_HEADERS: [&str; 3] =
+    ["grpc-timeout", "x-envoy-upstream-rq-timeout-ms", "x-envoy-upstream-rq-per-try-timeout-ms"];
 
 /// A route's settings for a limit that its requests hold.
 #[derive(Clone, Debug, PartialEq)]
@@ -39,8 +43,18 @@ impl RouteLimit {
 
     /// The estimate of a request that holds `hits`, if the limit has a cost to settle.
     pub fn estimate(&self, hits: u64, input: &LimitInput<'_>) -> Option<Estimate> {
-        let saved = save(self.response_cost()?, input);
-        Some(Estimate { limit: self.name.to_string(), hits, saved })
+        let cost = self.response_cost()?;
+        let request = input.request;
+        // An edge keeps the request's configuration, and sees its deadline pass.
+        let is_envoy = !request.is_at_edge();
+        let has_header = |name: &&str| request.headers.all(name).next().is_some();
+        Some(Estimate {
+            limit: self.name.to_string(),
+            hits,
+            saved: save(cost, input),
+            price: is_envoy.then(|| cost.to_price()),
+            has_deadline: is_envoy && DEADLINE_HEADERS.iter().any(has_header),
+        })
     }
 
     /// The slots or hits that a request holds.
@@ -88,10 +102,12 @@ impl RouteLimit {
         };
         let Ok([bytes, cap, choices, model]) = serde_json::from_str::<[String; 4]>(size) else {
             let message = "cannot estimate the request's cost: the body must be application/json, \
-                           compressed only with gzip or deflate";
+                           name one model, and be compressed only with gzip or deflate";
             return Err(self.refuse(reasons::INVALID_VALUE, message));
         };
+        let is_binding = !cap.starts_with('+');
         let [bytes, cap, choices] = [bytes, cap, choices].map(|text| text.parse::<u64>().ok());
+        let cap = cap.filter(|cap| is_binding || *cap > default_cap);
         let output = cap.unwrap_or(default_cap).saturating_mul(choices.unwrap_or(1)).min(HITS_MAX);
         let usage = Usage { input: bytes.unwrap_or(0), output, model, ..Usage::default() };
         let response = ResponseSummary { status: Some(200), ..ResponseSummary::default() };

@@ -39,7 +39,7 @@ pub(crate) fn merge_limits(
 ) -> bool {
     let mut is_complete = true;
     let mut charges = Vec::new();
-    for limit in limits.iter().filter(|it| surcharge != Surcharge::Unbilled || !is_billed(it)) {
+    for limit in limits.iter().filter(|it| surcharge != Surcharge::Unbilled || !it.is_billed()) {
         match Charge::new(limit, other) {
             Ok(charge) => charges.push(charge),
             Err(uncounted) => is_complete &= matches!(uncounted, Uncounted::Skipped(_)),
@@ -47,7 +47,7 @@ pub(crate) fn merge_limits(
     }
     let present = merged.clone();
     let present: Vec<_> = present.iter().map(|limit| Charge::new(limit, own).ok()).collect();
-    let mut billed = present.iter().flatten().filter(|it| is_billed(it.limit));
+    let mut billed = present.iter().flatten().filter(|it| it.limit.is_billed());
     let may_bill =
         billed.all(|one| charges.iter().any(|it| it.has_counter_of(one) && it.hits >= one.hits));
     for charge in &charges {
@@ -61,7 +61,7 @@ pub(crate) fn merge_limits(
         let is_held =
             charge.limit.hold.is_some() || same.is_some_and(|(_, it)| it.limit.hold.is_some());
         let is_possible =
-            surcharge != Surcharge::None && !is_held && (may_bill || !is_billed(charge.limit));
+            surcharge != Surcharge::None && !is_held && (may_bill || !charge.limit.is_billed());
         match same {
             Some((index, one)) if is_possible => {
                 let tighter = if one.ceiling(own) < charge.ceiling(own) { one } else { charge };
@@ -70,7 +70,7 @@ pub(crate) fn merge_limits(
             None if is_possible && merged.len() < LIMITS_MAX => {
                 merged.to_mut().push(charge.resolve(charge.hits));
             }
-            _ => is_complete &= charge.limit.is_shadow && !is_billed(charge.limit),
+            _ => is_complete &= charge.limit.is_shadow && !charge.limit.is_billed(),
         }
     }
     is_complete
@@ -113,8 +113,4 @@ impl<'a> Charge<'a> {
         }
         RouteLimit { when: None, route_when: None, cost: Cost::Fixed(hits), ..limit }
     }
-}
-
-fn is_billed(limit: &RouteLimit) -> bool {
-    limit.quota.is_some_and(|quota| quota.is_billed())
 }

@@ -24,7 +24,7 @@ pub use self::hold::{HoldSettings, REPORTS_END_KEY, REQUEST_SIZE_KEY};
 pub use self::input::LimitInput;
 pub(crate) use self::merge::{Surcharge, merge_limits};
 pub use self::quotas::Tier;
-pub use self::response_cost::{CostBasis, Estimate, ResponseCost, UsageSource};
+pub use self::response_cost::{CostBasis, Estimate, Price, ResponseCost, UsageSource};
 use self::source::ValueFault;
 pub use self::source::{BODY_KEY, Location, ValueSource, body_context_value};
 use crate::{CustomResponse, Denial, Expression, Policy, PolicyResult, network_contains, reasons};
@@ -165,6 +165,11 @@ impl RouteLimit {
             && self.wait.is_zero()
             && !self.is_shadow
             && self.by.iter().all(|(_, by)| is_plain(by) && *by != LimitAttribute::Key)
+    }
+
+    /// Whether its hits are paid for.
+    pub fn is_billed(&self) -> bool {
+        self.quota.is_some_and(|quota| quota.is_billed())
     }
 
     /// The context keys of the members of the body that the limit counts by.

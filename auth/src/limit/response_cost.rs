@@ -5,10 +5,12 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use tollgate_core::descriptor::HITS_MAX;
-use tollgate_core::response::{ResponseSelection, ResponseSummary, Usage, UsageFormat};
+use tollgate_core::response::{
+    Output, Prompt, ResponseSelection, ResponseSummary, Usage, UsageFormat,
+};
 
-use crate::Expression;
 use crate::policy::{Values, round_up};
+use crate::{Expression, ResultType};
 
 /// A cost that reads `response` or `usage`.
 #[derive(Clone, Debug, PartialEq)]
@@ -43,6 +45,19 @@ pub struct Estimate {
     pub hits: u64,
     /// The request's variables, for each way in which an upstream may read its path.
     pub(super) saved: Vec<Values>,
+    /// The price at admission, if a process with another configuration may settle the request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub price: Option<Price>,
+    /// Whether the caller has asked Envoy for a deadline.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_deadline: bool,
+}
+
+/// A [`ResponseCost`] as the configuration spells it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Deserialize, Serialize)]
+pub struct Price {
+    cost: String,
+    usage: Option<String>,
 }
 
 /// Why a request is charged what it is.
@@ -52,8 +67,12 @@ pub enum CostBasis {
     Response,
     /// No upstream got the request, so it is free.
     NotSent,
-    /// The upstream responded with an error and no usage, so the request is free.
+    /// The upstream failed before any output and reported no cost, so the request is free.
     UpstreamError,
+    /// The request ended early, and its usage was approximated from the text.
+    Approximated,
+    /// The model works on in the background, so the request costs its output cap.
+    Background,
     /// The request ended before its cost was known. It costs at least its estimate.
     Incomplete,
     /// A complete response had no usage. It costs at least its estimate.
@@ -63,12 +82,19 @@ pub enum CostBasis {
 }
 
 impl CostBasis {
+    /// Whether the charge was not measured.
+    pub const fn is_estimated(self) -> bool {
+        !matches!(self, Self::Response | Self::NotSent | Self::UpstreamError)
+    }
+
     /// The name in logs and metrics.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Response => "response",
             Self::NotSent => "not_sent",
             Self::UpstreamError => "upstream_error",
+            Self::Approximated => "approximated",
+            Self::Background => "background",
             Self::Incomplete => "incomplete",
             Self::NoUsage => "no_usage",
             Self::CostFailed => "cost_failed",
@@ -100,42 +126,96 @@ impl ResponseCost {
         all
     }
 
-    /// The hits that a request is charged. A client gains nothing by ending it early.
+    /// The cost's text, from which another process can compile it.
+    pub fn to_price(&self) -> Price {
+        let usage = self.usage.as_ref().map(UsageSource::to_text);
+        Price { cost: self.expression.source().to_owned(), usage }
+    }
+
+    /// Compiles a price, which blocks as [`Expression::compile`] does.
+    pub fn from_price(price: &Price) -> Option<Self> {
+        let expression = Arc::new(Expression::compile(&price.cost, ResultType::Cost).ok()?);
+        let usage = match &price.usage {
+            Some(text) => Some(UsageSource::parse(text)?),
+            None => None,
+        };
+        Some(Self { expression, usage, is_estimated_from_request: false })
+    }
+
+    /// The hits that a request is charged: the table "The charge" of `docs/costs.md`.
     pub fn settle(&self, estimate: &Estimate, response: &ResponseSummary) -> (u64, CostBasis) {
-        let Some(status) = response.status else {
-            return match response.reached_upstream {
-                true => (estimate.hits, CostBasis::Incomplete),
-                false => (0, CostBasis::NotSent),
-            };
-        };
-        let usage = self.usage.as_ref().and_then(|source| source.read(response));
-        if self.usage.is_some() && usage.is_none() && status >= 300 {
-            return (0, CostBasis::UpstreamError);
+        match &self.usage {
+            _ if !response.reached_upstream => (0, CostBasis::NotSent),
+            None => self.settle_by_response(estimate, response),
+            Some(source) => self.settle_by_usage(source, estimate, response),
         }
-        let mut saved = Cow::from(&estimate.saved);
-        // Rounding 0.00025 dollars up before the expression scales it would charge a whole one.
-        if let Some(fraction) =
-            self.usage.as_ref().and_then(|it| it.number(response)).filter(|it| it.fract() > 0.0)
-        {
-            for values in saved.to_mut() {
-                values.extend(
-                    ["usage.input", "usage.total"].map(|name| (name.to_owned(), fraction.into())),
-                );
+    }
+
+    fn settle_by_response(
+        &self,
+        estimate: &Estimate,
+        response: &ResponseSummary,
+    ) -> (u64, CostBasis) {
+        let cost = self.evaluate(&estimate.saved, response, None);
+        let is_error = response.status >= Some(400);
+        let has_failed_early = response.has_failed && (is_error || response.output == Output::None);
+        match cost {
+            _ if !has_failed_early && self.misses_values(response) => {
+                (estimate.hits.max(cost.unwrap_or(0)), CostBasis::Incomplete)
             }
+            Some(hits) => (hits, CostBasis::Response),
+            None if has_failed_early || is_error => (0, CostBasis::UpstreamError),
+            None => (estimate.hits, CostBasis::CostFailed),
         }
-        let cost = self.evaluate(&saved, response, usage.as_ref());
-        let lacks_usage = self.usage.is_some() && !usage.is_some_and(|usage| usage.is_final);
-        let reads_end = || {
-            let named = self.expression.selection();
-            !named.trailers.is_empty() || named.reads_body() && !response.is_done
+    }
+
+    fn settle_by_usage(
+        &self,
+        source: &UsageSource,
+        estimate: &Estimate,
+        response: &ResponseSummary,
+    ) -> (u64, CostBasis) {
+        let saved = source.with_fraction(&estimate.saved, response);
+        let usage = source.read(response);
+        if response.status >= Some(300) || response.has_failed && response.output == Output::None {
+            let cost = usage.and_then(|usage| self.evaluate(&saved, response, Some(&usage)));
+            return cost.map_or((0, CostBasis::UpstreamError), |hits| (hits, CostBasis::Response));
+        }
+        let prompt = response.prompt.as_ref().filter(|_| matches!(source, UsageSource::Format(_)));
+        let is_final = usage.as_ref().is_some_and(|usage| usage.is_final);
+        let misses_values = response.status.is_some() && self.misses_values(response);
+        let shows_output = response.output != Output::Opaque || response.has_failed;
+        let basis = match prompt {
+            _ if is_final && misses_values => CostBasis::Incomplete,
+            _ if is_final => CostBasis::Response,
+            Some(prompt) if prompt.is_background => CostBasis::Background,
+            _ if response.has_whole_body() && !response.has_failed => CostBasis::NoUsage,
+            Some(prompt) if !prompt.has_hidden_work && shows_output && !misses_values => {
+                CostBasis::Approximated
+            }
+            _ => CostBasis::Incomplete,
         };
-        let basis = match cost {
-            _ if !response.is_complete && (lacks_usage || reads_end()) => CostBasis::Incomplete,
-            _ if lacks_usage => CostBasis::NoUsage,
-            Some(hits) => return (hits, CostBasis::Response),
-            None => CostBasis::CostFailed,
+        let usage = match prompt {
+            Some(prompt) if !is_final => Some(approximate(usage.unwrap_or_default(), prompt)),
+            _ => usage,
         };
-        (estimate.hits.max(cost.unwrap_or(0)), basis)
+        match (self.evaluate(&saved, response, usage.as_ref()), basis) {
+            (Some(hits), CostBasis::Response | CostBasis::Approximated) => (hits, basis),
+            (None, CostBasis::Response) => (estimate.hits, CostBasis::CostFailed),
+            (None, CostBasis::Approximated) => (estimate.hits, CostBasis::Incomplete),
+            (cost, _) => (estimate.hits.max(cost.unwrap_or(0)), basis),
+        }
+    }
+
+    /// Whether the request ended before a part of the response that the expression names.
+    fn misses_values(&self, response: &ResponseSummary) -> bool {
+        if response.is_complete {
+            return false;
+        }
+        let named = self.expression.selection();
+        response.status.is_none()
+            || !named.trailers.is_empty()
+            || named.reads_body() && !response.is_done
     }
 
     /// The highest cost for any of the `saved` requests; `None` if one fails.
@@ -151,6 +231,44 @@ impl ResponseCost {
 }
 
 impl UsageSource {
+    /// Reads the value of `usage` in the configuration. Field names are not validated.
+    pub fn parse(text: &str) -> Option<Self> {
+        match text.split_once(':') {
+            Some(("header", name)) => Some(Self::Header(name.to_ascii_lowercase().into())),
+            Some(("trailer", name)) => Some(Self::Trailer(name.to_ascii_lowercase().into())),
+            Some(("body", pointer)) if pointer.starts_with('/') => {
+                Some(Self::Member(pointer.into()))
+            }
+            _ => UsageFormat::ALL.into_iter().find(|it| it.name() == text).map(Self::Format),
+        }
+    }
+
+    fn to_text(&self) -> String {
+        match self {
+            Self::Format(format) => format.name().to_owned(),
+            Self::Header(name) => format!("header:{name}"),
+            Self::Trailer(name) => format!("trailer:{name}"),
+            Self::Member(pointer) => format!("body:{pointer}"),
+        }
+    }
+
+    /// Rounding 0.00025 dollars up before the expression scales it would charge a whole one.
+    fn with_fraction<'a>(
+        &self,
+        saved: &'a [Values],
+        response: &ResponseSummary,
+    ) -> Cow<'a, [Values]> {
+        let mut saved = Cow::from(saved);
+        if let Some(fraction) = self.number(response).filter(|it| it.fract() > 0.0) {
+            for values in saved.to_mut() {
+                values.extend(
+                    ["usage.input", "usage.total"].map(|name| (name.to_owned(), fraction.into())),
+                );
+            }
+        }
+        saved
+    }
+
     /// A single number counts as input, and so as the total.
     fn read(&self, response: &ResponseSummary) -> Option<Usage> {
         if let Self::Format(_) = self {
@@ -173,6 +291,20 @@ impl UsageSource {
             all.iter().filter(|one| one.0 == *name).map(|one| one.1.trim_matches([' ', '"']));
         texts.filter_map(|text| text.parse().ok()).reduce(f64::max)
     }
+}
+
+/// Fills the parts that the upstream has not reported.
+fn approximate(mut usage: Usage, prompt: &Prompt) -> Usage {
+    if usage.input == 0 {
+        usage.input = prompt.tokens;
+    }
+    if prompt.is_background {
+        usage.output = usage.output.max(prompt.output_cap.unwrap_or(0).min(HITS_MAX));
+    }
+    if usage.model.is_empty() {
+        usage.model.clone_from(&prompt.model);
+    }
+    usage
 }
 
 #[cfg(test)]

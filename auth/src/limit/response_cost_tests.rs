@@ -4,7 +4,7 @@ use tollgate_core::time::Wall;
 
 use super::CostBasis::{CostFailed, Incomplete, NoUsage, NotSent, Response, UpstreamError};
 use super::*;
-use crate::{AuthRequest, Identity, LimitInput, Policy, ResultType};
+use crate::{AuthRequest, Identity, LimitInput, Policy};
 
 const HELD: u64 = 50;
 const CHAT: Option<UsageSource> = Some(UsageSource::Format(UsageFormat::OpenAiChat));
@@ -20,7 +20,10 @@ fn settle(
     let input = LimitInput { request, identity, route: "r", now: Wall::default() };
     let saved = input.evaluate(|context| expression.save(context));
     let cost = ResponseCost { expression, usage, is_estimated_from_request: false };
-    cost.settle(&Estimate { limit: String::new(), hits: HELD, saved }, response)
+    cost.settle(
+        &Estimate { limit: String::new(), hits: HELD, saved, price: None, has_deadline: false },
+        response,
+    )
 }
 
 fn response(status: u16, is_complete: bool, usage: Option<Usage>) -> ResponseSummary {
@@ -58,6 +61,24 @@ fn each_end_has_its_charge() {
         settle("1 - usage.total", CHAT, &response(200, true, used(7, true))),
         (HELD, CostFailed)
     );
+}
+
+#[test]
+fn whole_number_has_either_type() {
+    for text in ["2", "2.0"] {
+        let members = vec![("/n".into(), text.to_owned())];
+        let priced = ResponseSummary { members, ..response(200, true, None) };
+        for cost in ["response.body['/n'] * 100", "response.body['/n'] * 100.0"] {
+            assert_eq!(settle(cost, None, &priced), (200, Response));
+        }
+    }
+}
+
+#[test]
+fn failure_pays_only_reported_usage() {
+    let failed = |usage| ResponseSummary { has_failed: true, ..response(200, true, usage) };
+    assert_eq!(settle("usage.total + 1", CHAT, &failed(None)), (0, UpstreamError));
+    assert_eq!(settle("usage.total", CHAT, &failed(used(7, false))), (7, Response));
 }
 
 #[test]

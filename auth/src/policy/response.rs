@@ -2,6 +2,7 @@
 //!
 //! The request is gone by then, so the variables that the expression reads are saved at admission.
 
+use cel::common::ast::{Expr, LiteralValue, operators};
 use cel::common::types::CelDouble;
 use serde_json::Value;
 use tollgate_core::response::{ResponseSelection, ResponseSummary, Usage};
@@ -36,11 +37,48 @@ impl Expression {
         response: &ResponseSummary,
         usage: Option<&Usage>,
     ) -> Option<u64> {
-        self.0.run(None, &[saved, &variables(&self.0, response, usage)], |result| {
+        let mut variables = variables(&self.0, response, usage);
+        if let Some(cost) = self.run_cost(saved, &variables) {
+            return Some(cost);
+        }
+        // To JSON, 2 and 2.0 are one number, but CEL's arithmetic takes only one of them.
+        for as_double in [true, false] {
+            for member in variables.get_mut("response.body")?.as_object_mut()?.values_mut() {
+                if let Some(number) = member.as_f64().filter(|it| it.fract() == 0.0) {
+                    *member = if as_double { number.into() } else { (number as i64).into() };
+                }
+            }
+            if let Some(cost) = self.run_cost(saved, &variables) {
+                return Some(cost);
+            }
+        }
+        None
+    }
+
+    /// The largest result, if the expression only chooses among constants.
+    pub fn largest_constant(&self) -> Option<u64> {
+        largest_constant(&self.0.bound.expression().expr)
+    }
+
+    fn run_cost(&self, saved: &Values, variables: &Values) -> Option<u64> {
+        self.0.run(None, &[saved, variables], |result| {
             let value = result.ok()?;
             let fraction = value.downcast_ref::<CelDouble>().map(|number| *number.inner());
             unsigned(value).or_else(|| round_up(fraction?))
         })
+    }
+}
+
+fn largest_constant(expression: &Expr) -> Option<u64> {
+    match expression {
+        Expr::Literal(LiteralValue::Int(number)) => u64::try_from(*number.inner()).ok(),
+        Expr::Literal(LiteralValue::UInt(number)) => Some(*number.inner()),
+        Expr::Literal(LiteralValue::Double(number)) => round_up(*number.inner()),
+        Expr::Call(call) if call.func_name == operators::CONDITIONAL => {
+            let [_, then, otherwise] = &*call.args else { return None };
+            Some(largest_constant(&then.expr)?.max(largest_constant(&otherwise.expr)?))
+        }
+        _ => None,
     }
 }
 

@@ -29,7 +29,7 @@ static_resources:
                 typed_per_filter_config:
                   envoy.filters.http.ext_authz:
                     "@type": type.googleapis.com/envoy.extensions.filters.http.ext_authz.v3.ExtAuthzPerRoute
-                    check_settings: {context_extensions: {tollgate.reports_end: "true"}}
+                    check_settings: {context_extensions: {tollgate.reports_end: "true", tollgate.refunds: "true"}}
           http_filters:
           - name: envoy.filters.http.ext_authz
             typed_config:
@@ -53,6 +53,10 @@ static_resources:
               rate_limits:
               - actions: # confirms that the request runs
                 - metadata: {descriptor_key: start, metadata_key: {key: envoy.filters.http.ext_authz, path: [key: hold]}}
+              - apply_on_stream_done: true # refunds fixed costs if no upstream was reached
+                actions:
+                - metadata: {descriptor_key: receipt, metadata_key: {key: envoy.filters.http.ext_authz, path: [key: receipt]}}
+                - generic_key: {descriptor_key: sent, descriptor_value: "%COMMON_DURATION(DS_RX_BEG:US_TX_BEG)%", default_value: "-"}
               - apply_on_stream_done: true
                 actions:
                 # Envoy makes no call if a value is missing, so all but `hold` have a default.
@@ -61,6 +65,8 @@ static_resources:
                 - generic_key: {descriptor_key: responded, descriptor_value: "%COMMON_DURATION(DS_RX_BEG:US_RX_BEG)%", default_value: "-"}
                 - generic_key: {descriptor_key: complete, descriptor_value: "%COMMON_DURATION(DS_RX_BEG:US_RX_END)%", default_value: "-"}
                 - generic_key: {descriptor_key: status, descriptor_value: "%RESPONSE_CODE%", default_value: "-"}
+                - generic_key: {descriptor_key: flags, descriptor_value: "%RESPONSE_FLAGS%", default_value: "-"}
+                - generic_key: {descriptor_key: bytes, descriptor_value: "%BYTES_SENT%", default_value: "-"}
                 - generic_key: {descriptor_key: metadata, descriptor_value: "%DYNAMIC_METADATA(envoy.content_parsers.json):8192%", default_value: "-"}
           # Reads JSON bodies as they pass; json_to_metadata would buffer them, and fail on large
           # ones. List what your costs read: headers, trailers, and each JSON pointer's first name.
@@ -87,6 +93,7 @@ static_resources:
                     if found.finish then seen.last = "finish" end
                     if found.model then seen["body:/model"] = '"' .. found.model .. '"' end
                     if line:find('"choices": ?%[%]') and line:find('"usage": ?{') then seen.last = "usage" end
+                    if line:find('"error": ?[{"]') or line:find('type": ?"error"') then seen["body:/error"] = true end
                     -- OpenAI's SDK can hang up here, before the body ends.
                     if line:find("^data: ?%[DONE%]") then seen.done = true end
                   end
@@ -121,6 +128,7 @@ static_resources:
                             if depth == (byte == 123 and 0 or 1) then -- between members of an outermost object
                               local name, value = (kept .. text:sub(from, at - 1)):match('^%s*"(.-)"%s*:%s*([^n%s].*)')
                               if members[name] then set("body:/" .. name, value) end
+                              if name == "error" then set("body:/error", true) end
                               kept, from = "", at + 1
                             end
                             if byte ~= 44 then depth = depth + (byte == 123 and 1 or -1) end
@@ -149,6 +157,9 @@ static_resources:
                     - rule: {selectors: [key: response, key: status], on_present: {key: "body:/response/status"}}
                     - rule: {selectors: [key: message, key: usage], on_present: {key: "body:/message/usage"}}
                     - rule: {selectors: [key: message, key: model], on_present: {key: "body:/message/model"}}
+                    - rule: {selectors: [key: x_groq, key: usage], on_present: {key: "body:/x_groq/usage"}}
+                    - rule: {selectors: [key: interaction, key: usage], on_present: {key: "body:/interaction/usage"}}
+                    - rule: {selectors: [key: interaction, key: status], on_present: {key: "body:/interaction/status"}}
                     - rule: {selectors: [key: usageMetadata], on_present: {key: "body:/usageMetadata"}}
                     - rule: {selectors: [key: modelVersion], on_present: {key: "body:/modelVersion"}}
           - name: envoy.filters.http.router

@@ -142,6 +142,7 @@ impl<D: Decide> Edge<D> {
                 trailers,
                 interim: None,
                 logins: &exchange.conn.logins,
+                meter: exchange.meter,
             },
             tolerated: table.tolerated,
             // The client's upload time does not count against the legs.

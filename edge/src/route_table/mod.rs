@@ -124,6 +124,8 @@ pub struct Admission {
     pub is_logged: bool,
     /// Whether requests hold slots or estimates until they end.
     pub holds: bool,
+    /// Whether a billed limit has a fixed cost, which is refunded unless the request is served.
+    pub refunds: bool,
     /// The parts of the response that costs read, if any cost reads it.
     pub response: Option<Arc<ResponseSelection>>,
     /// The decider's name for the body's size and output cap, if an estimate needs them.

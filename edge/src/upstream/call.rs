@@ -1,5 +1,6 @@
 //! A request for a service: who sends it, how long it waits, and what else could serve it.
 
+use std::cell::Cell;
 use std::hash::{Hash as _, Hasher as _};
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
@@ -30,6 +31,8 @@ pub(crate) struct Call<'a> {
     pub(crate) sticky_endpoint: Option<u64>,
     /// The logins of the client's connection. Without them, a login ends with its request.
     pub(crate) logins: Option<&'a Logins>,
+    /// Set once an attempt has a connection; until then, the request is free.
+    pub(crate) was_connected: Option<&'a Cell<bool>>,
 }
 
 /// The sender of a request.
@@ -67,6 +70,14 @@ impl<'a> Call<'a> {
             has_fallback: false,
             sticky_endpoint: None,
             logins: None,
+            was_connected: None,
+        }
+    }
+
+    #[inline]
+    pub(super) fn note_connected(&self) {
+        if let Some(was_connected) = self.was_connected {
+            was_connected.set(true);
         }
     }
 

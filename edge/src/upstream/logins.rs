@@ -154,11 +154,13 @@ impl Upstreams {
         login: &Login,
         reuse: Reuse,
     ) -> Result<Box<Http1Connection>, AttemptError> {
-        match login.pool.take(self.clock.monotonic()) {
-            Some(conn) if reuse == Reuse::Any => Ok(conn),
+        let conn = match login.pool.take(self.clock.monotonic()) {
+            Some(conn) if reuse == Reuse::Any => conn,
             // A later request may upgrade it, so it has a tunnel's timeouts.
-            _ => Ok(Http1Connection::new(connect(call.service, &login.endpoint).await?, true)),
-        }
+            _ => Http1Connection::new(connect(call.service, &login.endpoint).await?, true),
+        };
+        call.note_connected();
+        Ok(conn)
     }
 }
 

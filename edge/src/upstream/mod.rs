@@ -237,6 +237,7 @@ impl Upstreams {
                 Err(error) => return (Err(error), false),
             },
         };
+        call.note_connected();
         conn.no_timeout = attempt.no_timeout;
         let was_reused = conn.was_reused();
         (conn.send(head, body, pool, call.interim).await, was_reused)
@@ -255,7 +256,10 @@ async fn send_http2(
         if logins::logs_in(&head.headers) { NEVER } else { call.service.connection_expiry(now) }
     };
     match pool.http2.take(reuse, is_fresh, expiry, || connect(call.service, endpoint)).await {
-        Ok(stream) => stream.send(head.to_http2(body, attempt), call.interim).await,
+        Ok(stream) => {
+            call.note_connected();
+            stream.send(head.to_http2(body, attempt), call.interim).await
+        }
         Err(error) => (Err(error), false),
     }
 }

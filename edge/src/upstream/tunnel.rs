@@ -176,6 +176,7 @@ impl Upstreams {
         }
         let conn = Http1Connection::new(connect(call.service, endpoint).await?, true);
         let pool = self.pools.get(endpoint, call.service.idle_max);
+        call.note_connected();
         conn.upgrade(head, Upload::empty().body(), pool, call.interim).await
     }
 }

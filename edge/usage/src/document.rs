@@ -2,7 +2,8 @@
 //!
 //! Members come in any order, so they are collected here and judged when the document ends.
 
-use crate::fields::{Counts, Field, add_counts, parse_count};
+use crate::fields::{Count, Counts, Field, add_counts, has_any, parse_count};
+use crate::tokenizer::TOKEN_BYTES_MAX;
 
 #[derive(Debug, Default)]
 pub(crate) struct Document {
@@ -12,15 +13,19 @@ pub(crate) struct Document {
     pub(crate) has_choice: bool,
     pub(crate) has_second_choice: bool,
     pub(crate) has_finish_reason: bool,
-    pub(crate) has_delta: bool,
-    has_error: bool,
+    /// The length of its generated text.
+    pub(crate) delta_bytes: usize,
+    pub(crate) has_error: bool,
     pub(crate) extra: Option<Box<ExtraIterations>>,
 }
 
-/// Sums the iterations that Anthropic leaves out of its main counts: compactions and advisors.
-#[derive(Debug, Default)]
+/// Sums the iterations that Anthropic leaves out of its main counts: compactions, advisors, and the
+/// attempts before a fallback.
+#[derive(Clone, Debug, Default)]
 pub(crate) struct ExtraIterations {
-    earlier: Counts,
+    extra: Counts,
+    attempts: Counts,
+    has_fallback: bool,
     current: Counts,
     is_extra: bool,
 }
@@ -31,8 +36,7 @@ impl Document {
         self.has_choice |= field == Field::Choice;
         self.has_error |= field == Field::Error;
         if field == Field::Iteration {
-            let extra = self.extra.get_or_insert_default();
-            **extra = ExtraIterations { earlier: extra.sum(), ..ExtraIterations::default() };
+            self.extra.get_or_insert_default().end_iteration();
         }
         matches!(field, Field::Parent | Field::Choice | Field::Iteration)
     }
@@ -40,7 +44,9 @@ impl Document {
     /// Notes a scalar; `None` is one that was too long to keep.
     pub(crate) fn set(&mut self, field: Field, text: Option<&[u8]>) {
         let Some(text) = text else {
-            self.has_delta |= field == Field::Delta;
+            if field == Field::Delta {
+                self.delta_bytes += TOKEN_BYTES_MAX;
+            }
             return;
         };
         let string = if let [b'"', inner @ .., b'"'] = text { inner } else { &[] };
@@ -49,15 +55,22 @@ impl Document {
                 let known = &mut self.counts[count as usize];
                 *known = parse_count(text).or(*known);
             }
-            Field::Type => self.is_interim |= !string.is_empty() && !can_end_response(string),
-            Field::Status => self.is_interim |= matches!(string, b"queued" | b"in_progress"),
+            Field::Type => {
+                self.is_interim |= !string.is_empty() && !can_end_response(string);
+                self.has_error |= matches!(string, b"error" | b"response.failed");
+            }
+            Field::Status => {
+                self.is_interim |= matches!(string, b"queued" | b"in_progress");
+                self.has_error |= string == b"failed";
+            }
             Field::Error => self.has_error |= !string.is_empty(),
             Field::ChoiceIndex => self.has_second_choice |= text != b"0",
             Field::FinishReason => self.has_finish_reason |= !string.is_empty(),
-            Field::Delta => self.has_delta |= !string.is_empty(),
+            Field::Delta => self.delta_bytes += string.len(),
             Field::IterationType => {
-                self.extra.get_or_insert_default().is_extra =
-                    matches!(string, b"compaction" | b"advisor_message");
+                let extra = self.extra.get_or_insert_default();
+                extra.has_fallback |= string == b"fallback_message";
+                extra.is_extra = matches!(string, b"compaction" | b"advisor_message");
             }
             Field::IterationCount(count) => {
                 self.extra.get_or_insert_default().current[count as usize] = parse_count(text);
@@ -77,14 +90,33 @@ impl Document {
 }
 
 impl ExtraIterations {
-    pub(crate) fn sum(&self) -> Counts {
-        if self.is_extra { add_counts(&self.earlier, &self.current) } else { self.earlier }
+    /// All billed tokens, given the main counts.
+    pub(crate) fn add_to(mut self, mut counts: Counts) -> Counts {
+        self.end_iteration();
+        if self.has_fallback {
+            counts = std::array::from_fn(|at| counts[at].max(self.attempts[at]));
+        }
+        add_counts(&counts, &self.extra)
+    }
+
+    /// An attempt that declined before any output reports its tokens even if it is free
+    /// (Anthropic, "Server-side fallback pricing").
+    fn end_iteration(&mut self) {
+        let current = std::mem::take(&mut self.current);
+        if std::mem::take(&mut self.is_extra) {
+            self.extra = add_counts(&self.extra, &current);
+        } else if self.has_fallback || has_any(&current, &[Count::Output]) {
+            self.attempts = add_counts(&self.attempts, &current);
+        }
     }
 }
 
 fn can_end_response(event_type: &[u8]) -> bool {
     match event_type.strip_prefix(b"response.") {
         Some(outcome) => matches!(outcome, b"completed" | b"incomplete" | b"failed"),
-        None => matches!(event_type, b"message" | b"message_delta" | b"message_stop"),
+        None => matches!(
+            event_type,
+            b"message" | b"message_delta" | b"message_stop" | b"interaction.completed"
+        ),
     }
 }

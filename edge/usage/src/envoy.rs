@@ -5,7 +5,9 @@
 //! | `sent` | `-` if no request was sent upstream; without the key, one may have been |
 //! | `responded` | a number, if the upstream began to respond |
 //! | `complete` | a number, if the upstream's response ended |
-//! | `status` | the response's status, which counts only with `responded` |
+//! | `status` | the response's status; without `responded`, Envoy's own |
+//! | `flags` | Envoy's response flags, which tell a failed upstream from a client that left |
+//! | `bytes` | the length of the response's body so far |
 //! | `header:NAME`, `trailer:NAME` | the field's value |
 //! | `body:/POINTER` | the last value there, as JSON or bare text; an object covers its members |
 //! | `done` | anything, if a chat stream sent `[DONE]` |
@@ -19,7 +21,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 use tollgate_core::descriptor::Entry;
-use tollgate_core::response::{ResponseSelection, ResponseSummary, Usage, UsageFormat};
+use tollgate_core::response::{Output, ResponseSelection, ResponseSummary, Usage, UsageFormat};
 
 use crate::fields::parse_count;
 use crate::tally::Tally;
@@ -29,12 +31,16 @@ use crate::tokenizer::Visitor as _;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "unknown descriptor key {key:?}: expected `hold`, `sent`, `responded`, `complete`, `status`, \
-     `done`, `deltas`, `last`, `metadata`, `body:/POINTER`, `header:NAME` or `trailer:NAME`"
+     `receipt`, `flags`, `bytes`, `done`, `deltas`, `last`, `metadata`, `body:/POINTER`, \
+     `header:NAME` or `trailer:NAME`"
 )]
 pub struct UnknownKeyError {
     /// The key.
     pub key: String,
 }
+
+/// Envoy's flags for an upstream's timeout, closed connection, reset and protocol error.
+const FAILURE_FLAGS: [&str; 4] = ["UT", "UC", "UR", "UPE"];
 
 /// Parts of the body, by pointer.
 type Parts = BTreeMap<String, Value>;
@@ -48,6 +54,8 @@ pub fn summary_from_envoy<'a>(
     entries: impl Iterator<Item = Entry<'a>>,
 ) -> Result<ResponseSummary, UnknownKeyError> {
     let mut report = Report::default();
+    // A report without `bytes` may follow any output.
+    report.summary.output = Output::Opaque;
     for Entry { key, value } in entries {
         if key != "metadata" {
             report.add(selection, key, value)?;
@@ -62,11 +70,22 @@ pub fn summary_from_envoy<'a>(
     }
     let Report { mut summary, parts, is_unsent, has_responded, events } = report;
     if !has_responded {
-        // The status, headers and body are Envoy's own.
-        return Ok(ResponseSummary { reached_upstream: !is_unsent, ..ResponseSummary::default() });
+        // The status, headers and body are Envoy's own. A gRPC client gets its error with 200.
+        let status = summary.status.filter(|it| *it >= 500).or(summary.has_failed.then_some(503));
+        return Ok(ResponseSummary {
+            reached_upstream: !is_unsent,
+            has_failed: status.is_some(),
+            status,
+            ..ResponseSummary::default()
+        });
     }
     summary.reached_upstream = true;
     summary.members = selection.pointers.iter().filter_map(|at| member(&parts, at)).collect();
+    if selection.usage.is_some() {
+        summary.has_failed |=
+            parts.contains_key("/error") || status(&parts).is_some_and(|it| it == "failed");
+        summary.output = if events.deltas > 0 { Output::Text } else { Output::None };
+    }
     summary.usage = selection.usage.and_then(|format| usage(&parts, format, &summary, &events));
     Ok(summary)
 }
@@ -103,8 +122,17 @@ impl Report {
             let name = names.iter().find(|selected| selected.eq_ignore_ascii_case(name))?;
             is_set.then(|| (name.clone(), value.to_owned()))
         };
+        // CANCELLED and DEADLINE_EXCEEDED are the caller's doing.
+        summary.has_failed |=
+            key.ends_with(":grpc-status") && is_number && !matches!(value, "0" | "1" | "4");
         match (key, key.split_once(':')) {
-            ("hold", _) => {}
+            ("hold" | "receipt", _) => {}
+            ("flags", _) => {
+                summary.has_failed |= value.split(',').any(|it| FAILURE_FLAGS.contains(&it));
+            }
+            ("bytes", _) => {
+                summary.output = if value == "0" { Output::None } else { Output::Opaque }
+            }
             ("sent", _) => self.is_unsent = !is_set,
             ("responded", _) => self.has_responded = is_number,
             ("complete", _) => summary.is_complete = is_number,
@@ -136,6 +164,10 @@ fn member(parts: &Parts, pointer: &str) -> Option<(Box<str>, String)> {
     Some((pointer.into(), value.to_string()))
 }
 
+fn status(parts: &Parts) -> Option<&Value> {
+    ["/response/status", "/interaction/status", "/status"].iter().find_map(|at| parts.get(*at))
+}
+
 fn usage(
     parts: &Parts,
     format: UsageFormat,
@@ -145,6 +177,10 @@ fn usage(
     let (mut tally, has_ended) = (Tally::new(format), summary.has_whole_body());
     // `/message/usage` sorts before `/usage`, which is also their order in Anthropic's stream.
     for (pointer, part) in parts {
+        // The usage of an interaction's step is older than that of its end.
+        if pointer == "/usage" && parts.contains_key("/interaction/usage") {
+            continue;
+        }
         visit(&mut tally, pointer, part);
         tally.end_document();
     }
@@ -156,9 +192,8 @@ fn usage(
             member(parts, "/usage/output_tokens").is_some() && (has_ended || !events.ends_with_text)
         }
         UsageFormat::OpenAiEmbeddings => true,
-        UsageFormat::OpenAiResponses => {
-            let status = parts.get("/response/status").or_else(|| parts.get("/status"));
-            status.map_or(has_ended, |status| status != "queued" && status != "in_progress")
+        UsageFormat::OpenAiResponses | UsageFormat::GeminiInteractions => {
+            status(parts).map_or(has_ended, |status| status != "queued" && status != "in_progress")
         }
         // These may be running counts, or zeros in every event.
         UsageFormat::OpenAiChat | UsageFormat::Gemini => {

@@ -7,6 +7,9 @@ use tollgate_core::response::UsageFormat;
 /// A model's name is cut to this length, because it reaches logs and expressions.
 const MODEL_BYTES_MAX: usize = 128;
 
+/// The average for English text in the vendors' vocabularies.
+pub(crate) const BYTES_PER_TOKEN: u64 = 4;
+
 /// The meaning of a place in a document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Field {
@@ -48,6 +51,8 @@ pub(crate) type Counts = [Option<u64>; Count::Total as usize + 1];
 impl Field {
     pub(crate) fn at(format: UsageFormat, pointer: &[u8]) -> Option<Self> {
         match format {
+            _ if pointer == b"/error" => Some(Self::Error),
+            UsageFormat::GeminiInteractions => interactions(pointer),
             UsageFormat::OpenAiChat | UsageFormat::OpenAiEmbeddings => chat(pointer),
             UsageFormat::OpenAiResponses => responses(pointer),
             UsageFormat::Anthropic => anthropic(pointer),
@@ -66,15 +71,18 @@ fn chat(pointer: &[u8]) -> Option<Field> {
         };
     }
     Some(match pointer {
-        b"/choices" => Field::Parent,
+        b"/choices" | b"/x_groq" => Field::Parent,
         b"/model" => Field::Model,
-        b"/error" => Field::Error,
-        _ => match pointer.strip_prefix(b"/usage")? {
+        b"/x_groq/error" => Field::Error,
+        _ => match pointer.strip_prefix(b"/x_groq").unwrap_or(pointer).strip_prefix(b"/usage")? {
             b"" | b"/prompt_tokens_details" | b"/completion_tokens_details" => Field::Parent,
             b"/prompt_tokens" => Field::Count(Count::Input),
             b"/completion_tokens" => Field::Count(Count::Output),
             b"/total_tokens" => Field::Count(Count::Total),
-            b"/prompt_tokens_details/cached_tokens" => Field::Count(Count::CacheRead),
+            // The second is DeepSeek's.
+            b"/prompt_tokens_details/cached_tokens" | b"/prompt_cache_hit_tokens" => {
+                Field::Count(Count::CacheRead)
+            }
             b"/prompt_tokens_details/cache_write_tokens" => Field::Count(Count::CacheWrite),
             b"/completion_tokens_details/reasoning_tokens" => Field::Count(Count::Reasoning),
             _ => return None,
@@ -168,6 +176,32 @@ fn gemini(pointer: &[u8]) -> Option<Field> {
             b"/thoughtsTokenCount" => Field::Count(Count::Reasoning),
             b"/toolUsePromptTokenCount" => Field::Count(Count::ToolInput),
             _ => return None,
+        },
+    })
+}
+
+fn interactions(pointer: &[u8]) -> Option<Field> {
+    Some(match pointer {
+        b"/event_type" => Field::Type,
+        b"/delta" | b"/delta/content" | b"/metadata" => Field::Parent,
+        b"/delta/text" | b"/delta/arguments" | b"/delta/content/text" => Field::Delta,
+        _ => match pointer.strip_prefix(b"/interaction").unwrap_or(pointer) {
+            b"" => Field::Parent,
+            b"/model" => Field::Model,
+            b"/status" => Field::Status,
+            other => match other
+                .strip_prefix(b"/usage")
+                .or(other.strip_prefix(b"/metadata/total_usage"))?
+            {
+                b"" => Field::Parent,
+                b"/total_input_tokens" => Field::Count(Count::Input),
+                b"/total_output_tokens" => Field::Count(Count::Output),
+                b"/total_cached_tokens" => Field::Count(Count::CacheRead),
+                b"/total_thought_tokens" => Field::Count(Count::Reasoning),
+                b"/total_tool_use_tokens" => Field::Count(Count::ToolInput),
+                b"/total_tokens" => Field::Count(Count::Total),
+                _ => return None,
+            },
         },
     })
 }

@@ -1,8 +1,8 @@
 //! Reads what a request cost from its response, as the response passes.
 //!
 //! A [`Scanner`] finds token usage and the values at JSON pointers in bounded memory. Behind Envoy,
-//! [`summary_from_envoy`] reads the same from Envoy's report. This crate neither counts the tokens
-//! of a text nor knows prices.
+//! [`summary_from_envoy`] reads the same from Envoy's report. This crate has no model's
+//! vocabulary, and knows no prices.
 
 mod document;
 mod envoy;
@@ -11,6 +11,7 @@ mod event_stream;
 mod fields;
 mod inflater;
 mod prefilter;
+mod prompt;
 mod reader;
 mod request;
 mod scanner;
@@ -20,5 +21,6 @@ mod tests;
 mod tokenizer;
 
 pub use self::envoy::{UnknownKeyError, summary_from_envoy};
+pub use self::prompt::read_prompt;
 pub use self::request::{InvalidRequestError, RequestSize, ask_for_usage, request_size};
 pub use self::scanner::{BodyHead, Scanner};

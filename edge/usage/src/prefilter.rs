@@ -14,6 +14,7 @@ static USAGE: Names = Names::new(|| finders(&["usage"]));
 static GEMINI_USAGE: Names = Names::new(|| finders(&["usageMetadata", "Reason", "index"]));
 static CHOICES: Names = Names::new(|| finders(&["choices"]));
 static FINISH: Names = Names::new(|| finders(&["finish_reason"]));
+static ERROR: Names = Names::new(|| finders(&["\"error", "failed"]));
 static DELTA: Names = Names::new(|| finders(&["\"delta"]));
 static BLOCK_TEXT: Names = Names::new(|| finders(&["text", "thinking", "partial_json"]));
 static CHAT_TEXT: Names =
@@ -63,26 +64,47 @@ impl Prefilter {
             }
             _ => false,
         };
-        (goes_on && !self.may_have_member(data) && self.has_delta(data)).then_some(tail.len())
+        (goes_on && !self.may_have_member(data) && self.delta_bytes(data) > 0).then_some(tail.len())
     }
 
     fn may_have_member(&self, data: &[u8]) -> bool {
         self.pointer_names.as_ref().is_none_or(|names| find_value(names, data, is_set).is_some())
     }
 
-    /// Whether an event has generated text.
-    pub(crate) fn has_delta(&self, data: &[u8]) -> bool {
+    /// Whether an event may report an error.
+    pub(crate) fn may_have_error(&self, data: &[u8]) -> bool {
+        self.format.is_some() && ERROR.iter().any(|word| word.find(data).is_some())
+    }
+
+    /// Whether an event of a chat stream has a finish reason.
+    pub(crate) fn has_finish_reason(&self, data: &[u8]) -> bool {
+        self.format == Some(UsageFormat::OpenAiChat) && find_value(&FINISH, data, is_set).is_some()
+    }
+
+    /// The length of an event's generated text.
+    pub(crate) fn delta_bytes(&self, data: &[u8]) -> usize {
         let is_text = |value: &[u8]| matches!(value, [b'"', first, ..] if *first != b'"');
         let text = match self.format {
             None | Some(UsageFormat::OpenAiEmbeddings) => None,
-            Some(UsageFormat::OpenAiChat) => find_value(&CHAT_TEXT, data, is_text),
+            Some(UsageFormat::OpenAiChat | UsageFormat::GeminiInteractions) => {
+                find_value(&CHAT_TEXT, data, is_text)
+            }
             Some(UsageFormat::OpenAiResponses) => find_value(&DELTA, data, is_text),
             Some(UsageFormat::Gemini) => find_value(&BLOCK_TEXT, data, is_text),
             Some(UsageFormat::Anthropic) => find_value(&DELTA, data, |_| true)
                 .and_then(|delta| find_value(&BLOCK_TEXT, delta, is_text)),
         };
-        text.is_some()
+        text.map_or(0, |value| string_bytes(value.trim_ascii_start()))
     }
+}
+
+/// The length of the JSON string at the start of `value`, without its quotes.
+fn string_bytes(value: &[u8]) -> usize {
+    let mut at = 1;
+    while let Some(byte) = value.get(at).filter(|byte| **byte != b'"') {
+        at += if *byte == b'\\' { 2 } else { 1 };
+    }
+    at - 1
 }
 
 fn is_set(value: &[u8]) -> bool {

@@ -51,10 +51,7 @@ impl Reader {
             self.read_deferred();
             self.found.tally.iter_mut().for_each(Tally::confirm);
         } else if !seeks_model && !self.prefilter.may_match(data) {
-            if self.prefilter.has_delta(data) {
-                self.read_deferred();
-                self.found.tally.iter_mut().for_each(Tally::add_delta);
-            }
+            self.skim(data);
         } else if !seeks_model && let Some(usage_bytes) = self.prefilter.running_usage_bytes(data) {
             self.defer(data, usage_bytes);
         } else {
@@ -62,6 +59,29 @@ impl Reader {
             return self.end_event();
         }
         false
+    }
+
+    /// Reads an event that has neither usage nor a selected value.
+    fn skim(&mut self, data: &[u8]) {
+        let bytes = self.prefilter.delta_bytes(data);
+        if bytes == 0 && self.prefilter.may_have_error(data) {
+            self.feed(data);
+            self.end_event();
+            return;
+        }
+        self.read_deferred();
+        let Some(tally) = &mut self.found.tally else { return };
+        if bytes > 0 {
+            tally.add_delta(bytes);
+        }
+        if bytes == 0 || self.prefilter.has_finish_reason(data) {
+            tally.end_text();
+        }
+    }
+
+    /// See [`Tally::awaits_usage`].
+    pub(crate) fn awaits_usage(&self, is_json: bool) -> bool {
+        !self.is_done && self.found.tally.as_ref().is_some_and(|it| it.awaits_usage(is_json))
     }
 
     /// Gemini and vLLM put usage into every event. If two events differ only in digits from there
@@ -73,8 +93,12 @@ impl Reader {
         let is_alike = old.iter().zip(new).fold(old.len() == new.len(), |is_alike, (old, new)| {
             is_alike & ((old == new) | (old.is_ascii_digit() & new.is_ascii_digit()))
         });
-        if is_alike && !old.is_empty() {
-            self.found.tally.iter_mut().for_each(Tally::add_delta);
+        if is_alike
+            && !old.is_empty()
+            && let Some(tally) = &mut self.found.tally
+        {
+            // The running counts cover its length.
+            tally.add_delta(0);
         } else {
             self.read_deferred();
         }
@@ -112,10 +136,18 @@ impl Reader {
         self.found.tally.iter_mut().for_each(Tally::end_json);
     }
 
-    pub(crate) fn finish(mut self, is_complete: bool, summary: &mut ResponseSummary) {
+    pub(crate) fn finish(
+        mut self,
+        is_complete: bool,
+        shows_text: bool,
+        summary: &mut ResponseSummary,
+    ) {
         self.read_deferred();
         let Found { tally, members } = self.found;
         summary.is_done = self.is_done;
+        if let Some(tally) = &tally {
+            tally.describe(shows_text, summary);
+        }
         summary.usage = tally.and_then(|tally| tally.finish(is_complete));
         summary.members =
             members.into_iter().filter_map(|(pointer, value)| Some((pointer, value?))).collect();

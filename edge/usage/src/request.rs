@@ -4,13 +4,17 @@
 //! that some upstream could take for a name counts as that name.
 
 use serde::Deserializer as _;
-use serde::de::{Error as _, MapAccess, Visitor};
+use serde::de::{Error as _, IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
+use tollgate_core::response::UsageFormat;
 
 use crate::fields::{parse_count, parse_model};
 
 /// Folded names of the members that bound the output.
 const OUTPUT_CAPS: [&str; 4] = ["maxtokens", "maxcompletiontokens", "maxoutputtokens", "npredict"];
+
+/// Fallbacks whose caps are read; real chains have a few.
+const FALLBACKS_MAX: u64 = 64;
 
 /// The request cannot be read, so a more tolerant upstream could stream without usage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -22,8 +26,10 @@ pub struct InvalidRequestError;
 pub struct RequestSize {
     /// The length of the body.
     pub bytes: u64,
-    /// The largest bound on output tokens; `None` without one, or if any is not a positive number.
+    /// The largest bound on output tokens under any name.
     pub output_cap: Option<u64>,
+    /// Whether the API's own member bounds the output, and no other member can lift that bound.
+    pub is_cap_binding: bool,
     /// How many answers are generated; at least 1.
     pub choices: u64,
     /// The model's name, cut to 128 bytes; empty if unknown.
@@ -81,37 +87,91 @@ fn open_copy(object: &[u8], omitted: &str, copy: &mut Vec<u8>) -> Result<(), Inv
     })
 }
 
-/// Measures a request in any of the formats.
-pub fn request_size(body: &[u8]) -> RequestSize {
-    let (mut bounds, mut model) = (Bounds::default(), None);
-    let read = for_each_member(body, |member| match member.folded_name {
-        "model" if model.is_none() || member.name == br#""model""# => {
-            model = parse_model(member.value);
-        }
-        "generationconfig" if member.value != b"null" => {
-            let read = for_each_member(member.value, |inner| bounds.add(inner));
-            bounds.is_unbounded |= read.is_err();
-        }
-        _ => bounds.add(member),
-    });
-    let is_bounded = read.is_ok() && !bounds.is_unbounded;
-    RequestSize {
-        bytes: body.len() as u64,
-        output_cap: bounds.caps.into_iter().flatten().max().filter(|_| is_bounded),
-        choices: bounds.choices.max(1),
-        model: model.unwrap_or_default(),
+/// Measures a request. `None` if it is unreadable, or names several models.
+pub fn request_size(format: UsageFormat, body: &[u8]) -> Option<RequestSize> {
+    let mut bounds = Bounds::default();
+    if !body.is_empty() {
+        for_each_member(body, |member| bounds.add_outer(format, member)).ok()?;
     }
+    bounds.finish(body)
 }
 
+/// Collects a [`RequestSize`].
 #[derive(Default)]
-struct Bounds {
+pub(crate) struct Bounds {
     caps: [Option<u64>; OUTPUT_CAPS.len()],
     was_null: [bool; OUTPUT_CAPS.len()],
+    has_own_cap: bool,
+    has_config: bool,
     is_unbounded: bool,
     choices: u64,
+    /// The prompts of a legacy completion, or the attempts of a request with fallbacks.
+    runs: u64,
+    model: Option<String>,
+    has_second_model: bool,
 }
 
 impl Bounds {
+    /// Notes a member of the request itself.
+    pub(crate) fn add_outer(&mut self, format: UsageFormat, member: &Member<'_, '_>) {
+        match (member.folded_name, format) {
+            // This API takes the model from the path.
+            ("model", UsageFormat::Gemini) => {}
+            ("model", _) => {
+                let model = parse_model(member.value).unwrap_or_default();
+                self.has_second_model |= self.model.as_ref().is_some_and(|it| *it != model);
+                self.model = Some(model);
+            }
+            ("generationconfig", _) => {
+                self.is_unbounded |= std::mem::replace(&mut self.has_config, true);
+                let read = for_each_member(member.value, |inner| {
+                    self.has_own_cap |= is_own_cap(format, member.name, inner);
+                    self.add(inner);
+                });
+                self.is_unbounded |= read.is_err() && member.value != b"null";
+            }
+            ("fallbacks", UsageFormat::Anthropic) if member.value != b"null" => {
+                self.add_fallbacks(member.value);
+            }
+            ("prompt", UsageFormat::OpenAiChat) => {
+                // A list of numbers is one prompt.
+                if let [b'[', rest @ ..] = member.value
+                    && matches!(rest.trim_ascii_start(), [b'"' | b'[', ..])
+                {
+                    self.runs = self.runs.max(array_length(member.value));
+                }
+            }
+            _ => {
+                self.has_own_cap |= is_own_cap(format, b"", member);
+                self.add(member);
+            }
+        }
+    }
+
+    pub(crate) fn finish(self, body: &[u8]) -> Option<RequestSize> {
+        (!self.has_second_model).then(|| RequestSize {
+            bytes: body.len() as u64,
+            output_cap: self.caps.into_iter().flatten().max(),
+            is_cap_binding: self.has_own_cap && !self.is_unbounded,
+            choices: self.choices.max(1).saturating_mul(self.runs.max(1)),
+            model: self.model.unwrap_or_default(),
+        })
+    }
+
+    /// Each fallback is a further attempt, and can have a cap of its own.
+    fn add_fallbacks(&mut self, list: &[u8]) {
+        let length = array_length(list);
+        self.runs = self.runs.max(1 + length);
+        if length > FALLBACKS_MAX {
+            self.is_unbounded = true;
+            return;
+        }
+        for fallback in serde_json::from_slice::<Vec<&RawValue>>(list).unwrap_or_default() {
+            let read = for_each_member(fallback.get().as_bytes(), |inner| self.add(inner));
+            self.is_unbounded |= read.is_err();
+        }
+    }
+
     fn add(&mut self, member: &Member<'_, '_>) {
         if matches!(member.folded_name, "n" | "ncmpl" | "bestof" | "candidatecount") {
             self.choices = self.choices.max(parse_count(member.value).unwrap_or(1));
@@ -127,14 +187,39 @@ impl Bounds {
     }
 }
 
-/// A member, with its name and value as they were written.
-struct Member<'a, 'b> {
-    name: &'a [u8],
-    value: &'a [u8],
-    folded_name: &'b str,
+/// Whether a member of the object `parent` is an output cap, spelled as the API defines it.
+fn is_own_cap(format: UsageFormat, parent: &[u8], member: &Member<'_, '_>) -> bool {
+    let is_named = match (format, parent) {
+        (UsageFormat::OpenAiChat, b"") => {
+            matches!(member.name, br#""max_tokens""# | br#""max_completion_tokens""#)
+        }
+        (UsageFormat::Anthropic, b"") => member.name == br#""max_tokens""#,
+        (UsageFormat::OpenAiResponses, b"")
+        | (UsageFormat::GeminiInteractions, br#""generation_config""#) => {
+            member.name == br#""max_output_tokens""#
+        }
+        (UsageFormat::Gemini, br#""generationConfig""# | br#""generation_config""#) => {
+            matches!(member.name, br#""maxOutputTokens""# | br#""max_output_tokens""#)
+        }
+        _ => false,
+    };
+    // llama.cpp ignores a member of another type.
+    is_named && matches!(member.value, [b'1'..=b'9', ..])
 }
 
-fn for_each_member<'a>(
+/// The number of elements; 1 for a value that is no array.
+fn array_length(value: &[u8]) -> u64 {
+    serde_json::from_slice::<Vec<IgnoredAny>>(value).map_or(1, |all| all.len() as u64)
+}
+
+/// A member, with its name and value as they were written.
+pub(crate) struct Member<'a, 'b> {
+    name: &'a [u8],
+    pub(crate) value: &'a [u8],
+    pub(crate) folded_name: &'b str,
+}
+
+pub(crate) fn for_each_member<'a>(
     object: &'a [u8],
     visit: impl FnMut(&Member<'a, '_>),
 ) -> Result<(), InvalidRequestError> {
@@ -165,7 +250,10 @@ impl<'a, F: FnMut(&Member<'a, '_>)> Visitor<'a> for Members<F> {
 
 /// Go ignores case, even of `ſ` and the Kelvin sign; protobuf accepts snake and camel case; C stops
 /// at NUL.
-fn fold(name: &str) -> String {
+pub(crate) fn fold(name: &str) -> String {
     let letters = name.chars().take_while(|c| *c != '\0').filter(|c| !matches!(c, '_' | '-'));
+    if name.is_ascii() {
+        return letters.map(|c| c.to_ascii_lowercase()).collect();
+    }
     letters.flat_map(char::to_uppercase).filter_map(|c| c.to_lowercase().next()).collect()
 }

@@ -27,6 +27,7 @@ pub struct BodyHead<'a> {
 pub struct Scanner {
     mode: Mode,
     body: Body,
+    claims_events: bool,
 }
 
 #[derive(Debug)]
@@ -71,12 +72,20 @@ impl Scanner {
         let claims_json =
             head.content_type.windows(4).any(|word| word.eq_ignore_ascii_case(b"json"));
         let framing = Framing::Unknown { claims_json };
-        Self { mode, body: Body { framing, reader: Reader::new(selection) } }
+        let claims_events = head.content_type.starts_with(b"text/event-stream");
+        Self { mode, claims_events, body: Body { framing, reader: Reader::new(selection) } }
     }
 
     /// Whether the output can differ from the input.
     pub fn may_edit(&self) -> bool {
         matches!(self.mode, Mode::Filter(_))
+    }
+
+    /// Whether the answer seems to be over, and its usage is still to come.
+    pub fn awaits_usage(&self) -> bool {
+        let is_json =
+            matches!(self.body.framing, Framing::Json | Framing::Unknown { claims_json: true });
+        !matches!(self.mode, Mode::Skip) && self.body.reader.awaits_usage(is_json)
     }
 
     /// Reads a chunk, and returns the bytes to forward, which may be none.
@@ -107,7 +116,7 @@ impl Scanner {
         }
     }
 
-    /// Sets the summary's `usage`, `members` and `is_done`. Its `is_complete` must be set already.
+    /// Adds the body's content to the summary, whose `is_complete` must be set already.
     pub fn finish(mut self, summary: &mut ResponseSummary) {
         self.flush();
         let is_cut = matches!(&self.mode, Mode::Inflate(inflater) if !inflater.is_complete());
@@ -115,7 +124,12 @@ impl Scanner {
         if is_complete && matches!(self.body.framing, Framing::Json) {
             self.body.reader.end_json();
         }
-        self.body.reader.finish(is_complete, summary);
+        let shows_text = match self.body.framing {
+            Framing::Unknown { .. } => !matches!(self.mode, Mode::Skip),
+            Framing::Json => false,
+            Framing::Events(_) => self.claims_events,
+        };
+        self.body.reader.finish(is_complete, shows_text, summary);
     }
 }
 

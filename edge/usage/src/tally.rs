@@ -2,10 +2,10 @@
 //!
 //! Usage that is wrongly final makes an abort cheap, so a doubtful end needs confirmation.
 
-use tollgate_core::response::{Usage, UsageFormat};
+use tollgate_core::response::{Output, ResponseSummary, Usage, UsageFormat};
 
-use crate::document::Document;
-use crate::fields::{Count, Counts, Field, add_counts, has_any, parse_model};
+use crate::document::{Document, ExtraIterations};
+use crate::fields::{BYTES_PER_TOKEN, Count, Counts, Field, has_any, parse_model};
 use crate::tokenizer::Visitor;
 
 const INPUT_PARTS: [Count; 3] = [Count::Input, Count::CacheRead, Count::CacheWrite];
@@ -15,11 +15,15 @@ pub(crate) struct Tally {
     format: UsageFormat,
     current: Document,
     counts: Counts,
-    extra: Counts,
+    extra: Option<Box<ExtraIterations>>,
     /// As JSON.
     model: Vec<u8>,
     documents: u64,
     deltas: u64,
+    delta_bytes: u64,
+    /// The latest event suggests that no more text follows.
+    has_text_ended: bool,
+    has_error: bool,
     has_second_choice: bool,
     has_finish_reason: bool,
     finality: Finality,
@@ -43,10 +47,13 @@ impl Tally {
             format,
             current: Document::default(),
             counts: Counts::default(),
-            extra: Counts::default(),
+            extra: None,
             model: Vec::new(),
             documents: 0,
             deltas: 0,
+            delta_bytes: 0,
+            has_text_ended: false,
+            has_error: false,
             has_second_choice: false,
             has_finish_reason: false,
             finality: Finality::Interim,
@@ -59,9 +66,31 @@ impl Tally {
     }
 
     /// Counts an event with generated text, which is at least one token.
-    pub(crate) fn add_delta(&mut self) {
+    pub(crate) fn add_delta(&mut self, bytes: usize) {
+        self.delta_bytes += bytes as u64;
+        self.has_text_ended = false;
         self.deltas += 1;
         self.finality = Finality::Interim;
+    }
+
+    /// Notes an event without text, or with a finish reason.
+    pub(crate) fn end_text(&mut self) {
+        self.has_text_ended |= self.deltas > 0;
+    }
+
+    /// Whether only the usage seems to be missing. A JSON body without deltas is a finished answer.
+    pub(crate) fn awaits_usage(&self, is_json: bool) -> bool {
+        self.finality != Finality::Final && (self.has_text_ended || is_json && self.deltas == 0)
+    }
+
+    /// Sets the summary's `has_failed` and `output`. With `shows_text`, all output comes as deltas.
+    pub(crate) fn describe(&self, shows_text: bool, summary: &mut ResponseSummary) {
+        summary.has_failed |= self.has_error;
+        if self.deltas > 0 {
+            summary.output = Output::Text;
+        } else if shows_text || self.has_error {
+            summary.output = Output::None;
+        }
     }
 
     /// The upstream has marked the end of its answer.
@@ -97,7 +126,7 @@ impl Tally {
     /// the input can empty one of its parts.
     fn merge(&mut self, document: &Document) {
         if let Some(extra) = &document.extra {
-            self.extra = extra.sum();
+            self.extra = Some(extra.clone());
         }
         let restates_input = has_any(&document.counts, &INPUT_PARTS);
         for (at, (known, new)) in self.counts.iter_mut().zip(document.counts).enumerate() {
@@ -119,7 +148,7 @@ impl Tally {
             UsageFormat::Gemini if self.has_second_choice => Finality::Likely,
             UsageFormat::Gemini => Finality::Final,
             _ if !has(Count::Output) && !has(Count::Total) => Finality::Running,
-            UsageFormat::OpenAiResponses => Finality::Final,
+            UsageFormat::OpenAiResponses | UsageFormat::GeminiInteractions => Finality::Final,
             UsageFormat::Anthropic if self.has_finish_reason => Finality::Final,
             UsageFormat::Anthropic => Finality::Likely,
             UsageFormat::OpenAiChat if !document.has_choice => Finality::Final,
@@ -128,7 +157,7 @@ impl Tally {
                 Finality::Interim
             }
             // Usage that first appears after the text is no running count.
-            UsageFormat::OpenAiChat if is_first && self.deltas > 0 && !document.has_delta => {
+            UsageFormat::OpenAiChat if is_first && self.deltas > 0 && document.delta_bytes == 0 => {
                 Finality::Final
             }
             UsageFormat::OpenAiChat if !self.has_finish_reason => Finality::Running,
@@ -143,8 +172,9 @@ impl Tally {
         if self.counts == Counts::default() && self.deltas == 0 {
             return None;
         }
+        let counts = self.extra.map_or(self.counts, |extra| extra.add_to(self.counts));
         let [input, output, cache_read, cache_write, reasoning, tool_input, total] =
-            add_counts(&self.counts, &self.extra).map(Option::unwrap_or_default);
+            counts.map(Option::unwrap_or_default);
         let (input, output) = match self.format {
             // Some compatible servers count reasoning only in the total.
             UsageFormat::OpenAiChat => (input, output.max(total.saturating_sub(input))),
@@ -153,13 +183,17 @@ impl Tally {
             UsageFormat::Anthropic => {
                 (input.saturating_add(cache_read).saturating_add(cache_write), output)
             }
-            UsageFormat::Gemini => {
+            UsageFormat::Gemini | UsageFormat::GeminiInteractions => {
                 (input.saturating_add(tool_input), output.saturating_add(reasoning))
             }
         };
         let is_final =
             self.finality == Finality::Final || is_complete && self.finality == Finality::Likely;
-        let output = if is_final { output } else { output.max(self.deltas) };
+        let output = match self.finality {
+            _ if is_final => output,
+            Finality::Running | Finality::Likely if output >= self.deltas => output,
+            _ => output.max(self.deltas).max(self.delta_bytes / BYTES_PER_TOKEN),
+        };
         let model = parse_model(&self.model).unwrap_or_default();
         Some(Usage { input, output, cache_read, cache_write, reasoning, model, is_final })
     }
@@ -184,9 +218,12 @@ impl Visitor for Tally {
         self.was_usage_only = document.is_usage_only();
         self.has_second_choice |= document.has_second_choice;
         self.has_finish_reason |= document.has_finish_reason;
-        if document.has_delta {
-            self.add_delta();
+        self.has_error |= document.has_error;
+        match document.delta_bytes {
+            0 => self.end_text(),
+            bytes => self.add_delta(bytes),
         }
+        self.has_text_ended |= document.has_finish_reason;
         if document.has_usage() {
             self.finality = self.finality_of(&document);
             self.merge(&document);

@@ -6,6 +6,7 @@ mod framing;
 mod model;
 mod replay;
 mod request;
+mod vendors;
 
 use bytes::Bytes;
 use tollgate_core::response::{ResponseSelection, ResponseSummary, UsageFormat};

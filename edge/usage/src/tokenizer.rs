@@ -6,7 +6,7 @@
 use memchr::memchr2;
 
 /// Longer names and values are skipped. Costs read numbers and short labels.
-const TOKEN_BYTES_MAX: usize = 1024;
+pub(crate) const TOKEN_BYTES_MAX: usize = 1024;
 
 /// Stands for a name that cannot be read. UTF-8 never has this byte, so no pointer matches.
 const UNREADABLE: u8 = 0xff;

@@ -43,6 +43,9 @@ pub struct DecideRequest {
     /// file lacks that limit's routes.
     #[prost(bool, tag = "14")]
     pub has_raw_values: bool,
+    /// Whether the proxy refunds the billed hits of a request that reaches no upstream.
+    #[prost(bool, tag = "15")]
+    pub wants_receipt: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Descriptor {
@@ -102,7 +105,7 @@ pub struct DecideResponse {
     /// In a stream, the member that leads the Raft group of the request's first limit; 0 if unknown.
     #[prost(fixed64, tag = "11")]
     pub leader: u64,
-    /// For `Holds.Redeem`, if the request is billed and queued.
+    /// For `Holds.Redeem`, if the request is billed and has `wants_receipt`.
     #[prost(string, optional, tag = "12")]
     pub receipt: ::core::option::Option<::prost::alloc::string::String>,
 }

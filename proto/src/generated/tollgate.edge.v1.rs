@@ -16,9 +16,6 @@ pub struct RedeemResponse {
 pub struct Receipt {
     #[prost(message, optional, tag = "1")]
     pub rollback: ::core::option::Option<super::super::log::v1::Call>,
-    /// When the request is due, in nanoseconds of the log's time.
-    #[prost(uint64, tag = "2")]
-    pub due: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SyncRoutesRequest {

@@ -126,7 +126,9 @@ impl Gateway {
         let send = async |part: GroupPart| {
             let call = Call {
                 idempotency: call.idempotency.clone(),
-                decision: None,
+                decision: call
+                    .decision
+                    .filter(|_| matches!(call.command, Command::RollBack { .. })),
                 command: command(&part),
             };
             let reply = self.call_group(part.group, &call, timing).await;

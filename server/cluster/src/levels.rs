@@ -27,6 +27,8 @@ pub(super) fn required(command: &Command) -> u32 {
             Some(LEVEL_OF_CLOCK_REPAIRS)
         }
         Command::TopUp { .. } | Command::UpdateAccounts { .. } => Some(LEVEL_OF_CUSTOMERS),
+        // Without its tag, a receipt would work more than once.
+        Command::RollBack { .. } => Some(LEVEL_OF_DECISIONS),
         Command::UpdateHolds { .. } | Command::Extend { .. } => Some(LEVEL_OF_ADMISSIONS),
         Command::Admit { holds, charges, .. } => holds
             .iter()

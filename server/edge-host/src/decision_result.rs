@@ -1,6 +1,5 @@
 //! HOT PATH: the result of a local or remote decision, from which the edge's verdict is built.
 
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,7 +7,8 @@ use bytes::Bytes;
 use http::Response;
 use tollgate_auth::Identity;
 use tollgate_edge::{Allowed, DecisionRequest, EdgeVerdict, LoggedCaller};
-use tollgate_service::holds::{Holder, Ticket};
+use tollgate_service::decide::Receipt;
+use tollgate_service::holds::{Holder, Refunds, Ticket};
 use tollgate_service::snapshot::ActiveConfig;
 
 use super::holds;
@@ -41,7 +41,7 @@ pub(super) struct Caller<'a> {
 /// The outputs of an [`AdmissionState`](tollgate_edge::AdmissionState).
 pub(super) struct AdmissionResult {
     pub(super) ticket: Option<Box<Ticket>>,
-    pub(super) refund: Option<Pin<Box<dyn Future<Output = ()>>>>,
+    pub(super) receipt: Option<Receipt>,
     pub(super) delay: Duration,
     pub(super) applied: Option<Box<str>>,
 }
@@ -50,6 +50,7 @@ pub(super) struct AdmissionResult {
 #[derive(Clone)]
 pub(super) struct VerdictBuilder {
     pub(super) holder: Arc<Holder>,
+    pub(super) refunds: Arc<Refunds>,
     pub(super) has_access_log: bool,
 }
 
@@ -69,7 +70,9 @@ impl VerdictBuilder {
             if let Some(ticket) = result.ticket {
                 holds::attach(&self.holder, ticket, active, request);
             }
-            state.refund.set(result.refund);
+            if let Some(receipt) = result.receipt {
+                holds::attach_receipt(&self.refunds, receipt, state);
+            }
             state.delay.set(result.delay);
             state.applied.set(result.applied);
         }

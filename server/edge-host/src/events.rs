@@ -16,9 +16,6 @@ tollgate_runtime::declare_events! {
         /// No node told a standalone edge whether its open requests may continue. gRPC status 12
         /// means that the node is too old for that.
         pub(crate) RECHECK_FAILED = DEBUG "recheck_failed" [error],
-        /// No node refunded the billed hits of a request that left the queue. Action: Check the
-        /// nodes, and find the request in the access log by its `queued_ms`.
-        pub(crate) REFUND_FAILED = WARN "refund_failed" [],
         /// A standalone edge received no decision from its nodes for a request.
         pub(crate) UNDECIDED = DEBUG "undecided" [error],
     }

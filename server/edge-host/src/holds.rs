@@ -6,10 +6,10 @@ use std::thread::JoinHandle;
 use anyhow::Context as _;
 use tollgate_core::key::KeySecret;
 use tollgate_core::response::ResponseSummary;
-use tollgate_edge::{Completion, DecisionRequest};
+use tollgate_edge::{AdmissionState, Completion, DecisionRequest};
 use tollgate_nodes::CallRules;
-use tollgate_service::decide::Decider;
-use tollgate_service::holds::{Hold, Holder, Ticket};
+use tollgate_service::decide::{Decider, Receipt};
+use tollgate_service::holds::{Hold, Holder, Refunds, Ticket};
 use tollgate_service::snapshot::ActiveConfig;
 
 use super::DecidedBy;
@@ -17,6 +17,7 @@ use super::DecidedBy;
 /// Runs the holder on a thread of its own, which outlives the cores and their last requests.
 pub(super) struct HolderThread {
     pub(super) holder: Arc<Holder>,
+    pub(super) refunds: Arc<Refunds>,
     thread: JoinHandle<()>,
 }
 
@@ -25,6 +26,13 @@ struct RequestHold {
     hold: Hold,
     /// With estimates: their ticket, the request's configuration and its route.
     budgets: Option<(Box<Ticket>, Arc<ActiveConfig>, Arc<str>)>,
+}
+
+/// The fixed costs that a running request has paid to billed limits, and its holds.
+struct BilledRequest {
+    refunds: Arc<Refunds>,
+    receipt: Option<Receipt>,
+    holds: Option<Box<dyn Completion>>,
 }
 
 impl HolderThread {
@@ -37,6 +45,8 @@ impl HolderThread {
         let holder =
             Arc::new(Holder::new(local, Arc::clone(decider.clock()), KeySecret::new(secret)));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let refunds = Arc::new(Refunds::new(Arc::clone(decider)));
+        let refund = run_refunds(Arc::clone(&refunds), Arc::clone(decider), decided_by.clone());
         let (own, decider) = (Arc::clone(&holder), Arc::clone(decider));
         let run = async move || {
             let DecidedBy::Nodes(credentials) = decided_by else {
@@ -50,15 +60,37 @@ impl HolderThread {
             .await;
         };
         let thread = std::thread::Builder::new().name("holds".to_owned());
-        let thread = thread.spawn(move || runtime.block_on(run()))?;
-        Ok(Self { holder, thread })
+        let thread = thread.spawn(move || {
+            runtime.block_on(async {
+                tokio::join!(run(), refund);
+            });
+        })?;
+        Ok(Self { holder, refunds, thread })
     }
 
     /// Sends the last updates.
     pub(super) fn shutdown(self) {
         self.holder.stop();
+        self.refunds.stop();
         let _ = self.thread.join();
     }
+}
+
+async fn run_refunds(refunds: Arc<Refunds>, decider: Arc<Decider>, decided_by: DecidedBy) {
+    let redeem = async |receipt: Box<str>| match &decided_by {
+        DecidedBy::Local => decider.redeem(&receipt).await,
+        DecidedBy::Nodes(credentials) => {
+            decider.called_nodes().redeem(CallRules::default(), credentials, &receipt).await
+        }
+    };
+    refunds.run(redeem).await;
+}
+
+/// Has the billed hits of an admitted request refunded if it reaches no upstream.
+pub(super) fn attach_receipt(refunds: &Arc<Refunds>, receipt: Receipt, state: &AdmissionState) {
+    let holds = state.completion.take();
+    let billed = BilledRequest { refunds: Arc::clone(refunds), receipt: Some(receipt), holds };
+    state.completion.set(Some(Box::new(billed)));
 }
 
 /// Gives an admitted request the holds of its ticket.
@@ -75,6 +107,25 @@ pub(super) fn attach(
     if let Some(admission) = request.admission {
         admission.confirmed.set(confirmed);
         admission.completion.set(Some(Box::new(RequestHold { hold, budgets })));
+    }
+}
+
+impl Completion for BilledRequest {
+    fn has_estimates(&self) -> bool {
+        self.holds.as_ref().is_some_and(|holds| holds.has_estimates())
+    }
+
+    fn enforces_usage(&self) -> bool {
+        self.holds.as_ref().is_some_and(|holds| holds.enforces_usage())
+    }
+
+    fn settle(&mut self, response: &ResponseSummary) -> Option<Box<str>> {
+        let settled = self.holds.as_mut().and_then(|holds| holds.settle(response));
+        let Some(receipt) = self.receipt.take_if(|_| !response.reached_upstream) else {
+            return settled;
+        };
+        self.refunds.add(receipt);
+        settled.or_else(|| Some("cost=0 basis=not_sent".into()))
     }
 }
 

@@ -13,7 +13,6 @@ mod log_entry;
 mod node_access;
 mod proxy_protocol;
 mod recorder;
-mod refund;
 mod remote_check;
 mod remote_decider;
 mod remote_recheck;
@@ -100,6 +99,7 @@ impl EdgeServer {
         let holds = HolderThread::start(decider, decided_by.clone())?;
         let verdicts = VerdictBuilder {
             holder: Arc::clone(&holds.holder),
+            refunds: Arc::clone(&holds.refunds),
             has_access_log: config.log.is_some(),
         };
         let nodes = Arc::clone(decider.called_nodes());

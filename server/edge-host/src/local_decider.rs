@@ -20,14 +20,14 @@ use tollgate_edge::{
     AdmissionState, Allowed, Decide, DecisionRequest, EdgeVerdict, OpenRequest, RouteTable,
 };
 use tollgate_service::authorize::{
-    Admitted, AuthzResult, AuthzService, LOGS_LIMITS_KEY, MAY_WAIT_KEY, identity_values,
+    Admitted, AuthzResult, AuthzService, LOGS_LIMITS_KEY, MAY_WAIT_KEY, REFUNDS_KEY,
+    identity_values,
 };
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::catch_panic::catch_panic_async;
 use tollgate_telemetry::trace::ParentSpan;
 
 use super::decision_result::{AdmissionResult, Caller, DecisionResult, Denied, VerdictBuilder};
-use super::refund;
 
 const GRPC: &str = "application/grpc";
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
@@ -84,11 +84,9 @@ impl Decide for LocalDecider {
             }
             let admission = request.admission.map(|state| {
                 let applied = state.is_logged.then(|| result.applied_limits(&auth));
-                let refund =
-                    |receipt| Box::pin(refund::local(self.authorize.clone(), receipt)) as _;
                 AdmissionResult {
                     ticket: result.ticket.take(),
-                    refund: result.receipt.take().map(refund),
+                    receipt: result.receipt.take(),
                     delay: result.delay,
                     applied: applied.flatten().map(Into::into),
                 }
@@ -115,6 +113,7 @@ pub(super) fn admission_context(state: Option<&AdmissionState>) -> Vec<(&str, St
         (MAY_WAIT_KEY, state.may_wait),
         (LOGS_LIMITS_KEY, state.is_logged),
         (REPORTS_END_KEY, state.holds),
+        (REFUNDS_KEY, state.refunds),
     ];
     let abilities =
         abilities.into_iter().filter(|(_, has)| *has).map(|(key, _)| (key, String::new()));
@@ -288,7 +287,7 @@ mod tests {
     use http::HeaderMap;
     use tollgate_core::time::{ManualClock, Wall};
     use tollgate_service::authorize::{SharedAuthState, testing};
-    use tollgate_service::holds::Holder;
+    use tollgate_service::holds::{Holder, Refunds};
 
     use tollgate_telemetry::activity::Api;
 
@@ -302,7 +301,8 @@ mod tests {
         let decider = testing::decider(Arc::new(ManualClock::starting_at(Wall::default())));
         let (sources, headers) = (SharedAuthState::none(), HeaderMap::new());
         let holder = Arc::new(Holder::new(None, Arc::clone(decider.clock()), *decider.secret()));
-        let verdicts = VerdictBuilder { holder, has_access_log: false };
+        let refunds = Arc::new(Refunds::new(Arc::clone(&decider)));
+        let verdicts = VerdictBuilder { holder, refunds, has_access_log: false };
         let edge = LocalDecider {
             authorize: AuthzService::new(Arc::clone(&decider), Api::Edge),
             verdicts,

@@ -14,10 +14,11 @@ use tollgate_nodes::{
 };
 use tollgate_proto::authorization::{CheckRequestView, CheckResponse, EncodedCheck, ValueKind};
 use tollgate_service::authorize::{
-    DECISION_KEY, EDGE_KEY, IDENTITY_KEY, ROUTE_DIGEST_KEY, ROUTE_HASH_KEY, ROUTES_VERSION_KEY,
-    WITHDRAWALS,
+    DECISION_KEY, EDGE_KEY, IDENTITY_KEY, RECEIPT_METADATA, ROUTE_DIGEST_KEY, ROUTE_HASH_KEY,
+    ROUTES_VERSION_KEY, WITHDRAWALS,
 };
-use tollgate_service::holds::{Hold, Holder};
+use tollgate_service::decide::Receipt;
+use tollgate_service::holds::{Hold, Holder, Refunds};
 use tonic::Code;
 
 use super::local_decider::admission_context;
@@ -32,6 +33,8 @@ pub(super) struct RemoteCheck {
     pub(super) traced: Option<HeaderMap>,
     /// Present if the request may hold slots or estimates.
     pub(super) holder: Option<Arc<Holder>>,
+    /// Present if the request may pay fixed costs to billed limits.
+    pub(super) refunds: Option<Arc<Refunds>>,
     pub(super) client: Option<IpAddr>,
 }
 
@@ -40,11 +43,29 @@ pub(super) struct Checked {
     pub(super) reply: Result<Reply<CheckResponse>, NodeError>,
     /// The holds that nodes were asked for. Dropping one cancels it.
     pub(super) asked: Vec<Hold>,
+    pub(super) receipt: ReceiptGuard,
+}
+
+/// Refunds a request whose client has left before the decision.
+pub(super) struct ReceiptGuard(Option<(Arc<Refunds>, Receipt)>);
+
+impl ReceiptGuard {
+    pub(super) fn into_inner(mut self) -> Option<Receipt> {
+        self.0.take().map(|(_, receipt)| receipt)
+    }
+}
+
+impl Drop for ReceiptGuard {
+    fn drop(&mut self) {
+        if let Some((refunds, receipt)) = self.0.take() {
+            refunds.add(receipt);
+        }
+    }
 }
 
 impl RemoteCheck {
     pub(super) async fn run(self) -> Checked {
-        let Self { access, decision, message, traced, holder, client } = self;
+        let Self { access, decision, message, traced, holder, refunds, client } = self;
         let mut asked = Vec::new();
         let mut tagged_hold = None;
         let send = |attempt: Attempt| {
@@ -73,7 +94,11 @@ impl RemoteCheck {
         let rules =
             CallRules { repeat: Repeat::TaggedOrLost, is_decision: true, ..CallRules::default() };
         let reply = access.nodes.call(rules, send, judge).await;
-        Checked { reply, asked }
+        let receipt = refunds.and_then(|refunds| {
+            let text = metadata_text(&reply.as_ref().ok()?.response, RECEIPT_METADATA)?;
+            Some((refunds, Receipt::Sealed(text.into())))
+        });
+        Checked { reply, asked, receipt: ReceiptGuard(receipt) }
     }
 }
 

@@ -20,7 +20,7 @@ use tollgate_nodes::{NodeError, Outcome, Reply};
 use tollgate_proto::authorization::{self as wire, CheckResponse, HeaderValueOption, HttpResponse};
 use tollgate_service::authorize::{
     AuthzService, DELAY_METADATA, FIRST_KEY, HOLD_METADATA, LIMITS_METADATA, PROOF_METADATA,
-    QUOTAS_METADATA, RECEIPT_METADATA,
+    QUOTAS_METADATA,
 };
 use tollgate_service::codes;
 use tollgate_service::holds::{Hold, Ticket};
@@ -31,9 +31,11 @@ use super::local_decider::{
     GRPC_MESSAGE, Snapshot, auth_request, encode_grpc_message, to_denied, to_result,
 };
 use super::node_access::NodeAccess;
-use super::remote_check::{Checked, RemoteCheck, check_request, judge, metadata_text};
+use super::remote_check::{
+    Checked, ReceiptGuard, RemoteCheck, check_request, judge, metadata_text,
+};
+use super::remote_recheck;
 use super::remote_recheck::Unproven;
-use super::{refund, remote_recheck};
 use crate::events::{self, log};
 
 /// No limit has a longer `wait`.
@@ -81,7 +83,7 @@ impl Decide for RemoteDecider {
         if snapshot.decided_by.is_none() {
             return build(unavailable(request, reasons::NOT_CONFIGURED).into());
         }
-        let Some(Checked { reply, asked }) = self.check(snapshot, request).await else {
+        let Some(Checked { reply, asked, receipt }) = self.check(snapshot, request).await else {
             return build(unavailable(request, codes::OVERLOADED).into());
         };
         let error = match reply {
@@ -91,7 +93,7 @@ impl Decide for RemoteDecider {
                 // Not `route_mismatch`, which promises that nothing was spent.
                 return build(unavailable(request, codes::TIMED_OUT).into());
             }
-            Ok(mut reply) => return build(self.read_reply(request, &mut reply, asked)),
+            Ok(mut reply) => return build(self.read_reply(request, &mut reply, asked, receipt)),
             Err(error) => error,
         };
         metrics::count_undecided();
@@ -155,6 +157,10 @@ impl RemoteDecider {
             message: check_request(request, &self.name, &snapshot.0.authorization.version),
             traced,
             holder,
+            refunds: request
+                .admission
+                .filter(|it| it.refunds)
+                .map(|_| Arc::clone(&self.verdicts.refunds)),
             client: request.client,
         };
         // If the client leaves, the task still ends within the call's timeout. The ledger accepts
@@ -168,6 +174,7 @@ impl RemoteDecider {
         request: &DecisionRequest<'_>,
         reply: &'a mut Reply<CheckResponse>,
         asked: Vec<Hold>,
+        receipt: ReceiptGuard,
     ) -> DecisionResult<'a> {
         let meaning = judge(&reply.response);
         let mut outcome = match meaning {
@@ -199,12 +206,9 @@ impl RemoteDecider {
                 }
             }
             let micros = metadata(DELAY_METADATA).and_then(|micros| micros.parse().ok());
-            let refund = |receipt: &str| {
-                Box::pin(refund::remote(Rc::clone(&self.access), receipt.to_owned())) as _
-            };
             AdmissionResult {
                 ticket,
-                refund: metadata(RECEIPT_METADATA).map(refund),
+                receipt: receipt.into_inner(),
                 delay: Duration::from_micros(micros.unwrap_or(0)).min(DELAY_MAX),
                 applied: metadata(LIMITS_METADATA).map(Into::into),
             }

@@ -46,6 +46,9 @@ tollgate_runtime::declare_events! {
         /// reported. Its real cost was not charged. Action: Check the connection to the nodes;
         /// behind Envoy, raise the route's `hold_for`.
         pub(crate) HOLD_LOST = WARN "hold_lost" [number],
+        /// No node refunded the billed hits of a request that reached no upstream. Action: Check
+        /// the nodes, and find the request in the access log by `basis=not_sent`.
+        pub(crate) REFUND_FAILED = WARN "refund_failed" [number],
         /// A single node cannot write its durable counters, so their limits return 503. It retries
         /// every second. Action: Repair the disk.
         pub(crate) JOURNAL_FAILED = ERROR "journal_failed" [folder, error],

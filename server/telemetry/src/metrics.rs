@@ -36,7 +36,9 @@ pub use self::edge::{
     count_lost_lines, count_mirrored, count_queued, count_retries, count_undecided,
     edge_leg_requests, edge_requests,
 };
-pub use self::holds::{HeldLimit, HoldGauges, count_debt, count_lost_hold, count_settlement};
+pub use self::holds::{
+    HeldLimit, HoldGauges, count_debt, count_estimated, count_lost_hold, count_settlement,
+};
 pub use self::leases::{
     LimitLeases, count_renewals, set_agent_connected, set_limit_leases, set_slices,
 };

@@ -86,13 +86,10 @@ pub(super) async fn expect_costs(
 }
 
 /// The ends that cost the same behind every proxy.
-pub(super) const ENDS: [(&str, &str, u64); 12] = [
+pub(super) const ENDS: [(&str, &str, u64); 9] = [
     ("/chat", "json", TOKENS),
-    ("/chat", "wait", HELD),
     ("/chat", "long", LONG_EVENTS),
-    ("/chat", "failed", HELD),
-    ("/chat", "cut", HELD),
-    ("/chat", "reset", HELD),
+    ("/chat", "reset", 0),
     ("/chat", "200", HELD),
     ("/chat", "400", 0),
     ("/login", "401", 1),
@@ -106,7 +103,9 @@ async fn each_end_is_settled_once() -> anyhow::Result<()> {
     let own = [
         ("/chat", "stream", TOKENS),
         ("/gone", "json", 0),
-        ("/late", "hang", HELD),
+        ("/late", "hang", 0),
+        ("/chat", "wait", 1),
+        ("/chat", "failed", 3),
         ("/trailer", "json", 9),
         ("/own", "json", 202),
     ];
@@ -201,7 +200,12 @@ async fn large_estimate_follows_the_request() -> anyhow::Result<()> {
                 "{response:?}"
             );
         }
-        ensure!(http::post(edge, "/money", &json, r#"{"max_tokens":9001}"#).await?.status == 429);
+        for large in [r#"{"max_tokens":9001}"#, r#"{"max_tokens":9001,"n_predict":-1}"#] {
+            ensure!(http::post(edge, "/money", &json, large).await?.status == 429);
+        }
+        // The upstream may ignore this cap, so the default of 4,096 is held.
+        let response = http::post(edge, "/money", &json, r#"{"n_predict":1}"#).await?;
+        ensure!(response.header("ratelimit").is_some_and(|it| it.contains("r=4864000000000")));
         Ok(())
     })
     .await

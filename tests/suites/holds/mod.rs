@@ -1,10 +1,11 @@
 //! Concurrency limits, costs from the response and debt, through real proxies and clusters.
 
+mod bills;
 mod cluster;
 mod costs;
 mod debt;
-mod model;
-mod proxies;
+pub(crate) mod model;
+pub(crate) mod proxies;
 mod seen;
 
 use std::net::SocketAddr;

@@ -14,11 +14,13 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 /// The tokens of every response.
-pub(super) const TOKENS: u64 = 30;
+pub(crate) const TOKENS: u64 = 30;
 /// The events of a long stream, which reports no usage.
-pub(super) const LONG_EVENTS: u64 = 150;
-pub(super) const DELTA: &str = "data: {\"choices\":[{\"delta\":{\"content\":\"hi\"}}]}\n\n";
-pub(super) const DONE: &str = "data: [DONE]\n\n";
+pub(crate) const LONG_EVENTS: u64 = 150;
+pub(crate) const DELTA: &str = "data: {\"choices\":[{\"delta\":{\"content\":\"hi\"}}]}\n\n";
+pub(crate) const DONE: &str = "data: [DONE]\n\n";
+const FINISH: &str = "data: {\"choices\":[{\"delta\":{},\"finish_reason\":\"stop\"}]}\n\n";
+const ERROR: &str = "data: {\"error\":{\"message\":\"overloaded\"}}\n\n";
 const USAGE: &str = r#"{"choices":[],"usage":{"prompt_tokens":10,"completion_tokens":20}}"#;
 const ZEROS_AND_ERROR: &str = r#"data: {"choices":[{"delta":{"content":"a"}}],"usage":{"completion_tokens":0}}
 
@@ -30,28 +32,28 @@ data: [DONE]
 
 "#;
 
-pub(super) struct Model {
-    pub(super) address: SocketAddr,
+pub(crate) struct Model {
+    pub(crate) address: SocketAddr,
     /// A second endpoint, for retries.
-    pub(super) other_address: SocketAddr,
-    pub(super) seen: Arc<Mutex<Seen>>,
+    pub(crate) other_address: SocketAddr,
+    pub(crate) seen: Arc<Mutex<Seen>>,
     finish: watch::Sender<()>,
     _server: JoinSet<()>,
 }
 
 #[derive(Default)]
-pub(super) struct Seen {
+pub(crate) struct Seen {
     open: HashMap<usize, std::net::TcpStream>,
     /// The most requests that were open at once.
-    pub(super) peak: usize,
-    pub(super) requests: usize,
+    pub(crate) peak: usize,
+    pub(crate) requests: usize,
     /// A retry repeats its request's ID.
-    pub(super) request_ids: HashSet<String>,
-    pub(super) last_head: String,
+    pub(crate) request_ids: HashSet<String>,
+    pub(crate) last_head: String,
 }
 
 impl Model {
-    pub(super) async fn start() -> anyhow::Result<Self> {
+    pub(crate) async fn start() -> anyhow::Result<Self> {
         let bind = || TcpListener::bind("127.0.0.1:0");
         let listeners = [bind().await?, bind().await?];
         let (address, other_address) = (listeners[0].local_addr()?, listeners[1].local_addr()?);
@@ -70,7 +72,7 @@ impl Model {
     }
 
     /// Completes the streams that wait.
-    pub(super) fn finish(&self) {
+    pub(crate) fn finish(&self) {
         self.finish.send_replace(());
     }
 }
@@ -105,7 +107,7 @@ async fn serve(
     let (first, last) =
         response(action, str::from_utf8(&body)?.contains(r#""include_usage":true"#));
     stream.write_all(first.as_bytes()).await?;
-    if ["wait", "hang", "upgrade", "deaf"].contains(&action) {
+    if ["wait", "finish", "hang", "upgrade", "deaf"].contains(&action) {
         tokio::select! {
             _ = finished.changed() => {}
             _ = stream.read_u8(), if action != "deaf" => {}
@@ -131,6 +133,9 @@ fn response(action: &str, has_usage: bool) -> (String, String) {
     let usage = if has_usage { format!("data: {USAGE}\n\n") } else { String::new() };
     match action {
         "stream" | "wait" => (start, chunk(&(usage + DONE)) + end),
+        "finish" => (start + &chunk(FINISH), chunk(&(usage + DONE)) + end),
+        "error" => (head("200", "text/event-stream"), chunk(ERROR) + end),
+        "headers" => (head("200", "text/event-stream"), String::new()),
         "long" => (start, chunk(&DELTA.repeat(LONG_EVENTS as usize - 1)) + end),
         "failed" => (start, chunk(ZEROS_AND_ERROR) + end),
         "cut" => (start, String::new()),

@@ -1,5 +1,7 @@
 //! Envoy with the manual's recipe, at a node and at an agent; and proxies that report no end.
 
+use std::net::SocketAddr;
+
 use anyhow::ensure;
 use tollgate_tests::envoy::{self, Envoy};
 use tollgate_tests::http;
@@ -12,6 +14,15 @@ use crate::listeners::closed::{create_token, start_agent};
 
 const RECIPE: &str = include_str!("../../../deploy/examples/envoy-budgets/envoy.yaml");
 
+/// The recipe with these addresses.
+pub(crate) fn recipe(decider: SocketAddr, model: SocketAddr) -> String {
+    let mut text = RECIPE.replace("timeout: 1s", "timeout: 20s");
+    for (written, free) in [(8081, decider.port()), (3_000, model.port()), (10_000, 0)] {
+        text = text.replace(&format!("port_value: {written}}}"), &format!("port_value: {free}}}"));
+    }
+    text + "admin: {address: {socket_address: {address: 127.0.0.1, port_value: 0}}}\n"
+}
+
 #[tokio::test]
 async fn envoy_holds_and_settles() -> anyhow::Result<()> {
     let Some(binary) = envoy::binary_or_skip("holds::proxies::envoy_holds_and_settles")? else {
@@ -23,16 +34,11 @@ async fn envoy_holds_and_settles() -> anyhow::Result<()> {
     let token = create_token(&node, "caller")?.text;
     let agent = start_agent(&node, &sections).await?;
     for decider in [node.decide_addr(), agent.address("decide")?] {
-        let mut text = RECIPE.replace("timeout: 1s", "timeout: 20s").replace("PROXY_TOKEN", &token);
-        for (written, free) in [(8081, decider.port()), (3_000, model.address.port()), (10_000, 0)]
-        {
-            text =
-                text.replace(&format!("port_value: {written}}}"), &format!("port_value: {free}}}"));
-        }
-        text.push_str("admin: {address: {socket_address: {address: 127.0.0.1, port_value: 0}}}\n");
+        let text = recipe(decider, model.address).replace("PROXY_TOKEN", &token);
         let envoy = Envoy::start_text(&binary, &text, &[]).await?;
         let (node, proxy) = (node.http_addr(), envoy.address());
         expect_costs(node, proxy, &ENDS).await?;
+        expect_costs(node, proxy, &[("/chat", "wait", HELD), ("/chat", "failed", HELD)]).await?;
 
         let before = remaining(node, "tokens").await?;
         let asks = r#"{"stream":true,"stream_options":{"include_usage":true}}"#;

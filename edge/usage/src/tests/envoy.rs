@@ -63,11 +63,11 @@ fn usage_must_cover_the_last_text() {
 #[test]
 fn failures_are_told_apart() {
     for (name, expected) in [
-        ("refused", (false, None, false)),
-        ("early-reset", (true, None, false)),
-        ("early-timeout", (true, None, false)),
+        ("refused", (false, Some(503), false)),
+        ("early-reset", (true, Some(503), false)),
+        ("early-timeout", (true, Some(504), false)),
         ("early-abort", (true, None, false)),
-        ("garbage", (true, None, false)),
+        ("garbage", (true, Some(502), false)),
         ("reset.sse", (true, Some(200), false)),
         ("timeout.sse", (true, Some(200), false)),
         ("error", (true, Some(500), true)),

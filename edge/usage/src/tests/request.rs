@@ -1,6 +1,8 @@
 //! Forcing `include_usage`, and measuring requests.
 
-use crate::{InvalidRequestError, ask_for_usage, request_size};
+use tollgate_core::response::UsageFormat::{Anthropic, Gemini, OpenAiChat, OpenAiResponses};
+
+use crate::{InvalidRequestError, ask_for_usage, read_prompt, request_size};
 
 const ASKED: &str = r#""stream_options":{"include_usage":true}"#;
 
@@ -56,20 +58,55 @@ fn unreadable_requests_are_rejected() {
 
 #[test]
 fn size_takes_the_largest_reading() {
-    for (body, cap, choices) in [
-        (r#"{"max_tokens":1,"max_completion_tokens":6,"n":0}"#, Some(6), 1),
-        (r#"{"max_tokens":9e2,"max_tokens":1,"n":"3","best_of":2}"#, Some(900), 3),
-        (r#"{"max_tokens":null,"max_output_tokens":6}"#, Some(6), 1),
-        (r#"{"generationConfig":{"maxOutputTokens":6,"candidateCount":2}}"#, Some(6), 2),
-        (r#"{"generation_config":{"max_output_tokens":6,"candidate_count":2}}"#, Some(6), 2),
-        (r#"{"max_tokens":1,"max_tokens":null}"#, None, 1),
-        (r#"{"max_tokens":1,"n_predict":-1}"#, None, 1),
-        (r#"{"max_tokens":0}"#, None, 1),
-        (r#"{"max_tokens":1,"#, None, 1),
+    for (format, body, cap, choices) in [
+        (OpenAiChat, r#"{"max_tokens":1,"max_completion_tokens":6,"n":0}"#, 6, 1),
+        (OpenAiChat, r#"{"max_tokens":9e2,"max_tokens":1,"n":"3","best_of":2}"#, 900, 3),
+        (OpenAiChat, r#"{"max_tokens":6,"n":2,"prompt":["a","b"]}"#, 6, 4),
+        (OpenAiResponses, r#"{"max_tokens":null,"max_output_tokens":6}"#, 6, 1),
+        (Anthropic, r#"{"max_tokens":1,"fallbacks":[{"max_tokens":6}]}"#, 6, 2),
+        (Gemini, r#"{"generationConfig":{"maxOutputTokens":6,"candidateCount":2}}"#, 6, 2),
+        (Gemini, r#"{"generation_config":{"max_output_tokens":6,"candidate_count":2}}"#, 6, 2),
     ] {
-        let size = request_size(body.as_bytes());
-        assert_eq!((size.output_cap, size.choices), (cap, choices), "{body}");
+        let size = request_size(format, body.as_bytes()).unwrap();
+        assert_eq!((size.output_cap, size.choices), (Some(cap), choices), "{body}");
+        assert!(size.is_cap_binding, "{body}");
     }
     let long = format!(r#"{{"model":"{}"}}"#, "€".repeat(99));
-    assert_eq!(request_size(long.as_bytes()).model, "€".repeat(42));
+    assert_eq!(request_size(OpenAiChat, long.as_bytes()).unwrap().model, "€".repeat(42));
+}
+
+#[test]
+fn ignorable_caps_do_not_bind() {
+    for (format, body) in [
+        (OpenAiChat, r#"{"max_tokens":7,"max_tokens":null}"#),
+        (OpenAiChat, r#"{"max_tokens":7,"n_predict":-1}"#),
+        (OpenAiChat, r#"{"max_tokens":"7"}"#),
+        (OpenAiChat, r#"{"MAX_TOKENS":7}"#),
+        (OpenAiChat, r#"{"generationConfig":{"max_tokens":7}}"#),
+        (OpenAiResponses, r#"{"max_tokens":7}"#),
+        (Gemini, r#"{"generationConfig":{"maxOutputTokens":7},"generationConfig":{}}"#),
+    ] {
+        let size = request_size(format, body.as_bytes()).unwrap();
+        assert_eq!((size.output_cap, size.is_cap_binding), (Some(7), false), "{body}");
+    }
+    for body in [r#"{"a":NaN,"max_tokens":9}"#, r#"{"model":"small","Model":"large"}"#] {
+        assert_eq!(request_size(OpenAiChat, body.as_bytes()), None);
+    }
+}
+
+#[test]
+fn prompt_counts_only_visible_text() {
+    for (body, tokens, is_hidden) in [
+        (r#"{"model":"m","input":"12345678","thinking":{"type": "disabled"}}"#, 2, false),
+        (r#"{"input":[1,2,3],"Reasoning":{"effort":"high"}}"#, 3, true),
+        (r#"{"input":[{"image_url":"data:image/png;base64,AAAAAAAA"}]}"#, 3, true),
+        (r#"{"tools":[{"type":"function","parameters":{"file":{}}}]}"#, 7, false),
+        (r#"{"tools":[{"type":"web_search"}]}"#, 4, true),
+        (r#"{"previous_response_id":"a"}"#, 0, true),
+    ] {
+        let prompt = read_prompt(OpenAiResponses, body.as_bytes()).unwrap();
+        assert_eq!((prompt.tokens, prompt.has_hidden_work), (tokens, is_hidden), "{body}");
+    }
+    let twice = br#"{"BACKGROUND":1,"background":false}"#;
+    assert!(read_prompt(OpenAiResponses, twice).unwrap().is_background);
 }

@@ -34,7 +34,8 @@ pub(crate) struct RawLimitUse {
     #[cfg_attr(test, schemars(with = "RawCost"))]
     pub(crate) cost: Option<RawCost>,
     /// Source of the response's usage: `openai_chat`, `openai_responses`, `openai_embeddings`,
-    /// `anthropic`, `gemini`, `header:NAME`, `trailer:NAME` or `body:/POINTER`. Default: none.
+    /// `anthropic`, `gemini`, `gemini_interactions`, `header:NAME`, `trailer:NAME` or
+    /// `body:/POINTER`. Default: none.
     ///
     /// It makes `usage.total` the default of `cost`. See `docs/costs.md`.
     #[serde(default)]
@@ -42,8 +43,8 @@ pub(crate) struct RawLimitUse {
     /// Hits held until a cost from the response is known: a number, a CEL expression over the
     /// request, or `{from_request: true}`. Default: 1. Range: 1 to 9007199254740992.
     ///
-    /// An aborted request is charged at least this much. A number above the caller's whole quota is
-    /// cut to that quota.
+    /// On a metered or credit limit, a `cost` that only chooses among constants holds the largest
+    /// by default. A number above the caller's whole quota is cut to that quota.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawReserve"))]
     pub(crate) reserve: Option<RawReserve>,

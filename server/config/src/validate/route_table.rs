@@ -107,6 +107,7 @@ fn admission(
     let costs = || limits.iter().filter_map(RouteLimit::response_cost);
     let admission = Admission {
         holds: limits.iter().any(|limit| limit.hold.is_some()),
+        refunds: limits.iter().any(|limit| limit.is_billed() && limit.hold.is_none()),
         response: costs().next().map(|_| Arc::new(ResponseCost::selection(costs()))),
         size_key: costs()
             .any(|cost| cost.is_estimated_from_request)

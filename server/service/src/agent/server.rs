@@ -140,25 +140,27 @@ async fn decide(
         may_overdraw: message.may_overdraw,
         decision: message.decision.and_then(tag_codec::from_message),
         has_local_share: message.has_local_share,
-        names_values: false,
+        ..CallOptions::default()
     };
     let hold =
         HoldRequest { id: message.hold.map(Into::into), descriptors: message.held_descriptors };
     let decide = pin!(async {
         let previous = if is_route { limits_for_agent(decider, &active, &request)? } else { None };
         let active = previous.as_ref().map_or(&**active, |previous| &previous.config);
-        let (checked, id) = if hold.descriptors == 0 || request.has_refund_or_override() {
+        let (mut checked, id) = if hold.descriptors == 0 || request.has_refund_or_override() {
             (decider.check(active, &request, options).await?, None)
         } else {
             // Boxed, so that the future of a plain decision stays small.
             Box::pin(decider.admit(active, &request, hold, options)).await?
         };
+        let receipt =
+            message.wants_receipt.then(|| decider.issue_receipt(&mut checked, hold.descriptors));
         // Only a stream numbers its requests.
         let first = checked.plan.operations.first().filter(|_| message.id != 0);
         Ok(DecideResponse {
             leader: first.and_then(|first| decider.ledger().leader_of(first)).unwrap_or(0),
             hold: id.map(Into::into),
-            receipt: checked.receipt.map(Into::into),
+            receipt: receipt.and_then(|it| decider.seal(it?)).map(Into::into),
             ..DecideResponse::new(&checked.decision, checked.now)
         })
     });

@@ -24,6 +24,9 @@ pub const DECISION_KEY: &str = "tollgate.decision";
 /// Present if the edge can queue the request. The delay is returned as [`DELAY_METADATA`].
 pub const MAY_WAIT_KEY: &str = "tollgate.may_wait";
 
+/// Present if the proxy redeems [`RECEIPT_METADATA`] for a request that reaches no upstream.
+pub const REFUNDS_KEY: &str = "tollgate.refunds";
+
 /// Present if the edge logs how the limits applied, which is returned as [`LIMITS_METADATA`].
 pub const LOGS_LIMITS_KEY: &str = "tollgate.logs_limits";
 
@@ -43,5 +46,5 @@ pub const QUOTAS_METADATA: &str = "quotas";
 /// can contain the request's opaque token.
 pub const PROOF_METADATA: &str = "proof";
 
-/// The key in `dynamic_metadata` for the receipt of a queued request's billed hits.
+/// The key in `dynamic_metadata` for the receipt of a request's billed hits.
 pub const RECEIPT_METADATA: &str = "receipt";

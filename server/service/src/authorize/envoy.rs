@@ -20,6 +20,7 @@ use super::context_keys::{
     DELAY_METADATA, EDGE_KEY, HOLD_METADATA, IDENTITY_KEY, LIMITS_METADATA, LOGS_LIMITS_KEY,
     PROOF_METADATA, QUOTAS_METADATA, RECEIPT_METADATA,
 };
+use crate::decide::Receipt;
 
 /// The content type by which Envoy detects gRPC, whose clients read trailers and no body.
 const GRPC: &[u8] = b"application/grpc";
@@ -60,7 +61,9 @@ pub(crate) fn response<R>(
     let mut metadata = metadata(request, &result.verdict, &id);
     if !result.delay.is_zero() {
         metadata.push((DELAY_METADATA, result.delay.as_nanos().div_ceil(1_000).to_string().into()));
-        metadata.extend(result.receipt.as_deref().map(|text| (RECEIPT_METADATA, text.into())));
+    }
+    if let Some(Receipt::Sealed(text)) = &result.receipt {
+        metadata.push((RECEIPT_METADATA, Cow::from(&**text)));
     }
     if request.context_value(LOGS_LIMITS_KEY).is_some() {
         metadata.extend(result.applied_limits(request).map(|text| (LIMITS_METADATA, text.into())));

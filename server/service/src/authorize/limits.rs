@@ -20,12 +20,12 @@ use tollgate_proto::limit_headers::{self, DEFAULT_NAMES, LimitState, Retry};
 use tollgate_runtime::boxed::out_of_line;
 
 use super::applied::LimitReport;
-use super::context_keys::MAY_WAIT_KEY;
+use super::context_keys::{MAY_WAIT_KEY, REFUNDS_KEY};
 use super::matched_limits::{AppliedLimit, MatchedLimits};
 use super::own_quotas;
 use super::preview::PreviewLog;
 use super::step::Step;
-use crate::decide::{CallOptions, DecideError, Decider, Tightest};
+use crate::decide::{CallOptions, CheckResult, DecideError, Decider, Receipt, Tightest};
 use crate::holds::Ticket;
 use crate::snapshot::{ActiveConfig, Authorization};
 
@@ -44,8 +44,8 @@ pub(super) struct LimitResult<'a> {
     pub(super) denied: Option<LimitDenial>,
     /// How long an allowed request must wait.
     pub(super) delay: Duration,
-    /// Refunds the billed hits of such a request.
-    pub(super) receipt: Option<Box<str>>,
+    /// Refunds the billed hits of an allowed request.
+    pub(super) receipt: Option<Receipt>,
     /// The holds of an allowed request.
     pub(super) ticket: Option<Box<Ticket>>,
     /// The response of a route that shows the caller's quotas.
@@ -288,12 +288,14 @@ impl<'a> RequestLimits<'a> {
         let may_wait = step == Step::Route
             && applied().any(|limit| !limit.wait.is_zero())
             && self.request.context_value(MAY_WAIT_KEY).is_some();
-        let wait_max = if may_wait { Duration::MAX } else { Duration::ZERO };
+        let wants_receipt =
+            step == Step::Route && self.request.context_value(REFUNDS_KEY).is_some();
         let request = Request { domain: NAMED_DOMAIN, descriptors: &descriptors, hits_addend: 1 };
         let options = CallOptions {
             deadline: self.deadline,
             is_route: true,
-            wait_max,
+            wait_max: if may_wait { Duration::MAX } else { Duration::ZERO },
+            wants_receipt,
             decision: step.tag(self.request),
             ..CallOptions::default()
         };
@@ -330,7 +332,9 @@ impl<'a> RequestLimits<'a> {
         result.now = checked.now.epoch;
         if may_wait {
             result.delay = result.delay.max(checked.decision.delay());
-            result.receipt = checked.receipt.take().or(result.receipt.take());
+        }
+        if wants_receipt {
+            result.receipt = self.receipt(&mut checked, matched.held);
         }
         let name = |&AppliedLimit { limit, index, .. }| {
             let same = originals.get(index).filter(|it| std::ptr::eq(*it, limit));
@@ -339,6 +343,15 @@ impl<'a> RequestLimits<'a> {
         };
         result.add(matched.applied.iter().map(name), &checked.decision, denial);
         result.add_tightest(Tightest::find(&checked.plan, &checked.outcomes));
+    }
+
+    /// Only the edge of this process, which normalizes its targets, takes an open receipt.
+    fn receipt(&self, checked: &mut CheckResult<'_>, held: u32) -> Option<Receipt> {
+        let receipt = self.decider.issue_receipt(checked, held)?;
+        match self.request.normalized {
+            Some(_) => Some(receipt),
+            None => self.decider.seal(receipt).map(Receipt::Sealed),
+        }
     }
 }
 

@@ -47,7 +47,7 @@ pub use self::applied::LimitReport;
 pub use self::build::authorization;
 pub use self::context_keys::{
     DECISION_KEY, DELAY_METADATA, EDGE_KEY, HOLD_METADATA, IDENTITY_KEY, LIMITS_METADATA,
-    LOGS_LIMITS_KEY, MAY_WAIT_KEY, PROOF_METADATA, QUOTAS_METADATA, RECEIPT_METADATA,
+    LOGS_LIMITS_KEY, MAY_WAIT_KEY, PROOF_METADATA, QUOTAS_METADATA, RECEIPT_METADATA, REFUNDS_KEY,
     ROUTE_DIGEST_KEY, ROUTE_HASH_KEY, ROUTES_VERSION_KEY,
 };
 use self::decision_log::DecisionLogger;
@@ -64,7 +64,7 @@ pub use self::recheck::{Admitted, WITHDRAWALS};
 use self::route_version::RouteVersion;
 pub use self::shared_state::SharedAuthState;
 use crate::call_info::CallInfo;
-use crate::decide::{Decider, Tightest};
+use crate::decide::{Decider, Receipt, Tightest};
 use crate::holds::Ticket;
 pub use crate::key_throttle::KeyThrottle;
 use crate::key_throttle::{Delay, DelayPolicy};
@@ -82,7 +82,7 @@ pub struct AuthzResult<'a> {
     /// How long an allowed request must wait, if its edge can queue it.
     pub delay: Duration,
     /// Refunds the billed hits of such a request, if its edge does not forward it.
-    pub receipt: Option<Box<str>>,
+    pub receipt: Option<Receipt>,
     /// The holds of an allowed request, which its proxy must end.
     pub ticket: Option<Box<Ticket>>,
     /// The caller's quotas as JSON, if the route shows them.
@@ -192,11 +192,6 @@ impl AuthzService {
     /// The active configuration, for an edge of this process: see [`Self::check_with`].
     pub fn snapshot(&self) -> Arc<ActiveConfig> {
         self.decider.snapshot()
-    }
-
-    /// See [`Decider::redeem`].
-    pub async fn redeem(&self, receipt: &str) -> bool {
-        self.decider.redeem(receipt).await
     }
 
     /// Reads callers' trace contexts.

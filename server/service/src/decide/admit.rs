@@ -79,7 +79,7 @@ impl Decider {
                         is_replay,
                         ..ChargeResult::new(&plan, active, outcomes, at)
                     };
-                    (self.with_receipt(&plan, Some(hold), charged), is_held.then_some(id))
+                    (charged, is_held.then_some(id))
                 }
                 Ok(_) => return Err(DecideError::Internal),
                 Err(error) => {
@@ -146,7 +146,8 @@ impl Decider {
         options: &CallOptions,
     ) -> Result<LedgerReply, LedgerError> {
         let execute = |command, decision| {
-            Box::pin(self.ledger.execute(Call { decision, ..Call::new(command) }, options.deadline))
+            let call = Call { decision, ..Call::new(command) };
+            Box::pin(self.ledger.execute_refundable(call, options.deadline, options.wants_receipt))
         };
         let id = hold.id.map_or_else(|| self.ledger.reservation_id(&[]), Ok)?;
         let (holds, charges) = self.operands(plan, active, hold);

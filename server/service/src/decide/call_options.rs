@@ -33,6 +33,8 @@ pub struct CallOptions {
     pub has_local_share: bool,
     /// The caller named a limit and its values, which count as that limit's routes spell them.
     pub names_values: bool,
+    /// The proxy has the billed hits refunded unless the request reaches an upstream.
+    pub wants_receipt: bool,
 }
 
 impl CallOptions {

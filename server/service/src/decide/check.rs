@@ -32,7 +32,7 @@ pub struct CheckResult<'a> {
     pub outcomes: Vec<Outcome>,
     /// The time of the decision.
     pub now: Now,
-    /// For [`Decider::redeem`], if the request is billed and queued.
+    /// In an agent, the node's receipt for the billed hits.
     pub receipt: Option<Box<str>>,
 }
 
@@ -159,7 +159,7 @@ impl Decider {
         let charge = || local.charge_all(&plan.operations, plan.is_atomic(), now, passes);
         let mut outcomes = local.journaled(is_durable, charge)??;
         add_slices_to_remaining(plan, &mut outcomes, |key| self.ledger.own().held(key, now));
-        Ok(self.with_receipt(plan, None, ChargeResult::new(plan, active, outcomes, now)))
+        Ok(ChargeResult::new(plan, active, outcomes, now))
     }
 
     #[inline(never)]
@@ -209,8 +209,7 @@ impl Decider {
     ) -> Result<ChargeResult<'a>, DecideError> {
         let mut outcomes = outcomes_of(reply, plan)?;
         add_slices_to_remaining(plan, &mut outcomes, |key| self.ledger.own().held(key, at));
-        let charged = ChargeResult { is_replay, ..ChargeResult::new(plan, active, outcomes, at) };
-        Ok(self.with_receipt(plan, None, charged))
+        Ok(ChargeResult { is_replay, ..ChargeResult::new(plan, active, outcomes, at) })
     }
 
     /// Has a node decide. That node counts the decision, so there are no outcomes. Also returns
@@ -238,6 +237,7 @@ impl Decider {
             caller_authorization,
             max_wait: saturating_nanos(options.wait_max),
             may_overdraw: options.may_overdraw,
+            wants_receipt: options.wants_receipt,
             hold: hold.and_then(|hold| hold.id).map(Into::into),
             held_descriptors: hold.map_or(0, |hold| hold.descriptors),
             has_local_share: counts_locally(plan),

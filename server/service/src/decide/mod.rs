@@ -46,7 +46,7 @@ use self::origins::OriginLimiter;
 pub use self::permissions::Credential;
 pub(crate) use self::permissions::needs_permission;
 pub use self::preview::PreviewResult;
-use self::receipt::RedeemedReceipts;
+pub use self::receipt::Receipt;
 pub use self::refund::{RefundResult, ResetCounter};
 pub(crate) use self::reporter::Observation;
 use self::reporter::Reporter;
@@ -69,7 +69,6 @@ pub struct Decider {
     leases: LeaseBroker,
     origins: OriginLimiter,
     room: DurableRoom,
-    redeemed: RedeemedReceipts,
     pub(crate) reporter: Reporter,
     pub(crate) agents: AgentCensus,
     called_nodes: Arc<Nodes>,
@@ -134,7 +133,6 @@ impl Decider {
             leases: LeaseBroker::new(Arc::clone(&ledger)),
             origins: OriginLimiter::new(RESERVATIONS_MAX, OriginBounds::default()),
             room: DurableRoom::new(usize::MAX),
-            redeemed: RedeemedReceipts::new(ledger.local_now().log),
             reporter: Reporter::new(Arc::clone(&ledger)),
             ledger,
         }
@@ -301,7 +299,7 @@ impl Decider {
     ) -> impl Future<Output = Result<LedgerReply, LedgerError>> {
         let call =
             Call { idempotency: options.idempotency_key, decision: options.decision, command };
-        self.ledger.execute(call, options.deadline)
+        self.ledger.execute_refundable(call, options.deadline, options.wants_receipt)
     }
 }
 

@@ -5,10 +5,13 @@
 
 pub(crate) mod envoy;
 mod holder;
+mod prices;
+mod refunds;
 mod reporter;
 mod service;
 mod ticket;
 
 pub use self::holder::{Hold, Holder};
+pub use self::refunds::Refunds;
 pub(crate) use self::service::HoldService;
 pub use self::ticket::{SettledCost, Ticket};

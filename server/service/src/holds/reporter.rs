@@ -21,6 +21,9 @@ impl HoldReporter {
     pub(super) fn settled(&self, costs: &[SettledCost]) {
         for SettledCost { limit, hits, basis } in costs {
             metrics::count_settlement(limit, basis.name(), *hits);
+            if basis.is_estimated() {
+                metrics::count_estimated(limit, *hits);
+            }
             if *basis == CostBasis::CostFailed
                 && let Some(number) = self.failed.count()
             {

@@ -8,6 +8,9 @@ use tollgate_core::command::HoldAction;
 use tollgate_core::key::ReservationId;
 use tollgate_core::response::ResponseSummary;
 
+/// Envoy sends a ticket as a descriptor's value, which has 8 KiB by default.
+const TEXT_BYTES_MAX: usize = 8 << 10;
+
 /// Names a request's holds. Only its proxy learns the id, so the id is the permission to end them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ticket {
@@ -28,7 +31,17 @@ pub struct SettledCost {
 impl Ticket {
     /// The text in the metadata of an ext_authz response.
     pub(crate) fn to_text(&self, route: &str) -> String {
-        serde_json::json!([self.id.to_string(), route, self.estimates]).to_string()
+        let write =
+            |all: &[Estimate]| serde_json::json!([self.id.to_string(), route, all]).to_string();
+        let text = write(&self.estimates);
+        if text.len() <= TEXT_BYTES_MAX {
+            return text;
+        }
+        let mut short = self.estimates.clone();
+        for estimate in &mut short {
+            estimate.price = None;
+        }
+        write(&short)
     }
 
     /// Reads that text: the ticket and its route.
@@ -56,9 +69,13 @@ impl SettledCost {
     }
 }
 
-/// `tokens cost=42 basis=response`.
+/// `tokens cost=42 basis=response`, and `estimated=true` if it was not measured.
 impl fmt::Display for SettledCost {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} cost={} basis={}", self.limit, self.hits, self.basis.name())
+        write!(f, "{} cost={} basis={}", self.limit, self.hits, self.basis.name())?;
+        if self.basis.is_estimated() {
+            f.write_str(" estimated=true")?;
+        }
+        Ok(())
     }
 }

@@ -3,6 +3,7 @@
 //! [`Ledger::execute`] takes a command to [`tollgate_core::ledger`], directly or through the log.
 //! An agent relays its callers' requests instead, because only a node may plan and permit them.
 
+mod abandoned;
 mod accounts;
 mod agent;
 mod agent_decision;
@@ -20,7 +21,7 @@ mod stored;
 
 use std::sync::Arc;
 
-use tollgate_core::command::{Call, Command, HoldAction, HoldOp, HoldUpdate, Reply};
+use tollgate_core::command::{Call, Command, HoldOp, Reply};
 use tollgate_core::key::{KeySecret, ReservationId};
 use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{Clock, LogClock, Monotonic, Now};
@@ -93,10 +94,20 @@ impl Ledger {
     ///
     /// # Errors
     /// [`LedgerError`], also for [`Reply::Failed`].
-    pub async fn execute(
+    pub fn execute(
         &self,
         call: Call,
         deadline: Option<Monotonic>,
+    ) -> impl Future<Output = Result<LedgerReply, LedgerError>> {
+        self.execute_refundable(call, deadline, false)
+    }
+
+    /// Like [`Self::execute`]. With `is_refundable`, dropping the future returns the billed hits.
+    pub(crate) async fn execute_refundable(
+        &self,
+        call: Call,
+        deadline: Option<Monotonic>,
+        is_refundable: bool,
     ) -> Result<LedgerReply, LedgerError> {
         if let Some(reply) = reply_if_empty(&call.command) {
             return Ok(LedgerReply { reply, at: self.now(), is_replay: false });
@@ -113,7 +124,7 @@ impl Ledger {
         // A renewal has its holder's timeout, so it says nothing about availability.
         let is_renewal = matches!(call.command, Command::Renew { .. });
         let is_retry = call.decision.is_some_and(|tag| tag.is_retry);
-        let result = match submit(store, call, deadline).await {
+        let result = match submit(store, call, deadline, is_refundable).await {
             Ok(LedgerReply { reply: Reply::Failed(error), .. }) => Err(error.into()),
             result => result,
         };
@@ -199,24 +210,12 @@ async fn submit(
     store: &Arc<dyn ReplicatedStore>,
     call: Call,
     deadline: Option<Monotonic>,
+    is_refundable: bool,
 ) -> Result<LedgerReply, LedgerError> {
+    let has_steps = matches!(&call.command, Command::Admit { charges, .. } if charges.len() > 1);
     match &call.command {
-        Command::Admit { charges, .. } if call.decision.is_none() && charges.len() > 1 => {
-            let store = Arc::clone(store);
-            let (has_caller, caller) = tokio::sync::oneshot::channel::<()>();
-            let mut admission = FinishOnDrop::new(Box::pin(async move {
-                let reply = store.submit(call, deadline).await?;
-                if let Reply::Held { id, is_held: true, .. } = reply.reply
-                    && has_caller.is_closed()
-                {
-                    let updates = vec![HoldUpdate { id, action: HoldAction::Cancel }];
-                    store.submit(Call::new(Command::UpdateHolds { updates }), None).await?;
-                }
-                Ok(reply)
-            }));
-            // Declared last, so that it is dropped before the task starts.
-            let _caller = caller;
-            (&mut admission).await
+        _ if call.decision.is_none() && (has_steps || is_refundable) => {
+            abandoned::submit(store, call, deadline).await
         }
         command if call.decision.is_some() || matches!(command, Command::Charge { .. }) => {
             FinishOnDrop::new(store.submit(call, deadline)).await

@@ -17,11 +17,14 @@ declare_metrics! {
     /// Costs that were settled when a request ended. The edge counts them, or behind Envoy the node.
     SETTLEMENTS: Counter = "tollgate_settlements_total" {
         name: "the limit's name in `limits`",
-        basis: "`response` (computed from it); `not_sent`, `upstream_error` (free); `incomplete`, \
-                `no_usage`, `cost_failed` (at least the estimate)",
+        basis: "`response` (computed from it); `not_sent`, `upstream_error` (free); `approximated` \
+                (from the text); `background`, `incomplete`, `no_usage`, `cost_failed` (at least \
+                the estimate)",
     };
     /// The hits of those costs.
     SETTLED_HITS: Counter = "tollgate_settled_hits_total" { name: "as above", basis: "as above" };
+    /// The part of those hits that was not measured.
+    ESTIMATED_HITS: Counter = "tollgate_estimated_hits_total" { name: "as above" };
     /// Hits that were recorded beyond a limit, by a settlement or with `overdraft`.
     DEBT: Counter = "tollgate_debt_hits_total" { limit: "" };
     /// Requests whose holds were gone before they ended, or whose end could not be reported.
@@ -63,6 +66,11 @@ pub fn count_settlement(limit: &str, basis: &'static str, hits: u64) {
     let labels = [("name", limit.to_owned()), ("basis", basis.to_owned())];
     counter!(SETTLEMENTS, &labels).increment(1);
     counter!(SETTLED_HITS, &labels).increment(hits);
+}
+
+/// Counts the hits of a final cost that was not measured.
+pub fn count_estimated(limit: &str, hits: u64) {
+    counter!(ESTIMATED_HITS, "name" => limit.to_owned()).increment(hits);
 }
 
 /// Counts hits that were recorded beyond a configured limit.

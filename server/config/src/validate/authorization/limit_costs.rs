@@ -28,6 +28,7 @@ pub(super) fn validate(
     field: &Field<'_>,
     entry: &RawLimitUse,
     limit: &RawLimit,
+    is_billed: bool,
     expressions: &Expressions,
 ) -> (Cost, Option<Arc<HoldSettings>>) {
     let hold = |cost| Arc::new(HoldSettings { cost, hold_for: HOLD_FOR_DEFAULT });
@@ -56,7 +57,14 @@ pub(super) fn validate(
         field.key("cost").reject(message, "read `usage.total`");
         return (Cost::One, None);
     }
-    let held = reserve(field, entry.reserve.as_ref(), is_tokens, expressions);
+    let largest = expression.largest_constant().map(|hits| hits.min(HITS_MAX));
+    let held = match (&entry.reserve, largest) {
+        (None, Some(hits @ 2..)) if is_billed => Cost::Fixed(hits),
+        (raw, _) => reserve(field, raw.as_ref(), is_tokens, expressions),
+    };
+    if !is_invalid(field) && !is_invalid(&field.key("reserve")) {
+        warn_of_overrun(field, entry, &held, largest, is_tokens);
+    }
     let is_estimated_from_request = matches!(entry.reserve, Some(RawReserve::Estimate(_)));
     (held, Some(hold(Some(ResponseCost { expression, usage, is_estimated_from_request }))))
 }
@@ -169,16 +177,33 @@ fn reserve(
             }
             Cost::Fixed(field.key("default").in_range(estimate.default, 0..=HITS_MAX, |hits| hits))
         }
-        None => {
-            if is_tokens && !is_invalid(&field) {
-                entry.key("usage").warn(
-                    "a request holds only 1 hit, so parallel requests can overspend, and an aborted one may not pay for its prompt",
-                    "add `reserve: {from_request: true}`, or the cost of a large request, such as `reserve: 4096`",
-                );
-            }
-            Cost::One
-        }
+        None => Cost::One,
     }
+}
+
+/// Warns of a price that can exceed its hold. `largest` is the highest price, if that is known.
+fn warn_of_overrun(
+    field: &Field<'_>,
+    entry: &RawLimitUse,
+    held: &Cost,
+    largest: Option<u64>,
+    is_tokens: bool,
+) {
+    let held = match (held, &entry.reserve) {
+        (Cost::Expression(_), _) | (_, Some(RawReserve::Estimate(_))) => return,
+        (Cost::Fixed(hits), _) => *hits,
+        (Cost::One, _) => 1,
+    };
+    let help = match largest {
+        Some(hits) if hits > held => format!("write `reserve: {hits}`"),
+        None if entry.reserve.is_none() && is_tokens => "add `reserve: {from_request: true}`, or the cost of a large request, such as `reserve: 4096`".to_owned(),
+        None if entry.reserve.is_none() => "set `reserve` to the cost of a large request".to_owned(),
+        _ => return,
+    };
+    let message = format!(
+        "a request holds only {held} but can cost more, so parallel requests can overspend"
+    );
+    field.key(if entry.usage.is_empty() { "cost" } else { "usage" }).warn(message, help);
 }
 
 fn usage_source(entry: &Field<'_>, text: &str, is_read: bool) -> Option<UsageSource> {
@@ -186,15 +211,12 @@ fn usage_source(entry: &Field<'_>, text: &str, is_read: bool) -> Option<UsageSou
     let formats = UsageFormat::ALL.map(UsageFormat::name).join("`, `");
     let help =
         format!("set `usage` to `{formats}`, `header:NAME`, `trailer:NAME` or `body:/POINTER`");
-    let header = |name: &str| Some(HeaderName::try_from(name).ok()?.as_str().into());
-    let source = match text.split_once(':') {
-        Some(("header", name)) => header(name).map(UsageSource::Header),
-        Some(("trailer", name)) => header(name).map(UsageSource::Trailer),
-        Some(("body", pointer)) if pointer.starts_with('/') => {
-            Some(UsageSource::Member(pointer.into()))
+    let source = UsageSource::parse(text).filter(|source| match source {
+        UsageSource::Header(name) | UsageSource::Trailer(name) => {
+            HeaderName::try_from(&**name).is_ok()
         }
-        _ => UsageFormat::ALL.into_iter().find(|it| it.name() == text).map(UsageSource::Format),
-    };
+        UsageSource::Format(_) | UsageSource::Member(_) => true,
+    });
     match (&source, text) {
         (None, "") if is_read => {
             entry.key("cost").reject("`cost` reads `usage`, but its source is not set", help);

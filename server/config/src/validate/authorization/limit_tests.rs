@@ -67,6 +67,8 @@ fn evadable_and_ineffective_settings_are_warnings() {
         (file("", &format!("{{name: a, when: {by_header}}}")), "routes[0].limits[0].when"),
         (file("", "{name: a, cost: size(request.query)}"), "routes[0].limits[0].cost"),
         (file("", "a").replace("auth:", "hold_for: 1m, auth:"), "routes[0].hold_for"),
+(file("", "{name: a, cost: response.status}"), "routes[0].limits[0].cost"),
+(file("", "{name: a, cost: 'response.status < 400 ? 2 : 0'}"), "routes[0].limits[0].cost"),
         (file("", "{name: a, cost: 6}"), "routes[0].limits[0].cost: 5"),
         (file("by: ['header:x-real-ip']", "a"), "routes[0].limits[0]: x-real-ip"),
         (

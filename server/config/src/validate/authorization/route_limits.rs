@@ -238,7 +238,8 @@ impl<'a> NamedLimits<'a> {
                 continue;
             }
             let route_when = self.expressions.policy(&field.key("when"), &entry.when);
-            let (cost, hold) = limit_costs::validate(&field, entry, raw, self.expressions);
+            let (cost, hold) =
+                limit_costs::validate(&field, entry, raw, limit.is_billed(), self.expressions);
             let Some(mut by) = keys(&field, entry, limit, &self.parser(raw, patterns)) else {
                 continue;
             };
