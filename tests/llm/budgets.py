@@ -9,12 +9,14 @@ from unittest import mock
 
 import anthropic
 import openai
-from sdk_calls import REPORTING_CALLS, Caller
+from sdk_calls import PROMPT, REPORTING_CALLS, STOP_AFTER, STORY, Caller
 from servers import Servers, call, free_port, wait_for
 
 BUDGET = 2_000_000
 HOLD = 4096
 SLOTS = 8
+# The largest error in the charge of a stopped stream.
+TOLERANCE = 0.35
 # Shorter than a slot's term, so that an expired slot does not pass for a released one.
 SETTLE_SECONDS = 10
 
@@ -45,7 +47,30 @@ class Account:
         with suppress(TimeoutError):
             wait_for("the settlement", lambda: self.used() == expected, SETTLE_SECONDS)
         assert self.used() == expected, f"{self.client}, {name}: {self.used()}, not {expected}"
-        print(f"ok  {self.client:5}  {name:25}  {tokens:4} tokens", flush=True)
+        print(f"ok  {self.client:5}  {name:27}  {tokens:4} tokens", flush=True)
+
+    def expect_about(self, name: str, tokens: int) -> None:
+        wait_for("the settlement", lambda: self.used()["streams"] == 0, SETTLE_SECONDS)
+        charged = self.used()["tokens"] - self.charged
+        error = charged / tokens - 1
+        assert abs(error) <= TOLERANCE, f"{name}: {charged} for {tokens} tokens"
+        self.expect(f"{name} {error:+.0%} of {tokens}", charged)
+
+
+def check_early_ends(caller: Caller, account: Account, direct: Caller) -> None:
+    for _ in range(5):
+        caller.chat_left_at_finish_reason()
+        account.expect("chat_left_at_finish_reason", direct.chat_stream())
+    caller.message_left_at_stop_reason()
+    account.expect("message_left_at_stop_reason", direct.message_stream())
+    for prompt in (STORY, PROMPT):
+        # llama.cpp sends one event for each token.
+        processed = direct.prompt_tokens(prompt) + STOP_AFTER
+        for stop in (caller.stopped_chat, caller.stopped_message):
+            stop(prompt)
+            account.expect_about(stop.__name__, processed)
+    caller.timed_out_calls()
+    account.expect("timed_out_calls", 0)
 
 
 def check_denial(caller: Caller, account: Account) -> None:
@@ -66,8 +91,6 @@ def check(caller: Caller, account: Account, cost_without_usage: int) -> None:
         account.expect(send.__name__, send(caller))
     caller.chat_stream_without_usage()
     account.expect("chat_stream_without_usage", cost_without_usage)
-    caller.aborted_chat_stream()
-    account.expect("aborted_chat_stream", HOLD)
     check_denial(caller, account)
 
 
@@ -77,11 +100,16 @@ def run(servers: Servers) -> None:
     servers.tollgate(
         edge=edge, grpc=grpc, http=http, llama=llama, budget=BUDGET, hold=HOLD, slots=SLOTS
     )
-    real_cost = Caller(llama, "unused").chat_stream()
-    check(Caller(edge, servers.create_key("edge")), Account(http, "edge"), real_cost)
-    # Envoy does not ask for the usage on the client's behalf.
+    direct = Caller(llama, "unused")
+    caller, account = Caller(edge, servers.create_key("edge")), Account(http, "edge")
+    check_early_ends(caller, account, direct)
+    check(caller, account, direct.chat_stream())
+    # Envoy neither shows the prompt, nor asks for the usage on the client's behalf.
     envoy = servers.envoy(grpc, llama)
-    check(Caller(envoy, servers.create_key("envoy")), Account(http, "envoy"), HOLD)
+    caller, account = Caller(envoy, servers.create_key("envoy")), Account(http, "envoy")
+    caller.stopped_chat(PROMPT)
+    account.expect("stopped_chat", HOLD)
+    check(caller, account, HOLD)
 
 
 def main() -> None:

@@ -1,5 +1,8 @@
 """Calls through the vendors' SDKs. Each returns the tokens that the server reported."""
 
+from contextlib import suppress
+from itertools import islice
+
 import anthropic
 import openai
 from anthropic.types import MessageParam, Usage
@@ -11,6 +14,18 @@ CHAT: list[ChatCompletionMessageParam] = [{"role": "user", "content": PROMPT}]
 MESSAGES: list[MessageParam] = [{"role": "user", "content": PROMPT}]
 # The model always reaches this cap, so equal requests have equal usage.
 CAP = 6
+STORY = (
+    "Continue this story. The old bridge had stood over the river for three hundred years, and "
+    "nobody in the village could remember a day on which it was closed. Farmers drove their sheep "
+    "across it in spring, children fished from its walls in summer, and in winter the keeper "
+    "scattered sand on the frozen stones. One morning a stranger arrived with a letter from the "
+    "government. It said that engineers had examined the foundations, that the repairs would cost "
+    "more than the whole valley earned in a decade, and that every traveller must now pay a toll. "
+    "The baker laughed, the priest frowned, and the keeper's daughter, who had never been afraid "
+    "of anything, asked to see the engineers' report. The stranger opened his bag and hesitated."
+)
+# The events with text after which a stream is stopped.
+STOP_AFTER = 40
 
 
 class Caller:
@@ -43,15 +58,55 @@ class Caller:
         )
         assert "".join(chunk.choices[0].delta.content or "" for chunk in stream)
 
-    def aborted_chat_stream(self) -> None:
+    def chat_left_at_finish_reason(self) -> None:
+        with self.openai.chat.completions.create(
+            model=MODEL, messages=CHAT, max_tokens=CAP, stream=True
+        ) as stream:
+            assert any(chunk.choices[0].finish_reason for chunk in stream)
+
+    def message_left_at_stop_reason(self) -> None:
+        with self.anthropic.messages.create(
+            model=MODEL, messages=MESSAGES, max_tokens=CAP, stream=True
+        ) as stream:
+            assert any(event.type == "message_delta" for event in stream)
+
+    def prompt_tokens(self, prompt: str) -> int:
+        reply = self.openai.chat.completions.create(
+            model=MODEL, messages=[{"role": "user", "content": prompt}], max_tokens=1
+        )
+        assert reply.usage
+        return reply.usage.prompt_tokens
+
+    def stopped_chat(self, prompt: str) -> None:
         with self.openai.chat.completions.create(
             model=MODEL,
-            messages=CHAT,
+            messages=[{"role": "user", "content": prompt}],
             max_tokens=1000,
             stream=True,
             extra_body={"ignore_eos": True},
         ) as stream:
-            assert any(chunk.choices[0].delta.content for chunk in stream)
+            texts = (chunk for chunk in stream if chunk.choices[0].delta.content)
+            assert len(list(islice(texts, STOP_AFTER))) == STOP_AFTER
+
+    def stopped_message(self, prompt: str) -> None:
+        with self.anthropic.messages.stream(
+            model=MODEL, messages=[{"role": "user", "content": prompt}], max_tokens=1000
+        ) as stream:
+            assert len(list(islice(stream.text_stream, STOP_AFTER))) == STOP_AFTER
+
+    def timed_out_calls(self) -> None:
+        """The route gives the model too little time, and each SDK tries three times."""
+        late = {"x-late": "1"}
+        with suppress(openai.InternalServerError):
+            self.openai.chat.completions.create(
+                model=MODEL, messages=CHAT, max_tokens=200, extra_headers=late
+            )
+            raise AssertionError("the chat did not time out")
+        with suppress(anthropic.InternalServerError):
+            self.anthropic.messages.create(
+                model=MODEL, messages=MESSAGES, max_tokens=200, extra_headers=late
+            )
+            raise AssertionError("the message did not time out")
 
     def rejected_chat(self) -> int:
         try:

@@ -1,5 +1,5 @@
-# The configuration that all scenarios share. The runner adds the upstream `origin`, and gives each
-# JWT provider its keys, its audience and a default issuer.
+# The configuration that all scenarios share. The runner adds the upstreams `origin`, `model` and
+# `gone`, and gives each JWT provider its keys, its audience and a default issuer.
 providers:
   keys: {api_key: {}}
   users: {jwt: {}}

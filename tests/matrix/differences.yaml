@@ -75,6 +75,40 @@ features:
       envoy: {text: "503 without [more filters](../proxies.md#concurrency-and-budgets-behind-envoy)", expect: {status: 503}}
       agent: {text: 503 (`end_not_reported`), expect: {status: 503}}
       api: {text: with reservations}
+  - id: ends
+    title: a [charge](../costs.md#the-charge) that depends on the request's end; Envoy needs those filters
+    except:
+      agent: *skipped
+      api: &committed {text: the caller commits it}
+  - id: refunds
+    title: no fixed cost on the bill if no upstream is reached; Envoy needs those filters
+    except:
+      agent: {text: billed at admission, expect: {fixed: 5}}
+      api: {text: with `Refund`, expect: {fixed: 5}}
+  - id: prompts
+    title: the tokens of a stream that is stopped, or left before its usage
+    except:
+      envoy: {text: at least the estimate, expect: {fixed: 5, by_status: 10, by_member: 40, by_tokens: 100}}
+      agent: *skipped
+      api: *committed
+  - id: missing_usage
+    title: the prompt's tokens if a response reports none
+    except:
+      envoy: {text: only the output or the estimate, expect: {by_tokens: 150}}
+      agent: *skipped
+      api: *committed
+  - id: background
+    title: a background response costs its output cap, or is refused
+    except:
+      envoy: {text: the estimate, expect: {by_tokens: 100}}
+      agent: *skipped
+      api: *committed
+  - id: dead_holders
+    title: the estimate is charged if the proxy dies
+    except:
+      node: {text: "no: the holds die with the node", expect: {fixed: 5, by_status: 0, by_member: 0, by_header: 0, by_tokens: 0}}
+      agent: *skipped
+      api: {text: a reservation expires unspent}
   - id: show_quotas
     title: "[`show_quotas`](../customers.md#let-customers-see-their-usage)"
     except:

@@ -22,6 +22,7 @@ use tollgate_tests::startup::Addresses;
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::upstream::Upstream;
 
+use super::ending::ModelServers;
 use super::scenario::{data_dir, merge, read};
 use crate::cluster::feature_levels::{NEW, wait_level};
 use crate::edge::standalone::StandaloneEdge;
@@ -62,6 +63,7 @@ pub(super) struct Deployment {
     pub(super) config: Value,
     pub(super) issuer: Issuer,
     pub(super) upstream: Upstream,
+    pub(super) models: ModelServers,
     turn: usize,
     /// Read once, because the harness finds them in logs that keep growing.
     route_addresses: Vec<SocketAddr>,
@@ -93,6 +95,7 @@ impl Deployment {
         fs::write(&keys, issuer.keys()?.to_string())?;
         merge(&mut config, &read(&data_dir().join("base.yaml"))?);
         config["upstreams"]["origin"] = json!({"endpoints": [upstream.address()]});
+        let models = ModelServers::start(&mut config).await?;
         for provider in config["providers"].as_object_mut().context("no providers")?.values_mut() {
             if let Some(own) = provider.get_mut("jwt") {
                 let mut jwt =
@@ -107,6 +110,7 @@ impl Deployment {
             config,
             issuer,
             upstream,
+            models,
             turn: 0,
             route_addresses: Vec::new(),
             api_addresses: nodes.addresses(),
@@ -230,6 +234,20 @@ impl Deployment {
                 cluster.nodes().iter().flat_map(|node| node.process().stdout().all()).collect()
             }
         }
+    }
+
+    /// Kills the proxy of this turn. A single node starts again.
+    pub(super) async fn kill_proxy(&mut self, turn: usize) -> anyhow::Result<()> {
+        match (&mut self.front, &mut self.nodes) {
+            (Front::Edge(edge), _) => edge.process.kill()?,
+            (Front::Envoy(_), _) => self.models.envoy = None,
+            (_, Nodes::Cluster(cluster)) => cluster.kill(NAMES[turn % NAMES.len()])?,
+            (_, Nodes::Single(node)) => {
+                node.kill()?;
+                node.start_again().await?;
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn write_node_files(&self) -> anyhow::Result<()> {

@@ -6,6 +6,7 @@
 mod compare;
 mod deployment;
 mod differences;
+mod ending;
 mod request;
 mod runner;
 mod scenario;
@@ -32,6 +33,8 @@ async fn run(kind: Kind) -> anyhow::Result<()> {
     let differences = Differences::load()?;
     let mut deployment = Deployment::start(kind, scenario::configuration(&scenarios)?).await?;
     let mut mismatches = Vec::new();
+    let mut scenarios = Vec::from_iter(scenarios);
+    scenarios.sort_by_key(|(_, scenario)| scenario.last);
     for (name, scenario) in &scenarios {
         let found = Runner::new(&mut deployment, &differences).run(scenario).await?;
         mismatches.extend(found.iter().map(|line| format!("{kind:?}: {name}: {line}")));

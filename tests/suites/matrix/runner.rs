@@ -6,11 +6,13 @@ use anyhow::{Context as _, ensure};
 use futures_util::future::try_join_all;
 use serde_json::{Map, Value, json};
 use tollgate_client::{Check, Decide as _, Transport};
+use tollgate_core::reservation::HOLD_TERM;
 use tollgate_tests::wait::{self, Probe};
 
 use super::compare::mismatches;
 use super::deployment::{Deployment, Kind, TIMEOUT};
 use super::differences::Differences;
+use super::ending::{self, Ending, Then};
 use super::request::{PreparedRequest, call};
 use super::scenario::{Action, Request, Scenario, Step, Suite, merge};
 use crate::client::lease_fixture::builder;
@@ -26,6 +28,8 @@ pub(super) struct Runner<'a> {
     step: usize,
     /// The access log is written in batches, so its lines are compared at the end.
     expected_lines: Vec<ExpectedLine>,
+    /// The hits of each limit after the latest [`Ending`].
+    spent: Value,
     mismatches: Vec<String>,
 }
 
@@ -43,6 +47,7 @@ impl<'a> Runner<'a> {
             variables: BTreeMap::new(),
             keys: json!({}),
             step: 0,
+            spent: json!({}),
             expected_lines: Vec::new(),
             mismatches: Vec::new(),
         }
@@ -80,6 +85,7 @@ impl<'a> Runner<'a> {
                     let is_explained = index == 0 && exception.is_none();
                     self.request(&request, expected, is_explained).await?;
                 }
+                Action::Ending(ending) => self.ending(&ending, expected).await?,
                 Action::Call { call: verb, limit, with, at_once } => {
                     let mut body = with.unwrap_or_else(|| json!({}));
                     if let Some(limit) = limit {
@@ -149,6 +155,53 @@ impl<'a> Runner<'a> {
         });
         self.compare("response", &expected, &seen);
         Ok(())
+    }
+
+    /// Ends a request, and waits until it holds nothing and is charged as expected.
+    async fn ending(&mut self, ending: &Ending, mut expected: Value) -> anyhow::Result<()> {
+        let turn = self.deployment.next_turn();
+        let request_id = format!("ending-{turn}-id");
+        let stream = ending.send(self.deployment, turn, &request_id).await?;
+        let mut bound = TIMEOUT;
+        match &ending.then {
+            Then::Leave => drop(stream),
+            Then::LeaveAndFinish => {
+                drop(stream);
+                if self.deployment.kind != Kind::Envoy {
+                    self.deployment.models.model.finish();
+                }
+            }
+            Then::Reload(patch) => {
+                self.reload(patch).await?;
+                self.deployment.models.model.finish();
+                ending::read_until(&mut stream.context("no stream")?, None).await?;
+            }
+            Then::KillProxy => {
+                let step = self.step;
+                self.compare_access_log().await?;
+                self.step = step;
+                self.deployment.kill_proxy(turn).await?;
+                bound += HOLD_TERM + TIMEOUT;
+            }
+        }
+        let settled = expected["settled"].take();
+        if !settled.is_null() && !self.differences.lacks(self.deployment.kind, "log") {
+            let fields = json!({"settled": settled});
+            self.expected_lines.push(ExpectedLine { step: self.step, request_id, fields });
+        }
+        expected["held"] = 0.into();
+        let before = self.spent.clone();
+        let charged = async || {
+            let path = format!("/v1/usage?client={}", ending::CLIENT);
+            match self.deployment.admin(turn + 1, &path, None).await {
+                Ok(usage) => {
+                    self.spent = ending::charges(&usage, &Value::Null);
+                    probe(&expected, Ok(ending::charges(&usage, &before)))
+                }
+                Err(error) => Probe::NotYet(format!("{error:#}")),
+            }
+        };
+        wait::until("the charges", bound, charged).await
     }
 
     /// Sends concurrent calls. Returns the last response, and under `statuses` the count of each.

@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
 use super::deployment::Kind;
+use super::ending::Ending;
 use crate::client::in_process::LIMITS;
 use crate::yaml;
 
@@ -20,6 +21,9 @@ pub(super) struct Scenario {
     pub(super) needs: Option<String>,
     /// The other deployments would only repeat these.
     pub(super) only: Option<Vec<Kind>>,
+    /// The scenario kills a process, so no other can follow it.
+    #[serde(default)]
+    pub(super) last: bool,
     #[serde(default)]
     config: BTreeMap<String, Map<String, Value>>,
     pub(super) steps: Vec<Step>,
@@ -41,6 +45,7 @@ pub(super) struct Step {
 #[serde(untagged, deny_unknown_fields)]
 pub(super) enum Action {
     Request(Box<Request>),
+    Ending(Box<Ending>),
     Call { call: String, limit: Option<Value>, with: Option<Value>, at_once: Option<usize> },
     Stream { stream: String, values: BTreeMap<String, String> },
     Show { show: String },

@@ -1,0 +1,166 @@
+//! Requests to a fake language model, which end in a chosen way.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use anyhow::{Context as _, ensure};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tollgate_tests::envoy::{Envoy, binary_or_skip};
+use tollgate_tests::held_port::HeldPort;
+use tollgate_tests::wait::{self, Probe};
+
+use super::deployment::{Deployment, Kind, TIMEOUT};
+use super::request::PreparedRequest;
+use crate::holds::model::Model;
+use crate::holds::proxies::recipe;
+use crate::yaml;
+
+/// The client that pays for these requests.
+pub(super) const CLIENT: &str = "billed";
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Ending {
+    #[serde(rename = "bill")]
+    path: String,
+    /// The model's behaviour.
+    model: String,
+    body: Option<Value>,
+    #[serde(default)]
+    headers: BTreeMap<String, String>,
+    /// The text up to which the client reads. With an empty one, it waits for the model to be asked.
+    until: Option<String>,
+    #[serde(default)]
+    pub(super) then: Then,
+}
+
+/// The event that follows the client's reading.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Then {
+    #[default]
+    Leave,
+    LeaveAndFinish,
+    Reload(Value),
+    KillProxy,
+}
+
+/// The upstreams `model` and `gone`, and an Envoy that reports the ends of requests.
+pub(super) struct ModelServers {
+    pub(super) model: Model,
+    pub(super) envoy: Option<Envoy>,
+    gone: HeldPort,
+}
+
+impl ModelServers {
+    pub(super) async fn start(config: &mut Value) -> anyhow::Result<Self> {
+        let model = Model::start().await?;
+        let gone = HeldPort::any()?;
+        let breaker = json!({"consecutive_failures": 10_000, "error_percent": 0});
+        config["upstreams"]["model"] =
+            json!({"endpoints": [model.address], "circuit_breaker": breaker});
+        config["upstreams"]["gone"] = json!({"endpoints": [gone.address()?]});
+        Ok(Self { model, envoy: None, gone })
+    }
+
+    /// Starts the manual's recipe, with routes for the paths that begin with `/gone` and `/late`.
+    async fn envoy_address(&mut self, node: SocketAddr) -> anyhow::Result<SocketAddr> {
+        if let Some(envoy) = &self.envoy {
+            return Ok(envoy.address());
+        }
+        let resources = |upstream| {
+            yaml::document(&recipe(node, upstream).replace("key: authorization", "key: unused"))
+        };
+        let mut config = resources(self.model.address)?;
+        let mut gone = resources(self.gone.address()?)?["static_resources"]["clusters"][1].take();
+        gone["name"] = "gone".into();
+        config["static_resources"]["clusters"].as_array_mut().context("no clusters")?.push(gone);
+        let filter =
+            &mut config["static_resources"]["listeners"][0]["filter_chains"][0]["filters"][0];
+        let routes = &mut filter["typed_config"]["route_config"]["virtual_hosts"][0]["routes"];
+        let route = |prefix, cluster, timeout| {
+            let mut route = routes[0].clone();
+            route["match"] = json!({"prefix": prefix});
+            route["route"] = json!({"cluster": cluster, "timeout": timeout});
+            route
+        };
+        *routes = json!([route("/gone", "gone", "60s"), route("/late", "llm", "1s"), routes[0]]);
+        let binary = binary_or_skip("matrix")?.context("no Envoy")?;
+        Ok(self.envoy.insert(Envoy::start_text(&binary, &config.to_string(), &[]).await?).address())
+    }
+}
+
+impl Ending {
+    /// Sends the request and reads its response. Returns the connection, if a proxy forwards it.
+    pub(super) async fn send(
+        &self,
+        deployment: &mut Deployment,
+        turn: usize,
+        id: &str,
+    ) -> anyhow::Result<Option<TcpStream>> {
+        let claims = json!({"sub": CLIENT, "azp": CLIENT});
+        let address = match deployment.kind {
+            Kind::Agent | Kind::Api => {
+                let request = serde_json::from_value(json!({"request": self.path, "jwt": claims}))?;
+                PreparedRequest::new(&request, deployment, &Value::Null)?
+                    .send(deployment, turn)
+                    .await?;
+                return Ok(None);
+            }
+            Kind::Envoy => {
+                let node = deployment.api_addresses(turn).decide;
+                deployment.models.envoy_address(node).await?
+            }
+            _ => deployment.route_address(turn),
+        };
+        // Ten tokens.
+        let prompt = json!({"stream": true, "prompt": "word".repeat(10)});
+        let body = self.body.as_ref().unwrap_or(&prompt).to_string();
+        let mut lines = vec![
+            format!("POST {} HTTP/1.1\r\nhost: a\r\nconnection: close", self.path),
+            format!("authorization: Bearer {}", deployment.issuer.token("", &claims)?),
+            format!("x-request-id: {id}\r\nx-do: {}\r\ncontent-length: {}", self.model, body.len()),
+        ];
+        lines.extend(self.headers.iter().map(|(name, value)| format!("{name}: {value}")));
+        let requests = || deployment.models.model.seen.lock().requests;
+        let before = requests();
+        let mut stream = TcpStream::connect(address).await?;
+        stream.write_all(format!("{}\r\n\r\n{body}", lines.join("\r\n")).as_bytes()).await?;
+        if self.until.is_some() {
+            let is_asked = async || match requests() > before {
+                true => Probe::Ready(()),
+                false => Probe::NotYet("no request".to_owned()),
+            };
+            wait::until("a request at the model", TIMEOUT, is_asked).await?;
+        }
+        read_until(&mut stream, self.until.as_deref()).await?;
+        Ok(Some(stream))
+    }
+}
+
+/// Reads until the text has come, or without one until the connection ends.
+pub(super) async fn read_until(stream: &mut TcpStream, text: Option<&str>) -> anyhow::Result<()> {
+    let mut read = Vec::new();
+    while !text.is_some_and(|text| String::from_utf8_lossy(&read).contains(text)) {
+        if tokio::time::timeout(TIMEOUT, stream.read_buf(&mut read)).await?.unwrap_or(0) == 0 {
+            ensure!(text.is_none(), "the response lacks {text:?}");
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Each limit's hits beyond those `before`, and the sum of the `held` ones.
+pub(super) fn charges(usage: &Value, before: &Value) -> Value {
+    let number = |value: &Value| value.as_i64().unwrap_or(0);
+    let mut charges = json!({});
+    for row in usage["limits"].as_array().into_iter().flatten() {
+        let name = row["limit"].as_str().unwrap_or_default();
+        charges[name] = (number(&row["hits"]) - number(&before[name])).into();
+        charges["held"] = (number(&charges["held"]) + number(&row["held"])).into();
+    }
+    charges
+}
