@@ -580,8 +580,9 @@ pub mod holds_client {
                 .insert(GrpcMethod::new("tollgate.edge.v1.Holds", "Update"));
             self.inner.unary(req, path, codec).await
         }
-        /// Refunds the billed hits of a queued request that was not forwarded. It works for 5 s from the
-        /// time at which the request was due, and can be repeated.
+        /// Refunds the billed hits of a request that reached no upstream. It works for 10 minutes from the
+        /// charge, and can be repeated. Below feature level 15, it works for 5 s from the time at which
+        /// the request was due.
         pub async fn redeem(
             &mut self,
             request: impl tonic::IntoRequest<super::RedeemRequest>,
@@ -625,8 +626,9 @@ pub mod holds_server {
             tonic::Response<super::super::super::log::v1::UpdateResults>,
             tonic::Status,
         >;
-        /// Refunds the billed hits of a queued request that was not forwarded. It works for 5 s from the
-        /// time at which the request was due, and can be repeated.
+        /// Refunds the billed hits of a request that reached no upstream. It works for 10 minutes from the
+        /// charge, and can be repeated. Below feature level 15, it works for 5 s from the time at which
+        /// the request was due.
         async fn redeem(
             &self,
             request: tonic::Request<super::RedeemRequest>,

@@ -7,9 +7,10 @@ use anyhow::Context as _;
 use tollgate_core::command::{HoldUpdate, UpdateResult};
 use tollgate_core::key::KeySecret;
 use tollgate_core::response::ResponseSummary;
-use tollgate_edge::{Completion, DecisionRequest};
+use tollgate_edge::{AdmissionState, Completion, DecisionRequest};
 use tollgate_nodes::CallRules;
-use tollgate_service::decide::Decider;
+use tollgate_service::backlog::Sender;
+use tollgate_service::decide::{Decider, Receipt};
 use tollgate_service::holds::{Hold, Holder, Ticket};
 use tollgate_service::snapshot::ActiveConfig;
 
@@ -28,6 +29,13 @@ struct RequestHold {
     budgets: Option<(Box<Ticket>, Arc<ActiveConfig>, Arc<str>)>,
 }
 
+/// The fixed costs that a running request has paid to billed limits, and its holds.
+struct BilledRequest {
+    decider: Arc<Decider>,
+    receipt: Option<Receipt>,
+    holds: Option<Box<dyn Completion>>,
+}
+
 impl HolderThread {
     pub(super) fn start(decider: &Arc<Decider>, decided_by: DecidedBy) -> anyhow::Result<Self> {
         let mut secret = [0; 16];
@@ -37,10 +45,10 @@ impl HolderThread {
         let holder = Arc::new(Holder::new(decider, is_local, KeySecret::new(secret)));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (own, decider) = (Arc::clone(&holder), Arc::clone(decider));
-        let run =
-            async move || own.run(async |it| decided_by.update_holds(&decider, it).await).await;
-        let thread = std::thread::Builder::new().name("holds".to_owned());
-        let thread = thread.spawn(move || runtime.block_on(run()))?;
+        let thread = std::thread::Builder::new().name("holds".to_owned()).spawn(move || {
+            let sender = LedgerSender { decider: &decider, decided_by };
+            runtime.block_on(own.run(async |updates| sender.update_holds(updates).await));
+        })?;
         Ok(Self { holder, thread })
     }
 
@@ -51,19 +59,36 @@ impl HolderThread {
     }
 }
 
-impl DecidedBy {
-    /// Sends updates to the ledger that has admitted their requests.
-    pub async fn update_holds(
-        &self,
-        decider: &Decider,
-        updates: Vec<HoldUpdate>,
-    ) -> Vec<UpdateResult> {
-        let Self::Nodes(credentials) = self else {
-            return decider.update_holds(updates, None).await;
+/// The way to the ledger that has admitted this process's requests.
+pub struct LedgerSender<'a> {
+    /// The process's decider.
+    pub decider: &'a Decider,
+    /// Whether that decider or the nodes admit them.
+    pub decided_by: DecidedBy,
+}
+
+impl Sender for LedgerSender<'_> {
+    async fn update_holds(&self, ends: Vec<HoldUpdate>) -> Vec<UpdateResult> {
+        let DecidedBy::Nodes(credentials) = &self.decided_by else {
+            return self.decider.update_holds(ends, None).await;
         };
-        let nodes = decider.called_nodes();
-        nodes.update_holds(CallRules::default(), credentials, &updates).await.unwrap_or_default()
+        let nodes = self.decider.called_nodes();
+        nodes.update_holds(CallRules::default(), credentials, &ends).await.unwrap_or_default()
     }
+
+    async fn redeem(&self, receipt: &str) -> bool {
+        let DecidedBy::Nodes(credentials) = &self.decided_by else {
+            return self.decider.redeem(receipt).await;
+        };
+        self.decider.called_nodes().redeem(CallRules::default(), credentials, receipt).await
+    }
+}
+
+/// Has the billed hits of an admitted request refunded if it reaches no upstream.
+pub(super) fn attach_receipt(decider: &Arc<Decider>, receipt: Receipt, state: &AdmissionState) {
+    let holds = state.completion.take();
+    let billed = BilledRequest { decider: Arc::clone(decider), receipt: Some(receipt), holds };
+    state.completion.set(Some(Box::new(billed)));
 }
 
 /// Gives an admitted request the holds of its ticket.
@@ -80,6 +105,25 @@ pub(super) fn attach(
     if let Some(admission) = request.admission {
         admission.confirmed.set(confirmed);
         admission.completion.set(Some(Box::new(RequestHold { hold, budgets })));
+    }
+}
+
+impl Completion for BilledRequest {
+    fn has_estimates(&self) -> bool {
+        self.holds.as_ref().is_some_and(|holds| holds.has_estimates())
+    }
+
+    fn enforces_usage(&self) -> bool {
+        self.holds.as_ref().is_some_and(|holds| holds.enforces_usage())
+    }
+
+    fn settle(&mut self, response: &ResponseSummary) -> Option<Box<str>> {
+        let settled = self.holds.as_mut().and_then(|holds| holds.settle(response));
+        let Some(receipt) = self.receipt.take_if(|_| !response.reached_upstream) else {
+            return settled;
+        };
+        self.decider.queue_refund(receipt);
+        settled.or_else(|| Some("cost=0 basis=not_sent".into()))
     }
 }
 

@@ -13,7 +13,6 @@ mod log_entry;
 mod node_access;
 mod proxy_protocol;
 mod recorder;
-mod refund;
 mod remote_check;
 mod remote_decider;
 mod remote_recheck;
@@ -46,6 +45,7 @@ use self::access_log::AccessLog;
 use self::decider::EdgeDecider;
 use self::decision_result::VerdictBuilder;
 use self::holds::HolderThread;
+pub use self::holds::LedgerSender;
 use self::local_decider::LocalDecider;
 use self::node_access::NodeAccess;
 use self::recorder::RequestRecorder;
@@ -100,6 +100,7 @@ impl EdgeServer {
         let holds = HolderThread::start(decider, decided_by.clone())?;
         let verdicts = VerdictBuilder {
             holder: Arc::clone(&holds.holder),
+            decider: Arc::clone(decider),
             has_access_log: config.log.is_some(),
         };
         let nodes = Arc::clone(decider.called_nodes());

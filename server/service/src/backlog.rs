@@ -1,12 +1,14 @@
-//! Keeps the ends of requests that the ledger has not taken yet, until it does.
+//! Keeps the ends and refunds of requests that the ledger has not taken yet, until it does.
 //!
-//! The ledger takes an end once, so sending it again is safe. A process that stops during an outage
+//! The ledger takes each once, so sending it again is safe. A process that stops during an outage
 //! leaves its backlog in a file for the next one.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::{self, File};
 use std::io::{self, Read as _};
 use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -15,6 +17,7 @@ use prost::Message as _;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 use tollgate_core::command::{HoldUpdate, UpdateResult};
+use tollgate_core::time::{Clock, Monotonic};
 use tollgate_proto::edge::HoldUpdates;
 use tollgate_proto::log::UPDATES_MAX;
 use tollgate_raft::durable::write_atomic;
@@ -23,13 +26,19 @@ use tollgate_runtime::log_throttle::LogThrottle;
 use crate::events::{self, log};
 
 /// Ends that may wait. An outage admits no request, so this is more than can be running.
-const WAITING_MAX: usize = 1 << 18;
+const ENDS_MAX: usize = 1 << 18;
+
+/// Bytes of the receipts that may wait: about 50,000.
+const REFUND_BYTES_MAX: usize = 16 << 20;
+
+/// The time from the charge in which a receipt works: a queue, an upload, and an outage.
+pub(crate) const RECEIPT_VALIDITY: Duration = Duration::from_secs(600);
 
 /// More than the file of a full backlog.
 const FILE_BYTES_MAX: u64 = 512 << 20;
 
 /// Batches in flight.
-const BATCHES_MAX: usize = 16;
+const BATCHES_MAX: usize = 4;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -37,38 +46,72 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long a stopping process keeps trying: longer than an election.
-const FLUSH_MAX: Duration = Duration::from_secs(3);
+const FLUSH_MAX: Duration = Duration::from_secs(5);
 
-/// The waiting ends of one process.
-#[derive(Default)]
+/// The way to the ledger.
+pub trait Sender {
+    /// Sends the ends of requests. One without a result has failed.
+    fn update_holds(&self, ends: Vec<HoldUpdate>) -> impl Future<Output = Vec<UpdateResult>>;
+
+    /// Sends a receipt, and returns whether it is redeemed.
+    fn redeem(&self, receipt: &str) -> impl Future<Output = bool>;
+}
+
+/// The waiting ends and refunds of one process.
 pub struct Backlog {
-    waiting: Mutex<VecDeque<HoldUpdate>>,
+    clock: Arc<dyn Clock>,
+    ends: Mutex<VecDeque<HoldUpdate>>,
+    /// Each receipt, and the time by which it has expired.
+    refunds: Mutex<VecDeque<(String, Monotonic)>>,
+    refund_bytes: AtomicUsize,
     wake: Notify,
     losses: LogThrottle,
+    failed_refunds: LogThrottle,
+}
+
+/// The content of the file, before its checksum.
+#[derive(prost::Message)]
+struct Saved {
+    #[prost(message, repeated, tag = "1")]
+    ends: Vec<HoldUpdates>,
+    #[prost(string, repeated, tag = "2")]
+    receipts: Vec<String>,
 }
 
 impl Backlog {
+    pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
+        let (ends, refunds, refund_bytes, wake, losses, failed_refunds) = Default::default();
+        Self { clock, ends, refunds, refund_bytes, wake, losses, failed_refunds }
+    }
+
     /// Adds the end of a request.
     pub(crate) fn push(&self, end: HoldUpdate) {
-        let mut waiting = self.waiting.lock();
-        if waiting.len() < WAITING_MAX {
-            waiting.push_back(end);
+        let mut ends = self.ends.lock();
+        if ends.len() < ENDS_MAX {
+            ends.push_back(end);
             self.wake.notify_one();
         } else if let Some(number) = self.losses.count() {
             report_loss(number, &io::Error::other("too many are waiting"));
         }
     }
 
-    /// Sends the ends, and those in `file`. Never returns. An end without a result has failed.
-    pub async fn run(
-        &self,
-        mut file: Option<&Path>,
-        send: &impl AsyncFn(Vec<HoldUpdate>) -> Vec<UpdateResult>,
-    ) {
+    /// Adds the receipt of a request that reached no upstream.
+    pub(crate) fn push_refund(&self, receipt: String) {
+        let mut refunds = self.refunds.lock();
+        if refunds.len() >= ENDS_MAX || self.refund_bytes.load(Relaxed) >= REFUND_BYTES_MAX {
+            return self.report_failed_refund();
+        }
+        self.refund_bytes.fetch_add(receipt.len(), Relaxed);
+        refunds.push_back((receipt, self.clock.monotonic().plus(RECEIPT_VALIDITY)));
+        self.wake.notify_one();
+    }
+
+    /// Sends all that waits, also in `file`. Never returns.
+    pub async fn run(&self, mut file: Option<&Path>, sender: &impl Sender) {
         loop {
-            // The file stays until its ends are sent, so that a crash meanwhile loses none.
+            // The file stays until its content is sent, so that a crash meanwhile loses nothing.
             let read = file.filter(|file| self.read_file(file));
-            self.flush(send).await;
+            self.flush(sender).await;
             if read.is_some_and(|file| fs::remove_file(file).is_err()) {
                 file = None;
             }
@@ -77,70 +120,78 @@ impl Backlog {
     }
 
     /// Makes the last attempts, and saves the rest. [`Self::run`] must have been dropped.
-    pub async fn stop(
-        &self,
-        file: Option<&Path>,
-        send: &impl AsyncFn(Vec<HoldUpdate>) -> Vec<UpdateResult>,
-    ) {
-        if timeout(FLUSH_MAX, self.flush(send)).await.is_ok() {
+    pub async fn stop(&self, file: Option<&Path>, sender: &impl Sender) {
+        if timeout(FLUSH_MAX, self.flush(sender)).await.is_ok() {
             return;
         }
         if let Some(file) = file {
             self.read_file(file);
         }
-        let mut ends = Vec::from(std::mem::take(&mut *self.waiting.lock()));
-        ends.sort_by_key(|end| end.id);
-        ends.dedup();
-        match save(file, &ends) {
+        let ends: BTreeMap<_, _> = self.ends.lock().drain(..).map(|end| (end.id, end)).collect();
+        let receipts: BTreeSet<_> = self.refunds.lock().drain(..).map(|(text, _)| text).collect();
+        let number = ends.len() + receipts.len();
+        let ends = Vec::from_iter(ends.into_values()).chunks(UPDATES_MAX).map(Into::into).collect();
+        match save(file, &Saved { ends, receipts: Vec::from_iter(receipts) }) {
             Ok(file) => log!(
                 events::COSTS_SAVED,
-                number = ends.len(),
+                number,
                 file = %file.display(),
                 "cannot report the costs of ended requests now; the next start sends them"
             ),
-            Err(error) => report_loss(ends.len() as u64, &error),
+            Err(error) => report_loss(number as u64, &error),
         }
     }
 
-    /// Sends until nothing waits. Ends stay in the queue meanwhile, so dropping this loses none.
-    async fn flush(&self, send: &impl AsyncFn(Vec<HoldUpdate>) -> Vec<UpdateResult>) {
-        loop {
-            let first: Vec<_> =
-                self.waiting.lock().iter().take(BATCHES_MAX * UPDATES_MAX).cloned().collect();
-            if first.is_empty() {
-                return self.waiting.lock().shrink_to_fit();
-            }
-            let batches = first.chunks(UPDATES_MAX);
-            let results = join_all(batches.clone().map(|batch| send(batch.to_vec()))).await;
-            let mut failed = Vec::new();
-            for (batch, results) in batches.zip(results) {
-                let mut results = results.into_iter();
-                let has_failed =
-                    |_: &&HoldUpdate| results.next().is_none_or(|it| it == UpdateResult::Failed);
-                failed.extend(batch.iter().filter(has_failed).cloned());
-            }
-            let is_stuck = failed.len() == first.len();
-            self.waiting.lock().drain(..first.len());
-            self.waiting.lock().extend(failed);
-            if is_stuck {
+    /// Sends until nothing waits.
+    async fn flush(&self, sender: &impl Sender) {
+        let end = async |batch: &[HoldUpdate]| {
+            sender
+                .update_holds(batch.to_vec())
+                .await
+                .iter()
+                .map(|it| *it != UpdateResult::Failed)
+                .collect()
+        };
+        let redeem = async |batch: &[(String, Monotonic)]| {
+            join_all(batch.iter().map(|(receipt, until)| self.redeem(sender, receipt, *until)))
+                .await
+        };
+        while !self.ends.lock().is_empty() || !self.refunds.lock().is_empty() {
+            let (ends, refunds) =
+                tokio::join!(send_first(&self.ends, &end), send_first(&self.refunds, &redeem));
+            self.refund_bytes.fetch_sub(refunds.iter().map(|(text, _)| text.len()).sum(), Relaxed);
+            if ends.is_empty() && refunds.is_empty() {
                 sleep(RETRY_INTERVAL).await;
             }
         }
     }
 
-    /// Adds the ends of a file, and returns whether there is one.
+    /// Returns whether the receipt needs no further attempt.
+    async fn redeem(&self, sender: &impl Sender, receipt: &str, until: Monotonic) -> bool {
+        if self.clock.monotonic() < until {
+            return sender.redeem(receipt).await;
+        }
+        self.report_failed_refund();
+        true
+    }
+
+    /// Adds the content of a file, and returns whether there is one.
     fn read_file(&self, path: &Path) -> bool {
         let read = || {
             let mut bytes = Vec::new();
             File::open(path)?.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
-            let (mut rest, sum) = bytes.split_last_chunk().ok_or(io::ErrorKind::UnexpectedEof)?;
-            if crc32fast::hash(rest).to_le_bytes() != *sum {
+            let (content, sum) = bytes.split_last_chunk().ok_or(io::ErrorKind::UnexpectedEof)?;
+            if crc32fast::hash(content).to_le_bytes() != *sum {
                 return Err(io::Error::other("the file is damaged"));
             }
-            while !rest.is_empty() {
-                let ends = Vec::try_from(HoldUpdates::decode_length_delimited(&mut rest)?);
-                ends.map_err(io::Error::other)?.into_iter().for_each(|end| self.push(end));
+            let Saved { ends, receipts } = Saved::decode(content)?;
+            for batch in ends {
+                Vec::try_from(batch)
+                    .map_err(io::Error::other)?
+                    .into_iter()
+                    .for_each(|it| self.push(it));
             }
+            receipts.into_iter().for_each(|receipt| self.push_refund(receipt));
             Ok(())
         };
         let exists = path.exists();
@@ -149,16 +200,43 @@ impl Backlog {
         }
         exists
     }
+
+    fn report_failed_refund(&self) {
+        if let Some(number) = self.failed_refunds.count() {
+            log!(
+                events::REFUND_FAILED,
+                number,
+                "cannot refund a request that reached no upstream; it may stay billed"
+            );
+        }
+    }
 }
 
-/// Writes the batches, each with its length, and then their checksum.
-fn save<'a>(file: Option<&'a Path>, ends: &[HoldUpdate]) -> io::Result<&'a Path> {
+/// Sends the first items, moves the failed ones to the back, and returns the others. All stay in the
+/// queue meanwhile, so dropping this future loses none.
+async fn send_first<T: Clone>(
+    queue: &Mutex<VecDeque<T>>,
+    send: &impl AsyncFn(&[T]) -> Vec<bool>,
+) -> Vec<T> {
+    let first: Vec<_> = queue.lock().iter().take(BATCHES_MAX * UPDATES_MAX).cloned().collect();
+    let results = join_all(first.chunks(UPDATES_MAX).map(|batch| send(batch))).await;
+    let (mut queue, mut done) = (queue.lock(), Vec::new());
+    queue.drain(..first.len());
+    for (at, item) in first.into_iter().enumerate() {
+        match results[at / UPDATES_MAX].get(at % UPDATES_MAX) {
+            Some(true) => done.push(item),
+            _ => queue.push_back(item),
+        }
+    }
+    done
+}
+
+fn save<'a>(file: Option<&'a Path>, saved: &Saved) -> io::Result<&'a Path> {
     let place = file.and_then(|file| Some((file, file.parent()?, file.file_name()?.to_str()?)));
     let (file, dir, name) = place.ok_or_else(|| {
         io::Error::other("this process has neither a data directory nor a socket file")
     })?;
-    let batches = ends.chunks(UPDATES_MAX).map(HoldUpdates::from);
-    let mut bytes: Vec<_> = batches.flat_map(|it| it.encode_length_delimited_to_vec()).collect();
+    let mut bytes = saved.encode_to_vec();
     bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
     write_atomic(dir, name, &bytes)?;
     Ok(file)
@@ -177,8 +255,28 @@ fn report_loss(number: u64, error: &io::Error) {
 mod tests {
     use tollgate_core::command::{FinalCost, HoldAction};
     use tollgate_core::key::ReservationId;
+    use tollgate_core::time::ManualClock;
 
     use super::*;
+
+    #[derive(Default)]
+    struct Ledger {
+        is_up: bool,
+        ends: Mutex<Vec<HoldUpdate>>,
+        receipts: Mutex<Vec<String>>,
+    }
+
+    impl Sender for Ledger {
+        async fn update_holds(&self, ends: Vec<HoldUpdate>) -> Vec<UpdateResult> {
+            self.ends.lock().extend_from_slice(&ends);
+            vec![UpdateResult::Applied(Vec::new()); if self.is_up { ends.len() } else { 0 }]
+        }
+
+        async fn redeem(&self, receipt: &str) -> bool {
+            self.receipts.lock().push(receipt.to_owned());
+            self.is_up
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn ends_outlast_an_outage_and_a_restart() {
@@ -188,21 +286,17 @@ mod tests {
             id: ReservationId::from_halves(number, 0),
             action: HoldAction::Settle(vec![FinalCost::measured("tokens", number)]),
         };
-        let (first, outage) = (Backlog::default(), async |_| Vec::new());
+        let new = || Backlog::new(Arc::new(ManualClock::default()));
+        let (first, outage) = (new(), Ledger::default());
+        first.push_refund("receipt".to_owned());
         (0..2_000).for_each(|number| first.push(end(number)));
         timeout(Duration::from_secs(60), first.run(Some(&file), &outage)).await.unwrap_err();
         first.stop(Some(&file), &outage).await;
 
-        let taken = Mutex::new(Vec::new());
-        let ledger = async |ends: Vec<HoldUpdate>| {
-            taken.lock().extend_from_slice(&ends);
-            vec![UpdateResult::Applied(Vec::new()); ends.len()]
-        };
-        timeout(Duration::from_secs(60), Backlog::default().run(Some(&file), &ledger))
-            .await
-            .unwrap_err();
-        taken.lock().sort_by_key(|end| end.id);
-        assert_eq!(*taken.lock(), Vec::from_iter((0..2_000).map(end)));
+        let ledger = Ledger { is_up: true, ..Ledger::default() };
+        timeout(Duration::from_secs(60), new().run(Some(&file), &ledger)).await.unwrap_err();
+        assert_eq!(*ledger.receipts.lock(), ["receipt"]);
+        assert_eq!(*ledger.ends.lock(), Vec::from_iter((0..2_000).map(end)));
         assert!(!file.exists());
     }
 }

@@ -9,7 +9,6 @@ mod disk_space;
 mod early_exit;
 mod fd_limits;
 mod hot_restart;
-mod late_costs;
 mod listeners;
 mod restore;
 mod rollouts;

@@ -13,6 +13,7 @@ use tollgate_admin::Api;
 use tollgate_cluster::ReplicatedLedger;
 use tollgate_config::{Config, HealthPolicy};
 use tollgate_edge::RouteTable;
+use tollgate_edge_host::LedgerSender;
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::state::HealthState;
 use tollgate_listen::tls::{self, ManagedCert};
@@ -32,7 +33,6 @@ use super::acceptors::Acceptors;
 use super::early_exit::EarlyExit;
 use super::fd_limits::FdShares;
 use super::hot_restart::InheritedSockets;
-use super::late_costs::LateCosts;
 use super::listeners::{AdminCores, ListenerDeps, Listeners};
 use super::rollouts::RolloutRole;
 use super::route_sync::RouteSync;
@@ -84,7 +84,7 @@ pub(super) async fn serve(
     metrics: PrometheusHandle,
     reload: Reload,
 ) -> anyhow::Result<bool> {
-    let late_costs = late_costs(config, &start, &sockets);
+    let (costs, sender) = backlog_parts(config, &start, &sockets, &decider);
     // Before reporting ready, so that an early signal is not lost.
     let mut signals = start.early_exit.listen()?;
     let shutdown @ Shutdown { state, .. } = &Shutdown::default();
@@ -149,12 +149,12 @@ pub(super) async fn serve(
         () = maintain_upstreams(&decider, start.role != Role::Node) => {}
         () = decider.leases().keep_renewed() => {}
         () = records.run() => {}
-        () = late_costs.run(&decider) => {}
+        () = decider.backlog().run(costs.as_deref(), &sender) => {}
         () = webhooks::deliver(&decider, registry), if start.role == Role::Node => {}
         result = tls::renew(renewals) => result?,
         result = telemetry.run() => result?,
     }
-    finish(shutdown, &mut signals, &decider, &late_costs, operators, telemetry).await?;
+    finish(shutdown, &mut signals, &sender, costs, operators, telemetry).await?;
     Ok(shutdown.removed.watch().has_started())
 }
 
@@ -162,12 +162,12 @@ pub(super) async fn serve(
 async fn finish(
     shutdown: &Shutdown,
     signals: &mut Signals,
-    decider: &Decider,
-    late_costs: &LateCosts,
+    sender @ LedgerSender { decider, .. }: &LedgerSender<'_>,
+    costs: Option<PathBuf>,
     operators: AdminCores,
     telemetry: Telemetry,
 ) -> anyhow::Result<()> {
-    tokio::join!(decider.leases().return_all(), late_costs.stop(decider));
+    tokio::join!(decider.leases().return_all(), decider.backlog().stop(costs.as_deref(), sender));
     shutdown.stop_admin();
     shutdown::join(signals, || operators.join()).await?;
     shutdown::wait(signals, telemetry.finish()).await
@@ -201,11 +201,17 @@ fn follow_records(
     RecordFollower::new(Arc::clone(decider), Arc::clone(registry), beside_socket(sockets, "blocks"))
 }
 
-fn late_costs(config: &Config, start: &Startup, sockets: &Sockets) -> LateCosts {
+/// The file of costs that a shutdown leaves unsent, and their way to the ledger.
+fn backlog_parts<'a>(
+    config: &Config,
+    start: &Startup,
+    sockets: &Sockets,
+    decider: &'a Decider,
+) -> (Option<PathBuf>, LedgerSender<'a>) {
     let in_data =
         disk_space::data_dir(config, start.role, &start.name).map(|dir| dir.join("costs"));
     let file = in_data.or_else(|| beside_socket(sockets, "costs"));
-    LateCosts { file, decided_by: start.rollouts.decided_by() }
+    (file, LedgerSender { decider, decided_by: start.rollouts.decided_by() })
 }
 
 fn beside_socket(sockets: &Sockets, extension: &str) -> Option<PathBuf> {

@@ -6,6 +6,8 @@ use serde_json::{Value, json};
 use tollgate_tests::http::post;
 use tollgate_tests::tollgate::Tollgate;
 
+use super::{used, words};
+
 const RULES: &str = "domain: llm
 descriptors: [{key: user, rate_limit: {unit: month, requests_per_unit: 1000}}]";
 
@@ -51,6 +53,24 @@ async fn dropped_charge_is_logged_and_counted() -> anyhow::Result<()> {
     ensure!(limit.contains("lost"), "{limit}");
     let series = format!("tollgate_dropped_hits_total{{limit={limit}}}");
     ensure!(node.admin_get("/metrics").await?.metric(&series) == Some(2400));
+    Ok(())
+}
+
+#[tokio::test]
+async fn suspension_keeps_a_late_charge() -> anyhow::Result<()> {
+    let sections = "limits:
+  kept: {by: [client], limit: 1000, window: year, metered: true, overdraft: true}
+  lost: {by: [client], limit: 1000, window: year, metered: true}";
+    let node = Tollgate::builder().node("data_dir: data").sections(sections).start().await?;
+    node.run_json(&words("clients create a"))?;
+    node.run_json(&words("clients suspend a"))?;
+    for (limit, hits) in [("kept", Some(600)), ("kept", None), ("lost", Some(70))] {
+        let entries = json!([{"key": "limit", "value": limit}, {"key": "client", "value": "a"}]);
+        let body = json!({"domain": "tollgate", "descriptors": [{"entries": entries, "hits_addend": hits}]});
+        ensure!(post(node.http_addr(), "/json", &[], body.to_string()).await?.status == 429);
+    }
+    ensure!(used(&node.run_json(&words("usage --period all"))?)? == 600);
+    ensure!(node.wait_events("charge_dropped", 1).await?[0]["hits"] == 70);
     Ok(())
 }
 

@@ -105,10 +105,7 @@ impl Call<'_> {
             Op::Status => json(&api.node.status()),
             Op::Dependencies => json(&api.dependencies().await?),
             Op::Activity => json(&api.feed.read(query).await?),
-            Op::Cluster => {
-                let with_hashes = Query::parse(query, &["hashes"])?.flag("hashes")?;
-                json(&api.cluster()?.view(with_hashes))
-            }
+            Op::Cluster => self.show_cluster()?,
             Op::ChangeCluster => self.change_cluster().await?,
             Op::Backup => respond::internal(), // The listener streams it.
             Op::Whoami => json(&tokens::whoami(caller)),
@@ -149,6 +146,11 @@ impl Call<'_> {
             Op::ListRollouts => json(&api.rollouts().list(query)?),
             Op::ChangeRollout => json(&api.rollouts().change(write()?, id, body).await?),
         })
+    }
+
+    fn show_cluster(&self) -> ApiResult<FullResponse> {
+        let with_hashes = Query::parse(self.query, &["hashes"])?.flag("hashes")?;
+        Ok(json(&self.api.cluster()?.view(with_hashes)))
     }
 
     async fn change_cluster(&self) -> ApiResult<FullResponse> {

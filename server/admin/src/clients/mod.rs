@@ -5,6 +5,8 @@ mod clock;
 mod credits;
 mod export;
 mod history;
+#[cfg(test)]
+mod model_tests;
 pub(crate) mod request;
 
 use tollgate_admin_api::view::{ClientChanged, ClientRow, Clients, TrailRow};

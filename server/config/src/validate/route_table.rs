@@ -45,6 +45,9 @@ pub(super) fn validate(
     let by_id: HashMap<_, _> = by_route.map(|paths| (&*paths[0].1.id, paths)).collect();
     let mut built: HashMap<_, _> =
         published.into_iter().map(|it| (Arc::clone(&it.id), it)).collect();
+    // A request can also be billed by a route that it resembles.
+    let mut all_limits = routes.iter().flat_map(|(_, rule)| &rule.limits);
+    let refunds = all_limits.any(|limit| limit.is_billed() && limit.hold.is_none());
     for (index, route) in raw.routes.iter().enumerate().take(ROUTES_MAX) {
         let (field, paths) = (section.index(index), by_id.get(&*route.id).copied());
         let mut paths = paths.unwrap_or_default().iter();
@@ -63,7 +66,7 @@ pub(super) fn validate(
         }
         if let Some((_, rule)) = first {
             drop_identity_edits(&field, route, &mut one, rule.header_policy.reserved());
-            one.admission = admission(&rule.limits, before_auth, &raw.listeners.edge);
+            one.admission = admission(&rule.limits, before_auth, refunds, &raw.listeners.edge);
             let reads_forms = raw.authorization.form_methods && route.has_action();
             if reads_forms && rules.is_open_to_forms(&route.id) {
                 one.admission.get_or_insert_default().form_key = Some(FORM_METHODS_KEY.into());
@@ -99,6 +102,7 @@ pub(super) fn validate(
 fn admission(
     limits: &[RouteLimit],
     before_auth: &[RouteLimit],
+    refunds: bool,
     edge: &RawEdgeListener,
 ) -> Option<Box<Admission>> {
     let keys: BTreeSet<_> = limits.iter().flat_map(RouteLimit::body_keys).collect();
@@ -107,6 +111,7 @@ fn admission(
     let costs = || limits.iter().filter_map(RouteLimit::response_cost);
     let admission = Admission {
         holds: limits.iter().any(|limit| limit.hold.is_some()),
+        refunds,
         response: costs().next().map(|_| Arc::new(ResponseCost::selection(costs()))),
         size_key: costs()
             .any(|cost| cost.is_estimated_from_request)

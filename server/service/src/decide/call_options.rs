@@ -36,6 +36,8 @@ pub struct CallOptions {
     pub names_values: bool,
     /// The caller's tier, which metered counters record unless the client's record has one.
     pub tier: Option<Arc<str>>,
+    /// The proxy has the billed hits refunded unless the request reaches an upstream.
+    pub wants_receipt: bool,
 }
 
 impl CallOptions {
@@ -64,6 +66,19 @@ impl CallOptions {
             self.add_tier(active, &mut plan);
         }
         if active.keeps_late_charges && self.may_overdraw {
+            if names_cost(request) && plan.operations.iter().any(ActiveConfig::is_barred) {
+                // Its request may have run before the suspension or the block.
+                let own = decider.plan(active, request, RecordUse::Quotas).operations;
+                let barred = own
+                    .into_iter()
+                    .zip(&plan.operations)
+                    .filter(|(_, it)| ActiveConfig::is_barred(it));
+                let late: Vec<_> = barred
+                    .map(|(own, _)| own)
+                    .filter(|own| own.limit.is_some_and(|it| it.overdraft))
+                    .collect();
+                plan.operations.extend(late);
+            }
             ActiveConfig::keep_late_charges(&mut plan);
         }
         // In shadow mode nothing may slow a request.
@@ -72,4 +87,11 @@ impl CallOptions {
         }
         plan
     }
+}
+
+/// Whether a rate-limit call sets `hits_addend`. Nothing else marks a charge that Envoy sends after
+/// the response.
+#[inline]
+pub(super) fn names_cost(request: &Request<'_>) -> bool {
+    request.hits_addend > 1 || request.descriptors.iter().any(|it| it.charge.is_some())
 }

@@ -55,11 +55,15 @@ impl Reporter {
             if !is_dropped || quota.overdraws() || limit.overdraft || limit.shadow {
                 continue;
             }
-            // The limits that stand for a suspension or a block have no entry, and no settings.
-            let Some(cached) = active.stats.get(limit.id as usize) else { continue };
-            let stats = cached
-                .get()
-                .cloned()
+            // A barred operation keeps half of the key of the one that it replaces.
+            let is_own = |it: &Operation<'_>| {
+                it.key.high() == operation.key.high() && it.limit.is_some_and(|it| it.overdraft)
+            };
+            if plan.operations.iter().any(is_own) {
+                continue;
+            }
+            let stats = (active.stats.get(limit.id as usize))
+                .and_then(|cached| cached.get().cloned())
                 .unwrap_or_else(|| operation_stats(&self.statistics, plan, operation));
             metrics::count_dropped_hits(&limit.path, *hits);
             if let Some(number) = stats.dropped_charges.count() {

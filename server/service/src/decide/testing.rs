@@ -13,6 +13,7 @@ use tollgate_core::key::{KeySecret, ReservationId};
 use tollgate_core::replica::{CallResult, Replica, Selection};
 use tollgate_core::store;
 use tollgate_core::time::{Clock, LogClock, Monotonic, Now};
+use tollgate_proto::log;
 use tollgate_testing::block_on::BlockOn as _;
 
 use super::*;
@@ -128,6 +129,13 @@ impl FakeLedger {
     /// Fails the next call with `failure`.
     pub fn fail(&self, failure: LedgerError) {
         self.failures.lock().push_back(failure);
+    }
+
+    /// Replaces the replica by one that is read from its snapshot.
+    pub fn restart(&self) {
+        let (mut replica, mut builder) = (self.replica.lock(), log::Builder::new());
+        log::chunks(replica.view()).for_each(|chunk| builder.push(chunk).unwrap());
+        *replica = builder.finish().unwrap();
     }
 
     /// Moves the replica to another member.

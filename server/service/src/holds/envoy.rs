@@ -7,13 +7,15 @@ use std::sync::Arc;
 
 use tollgate_auth::{ResponseCost, RouteLimit};
 use tollgate_core::command::{HoldAction, HoldUpdate, UpdateResult};
-use tollgate_core::descriptor::Request;
+use tollgate_core::descriptor::{Entry, Request};
 use tollgate_core::reservation::HOLD_TERM;
+use tollgate_usage::UnknownKeyError;
 
+use super::prices::PriceCache;
 use super::reporter::HoldReporter;
 use super::{SettledCost, Ticket};
 use crate::backlog::Backlog;
-use crate::decide::{DecideError, Decider};
+use crate::decide::{DecideError, Decider, Receipt};
 use crate::error::CallError;
 use crate::finish_on_drop::FinishOnDrop;
 
@@ -23,21 +25,29 @@ pub(crate) const DOMAIN: &str = "tollgate.settle";
 const START_KEY: &str = "start";
 /// The key of the ticket in the second.
 const HOLD_KEY: &str = "hold";
+/// The key of the receipt for fixed costs.
+const RECEIPT_KEY: &str = "receipt";
 
 /// Confirms and settles Envoy's requests.
 pub(crate) struct EnvoyHolds {
     decider: Arc<Decider>,
     reporter: HoldReporter,
+    prices: PriceCache,
 }
 
 impl EnvoyHolds {
     pub(crate) fn new(decider: Arc<Decider>) -> Self {
-        Self { decider, reporter: HoldReporter::default() }
+        Self { decider, reporter: HoldReporter::default(), prices: PriceCache::default() }
     }
 
     /// Applies one call. Envoy also calls for requests that hold nothing, without a ticket.
     pub(crate) async fn apply(self: &Arc<Self>, request: &Request<'_>) -> Result<(), CallError> {
         let entries = || request.descriptors.iter().flat_map(|it| it.entries).copied();
+        if let Some(receipt) = entries().find(|it| it.key == RECEIPT_KEY)
+            && entries().any(|it| it.key == "sent" && it.value == "-")
+        {
+            self.decider.queue_refund(Receipt::Sealed(receipt.value.into()));
+        }
         let Some(entry) = entries().find(|it| [START_KEY, HOLD_KEY].contains(&it.key)) else {
             return Ok(());
         };
@@ -48,20 +58,42 @@ impl EnvoyHolds {
             ))
         })?;
         let active = self.decider.snapshot();
-        let limits = active.authorization.authorizer.limits(&route);
         if entry.key == START_KEY {
-            return self.confirm(&ticket, limits).await;
+            return self.confirm(&ticket, active.authorization.authorizer.limits(&route)).await;
         }
+        let this = Arc::clone(self);
+        let report: Vec<_> = entries().map(|it| (it.key.to_owned(), it.value.to_owned())).collect();
+        // Envoy waits only briefly, and never repeats the call.
+        let settled = FinishOnDrop::new(Box::pin(async move {
+            let report: Vec<_> = report.iter().map(|(key, value)| Entry { key, value }).collect();
+            let limits = active.authorization.authorizer.limits(&route);
+            let costs = this.costs(&ticket, limits, &report).await;
+            // A mistake in Envoy's configuration charges the estimates, and frees the slots.
+            this.settle(&ticket, costs.as_deref().unwrap_or_default()).await;
+            costs.map(drop)
+        }));
+        settled.await.map_err(|error| CallError::Malformed(error.to_string()))
+    }
+
+    async fn costs(
+        &self,
+        ticket: &Ticket,
+        current: &[RouteLimit],
+        report: &[Entry<'_>],
+    ) -> Result<Vec<SettledCost>, UnknownKeyError> {
+        let limits = self.prices.limits(ticket, current).await;
         let selection =
             ResponseCost::selection(limits.iter().filter_map(RouteLimit::response_cost));
-        let response = tollgate_usage::summary_from_envoy(&selection, entries())
-            .inspect_err(|error| self.reporter.invalid(error));
-        // A mistake in Envoy's configuration charges the estimates, and frees the slots.
-        let costs = response.as_ref().map(|it| ticket.costs(limits, it)).unwrap_or_default();
-        let this = Arc::clone(self);
-        // Envoy waits only briefly, and never repeats the call.
-        FinishOnDrop::new(Box::pin(async move { this.settle(&ticket, &costs).await })).await;
-        response.map(drop).map_err(|error| CallError::Malformed(error.to_string()))
+        let mut response = tollgate_usage::summary_from_envoy(&selection, report.iter().copied())
+            .inspect_err(|error| self.reporter.invalid(error))?;
+        // A deadline counts as leaving, and Envoy does not say whose timeout has passed.
+        let is_timeout = response.has_failed && response.status == Some(504)
+            || report.iter().any(|it| it.key == "flags" && it.value.contains("UT"));
+        if is_timeout && ticket.estimates.iter().any(|it| it.has_deadline) {
+            response.has_failed = false;
+            response.status.take_if(|status| *status >= 500);
+        }
+        Ok(ticket.costs(&limits, &response))
     }
 
     async fn confirm(&self, ticket: &Ticket, limits: &[RouteLimit]) -> Result<(), CallError> {

@@ -224,6 +224,8 @@ impl Holder {
         let state = self.state.lock();
         let next = state.pending.iter().map(|one| one.due).min();
         match state.stop_at {
+            // The backlog has last attempts of its own.
+            Some(_) if state.pending.iter().all(|it| it.has_costs && it.is_repeated) => None,
             Some(stop_at) => next.filter(|_| self.clock.monotonic() < stop_at),
             None => Some(next.unwrap_or(renew_at).min(renew_at)),
         }

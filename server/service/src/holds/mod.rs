@@ -5,6 +5,7 @@
 
 pub(crate) mod envoy;
 mod holder;
+mod prices;
 mod reporter;
 mod service;
 mod ticket;

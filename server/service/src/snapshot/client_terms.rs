@@ -33,8 +33,7 @@ fn denying_limit(name: &str) -> Limit {
 
 /// Whether a suspension or a block has an effect on the operation.
 fn is_deniable(operation: &Operation<'_>) -> bool {
-    !matches!(operation.charge, Charge::Refund(_))
-        && operation.limit.is_none_or(|limit| limit.id != DENYING_ID)
+    !matches!(operation.charge, Charge::Refund(_)) && !ActiveConfig::is_barred(operation)
 }
 
 fn deny(operation: &mut Operation<'_>, limit: &'static Limit) {
@@ -198,6 +197,11 @@ impl ActiveConfig {
             }
             plan.is_billed |= quota.is_billed();
         }
+    }
+
+    /// Whether a suspension or a block has replaced the operation's limit.
+    pub(crate) fn is_barred(operation: &Operation<'_>) -> bool {
+        operation.limit.is_some_and(|limit| limit.id == DENYING_ID)
     }
 
     /// Lets limits with `overdraft` record the hits that they deny. A rule's calendar month does so

@@ -1,0 +1,119 @@
+//! Seeded histories of one client, whose statuses and books must agree with a plain reference.
+
+mod product;
+mod reference;
+
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::sample::select;
+use proptest::strategy::ValueTree as _;
+use proptest::test_runner::{RngSeed, TestRunner};
+
+use self::product::{Defect, Files, Product};
+use self::reference::{Ending, File, Kind, Reference};
+
+/// One of this many histories runs on a single node's files, and the others on a replica.
+const SINGLE_NODE_EVERY: u64 = 50;
+
+#[derive(Clone, Copy, Debug)]
+enum Step {
+    /// A request with a fixed cost has this ending at once.
+    Start(Kind, Ending),
+    End(usize, Ending),
+    TopUp {
+        id: u64,
+        amount: u64,
+    },
+    ChangeTier,
+    Reload(File),
+    /// An outage of the holder, for so many days.
+    Wait(u64),
+    Restart {
+        is_crash: bool,
+    },
+}
+
+fn history(seed: u64) -> Vec<Step> {
+    let others = select(
+        &[Ending::NotSent, Ending::UpstreamFails, Ending::ClientLeaves, Ending::NoValues][..],
+    );
+    let ending = prop_oneof![1 => (0..30_u64).prop_map(Ending::Complete), 2 => others];
+    let kind = select(&[Kind::Fixed, Kind::Response, Kind::Usage][..]);
+    let file =
+        any::<[bool; 2]>().prop_map(|[is_renamed, is_strict]| File { is_renamed, is_strict });
+    let step = prop_oneof![
+        9 => (kind, ending.clone()).prop_map(|(kind, ending)| Step::Start(kind, ending)),
+        5 => (0..4_usize, ending).prop_map(|(index, ending)| Step::End(index, ending)),
+        2 => (0..4_u64, 1..3_u64).prop_map(|(id, size)| Step::TopUp { id, amount: 25 * size }),
+        2 => Just(Step::ChangeTier),
+        2 => file.prop_map(Step::Reload),
+        2 => select(&[0, 1, 3, 6, 31][..]).prop_map(Step::Wait),
+        1 => any::<bool>().prop_map(|is_crash| Step::Restart { is_crash }),
+    ];
+    let config = ProptestConfig { rng_seed: RngSeed::Fixed(seed), ..Default::default() };
+    vec(step, 10..35).new_tree(&mut TestRunner::new(config)).unwrap().current()
+}
+
+fn run(seed: u64, files: &Files, defect: Option<Defect>) -> Result<(), TestCaseError> {
+    let mut reference = Reference::default();
+    reference.billing_day = [1, 2, 3, 5, 8, 30, 31][seed as usize % 7];
+    let is_single = seed.is_multiple_of(SINGLE_NODE_EVERY);
+    let mut product = Product::new(files, reference.billing_day, is_single, defect);
+    for (number, step) in history(seed).into_iter().enumerate() {
+        let mut end = None;
+        match step {
+            Step::Start(kind, ending) => {
+                let status = reference.start(kind);
+                prop_assert_eq!(product.start(kind), status, "step {}", number);
+                end = (kind == Kind::Fixed && status == 200).then_some((0, ending));
+            }
+            Step::End(index, ending) => end = Some((index, ending)),
+            Step::TopUp { id, amount } => {
+                prop_assert_eq!(
+                    product.top_up(id, amount),
+                    reference.top_up(id, amount),
+                    "step {}",
+                    number
+                );
+            }
+            Step::ChangeTier => {
+                reference.is_pro = !reference.is_pro;
+                product.set_tier(reference.is_pro);
+            }
+            Step::Reload(file) => {
+                reference.file = file;
+                product.reload(file);
+            }
+            Step::Wait(days) => {
+                reference.wait(days);
+                product.wait(days);
+            }
+            Step::Restart { is_crash } => product.restart(is_crash),
+        }
+        if let (Some((back, ending)), count @ 1..) = (end, reference.running.len()) {
+            reference.end(count - 1 - back % count, ending);
+            product.end(count - 1 - back % count, ending);
+        }
+    }
+    // Only a counter has a balance to export.
+    prop_assert_eq!(product.top_up(9, 1), reference.top_up(9, 1));
+    prop_assert_eq!(product.books(), reference.books());
+    Ok(())
+}
+
+#[test]
+fn books_agree_with_the_reference() {
+    let files = Files::new(None);
+    for seed in 0..10_000 {
+        run(seed, &files, None)
+            .unwrap_or_else(|error| panic!("seed {seed}: {error}\n{:?}", history(seed)));
+    }
+}
+
+#[test]
+fn reference_finds_planted_defects() {
+    for defect in [Defect::PriceOfTheEnd, Defect::RenameLosesCredits] {
+        let files = Files::new(Some(defect));
+        assert!((0..200).any(|seed| run(seed, &files, Some(defect)).is_err()), "{defect:?}");
+    }
+}
