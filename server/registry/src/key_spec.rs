@@ -1,9 +1,24 @@
-//! Parameters for creating and updating an API key.
+//! Parameters for creating and updating an API key, and the result.
 
 use tollgate_auth::{ApiKey, KeyStatus, QuotaOverride};
 use tollgate_core::time::Wall;
 
 use super::KeyError;
+
+/// A key with a text that is shown this once.
+pub struct IssuedKey {
+    /// The key's metadata.
+    pub key: ApiKey,
+    /// The text that its owner presents.
+    pub text: String,
+}
+
+/// Without the text.
+impl std::fmt::Debug for IssuedKey {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("IssuedKey").field("key", &self.key).finish_non_exhaustive()
+    }
+}
 
 /// An API key to create.
 #[derive(Clone, Debug, Default)]

@@ -15,25 +15,10 @@ use tollgate_raft::node::WriteError;
 
 use super::record_key::{self, RecordKind};
 use super::store::{deletion, deletion_of};
-use super::{IdempotentIssue, KeyError, KeySpec, KeyUpdate, Registry, codec};
+use super::{IdempotentIssue, IssuedKey, KeyError, KeySpec, KeyUpdate, Registry, codec};
 
 /// Attempts for a change that conflicts with another.
 pub(super) const ATTEMPTS: usize = 8;
-
-/// A key with a text that is shown this once.
-pub struct IssuedKey {
-    /// The key's metadata.
-    pub key: ApiKey,
-    /// The text that its owner presents.
-    pub text: String,
-}
-
-/// Without the text.
-impl std::fmt::Debug for IssuedKey {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("IssuedKey").field("key", &self.key).finish_non_exhaustive()
-    }
-}
 
 /// A key that was made elsewhere.
 pub struct ExternalKey {

@@ -31,6 +31,7 @@ mod names;
 mod provider_scope;
 mod record_cache;
 mod record_key;
+mod record_levels;
 mod revocations;
 mod rollout_owners;
 mod rollout_ownership;
@@ -51,7 +52,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 pub use tollgate_auth::Client;
-use tollgate_auth::{ApiKeyStore as _, CachedKey, KeyQuota, QuotaOverride};
+use tollgate_auth::{ApiKeyStore as _, CachedKey};
 use tollgate_core::time::{Clock, ManualClock, Monotonic, saturating_nanos};
 use tollgate_proto::records::AcmeState;
 use tollgate_raft::machine::ApplyWatcher;
@@ -71,11 +72,12 @@ pub use self::ended_rollouts::EndedRollout;
 pub use self::idempotent_issue::IdempotentIssue;
 use self::index::Index;
 pub use self::key_error::KeyError;
-pub use self::key_spec::{KeySpec, KeyUpdate};
-pub use self::keys::{ExternalKey, ImportSummary, IssuedKey};
+pub use self::key_spec::{IssuedKey, KeySpec, KeyUpdate};
+pub use self::keys::{ExternalKey, ImportSummary};
 pub use self::provider_scope::{ProviderScope, TokenProvider};
 pub use self::record_cache::RecordCache;
 use self::record_key::RecordKind;
+use self::record_levels::{is_of_level_9, is_of_level_11};
 pub use self::revocations::{RevocationRecord, Subject};
 pub use self::rollout_owners::Owners;
 pub use self::rollout_ownership::Ownership;
@@ -374,23 +376,6 @@ impl Registry {
             None => Err(WriteError::NoResponse),
         }
     }
-}
-
-/// Whether an older member would store this record, but not enforce all of it.
-fn is_of_level_9(write: &RecordWrite) -> bool {
-    let Some(value) = &write.value else { return false };
-    let is_new = |own: &QuotaOverride| !matches!(own.quota, KeyQuota::Rate { burst: None, .. });
-    match RecordKind::from_key(&write.key) {
-        Some(RecordKind::Block) => true,
-        Some(RecordKind::ApiKey) => {
-            codec::decode_key("", value).is_some_and(|key| key.overrides.iter().any(is_new))
-        }
-        _ => false,
-    }
-}
-
-fn is_of_level_11(write: &RecordWrite) -> bool {
-    RecordKind::from_key(&write.key) == Some(RecordKind::Client)
 }
 
 /// Omits the records.
