@@ -38,6 +38,11 @@ impl Aliases {
         }
     }
 
+    /// All former and current names.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.keys().map(|name| &**name)
+    }
+
     /// Whether there are no aliases.
     #[inline]
     pub fn is_empty(&self) -> bool {

@@ -824,6 +824,9 @@ pub struct Account {
     pub top_up_times: ::prost::alloc::vec::Vec<u64>,
     #[prost(string, repeated, tag = "30")]
     pub top_up_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The value of `hits` after the latest one that a starting balance has paid.
+    #[prost(uint64, tag = "31")]
+    pub start_paid_until: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WindowTotal {

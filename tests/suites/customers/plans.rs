@@ -10,7 +10,7 @@ use super::{check, items, words};
 const SECTIONS: &str = "limits:
   yearly: {by: [client], limit: 10, window: year, metered: true}
   credits: {by: [client], limit: 100, window: never}
-tiers: {free: {}, pro: {yearly: 1000, credits: 1000}}";
+tiers: {free: {}, pro: {yearly: 1000, credits: 1000}, all: {credits: unlimited}}";
 
 async fn start(more: &str) -> anyhow::Result<Tollgate> {
     let node = Tollgate::builder().node("data_dir: data").sections(SECTIONS).sections(more);
@@ -46,6 +46,7 @@ async fn balances_survive_a_downgrade() -> anyhow::Result<()> {
     let mut node = start("").await?;
     ensure!(check(node.http_addr(), ["credits", "acme"], 1_000).await? == 200);
     node.run_json(&words("credits add credits 500 --client acme --id payment"))?;
+    node.run_json(&words("clients create bolt --tier all"))?;
     node.run_json(&words("credits remove credits 130 --client bolt --id chargeback"))?;
     node.run_json(&words("clients set acme --tier free"))?;
     node.kill()?;

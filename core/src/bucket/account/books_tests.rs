@@ -34,6 +34,17 @@ fn downgrade_keeps_bought_credits() {
 }
 
 #[test]
+fn upgrade_returns_no_spent_credits() {
+    let mut account = Account::default();
+    account.top_up(&credits(100), 1, "a", 500, noon(31)).unwrap();
+    hit(&mut account, &credits(100), 590, 31);
+    hit(&mut account, &credits(1_000), 905, 32);
+    assert_eq!(account.bought(), 5);
+    account.roll_back(&credits(1_000), 905, noon(32));
+    assert_eq!([100, 1_000].map(|limit| account.balance(limit)), [10, 910]);
+}
+
+#[test]
 fn downgrade_makes_no_removal_a_debt() {
     let mut account = Account::default();
     account.top_up(&credits(100), 1, "a", -50, noon(31)).unwrap();

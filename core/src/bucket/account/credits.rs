@@ -1,7 +1,7 @@
 //! A counter's credits: the starting balance that its plan grants, and the top-ups that were bought.
 //!
-//! The starting balance pays for all hits that it covers, and what it has paid stays paid. So a
-//! lower one takes away only its own unspent part.
+//! The starting balance pays first, and a hit stays with the credits that have paid it. So a change
+//! of the plan affects only the unspent part of the starting balance.
 
 use std::sync::Arc;
 
@@ -71,7 +71,7 @@ impl Account {
         now: Now,
     ) -> Result<bool, TopUpConflict> {
         if quota.keeps_books {
-            self.open_books();
+            self.open_books(quota);
         }
         if let Some(earlier) = self.grants().iter().find(|grant| grant.id == id) {
             return if earlier.hits == hits { Ok(false) } else { Err(TopUpConflict) };
@@ -90,8 +90,10 @@ impl Account {
         self.advance(quota, now);
         self.limit = Some(quota.limit);
         self.source = quota.source;
+        // A debt that the starting balance covers must not take the new credits.
+        self.pay_from_start(self.limit, 0);
         self.granted = self.granted.saturating_add(hits);
-        self.pay_from_start();
+        self.pay_from_start(self.limit, 0);
         // A debt stays visible as used hits.
         self.hits_at_top_up = self.hits.min(self.capacity(quota.limit));
         self.rearm_notices();
@@ -110,10 +112,11 @@ impl Account {
     }
 
     /// Migrates a counter of an earlier feature level, as its first charge at level 16 does.
-    pub fn open_books(&mut self) {
+    pub fn open_books(&mut self, quota: &Quota) {
         if !self.keeps_books {
             self.keeps_books = true;
-            self.pay_from_start();
+            let current = (!quota.is_unlimited()).then_some(quota.limit);
+            self.pay_from_start(self.limit.or(current), self.hits);
         }
     }
 
@@ -149,15 +152,17 @@ impl Account {
         self.start(limit).saturating_add_signed(self.granted)
     }
 
-    /// Lets the latest starting balance pay for the hits, and for removals beyond the bought credits.
-    pub(super) fn pay_from_start(&mut self) {
-        let Some(limit) = self.limit.filter(|_| self.keeps_books && self.is_endless) else {
-            return;
-        };
-        let unpaid = self.hits.saturating_sub(self.start_spent);
-        self.start_spent += unpaid.min(limit.saturating_sub(self.start(0)));
-        let debt = self.balance(0).min(0).unsigned_abs();
-        self.start_removed += debt.min(limit.saturating_sub(self.start(0)));
+    /// Lets a starting balance pay for the latest `hits`, and for any debt.
+    pub(super) fn pay_from_start(&mut self, limit: Option<u64>, hits: u64) {
+        let Some(limit) = limit.filter(|_| self.keeps_books && self.is_endless) else { return };
+        let debt = |account: &Self| account.balance(0).min(0).unsigned_abs();
+        let due = hits.max(debt(self)).min(self.hits.saturating_sub(self.start_spent));
+        let paid = due.min(limit.saturating_sub(self.start(0)));
+        if paid > 0 {
+            self.start_spent += paid;
+            self.start_paid_until = self.start_paid_until.max(self.hits - (due - paid));
+        }
+        self.start_removed += debt(self).min(limit.saturating_sub(self.start(0)));
     }
 
     /// The starting balance, or what earlier ones have paid if that is more.

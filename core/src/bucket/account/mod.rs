@@ -58,6 +58,8 @@ pub struct Account {
     pub granted: i64,
     /// The part of `hits` that a starting balance has paid. Top-ups pay the rest.
     pub start_spent: u64,
+    /// `hits` after the latest one that a starting balance has paid.
+    pub start_paid_until: u64,
     /// The credits that were removed from a starting balance, for lack of bought ones.
     pub start_removed: u64,
     /// `hits` at the latest top-up, from which the use of the balance is measured.
@@ -149,7 +151,7 @@ impl Account {
         if self.counts(quota) {
             self.note_day(quota, now);
             self.hits = self.hits.saturating_add(hits);
-            self.pay_from_start();
+            self.pay_from_start(self.limit, hits);
         }
         if quota.is_metered || self.window.hits > 0 {
             let today = Day::at(now.epoch, quota.period.utc_offset);
@@ -201,7 +203,8 @@ impl Account {
     /// Gives the limit's own hits back. Credits from top-ups stay as they are, and so do the totals.
     pub(super) fn reset(&mut self, now: Now) {
         if self.is_endless {
-            let bought = self.hits.saturating_sub(self.limit.unwrap_or(0).max(self.start_spent));
+            let own = if self.keeps_books { self.start_spent } else { self.limit.unwrap_or(0) };
+            let bought = self.hits.saturating_sub(own);
             self.granted = self.granted.saturating_sub_unsigned(bought);
         }
         self.give_back(self.hits);
@@ -300,10 +303,13 @@ impl Account {
         self.unmeter(hits, self.day);
     }
 
-    /// Lowers the hits that count against the limit. Bought credits return first.
+    /// Lowers the hits that count against the limit. The latest ones return to the credits that
+    /// have paid them.
     fn give_back(&mut self, hits: u64) {
         self.hits = self.hits.saturating_sub(hits);
-        let marks = [&mut self.hits_at_top_up, &mut self.start_spent];
+        let to_start = self.start_paid_until.saturating_sub(self.hits);
+        self.start_spent = self.start_spent.saturating_sub(to_start).min(self.hits);
+        let marks = [&mut self.hits_at_top_up, &mut self.start_paid_until];
         for mark in marks.into_iter().chain(&mut self.hits_before_day) {
             *mark = self.hits.min(*mark);
         }

@@ -15,7 +15,7 @@ impl Account {
         (self.is_endless, self.notifies) = (quota.window.is_endless(), quota.notifies);
         self.keeps_old_days = quota.keeps_old_days;
         if quota.keeps_books {
-            self.open_books();
+            self.open_books(quota);
         }
         if now.epoch < self.window.ends {
             return;

@@ -2,6 +2,7 @@
 
 use tollgate_admin_api::view::{CreditBalance, CreditBalances, CreditGrant};
 use tollgate_core::bucket::Grant;
+use tollgate_core::limit::{Quota, Window};
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format::rfc3339;
 
@@ -36,11 +37,12 @@ fn balance(active: &ActiveConfig, counter: Exported<'_>, has_grants: bool) -> Cr
     let quota = active.with_operation_at(counter.key, counter.text, counter.now, |operation| {
         let quota = active.current_quota(operation, account.applied_quota());
         // An unlimited tier has no balance, so show the one that the client has without it.
-        if quota.is_unlimited() { operation.quota } else { quota }
+        let own = active.named_limit_of(operation).and_then(|limit| limit.quota);
+        own.filter(|_| quota.is_unlimited()).unwrap_or(quota)
     });
     // Below feature level 16 too, the starting balance has paid for the first hits.
     let mut migrated = account.clone();
-    migrated.open_books();
+    migrated.open_books(&quota.unwrap_or(Quota::per_window(0, Window::ENDLESS)));
     let account = if quota.is_some_and(|quota| quota.keeps_books) { &migrated } else { account };
     let balance = account.balance(quota.map(|quota| quota.limit).or(account.limit).unwrap_or(0));
     let named = account.grants().iter().filter(|grant| has_grants && !grant.name.is_empty());

@@ -70,7 +70,8 @@ impl ClientHandler<'_> {
     pub(crate) async fn history(&self, query: &HistoryQuery) -> ApiResult<UsageHistory> {
         let active = self.decider.snapshot();
         let now = self.decider.now().epoch;
-        let mut export = Export { query, active: &active, now, cut: BTreeSet::new() };
+        let mut export =
+            Export { query, active: &active, now, cut: BTreeSet::new(), has_current_tiers: false };
         let has_totals = |it: &Account| it.window.hits > 0 || it.past.is_some();
         let page = self
             .export(&query.export, &active, has_totals, |counter| export.rows(&counter))
@@ -87,6 +88,8 @@ struct Export<'a> {
     now: Wall,
     /// The limits with a counter whose windows do not reach back to the period.
     cut: BTreeSet<String>,
+    /// Whether a closed window has the tier of its client's record, for lack of its own.
+    has_current_tiers: bool,
 }
 
 impl Export<'_> {
@@ -132,6 +135,8 @@ impl Export<'_> {
             for mut line in parts {
                 // Beside known tiers, the record's tier would be a misleading guess.
                 line.terms = line.terms.or(is_split.then_some(Terms { tier: None, quota: None }));
+                let has_tier = counter.record.as_ref().is_some_and(|record| record.tier.is_some());
+                self.has_current_tiers |= has_tier && line.terms.is_none() && window.ends <= now;
                 rows.push(UsageTotal {
                     start: Some(rfc3339(window.starts)),
                     end: Some(rfc3339(window.ends)),
@@ -150,6 +155,11 @@ impl Export<'_> {
             )
         };
         let mut warnings: Vec<_> = self.cut.iter().map(cut).collect();
+        if self.has_current_tiers {
+            let message = "totals from before feature level 16 show the client's current tier; \
+                           `tollgate clients show` lists its changes";
+            warnings.push(message.to_owned());
+        }
         let oldest = Day(Day::at(self.now, 0).0.saturating_sub(DAYS_MAX));
         if *is_by_day && period.as_ref().is_some_and(|period| period.start < oldest) {
             warnings.push(format!(

@@ -42,7 +42,7 @@ pub(crate) fn with_credits(quota: Quota, bucket: impl FnOnce() -> Option<Bucket>
     let bucket = quota.window.is_endless().then(bucket).flatten();
     let Some(Bucket::Account(mut account)) = bucket else { return quota };
     if quota.keeps_books {
-        account.open_books();
+        account.open_books(&quota);
     }
     Quota { limit: account.quota_for(quota.limit), ..quota }
 }

@@ -89,8 +89,9 @@ impl Definitions {
 
     /// Whether [`Self::refusal`] can find anything, so that a reload must read the stored data.
     pub fn may_refuse(&self, active: &Self) -> bool {
-        let has_lost_names =
-            !active.routes.is_subset(&self.routes) || !active.providers.is_subset(&self.providers);
+        let has_lost_names = !active.routes.is_subset(&self.routes)
+            || !active.providers.is_subset(&self.providers)
+            || active.tiers != self.tiers;
         let is_at_risk = |old: &RouteLimit| {
             let name = old.stored_name();
             let has_credits = old.quota.is_some_and(|it| it.window.is_endless());
@@ -101,8 +102,7 @@ impl Definitions {
                 && (!self.retired.iter().any(|it| **it == **name)
                     || self.is_left_retired(active, name))
         };
-        active.limits.values().any(is_at_risk)
-            || !active.renames.is_empty() && active.renames != self.renames
+        active.limits.values().any(is_at_risk) || active.renames != self.renames
     }
 
     /// The lack for which a reload from `active` is refused: it would strand a balance, restart a
@@ -115,10 +115,10 @@ impl Definitions {
         let Renames { limits, tiers, providers } = &*active.renames;
         // A rollback may remove a metered limit or a route, and cannot confirm that.
         let is_refused = match (&lack, on.kind) {
+            (_, Kind::Credits) => true,
             (Lack::Tier(name), _) => {
                 tiers.all(name).iter().any(|it| self.lacking_tier(it).is_none())
             }
-            (_, Kind::Credits) => true,
             (Lack::Form | Lack::StoredName, Kind::History) => was_billed,
             (Lack::Limit | Lack::StoredName, _) => {
                 limits.all(&on.name).iter().any(|it| self.limit(it).is_some())

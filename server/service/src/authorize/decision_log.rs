@@ -12,7 +12,7 @@ use tollgate_config::authorization::DecisionLog;
 use tollgate_core::limit::headers::{POLICY, RATE_LIMIT};
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 
-use super::limits::Headers;
+use super::limit_result::Headers;
 use super::{AuthzResult, DecisionId};
 use crate::events::{self, log};
 use crate::origin::Origin;

@@ -13,6 +13,7 @@ mod decision_log;
 mod envoy;
 mod file_revocations;
 mod forward_auth;
+mod limit_result;
 mod limits;
 mod matched_limits;
 mod observe;
@@ -56,7 +57,8 @@ pub(crate) use self::envoy::{
     denied as envoy_denial, parse_request as parse_envoy_request, response,
 };
 pub(crate) use self::forward_auth::ProxyKind;
-use self::limits::{Headers, LimitResult, RequestLimits, overrule};
+use self::limit_result::{Headers, LimitResult};
+use self::limits::{RequestLimits, overrule};
 pub use self::passthrough::HttpAuthz;
 use self::passthrough::Passthrough;
 pub use self::preview::{LimitPreview, PreviewedCounter, preview_limits};

@@ -14,7 +14,8 @@ use tollgate_core::limit::{Excess, NAMED_DOMAIN, Quota};
 use tollgate_registry::Block;
 
 use super::applied::LimitReport;
-use super::limits::{LimitDenial, LimitResult, RequestLimits, overrule};
+use super::limit_result::{LimitDenial, LimitResult};
+use super::limits::{RequestLimits, overrule};
 use crate::decide::{CallOptions, CheckResult, DecideError, Decider, PreviewResult};
 use crate::snapshot::ActiveConfig;
 

@@ -135,6 +135,8 @@ impl<'a> Product<'a> {
         let route = format!("{kind:?}").to_lowercase();
         let request = AuthRequest {
             method: "POST",
+            scheme: "http",
+            host: "api",
             target: &format!("/{route}"),
             headers: Headers::by_line(vec![("x-api-key", self.key.as_bytes())]),
             context: vec![(REPORTS_END_KEY, "true"), (REFUNDS_KEY, "true")],

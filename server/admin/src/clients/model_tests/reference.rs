@@ -55,6 +55,8 @@ pub(super) struct Reference {
     payments: BTreeMap<u64, u64>,
     /// The credits that a starting balance has paid.
     covered: u64,
+    /// The credits that were spent after the last of those.
+    spent_since: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -152,9 +154,11 @@ impl Reference {
             None => self.charge(request, 0, false),
         };
         let kept = cost.min(self.charges[earlier].hits);
-        self.charges[earlier].hits = kept;
+        let refund = std::mem::replace(&mut self.charges[earlier].hits, kept) - kept;
         self.charges[earlier].is_estimated = is_estimated;
-        self.covered = self.covered.min(self.spent());
+        let to_bought = refund.min(self.spent_since);
+        self.spent_since -= to_bought;
+        self.covered = self.covered.saturating_sub(refund - to_bought);
         self.charge(request, cost - kept, is_estimated);
     }
 
@@ -173,7 +177,7 @@ impl Reference {
     pub(super) fn top_up(&mut self, id: u64, amount: u64) -> Option<i64> {
         let start = self.file.credits(self.is_pro);
         if !self.payments.contains_key(&id) {
-            self.cover(start);
+            self.cover(start, 0);
         }
         (*self.payments.entry(id).or_insert(amount) == amount).then(|| self.balance(start))
     }
@@ -198,13 +202,20 @@ impl Reference {
     fn charge(&mut self, request: Request, hits: u64, is_estimated: bool) -> usize {
         self.charges.push(Charge { request, month: self.month(), hits, is_estimated });
         if hits > 0 {
-            self.cover(request.file.credits(request.is_pro));
+            self.cover(request.file.credits(request.is_pro), hits);
         }
         self.charges.len() - 1
     }
 
-    fn cover(&mut self, start: u64) {
-        self.covered = self.covered.max(start.min(self.spent()));
+    /// The starting balance pays new hits and debts, one credit after the other.
+    fn cover(&mut self, start: u64, hits: u64) {
+        self.spent_since += hits;
+        let mut due = hits.max(self.balance(0).min(0).unsigned_abs());
+        while due > 0 && self.covered < start {
+            due -= 1;
+            self.covered += 1;
+            self.spent_since = self.spent_since.min(due);
+        }
     }
 
     fn spent(&self) -> u64 {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use tollgate_auth::{Expression, Policy, PolicyError, Renames, ResultType, parse_network};
 
-use super::Field;
+use super::{Field, former_names};
 
 type Compiled<T> = Result<Arc<T>, PolicyError>;
 
@@ -43,15 +43,11 @@ impl Expressions {
     pub(super) fn refuse_former_names(&self, field: &Field<'_>, text: &str) {
         let Renames { tiers, providers, .. } = &*self.renames;
         for (variable, aliases) in [("identity.tier", tiers), ("identity.provider", providers)] {
-            for term in text.split(['&', '|', '?']).filter(|term| term.contains(variable)) {
-                let literals = || term.split(['\'', '"']).skip(1).step_by(2);
-                let is_stale = |name: &&str| !literals().any(|it| it == aliases.current(name));
-                if let Some(former) = literals().find(is_stale) {
-                    field.reject(
-                        format!("`{variable}` is never `{former}`, which is a former name"),
-                        format!("write `{}`", aliases.current(former)),
-                    );
-                }
+            if let Some(former) = former_names::find(text, variable, aliases) {
+                field.reject(
+                    format!("`{variable}` is never `{former}`, which is a former name"),
+                    format!("write `{}`", aliases.current(former)),
+                );
             }
         }
     }

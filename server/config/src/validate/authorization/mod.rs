@@ -4,6 +4,7 @@ mod api_keys;
 mod certificate;
 mod challenges;
 mod expressions;
+mod former_names;
 mod introspection;
 mod jwks;
 mod jwt;
