@@ -233,6 +233,9 @@ fn measure(
         Ok(response) if response.body().is_relayed() || response.status().is_informational() => {
             ResponseBody::attach_meter(response, meter);
         }
+        // An upstream works on the messages of a stream as they arrive.
+        Err(UpstreamError::BodyAborted | UpstreamError::BodyTimeout) => meter.fail(true, None),
+        Err(UpstreamError::BodyTooLong) if meter.is_grpc() => meter.fail(true, None),
         Ok(_) | Err(UpstreamError::Deadline) => meter.fail(record.reached_upstream, None),
         Err(error) => {
             let status = Some(EdgeError::from(*error).status).filter(StatusCode::is_server_error);

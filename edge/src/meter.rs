@@ -19,7 +19,7 @@ use tokio_util::task::TaskTracker;
 use tollgate_core::response::{Output, Prompt, ResponseSelection, ResponseSummary, UsageFormat};
 use tollgate_usage::{BodyHead, Scanner};
 
-use crate::grpc::grpc_status;
+use crate::grpc::{grpc_status, is_grpc};
 
 type BodyError = Box<dyn std::error::Error + Send + Sync>;
 type Polled = Option<Result<Frame<Bytes>, BodyError>>;
@@ -76,6 +76,7 @@ struct State {
     owns_connection: bool,
     /// The upstream's stream may still be open.
     is_cut_short: bool,
+    is_grpc: bool,
     /// The caller's own timeout.
     deadline: Option<Duration>,
     /// The edge's status for an upstream that did not respond.
@@ -140,11 +141,16 @@ impl Meter {
     ) {
         let state = &mut *self.state.borrow_mut();
         state.deadline = deadline;
+        state.is_grpc = !owns_connection && is_grpc(headers);
         (state.response.reached_upstream, state.owns_connection) = (true, owns_connection);
         if self.selection.as_ref().is_some_and(|it| it.reads_body()) {
             headers.insert(ACCEPT_ENCODING, HeaderValue::from_static("identity"));
             headers.remove(RANGE);
         }
+    }
+
+    pub(crate) fn is_grpc(&self) -> bool {
+        self.state.borrow().is_grpc
     }
 
     /// Notes that no upstream has responded. `status` is the edge's, unless the caller is at fault.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use tollgate_core::descriptor::{HITS_MAX, Override};
 use tollgate_core::response::{ResponseSummary, Usage};
 
+use super::field_mask::masks_usage;
 use super::{Cost, Estimate, LimitInput, ResponseCost, RouteLimit, Uncounted};
 use crate::policy::Values;
 use crate::reasons;
@@ -68,6 +69,11 @@ impl RouteLimit {
             return Err(self.refuse(reasons::END_NOT_REPORTED, &message));
         }
         let Some(cost) = self.response_cost() else { return Ok(hits) };
+        if masks_usage(cost, input.request) {
+            let message =
+                "a field mask must select the whole usage, from which the request is charged";
+            return Err(self.refuse(reasons::INVALID_COST, message));
+        }
         let saved = save(cost, input);
         if !serde_json::to_vec(&saved).is_ok_and(|text| text.len() <= SAVED_BYTES_MAX) {
             let message =

@@ -3,6 +3,7 @@
 
 mod attribute;
 mod canonical;
+mod field_mask;
 mod hold;
 mod input;
 mod merge;

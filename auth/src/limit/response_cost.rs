@@ -177,7 +177,11 @@ impl ResponseCost {
     ) -> (u64, CostBasis) {
         let saved = source.with_fraction(&estimate.saved, response);
         let usage = source.read(response);
-        if response.status >= Some(300) || response.has_failed && response.output == Output::None {
+        // An accepted background job goes on after its stream has broken.
+        let goes_on =
+            !response.is_complete && response.prompt.as_ref().is_some_and(|it| it.is_background);
+        let has_failed_early = response.has_failed && response.output == Output::None && !goes_on;
+        if response.status >= Some(300) || has_failed_early {
             let cost = usage.and_then(|usage| self.evaluate(&saved, response, Some(&usage)));
             return cost.map_or((0, CostBasis::UpstreamError), |hits| (hits, CostBasis::Response));
         }

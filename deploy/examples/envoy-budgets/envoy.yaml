@@ -43,12 +43,13 @@ static_resources:
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
               domain: tollgate.settle
-              timeout: 5s
+              timeout: 60s # lets the retries outlast a restart of Tollgate
               failure_mode_deny: true
               rate_limit_service:
                 transport_api_version: V3
                 grpc_service:
                   envoy_grpc: {cluster_name: tollgate}
+                  retry_policy: {retry_on: "5xx,unavailable", num_retries: 60, retry_back_off: {base_interval: 0.1s, max_interval: 2s}}
                   initial_metadata: [{key: authorization, value: "Bearer PROXY_TOKEN"}]
               rate_limits:
               - actions: # confirms that the request runs
@@ -167,6 +168,7 @@ static_resources:
               "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
   clusters:
   - name: tollgate
+    circuit_breakers: {thresholds: [max_retries: 10000]}
     typed_extension_protocol_options:
       envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
         "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions

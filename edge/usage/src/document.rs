@@ -3,7 +3,6 @@
 //! Members come in any order, so they are collected here and judged when the document ends.
 
 use crate::fields::{Count, Counts, Field, add_counts, has_any, parse_count};
-use crate::tokenizer::TOKEN_BYTES_MAX;
 
 #[derive(Debug, Default)]
 pub(crate) struct Document {
@@ -15,6 +14,7 @@ pub(crate) struct Document {
     pub(crate) has_finish_reason: bool,
     /// The length of its generated text.
     pub(crate) delta_bytes: usize,
+    pub(crate) has_media: bool,
     pub(crate) has_error: bool,
     pub(crate) extra: Option<Box<ExtraIterations>>,
 }
@@ -35,20 +35,17 @@ impl Document {
     pub(crate) fn enter(&mut self, field: Field) -> bool {
         self.has_choice |= field == Field::Choice;
         self.has_error |= field == Field::Error;
+        self.has_media |= field == Field::Media;
         if field == Field::Iteration {
             self.extra.get_or_insert_default().end_iteration();
         }
-        matches!(field, Field::Parent | Field::Choice | Field::Iteration)
+        matches!(field, Field::Parent | Field::Choice | Field::Iteration | Field::Call)
     }
 
     /// Notes a scalar; `None` is one that was too long to keep.
     pub(crate) fn set(&mut self, field: Field, text: Option<&[u8]>) {
-        let Some(text) = text else {
-            if field == Field::Delta {
-                self.delta_bytes += TOKEN_BYTES_MAX;
-            }
-            return;
-        };
+        self.has_media |= field == Field::Media;
+        let Some(text) = text else { return };
         let string = if let [b'"', inner @ .., b'"'] = text { inner } else { &[] };
         match field {
             Field::Count(count) => {
@@ -67,6 +64,7 @@ impl Document {
             Field::ChoiceIndex => self.has_second_choice |= text != b"0",
             Field::FinishReason => self.has_finish_reason |= !string.is_empty(),
             Field::Delta => self.delta_bytes += string.len(),
+            Field::Call => self.delta_bytes += text.len(),
             Field::IterationType => {
                 let extra = self.extra.get_or_insert_default();
                 extra.has_fallback |= string == b"fallback_message";
@@ -75,7 +73,7 @@ impl Document {
             Field::IterationCount(count) => {
                 self.extra.get_or_insert_default().current[count as usize] = parse_count(text);
             }
-            Field::Parent | Field::Choice | Field::Iteration | Field::Model => {}
+            Field::Parent | Field::Choice | Field::Iteration | Field::Model | Field::Media => {}
         }
     }
 

@@ -7,6 +7,9 @@ use tollgate_core::response::UsageFormat;
 /// A model's name is cut to this length, because it reaches logs and expressions.
 const MODEL_BYTES_MAX: usize = 128;
 
+/// Bounds the depth to which a call's arguments are measured.
+const CALL_POINTER_MAX: usize = 256;
+
 /// The average for English text in the vendors' vocabularies.
 pub(crate) const BYTES_PER_TOKEN: u64 = 4;
 
@@ -31,6 +34,10 @@ pub(crate) enum Field {
     FinishReason,
     /// A piece of generated text.
     Delta,
+    /// A generated call or program, or any part of one.
+    Call,
+    /// Output whose length says nothing about its tokens.
+    Media,
 }
 
 /// A number of tokens, as the vendor defines it.
@@ -160,6 +167,13 @@ fn gemini(pointer: &[u8]) -> Option<Field> {
             _ => match in_element(inner, b"/content/parts/")? {
                 b"" => Field::Parent,
                 b"/text" => Field::Delta,
+                b"/inlineData" | b"/fileData" => Field::Media,
+                part if part.len() > CALL_POINTER_MAX => Field::Media,
+                part if part.starts_with(b"/functionCall")
+                    || part.starts_with(b"/executableCode") =>
+                {
+                    Field::Call
+                }
                 _ => return None,
             },
         });
@@ -185,6 +199,7 @@ fn interactions(pointer: &[u8]) -> Option<Field> {
         b"/event_type" => Field::Type,
         b"/delta" | b"/delta/content" | b"/metadata" => Field::Parent,
         b"/delta/text" | b"/delta/arguments" | b"/delta/content/text" => Field::Delta,
+        b"/delta/data" | b"/delta/uri" => Field::Media,
         _ => match pointer.strip_prefix(b"/interaction").unwrap_or(pointer) {
             b"" => Field::Parent,
             b"/model" => Field::Model,

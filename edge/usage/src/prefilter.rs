@@ -71,9 +71,10 @@ impl Prefilter {
         self.pointer_names.as_ref().is_none_or(|names| find_value(names, data, is_set).is_some())
     }
 
-    /// Whether an event may report an error.
-    pub(crate) fn may_have_error(&self, data: &[u8]) -> bool {
-        self.format.is_some() && ERROR.iter().any(|word| word.find(data).is_some())
+    /// Whether an event may report an error, or have other output than text.
+    pub(crate) fn may_have_error_or_media(&self, data: &[u8]) -> bool {
+        matches!(self.format, Some(UsageFormat::Gemini | UsageFormat::GeminiInteractions))
+            || self.format.is_some() && ERROR.iter().any(|word| word.find(data).is_some())
     }
 
     /// Whether an event of a chat stream has a finish reason.

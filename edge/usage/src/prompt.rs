@@ -182,7 +182,12 @@ impl<'de> Visitor<'de> for Walk<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
+        let mut is_reference = None;
         while let Some(name) = map.next_key::<String>()? {
+            // A stored item needs only its `id`.
+            if name != "type" {
+                is_reference = Some(name == "id" && is_reference != Some(false));
+            }
             self.text.bytes += name.len() as u64;
             let place = match (self.place, &*fold(&name)) {
                 (Place::FreeForm, _) => Place::FreeForm,
@@ -197,6 +202,7 @@ impl<'de> Visitor<'de> for Walk<'_> {
             };
             map.next_value_seed(Walk { text: self.text, place })?;
         }
+        self.text.has_hidden_work |= is_reference == Some(true) && self.place == Place::Content;
         Ok(())
     }
 }

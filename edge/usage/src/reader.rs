@@ -64,7 +64,7 @@ impl Reader {
     /// Reads an event that has neither usage nor a selected value.
     fn skim(&mut self, data: &[u8]) {
         let bytes = self.prefilter.delta_bytes(data);
-        if bytes == 0 && self.prefilter.may_have_error(data) {
+        if bytes == 0 && self.prefilter.may_have_error_or_media(data) {
             self.feed(data);
             self.end_event();
             return;
@@ -174,6 +174,10 @@ impl Visitor for Found {
                 *value = Some(String::from_utf8_lossy(text).into_owned());
             }
         }
+    }
+
+    fn long_scalar(&mut self, pointer: &[u8], bytes: usize) {
+        self.tally.iter_mut().for_each(|tally| tally.long_scalar(pointer, bytes));
     }
 
     fn end_document(&mut self) {

@@ -102,6 +102,9 @@ pub(crate) struct Bounds {
     caps: [Option<u64>; OUTPUT_CAPS.len()],
     was_null: [bool; OUTPUT_CAPS.len()],
     has_own_cap: bool,
+    /// A legacy completion ignores every cap but `max_tokens`.
+    is_legacy: bool,
+    has_legacy_cap: bool,
     has_config: bool,
     is_unbounded: bool,
     choices: u64,
@@ -134,6 +137,7 @@ impl Bounds {
                 self.add_fallbacks(member.value);
             }
             ("prompt", UsageFormat::OpenAiChat) => {
+                self.is_legacy = true;
                 // A list of numbers is one prompt.
                 if let [b'[', rest @ ..] = member.value
                     && matches!(rest.trim_ascii_start(), [b'"' | b'[', ..])
@@ -142,7 +146,9 @@ impl Bounds {
                 }
             }
             _ => {
-                self.has_own_cap |= is_own_cap(format, b"", member);
+                let is_own = is_own_cap(format, b"", member);
+                self.has_own_cap |= is_own;
+                self.has_legacy_cap |= is_own && member.folded_name == "maxtokens";
                 self.add(member);
             }
         }
@@ -152,7 +158,9 @@ impl Bounds {
         (!self.has_second_model).then(|| RequestSize {
             bytes: body.len() as u64,
             output_cap: self.caps.into_iter().flatten().max(),
-            is_cap_binding: self.has_own_cap && !self.is_unbounded,
+            is_cap_binding: self.has_own_cap
+                && !self.is_unbounded
+                && (self.has_legacy_cap || !self.is_legacy),
             choices: self.choices.max(1).saturating_mul(self.runs.max(1)),
             model: self.model.unwrap_or_default(),
         })

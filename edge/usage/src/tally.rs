@@ -24,6 +24,7 @@ pub(crate) struct Tally {
     /// The latest event suggests that no more text follows.
     has_text_ended: bool,
     has_error: bool,
+    has_media: bool,
     has_second_choice: bool,
     has_finish_reason: bool,
     finality: Finality,
@@ -54,6 +55,7 @@ impl Tally {
             delta_bytes: 0,
             has_text_ended: false,
             has_error: false,
+            has_media: false,
             has_second_choice: false,
             has_finish_reason: false,
             finality: Finality::Interim,
@@ -86,7 +88,10 @@ impl Tally {
     /// Sets the summary's `has_failed` and `output`. With `shows_text`, all output comes as deltas.
     pub(crate) fn describe(&self, shows_text: bool, summary: &mut ResponseSummary) {
         summary.has_failed |= self.has_error;
-        if self.deltas > 0 {
+        if self.has_media {
+            summary.output = Output::Opaque;
+            summary.prompt.iter_mut().for_each(|prompt| prompt.has_hidden_work = true);
+        } else if self.deltas > 0 {
             summary.output = Output::Text;
         } else if shows_text || self.has_error {
             summary.output = Output::None;
@@ -212,6 +217,13 @@ impl Visitor for Tally {
         }
     }
 
+    fn long_scalar(&mut self, pointer: &[u8], bytes: usize) {
+        if let Some(Field::Delta | Field::Call) = Field::at(self.format, pointer) {
+            // Without its quotes.
+            self.current.delta_bytes += bytes - 2;
+        }
+    }
+
     fn end_document(&mut self) {
         let document = std::mem::take(&mut self.current);
         self.documents += 1;
@@ -219,6 +231,7 @@ impl Visitor for Tally {
         self.has_second_choice |= document.has_second_choice;
         self.has_finish_reason |= document.has_finish_reason;
         self.has_error |= document.has_error;
+        self.has_media |= document.has_media;
         match document.delta_bytes {
             0 => self.end_text(),
             bytes => self.add_delta(bytes),

@@ -17,6 +17,8 @@ pub(crate) trait Visitor {
     fn enter(&mut self, pointer: &[u8]) -> bool;
     /// A scalar as it was written; `None` if it is too long.
     fn scalar(&mut self, pointer: &[u8], text: Option<&[u8]>);
+    /// The length of a scalar that is too long.
+    fn long_scalar(&mut self, _pointer: &[u8], _bytes: usize) {}
     /// The outermost object or array has closed.
     fn end_document(&mut self) {}
 }
@@ -33,6 +35,8 @@ pub(crate) struct Tokenizer {
     expects_name: bool,
     /// The part of the current token that came in earlier pieces.
     partial: Vec<u8>,
+    /// The bytes of that token for which there was no room.
+    dropped: usize,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -62,6 +66,7 @@ impl Tokenizer {
         self.pointer.clear();
         self.entered.clear();
         self.partial.clear();
+        self.dropped = 0;
     }
 
     /// Reports a document that is a bare number or boolean, which only the input's end delimits.
@@ -108,6 +113,7 @@ impl Tokenizer {
             self.keep(&input[..end]);
             let whole = std::mem::take(&mut self.partial);
             self.report(&whole, visitor);
+            self.dropped = 0;
         }
         end
     }
@@ -130,11 +136,15 @@ impl Tokenizer {
         // One byte beyond the bound marks the token as too long.
         let room = TOKEN_BYTES_MAX + 1 - self.partial.len();
         self.partial.extend_from_slice(&piece[..piece.len().min(room)]);
+        self.dropped = self.dropped.saturating_add(piece.len().saturating_sub(room));
     }
 
     fn report(&mut self, token: &[u8], visitor: &mut impl Visitor) {
         if self.skipped_depth > 0 {
             return;
+        }
+        if token.len() > TOKEN_BYTES_MAX && !self.expects_name {
+            visitor.long_scalar(&self.pointer, token.len().saturating_add(self.dropped));
         }
         let token = (token.len() <= TOKEN_BYTES_MAX).then_some(token);
         if !std::mem::take(&mut self.expects_name) {

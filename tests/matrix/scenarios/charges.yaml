@@ -28,6 +28,7 @@ config:
     repriced: *priced
     doomed: {<<: *priced, hold_for: 5s}
     background: {<<: *priced, limits: [{<<: *tokens, usage: openai_responses}]}
+    masked: {<<: *priced, limits: [{<<: *tokens, usage: gemini}]}
 steps:
   # Complete.
   - {bill: /flat, model: json, expect: {fixed: 5}}
@@ -38,6 +39,7 @@ steps:
   - {bill: /gone-flat, model: json, needs: refunds, expect: {fixed: 0, settled: "*not_sent"}}
   - {bill: /priced-denied, model: json, needs: ends, expect: &free {fixed: 0, by_status: 0, by_member: 0, by_header: 0, by_tokens: 0}}
   - {bill: /priced, model: json, body: [], needs: edge_replies, expect: *free}
+  - {bill: /masked, model: json, headers: {x-goog-fieldmask: candidates}, needs: ends, expect: {by_tokens: 0}}
   - {bill: /gone-priced, model: json, needs: ends, expect: *free}
   # The upstream fails before any output.
   - {bill: /flat, model: "${it}", each: ["500", reset], expect: {fixed: 5}}
@@ -57,6 +59,7 @@ steps:
   - {bill: /priced, model: "200", needs: ends, expect: {fixed: 5, by_status: 10, by_member: 40, by_header: 7, by_tokens: 100, settled: "*no_usage estimated=true"}}
   - {bill: /priced, model: long, needs: missing_usage, expect: {by_tokens: 160}}
   - {bill: /background, model: "200", body: {background: true, max_output_tokens: 8000}, needs: background, expect: {by_tokens: 8000}}
+  - {bill: /background, model: headers, body: {background: true, max_output_tokens: 8000}, needs: edge_replies, expect: {by_tokens: 8000}}
   - {bill: /background, model: "200", body: {background: true, max_tokens: 1}, needs: background, expect: {by_tokens: 0}}
   # The price is that of the admission.
   - bill: /repriced

@@ -3,7 +3,7 @@
 use anyhow::ensure;
 use serde_json::json;
 use tokio::io::AsyncWriteExt as _;
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
 use tollgate_tests::cluster::{Cluster, ClusterOptions};
 use tollgate_tests::http;
 use tollgate_tests::tollgate::Tollgate;
@@ -97,5 +97,28 @@ async fn leaving_during_the_decision_is_free() -> anyhow::Result<()> {
         ensure!(status(&mut send(edge, "/edit", "").await?).await? >= 500);
         wait_remaining(member.addresses().http, "bill", 100, TIMEOUT).await?;
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn unfinished_upload_is_billed() -> anyhow::Result<()> {
+    let upstream = TcpListener::bind("127.0.0.1:0").await?;
+    let sections = format!(
+        "limits: {{bill: {{limit: 100, window: never}}, slots: {{concurrent: 1}}}}
+routes: [{{id: a, auth: none, limits: [slots, {{name: bill, usage: 'header:n', reserve: 7}}], upstream: a}}]
+upstreams: {{a: {{endpoints: ['{}']}}}}",
+        upstream.local_addr()?
+    );
+    let node =
+        Tollgate::builder().node("data_dir: data").edge("").sections(&sections).start().await?;
+    let mut client = TcpStream::connect(node.edge_addr()?).await?;
+    client
+        .write_all(b"PUT / HTTP/1.1\r\nhost: a\r\ntransfer-encoding: chunked\r\n\r\n1\r\na\r\n")
+        .await?;
+    let (received, _) = tokio::time::timeout(TIMEOUT, upstream.accept()).await??;
+    received.peek(&mut [0]).await?;
+    drop(client);
+    wait_remaining(node.http_addr(), "slots", 1, TIMEOUT).await?;
+    ensure!(remaining(node.http_addr(), "bill").await? == 93);
     Ok(())
 }

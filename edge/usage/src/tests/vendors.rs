@@ -4,10 +4,11 @@
 use serde_json::{Value, json};
 use tollgate_core::response::Output;
 use tollgate_core::response::UsageFormat::{
-    self, Anthropic, GeminiInteractions, OpenAiChat, OpenAiResponses,
+    self, Anthropic, Gemini, GeminiInteractions, OpenAiChat, OpenAiResponses,
 };
 
 use super::{Case, DELTA, USAGE, events};
+use crate::read_prompt;
 
 #[test]
 fn variants_have_their_billed_tokens() {
@@ -47,4 +48,39 @@ fn usage_is_awaited_after_the_text() {
         scanner.scan(events(&[event; 3]).into());
         assert_eq!(scanner.awaits_usage(), awaits, "{event}");
     }
+}
+
+#[test]
+fn output_counts_in_any_form_and_length() {
+    let text = "a".repeat(2_000);
+    let part = |part| json!({"candidates": [{"content": {"parts": [part]}}]});
+    for (format, event, output, tokens) in [
+        (OpenAiChat, json!({"choices": [{"delta": {"content": text}}]}), Output::Text, 500),
+        (Gemini, part(json!({"functionCall": {"args": {"a": [text]}}})), Output::Text, 500),
+        (Gemini, part(json!({"executableCode": {"code": text}})), Output::Text, 500),
+        (Gemini, part(json!({"inlineData": {"data": text}})), Output::Opaque, 0),
+    ] {
+        for before in [events(&[]), events(&["{}"; 3])] {
+            let body = before + &events(&[&event.to_string()]);
+            let (summary, _) = Case::aborted(format).run(body.as_bytes().chunks(700));
+            assert_eq!(
+                (summary.output, summary.usage.unwrap_or_default().output),
+                (output, tokens)
+            );
+        }
+    }
+}
+
+#[test]
+fn short_forms_shrink_no_charge() {
+    let read = |format, body: Value| read_prompt(format, body.to_string().as_bytes()).unwrap();
+    assert!(read(OpenAiResponses, json!({"input": [{"id": "m"}]})).has_hidden_work);
+    assert!(
+        !read(OpenAiResponses, json!({"input": [{"id": "m", "content": "a"}]})).has_hidden_work
+    );
+    assert_eq!(
+        read(OpenAiChat, json!({"prompt": "a", "max_completion_tokens": 1})).output_cap,
+        None
+    );
+    assert_eq!(read(OpenAiChat, json!({"prompt": "a", "max_tokens": 1})).output_cap, Some(1));
 }

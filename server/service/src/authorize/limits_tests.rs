@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use proptest::prelude::*;
+use tollgate_core::limit::headers as names;
 use tollgate_core::time::{Clock as _, ManualClock};
 use tollgate_telemetry::activity::Api;
 
 use super::*;
+use crate::authorize::limit_result::Headers;
 use crate::authorize::{AuthzService, SharedAuthState, testing};
 
 struct Node {

@@ -63,7 +63,7 @@ impl EnvoyHolds {
         }
         let this = Arc::clone(self);
         let report: Vec<_> = entries().map(|it| (it.key.to_owned(), it.value.to_owned())).collect();
-        // Envoy waits only briefly, and never repeats the call.
+        // Envoy waits only briefly, and may not repeat the call.
         let settled = FinishOnDrop::new(Box::pin(async move {
             let report: Vec<_> = report.iter().map(|(key, value)| Entry { key, value }).collect();
             let limits = active.authorization.authorizer.limits(&route);
