@@ -114,6 +114,7 @@ fn books_agree_with_the_reference() {
 fn reference_finds_planted_defects() {
     for defect in [Defect::PriceOfTheEnd, Defect::RenameLosesCredits] {
         let files = Files::new(Some(defect));
-        assert!((0..200).any(|seed| run(seed, &files, Some(defect)).is_err()), "{defect:?}");
+        let found = (0..200).find(|seed| run(*seed, &files, Some(defect)).is_err());
+        run(found.expect("a history that shows the defect"), &Files::new(None), None).unwrap();
     }
 }

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use serde_json::{Value, from_value, json};
 use tempfile::TempDir;
 use tollgate_auth::{AuthRequest, Headers, REPORTS_END_KEY};
 use tollgate_config::{Config, ResponseOptions};
 use tollgate_core::command::{Call, Command, HoldAction, HoldUpdate};
 use tollgate_core::key::KeySecret;
-use tollgate_core::reservation::HOLD_TERM;
+use tollgate_core::reservation::{HOLD_MIN, HOLD_TERM};
 use tollgate_core::response::{Output, Prompt, ResponseSummary, Usage};
 use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{Clock, ManualClock, NANOS_PER_SECOND, Wall};
@@ -85,7 +86,10 @@ impl Files {
         };
         let configs = [false, true]
             .map(|is_renamed| [false, true].map(|is_strict| parse(File { is_renamed, is_strict })));
-        Self { configs, runtime: tokio::runtime::Builder::new_current_thread().build().unwrap() }
+        Self {
+            configs,
+            runtime: tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap(),
+        }
     }
 }
 
@@ -153,8 +157,6 @@ impl<'a> Product<'a> {
             self.update(ticket, HoldAction::Renew(HOLD_TERM));
         }
         self.running.extend((status == 200).then_some(Running { route, active, ticket, receipt }));
-        // Holds then expire in the order of their requests.
-        self.clock.advance(Duration::from_millis(100));
         status
     }
 
@@ -199,19 +201,18 @@ impl<'a> Product<'a> {
         self.decider.replace(active.with_authorization(routes));
     }
 
+    /// Lets the holds expire in the order of their requests, and then the days pass.
     pub(super) fn wait(&self, days: u64) {
-        for time in [HOLD_TERM, Duration::from_secs(days * 86_400)] {
-            self.clock.advance(time);
-            let ledger = self.decider.ledger();
-            match ledger.local() {
-                Some(local) => local.sweep(self.decider.now()),
-                None => drop(ledger.execute(Call::new(Command::Tick), None).block_on()),
-            }
+        for ticket in self.running.iter().filter_map(|request| request.ticket.as_ref()) {
+            self.update(ticket, HoldAction::Renew(HOLD_MIN));
+            self.advance(HOLD_MIN);
         }
+        self.advance(Duration::from_secs(days * 86_400));
     }
 
     /// The holder survives, as a standalone edge does. Records stay in memory.
     pub(super) fn restart(&mut self, is_crash: bool) {
+        self.clock.advance(Duration::from_millis(1));
         let clock: Arc<dyn Clock> = Arc::<ManualClock>::clone(&self.clock);
         match &mut self.storage {
             Storage::Replica(ledger) => ledger.restart(),
@@ -234,6 +235,18 @@ impl<'a> Product<'a> {
         let page = self.clients().balances(&ExportQuery::parse("").unwrap()).block_on().unwrap();
         let credits = &page.balances[0];
         Books { totals: totals.collect(), balance: credits.balance, bought: credits.bought }
+    }
+
+    fn advance(&self, time: Duration) {
+        self.clock.advance(time);
+        // One round keeps the records fresh.
+        let _runtime = self.files.runtime.enter();
+        self.registry.follow_records().now_or_never();
+        let ledger = self.decider.ledger();
+        match ledger.local() {
+            Some(local) => local.sweep(self.decider.now()),
+            None => drop(ledger.execute(Call::new(Command::Tick), None).block_on()),
+        }
     }
 
     fn clients(&self) -> ClientHandler<'_> {
