@@ -46,7 +46,7 @@ Examples:
 const RELEASE_HELP: &str = "\
 Select reservations either by ID or by filters. Their hits are available again
 immediately. A later commit fails with `unknown_reservation` and spends nothing.
-A released request keeps running without its slots, and its cost is not charged.
+A released request keeps running without its slots, and is charged when it ends.
 
 Examples:
   tollgate reservations release ID --dry-run

@@ -310,7 +310,7 @@ async fn agent_counts_or_fails_closed() -> anyhow::Result<()> {
     reload(&node, "first", "second").await?;
     ensure!(call(&old).await? == 0 && call(&new).await? == 0);
     ensure!(billed(&node)? == 3);
-    wait_logged(node.process(), "config_warning", "first-billed` was removed").await?;
+    wait_logged(node.process(), "counters_orphaned", "first-billed` is not configured").await?;
     ensure!(startup::events(node.process(), "config_rejected").is_empty());
     Ok(())
 }

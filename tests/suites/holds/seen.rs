@@ -107,7 +107,8 @@ impl Operator<'_> {
             .await?;
 
         model.finish();
-        let settled = json!({"hits": 2 * TOKENS, "held": 0, "debt": 2 * TOKENS - 50});
+        // The released request is charged too.
+        let settled = json!({"hits": 3 * TOKENS, "held": 0, "debt": 3 * TOKENS - 50});
         self.sees_usage(settled.clone()).await?;
         self.sees("counters find tokens", "counters", settled).await?;
         self.sees_gauges(0).await

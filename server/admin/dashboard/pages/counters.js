@@ -191,7 +191,7 @@ function release({ key, label }, then) {
     title: "Release the slots of this counter?",
     body: [
       el("p", {}, code(shortLabel(label))),
-      el("p", {}, "Their requests keep running, and their costs are not charged."),
+      el("p", {}, "Their requests keep running, and are charged when they end."),
     ],
     verb: "Release",
     run: () =>

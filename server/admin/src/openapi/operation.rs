@@ -10,6 +10,9 @@ use super::descriptions::OPERATIONS;
 pub(super) const STALE_TOKENS: &str =
     "`stale_tokens`: this node is out of sync and cannot check whether the token was revoked.";
 
+/// The operations that succeed without a body, which is read as `{}`.
+const OPTIONAL_BODY: [&str; 2] = ["changeClient", "upsertClient"];
+
 /// The body of every error response.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct Error {
@@ -89,7 +92,8 @@ impl Operation {
         }
         if let Some(schema) = self.body {
             let content = json!({ "application/json": { "schema": schema } });
-            value["requestBody"] = json!({ "required": true, "content": content });
+            let required = !OPTIONAL_BODY.contains(&self.id);
+            value["requestBody"] = json!({ "required": required, "content": content });
         }
         value
     }
