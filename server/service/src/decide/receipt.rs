@@ -8,14 +8,17 @@ use std::time::Duration;
 use aws_lc_rs::aead::{AES_128_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
 use prost::Message as _;
 use tollgate_core::command::{Call, Command, DecisionTag, Idempotency};
 use tollgate_core::decision::Code;
+use tollgate_core::key::Fingerprint;
 use tollgate_core::time::LogTime;
 use tollgate_proto::edge;
 
 use super::{CheckResult, Decider, HoldRequest};
 use crate::backlog::RECEIPT_VALIDITY;
+use crate::ledger::KeyState;
 
 /// The longest wait for the cluster.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -92,7 +95,18 @@ impl Decider {
             return nodes.redeem(receipt, nodes.timeout(None)).await;
         }
         let Some(call) = self.open_receipt(receipt) else { return false };
-        self.ledger.execute(call, Some(self.clock().monotonic().plus(TIMEOUT))).await.is_ok()
+        // A single node's decisions end with its process.
+        let id = self.secret().fingerprint(receipt.as_bytes());
+        let (log, key) = (self.ledger.refunds.as_deref(), key_of(id));
+        if log.is_some_and(|log| log.earlier(&key, self.clock().wall()).is_some()) {
+            return true;
+        }
+        let deadline = self.clock().monotonic().plus(TIMEOUT);
+        let Ok(reply) = self.ledger.execute(call, Some(deadline)).await else { return false };
+        if let Some(log) = log.filter(|_| !reply.is_replay) {
+            log.write(&key, id, &KeyState::Responded(Bytes::new()), self.clock().wall());
+        }
+        true
     }
 
     /// The rollback of a valid receipt. Its sequence is its time, so the ledger refuses every
@@ -105,7 +119,7 @@ impl Decider {
         let edge::Receipt { rollback, due } = edge::Receipt::decode(&*plain.ok()?).ok()?;
         let (call, due) = (Call::try_from(rollback?).ok()?, LogTime::from_nanos(due));
         if !self.deduplicates() {
-            let key = format!("receipt-{:016x}{:016x}", random.high(), random.low()).into();
+            let key = key_of(random).into();
             let idempotency = Some(Idempotency { key, fingerprint: random });
             let is_valid = (due..due.plus(KEYED_VALIDITY)).contains(&self.now().log);
             return is_valid.then_some(Call { idempotency, ..call });
@@ -130,4 +144,8 @@ impl Decider {
         let bytes = [key.high(), key.low()].map(u64::to_le_bytes);
         RandomizedNonceKey::new(&AES_128_GCM, bytes.as_flattened()).ok()
     }
+}
+
+fn key_of(receipt: Fingerprint) -> String {
+    format!("receipt-{:016x}{:016x}", receipt.high(), receipt.low())
 }

@@ -12,7 +12,7 @@ use tollgate_core::time::{ManualClock, Wall};
 use tollgate_testing::block_on::BlockOn as _;
 
 use super::*;
-use crate::decide::{CallOptions, Decider};
+use crate::decide::{CallOptions, CheckResult, Decider};
 use crate::snapshot::ActiveConfig;
 
 const FILE: &str = "node: {data_dir: data}
@@ -44,14 +44,16 @@ impl Node {
 
     /// Spends one hit, and returns the rest.
     pub(super) fn hit(&self, limit: &str, client: &str) -> u64 {
+        self.check(limit, client, |checked| checked.outcomes[0].remaining)
+    }
+
+    fn check<T>(&self, limit: &str, client: &str, read: impl FnOnce(CheckResult<'_>) -> T) -> T {
         let entries =
             [(NAMED_KEY, limit), ("client", client)].map(|(key, value)| Entry { key, value });
         let descriptors = [Descriptor { entries: &entries, limit_override: None, charge: None }];
         let request = Request { domain: NAMED_DOMAIN, descriptors: &descriptors, hits_addend: 1 };
         let active = self.decider.snapshot();
-        self.decider.check(&active, &request, CallOptions::default()).block_on().unwrap().outcomes
-            [0]
-        .remaining
+        read(self.decider.check(&active, &request, CallOptions::default()).block_on().unwrap())
     }
 
     pub(super) fn stop(self) {
@@ -87,6 +89,20 @@ fn orderly_stop_keeps_all_counters_once() {
     }
     drop(Node::start(&dir, START, 1_000));
     assert!(!Node::start(&dir, START, 1_000).stored.is_restored);
+}
+
+#[test]
+fn receipt_refunds_once_across_crashes() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(&dir, START, 1_000);
+    let receipt = node.check("monthly", "a", |mut it| node.decider.issue_receipt(&mut it, 0));
+    let receipt = node.decider.seal(receipt.unwrap()).unwrap();
+    drop(node);
+    for (seconds, rest) in [(1, 99), (2, 98), (590, 97)] {
+        let node = Node::start(&dir, START.plus(Duration::from_secs(seconds)), 1_000);
+        assert!(node.decider.redeem(&receipt).block_on());
+        assert_eq!(node.hit("monthly", "a"), rest);
+    }
 }
 
 #[test]
