@@ -36,7 +36,7 @@ const OFF: [&str; 5] =
     ["null", "false", r#""none""#, r#"{"effort":"none"}"#, r#"{"type":"disabled"}"#];
 
 /// Nested members whose length says nothing about their tokens.
-const HIDDEN_PARTS: [&str; 22] = [
+const HIDDEN_PARTS: [&str; 21] = [
     "imageurl",
     "videourl",
     "audiourl",
@@ -47,7 +47,6 @@ const HIDDEN_PARTS: [&str; 22] = [
     "filedata",
     "fileurl",
     "inlinedata",
-    "source",
     "data",
     "uri",
     "encryptedcontent",
@@ -112,6 +111,8 @@ struct TextCounter {
     /// Names count too: they stand for the markers that a chat template adds.
     bytes: u64,
     has_hidden_work: bool,
+    /// Whether the `source` of Anthropic's document has text. Its `type` may follow its `data`.
+    is_text_source: bool,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -120,6 +121,8 @@ enum Place {
     ContentType,
     Tool,
     ToolType,
+    Source,
+    SourceType,
     FreeForm,
 }
 
@@ -146,6 +149,8 @@ impl<'de> Visitor<'de> for Walk<'_> {
 
     fn visit_str<E>(self, text: &str) -> Result<(), E> {
         self.text.bytes += text.len() as u64;
+        self.text.is_text_source |=
+            self.place == Place::SourceType && matches!(text, "text" | "content");
         self.text.has_hidden_work |= match self.place {
             Place::ToolType => !matches!(text, "function" | "custom"),
             Place::ContentType => text == "item_reference",
@@ -192,6 +197,19 @@ impl<'de> Visitor<'de> for Walk<'_> {
             let place = match (self.place, &*fold(&name)) {
                 (Place::FreeForm, _) => Place::FreeForm,
                 (_, name) if FREE_FORM.contains(&name) => Place::FreeForm,
+                (_, "source") => {
+                    let mut source = TextCounter::default();
+                    map.next_value_seed(Walk { text: &mut source, place: Place::Source })?;
+                    if source.is_text_source {
+                        self.text.bytes += source.bytes;
+                        self.text.has_hidden_work |= source.has_hidden_work;
+                    } else {
+                        self.text.has_hidden_work |= source.bytes > 0;
+                    }
+                    continue;
+                }
+                (Place::Source, "type") => Place::SourceType,
+                (Place::Source, "data") => Place::Content,
                 (_, name) if HIDDEN_PARTS.contains(&name) => {
                     self.text.has_hidden_work |= map.next_value::<Option<IgnoredAny>>()?.is_some();
                     continue;
@@ -204,5 +222,26 @@ impl<'de> Visitor<'de> for Walk<'_> {
         }
         self.text.has_hidden_work |= is_reference == Some(true) && self.place == Place::Content;
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn text_documents_count_as_prompt() {
+        let text = "x".repeat(1_000 * BYTES_PER_TOKEN as usize);
+        for (source, thousands, is_hidden) in [
+            (json!({"data": text, "type": "text"}), 1, false),
+            (json!({"type": "content", "content": [{"type": "text", "text": text}]}), 1, false),
+            (json!({"type": "base64", "data": text}), 0, true),
+        ] {
+            let body = json!({"messages": [{"content": [{"type": "document", "source": source}]}]});
+            let prompt = read_prompt(UsageFormat::Anthropic, body.to_string().as_bytes()).unwrap();
+            assert_eq!((prompt.tokens / 1_000, prompt.has_hidden_work), (thousands, is_hidden));
+        }
     }
 }
