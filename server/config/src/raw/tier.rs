@@ -13,6 +13,8 @@ use crate::quantity::Rate;
 /// Quotas by tier and limit name: `{pro: {plan: 10000/m}}`.
 pub(crate) type RawTiers = BTreeMap<String, BTreeMap<String, RawTierQuota>>;
 
+const RENAMED_FROM: &str = "renamed_from";
+
 /// A tier at the top of the file.
 #[derive(Clone, Debug, Default, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
@@ -25,6 +27,29 @@ pub(crate) struct RawTier {
     pub(crate) renamed_from: Vec<String>,
     #[serde(flatten)]
     pub(crate) quotas: BTreeMap<String, RawTierQuota>,
+}
+
+/// The value of a tier's `renamed_from`, which is also a valid name for a limit.
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "expected a tier's former name, or a list of them")]
+enum NamesOrQuota {
+    Name(String),
+    Names(Option<Vec<String>>),
+    Quota(RawTierQuota),
+}
+
+impl RawTier {
+    /// Reads `renamed_from: 10/m` as a quota if one of the `limits` has that name.
+    pub(crate) fn resolve_renamed_from<T>(&mut self, limits: &BTreeMap<String, T>) {
+        if limits.contains_key(RENAMED_FROM)
+            && let [text] = &self.renamed_from[..]
+            && let Ok(quota) =
+                RawTierQuota::deserialize(StrDeserializer::<de::value::Error>::new(text))
+        {
+            self.renamed_from.clear();
+            self.quotas.insert(RENAMED_FROM.to_owned(), quota);
+        }
+    }
 }
 
 /// A rate such as `10000/m`, the hits in the limit's window or the requests in flight, a rate with
@@ -114,8 +139,14 @@ impl<'de> Deserialize<'de> for RawTier {
             fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
                 let mut tier = RawTier::default();
                 while let Some(key) = map.next_key::<String>()? {
-                    if key == "renamed_from" {
-                        tier.renamed_from = map.next_value()?;
+                    if key == RENAMED_FROM {
+                        match map.next_value()? {
+                            NamesOrQuota::Name(name) => tier.renamed_from = vec![name],
+                            NamesOrQuota::Names(names) => {
+                                tier.renamed_from = names.unwrap_or_default();
+                            }
+                            NamesOrQuota::Quota(quota) => tier.quotas.extend([(key, quota)]),
+                        }
                     } else {
                         tier.quotas.insert(key, map.next_value()?);
                     }

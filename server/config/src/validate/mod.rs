@@ -107,6 +107,7 @@ fn normalized_config(
     let config = raw.map(|mut raw| {
         let root = diagnostics.root();
         inputs.expand_authentication(&root, &mut raw);
+        raw.tiers.values_mut().for_each(|tier| tier.resolve_renamed_from(&raw.limits));
         ineffective::warn_of_ineffective(&root, &raw, &inputs);
         let config = sections(&root, &raw, &mut inputs);
         long_term::warn_of_open_bills(&root, &raw, &config);

@@ -148,3 +148,16 @@ fn held_limit_without_a_holder_warns() {
     assert!(warns(text));
     assert!(!warns(&text.replace("auth:", "hold_for: 5m, auth:")));
 }
+
+#[test]
+fn limit_named_renamed_from_keeps_its_tier_quota() {
+    for quota in ["9", "9/m", "{rate: 9/m}", "unlimited"] {
+        let [ordinary, keyword] = ["plan", "renamed_from"].map(|name| {
+            let limits = file("by: [client]", name).replace("{a:", &format!("{{{name}:"));
+            let config = valid(&format!("{limits}\ntiers: {{pro: {{{name}: {quota}}}}}"));
+            format!("{:?}", config.authorization.routes[0].1.limits[0].tiers)
+        });
+        assert!(ordinary.contains("pro"), "{ordinary}");
+        assert_eq!(keyword, ordinary);
+    }
+}
