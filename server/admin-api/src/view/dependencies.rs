@@ -22,7 +22,7 @@ pub struct Dependencies {
 pub struct DependencyRow {
     /// The part of the configuration that they need.
     pub on: Dependency,
-    /// Their number.
+    /// The number of dependent entries.
     pub count: usize,
     /// The client of one of them; empty if that has none.
     pub client: String,

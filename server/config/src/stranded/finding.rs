@@ -12,7 +12,7 @@ use crate::report::truncate;
 /// The keys, clients or counters that lack the same part of a configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// Their number, and one of them.
+    /// The count of stranded entries, with an example.
     pub row: DependencyRow,
     /// The part that they lack.
     pub lack: Lack,

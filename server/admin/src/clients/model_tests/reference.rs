@@ -35,7 +35,7 @@ pub(super) struct File {
     pub(super) is_strict: bool,
 }
 
-/// What an export and the balances show.
+/// The exported totals and the credit balances.
 #[derive(Debug, PartialEq)]
 pub(super) struct Books {
     /// The used and the estimated hits, by limit, first day, tier and quota.
