@@ -28,6 +28,7 @@ pub(crate) fn plain(
     setup: ProxySetup<'_>,
 ) -> anyhow::Result<Vec<String>> {
     let added = [
+        ("cdn-loop", "tollgate"),
         ("x-trace-id", "%REQ(x-request-id)%"),
         ("x-real-ip", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"),
         ("x-forwarded-host", "%REQ(:authority)%"),

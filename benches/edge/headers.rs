@@ -12,7 +12,7 @@ use super::origin::ECHO_PATH;
 pub(crate) const REQUEST_ID: &str = "019b72c1-5a40-7000-8000-000000000001";
 
 /// Of a forwarded request, with typical values.
-pub(crate) const ADDED: [(&str, &str); 7] = [
+pub(crate) const ADDED: [(&str, &str); 8] = [
     ("x-request-id", REQUEST_ID),
     ("x-trace-id", "019b72c15a4070008000000000000001"),
     ("x-real-ip", "127.0.0.1"),
@@ -20,6 +20,7 @@ pub(crate) const ADDED: [(&str, &str); 7] = [
     ("x-forwarded-proto", "http"),
     ("x-forwarded-host", HOST),
     ("x-forwarded-port", "8000"),
+    ("cdn-loop", "tollgate"),
 ];
 
 /// Of a 429, besides the request ID.

@@ -84,6 +84,7 @@ http {{
     # By default, a part of a 64 KiB response could go through a file.
     proxy_buffer_size 16k; proxy_buffers 8 16k;
     proxy_set_header X-Request-Id $request_id; proxy_set_header X-Trace-Id $request_id;
+    proxy_set_header CDN-Loop tollgate;
     proxy_set_header X-Real-Ip $remote_addr; proxy_set_header X-Forwarded-For $remote_addr;
     proxy_set_header X-Forwarded-Proto $scheme; proxy_set_header X-Forwarded-Host $host;
     proxy_set_header X-Forwarded-Port $server_port;
@@ -120,6 +121,7 @@ frontend edge
   bind {at}
   bind {secure} ssl crt {certificates}/tls.pem alpn h2,http/1.1
   http-request set-header X-Trace-Id %[unique-id]
+  http-request add-header CDN-Loop tollgate
   http-request set-header X-Real-Ip %[src]
   http-request set-header X-Forwarded-Proto %[ssl_fc,iif(https,http)]
   http-request set-header X-Forwarded-Host %[req.hdr(host)]
@@ -146,7 +148,7 @@ fn traefik(dir: &TempDir, at: SocketAddr, setup: ProxySetup<'_>) -> anyhow::Resu
   middlewares:
     ids:
       headers:
-        customRequestHeaders: {{X-Request-Id: {id}, X-Trace-Id: {id}}}
+        customRequestHeaders: {{X-Request-Id: {id}, X-Trace-Id: {id}, CDN-Loop: tollgate}}
         customResponseHeaders: {{X-Request-Id: {id}}}
   services: {{origin: {{loadBalancer: {{servers: [{{url: \"http://{upstream}\"}}]}}}}}}
 tls:
@@ -184,6 +186,7 @@ fn caddy(dir: &TempDir, at: SocketAddr, setup: ProxySetup<'_>) -> anyhow::Result
   reverse_proxy {upstream} {{
     header_up X-Request-Id {{http.request.uuid}}
     header_up X-Trace-Id {{http.request.uuid}}
+    header_up CDN-Loop tollgate
     header_up X-Real-Ip {{http.request.remote.host}}
     header_up X-Forwarded-Port {{http.request.local.port}}
   }}

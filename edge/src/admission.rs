@@ -34,9 +34,6 @@ const BODY_BYTES_MAX: u64 = 1 << 20;
 /// Bytes of a member's values, which travel to a node in one small message.
 const VALUE_BYTES_MAX: usize = 4 << 10;
 
-/// The longest wait after a shutdown has begun: half of the time for which requests may finish.
-const DRAIN_WAIT_MAX: Duration = Duration::from_secs(5);
-
 impl<D: Decide> Edge<D> {
     /// Gets the decision, and waits until an allowed request is due. If the client leaves, this
     /// future is dropped with all that it holds; only billed hits are refunded.
@@ -104,7 +101,8 @@ impl<D: Decide> Edge<D> {
         let (due, conn) = (sleep(delay), exchange.conn);
         let is_late = {
             let due = due.deadline();
-            move || sleep(DRAIN_WAIT_MAX).deadline() < due
+            // The request needs the other half.
+            move || sleep(conn.drain_timeout / 2).deadline() < due
         };
         let too_late = async {
             conn.draining.started().await;

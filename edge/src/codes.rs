@@ -44,7 +44,8 @@ declare_errors! {
         TRANSFER_ENCODING = 400 "transfer_encoding",
         /// The request has both `Content-Length` and `Transfer-Encoding`.
         TWO_LENGTHS = 400 "two_lengths",
-        /// A header name has an underscore, which some upstreams read as a hyphen.
+        /// A header's name differs only in `_` and `-` from one that Tollgate sets, strips or
+        /// reads. Some upstreams cannot tell the two apart.
         UNDERSCORE = 400 "underscore",
         /// The client closed the connection in the middle of the request head.
         UNFINISHED_HEAD = 400 "unfinished_head",
@@ -116,6 +117,9 @@ declare_errors! {
         UPSTREAM_LATE = 504 "upstream_late",
         /// The HTTP version is not supported.
         VERSION = 505 "version",
+        /// The request has passed Tollgate's edges ten times, so an upstream leads back to an edge.
+        /// Check its endpoints and `host`.
+        LOOP = 508 "loop_detected",
     }
 }
 
@@ -126,6 +130,7 @@ pub const fn grpc_code(status: u16) -> u16 {
         413 | 414 | 431 => 8,
         502 | 503 => 14,
         504 => 4,
+        508 => 9,
         _ => 13,
     }
 }

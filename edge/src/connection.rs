@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::future::poll_fn;
+use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -37,6 +38,8 @@ pub struct Settings {
     pub http2: io_timeout::IoTimeouts,
     /// The HTTP/2 request body idle timeout, except for gRPC.
     pub body_timeout: Duration,
+    /// How long requests may finish after a shutdown has begun.
+    pub drain_timeout: Duration,
 }
 
 impl Default for Settings {
@@ -44,7 +47,13 @@ impl Default for Settings {
         let (read, write) = (PING_INTERVAL + PING_TIMEOUT * 2, STALL_TIMEOUTS.write);
         let http2 = io_timeout::IoTimeouts { read, write };
         let timeouts = ReadTimeouts::default();
-        Self { timeouts, head_bytes_max: 32 * 1024, http2, body_timeout: BODY_TIMEOUT }
+        Self {
+            timeouts,
+            head_bytes_max: 32 * 1024,
+            http2,
+            body_timeout: BODY_TIMEOUT,
+            drain_timeout: Duration::from_secs(10),
+        }
     }
 }
 
@@ -86,30 +95,32 @@ pub async fn serve<D: Decide>(
         body_timeout,
         head_bytes_max,
         draining,
+        drain_timeout: settings.drain_timeout,
         interim,
         logins: Logins::default(),
         watches: WatchPool::default(),
         tunnel,
     });
     let stalled = if protocol == Protocol::Http2 { settings.http2 } else { STALL_TIMEOUTS };
-    let stream = conn.interim.stream(TimeoutStream::new(stream, stalled));
+    let stream = TimeoutStream::new(stream, stalled);
     let result = match protocol {
-        Protocol::Http1 => http1::serve(edge, stream, &conn, timer, &conn.draining).await,
-        // Boxed like the tunnel, so that an idle HTTP/1 connection has no room for it.
-        Protocol::Http2 => {
-            out_of_line(|| http2::serve(edge, stream, &conn, stalled.write, &conn.draining)).await
+        Protocol::Http1 => {
+            let stream = conn.interim.stream(stream);
+            http1::serve(edge, stream, &conn, timer, &conn.draining).await.map_err(io::Error::other)
         }
+        // Boxed like the tunnel, so that an idle HTTP/1 connection has no room for it.
+        Protocol::Http2 => out_of_line(|| http2::serve(edge, stream, &conn, stalled.write)).await,
     };
     let tunnel = conn.tunnel.take();
     let result = match (result, tunnel) {
         (Ok(()), Some(tunnel)) => {
             let _in_use = conn.client.handle.start_request();
-            out_of_line(|| tunnel.run()).await.map_err(|error| error.to_string())
+            out_of_line(|| tunnel.run()).await
         }
-        (result, _) => result.map_err(|error| error.to_string()),
+        (result, _) => result,
     };
     if let Err(error) = result {
-        log!(events::CONNECTION_FAILED, listener = "edge", error, "client connection failed");
+        log!(events::CONNECTION_FAILED, listener = "edge", %error, "client connection failed");
     }
 }
 

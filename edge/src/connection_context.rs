@@ -23,6 +23,8 @@ pub(crate) struct ConnectionContext {
     pub(crate) head_bytes_max: usize,
     /// Whether the process is shutting down.
     pub(crate) draining: DrainSignal,
+    /// How long requests may finish after a shutdown has begun.
+    pub(crate) drain_timeout: Duration,
     /// Sends interim responses to the client.
     pub(crate) interim: InterimWriter,
     /// The upstream connections on which the client is logging in.
@@ -30,11 +32,4 @@ pub(crate) struct ConnectionContext {
     pub(crate) watches: WatchPool,
     /// The tunnel after a protocol upgrade.
     pub(crate) tunnel: RefCell<Option<Box<Tunnel>>>,
-}
-
-impl ConnectionContext {
-    /// The slot for the tunnel.
-    pub(crate) const fn tunnel(&self) -> &RefCell<Option<Box<Tunnel>>> {
-        &self.tunnel
-    }
 }

@@ -14,11 +14,7 @@ use http::header::{HeaderName, HeaderValue, ORIGIN};
 use http::request::Parts;
 use http::uri::PathAndQuery;
 use http::{HeaderMap, Method, Request, Response, Version};
-use http_body::Body as _;
-use hyper::body::Incoming;
-use hyper::upgrade::OnUpgrade;
 use tollgate_core::error_code::ErrorCode;
-use tollgate_core::path::normalize;
 use tollgate_core::time::Clock;
 use tollgate_runtime::boxed::out_of_line;
 
@@ -27,6 +23,7 @@ use crate::acme_challenge::{self, ACME_PREFIX};
 use crate::admission_bounds::AdmissionBounds;
 use crate::buffer::BufferBudget;
 use crate::client::Downstream;
+use crate::client_body::ClientBody;
 use crate::codes;
 use crate::compression::EncoderSlots;
 use crate::connection_context::ConnectionContext;
@@ -34,10 +31,10 @@ use crate::cors::UpstreamHeaders;
 use crate::decide::{Allowed, Decide};
 use crate::failure::EdgeError;
 use crate::framing::ActiveRequest;
-use crate::grpc::{grpc_status, is_grpc};
+use crate::grpc::{grpc_status, has_status_trailer, is_grpc};
 use crate::headers::request_id::{IdGenerator, REQUEST_ID, is_valid_id};
-use crate::headers::{hop_by_hop, rate_limit};
-use crate::http2_request::{BodyDiscarder, validate_headers};
+use crate::headers::{add_absent, hop_by_hop, rate_limit};
+use crate::http2_request::validate_headers;
 use crate::meter::Meter;
 use crate::proxies::ClientSource;
 use crate::request_context::{self, NO_HOST, RequestContext, check_method, routing_host};
@@ -45,6 +42,7 @@ use crate::response::{RecordGuard, ResponseBody, asterisk_form, response_version
 use crate::route_table::{Route, RouteTable};
 use crate::routing::{self, RoutedRequest};
 use crate::template::TemplateVars;
+use crate::upgrade_request::UpgradeRequest;
 use crate::upstream::{Upload, Upstreams};
 use crate::watch::{Watch, WatchList};
 
@@ -65,7 +63,6 @@ pub struct Edge<D> {
     pub(crate) observer: Rc<dyn RequestObserver>,
     pub(crate) watches: WatchList,
     pub(crate) is_rechecking: Cell<bool>,
-    discarder: BodyDiscarder,
 }
 
 /// The owned parts of a request, consumed in handling it.
@@ -73,7 +70,7 @@ pub(crate) struct RequestParts {
     pub(crate) headers: HeaderMap,
     pub(crate) hop_options: hop_by_hop::HopOptions,
     /// The client's pending protocol upgrade.
-    pub(crate) upgrade: Option<OnUpgrade>,
+    pub(crate) upgrade: Option<Box<UpgradeRequest>>,
     /// The body, if its route has read or changed it.
     pub(crate) edited: Option<Upload>,
 }
@@ -90,7 +87,7 @@ pub(crate) struct Exchange<'a, S> {
     /// Present once the request holds slots or estimates.
     pub(crate) meter: &'a mut Option<Rc<Meter>>,
     /// The request's body, until somebody reads it.
-    pub(crate) unread: &'a mut Option<Incoming>,
+    pub(crate) unread: &'a mut Option<ClientBody>,
 }
 
 impl<D: Decide> Edge<D> {
@@ -103,11 +100,10 @@ impl<D: Decide> Edge<D> {
         observer: Rc<dyn RequestObserver>,
     ) -> Self {
         let upstreams = Upstreams::new(Arc::clone(&clock));
-        let (discarder, buffers) = (BodyDiscarder::default(), BufferBudget::default());
         Self {
             decide,
             upstreams,
-            buffers,
+            buffers: BufferBudget::default(),
             admission: AdmissionBounds::default(),
             ids: IdGenerator::new(secret),
             clock,
@@ -115,7 +111,6 @@ impl<D: Decide> Edge<D> {
             observer,
             watches: WatchList::default(),
             is_rechecking: Cell::new(false),
-            discarder,
         }
     }
 
@@ -127,12 +122,12 @@ impl<D: Decide> Edge<D> {
     /// Assigns a request ID and handles the request.
     pub(crate) async fn handle(
         &self,
-        request: Request<Incoming>,
+        mut head: Parts,
+        body: ClientBody,
         conn: &ConnectionContext,
         active: Option<ActiveRequest>,
         watch: Rc<Watch>,
     ) -> Response<ResponseBody> {
-        let (mut head, body) = request.into_parts();
         let mut unread = Some(body);
         if let Some(refused) = active.as_ref().and_then(ActiveRequest::refused_head) {
             (head.version, head.headers) = (refused.version, refused.headers.clone());
@@ -152,6 +147,7 @@ impl<D: Decide> Edge<D> {
                 meter: None,
                 observer: Rc::clone(&self.observer),
                 clock: self.upstreams.clock(),
+                has_grpc_trailers: active.is_none() && has_status_trailer(&head.headers),
                 active,
                 watch,
             },
@@ -178,10 +174,11 @@ impl<D: Decide> Edge<D> {
                 self.relay(head, exchange).await
             }
         };
-        // Over HTTP/1 that is the connection's business.
-        unread.filter(|_| active.is_none()).into_iter().for_each(|body| self.discarder.add(body));
         let mut response =
             result.unwrap_or_else(|failure| error_response(failure, active, is_grpc, record));
+        if record.route.is_none() {
+            add_absent(response.headers_mut(), snapshot.unrouted_headers.clone());
+        }
         if let Some(meter) = meter.as_ref().filter(|meter| meter.is_local()) {
             ResponseBody::attach_meter(&mut response, meter);
         }
@@ -190,9 +187,7 @@ impl<D: Decide> Edge<D> {
         if record.reason.is_empty() {
             record.status = response.status();
         }
-        if is_grpc {
-            record.grpc_status = grpc_status(response.headers());
-        }
+        record.grpc_status = if is_grpc { grpc_status(response.headers()) } else { None };
         record.time_to_headers = self.clock.monotonic().since(record.started);
         record.has_response = true;
         if record.method == Method::HEAD && active.is_none() {
@@ -216,6 +211,7 @@ impl<D: Decide> Edge<D> {
         self.observer.on_complete(&record);
         let mut response = failure.to_response();
         response.headers_mut().insert(REQUEST_ID, id);
+        add_absent(response.headers_mut(), self.decide.snapshot().unrouted_headers.clone());
         response
     }
 
@@ -228,6 +224,7 @@ impl<D: Decide> Edge<D> {
         let table: &RouteTable = snapshot;
         let downstream = &conn.client;
         let Parts { method, uri, version, mut headers, mut extensions, .. } = head;
+        table.protected_headers.enforce(&mut headers)?;
         check_method(&method)?;
         let hop_options = hop_by_hop::strip_hop_by_hop(&mut headers)
             .map_err(|hop_by_hop::ProtectedError| PROTECTED_HEADER)?;
@@ -235,13 +232,14 @@ impl<D: Decide> Edge<D> {
         if target == "*" {
             return asterisk_form(&method);
         }
-        let path = normalize(target, table.tolerated).map_err(request_context::ambiguous_path)?;
         let authority = request_context::authority(&uri, &headers, version)?;
         let raw_host = authority.to_str().map_err(|_| NO_HOST)?;
         let normalized_host = &*routing_host(raw_host, version)?;
         downstream.check_host(normalized_host)?;
         let (client, source) = client_address(downstream, table, &mut headers);
         exchange.record.client = client;
+        let path = table.normalize(target, normalized_host, &method, &headers, client);
+        let path = path.map_err(request_context::ambiguous_path)?;
         if let Some(challenges) = &downstream.challenges
             && let Some(token) = path.path.strip_prefix(ACME_PREFIX)
             && let Some(answer) = challenges.key_authorization(normalized_host, token).await
@@ -278,15 +276,14 @@ impl<D: Decide> Edge<D> {
         let is_unchanged = matches!(path.path, Cow::Borrowed(_)) && uri.authority().is_none();
         let unchanged_target = uri.path_and_query().filter(|_| is_unchanged);
         let ctx = RoutedRequest { request, route, normalized_host, unchanged_target };
-        // A request with a body is never upgraded.
-        let has_body = exchange.unread.as_ref().is_some_and(|body| !body.is_end_stream());
-        let is_upgrade = hop_options.websocket && !has_body;
-        let upgrade = extensions.remove::<OnUpgrade>().filter(|_| is_upgrade);
+        let offer = hop_options.upgrades().zip(exchange.unread.as_ref());
+        let upgrade =
+            offer.and_then(|(it, body)| UpgradeRequest::new(it, &ctx, body, &mut extensions));
         let parts = RequestParts { headers, hop_options, upgrade, edited: None };
-        if route.cors.is_none() && route.errors.is_none() && route.compression.is_none() {
+        if !route.has_response_filters() {
             return self.run_route(&ctx, parts, exchange).await;
         }
-        out_of_line(|| self.with_compression(&ctx, parts, exchange)).await
+        out_of_line(|| self.with_response_filters(&ctx, parts, exchange)).await
     }
 }
 

@@ -74,9 +74,15 @@ impl EdgeError {
         let mut response = self.response(Bytes::new());
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(GRPC));
-        headers.insert(GRPC_STATUS, codes::grpc_code(self.status.as_u16()).into());
-        headers.insert(GRPC_MESSAGE, HeaderValue::from_static(self.reason));
+        headers.extend(self.grpc_trailers());
         response
+    }
+
+    pub(crate) fn grpc_trailers(&self) -> HeaderMap {
+        HeaderMap::from_iter([
+            (GRPC_STATUS, codes::grpc_code(self.status.as_u16()).into()),
+            (GRPC_MESSAGE, HeaderValue::from_static(self.reason)),
+        ])
     }
 }
 
@@ -99,7 +105,9 @@ fn framing_message(code: ErrorCode) -> &'static str {
         codes::TARGET_TOO_LONG => "the request URL is too long",
         codes::TRANSFER_ENCODING => "Transfer-Encoding requires HTTP version 1.1",
         codes::TWO_LENGTHS => "the request has both Content-Length and Transfer-Encoding",
-        codes::UNDERSCORE => "a request header name contains an underscore; use a hyphen",
+        codes::UNDERSCORE => {
+            "a request header name differs only in `_` and `-` from one that the gateway uses"
+        }
         codes::UNFINISHED_HEAD => "the connection closed before the request headers were complete",
         codes::UNSUPPORTED_CODING => "Transfer-Encoding must be chunked",
         codes::VERSION => "the HTTP version is not supported",

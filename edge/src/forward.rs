@@ -1,27 +1,26 @@
 //! HOT PATH: forwards an allowed request to its upstream and relays the response.
 
-use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use http::header::{CONNECTION, EXPECT, HOST, UPGRADE};
-use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, Uri};
-use hyper::upgrade::OnUpgrade;
+use http::header::{EXPECT, HOST};
+use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, Uri};
 use tollgate_runtime::boxed::out_of_line;
 
 use crate::access_record::AccessRecord;
 use crate::affinity::Affinity;
+use crate::client_body::ClientBody;
+use crate::connection_context::ConnectionContext;
 use crate::decide::{Allowed, Decide};
-use crate::dispatch::{AttemptGuard, Dispatch};
+use crate::dispatch::Dispatch;
 use crate::exchange::{Edge, Exchange, RequestParts, finalize, finalize_error};
 use crate::failure::EdgeError;
-use crate::framing::{ActiveRequest, InterimSender};
+use crate::framing::InterimSender;
 use crate::grpc::is_grpc;
 use crate::header_value::value;
 use crate::headers::forwarded::{self, ForwardedInfo};
-use crate::headers::{find, hop_by_hop, remove_if, trace};
+use crate::headers::{cdn_loop, find, hop_by_hop, remove_if, trace};
 use crate::meter::Meter;
 use crate::protocol::Protocol;
 use crate::request_context::RequestContext;
@@ -30,23 +29,13 @@ use crate::rewrite::{AMBIGUOUS_TARGET, rewrite_target};
 use crate::route_table::{Fallback, Forward};
 use crate::routing::RoutedRequest;
 use crate::template::TemplateVars;
-use crate::upstream::{
-    AttemptLog, Call, RequestHead, Service, Tunnel, UpgradeResponse, Upload, UpstreamError,
-};
+use crate::upgrade::{PendingUpgrade, set_upgrade_headers};
+use crate::upstream::{RequestHead, Service, Upload, UpstreamError};
 
 const GRPC_TIMEOUT: &str = "grpc-timeout";
 
 /// Forwarding and trace headers that every upstream request gets.
-const ADDED_HEADERS: usize = 6;
-
-/// The client's side of a WebSocket upgrade that the upstream has not accepted yet.
-struct PendingUpgrade<'a> {
-    /// Receives the tunnel once the upstream accepts.
-    tunnel: &'a RefCell<Option<Box<Tunnel>>>,
-    client: OnUpgrade,
-    answering: &'a ActiveRequest,
-    meter: &'a Option<Rc<Meter>>,
-}
+const ADDED_HEADERS: usize = 7;
 
 impl<D: Decide> Edge<D> {
     pub(crate) async fn forward(
@@ -79,21 +68,17 @@ impl<D: Decide> Edge<D> {
         let is_h1 = service.protocol == Protocol::Http1;
         let is_only_h1 = is_h1 && forward.fallback.is_none();
         meter.iter().for_each(|it| it.start(&mut head.headers, is_only_h1, deadline));
-        if let (Some(client), Some(active), &Method::GET, true) =
-            (upgrade, exchange.active, ctx.method, is_h1)
-        {
-            set_upgrade_headers(&mut head.headers);
-            let upgrade =
-                PendingUpgrade { tunnel: exchange.conn.tunnel(), client, answering: active, meter };
+        if let (Some(request), Some(active), true) = (upgrade, exchange.active, is_h1) {
+            set_upgrade_headers(&mut head.headers, &request.protocol, edited.is_some());
+            let body = edited.unwrap_or_else(Upload::empty);
+            let upgrade = PendingUpgrade { conn: exchange.conn, request, body, active, meter };
             let mut result =
                 out_of_line(|| self.handshake(forward, &call, &head, upgrade, record)).await;
             record.record_outcome(&result, deadline);
             conclude(&mut result, meter.as_ref(), affinity.as_deref(), record);
             return finalize(result, ctx, allowed);
         }
-        // gRPC streams may legitimately be idle.
-        let body_timeout = exchange.conn.body_timeout.filter(|_| !is_grpc(&head.headers));
-        let open = |body| Upload::new(body, forward.body_bytes_max, &self.clock, body_timeout);
+        let open = |body| self.open_upload(body, forward, &head, exchange.conn);
         let upload = match &edited {
             // Held only while a retry may need it.
             Some(edited) => edited,
@@ -129,43 +114,22 @@ impl<D: Decide> Edge<D> {
         finalize(result, ctx, allowed)
     }
 
-    /// Like [`Self::upgrade`], behind the route's breaker.
-    async fn handshake(
+    /// A client's body within its bounds of size and time.
+    #[inline]
+    fn open_upload(
         &self,
+        body: ClientBody,
         forward: &Forward,
-        call: &Call<'_>,
         head: &RequestHead,
-        upgrade: PendingUpgrade<'_>,
-        record: &mut AccessRecord,
-    ) -> Result<Response<ResponseBody>, UpstreamError> {
-        let mut guard = AttemptGuard::new(record);
-        let handshake = self.upgrade(call, head, upgrade, &mut guard.attempts);
-        self.with_breaker(forward, call, &Upload::empty(), handshake).await
-    }
-
-    /// Requests a WebSocket upgrade. Only the upstream's acceptance opens the tunnel; until then,
-    /// further client bytes are ordinary requests (CVE-2026-2833).
-    async fn upgrade(
-        &self,
-        call: &Call<'_>,
-        head: &RequestHead,
-        upgrade: PendingUpgrade<'_>,
-        attempts: &mut AttemptLog,
-    ) -> Result<Response<ResponseBody>, UpstreamError> {
-        let PendingUpgrade { tunnel, client, answering: active, meter } = upgrade;
-        let mut response = match self.upstreams.upgrade(call, head, attempts).await? {
-            UpgradeResponse::Declined(response) => ResponseBody::relayed(response),
-            UpgradeResponse::Accepted(response, upstream) => {
-                active.open_tunnel();
-                tunnel.replace(Some(Box::new(Tunnel { client, upstream, meter: meter.clone() })));
-                ResponseBody::local(response.map(|()| Bytes::new()))
-            }
-        };
-        hop_by_hop::strip_response(response.headers_mut());
-        if response.status() == StatusCode::SWITCHING_PROTOCOLS {
-            set_upgrade_headers(response.headers_mut());
+        conn: &ConnectionContext,
+    ) -> Upload {
+        // gRPC streams may legitimately be idle.
+        let timeout = conn.body_timeout.filter(|_| !is_grpc(&head.headers));
+        let upload = Upload::new(body, forward.body_bytes_max, &self.clock, timeout);
+        if forward.limits_messages(&head.method, &head.headers) {
+            upload.limit_messages();
         }
-        Ok(response)
+        upload
     }
 
     /// Sets the forwarding, trace and identity headers.
@@ -182,6 +146,7 @@ impl<D: Decide> Edge<D> {
         forwarded::set_headers(headers, origin, ctx);
         let prefix = forward.target.as_ref().and_then(|target| target.prefix(&ctx.path.path));
         prefix.into_iter().for_each(|prefix| forwarded::append_prefix(headers, prefix));
+        cdn_loop::add_pass(headers);
         trace::propagate(headers, ctx.id, &self.ids);
         headers.insert(HOST, default_host(ctx, forward));
         if !ctx.route.request_headers.is_empty() {
@@ -295,12 +260,6 @@ fn default_host(ctx: &RequestContext<'_>, forward: &Forward) -> HeaderValue {
         (None, Some(endpoint)) if ctx.host.is_empty() => value(&**endpoint),
         _ => ctx.authority.clone(),
     }
-}
-
-/// Sets the WebSocket upgrade headers.
-fn set_upgrade_headers(headers: &mut HeaderMap) {
-    headers.insert(CONNECTION, HeaderValue::from_static("upgrade"));
-    headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
 }
 
 /// Parses `grpc-timeout`: digits and a unit.

@@ -17,6 +17,7 @@ use tokio::sync::Notify;
 use tollgate_runtime::boxed::{out_of_line, pin_in_place};
 use tollgate_runtime::drain::DrainSignal;
 
+use crate::client_body::ClientBody;
 use crate::connection_context::ConnectionContext;
 use crate::decide::Decide;
 use crate::exchange::Edge;
@@ -51,7 +52,9 @@ pub(crate) fn serve<D: Decide>(
         pin_in_place(|| async move {
             tracker.begin();
             let watch = conn.watches.acquire(&edge.watches, &conn.client.handle);
-            let response = edge.handle(request, &conn, Some(active), watch).await;
+            let (head, body) = request.into_parts();
+            let response =
+                edge.handle(head, ClientBody::Http1(body), &conn, Some(active), watch).await;
             tracker.finish();
             if conn.interim.is_pending() {
                 return Ok(out_of_line(|| conn.interim.after_flush(response)).await);

@@ -19,6 +19,7 @@ use tokio_util::task::TaskTracker;
 use tollgate_core::response::{Output, Prompt, ResponseSelection, ResponseSummary, UsageFormat};
 use tollgate_usage::{BodyHead, Scanner};
 
+use crate::client_body::UploadError;
 use crate::grpc::{grpc_status, is_grpc};
 
 type BodyError = Box<dyn std::error::Error + Send + Sync>;
@@ -226,7 +227,9 @@ impl Meter {
         }
         response.is_complete = !matches!(polled, Some(Err(_)));
         let trailers = polled.iter().flatten().find_map(Frame::trailers_ref);
-        response.has_failed |= !response.is_complete || trailers.and_then(grpc_status) > Some(0);
+        // A client whose own body fails has left.
+        let is_broken = matches!(&polled, Some(Err(error)) if !error.is::<UploadError>());
+        response.has_failed |= is_broken || trailers.and_then(grpc_status) > Some(0);
         if let Some((trailers, selection)) = trailers.zip(self.selection.as_ref()) {
             response.trailers = lines(trailers, &selection.trailers);
         }

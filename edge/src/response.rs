@@ -13,6 +13,7 @@ use tokio_util::task::TaskTracker;
 use tollgate_core::path::PathError;
 
 use crate::access_record::{AccessRecord, RequestObserver};
+use crate::client_body::UploadError;
 use crate::codes;
 use crate::failure::{self, EdgeError};
 use crate::framing::ActiveRequest;
@@ -49,6 +50,8 @@ pub(crate) struct RecordGuard {
     pub(crate) clock: SharedClock,
     /// Until the response is written, the connection is not idle.
     pub(crate) active: Option<ActiveRequest>,
+    /// Whether the client reads a call's status from HTTP/2 trailers.
+    pub(crate) has_grpc_trailers: bool,
 }
 
 /// Reports a request on drop, once the edge has read on for its usage.
@@ -166,13 +169,18 @@ impl Body for ResponseBody {
         {
             hop_by_hop::strip_unframed(trailers);
         }
-        if let Some(RecordGuard { record, .. }) = this.guard.as_deref_mut() {
+        if let Some(RecordGuard { record, has_grpc_trailers, .. }) = this.guard.as_deref_mut() {
             match &polled {
                 Poll::Ready(None) => record.is_complete = true,
                 Poll::Ready(Some(Ok(frame))) => {
                     record.sent += frame.data_ref().map_or(0, |data| data.len() as u64);
                     let status = frame.trailers_ref().and_then(grpc_status);
                     record.grpc_status = status.or(record.grpc_status);
+                }
+                Poll::Ready(Some(Err(error))) if let Some(error) = error.downcast_ref() => {
+                    if let Some(trailers) = record.fail_upload(*error, *has_grpc_trailers) {
+                        polled = Poll::Ready(Some(Ok(Frame::trailers(trailers))));
+                    }
                 }
                 Poll::Ready(Some(Err(error))) => {
                     (record.is_truncated, record.cause) = (true, Some(cause(&**error)));
@@ -270,6 +278,22 @@ impl Drop for LateReport {
 }
 
 impl AccessRecord {
+    /// Records that the client's body failed during the response. Returns the trailers that say so.
+    #[cold]
+    fn fail_upload(&mut self, error: UploadError, has_grpc_trailers: bool) -> Option<HeaderMap> {
+        self.reason = match error {
+            UploadError::TooLong => codes::BODY_TOO_LONG,
+            UploadError::Aborted => codes::BODY,
+            UploadError::Timeout => codes::REQUEST_TIMEOUT,
+        }
+        .name();
+        (has_grpc_trailers && error == UploadError::TooLong).then(|| {
+            let trailers = failure::BODY_TOO_LONG.grpc_trailers();
+            self.grpc_status = grpc_status(&trailers);
+            trailers
+        })
+    }
+
     fn settle(&mut self, meter: &Meter) {
         self.settled = meter.settle(RequestEnd {
             is_sent: self.is_complete,

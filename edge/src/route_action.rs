@@ -11,20 +11,23 @@ use crate::DirectResponse;
 use crate::cors::{Cors, UpstreamHeaders};
 use crate::decide::{AdmissionState, Decide, DecisionRequest, EdgeVerdict};
 use crate::entity_tag;
-use crate::exchange::{Edge, Exchange, RequestParts, error_response, finalize, finalize_response};
+use crate::exchange::{
+    Edge, Exchange, RequestParts, error_response, finalize, finalize_error, finalize_response,
+};
 use crate::failure::{BODY_TOO_LONG, EdgeError};
 use crate::grpc::is_grpc;
-use crate::headers::rate_limit;
+use crate::headers::{add_absent, cdn_loop, rate_limit};
 use crate::preflight;
 use crate::request_context::NO_ROUTE;
 use crate::request_trace::RequestTrace;
 use crate::response::ResponseBody;
 use crate::route_table::Action;
 use crate::routing::RoutedRequest;
+use crate::template::TemplateVars;
 
 impl<D: Decide> Edge<D> {
-    /// Runs a route that has compression, CORS or an error format.
-    pub(crate) async fn with_compression(
+    /// Runs a route that has compression, CORS, an error format or headers for all responses.
+    pub(crate) async fn with_response_filters(
         &self,
         ctx: &RoutedRequest<'_>,
         mut parts: RequestParts,
@@ -33,10 +36,20 @@ impl<D: Decide> Edge<D> {
         let compression = ctx.route.compression.as_deref();
         let negotiated = compression
             .map(|it| it.negotiate(ctx.method, exchange.record.version, &mut parts.headers));
-        let response = match &ctx.route.cors {
-            Some(cors) => self.with_cors(cors, ctx, parts, exchange).await?,
-            None => self.with_error_format(ctx, parts, exchange).await?,
+        let record = exchange.record;
+        let exchange = Exchange { record: &mut *record, ..exchange };
+        let result = match &ctx.route.cors {
+            Some(cors) => self.with_cors(cors, ctx, parts, exchange).await,
+            None => self.with_error_format(ctx, parts, exchange).await,
         };
+        let mut response = result.map_err(|mut error| {
+            add_always_headers(error.headers_mut(), ctx);
+            error
+        })?;
+        // A gRPC error has status 200.
+        if !record.reason.is_empty() || response.status().as_u16() >= 400 {
+            add_always_headers(response.headers_mut(), ctx);
+        }
         Ok(match compression.zip(negotiated) {
             Some((it, negotiated)) => it.apply(response, ctx.method, negotiated, &self.encoders),
             None => response,
@@ -53,7 +66,9 @@ impl<D: Decide> Edge<D> {
     ) -> Result<Response<ResponseBody>, EdgeError> {
         let headers = &parts.headers;
         if preflight::method(ctx.method, headers).is_some() {
-            return Ok(ResponseBody::local(cors.preflight_response(headers)));
+            let mut response = cors.preflight_response(headers);
+            add_always_headers(response.headers_mut(), ctx);
+            return Ok(ResponseBody::local(response));
         }
         let (origin, is_grpc) = (headers.get(ORIGIN).cloned(), is_grpc(headers));
         let active = exchange.active;
@@ -88,14 +103,7 @@ impl<D: Decide> Edge<D> {
         mut parts: RequestParts,
         mut exchange: Exchange<'_, D::Snapshot>,
     ) -> Result<Response<ResponseBody>, EdgeError> {
-        if let Action::None = ctx.route.action {
-            return Err(NO_ROUTE);
-        }
-        if let Some(max) = ctx.route.action.body_bytes_max()
-            && content_length(&parts.headers).is_some_and(|length| length > max)
-        {
-            return Err(BODY_TOO_LONG);
-        }
+        check_request(ctx, &parts.headers)?;
         let mut verdict = match &ctx.route.admission {
             None => {
                 let trace = exchange.record.trace.as_deref();
@@ -126,6 +134,10 @@ impl<D: Decide> Edge<D> {
         exchange.record.subject = allowed.subject();
         if exchange.snapshot.has_response_edits {
             entity_tag::restore_preconditions(ctx.method, &mut parts.headers);
+        }
+        if parts.upgrade.is_some() {
+            let read = out_of_line(|| self.read_before_upgrade(ctx, &mut parts, &mut exchange));
+            read.await.map_err(|error| finalize_error(error, ctx, &allowed.limit_headers))?;
         }
         match &ctx.route.action {
             Action::None => Err(NO_ROUTE),
@@ -185,6 +197,26 @@ impl<D: Decide> Edge<D> {
         };
         self.decide.decide(snapshot, &request).await
     }
+}
+
+/// Refuses a request that needs no decision.
+#[inline]
+fn check_request(ctx: &RoutedRequest<'_>, headers: &HeaderMap) -> Result<(), EdgeError> {
+    let action = &ctx.route.action;
+    if let Action::None = action {
+        return Err(NO_ROUTE);
+    }
+    if content_length(headers).is_some_and(|it| action.refuses_length(it, ctx.method, headers)) {
+        return Err(BODY_TOO_LONG);
+    }
+    cdn_loop::check(headers)
+}
+
+/// Adds the headers that a response gets even without the route's other edits.
+fn add_always_headers(headers: &mut HeaderMap, ctx: &RoutedRequest<'_>) {
+    let vars = TemplateVars::new(ctx);
+    let all = ctx.route.always_headers.iter();
+    add_absent(headers, all.map(|(name, value)| (name.clone(), value.render(&vars))).collect());
 }
 
 fn content_length(headers: &HeaderMap) -> Option<u64> {

@@ -10,11 +10,11 @@ use tollgate_core::route::{Match, RouteRequest};
 
 use crate::compose::check_composed_method;
 use crate::failure::{BODY_TOO_LONG, EdgeError};
-use crate::headers::HeaderLines;
+use crate::headers::{HeaderLines, cdn_loop};
+use crate::preflight;
 use crate::request_context::check_method;
 use crate::route_table::{Action, Route, RouteTable};
 use crate::routing::find_route;
-use crate::{codes, preflight};
 
 /// The edge's handling of a request.
 #[derive(Clone, Copy, Debug)]
@@ -76,7 +76,8 @@ impl<'t> RoutePreview<'t> {
         if !is_for_edge {
             return None;
         }
-        Some(match check_head(request).and(found) {
+        let head = table.protected_headers.check(headers).and(check_method(method));
+        Some(match head.and(found) {
             Ok((matches, route)) => {
                 Self { route: Some(route), outcome: outcome(matches, route, request) }
             }
@@ -109,19 +110,15 @@ const fn has_action(route: &Route) -> bool {
     !matches!(route.action, Action::None)
 }
 
-fn check_head(request: &PreviewRequest<'_>) -> Result<(), EdgeError> {
-    if request.headers.keys().any(|name| name.as_str().contains('_')) {
-        return Err(EdgeError::framing(codes::UNDERSCORE));
-    }
-    check_method(request.method)
-}
-
 fn outcome(matches: &Match, route: &Route, request: &PreviewRequest<'_>) -> PreviewOutcome {
     if route.cors.is_some() && preflight::method(request.method, request.headers).is_some() {
         return PreviewOutcome::Preflight;
     }
-    if route.action.body_bytes_max().is_some_and(|max| request.body_bytes > max) {
+    if route.action.refuses_length(request.body_bytes, request.method, request.headers) {
         return PreviewOutcome::Refused(refusal(&BODY_TOO_LONG));
+    }
+    if let Err(error) = cdn_loop::check(request.headers) {
+        return PreviewOutcome::Refused(refusal(&error));
     }
     if let Action::Compose(compose) = &route.action
         && let Err(error) = check_composed_method(compose, matches, request.method)

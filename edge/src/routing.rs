@@ -6,7 +6,7 @@ use std::ops::Deref;
 use http::header::ORIGIN;
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderValue, Method};
-use tollgate_core::path::NormalizedPath;
+use tollgate_core::path::{NormalizedPath, PathError};
 use tollgate_core::route::{Match, RouteRequest};
 
 use crate::client::Downstream;
@@ -86,6 +86,49 @@ fn unmatched(
         cors.apply_headers(error.headers_mut(), origin, None);
     }
     error
+}
+
+impl RouteTable {
+    /// Normalizes a request's target, with the path forms that its route tolerates.
+    ///
+    /// # Errors
+    /// [`PathError`] if upstreams could read the path in several ways.
+    #[inline]
+    pub fn normalize<'t>(
+        &self,
+        target: &'t str,
+        host: &str,
+        method: &Method,
+        headers: &HeaderMap,
+        client: Option<IpAddr>,
+    ) -> Result<NormalizedPath<'t>, PathError> {
+        let lines = HeaderLines(headers);
+        self.routes
+            .normalize(target, self.tolerated, || {
+                let request = RouteRequest::new(host, "", method.as_str());
+                RouteRequest { headers: &lines, source: client, ..request }
+            })
+            .or_else(|error| {
+                self.normalize_preflight(target, host, method, headers, client).ok_or(error)
+            })
+    }
+
+    /// A preflight may use the forms of the announced request's route, if it ends at the edge.
+    #[cold]
+    fn normalize_preflight<'t>(
+        &self,
+        target: &'t str,
+        host: &str,
+        method: &Method,
+        headers: &HeaderMap,
+        client: Option<IpAddr>,
+    ) -> Option<NormalizedPath<'t>> {
+        let announced = preflight::method(method, headers)?.to_str().ok()?;
+        let request = || RouteRequest { source: client, ..RouteRequest::new(host, "", announced) };
+        let path = self.routes.normalize(target, self.tolerated, request).ok()?;
+        let (_, route) = find_route(self, host, &path, method, headers, client).ok()?;
+        route.cors.is_some().then_some(path)
+    }
 }
 
 impl Downstream {

@@ -133,7 +133,7 @@ impl<D: Decide> Edge<D> {
             if json_request_type(&message.headers).is_none() {
                 message.headers.remove(CONTENT_TYPE);
             }
-            // A handshake would leave without the body.
+            // A tunnel would pass by the edits.
             message.upgrade = None;
         }
         let content_type = json_request_type(&message.headers).ok_or(NOT_JSON)?;

@@ -68,8 +68,8 @@ fn head(text: &str, sender: Sender) -> Result<(String, String, Framing), &'stati
     let (mut hosts, mut lengths, mut codings) = (0, Vec::new(), Vec::new());
     for line in lines {
         let (name, value) = line.split_once(':').ok_or("a line without a colon")?;
-        // With a space, some take it for a part of the line before; with `_`, others read `-`.
-        if !is_token(name) || name.contains('_') {
+        // With a space, some take it for a part of the line before.
+        if !is_token(name) {
             return Err("the name of a header");
         }
         let value = value.trim_matches([' ', '\t']);

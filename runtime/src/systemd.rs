@@ -50,10 +50,13 @@ pub fn reloading() {
     notify(&[NotifyState::Reloading].into_iter().chain(time).collect::<Vec<_>>());
 }
 
-/// Begins the shutdown.
-pub fn stopping() {
+/// Begins the shutdown, which may last for `time_max` even if `TimeoutStopSec` is shorter.
+pub fn stopping(time_max: Duration) {
     IS_STOPPING.store(true, Ordering::Relaxed);
-    notify(&[NotifyState::Stopping, NotifyState::Status("shutting down")]);
+    // The library's own variant cannot hold more than 71 minutes.
+    let extension = format!("EXTEND_TIMEOUT_USEC={}", time_max.as_micros());
+    let status = NotifyState::Status("shutting down");
+    notify(&[NotifyState::Stopping, status, NotifyState::Custom(&extension)]);
 }
 
 /// Keeps the watchdog from restarting the process, for as long as it is polled. Never returns.

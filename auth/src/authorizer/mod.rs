@@ -34,7 +34,7 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use tollgate_core::name_set::NameSet;
 use tollgate_core::path::{NormalizedPath, PathError, PathOptions, normalize};
-use tollgate_core::route;
+use tollgate_core::route::{self, RouteRequest};
 use tollgate_core::time::Wall;
 use tollgate_runtime::boxed::out_of_line;
 
@@ -209,16 +209,25 @@ impl Authorizer {
         &self,
         request: &AuthRequest<'a>,
     ) -> Result<(Cow<'a, str>, NormalizedPath<'a>), Denial> {
-        let path = normalize(request.target, self.tolerated).map_err(deny_ambiguous)?;
+        let named = request.context_value(ROUTE_KEY);
+        let host = match request.host {
+            // An HTTP/1.0 client sent no host, and the caller routed without one.
+            "" if named.is_some() => "".into(),
+            host => route::normalize_host(host).ok_or(Denial::new(reasons::HOST))?,
+        };
+        let path = match named.and_then(|id| self.table.by_id.get(id)) {
+            Some(own) => normalize(request.target, self.tolerated.union(own.matcher.path_forms)),
+            None => self.table.routes.normalize(request.target, self.tolerated, || RouteRequest {
+                headers: &request.headers,
+                source: request.source,
+                ..RouteRequest::new(&host, "", request.method)
+            }),
+        };
+        let path = path.map_err(deny_ambiguous)?;
         if path.segments_changed {
             // The proxy would forward a different path from the one authorized.
             return Err(Denial::new(reasons::NOT_CANONICAL));
         }
-        let host = match request.host {
-            // An HTTP/1.0 client sent no host, and the caller routed without one.
-            "" if request.context.iter().any(|(key, _)| *key == ROUTE_KEY) => "".into(),
-            host => route::normalize_host(host).ok_or(Denial::new(reasons::HOST))?,
-        };
         Ok((host, path))
     }
 

@@ -26,7 +26,11 @@ impl<'a> LimitInput<'a> {
     pub(super) fn path(&self) -> Option<Cow<'a, NormalizedPath<'a>>> {
         match self.request.normalized {
             Some(target) => Some(Cow::Borrowed(target.path)),
-            None => normalize(self.request.target, PathOptions::ALL).ok().map(Cow::Owned),
+            None => {
+                // The proxy forwards the path as it is.
+                let forms = PathOptions { dot_segments: true, ..PathOptions::ALL };
+                normalize(self.request.target, forms).ok().map(Cow::Owned)
+            }
         }
     }
 

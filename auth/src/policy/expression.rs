@@ -47,6 +47,11 @@ pub(crate) enum EvaluationError {
 }
 
 impl Expression {
+    /// The request headers that the expression reads; `None` if it can read any.
+    pub fn header_names(&self) -> Option<&[Box<str>]> {
+        self.0.header_names()
+    }
+
     /// Compiles an expression; see [`Policy::compile`].
     ///
     /// # Errors

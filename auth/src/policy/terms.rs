@@ -8,6 +8,7 @@ use tollgate_core::query::{decode, values_read_as};
 use tollgate_core::route::Spellings;
 
 use super::Policy;
+use super::binding::Selection;
 use super::variables::Table;
 
 /// The other letters that Java and .NET compare as equal to ASCII ones.
@@ -35,6 +36,12 @@ pub(crate) struct Terms {
 }
 
 impl Policy {
+    /// The request headers that the expression reads; `None` if it can read any.
+    pub fn header_names(&self) -> Option<&[Box<str>]> {
+        let selection = self.bound.selection(Table::Headers);
+        (*selection != Selection::All).then(|| selection.names())
+    }
+
     /// The parts of a request that this expression alone names.
     pub(crate) fn terms(&self) -> &Terms {
         self.terms.get_or_init(|| Box::new(Terms::new([self].into_iter())))

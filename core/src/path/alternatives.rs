@@ -16,6 +16,7 @@ impl NormalizedPath<'_> {
             let once = PathOptions {
                 double_encoding: false,
                 semicolon: tolerated.semicolon,
+                control_characters: tolerated.control_characters,
                 ..PathOptions::ALL
             };
             let decoded = normalize_without_dots(&decode_again(&self.path), once)?;
@@ -23,10 +24,21 @@ impl NormalizedPath<'_> {
             let split = decoded.replace("%2F", "/").replace("%5C", "/");
             paths.extend([normalize_without_dots(&split, once)?, decoded]);
         }
+        for at in 0..paths.len() {
+            if has_controls(&paths[at]) {
+                let trimmed = without_controls(&paths[at]);
+                paths.push(normalize_without_dots(&trimmed, PathOptions::ALL)?);
+            }
+        }
+        let has_dots = self.path.split('/').any(|segment| matches!(segment, "." | ".."));
+        // Servers would differ in which segment a `..` removes.
+        if has_dots && ["%2F", "%5C", ";"].iter().any(|it| self.matched().contains(it)) {
+            return Err(PathError::OtherRoute);
+        }
         let merging = PathOptions { empty_segments: false, ..PathOptions::ALL };
         let mut alternatives = Vec::new();
         for (at, path) in paths.iter().enumerate() {
-            if at > 0 {
+            if at > 0 || has_dots {
                 alternatives.push(normalize(path, PathOptions::ALL)?.matched().to_owned());
             }
             if path.contains("//") {
@@ -54,4 +66,22 @@ fn decode_again(path: &str) -> String {
         decoded.extend([if is_encoding { "%" } else { "%25" }, part]);
     }
     decoded
+}
+
+/// Whether a normalized path has an encoded control character.
+pub(super) fn has_controls(path: &str) -> bool {
+    path.split('%').skip(1).any(is_control)
+}
+
+fn without_controls(path: &str) -> String {
+    let mut parts = path.split('%');
+    let mut kept = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        kept.extend(if is_control(part) { ["", &part[2..]] } else { ["%", part] });
+    }
+    kept
+}
+
+fn is_control(digits: &str) -> bool {
+    hex_pair(digits.as_bytes()).is_some_and(|byte| byte.is_ascii_control())
 }

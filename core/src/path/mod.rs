@@ -11,29 +11,12 @@
 //! CVE-2021-29492).
 
 mod alternatives;
+mod options;
 
 use std::borrow::Cow;
 use std::ops::Range;
 
-/// Path forms that upstreams disagree on. They are refused or normalized unless the operator
-/// tolerates them, in which case they are forwarded unchanged.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct PathOptions {
-    /// `%2F`, and `%5C` likewise: a slash that belongs to a segment.
-    pub encoded_slash: bool,
-    /// `;`, which some servers treat as the start of segment parameters.
-    pub semicolon: bool,
-    /// `%25` before two digits: a segment with a `%` in it, which some servers decode once more.
-    pub double_encoding: bool,
-    /// `//`: an empty segment, which some servers leave out.
-    pub empty_segments: bool,
-}
-
-impl PathOptions {
-    /// Every form.
-    pub const ALL: Self =
-        Self { encoded_slash: true, semicolon: true, double_encoding: true, empty_segments: true };
-}
+pub use self::options::PathOptions;
 
 /// A path that is safe to match and forward.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,26 +42,27 @@ crate::declare_errors! {
         NotAPath = 400 "not_a_path",
         /// The path has a `%` without two hexadecimal digits.
         Encoding = 400 "encoding",
-        /// The path is encoded twice, as in `%252F`. `authorization.allow_path_forms` can allow
+        /// The path is encoded twice, as in `%252F`. `allow_path_forms` can allow
         /// `double_encoding`.
         EncodedTwice = 400 "encoded_twice",
-        /// The path has `%2F` or `%5C`. `authorization.allow_path_forms` can allow `encoded_slash`.
+        /// The path has `%2F` or `%5C`. `allow_path_forms` can allow `encoded_slash`.
         EncodedSlash = 400 "encoded_slash",
         /// The path has a backslash, which some upstreams read as a slash.
         Backslash = 400 "backslash",
-        /// The path has `;`. `authorization.allow_path_forms` can allow `semicolon`.
+        /// The path has `;`. `allow_path_forms` can allow `semicolon`.
         Semicolon = 400 "semicolon",
         /// The request target has `#`.
         Fragment = 400 "fragment",
-        /// The path has a control character or a raw space.
+        /// The path has a control character or a raw space. `allow_path_forms` can allow
+        /// `control_characters`.
         Control = 400 "control_character",
         /// The path has a non-ASCII byte that is not percent-encoded.
         Unencoded = 400 "not_ascii",
         /// The path has `..` after an empty segment, which resolves differently if slashes are
         /// merged first.
         EmptySegment = 400 "empty_segment",
-        /// A path that `authorization.allow_path_forms` allows matches another route, or none, when
-        /// decoded again or stripped of empty segments.
+        /// A path that `allow_path_forms` allows matches another route, or none, as
+        /// some upstreams read it.
         OtherRoute = 400 "other_route",
     }
 }
@@ -105,7 +89,7 @@ impl PathError {
             }
             Self::EmptySegment => "the path contains a dot segment (..) after a double slash",
             Self::OtherRoute => {
-                "the path is ambiguous: decoding it twice or merging its slashes changes the route"
+                "the path is ambiguous: decoding or simplifying it changes the route"
             }
         }
     }
@@ -181,10 +165,14 @@ pub fn normalize(target: &str, tolerated: PathOptions) -> Result<NormalizedPath<
     }
     let has_empty = path.contains("//");
     let has_dots = path.split('/').any(|segment| matches!(segment, "." | ".."));
-    let segments_changed = has_dots || has_empty && !tolerated.empty_segments;
+    let segments_changed =
+        has_dots && !tolerated.dot_segments || has_empty && !tolerated.empty_segments;
     let path = if segments_changed { remove_dot_segments(&path, tolerated)?.into() } else { path };
     let matched = has_reserved.then(|| to_match_text(&path));
-    let has_alternatives = is_encoded_twice || has_empty && tolerated.empty_segments;
+    let has_alternatives = is_encoded_twice
+        || has_empty && tolerated.empty_segments
+        || has_dots && tolerated.dot_segments
+        || tolerated.control_characters && alternatives::has_controls(&path);
     let tolerated = has_alternatives.then_some(tolerated);
     Ok(NormalizedPath { path, query, segments_changed, matched, tolerated })
 }
@@ -325,7 +313,9 @@ fn decode_escape(digits: &[u8], tolerated: PathOptions) -> Result<u8, PathError>
         b'/' | b'\\' if !tolerated.encoded_slash => Err(PathError::EncodedSlash),
         // Once decoded, it is indistinguishable from a parameter separator.
         b';' if !tolerated.semicolon => Err(PathError::Semicolon),
-        0..b' ' | 0x7f => Err(PathError::Control),
+        // C ends a text there.
+        0 => Err(PathError::Control),
+        1..b' ' | 0x7f if !tolerated.control_characters => Err(PathError::Control),
         _ => Ok(byte),
     }
 }
@@ -363,7 +353,7 @@ fn to_match_text(path: &str) -> String {
     matched
 }
 
-/// Resolves `.` and `..` (RFC 3986 §5.2.4), and drops empty segments unless tolerated.
+/// Resolves `.` and `..` (RFC 3986 §5.2.4), and drops empty segments, unless they are tolerated.
 fn remove_dot_segments(path: &str, tolerated: PathOptions) -> Result<String, PathError> {
     let mut output: Vec<&str> = Vec::new();
     let mut segments = path.split('/').skip(1).peekable();
@@ -372,9 +362,10 @@ fn remove_dot_segments(path: &str, tolerated: PathOptions) -> Result<String, Pat
         // The last one is empty where a path ends with a slash.
         let is_empty =
             segment.is_empty() && (!tolerated.empty_segments || segments.peek().is_none());
-        is_dir = is_empty || matches!(segment, "." | "..");
+        is_dir = is_empty || matches!(segment, "." | "..") && !tolerated.dot_segments;
         match segment {
             _ if is_empty => {}
+            _ if tolerated.dot_segments => output.push(segment),
             "." => {}
             ".." => {
                 if output.pop().is_some_and(str::is_empty) {

@@ -10,6 +10,7 @@ mod covered;
 mod host;
 mod lookalikes;
 mod overlaps;
+mod path_forms;
 mod path_set;
 mod pattern;
 mod segment;
@@ -32,6 +33,7 @@ pub use self::overlaps::Overlap;
 pub use self::pattern::{PathPattern, PatternError};
 pub use self::spellings::{Spellings, lower_case};
 pub use self::table::{Routes, UnreachableRoute};
+use crate::path::PathOptions;
 
 /// The conditions under which a route matches a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -52,6 +54,8 @@ pub struct Match {
     pub sources: Vec<IpNet>,
     /// A higher one wins, however specific the others are.
     pub priority: i64,
+    /// The path forms that this route tolerates, beside those that all routes do.
+    pub path_forms: PathOptions,
 }
 
 /// The parts of a request that routes match.

@@ -6,7 +6,7 @@ use std::ptr;
 
 use super::pattern::segments;
 use super::{Condition, HostPattern, Match, RouteRequest};
-use crate::path::PathError;
+use crate::path::{PathError, PathOptions};
 
 /// Routes, each with an associated value.
 #[derive(Clone, Debug)]
@@ -18,6 +18,8 @@ pub struct Routes<T> {
     by_first: HashMap<Box<str>, Vec<usize>>,
     /// Indices of all other entries.
     others: Vec<usize>,
+    /// The path forms that any of the routes tolerates.
+    pub(super) path_forms: PathOptions,
 }
 
 /// A route by one of its hosts.
@@ -69,11 +71,19 @@ impl<T> Routes<T> {
                 None => others.push(index),
             }
         }
-        Ok(Self { routes, entries, by_first, others })
+        let path_forms = routes.iter().map(|(matcher, _)| matcher.path_forms);
+        let path_forms = path_forms.fold(PathOptions::default(), PathOptions::union);
+        Ok(Self { routes, entries, by_first, others, path_forms })
     }
 
     /// The best matching route.
     pub fn find(&self, request: &RouteRequest<'_>) -> Option<(&Match, &T)> {
+        self.find_ranked(request).map(|(_, matcher, value)| (matcher, value))
+    }
+
+    /// The best matching route, after its position in the order of precedence.
+    #[inline]
+    pub(super) fn find_ranked(&self, request: &RouteRequest<'_>) -> Option<(usize, &Match, &T)> {
         let matches = |index: &&usize| {
             let entry = self.entries.get(**index).and_then(|entry| self.match_host(entry, request));
             entry.is_some_and(|one| {
@@ -87,7 +97,7 @@ impl<T> Routes<T> {
             (named, other) => named.or(other)?,
         };
         let (one, value) = self.routes.get(self.entries.get(*index)?.route)?;
-        Some((one, value))
+        Some((*index, one, value))
     }
 
     /// The best matching route, which must be the same for each alternative path:
@@ -224,6 +234,7 @@ impl<T> Default for Routes<T> {
             entries: Vec::new(),
             by_first: HashMap::new(),
             others: Vec::new(),
+            path_forms: PathOptions::default(),
         }
     }
 }

@@ -67,7 +67,7 @@ spread: required
 failureDomain: machine
 # The pause after each pod of a rolling update, in which callers find the new pod.
 minReadySeconds: 10
-# Must exceed `config.node.shutdown_delay` by 30 s.
+# Must exceed `shutdown_delay` and `drain_timeout` of `config.node` together by 20 s.
 terminationGracePeriodSeconds: 45
 podDisruptionBudget:
   enabled: true

@@ -51,6 +51,7 @@ pub(crate) fn decompress(
     encoding: Encoding,
     max: u64,
 ) -> Result<BufferedBody, BufferError> {
+    let max = max.min(super::BODY_BYTES_MAX);
     let mut bytes = Vec::new();
     let mut compressed = &*buffered.bytes;
     let read = match encoding {

@@ -20,6 +20,9 @@ pub(crate) use self::encoding::{Encoding, decompress, gzip};
 /// Bytes of bodies that a core holds at once.
 const HELD_MAX: usize = 128 << 20;
 
+/// The longest body that can be buffered, whatever its route allows.
+const BODY_BYTES_MAX: u64 = HELD_MAX as u64;
+
 /// Timeout for reading a body after its head.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -79,6 +82,7 @@ impl BufferBudget {
         max: u64,
         time_max: Duration,
     ) -> Result<BufferedBody, BufferError> {
+        let max = max.min(BODY_BYTES_MAX);
         if body.size_hint().lower() > max {
             return Err(BufferError::TooLong);
         }

@@ -44,6 +44,7 @@ use crate::dispatch::Dispatch;
 use crate::exchange::{Edge, Exchange, RequestParts, finalize_error, finalize_response};
 use crate::failure::EdgeError;
 use crate::header_value::value;
+use crate::headers::cdn_loop;
 use crate::request_context::{RequestContext, method_not_allowed};
 use crate::request_trace::RequestTrace;
 use crate::response::ResponseBody;
@@ -125,6 +126,7 @@ impl<D: Decide> Edge<D> {
         let is_authenticated = allowed.is_private || headers.contains_key(AUTHORIZATION);
         let (caller, forward) = (allowed.caller(ctx.client), &first.forward);
         self.set_upstream_headers(&mut headers, ctx, &exchange.conn.forwarded, forward, &allowed);
+        cdn_loop::add_fan_out(&mut headers, compose.legs.len());
         prepare_headers(&mut headers);
         let table: &RouteTable = exchange.snapshot;
         let trace = exchange.record.trace.clone();
@@ -144,7 +146,7 @@ impl<D: Decide> Edge<D> {
                 logins: &exchange.conn.logins,
                 meter: exchange.meter,
             },
-            tolerated: table.tolerated,
+            tolerated: table.tolerated.union(ctx.matches.path_forms),
             // The client's upload time does not count against the legs.
             started: self.clock.monotonic(),
             parts: compose.legs.iter().map(|_| OnceCell::new()).collect(),

@@ -38,7 +38,8 @@ impl Composition {
         route: &Route,
         request: &Preview<'_>,
     ) -> Vec<(&'s Leg, String)> {
-        let path = normalize(request.target, table.tolerated).ok();
+        let tolerated = table.tolerated.union(matches.path_forms);
+        let path = normalize(request.target, tolerated).ok();
         let (method, downstream) =
             (Method::try_from(request.method).unwrap_or_default(), Downstream::default());
         let (authority, id) = (value(request.host), HeaderValue::from_static(""));
@@ -56,7 +57,7 @@ impl Composition {
                 id: &id,
             };
             let vars = TemplateVars { identity: request.identity, ..TemplateVars::new(&ctx) };
-            leg.target.render(&vars, table.tolerated).ok()
+            leg.target.render(&vars, tolerated).ok()
         };
         self.legs
             .iter()

@@ -1,4 +1,4 @@
-//! Encodes the HTTP/2 frames that the edge writes past its HTTP/2 library (RFC 9113 §4, §6).
+//! Finds and encodes HTTP/2 frames, beside the HTTP/2 library (RFC 9113 §4, §6).
 
 use bytes::{BufMut as _, BytesMut};
 use http::{HeaderMap, StatusCode};
@@ -6,7 +6,6 @@ use http::{HeaderMap, StatusCode};
 pub(super) const DATA: u8 = 0x0;
 pub(super) const HEADERS: u8 = 0x1;
 pub(super) const RESET: u8 = 0x3;
-pub(super) const SETTINGS: u8 = 0x4;
 pub(super) const WINDOW: u8 = 0x8;
 const CONTINUATION: u8 = 0x9;
 
@@ -18,6 +17,53 @@ const FRAME_BYTES_MAX: usize = 16 * 1024;
 
 /// The index of `:status` in the static table (RFC 7541, appendix A).
 const STATUS: u8 = 8;
+
+/// Bytes of a frame's own head.
+pub(super) const HEAD_BYTES: usize = 9;
+
+/// Length of the client preface.
+const PREFACE_BYTES: usize = 24;
+
+/// Tracks frame boundaries in one direction.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct FrameCursor {
+    /// Bytes remaining in this frame.
+    pub(super) left: usize,
+    /// The head of the next one, as far as it is known.
+    head: [u8; HEAD_BYTES],
+    filled: usize,
+}
+
+impl FrameCursor {
+    /// The cursor for a client's bytes.
+    pub(super) fn before_preface() -> Self {
+        Self { left: PREFACE_BYTES, ..Self::default() }
+    }
+
+    /// The kind and the stream of the next frame that begins in `bytes` behind `at`, which moves on
+    /// to its payload.
+    pub(super) fn next(&mut self, bytes: &[u8], at: &mut usize) -> Option<(u8, u32)> {
+        let within = self.left.min(bytes.len() - *at);
+        self.left -= within;
+        *at += within;
+        let taken = (HEAD_BYTES - self.filled).min(bytes.len() - *at);
+        self.head[self.filled..self.filled + taken].copy_from_slice(&bytes[*at..*at + taken]);
+        self.filled += taken;
+        *at += taken;
+        if self.filled < HEAD_BYTES {
+            return None;
+        }
+        let [first, second, third, kind, _, stream @ ..] = self.head;
+        self.left = u32::from_be_bytes([0, first, second, third]) as usize;
+        self.filled = 0;
+        Some((kind, u32::from_be_bytes(stream) & (u32::MAX >> 1)))
+    }
+
+    pub(super) fn advance(&mut self, bytes: &[u8]) {
+        let mut at = 0;
+        while self.next(bytes, &mut at).is_some() {}
+    }
+}
 
 /// Appends a response's head. Its fields are not indexed, so the library's HPACK state stays valid.
 pub(super) fn put_head(

@@ -2,13 +2,15 @@
 //! line.
 //!
 //! ```text
-//! socket ◀─▶ RefusalStream ◀─▶ hyper ─▶ the exchange, which starts every valid request
+//! socket ◀─▶ RefusalStream ◀─▶ h2 ─▶ the exchange, which starts every valid request
 //! ```
 //!
 //! A malformed head resets its stream (RFC 9113 §8.1.1); a response is injected before the reset.
 //! The only other change is that part of the client's window is reserved for those response bodies.
 
+use std::cell::Cell;
 use std::io;
+use std::ops::RangeInclusive;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
@@ -18,16 +20,11 @@ use http::Response;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tollgate_core::error_code::ErrorCode;
 
-use super::h2_frames::{DATA, END_STREAM, HEADERS, RESET, SETTINGS, WINDOW, put_frame, put_head};
+use super::h2_frames::{
+    DATA, END_STREAM, FrameCursor, HEAD_BYTES, HEADERS, RESET, WINDOW, put_frame, put_head,
+};
 use super::interim::poll_injected;
-use super::stream_ids::StreamIds;
 use crate::codes;
-
-/// Bytes of a frame's own head.
-const HEAD_BYTES: usize = 9;
-
-/// Length of the client preface.
-const PREFACE_BYTES: usize = 24;
 
 /// The error code for a malformed request (RFC 9113 §7).
 const PROTOCOL_ERROR: [u8; 4] = [0, 0, 0, 1];
@@ -38,7 +35,7 @@ const RESERVE_BYTES: u32 = 4 * 1024;
 /// A stream that reports the library's refusals to `refuse` and sends the response that it returns.
 pub(crate) struct RefusalStream<S, F> {
     stream: S,
-    ids: Rc<StreamIds>,
+    seen: Rc<Inbound>,
     refuse: F,
     /// The last stream of which it has recorded a refusal.
     refused: u32,
@@ -49,47 +46,34 @@ pub(crate) struct RefusalStream<S, F> {
     reserve: u32,
 }
 
-/// Tracks frame boundaries in one direction.
-#[derive(Clone, Copy, Debug, Default)]
-struct FrameCursor {
-    /// Bytes remaining in this frame.
-    left: usize,
-    /// The head of the next one, as far as it is known.
-    head: [u8; HEAD_BYTES],
-    filled: usize,
+/// The state of the client's frames that the connection shares with its stream.
+#[derive(Debug, Default)]
+pub(crate) struct Inbound {
+    /// The last stream that the client has opened.
+    last: Cell<u32>,
+    /// The last stream that the library has validated.
+    validated: Cell<u32>,
+    /// Set by every read.
+    pub(crate) has_read: Cell<bool>,
 }
 
-impl FrameCursor {
-    /// The kind and the stream of the next frame that begins in `bytes` behind `at`, which moves on
-    /// to its payload.
-    fn next(&mut self, bytes: &[u8], at: &mut usize) -> Option<(u8, u32)> {
-        let within = self.left.min(bytes.len() - *at);
-        self.left -= within;
-        *at += within;
-        let taken = (HEAD_BYTES - self.filled).min(bytes.len() - *at);
-        self.head[self.filled..self.filled + taken].copy_from_slice(&bytes[*at..*at + taken]);
-        self.filled += taken;
-        *at += taken;
-        if self.filled < HEAD_BYTES {
-            return None;
-        }
-        let [first, second, third, kind, _, stream @ ..] = self.head;
-        self.left = u32::from_be_bytes([0, first, second, third]) as usize;
-        self.filled = 0;
-        Some((kind, u32::from_be_bytes(stream) & (u32::MAX >> 1)))
+impl Inbound {
+    /// Called when a request is accepted: the library has validated all streams so far.
+    pub(crate) fn begin(&self) {
+        self.validated.set(self.last.get());
     }
 
-    fn advance(&mut self, bytes: &[u8]) {
-        let mut at = 0;
-        while self.next(bytes, &mut at).is_some() {}
+    /// The streams that may have a request that the exchange does not get.
+    fn unvalidated(&self) -> RangeInclusive<u32> {
+        self.validated.get() + 1..=self.last.get()
     }
 }
 
 impl<S, F: FnMut(ErrorCode) -> Response<Bytes>> RefusalStream<S, F> {
-    pub(crate) fn new(stream: S, ids: Rc<StreamIds>, refuse: F) -> Self {
-        let inbound = FrameCursor { left: PREFACE_BYTES, ..FrameCursor::default() };
+    pub(crate) fn new(stream: S, seen: Rc<Inbound>, refuse: F) -> Self {
+        let inbound = FrameCursor::before_preface();
         let (outbound, injected) = (FrameCursor::default(), BytesMut::new());
-        Self { stream, ids, refuse, refused: 0, inbound, outbound, injected, reserve: 0 }
+        Self { stream, seen, refuse, refused: 0, inbound, outbound, injected, reserve: 0 }
     }
 
     /// Tracks new streams and withholds part of the client's window updates.
@@ -97,9 +81,7 @@ impl<S, F: FnMut(ErrorCode) -> Response<Bytes>> RefusalStream<S, F> {
         let mut at = 0;
         while let Some((kind, stream)) = self.inbound.next(inbound, &mut at) {
             if kind == HEADERS {
-                self.ids.on_headers(stream);
-            } else if kind == SETTINGS {
-                self.ids.on_settings(inbound[at..].get(..self.inbound.left));
+                self.seen.last.update(|last| last.max(stream));
             }
             if kind == WINDOW
                 && stream == 0
@@ -118,13 +100,13 @@ impl<S, F: FnMut(ErrorCode) -> Response<Bytes>> RefusalStream<S, F> {
 
     /// Whether there may be a request that the exchange does not get.
     fn has_unvalidated(&self) -> bool {
-        !self.ids.unvalidated().is_empty()
+        !self.seen.unvalidated().is_empty()
     }
 
     /// The offset in `bytes` and the ID of a reset for a stream that never reached the service.
     fn find_refusal(&mut self, bytes: &[u8]) -> Option<(usize, u32)> {
         let (mut outbound, mut at) = (self.outbound, 0);
-        let pending = self.ids.unvalidated();
+        let pending = self.seen.unvalidated();
         while let Some((kind, stream)) = outbound.next(bytes, &mut at) {
             if !pending.contains(&stream) || stream == self.refused {
                 continue;
@@ -173,6 +155,7 @@ where
         let this = self.get_mut();
         let before = out.filled().len();
         ready!(Pin::new(&mut this.stream).poll_read(cx, out))?;
+        this.seen.has_read.set(true);
         this.inspect(&mut out.filled_mut()[before..]);
         Poll::Ready(Ok(()))
     }

@@ -215,8 +215,7 @@ const fn is_unencoded(byte: u8, is_in_path: bool) -> bool {
 }
 
 fn validate_header(line: &[u8], fields: &mut FramingHeaders) -> Result<(), ErrorCode> {
-    // Others take `_` for `-`, and the header for one that only we may set.
-    let end = line.iter().position(|byte| !TOKEN[usize::from(*byte)] || *byte == b'_');
+    let end = line.iter().position(|byte| !TOKEN[usize::from(*byte)]);
     let (name, value) = match end.map(|end| line.split_at(end)) {
         Some((name, [b':', value @ ..])) if !name.is_empty() => (name, value),
         _ => return Err(name_error(line)),
@@ -246,6 +245,9 @@ fn validate_header(line: &[u8], fields: &mut FramingHeaders) -> Result<(), Error
             fields.is_chunked = value.eq_ignore_ascii_case(b"chunked");
             Ok(())
         }
+        // A proxy in front may have framed the request by these, so the connection must end.
+        14 if name.eq_ignore_ascii_case(b"content_length") => Err(codes::UNDERSCORE),
+        17 if name.eq_ignore_ascii_case(b"transfer_encoding") => Err(codes::UNDERSCORE),
         NAME_BYTES_MAX.. => Err(codes::HEADERS_TOO_LARGE),
         _ => Ok(()),
     }
@@ -271,7 +273,6 @@ fn is_text(value: &[u8]) -> bool {
 fn name_error(line: &[u8]) -> ErrorCode {
     match line.split(|byte| *byte == b':').next() {
         Some(name) if name.len() == line.len() => codes::HEADER,
-        Some(name) if is_token(name) => codes::UNDERSCORE,
         // Some parsers treat a leading space as line folding.
         _ => codes::HEADER_NAME,
     }

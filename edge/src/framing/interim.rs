@@ -6,14 +6,13 @@
 //! ```
 //!
 //! They enter the connection when hyper flushes it. hyper has then written all that it had, so no
-//! HTTP/1 message or HTTP/2 header block is open. The final response waits until they have entered.
+//! HTTP/1 message is open. The final response waits until they have entered.
 
-use std::cell::{Cell, OnceCell};
+use std::cell::{Cell, RefCell};
 use std::pin::Pin;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::task::{Context, Poll, Waker, ready};
+use std::task::{Context, Poll, ready};
 use std::{fmt, io, mem};
 
 use bytes::{Buf as _, BytesMut};
@@ -21,9 +20,6 @@ use http::{HeaderMap, Response, StatusCode};
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::Notify;
-
-use super::h2_frames::put_head;
-use super::stream_ids::StreamIds;
 
 /// Bytes that wait for a client that does not read, after which further responses are dropped.
 const QUEUED_BYTES_MAX: usize = 64 * 1024;
@@ -40,19 +36,18 @@ pub(crate) struct InterimSender<'a> {
 pub(crate) struct InterimWriter {
     queue: Arc<InterimQueue>,
     recipient: Cell<Recipient>,
-    /// The streams of an HTTP/2 connection, and the task that writes to it.
-    http2: OnceCell<(Rc<StreamIds>, Waker)>,
+    /// The responses that the task of an HTTP/2 request is about to send itself.
+    http2: RefCell<Vec<Response<()>>>,
 }
 
-/// The request whose handler is running.
+/// The protocol of the request whose handler is running.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) enum Recipient {
     /// An HTTP/1.0 client, which must not get interim responses.
     #[default]
     Http10,
     Http11,
-    /// The request with this number from [`StreamIds::begin`].
-    Http2(u32),
+    Http2,
 }
 
 /// Encoded responses on their way to the stream. Only one thread uses it; hyper's upgrades require
@@ -85,16 +80,14 @@ impl InterimSender<'_> {
             return;
         }
         (self.edit)(response.headers_mut());
-        match (recipient.get(), http2.get()) {
-            (Recipient::Http11, _) => put_http1(&mut bytes, &response),
-            (Recipient::Http2(number), Some((ids, connection))) => {
-                let Some(stream) = ids.injectable(number) else { return };
-                put_head(&mut bytes, stream, response.status(), response.headers(), false);
-                connection.wake_by_ref();
+        match recipient.get() {
+            Recipient::Http10 => {}
+            Recipient::Http11 => {
+                put_http1(&mut bytes, &response);
+                queue.is_pending.store(true, Relaxed);
             }
-            _ => return,
+            Recipient::Http2 => http2.borrow_mut().push(response),
         }
-        queue.is_pending.store(true, Relaxed);
     }
 }
 
@@ -110,12 +103,12 @@ impl InterimWriter {
         InterimStream { stream, queue: Arc::clone(&self.queue), injected: BytesMut::new() }
     }
 
-    /// Enables HTTP/2, whose requests do not run in the task of their `connection`.
-    pub(crate) fn use_http2(&self, ids: Rc<StreamIds>, connection: Waker) {
-        let _ = self.http2.set((ids, connection));
+    /// The responses to the HTTP/2 request that was just polled.
+    pub(crate) fn take_http2(&self) -> Vec<Response<()>> {
+        self.http2.take()
     }
 
-    /// Names the request that is about to be polled.
+    /// Names the protocol of the request that is about to be polled.
     #[inline]
     pub(crate) fn set_recipient(&self, recipient: Recipient) {
         self.recipient.set(recipient);

@@ -9,13 +9,14 @@
 //! after it is ever parsed as a request.
 
 mod chunked;
+mod h2_body;
 mod h2_frames;
+mod h2_merging;
 mod h2_refusals;
 mod head;
 mod interim;
 mod refused_head;
 mod state;
-mod stream_ids;
 mod timeouts;
 
 use std::io;
@@ -29,13 +30,14 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tollgate_core::error_code::ErrorCode;
 
 use self::chunked::ChunkedParser;
-pub(crate) use self::h2_refusals::RefusalStream;
+pub(crate) use self::h2_body::{Http2Body, OpenBodies, poll_window};
+pub(crate) use self::h2_merging::{DATA_FRAME_BUDGET, MergingStream};
+pub(crate) use self::h2_refusals::{Inbound, RefusalStream};
 use self::head::{Framing, HeadError};
 pub(crate) use self::head::{HEADERS_MAX, find_end};
 pub(crate) use self::interim::{InterimSender, InterimWriter, Recipient};
 pub use self::refused_head::RefusedHead;
 pub(crate) use self::state::{ActiveRequest, FramingState};
-pub(crate) use self::stream_ids::StreamIds;
 pub use self::timeouts::ReadTimeouts;
 pub(crate) use self::timeouts::{Phase, ReadTimer};
 use crate::codes;
@@ -50,7 +52,8 @@ const HEAD_PLACEHOLDER: &[u8] = b"HEAD / HTTP/1.1\r\nhost: refused\r\nconnection
 const READ_BYTES: usize = 8 * 1024;
 
 /// Bytes discarded in a lingering close, so that the client reads the response before a reset.
-const LINGER_BYTES: usize = 16 * 1024 * 1024;
+/// Many clients read only after they have sent everything.
+pub(crate) const LINGER_BYTES: usize = 1 << 30;
 
 /// A stream that validates HTTP/1 request framing.
 #[derive(Debug)]

@@ -23,7 +23,9 @@ impl HeaderEdits {
     /// Whether routes may not edit this header: framing and connection headers belong to the
     /// message's writer.
     pub fn is_protected(name: &HeaderName) -> bool {
-        [HOST, CONTENT_LENGTH, TRAILER].contains(name) || hop_by_hop::is_hop_by_hop(name.as_str())
+        let name = name.as_str().replace('_', "-");
+        [HOST, CONTENT_LENGTH, TRAILER].iter().any(|own| own == &*name)
+            || hop_by_hop::is_hop_by_hop(&name)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -56,6 +58,7 @@ impl HeaderEdits {
             let renamed = self.rename.iter().map(|(from, _)| from);
             let mut edited = self.remove.iter().chain(renamed).chain(self.written());
             edited.any(|name| is_other_spelling(sent, name.as_str()))
+                && !self.rename.iter().any(|(from, _)| from == sent)
         });
         self.apply(headers, vars);
     }

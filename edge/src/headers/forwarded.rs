@@ -30,7 +30,7 @@ const FORWARDED: HeaderName = HeaderName::from_static("forwarded");
 const REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 
 /// Redundant and vendor-specific client address headers, which an upstream might trust.
-static CLIENT_IP_HEADERS: LazyLock<NameSet> = LazyLock::new(|| {
+pub(super) static CLIENT_IP_HEADERS: LazyLock<NameSet> = LazyLock::new(|| {
     NameSet::new([
         "forwarded",
         "true-client-ip",
@@ -43,7 +43,7 @@ static CLIENT_IP_HEADERS: LazyLock<NameSet> = LazyLock::new(|| {
 });
 
 /// Headers accepted only from trusted proxies.
-static TRUSTED_ONLY: LazyLock<NameSet> = LazyLock::new(|| {
+pub(super) static TRUSTED_ONLY: LazyLock<NameSet> = LazyLock::new(|| {
     NameSet::new([
         "x-forwarded-prefix",
         "x-forwarded-port",

@@ -4,8 +4,9 @@ use std::sync::LazyLock;
 
 use http::header::{CONNECTION, CONTENT_LENGTH, HeaderMap, HeaderName, TE, UPGRADE};
 use tollgate_core::name_set::NameSet;
+use tollgate_core::route::HeaderLookup as _;
 
-use super::remove_if;
+use super::{HeaderLines, remove_if};
 
 /// The headers that no hop forwards, whatever `Connection` says.
 static HOP_BY_HOP: LazyLock<NameSet> = LazyLock::new(|| {
@@ -46,13 +47,25 @@ pub(crate) fn is_hop_by_hop(name: &str) -> bool {
     HOP_BY_HOP.contains(name)
 }
 
+/// Whether no request keeps this header.
+pub(super) fn is_stripped(name: &str) -> bool {
+    is_hop_by_hop(name) || REQUEST_ONLY.contains(name)
+}
+
 /// The connection options that a request carried.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HopOptions {
     /// `TE: trailers`: the client accepts trailers.
     pub(crate) trailers: bool,
-    /// `Upgrade: websocket`.
-    pub(crate) websocket: bool,
+    /// The protocols in `Upgrade`, with commas between them.
+    upgrade: Option<Box<str>>,
+}
+
+impl HopOptions {
+    /// The protocols to which the client asks to switch, the preferred one first.
+    pub(crate) fn upgrades(&self) -> Option<impl Iterator<Item = &str>> {
+        self.upgrade.as_deref().map(tokens)
+    }
 }
 
 /// `Connection` names a protected header.
@@ -64,8 +77,7 @@ pub(crate) struct ProtectedError;
 /// # Errors
 /// [`ProtectedError`] if `Connection` names a protected header.
 pub(crate) fn strip_hop_by_hop(headers: &mut HeaderMap) -> Result<HopOptions, ProtectedError> {
-    let should_remove = |name: &str| is_hop_by_hop(name) || REQUEST_ONLY.contains(name);
-    if !headers.keys().any(|name| should_remove(name.as_str())) {
+    if !headers.keys().any(|name| is_stripped(name.as_str())) {
         return Ok(HopOptions::default());
     }
     let has = |name: HeaderName, token: &str| {
@@ -74,9 +86,8 @@ pub(crate) fn strip_hop_by_hop(headers: &mut HeaderMap) -> Result<HopOptions, Pr
     };
     let options = HopOptions {
         trailers: headers.contains_key(TE) && has(TE, "trailers"),
-        websocket: headers.contains_key(UPGRADE)
-            && has(UPGRADE, "websocket")
-            && has(CONNECTION, "upgrade"),
+        upgrade: (headers.contains_key(UPGRADE) && has(CONNECTION, "upgrade"))
+            .then(|| HeaderLines(headers).header_value("upgrade").unwrap_or_default().into()),
     };
     strip(headers, |name| {
         let is_protected = PROTECTED.contains(&name) || name.starts_with("x-forwarded-");

@@ -2,9 +2,11 @@
 
 pub(crate) mod accept_encoding;
 pub(crate) mod cache_control;
+pub(crate) mod cdn_loop;
 pub(crate) mod edits;
 pub(crate) mod forwarded;
 pub(crate) mod hop_by_hop;
+pub(crate) mod protected;
 pub(crate) mod rate_limit;
 pub(crate) mod request_id;
 mod rfc7239;
@@ -27,6 +29,13 @@ pub(crate) fn remove_if(headers: &mut HeaderMap, should_remove: impl Fn(&str) ->
     for name in [first].into_iter().chain(others) {
         headers.remove(name);
     }
+}
+
+/// Adds the headers of which a response has no value of its own.
+#[cold]
+pub(crate) fn add_absent(headers: &mut HeaderMap, mut more: HeaderMap) {
+    remove_if(&mut more, |name| headers.contains_key(name));
+    headers.extend(more);
 }
 
 /// Leaves one `Vary` line. nginx before 1.23 reads only the last, so a line that the edge adds would

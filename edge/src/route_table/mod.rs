@@ -1,24 +1,28 @@
 //! The route table: one value, replaced atomically.
 
+mod action;
 mod composition;
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::{HeaderValue, Method};
+use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use tollgate_core::path::PathOptions;
 use tollgate_core::response::ResponseSelection;
 use tollgate_core::route::Routes;
 use tollgate_core::time::Monotonic;
 use tollgate_json::Pointer;
 
+pub use self::action::Action;
 pub use self::composition::{Composition, Leg, Placement};
+use crate::grpc::has_status_trailer;
 use crate::traffic_split::{EdgeRollout, Sender, VersionChoice};
 use crate::upstream::RouteBreaker;
 use crate::{
     BodyEdits, CachePolicy, Compression, Cors, DirectResponse, ErrorFormat, HeaderEdits,
-    QueryEdits, Redirect, Rewrite, Service, Transform, TrustedProxies, Versions,
+    HeaderTemplate, ProtectedHeaders, QueryEdits, Rewrite, Service, Transform, TrustedProxies,
+    Versions,
 };
 
 /// All routes and their services.
@@ -28,6 +32,10 @@ pub struct RouteTable {
     pub routes: Routes<Route>,
     /// Tolerated path forms.
     pub tolerated: PathOptions,
+    /// The header names whose other spellings must not pass.
+    pub protected_headers: ProtectedHeaders,
+    /// The headers of responses to requests without a route.
+    pub unrouted_headers: HeaderMap,
     /// The trusted proxies.
     pub proxies: TrustedProxies,
     /// All upstream services.
@@ -93,8 +101,10 @@ pub struct Route {
     pub action: Action,
     /// Request header edits.
     pub request_headers: HeaderEdits,
-    /// Response header edits; not applied to denials.
+    /// Edits to the response headers of allowed requests.
     pub response_headers: HeaderEdits,
+    /// Those of the written headers that denials, errors and preflights get too.
+    pub always_headers: Box<[(HeaderName, HeaderTemplate)]>,
     /// Whether requests pass when no node is reachable.
     pub fails_open: bool,
     /// Whether an open request ends when its token expires.
@@ -135,6 +145,15 @@ pub struct Admission {
 }
 
 impl Route {
+    /// Whether any setting applies to all its responses, including errors.
+    #[inline]
+    pub(crate) fn has_response_filters(&self) -> bool {
+        self.cors.is_some()
+            || self.errors.is_some()
+            || self.compression.is_some()
+            || !self.always_headers.is_empty()
+    }
+
     /// Whether the route can replace the body of an upstream's response.
     pub fn edits_responses(&self) -> bool {
         let mut transforms = self.action.forwards().flat_map(|forward| &forward.transform);
@@ -166,57 +185,6 @@ impl Route {
     }
 }
 
-/// What a route does with an allowed request.
-#[derive(Clone, Debug, Default)]
-pub enum Action {
-    /// Nothing: another proxy forwards this route.
-    #[default]
-    None,
-    /// Forward to an upstream.
-    Forward(Forward),
-    /// Call several upstreams and merge their responses.
-    Compose(Box<Composition>),
-    /// Redirect the client.
-    Redirect(Redirect),
-    /// Send a direct response.
-    Reply(DirectResponse),
-    /// Send the caller's quotas, which the decider supplies.
-    Quotas,
-}
-
-impl Action {
-    /// The maximum request body size, if the body is forwarded.
-    pub(crate) fn body_bytes_max(&self) -> Option<u64> {
-        match self {
-            Self::Forward(forward) => Some(forward.body_bytes_max),
-            Self::Compose(compose) => Some(compose.body_bytes_max),
-            Self::None | Self::Redirect(_) | Self::Reply(_) | Self::Quotas => None,
-        }
-    }
-
-    /// The action's destinations: one, or one for each leg.
-    pub fn forwards(&self) -> impl Iterator<Item = &Forward> {
-        let (forward, legs) = match self {
-            Self::Forward(forward) => (Some(forward), &[][..]),
-            Self::Compose(compose) => (None, &*compose.legs),
-            _ => (None, &[][..]),
-        };
-        forward.into_iter().chain(legs.iter().map(|leg| &leg.forward))
-    }
-
-    /// A readable description; `None` if another proxy forwards.
-    pub fn describe(&self) -> Option<String> {
-        match self {
-            Self::None => None,
-            Self::Forward(forward) => Some(forward.describe()),
-            Self::Compose(compose) => Some(compose.describe()),
-            Self::Redirect(redirect) => Some(format!("redirect ({})", redirect.status.as_u16())),
-            Self::Reply(reply) => Some(format!("direct response ({})", reply.status.as_u16())),
-            Self::Quotas => Some("the caller's quotas".to_owned()),
-        }
-    }
-}
-
 /// A route's upstream, and how requests are forwarded to it.
 #[derive(Clone, Debug)]
 pub struct Forward {
@@ -244,6 +212,10 @@ pub struct Forward {
     pub host: Option<HeaderValue>,
     /// Bytes of a request's body, at most.
     pub body_bytes_max: u64,
+    /// Whether that bound applies to each message of a gRPC call instead.
+    pub is_bound_per_message: bool,
+    /// The protocols beside WebSocket to which requests may switch.
+    pub upgrades: Box<[String]>,
     /// Timeout from the end of the request to the response head.
     pub response_timeout: ResponseTimeout,
 }
@@ -264,8 +236,16 @@ impl Forward {
             transform: None,
             host: None,
             body_bytes_max,
+            is_bound_per_message: false,
+            upgrades: Box::default(),
             response_timeout: ResponseTimeout::Inherit,
         }
+    }
+
+    /// Whether the size bound applies to each message of this request.
+    #[inline]
+    pub(crate) fn limits_messages(&self, method: &Method, headers: &HeaderMap) -> bool {
+        self.is_bound_per_message && method == Method::POST && has_status_trailer(headers)
     }
 
     /// Every service that can respond to the route's clients.

@@ -75,6 +75,11 @@ impl HeaderTemplate {
         })
     }
 
+    /// The value, if it is the same for every request.
+    pub const fn fixed(&self) -> Option<&HeaderValue> {
+        if let Form::Fixed(value) = &self.0 { Some(value) } else { None }
+    }
+
     /// Whether the template inserts a value that identifies the caller.
     pub(crate) fn is_personal(&self) -> bool {
         match &self.0 {

@@ -279,7 +279,14 @@ pub(super) fn start(
 fn route_table(routes: Vec<(Match, Route)>, proxies: &[&str]) -> RouteTable {
     let trusted = proxies.iter().map(|proxy| proxy.parse().unwrap()).collect();
     let proxies = TrustedProxies { trusted, ..TrustedProxies::default() };
-    RouteTable { routes: Routes::new(routes).unwrap(), proxies, ..RouteTable::default() }
+    let mut protected_headers = ProtectedHeaders::default();
+    protected_headers.add_reserved("x-user-id");
+    RouteTable {
+        routes: Routes::new(routes).unwrap(),
+        proxies,
+        protected_headers,
+        ..RouteTable::default()
+    }
 }
 
 fn catch_all(service: &Arc<Service>) -> Vec<(Match, Route)> {

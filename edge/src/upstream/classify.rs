@@ -16,9 +16,12 @@ pub(super) const GRPC_DEADLINE_EXCEEDED: u16 = 4;
 /// gRPC's UNAVAILABLE, with which a server ends its calls when it shuts down.
 pub(super) const GRPC_UNAVAILABLE: u16 = 14;
 
-/// Statuses that mean unsupported rather than broken.
-const UNSUPPORTED: [StatusCode; 2] =
-    [StatusCode::NOT_IMPLEMENTED, StatusCode::HTTP_VERSION_NOT_SUPPORTED];
+/// Statuses that mean unsupported rather than broken. A client can provoke each of them.
+const UNSUPPORTED: [StatusCode; 3] = [
+    StatusCode::NOT_IMPLEMENTED,
+    StatusCode::HTTP_VERSION_NOT_SUPPORTED,
+    StatusCode::LOOP_DETECTED,
+];
 
 /// Marks an error response that the request itself may have caused. No breaker counts it.
 #[derive(Clone, Copy, Debug)]

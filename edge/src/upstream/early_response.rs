@@ -11,7 +11,7 @@ use http_body::{Body, Frame, SizeHint};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-use super::Upload;
+use super::{BodyError, Upload};
 
 /// After the response has ended, an upload stops if it makes no progress for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -21,6 +21,7 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub(super) struct EarlyResponse<B: Body> {
     body: B,
+    upload: Upload,
     is_accepted: bool,
     /// Lets the upload outlive the response; dropped unused, it stops the upload.
     detach: Option<oneshot::Sender<()>>,
@@ -35,15 +36,16 @@ impl<B: Body> EarlyResponse<B> {
         sending: impl Future<Output = ()> + 'static,
     ) -> Self {
         let (detach, detached) = oneshot::channel();
-        upload.clone().continue_in_task(async move {
+        let watched = upload.clone();
+        upload.continue_in_task(async move {
             tokio::select! {
                 // A retry may be reading the same upload by now.
                 biased;
-                () = stopped(detached, &upload) => {}
+                () = stopped(detached, &watched) => {}
                 () = sending => {}
             }
         });
-        Self { body, is_accepted, detach: Some(detach) }
+        Self { body, upload, is_accepted, detach: Some(detach) }
     }
 }
 
@@ -68,7 +70,7 @@ impl<B: Body> Drop for EarlyResponse<B> {
     }
 }
 
-impl<B: Body + Unpin> Body for EarlyResponse<B> {
+impl<B: Body<Error = BodyError> + Unpin> Body for EarlyResponse<B> {
     type Data = B::Data;
     type Error = B::Error;
 
@@ -76,7 +78,9 @@ impl<B: Body + Unpin> Body for EarlyResponse<B> {
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<B::Data>, B::Error>>> {
-        Pin::new(&mut self.get_mut().body).poll_frame(cx)
+        let Self { body, upload, .. } = self.get_mut();
+        // The edge ends the response itself if the client's body fails.
+        Pin::new(body).poll_frame(cx).map_err(|error| upload.cause().map_or(error, Into::into))
     }
 
     fn is_end_stream(&self) -> bool {

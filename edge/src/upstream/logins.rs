@@ -123,11 +123,12 @@ impl Upstreams {
         call: &Call<'_>,
         endpoint: &Arc<Endpoint>,
         head: &RequestHead,
+        body: &Upload,
     ) -> Result<UpgradeResponse, AttemptError> {
         let login = self.login(call, endpoint, head);
         let conn = self.private_connection(call, &login, Reuse::Any).await?;
         let pool = Rc::clone(&login.pool);
-        let response = conn.upgrade(head, Upload::empty().body(), pool, call.interim).await?;
+        let response = conn.upgrade(head, body.body(), pool, call.interim).await?;
         if let UpgradeResponse::Declined(response) = &response {
             login.keep(call, response);
         }

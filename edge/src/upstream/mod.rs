@@ -38,6 +38,7 @@ mod route_breaker;
 mod service;
 #[cfg(test)]
 mod simulation_tests;
+mod size_limit;
 mod slow_start;
 mod timeouts;
 mod track_record;

@@ -12,13 +12,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
-use hyper::body::Incoming;
 use tokio::task::AbortHandle;
 use tokio_util::task::TaskTracker;
 use tollgate_core::time::{Clock, Monotonic};
 use tollgate_runtime::poll_timer::PollTimer;
 
 use super::UpstreamError;
+use super::size_limit::SizeLimit;
+use crate::client_body::{ClientBody, UploadError};
 
 /// Bytes of a body buffered for retries.
 const REPLAY_BYTES_MAX: usize = 64 * 1024;
@@ -30,9 +31,9 @@ pub(crate) struct Upload(Option<Rc<RefCell<Source>>>);
 
 struct Source {
     /// `None` if fully buffered.
-    incoming: Option<Incoming>,
+    incoming: Option<ClientBody>,
     size: SizeHint,
-    left: u64,
+    limit: SizeLimit,
     received: u64,
     /// The data received so far, unless it exceeded the bound.
     buffer: Vec<Bytes>,
@@ -44,7 +45,7 @@ struct Source {
     /// Whether the last of it was handed to a connection.
     is_sent: bool,
     /// Why the body ended early.
-    error: Option<UpstreamError>,
+    error: Option<UploadError>,
     timer: Option<IdleTimer>,
     /// The task waiting for the end of the body.
     waker: Option<Waker>,
@@ -76,15 +77,10 @@ pub(crate) struct ReplayBody {
     next: usize,
 }
 
-/// A body that was cut short. [`Upload::error`] says why: not every connection passes an error on.
-#[derive(Debug, thiserror::Error)]
-#[error("cannot forward the request body: {0}")]
-pub(crate) struct UploadError(&'static str);
-
 impl Upload {
     /// Wraps a client's body with a size bound and an optional idle timeout.
     pub(crate) fn new(
-        incoming: Incoming,
+        incoming: ClientBody,
         max: u64,
         clock: &Arc<dyn Clock>,
         timeout: Option<Duration>,
@@ -97,10 +93,17 @@ impl Upload {
         let size = incoming.size_hint();
         Self::with(Source {
             incoming: Some(incoming),
-            left: max,
+            limit: SizeLimit::new(max),
             timer: Some(timer),
             ..Source::new(size, Vec::new())
         })
+    }
+
+    /// Applies the size bound to each gRPC message of a body that is still unread.
+    pub(crate) fn limit_messages(&self) {
+        if let Some(source) = &self.0 {
+            source.borrow_mut().limit.apply_to_messages();
+        }
     }
 
     /// A locally built body.
@@ -157,6 +160,15 @@ impl Upload {
 
     /// The client's fault, if any; it takes precedence over upstream connection errors.
     pub(crate) fn error(&self) -> Option<UpstreamError> {
+        Some(match self.cause()? {
+            UploadError::TooLong => UpstreamError::BodyTooLong,
+            UploadError::Aborted => UpstreamError::BodyAborted,
+            UploadError::Timeout => UpstreamError::BodyTimeout,
+        })
+    }
+
+    /// Why the body ended early. Not every connection passes an error on.
+    pub(super) fn cause(&self) -> Option<UploadError> {
         self.0.as_ref()?.borrow().error
     }
 
@@ -241,7 +253,7 @@ impl Source {
         Self {
             incoming: None,
             size,
-            left: 0,
+            limit: SizeLimit::new(0),
             received: 0,
             buffer,
             is_replayable: true,
@@ -270,32 +282,20 @@ impl Source {
         if let Some(timer) = &mut self.timer
             && timer.is_expired(cx, polled.is_pending())
         {
-            return Poll::Ready(Some(Err(
-                self.fail(UpstreamError::BodyTimeout, "timed out waiting for data from the client")
-            )));
+            return self.fail(UploadError::Timeout);
         }
         let data = match ready!(polled) {
             Some(Ok(frame)) => frame.into_data().ok(),
-            Some(Err(_)) => {
-                return Poll::Ready(Some(Err(
-                    self.fail(UpstreamError::BodyAborted, "the client sent an incomplete body")
-                )));
-            }
+            Some(Err(error)) => return self.fail(error),
             None => None,
         };
         let Some(data) = data else {
             self.end();
             return Poll::Ready(None);
         };
-        let length = data.len() as u64;
-        self.received += length;
-        match self.left.checked_sub(length) {
-            Some(left) => self.left = left,
-            None => {
-                return Poll::Ready(Some(Err(
-                    self.fail(UpstreamError::BodyTooLong, "the body exceeds `max_body_size`")
-                )));
-            }
+        self.received += data.len() as u64;
+        if let Err(error) = self.limit.check(&data, self.received) {
+            return self.fail(error);
         }
         self.is_replayable &= self.keeps_all || self.received <= REPLAY_BYTES_MAX as u64;
         if self.is_replayable || self.received <= self.kept_max {
@@ -319,10 +319,10 @@ impl Source {
         self.waker.take().into_iter().for_each(Waker::wake);
     }
 
-    fn fail(&mut self, error: UpstreamError, reason: &'static str) -> UploadError {
+    fn fail(&mut self, error: UploadError) -> Poll<Option<Result<Bytes, UploadError>>> {
         self.error = Some(error);
         self.waker.take().into_iter().for_each(Waker::wake);
-        UploadError(reason)
+        Poll::Ready(Some(Err(error)))
     }
 }
 

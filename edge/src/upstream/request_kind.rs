@@ -19,7 +19,7 @@ pub(super) enum RequestKind {
     Grpc,
     /// gRPC-Web, or a call that lacks a part of the above.
     GrpcLike,
-    /// A WebSocket handshake.
+    /// A request to switch protocols.
     Upgrade,
 }
 

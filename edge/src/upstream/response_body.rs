@@ -18,6 +18,7 @@ use super::in_flight::InFlightGuard;
 use super::pool::Pool;
 use super::retry::FAILURE;
 use super::route_breaker::RouteCircuit;
+use crate::client_body::UploadError;
 use crate::grpc::grpc_status;
 
 /// Why a body ended early. An HTTP/2 reset is among its sources, and reaches the client.
@@ -151,6 +152,7 @@ impl Body for UpstreamBody {
             in_flight.is_awaited = read.is_pending();
         }
         match &read {
+            Poll::Ready(Some(Err(error))) if error.is::<UploadError>() => {}
             Poll::Ready(Some(Err(_))) => this.fail(FAILURE, true),
             Poll::Ready(Some(Ok(frame))) => {
                 let code = frame.trailers_ref().and_then(grpc_status);

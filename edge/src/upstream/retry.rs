@@ -46,6 +46,8 @@ struct RetryState {
     reuse: Reuse,
     /// Attempts that the server did not process.
     unprocessed: u32,
+    /// Attempts that the server may have processed.
+    delivered: u32,
     failures: Failures,
     blame: Blame,
 }
@@ -87,6 +89,7 @@ impl RetryState {
                 || call.service.retry_on.is_some_and(|it| it.is_any_method),
             reuse: Reuse::Any,
             unprocessed: 0,
+            delivered: 0,
             failures: Failures::default(),
             blame: Blame::default(),
         }
@@ -101,6 +104,7 @@ impl RetryState {
         upload: &Upload,
         count: u32,
     ) -> Option<Duration> {
+        self.delivered += 1;
         let failure = attempt.on_response(response, &self.deadlines);
         let (rules, status) = (attempt.call.service.retry_on.as_ref(), response.status());
         let delay = retry_on::delay(rules, status, response.headers(), self.is_idempotent);
@@ -277,7 +281,9 @@ impl Upstreams {
         if counts && delivery != Delivery::Unknown {
             attempt.guard.report(FAILURE, None, false, now);
         }
-        let can_retry = delivery != Delivery::Unknown || state.is_idempotent;
+        state.delivered += u32::from(delivery == Delivery::Unknown);
+        let can_retry = delivery != Delivery::Unknown
+            || state.is_idempotent && state.delivered <= call.service.retries_max;
         let next = if !can_retry || !upload.is_replayable() || !state.deadlines.has_time_left(now) {
             if idle.is_some_and(|idle| idle >= SLOW_CLIENT) {
                 state.failures.last = UpstreamError::BodyTimeout;

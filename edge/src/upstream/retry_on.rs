@@ -34,6 +34,10 @@ pub(super) fn delay(
         let retries = is_unavailable(status) && !headers.contains_key(RETRY_AFTER);
         return (retries && is_idempotent).then_some(Duration::ZERO);
     };
+    // Each round of a loop would multiply the requests.
+    if status == StatusCode::LOOP_DETECTED {
+        return None;
+    }
     // Every gRPC call is a `POST`, so listing a code allows the retry, as in gRPC's own policies.
     let is_listed = is_idempotent && statuses.has_status(status.as_u16())
         || grpc_status(headers).is_some_and(|code| statuses.has_grpc_code(code));

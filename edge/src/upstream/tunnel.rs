@@ -76,6 +76,7 @@ pub(crate) struct Tunnel {
     pub(crate) upstream: UpgradedStream,
     /// Keeps the request's slots until the tunnel ends.
     pub(crate) meter: Option<Rc<Meter>>,
+    pub(crate) is_websocket: bool,
 }
 
 impl Tunnel {
@@ -87,7 +88,7 @@ impl Tunnel {
         let client: Upgraded = self.client.await.map_err(io::Error::other)?;
         let mut client = TokioIo::new(client);
         client.write_all(&buffered).await?;
-        if meter.is_none() {
+        if meter.is_none() || !self.is_websocket {
             return copy_bidirectional(&mut client, &mut stream).await.map(drop);
         }
         let (mut from_client, mut to_client) = split(client);
@@ -117,6 +118,7 @@ impl Upstreams {
         &self,
         call: &Call<'_>,
         head: &RequestHead,
+        body: &Upload,
         attempts: &mut AttemptLog,
     ) -> Result<UpgradeResponse, UpstreamError> {
         let (service, mut now) = (call.service, self.clock.monotonic());
@@ -130,7 +132,7 @@ impl Upstreams {
             let traced = attempts.start_span(service, head, now);
             let head = traced.as_deref().unwrap_or(head);
             let result = {
-                let mut attempt = Box::pin(self.request_upgrade(call, &pick.endpoint, head));
+                let mut attempt = Box::pin(self.request_upgrade(call, &pick.endpoint, head, body));
                 let (guard, deadlines, upload) = (&mut guard, &mut deadlines, Upload::empty());
                 let mut waiting = Waiting { call, guard, deadlines, is_over: false };
                 let waited =
@@ -170,13 +172,14 @@ impl Upstreams {
         call: &Call<'_>,
         endpoint: &Arc<Endpoint>,
         head: &RequestHead,
+        body: &Upload,
     ) -> Result<UpgradeResponse, AttemptError> {
         if super::logins::logs_in(&head.headers) {
-            return self.upgrade_private(call, endpoint, head).await;
+            return self.upgrade_private(call, endpoint, head, body).await;
         }
         let conn = Http1Connection::new(connect(call.service, endpoint).await?, true);
         let pool = self.pools.get(endpoint, call.service.idle_max);
         call.note_connected();
-        conn.upgrade(head, Upload::empty().body(), pool, call.interim).await
+        conn.upgrade(head, body.body(), pool, call.interim).await
     }
 }

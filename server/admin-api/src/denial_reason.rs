@@ -42,7 +42,8 @@ fn summary(code: &str) -> Option<&'static str> {
         // Declared in the edge.
         "body_too_long" => "the request body is larger than the route allows",
         "method" => "the edge does not serve this method on this path",
-        "underscore" => "a header name contains an underscore",
+        "underscore" => "a header name is another spelling of one that Tollgate uses",
+        "loop_detected" => "the request has passed too many edges",
         // Declared in the service, which depends on this crate.
         "deadline_exceeded" => "the caller's deadline passed before the decision",
         "ledger_full" => "the counter store is full",

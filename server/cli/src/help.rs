@@ -84,8 +84,8 @@ the third step, the old one keeps serving but is no longer reachable by
 
 Settings that need a restart take effect. New addresses are opened, and removed
 addresses close when the old process exits. The old process keeps its
-connections for at most 10 s, then closes them, including WebSockets and
-streams.
+connections for at most `node.drain_timeout`, then closes them, including
+WebSockets and streams.
 
 Both processes need the same machine, network namespace, user and admin socket
 path. systemd and container runtimes stop all processes of a unit when its first

@@ -142,6 +142,8 @@ pub struct Node {
     pub workers: Option<NonZeroUsize>,
     /// How long a node keeps serving after a shutdown signal while health checks fail.
     pub drain_notice: Duration,
+    /// How long the edge's requests may finish after that.
+    pub drain_timeout: Duration,
     /// Where a single node stores its records and counters; in memory without it.
     pub data: Option<PathBuf>,
     /// Whether a single node or a cluster refuses to start empty.

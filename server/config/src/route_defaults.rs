@@ -130,7 +130,8 @@ fn merge_edits(own: &mut Entries, defaults: &Entries) {
         Kind::Mapping(entries) => entries.iter().map(|(key, _)| name(key)).collect(),
         Kind::Scalar(_) => Vec::new(),
     };
-    let edited: BTreeSet<_> = own.iter().flat_map(|(_, edits)| names(edits)).collect();
+    let edits = own.iter().filter(|(key, _)| key.as_text() != Some("always"));
+    let edited: BTreeSet<_> = edits.flat_map(|(_, edits)| names(edits)).collect();
     own.retain(|(_, edits)| !edits.is_null());
     for (key, default) in defaults {
         let mut default = default.clone();

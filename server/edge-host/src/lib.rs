@@ -127,7 +127,11 @@ impl EdgeServer {
         let log = log.context("cannot open `listeners.edge.access_log`")?;
         let lines = log.as_ref().map(AccessLog::handle);
         let (decider, count) = (Arc::clone(decider), addresses.len());
-        let settings = Settings { head_bytes_max: config.head_bytes_max, ..Settings::default() };
+        let settings = Settings {
+            head_bytes_max: config.head_bytes_max,
+            drain_timeout: options.drain_max,
+            ..Settings::default()
+        };
         let serve = move |core: usize| {
             // A different secret for each core.
             let secret = (u128::from_ne_bytes(secret) ^ core as u128).to_ne_bytes();

@@ -17,6 +17,7 @@ pub(super) fn keys(started: &Config, new: &Config) -> Vec<&'static str> {
         "node.workers": node.workers,
         "node.require_data": node.requires_data,
         "node.shutdown_delay": node.drain_notice,
+        "node.drain_timeout": node.drain_timeout,
         "listeners.grpc.address": listeners.decide,
         "listeners.grpc.socket": listeners.decide_socket,
         "listeners.grpc.tls": listeners.decide_tls,

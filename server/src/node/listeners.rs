@@ -32,8 +32,7 @@ use super::services::{DecideServices, decide, decide_http, decision_api};
 use super::sockets::Addresses;
 use super::telemetry;
 
-/// How long a drain waits for calls in flight. Far above any caller's deadline; with the notice
-/// before it below the 30 s after which orchestrators kill.
+/// How long a drain waits for decisions and admin calls. Far above any caller's deadline.
 const DRAIN_MAX: Duration = Duration::from_secs(10);
 
 /// Runtimes besides those that decide: http, admin, the admin socket, the page of the reference's
@@ -272,10 +271,11 @@ fn start_edge(
     if edges.is_empty() {
         return Ok(None);
     }
+    let options = options("edge", config.node.worker_count(), parts.shares.edge);
     let server = tollgate_edge_host::EdgeServer::start(
         edges,
         &config.listeners.edge_connection,
-        options("edge", config.node.worker_count(), parts.shares.edge),
+        Options { drain_max: config.node.drain_timeout, ..options },
         &parts.decider,
         parts.decided_by.clone(),
         &parts.callers,

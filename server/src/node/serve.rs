@@ -130,8 +130,8 @@ pub(super) async fn serve(
     // A standalone edge has no counters that could be missing.
     let may_start_cold = start.role == Role::Node && !start.is_restored;
     let result = async {
-        let notice = config.node.drain_notice;
-        let drain = shutdown.run(&mut signals, &health, cluster, notice, &acceptors, hot_restart);
+        let node = &config.node;
+        let drain = shutdown.run(&mut signals, &health, cluster, node, &acceptors, hot_restart);
         tokio::try_join!(accepting, drain)?;
         shutdown::join(&mut signals, || callers.join()).await
     };

@@ -11,6 +11,7 @@
 use std::time::Duration;
 
 use tollgate_cluster::ReplicatedLedger;
+use tollgate_config::Node;
 use tollgate_listen::state::HealthState;
 use tollgate_runtime::drain::{Drain, ShutdownSignal, Signals};
 use tollgate_runtime::systemd;
@@ -22,6 +23,9 @@ use crate::events::{self, log};
 
 /// The exit status of a process that a second signal ended.
 const FORCED_EXIT_CODE: i32 = 130;
+
+/// The time for the steps after the drain, such as sending the last costs.
+const CLEANUP_MAX: Duration = Duration::from_secs(30);
 
 /// The phases of shutdown, each of which starts once.
 #[derive(Debug, Default)]
@@ -50,7 +54,7 @@ impl Shutdown {
         signals: &mut Signals,
         health: &Health,
         cluster: Option<&ReplicatedLedger>,
-        notice: Duration,
+        node: &Node,
         acceptors: &Acceptors,
         handover: Option<HotRestart>,
     ) -> anyhow::Result<()> {
@@ -86,10 +90,10 @@ impl Shutdown {
             self.callers.expedite();
             self.operators.expedite();
         }
-        let notice = if is_hurried { Duration::ZERO } else { notice };
+        let notice = if is_hurried { Duration::ZERO } else { node.drain_notice };
         let (signal, notice_ms) = (received.name(), notice.as_millis());
         log!(events::DRAINING, signal, notice_ms, "shutting down; health checks now fail");
-        systemd::stopping();
+        systemd::stopping(notice + node.drain_timeout + CLEANUP_MAX);
         self.state.set_draining();
         cluster.into_iter().for_each(ReplicatedLedger::start_draining);
         health.stop().await;

@@ -9,6 +9,8 @@ config:
     admins: {auth: users, allow: "'admin' in identity.roles", limits: [guarded]}
     writers: {auth: users, scopes: [write], limits: [guarded]}
     shared: {auth: keys, cors: {origins: ["https://app.test"]}}
+    objects: {match: {path: /objects/*}, allow_path_forms: [encoded_slash, semicolon]}
+    locked-objects: {match: {path: /objects/locked/*}, auth: keys}
     small: {upstream: {service: origin, max_body_size: 1KiB}}
     composed: {compose: {requests: [{name: one, service: origin, path: /}]}}
 steps:
@@ -21,7 +23,11 @@ steps:
   - {request: /open, method: PUT, needs: wrong_method, expect: {status: 405, reason: method, allow: "*GET"}}
   - {request: /keyed, method: TRACE, needs: edge_replies, expect: {status: 405, reason: method}}
   - {request: /composed, method: PUT, needs: edge_replies, expect: {status: 405, reason: method}}
-  - {request: /open, headers: {x_y: z}, needs: edge_replies, expect: {status: 400, reason: underscore}}
+  - {request: /open, headers: {x_y: z}, expect: {status: 200}}
+  - {request: /open, headers: {x_real_ip: z}, needs: edge_replies, expect: {status: 400, reason: underscore}}
+  - {request: "/objects/a%2Fb;c", expect: {status: 200}}
+  - {request: /objects/a%252F, expect: {status: 400, reason: encoded_twice}}
+  - {request: /objects/locked%2Fa, expect: {status: 400, reason: other_route}}
   - request: /small
     method: PUT
     body: [&c [&b [&a "0123456789012345678901234567890123456789", *a, *a], *b, *b], *c, *c]

@@ -315,6 +315,7 @@ fn notes_warn_of_values_without_effect() -> anyhow::Result<()> {
         ("config.limits.plan.metered=true", Some("grpc.anonymous")),
         ("config.node.shutdown_delay=15s", None),
         ("config.node.shutdown_delay=1m30s", Some("at least 120")),
+        ("config.node.drain_timeout=5m", Some("at least 325")),
         ("edge.service.type=LoadBalancer", Some("edge.enabled")),
         ("failureDomain=zone", Some("config.cluster.replicas")),
         ("config.agent.max_staleness=1m", Some("agent.namespaces")),

@@ -18,6 +18,7 @@ mod edited_requests;
 mod empty_bodies;
 mod error_escaping;
 mod forwarding;
+mod guards;
 mod httproute;
 mod listeners;
 mod logins;

@@ -72,9 +72,11 @@ anonymous callers can spend the billed limit `{{ $billed }}`; give your callers 
 {{- $delay := $node.shutdown_delay | default $node.drain_notice | default "5s" | toString }}
 {{- /* Helm can parse a duration only by adding it to a date. */}}
 {{- $start := toDate "2006" "2000" }}
-{{- $needed := sub (dateModify (replace "min" "m" $delay) $start | unixEpoch) (unixEpoch $start) | add 30 }}
+{{- $drain := $node.drain_timeout | default "10s" | toString }}
+{{- $end := $start | dateModify (replace "min" "m" $delay) | dateModify ($drain | replace "min" "m" | replace "1d" "24h") }}
+{{- $needed := sub (unixEpoch $end) (unixEpoch $start) | add 20 }}
 {{- if lt (int .Values.terminationGracePeriodSeconds) $needed }}
-with a `shutdown_delay` of {{ $delay }}, Kubernetes may kill pods that have requests in flight; set `terminationGracePeriodSeconds` to at least {{ $needed }}
+with a `shutdown_delay` of {{ $delay }} and a `drain_timeout` of {{ $drain }}, Kubernetes may kill pods that have requests in flight; set `terminationGracePeriodSeconds` to at least {{ $needed }}
 {{- end }}
 {{- end -}}
 

@@ -121,3 +121,22 @@ fn timeout_pings_and_replaces_the_connection() {
     assert!(statuses.take(50).any(|status| status == 200));
     assert_eq!(pings.recv_timeout(WAIT_MAX), Ok(()));
 }
+
+#[test]
+fn zero_retries_deliver_only_once() {
+    for (retries_max, answer) in [(0, ""), (0, "HTTP/1.1 200 OK\r\nno colon\r\n\r\n"), (1, "")] {
+        let (deliver, delivered) = std::sync::mpsc::channel();
+        let mut service = raw_upstream(move |stream| {
+            while read_head(stream).starts_with("GET") {
+                stream.write_all(b"HTTP/1.1 204 \r\n\r\n").unwrap();
+            }
+            deliver.send(()).unwrap();
+            stream.write_all(answer.as_bytes()).unwrap();
+        });
+        service.retries_max = retries_max;
+        let edge = TestEdge::new(service);
+        edge.send("GET / HTTP/1.1", "");
+        assert!(edge.send("DELETE / HTTP/1.1", "").starts_with("HTTP/1.1 502"));
+        assert_eq!(delivered.try_iter().count(), 1 + retries_max as usize);
+    }
+}

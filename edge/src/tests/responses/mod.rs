@@ -3,6 +3,8 @@
 mod early;
 mod interim;
 mod irregular;
+mod streams;
+mod upgrades;
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -29,8 +31,12 @@ struct TestEdge {
 
 impl TestEdge {
     fn new(service: Service) -> Self {
+        Self::with(service, |forward| forward)
+    }
+
+    fn with(service: Service, edit: fn(Forward) -> Forward) -> Self {
         let service = Arc::new(service);
-        let action = Action::Forward(Forward::new(&service, u64::MAX));
+        let action = Action::Forward(edit(Forward::new(&service, u64::MAX)));
         let response_headers =
             HeaderEdits { remove: vec![http::header::SERVER], ..HeaderEdits::default() };
         let matches = Match { path: PathPattern::parse("/*").unwrap(), ..Match::default() };
@@ -60,7 +66,11 @@ impl TestEdge {
 
     async fn connect_http2(&self) -> SendRequest<Bytes> {
         let stream = tokio::net::TcpStream::connect(self.address).await.unwrap();
-        let (sender, connection) = h2::client::handshake(stream).await.unwrap();
+        let (sender, connection) = h2::client::Builder::new()
+            .data_frame_budget(usize::MAX)
+            .handshake(stream)
+            .await
+            .unwrap();
         tokio::spawn(connection);
         sender
     }
@@ -110,7 +120,11 @@ fn http2_upstream<F: Future<Output = ()> + Send + 'static>(
         run(async {
             stream.set_nonblocking(true).unwrap();
             let stream = tokio::net::TcpStream::from_std(stream.try_clone().unwrap()).unwrap();
-            let mut connection = h2::server::handshake(stream).await.unwrap();
+            let mut connection = h2::server::Builder::new()
+                .data_frame_budget(usize::MAX)
+                .handshake(stream)
+                .await
+                .unwrap();
             while let Some(Ok((request, respond))) = connection.accept().await {
                 tokio::spawn(script(request, respond));
             }

@@ -20,7 +20,7 @@ use std::{fmt, mem};
 
 use bytes::{Bytes, BytesMut};
 use http::header::UPGRADE;
-use http::{HeaderMap, Response, StatusCode};
+use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use http_body::{Body as _, Frame, SizeHint};
 use tokio::io::{AsyncRead as _, ReadBuf};
 use tokio_util::io::poll_read_buf;
@@ -33,11 +33,11 @@ use self::encoder::RequestEncoder;
 pub use self::head::ResponseError;
 use super::attempt_error::{AttemptError, Delivery, cause};
 use super::pool::{NEVER, Pool};
-use super::request_body::UploadError;
 use super::response_body::UpstreamBody;
 use super::transport::Transport;
 use super::tunnel::{UpgradeResponse, UpgradedStream};
 use super::{ReplayBody, RequestHead, UpstreamError};
+use crate::client_body::UploadError;
 use crate::framing::InterimSender;
 
 /// I/O timeouts during a request; reads allow longer than any response timeout.
@@ -170,7 +170,8 @@ impl Http1Connection {
                     && !has_body
                     && head.is_idempotent() =>
             {
-                Err(AttemptError::broken("the endpoint closed an idle connection with status 408"))
+                let cause = "the endpoint closed an idle connection with status 408";
+                Err(AttemptError { delivery: Delivery::Unwritten, ..AttemptError::broken(cause) })
             }
             status if self.encoder.is_active() => {
                 Ok(response.map(|()| duplex::split(self, pool, status)))
@@ -179,7 +180,7 @@ impl Http1Connection {
         }
     }
 
-    /// Sends a WebSocket upgrade request.
+    /// Sends an upgrade request.
     pub(super) async fn upgrade(
         mut self: Box<Self>,
         head: &RequestHead,
@@ -187,6 +188,10 @@ impl Http1Connection {
         pool: Rc<Pool>,
         interim: Option<&InterimSender<'_>>,
     ) -> Result<UpgradeResponse, AttemptError> {
+        if !body.is_end_stream() {
+            // The request has asked the server to close the connection.
+            self.expires_at = Monotonic::from_nanos(0);
+        }
         self.start(head, body);
         let response = poll_fn(|cx| self.poll_response(cx, interim)).await?;
         if response.status() != StatusCode::SWITCHING_PROTOCOLS {
@@ -195,9 +200,15 @@ impl Http1Connection {
             ));
         }
         // RFC 9110 §7.8: a server may switch only to a protocol that the request offered.
+        let offered = head.headers.get(UPGRADE).map(HeaderValue::as_bytes).unwrap_or_default();
         let mut protocols = response.headers().get_all(UPGRADE).iter();
-        if protocols.any(|protocol| !protocol.as_bytes().eq_ignore_ascii_case(b"websocket")) {
-            return Err(AttemptError::broken("the response's Upgrade header is not `websocket`"));
+        if protocols.any(|protocol| !protocol.as_bytes().eq_ignore_ascii_case(offered)) {
+            return Err(AttemptError::broken(
+                "the response's Upgrade header names another protocol",
+            ));
+        }
+        if !self.encoder.is_complete() {
+            return Err(AttemptError::broken("the endpoint switched protocols during the request"));
         }
         let upgraded = UpgradedStream { stream: self.stream, buffered: self.buffer.freeze() };
         Ok(UpgradeResponse::Accepted(response, upgraded))

@@ -30,7 +30,7 @@ use super::response_body::UpstreamBody;
 use super::transport::Transport;
 use super::{ReplayBody, UpstreamError};
 use crate::events::{self, log};
-use crate::framing::InterimSender;
+use crate::framing::{DATA_FRAME_BUDGET, InterimSender, MergingStream, OpenBodies};
 
 /// Requests on one connection before another one is opened: most servers take a hundred.
 const STREAMS_MAX: u32 = 80;
@@ -91,6 +91,7 @@ struct PeerState {
     /// Whether the connection takes no more requests.
     is_closed: Cell<bool>,
     keepalive: Keepalive,
+    bodies: Rc<OpenBodies>,
 }
 
 /// One request's stream on a shared connection.
@@ -286,6 +287,8 @@ fn classify_error(error: &StreamError) -> UpstreamError {
 async fn handshake(transport: Transport) -> io::Result<(SendRequest<Bytes>, Rc<PeerState>)> {
     #[cfg(target_os = "linux")]
     keepalive::set_user_timeout(&transport)?;
+    let bodies = Rc::default();
+    let stream = TimeoutStream::new(transport, REQUEST_TIMEOUTS);
     let handshake = Builder::new()
         .initial_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
@@ -293,12 +296,13 @@ async fn handshake(transport: Transport) -> io::Result<(SendRequest<Bytes>, Rc<P
         .max_header_list_size(HEADER_BYTES_MAX)
         .max_send_buffer_size(SEND_BUFFER_BYTES)
         .enable_push(false)
-        .handshake(TimeoutStream::new(transport, REQUEST_TIMEOUTS));
+        .data_frame_budget(DATA_FRAME_BUDGET)
+        .handshake(MergingStream::from_server(stream, Rc::clone(&bodies)));
     let (sender, mut connection) = handshake.await.map_err(io::Error::other)?;
     let mut pings = connection.ping_pong().ok_or(io::ErrorKind::Unsupported)?;
     let (streams, is_closed, keepalive) = Default::default();
     let streams_max = Cell::new(STREAMS_MAX);
-    let peer = Rc::new(PeerState { streams, streams_max, is_closed, keepalive });
+    let peer = Rc::new(PeerState { streams, streams_max, is_closed, keepalive, bodies });
     let state = Rc::clone(&peer);
     // The task ends when the last sender and the last stream are dropped.
     TaskTracker::new().spawn_local(async move {

@@ -7,13 +7,12 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use h2::client::SendRequest;
-use h2::{Reason, RecvStream, SendStream};
-use http::header::CONTENT_LENGTH;
+use h2::{Reason, SendStream};
 use http::{Request, Response};
 use http_body::{Body, Frame, SizeHint};
 
 use super::StreamGuard;
-use crate::framing::InterimSender;
+use crate::framing::{Http2Body, InterimSender, poll_window};
 use crate::upstream::early_response::EarlyResponse;
 use crate::upstream::http1::{INTERIM_MAX, MANY_INTERIM, ResponseError};
 use crate::upstream::{BodyError, ReplayBody, UpstreamBody};
@@ -40,10 +39,8 @@ struct RequestWriter {
 
 /// A response's body.
 #[derive(Debug)]
-struct Http2Body {
-    stream: RecvStream,
-    /// The bytes that remain, if the response has a length.
-    remaining: Option<u64>,
+struct ResponseReader {
+    body: Http2Body,
     _guard: Rc<StreamGuard>,
 }
 
@@ -87,9 +84,9 @@ pub(super) async fn send(
     .await;
     waiting.finish(result.is_ok());
     let (head, stream) = result?.into_parts();
-    let length = head.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok());
-    let (remaining, guard) = (length.and_then(|length| length.parse().ok()), Rc::new(guard));
-    let body = Http2Body { stream, remaining, _guard: Rc::clone(&guard) };
+    let guard = Rc::new(guard);
+    let body = guard.0.peer.bodies.open(stream, &head.headers);
+    let body = ResponseReader { body, _guard: Rc::clone(&guard) };
     let Some(mut writer) = writer else {
         return Ok(Response::from_parts(head, UpstreamBody::stream(body)));
     };
@@ -108,6 +105,7 @@ impl RequestWriter {
         while self.stream.poll_reset(cx).is_pending() {
             if self.data.is_none() {
                 self.data = match ready!(Pin::new(&mut self.body).poll_frame(cx)) {
+                    Some(Ok(frame)) if frame.data_ref().is_none_or(Bytes::is_empty) => continue,
                     Some(Ok(frame)) => Some(frame.into_data().unwrap_or_default()),
                     Some(Err(_)) => {
                         self.stream.send_reset(Reason::CANCEL);
@@ -119,15 +117,8 @@ impl RequestWriter {
                     }
                 };
             }
-            // Capacity is reserved only for data in hand, or an idle stream would hold a part of
-            // the connection's window. `h2` asks for the rest when it gets the data.
-            if self.data.as_ref().is_some_and(|data| !data.is_empty()) {
-                self.stream.reserve_capacity(1);
-                while self.stream.capacity() == 0 {
-                    if !matches!(ready!(self.stream.poll_capacity(cx)), Some(Ok(_))) {
-                        return Poll::Ready(());
-                    }
-                }
+            if !ready!(poll_window(&mut self.stream, cx)) {
+                break;
             }
             let (data, is_last) = (self.data.take().unwrap_or_default(), self.body.is_end_stream());
             if self.stream.send_data(data, is_last).is_err() || is_last {
@@ -138,7 +129,7 @@ impl RequestWriter {
     }
 }
 
-impl Body for Http2Body {
+impl Body for ResponseReader {
     type Data = Bytes;
     type Error = BodyError;
 
@@ -146,32 +137,25 @@ impl Body for Http2Body {
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
-        let Self { stream, remaining, .. } = self.get_mut();
-        let error = match ready!(stream.poll_data(cx)) {
-            Some(Ok(data)) => {
-                let _ = stream.flow_control().release_capacity(data.len());
-                *remaining = remaining.map(|left| left.saturating_sub(data.len() as u64));
-                return Poll::Ready(Some(Ok(Frame::data(data))));
-            }
+        let body = &mut self.get_mut().body;
+        let error = match ready!(Pin::new(&mut *body).poll_frame(cx)) {
+            Some(Ok(frame)) => return Poll::Ready(Some(Ok(frame))),
             Some(Err(error)) => error,
-            None => match ready!(stream.poll_trailers(cx)) {
-                Ok(trailers) => return Poll::Ready(trailers.map(Frame::trailers).map(Ok)),
-                Err(error) => error,
-            },
+            None => return Poll::Ready(None),
         };
         // RFC 9113 §8.1: `NO_ERROR` may follow only a complete response.
         Poll::Ready(match error.reason() {
-            Some(Reason::NO_ERROR) if *remaining == Some(0) => None,
+            Some(Reason::NO_ERROR) if body.size_hint().exact() == Some(0) => None,
             Some(Reason::NO_ERROR) => Some(Err(StreamError::Truncated.into())),
             _ => Some(Err(StreamError::Http2(error).into())),
         })
     }
 
     fn is_end_stream(&self) -> bool {
-        self.stream.is_end_stream()
+        self.body.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.remaining.map_or_else(SizeHint::default, SizeHint::with_exact)
+        self.body.size_hint()
     }
 }

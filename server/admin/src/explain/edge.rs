@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use tollgate_admin_api::view::{ExplainInput, ExplainedRequest};
 use tollgate_auth::{AuthRequest, Denial, NormalizedTarget, ROUTE_KEY, reasons};
-use tollgate_core::path::{NormalizedPath, normalize};
+use tollgate_core::path::NormalizedPath;
 use tollgate_core::route::normalize_host;
 use tollgate_edge::{PreviewOutcome, PreviewRequest, Refusal, RoutePreview, RouteTable};
 
@@ -29,15 +29,16 @@ impl<'a> EdgeRequest<'a> {
             return None;
         }
         let host = normalize_host(sent.host)?;
-        let path = normalize(sent.target, table.tolerated).ok()?;
         let mut headers = HeaderMap::new();
         for header in &input.headers {
             let name = HeaderName::from_bytes(header.name.as_bytes()).ok()?;
             let value = HeaderValue::from_bytes(header.value.as_bytes()).ok()?;
             headers.try_append(name, value).ok()?;
         }
+        let method = &Method::from_bytes(sent.method.as_bytes()).ok()?;
+        let path = table.normalize(sent.target, &host, method, &headers, sent.source).ok()?;
         let request = PreviewRequest {
-            method: &Method::from_bytes(sent.method.as_bytes()).ok()?,
+            method,
             host: &host,
             path: &path,
             headers: &headers,

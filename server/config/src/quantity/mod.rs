@@ -3,6 +3,7 @@
 //! Each form has one parser and one formatter here. The fields check their own ranges.
 
 mod key_quota;
+mod size_limit;
 mod window;
 
 use std::fmt;
@@ -12,6 +13,7 @@ use std::time::Duration;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 pub use self::key_quota::KeyQuotaText;
+pub(crate) use self::size_limit::SizeLimit;
 pub(crate) use self::window::WindowText;
 use crate::report::excerpt;
 

@@ -95,15 +95,30 @@ impl JsonSchema for ByteSize {
     }
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        let either_case = |c: char| ['[', c.to_ascii_uppercase(), c.to_ascii_lowercase(), ']'];
-        let units = SIZE_UNITS.iter().chain(&OTHER_SIZE_UNITS);
-        let units: Vec<String> =
-            units.map(|(name, _)| name.chars().flat_map(either_case).collect()).collect();
         json_schema!({
             "type": ["integer", "string"],
             "minimum": 0,
-            "pattern": format!("^[0-9]+ *({})$", units.join("|")),
+            "pattern": format!("^{}$", size_pattern()),
             "examples": [65536, "64KiB", "512MiB"],
+        })
+    }
+}
+
+impl JsonSchema for SizeLimit {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        "SizeLimit".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({
+            "type": ["integer", "string", "boolean"],
+            "minimum": 0,
+            "pattern": format!("^(off|{})$", size_pattern()),
+            "examples": [65536, "64KiB", "off"],
         })
     }
 }
@@ -129,4 +144,12 @@ impl JsonSchema for KeyQuotaText {
 fn rate_pattern() -> String {
     let (units, lengths) = (time_units(&RATE_UNITS), time_units(&DURATION_UNITS));
     format!("[0-9]+r?/({units}|([0-9]+({lengths}))+)")
+}
+
+fn size_pattern() -> String {
+    let either_case = |c: char| ['[', c.to_ascii_uppercase(), c.to_ascii_lowercase(), ']'];
+    let units = SIZE_UNITS.iter().chain(&OTHER_SIZE_UNITS);
+    let units: Vec<String> =
+        units.map(|(name, _)| name.chars().flat_map(either_case).collect()).collect();
+    format!("[0-9]+ *({})", units.join("|"))
 }

@@ -7,9 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use super::traffic::{RawBreaker, RawFallback, RawMirror, RawVersion};
 use super::{Range, RawStickyCookie, range};
-use crate::quantity::{ByteSize, HumanDuration, Timeout};
+use crate::quantity::{HumanDuration, SizeLimit, Timeout};
 
 pub(crate) const BODY_BYTES: Range = range(0, 1 << 40);
+const DEFAULT_BODY_BYTES: u64 = 10 << 20;
 pub(crate) const REDIRECTS: [u64; 5] = [301, 302, 303, 307, 308];
 pub(crate) const STATUSES: Range = range(200, 599);
 pub(crate) const CORS_AGE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
@@ -85,10 +86,22 @@ pub(crate) struct RawForward {
     /// `Host` header sent to the upstream. Default: the upstream's `host`, or else the client's.
     #[serde(default)]
     pub(crate) host: String,
-    /// Maximum size of a request body. Larger requests get 413. Default: 10MiB. Range: 0 to 1TiB.
+    /// Maximum size of a request body, or `off`. Larger requests get 413. Default: 10MiB. Range: 0
+    /// to 1TiB.
+    ///
+    /// Without this key, the default applies to each message of a gRPC call to HTTP/2 upstreams. A
+    /// size that you write applies to the whole call. A body that limits read can have 128 MiB at
+    /// most.
     #[serde(default = "body_bytes_max")]
     #[cfg_attr(test, schemars(range(min = BODY_BYTES.min, max = BODY_BYTES.max)))]
-    pub(crate) max_body_size: ByteSize,
+    pub(crate) max_body_size: SizeLimit,
+    /// Protocols beside WebSocket to which a request may switch with `Upgrade`, such as `SPDY/3.1`
+    /// for `kubectl exec`. Default: none. Range: at most 16 entries.
+    ///
+    /// They need `protocol: http1`, and the request's body can have 64 KiB. The edge checks only
+    /// that request, so protocols for further HTTP requests, such as `h2c`, cannot be listed.
+    #[serde(default)]
+    pub(crate) upgrades: Vec<String>,
     /// Replaces the upstream's `timeout` and `per_try_timeout`. 0s keeps the upstream's values.
     /// `off` disables both, for long polling and event streams. Default: 0s. Range: 0s to 10m, or
     /// `off`.
@@ -105,12 +118,15 @@ fn sticky() -> String {
 impl RawForward {
     /// `max_body_size`, if it is below the default.
     pub(crate) fn reduced_body_size(&self) -> Option<u64> {
-        Some(self.max_body_size.0).filter(|bytes| *bytes < body_bytes_max().0)
+        match self.max_body_size {
+            SizeLimit::Bytes(bytes) if bytes < DEFAULT_BODY_BYTES => Some(bytes),
+            _ => None,
+        }
     }
 }
 
-const fn body_bytes_max() -> ByteSize {
-    ByteSize(10 << 20)
+const fn body_bytes_max() -> SizeLimit {
+    SizeLimit::Bytes(DEFAULT_BODY_BYTES)
 }
 
 const fn of_upstream() -> Timeout {
@@ -168,8 +184,7 @@ impl Default for RawReply {
 pub(crate) struct RawHeaderEdits {
     /// Headers to remove. Default: none.
     ///
-    /// No edit can name `Host`, `Content-Length`, `Trailer`, a hop-by-hop header, or a header with
-    /// `_` in its name.
+    /// No edit can name `Host`, `Content-Length`, `Trailer` or a hop-by-hop header.
     pub(crate) remove: Vec<String>,
     /// Headers to rename, as `{old: new}`. Default: none.
     pub(crate) rename: BTreeMap<String, String>,
@@ -185,6 +200,9 @@ pub(crate) struct RawHeaderEdits {
     /// Headers to add, keeping existing values. Values take the same placeholders as `set`.
     /// Default: none.
     pub(crate) add: BTreeMap<String, String>,
+    /// Names from `set` and `add` that denials, the edge's errors and preflights get too, as
+    /// security headers do. Only for `response_headers`. Default: none.
+    pub(crate) always: Vec<String>,
 }
 
 /// A CORS policy.

@@ -34,9 +34,9 @@ pub(crate) struct RawAuthorization {
     /// Ambiguous path forms to allow and forward unchanged. List one only if your upstreams
     /// interpret it as Tollgate does. Default: none.
     ///
-    /// Requests with an unlisted form get 400, except that the edge merges `//`. With
-    /// `double_encoding` and `empty_segments`, policies must allow every interpretation of the
-    /// path.
+    /// Requests with an unlisted form get 400, except that the edge merges `//` and resolves `..`.
+    /// Except for `encoded_slash` and `semicolon`, policies must allow every interpretation of the
+    /// path. A route can allow further forms.
     pub(crate) allow_path_forms: Vec<RawPathTolerance>,
     /// Whether all upstreams tell `/Admin` from `/admin`. Otherwise a request must also pass the
     /// guards of a route that it matches but for letter case. Default: false.
@@ -191,6 +191,12 @@ pub(crate) enum RawPathTolerance {
     /// Keeps `//`, as S3 needs. The request is rejected if merging the slashes yields another
     /// route.
     EmptySegments,
+    /// Keeps `.` and `..`, as S3 needs. The request is rejected if resolving them yields another
+    /// route, or if its route rewrites the path.
+    DotSegments,
+    /// Allows encoded control characters other than `%00`, as S3 needs. The request is rejected if
+    /// removing them yields another route.
+    ControlCharacters,
 }
 
 /// Handling of a route that differs between a standalone edge and a node.

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::traffic::RawBreaker;
 use super::{Range, RawHeaderEdits, range};
-use crate::quantity::{ByteSize, HumanDuration};
+use crate::quantity::{HumanDuration, SizeLimit};
 
 pub(crate) const TRANSFORM_BYTES: Range = range(1, 16 << 20);
 pub(crate) const COMPOSE_TIMEOUT: RangeInclusive<Duration> =
@@ -45,11 +45,11 @@ pub(crate) struct RawCompose {
     /// 1MiB. Range: 1 to 16MiB.
     #[serde(default = "body_bytes_max")]
     #[cfg_attr(test, schemars(range(min = TRANSFORM_BYTES.min, max = TRANSFORM_BYTES.max)))]
-    pub(crate) max_body_size: ByteSize,
+    pub(crate) max_body_size: SizeLimit,
 }
 
-const fn body_bytes_max() -> ByteSize {
-    ByteSize(1 << 20)
+const fn body_bytes_max() -> SizeLimit {
+    SizeLimit::Bytes(1 << 20)
 }
 
 const fn compose_timeout() -> HumanDuration {
@@ -228,7 +228,7 @@ pub(crate) struct RawBodyEdits {
     /// within a minute. Each core buffers at most 128 MiB of bodies; further requests get 503
     /// (`overflow`).
     #[cfg_attr(test, schemars(range(min = TRANSFORM_BYTES.min, max = TRANSFORM_BYTES.max)))]
-    pub(crate) max_body_size: ByteSize,
+    pub(crate) max_body_size: SizeLimit,
     /// Handling of bodies that are not JSON. Default: `reject`.
     ///
     /// `reject` also rejects a request with 400 (`json_shape`) if its structure would evade an

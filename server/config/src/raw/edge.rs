@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Range, RawTls, range};
-use crate::quantity::ByteSize;
+use crate::quantity::SizeLimit;
 
 /// Addresses of the edge beside its first one.
 pub(crate) const EXTRA_ADDRESSES_MAX: usize = 15;
@@ -67,7 +67,7 @@ pub(crate) struct RawEdgeListener {
     /// Larger requests get 414 or 431. One header may use almost the whole size. A request can have
     /// at most 100 headers. Over HTTP/2, each header counts 32 extra bytes.
     #[cfg_attr(test, schemars(range(min = HEAD_BYTES.min, max = HEAD_BYTES.max)))]
-    pub(crate) max_header_size: ByteSize,
+    pub(crate) max_header_size: SizeLimit,
     /// Redirects requests (308) to the same host, path and query over HTTPS. Only for an address
     /// without `tls`. Default: false.
     ///
@@ -156,7 +156,7 @@ impl Default for RawEdgeListener {
             redirect_to_https: false,
             https_port: 0,
             additional_addresses: Vec::new(),
-            max_header_size: ByteSize(32 << 10),
+            max_header_size: SizeLimit::Bytes(32 << 10),
             decision_service: String::new(),
             decision_token: String::new(),
             access_log: String::new(),

@@ -18,6 +18,7 @@ mod jwks;
 mod limit;
 mod limit_use;
 mod listeners;
+mod node;
 mod provider;
 mod ratelimit;
 mod requirement;
@@ -70,6 +71,7 @@ pub(super) use self::limit_use::{RawCost, RawLimitUse, RawReserve};
 pub(super) use self::listeners::{
     ALLOW_FROM_MAX, OFF, RawAdminListener, RawClientAuth, RawListeners, RawTls,
 };
+pub(crate) use self::node::RawNode;
 pub use self::provider::LEEWAY_MAX;
 pub(super) use self::provider::{
     LIFETIME_MAX, LIST_LEN, PROVIDERS_MAX, RawCertificate, RawCertificateSource, RawClaims,
@@ -129,6 +131,7 @@ pub(super) const CLIENT_SANS_MAX: usize = 1_000;
 pub(super) const CERTIFICATES_MAX: usize = 1_000;
 pub(super) const ROLES_MAX: usize = 1_000;
 pub(super) const DRAIN_NOTICE_MAX: Duration = Duration::from_secs(10 * 60);
+pub(super) const DRAIN_TIMEOUT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 pub(super) const CONNECTION_AGE_MAX: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 pub(super) const LEDGER_BYTES: Range = range(1 << 20, 1 << 40);
 pub(super) const RESERVATIONS: Range = range(0, 10_000_000);
@@ -257,45 +260,6 @@ impl RawConfig {
         let calls_nodes =
             !self.agent.nodes.is_empty() || !self.listeners.edge.decision_service.is_empty();
         calls_nodes && self.cluster.members.is_empty()
-    }
-}
-
-/// Process settings.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
-#[serde(default, deny_unknown_fields)]
-pub(super) struct RawNode {
-    /// Number of threads that serve requests. 0 starts one per core. Default: 0. Range: 0 to 1024.
-    ///
-    /// A cluster member starts as many again for its Raft groups, at most one per group.
-    #[cfg_attr(test, schemars(range(min = WORKERS.min, max = WORKERS.max)))]
-    pub(super) workers: u64,
-    /// Time for which the node keeps serving after SIGTERM while its health checks fail, so that
-    /// load balancers can remove it. Default: 5s. Range: 0s to 10m.
-    ///
-    /// See `docs/operations.md#shutdown`.
-    pub(super) shutdown_delay: HumanDuration,
-    /// Directory in which a single node stores API keys, clients and counters, relative to this
-    /// file. Default: none.
-    ///
-    /// Without it, they are lost when the node stops. Cluster members must use `cluster.data_dir`
-    /// instead.
-    pub(super) data_dir: String,
-    /// Whether a single node or a cluster refuses to start empty. Default: false.
-    ///
-    /// Set it after the first start, so that lost or unmounted volumes do not pass for a new
-    /// installation. A restore still works, and an empty member still joins its cluster.
-    pub(super) require_data: bool,
-}
-
-impl Default for RawNode {
-    fn default() -> Self {
-        Self {
-            workers: 0,
-            shutdown_delay: HumanDuration(Duration::from_secs(5)),
-            data_dir: String::new(),
-            require_data: false,
-        }
     }
 }
 

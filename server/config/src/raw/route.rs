@@ -10,7 +10,7 @@ use super::route_defaults::RawRouteDefaults;
 use super::tier::RawTiers;
 use super::{
     RawBodyEdits, RawCompose, RawCompression, RawCors, RawDeprecated, RawErrorFormat, RawForward,
-    RawHeaderEdits, RawQueryEdits, RawRedirect, RawReply,
+    RawHeaderEdits, RawPathTolerance, RawQueryEdits, RawRedirect, RawReply,
 };
 use crate::quantity::HumanDuration;
 
@@ -45,6 +45,12 @@ pub(crate) struct RawRoute {
     /// get 403, before authentication. Default: none. Range: at most 1000 entries.
     #[serde(default)]
     pub(crate) allow_from: Vec<String>,
+    /// Ambiguous path forms that this route allows, beside `authorization.allow_path_forms`.
+    /// Default: none.
+    ///
+    /// See `docs/routes.md#path-normalization`.
+    #[serde(default)]
+    pub(crate) allow_path_forms: Vec<RawPathTolerance>,
     /// Scopes that the credential must all have. Default: none.
     #[serde(default)]
     pub(crate) scopes: Vec<String>,
@@ -132,7 +138,8 @@ pub(crate) struct RawRoute {
     pub(crate) request_body: Option<RawBodyEdits>,
     /// Edits to response headers, applied in the order `remove`, `rename`, `set`, `add`.
     ///
-    /// They also act on the rate-limit headers. In a denial, they only remove or rename those.
+    /// They also act on the rate-limit headers. Denials and the edge's errors get only the security
+    /// headers and those in `always`; see `docs/edge.md#headers-on-errors`.
     #[serde(default)]
     pub(crate) response_headers: RawHeaderEdits,
     /// Edits to the JSON bodies of 2xx responses. Needs `upstream`. Without this section, bodies

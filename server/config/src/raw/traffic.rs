@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{Range, RawReply, range};
-use crate::quantity::{ByteSize, HumanDuration};
+use crate::quantity::{HumanDuration, SizeLimit};
 
 pub(crate) const FAILURES: Range = range(0, 10_000);
 pub(crate) const REQUESTS_MIN: Range = range(1, 1_000_000_000);
@@ -107,7 +107,7 @@ pub(crate) struct RawMirror {
     pub(crate) percent: f64,
     /// Requests with a larger body are not copied. Default: 1MiB. Range: 0 to 16MiB.
     #[cfg_attr(test, schemars(range(min = MIRROR_BYTES.min, max = MIRROR_BYTES.max)))]
-    pub(crate) max_body_size: ByteSize,
+    pub(crate) max_body_size: SizeLimit,
     /// Maximum number of copies in flight to this upstream, from all routes. Further copies are
     /// dropped. Default: 100. Range: 1 to 10000.
     ///
@@ -118,7 +118,7 @@ pub(crate) struct RawMirror {
 
 impl Default for RawMirror {
     fn default() -> Self {
-        let max_body_size = ByteSize(1 << 20);
+        let max_body_size = SizeLimit::Bytes(1 << 20);
         Self { service: String::new(), percent: 100.0, max_body_size, max_requests: 100 }
     }
 }

@@ -122,7 +122,8 @@ pub(crate) struct RawUpstream {
     /// retries accumulate.
     ///
     /// A request that no endpoint has processed is resent with any method and uses no retry. This
-    /// covers failed connection attempts, `REFUSED_STREAM` and GOAWAY.
+    /// covers failed connection attempts, `REFUSED_STREAM` and GOAWAY. With 0, keep `idle_timeout`
+    /// below the upstream's own: a request fails if its connection closes while it is sent.
     #[cfg_attr(test, schemars(range(min = RETRIES.min, max = RETRIES.max)))]
     pub(crate) retries: u64,
     /// Responses to retry: statuses (`429`, `5xx`) and gRPC codes (`unavailable`). Add

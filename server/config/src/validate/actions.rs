@@ -9,18 +9,20 @@ use time::Date;
 use time::macros::format_description;
 use tollgate_core::route::{HostPattern, Match, PathPattern, normalize_host};
 use tollgate_edge::{
-    Action, CachePolicy, DirectResponse, Forward, HeaderEdits, HeaderTemplate, Redirect,
+    Action, CachePolicy, DirectResponse, Forward, HeaderEdits, HeaderTemplate, Protocol, Redirect,
     ResponseTimeout, Rewrite, Route, Service,
 };
 
+use super::always_headers::always_headers;
 use super::rollouts::Rollouts;
 use super::route_hash::route_hash;
 use super::route_warnings::warn_about_route;
 use super::traffic::{breakers, route_breaker, route_fallback, route_mirror, versions};
 use super::transform::{check_transform_upstream, error_format, upstream_method, with_transforms};
+use super::upgrades::check_upgrades;
 use super::upstreams::Services;
 use super::{Field, Inputs, compose, compression, cors, hints};
-use crate::quantity::{HumanDuration, Timeout};
+use crate::quantity::{ByteSize, HumanDuration, SizeLimit, Timeout};
 use crate::raw::{
     BODY_BYTES, REDIRECTS, RawCacheHeaders, RawDeprecated, RawForward, RawHeaderEdits, RawRedirect,
     RawReply, RawRoute, RawRouteUnavailable, STATUSES, TIMEOUT_MAX,
@@ -67,6 +69,7 @@ pub(super) fn edge_route(
         fails_open: raw.on_unavailable == RawRouteUnavailable::Allow && raw.auth == "none",
         closes_on_expiry: raw.close_on_token_expiry,
         request_headers: edits("request_headers", &raw.request_headers),
+        always_headers: always_headers(field, &raw.response_headers, &response_headers),
         response_headers,
         cors: raw.cors.as_ref().map(|cors| cors::validate(&field.key("cors"), cors)),
         errors: errors.map(Box::new),
@@ -133,7 +136,12 @@ fn forward_action(
     context: RouteContext<'_>,
 ) -> Option<Forward> {
     let RouteContext { id: route, matches, services, rollouts, .. } = context;
-    let bytes = field.key("max_body_size").size(raw.max_body_size, BODY_BYTES);
+    let bytes = match raw.max_body_size {
+        SizeLimit::Off => u64::MAX,
+        SizeLimit::Bytes(bytes) => {
+            field.key("max_body_size").size(ByteSize(bytes), BODY_BYTES) as u64
+        }
+    };
     let target = path_rewrite(&field.key("path"), &raw.path, matches);
     let host = host_header(&field.key("host"), &raw.host);
     let answer_timeout = match raw.timeout {
@@ -171,12 +179,17 @@ fn forward_action(
         query: None,
         transform: None,
         host,
-        body_bytes_max: bytes as u64,
+        body_bytes_max: bytes,
+        is_bound_per_message: false,
+        upgrades: raw.upgrades.as_slice().into(),
         response_timeout: answer_timeout,
     };
     let mirror = raw.mirror.as_ref();
     let mirror = mirror.and_then(|it| route_mirror(&field.key("mirror"), it, &forward, services));
-    Some(Forward { mirror: mirror.map(Box::new), ..forward })
+    check_upgrades(&field.key("upgrades"), &forward);
+    let is_bound_per_message = !field.key("max_body_size").is_written()
+        && forward.services().all(|service| service.protocol == Protocol::Http2);
+    Some(Forward { mirror: mirror.map(Box::new), is_bound_per_message, ..forward })
 }
 
 /// The service of this name.
@@ -260,6 +273,9 @@ pub(super) fn header_edits(
     legs: &[Arc<str>],
     inputs: &mut Inputs,
 ) -> HeaderEdits {
+    if !raw.always.is_empty() && !field.path().ends_with("response_headers") {
+        field.key("always").reject("`always` applies only to `response_headers`", "remove it");
+    }
     let list = field.key("remove");
     let remove =
         list.items(&raw.remove).filter_map(|(at, name)| editable_header(&at, name)).collect();
@@ -292,7 +308,7 @@ fn templates(
 
 /// A header that a route may change.
 pub(super) fn editable_header(field: &Field<'_>, text: &str) -> Option<HeaderName> {
-    let name = text.parse().ok().filter(|_| !text.contains('_'));
+    let name = text.parse().ok();
     match &name {
         None => reject_header_name(field, text),
         Some(name) if HeaderEdits::is_protected(name) => field.reject(
@@ -310,7 +326,7 @@ pub(super) fn reject_header_name(field: &Field<'_>, name: &str) {
         "pseudo-headers are not supported; use the keys of `match` or `upstream` for the host, \
          path and method"
     } else {
-        "use letters, digits and `-`; header names with `_` are not supported"
+        "use letters, digits, `-` and `_`"
     };
     field.reject(format!("invalid header name `{}`", excerpt(name)), help);
 }

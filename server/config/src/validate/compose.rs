@@ -33,7 +33,7 @@ pub(super) fn validate(
         OFF => None,
         text => single_pointer(&field.key("errors"), text),
     };
-    let bytes = field.key("max_body_size").size(raw.max_body_size, TRANSFORM_BYTES);
+    let bytes = field.key("max_body_size").buffer_size(raw.max_body_size, TRANSFORM_BYTES);
     let body_bytes_max = bytes as u64;
     let section = field.key("requests");
     if raw.requests.is_empty() {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::decode::PartialDocument;
 use crate::document::KeyPath;
-use crate::quantity::{ByteSize, HumanDuration};
+use crate::quantity::{ByteSize, HumanDuration, SizeLimit};
 use crate::raw::{Range, RawPaths};
 use crate::report::{Issue, Issues, Report, excerpt};
 use crate::spelling::foreign_keys::section_advice;
@@ -247,6 +247,17 @@ impl<'a> Field<'a> {
 
     pub(super) fn size(&self, size: ByteSize, Range { min, max }: Range) -> usize {
         usize::try_from(self.in_range(size.0, min..=max, ByteSize)).unwrap_or(usize::MAX)
+    }
+
+    /// The limit of something that is held in memory, and so keeps its range even with `off`.
+    pub(super) fn buffer_size(&self, limit: SizeLimit, range: Range) -> usize {
+        let max = ByteSize(range.max);
+        let SizeLimit::Bytes(bytes) = limit else {
+            let message = format!("`off` means {max} here, because the edge holds this in memory");
+            self.warn(message, format!("write `{max}`"));
+            return self.size(max, range);
+        };
+        self.size(ByteSize(bytes), range)
     }
 
     pub(super) fn percent(&self, percent: f64) -> f64 {

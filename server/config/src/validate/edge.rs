@@ -162,7 +162,7 @@ pub(super) fn connection_config(
     let head_bytes_max = &listener.key("max_header_size");
     let mode = log_mode(listener, raw);
     EdgeConnectionConfig {
-        head_bytes_max: head_bytes_max.size(raw.max_header_size, raw::HEAD_BYTES),
+        head_bytes_max: head_bytes_max.buffer_size(raw.max_header_size, raw::HEAD_BYTES),
         log: match &*raw.access_log {
             "" => None,
             "stdout" => Some(LogTarget::Stdout),

@@ -1,14 +1,11 @@
 //! Warns of names that refer to nothing, and of routes that can serve no request.
 
-use std::net::SocketAddr;
-
 use tollgate_core::name_set::NameSet;
 use tollgate_edge::{Action, HeaderEdits, Route};
 
 use super::{Field, Inputs};
 use crate::raw::{RawCertificateSource, RawConfig, RawHeaderEdits, RawRoute};
 use crate::report::excerpt;
-use crate::spelling::listen_address;
 use crate::suggest::did_you_mean;
 
 /// The year 5138 in seconds, and 1973 in milliseconds.
@@ -20,7 +17,7 @@ pub(super) fn warn_of_ineffective(root: &Field<'_>, raw: &RawConfig, inputs: &In
     warn_of_empty_audiences(root, raw);
     warn_of_misprinted_type(root, raw);
     warn_of_missing_certificate_header(root, raw);
-    warn_of_endpoints(root, raw);
+    super::loops::warn_of_endpoints(root, raw);
     warn_of_decision_timeout(root, raw);
     super::sticky_cookie::warn_of_shared_names(root, raw);
     let listeners = &raw.listeners;
@@ -129,25 +126,6 @@ pub(super) fn drop_identity_edits(
     retain(&mut route.request_headers);
     if let Action::Compose(compose) = &mut route.action {
         compose.legs.iter_mut().for_each(|leg| retain(&mut leg.request_headers));
-    }
-}
-
-/// Endpoints at which the edge itself listens.
-fn warn_of_endpoints(root: &Field<'_>, raw: &RawConfig) {
-    let edge = raw.listeners.edge.address.parse::<SocketAddr>().ok();
-    let section = root.key("upstreams");
-    for (name, upstream) in &raw.upstreams {
-        for (index, text) in upstream.endpoints.iter().enumerate() {
-            let address = super::endpoints::address(text).unwrap_or_default();
-            let local =
-                listen_address(&address.to_ascii_lowercase()).filter(|it| it.ip().is_loopback());
-            if edge.zip(local).is_some_and(|(edge, it)| super::overlap(edge, it)) {
-                section.key(name).key("endpoints").index(index).warn(
-                    format!("endpoint `{text}` is the edge's own address, so requests would loop"),
-                    "give the edge and the upstream different ports",
-                );
-            }
-        }
     }
 }
 

@@ -9,6 +9,7 @@
 mod acme;
 mod actions;
 mod agent;
+mod always_headers;
 mod authorization;
 mod cluster;
 mod compose;
@@ -23,6 +24,7 @@ mod inputs;
 mod limits;
 mod listeners;
 mod long_term;
+mod loops;
 mod placement;
 mod renames;
 mod rollouts;
@@ -35,6 +37,7 @@ mod sticky_cookie;
 mod telemetry;
 mod traffic;
 mod transform;
+mod upgrades;
 mod upstreams;
 mod webhooks;
 
@@ -216,6 +219,9 @@ fn node(root: &Field<'_>, config: &RawConfig, base_dir: &Path) -> Node {
     Node {
         workers: NonZeroUsize::new(workers),
         drain_notice,
+        drain_timeout: section
+            .key("drain_timeout")
+            .duration(raw.drain_timeout, raw::DRAIN_TIMEOUT_MAX),
         data,
         requires_data: raw.require_data,
     }

@@ -38,8 +38,15 @@ const FORMAT_NAMES: [(&str, &str); 3] =
     [("client_ips", "sources"), ("max_body_size", "body_bytes_max"), ("timeout", "answer_timeout")];
 
 /// Keys of `upstream` that no decision uses.
-const UNHASHED: [&str; 6] =
-    ["sticky", "sticky_cookie", "skip_unhealthy", "mirror", "circuit_breaker", "fallback"];
+const UNHASHED: [&str; 7] = [
+    "sticky",
+    "sticky_cookie",
+    "skip_unhealthy",
+    "mirror",
+    "circuit_breaker",
+    "fallback",
+    "upgrades",
+];
 
 /// Digest length. Routes are not chosen by an adversary looking for collisions.
 const BYTES: usize = 16;
@@ -86,6 +93,7 @@ fn canonical_json(route: &RawRoute, inherited_allow: &str) -> serde_json::Result
         "scopes": scopes,
         "allow": allow,
         "allow_from": allow_from,
+        "allow_path_forms": route.allow_path_forms,
         "inherited_allow": inherited_allow,
         "limits": limits.collect::<serde_json::Result<Vec<_>>>()?,
         "upstream": upstream.transpose()?,
@@ -93,7 +101,7 @@ fn canonical_json(route: &RawRoute, inherited_allow: &str) -> serde_json::Result
     });
     let empty = json!({
         "match": {}, "scopes": [], "allow": "", "limits": [], "upstream": null,
-        "allow_from": [], "inherited_allow": "", "show_quotas": false,
+        "allow_from": [], "inherited_allow": "", "show_quotas": false, "allow_path_forms": [],
     });
     let mut text = String::new();
     write(&without_defaults(configured, &empty), &mut text);

@@ -16,7 +16,9 @@ use tollgate_edge::{
 use tollgate_json::Pointer;
 
 use super::actions::{RouteContext, edge_route, find_service};
+use super::always_headers::unrouted_headers;
 use super::ineffective::drop_identity_edits;
+use super::loops::warn_of_redirects;
 use super::rollouts::rollouts;
 use super::route_warnings::proxy_networks;
 use super::upstreams::{Services, services};
@@ -93,8 +95,10 @@ pub(super) fn validate(
         services: services.into_values().collect(),
         rollouts: rollouts.edge,
         has_response_edits,
+        unrouted_headers: unrouted_headers(raw, &built),
         ..RouteTable::default()
     };
+    warn_of_redirects(&section, raw, &route_table);
     (route_table, rollouts.plans.into())
 }
 

@@ -186,3 +186,26 @@ fn doubtful_providers_are_reported() {
         }
     }
 }
+
+#[test]
+fn only_default_size_applies_to_messages() {
+    for (keys, bytes, is_per_message) in [
+        ("service: grpc", 10 << 20, true),
+        ("service: grpc, max_body_size: 10MiB", 10 << 20, false),
+        ("service: grpc, body_bytes_max: 10MiB", 10 << 20, false),
+        ("service: grpc, fallback: {service: web}", 10 << 20, false),
+        ("service: web, max_body_size: off", u64::MAX, false),
+        ("service: web, max_body_size: false", u64::MAX, false),
+    ] {
+        let text = format!(
+            "upstreams: {{grpc: {{endpoints: ['a:1'], protocol: http2}}, web: {{endpoints: ['a:2']}}}}
+routes: [{{id: a, auth: none, upstream: {{{keys}}}}}]"
+        );
+        let table = parse_in(&text, Path::new("")).unwrap().authorization.table;
+        let found = table.routes.iter().flat_map(|(_, route)| route.action.forwards()).next();
+        let found = found.map(|forward| (forward.body_bytes_max, forward.is_bound_per_message));
+        assert_eq!(found, Some((bytes, is_per_message)), "{keys}");
+    }
+    let buffered = route_warnings("request_body: {remove: [/a], max_body_size: off}");
+    assert_issues(&buffered, &["routes[0].request_body.max_body_size: 16MiB"]);
+}

@@ -70,6 +70,7 @@ fn an_empty_file_is_every_default() {
         Node {
             workers: None,
             drain_notice: Duration::from_secs(5),
+            drain_timeout: Duration::from_secs(10),
             data: None,
             requires_data: false
         }

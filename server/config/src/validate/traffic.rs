@@ -121,7 +121,8 @@ pub(super) fn route_mirror(
     services: &Services,
 ) -> Option<Mirror> {
     let share = field.key("percent").percent(raw.percent) / 100.0;
-    let body_bytes_max = field.key("max_body_size").size(raw.max_body_size, MIRROR_BYTES) as u64;
+    let body_bytes_max =
+        field.key("max_body_size").buffer_size(raw.max_body_size, MIRROR_BYTES) as u64;
     let requests = field.key("max_requests").integer(raw.max_requests, MIRROR_REQUESTS);
     if raw.service.is_empty() {
         field.reject_if_decoded("`mirror` requires `service`", "name an entry of `upstreams`");

@@ -123,7 +123,8 @@ pub(super) fn body_edits(
         set,
         wrap: single_pointer(&field.key("wrap"), &raw.wrap),
     };
-    let bytes_max = field.key("max_body_size").size(raw.max_body_size, TRANSFORM_BYTES) as u64;
+    let bytes_max =
+        field.key("max_body_size").buffer_size(raw.max_body_size, TRANSFORM_BYTES) as u64;
     let passes_non_json = raw.on_non_json == RawNonJson::Pass;
     BodyEdits { edits, bytes_max, passes_non_json, checks_shape: false }
 }

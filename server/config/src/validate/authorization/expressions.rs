@@ -6,6 +6,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use tollgate_auth::{Expression, Policy, PolicyError, Renames, ResultType, parse_network};
+use tollgate_edge::ProtectedHeaders;
 
 use super::{Field, former_names};
 
@@ -48,6 +49,18 @@ impl Expressions {
                     format!("`{variable}` is never `{former}`, which is a former name"),
                     format!("write `{}`", aliases.current(former)),
                 );
+            }
+        }
+    }
+
+    /// Protects the request headers that the expressions read.
+    pub(super) fn protect_headers(&self, protected: &mut ProtectedHeaders) {
+        let (policies, others) = (self.policies.borrow(), self.others.borrow());
+        let of_policies = policies.values().flatten().map(|policy| policy.header_names());
+        for names in of_policies.chain(others.values().flatten().map(|it| it.header_names())) {
+            match names {
+                Some(names) => names.iter().for_each(|name| protected.add_judged(name)),
+                None => protected.add_reserved("*"),
             }
         }
     }

@@ -14,6 +14,7 @@ mod limit_sources;
 mod limit_tiers;
 mod limit_warnings;
 mod overlaps;
+mod protected_headers;
 mod requirements;
 mod resources;
 mod route_limits;
@@ -62,6 +63,17 @@ fn trusted_proxies(listeners: &Listeners, table: &RouteTable) -> Vec<IpNet> {
     of_edge.chain(&listeners.authorizing_proxies).copied().collect()
 }
 
+fn path_forms(listed: &[RawPathTolerance]) -> PathOptions {
+    PathOptions {
+        encoded_slash: listed.contains(&RawPathTolerance::EncodedSlash),
+        semicolon: listed.contains(&RawPathTolerance::Semicolon),
+        double_encoding: listed.contains(&RawPathTolerance::DoubleEncoding),
+        empty_segments: listed.contains(&RawPathTolerance::EmptySegments),
+        dot_segments: listed.contains(&RawPathTolerance::DotSegments),
+        control_characters: listed.contains(&RawPathTolerance::ControlCharacters),
+    }
+}
+
 pub(super) fn validate(
     root: &Field<'_>,
     raw: &raw::RawConfig,
@@ -82,20 +94,15 @@ pub(super) fn validate(
     let before = named.before_auth(&section.key("limits"), &raw.authorization.limits);
     let failed = named.before_auth(&section.key("failed_limits"), &raw.authorization.failed_limits);
     let named = named.into_list();
-    let is_tolerated = |form| raw.authorization.allow_path_forms.contains(&form);
-    let tolerated = PathOptions {
-        encoded_slash: is_tolerated(RawPathTolerance::EncodedSlash),
-        semicolon: is_tolerated(RawPathTolerance::Semicolon),
-        double_encoding: is_tolerated(RawPathTolerance::DoubleEncoding),
-        empty_segments: is_tolerated(RawPathTolerance::EmptySegments),
-    };
+    let tolerated = path_forms(&raw.authorization.allow_path_forms);
+    let protected_headers = protected_headers::collect(raw, &providers, &expressions);
     let rules = overlaps::rule_table(root, raw, &routes);
     let (table, rollouts) =
         route_table::validate(root, raw, &routes, published, &before, &rules, inputs);
     Authorization {
         version: Arc::new(super::route_digests::routes_version(root, raw, &table)),
         trusted_proxies: trusted_proxies(listeners, &table),
-        table: Arc::new(RouteTable { tolerated, ..table }),
+        table: Arc::new(RouteTable { tolerated, protected_headers, ..table }),
         rules: Arc::new(rules),
         rollouts,
         providers,

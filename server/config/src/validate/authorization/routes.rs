@@ -23,7 +23,7 @@ use super::shared_headers::SharedHeaders;
 use super::{Field, Requirements, check_name};
 use crate::authorization::Provider;
 use crate::is_header_name;
-use crate::raw::{ROUTES_MAX, RawConfig, RawMatch, RawPaths, RawRoute, RawRouteUnavailable};
+use crate::raw::{ROUTES_MAX, RawConfig, RawPaths, RawRoute, RawRouteUnavailable};
 use crate::report::{ISSUES_MAX, excerpt};
 use crate::validate::actions::reject_header_name;
 use crate::validate::hints;
@@ -59,7 +59,7 @@ pub(super) fn validate(
             field.key("id").error(format!("duplicate route ID `{}`", route.id));
         }
         let issues = root.error_count();
-        let mut matches = route_matches(&field.key("match"), &route.matches, route.priority);
+        let mut matches = route_matches(&field.key("match"), route);
         // With its invalid parts dropped, a route would match other routes' requests.
         if root.error_count() != issues || field.key("match").is_reported() {
             matches.clear();
@@ -132,7 +132,8 @@ fn refuse_unreachable(section: &Field<'_>, raw: &RawConfig, mut left: Vec<(usize
 }
 
 /// One set of conditions for each valid path.
-fn route_matches(field: &Field<'_>, raw: &RawMatch, priority: i64) -> Vec<Match> {
+fn route_matches(field: &Field<'_>, route: &RawRoute) -> Vec<Match> {
+    let raw = &route.matches;
     let mut hosts = Vec::new();
     for (field, text) in field.key("hosts").items(&raw.hosts) {
         match HostPattern::parse(text) {
@@ -158,7 +159,17 @@ fn route_matches(field: &Field<'_>, raw: &RawMatch, priority: i64) -> Vec<Match>
     let query = conditions(&field.key("query"), &raw.query, false);
     let cookies = conditions(&field.key("cookies"), &raw.cookies, false);
     let path = PathPattern::default();
-    let others = Match { hosts, path, methods, headers, cookies, query, sources, priority };
+    let others = Match {
+        hosts,
+        path,
+        methods,
+        headers,
+        cookies,
+        query,
+        sources,
+        priority: route.priority,
+        path_forms: super::path_forms(&route.allow_path_forms),
+    };
     paths.into_iter().map(|path| Match { path, ..others.clone() }).collect()
 }
 
@@ -185,7 +196,7 @@ fn conditions(
 ) -> Vec<Condition> {
     let mut conditions = Vec::new();
     for (name, text) in raw {
-        let is_name = !is_header || is_header_name(name) && !name.contains('_');
+        let is_name = !is_header || is_header_name(name);
         match ValueMatch::parse(trim_newlines(text)).filter(|_| is_name) {
             Some(value) => {
                 let name = if is_header { name.to_ascii_lowercase() } else { name.clone() };
@@ -303,7 +314,7 @@ fn header_policy<'a>(
 }
 
 /// Headers in which providers look for credentials.
-fn credential_headers(providers: &[Provider]) -> impl Iterator<Item = &str> {
+pub(super) fn credential_headers(providers: &[Provider]) -> impl Iterator<Item = &str> {
     providers.iter().flat_map(credential_sources).filter_map(|source| match source {
         CredentialSource::Header { name, .. } => Some(&**name),
         CredentialSource::Query(_) | CredentialSource::Cookie(_) => None,

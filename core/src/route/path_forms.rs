@@ -1,0 +1,131 @@
+//! Normalizes a path with the forms that its own route tolerates.
+//!
+//! The route follows from the path, so the path is first read with the forms of all routes. If that
+//! leads to a route without forms of its own, the request is treated as if no route had any.
+
+use super::spellings::lower_case;
+use super::{RouteRequest, Routes};
+use crate::path::{NormalizedPath, PathError, PathOptions, normalize};
+
+impl<T> Routes<T> {
+    /// Normalizes the `target` of `request`, whose path and query are ignored. All routes tolerate
+    /// the `common` forms.
+    ///
+    /// # Errors
+    /// [`PathError`] if upstreams could read the path in several ways.
+    #[inline]
+    pub fn normalize<'t, 'r>(
+        &self,
+        target: &'t str,
+        common: PathOptions,
+        request: impl FnOnce() -> RouteRequest<'r>,
+    ) -> Result<NormalizedPath<'t>, PathError> {
+        let strict = normalize(target, common);
+        if strict.as_ref().is_ok_and(|path| !path.segments_changed)
+            || self.path_forms == PathOptions::default()
+        {
+            return strict;
+        }
+        self.normalize_for_route(target, common, &request()).unwrap_or(strict)
+    }
+
+    /// `None` if the request is not for a route with forms of its own.
+    #[cold]
+    fn normalize_for_route<'t>(
+        &self,
+        target: &'t str,
+        common: PathOptions,
+        request: &RouteRequest<'_>,
+    ) -> Option<Result<NormalizedPath<'t>, PathError>> {
+        let lenient = normalize(target, common.union(self.path_forms)).ok()?;
+        let query = lenient.query.unwrap_or_default();
+        let find = |path: &str| self.find_ranked(&RouteRequest { path, query, ..*request });
+        let (rank, own, _) = find(lenient.matched())?;
+        if own.path_forms == PathOptions::default() {
+            return None;
+        }
+        let path = match normalize(target, common.union(own.path_forms)) {
+            Ok(path) if find(path.matched())?.0 == rank => path,
+            Ok(_) => return None,
+            Err(error) => return Some(Err(error)),
+        };
+        // `/admin%2Fx` on the route `/*` must not pass by the route `/admin/*`, for whose upstream
+        // nobody has vouched.
+        let passes_by = |reading: &str| {
+            find(reading).is_some_and(|(other_rank, other, _)| {
+                other_rank < rank && normalize(target, common.union(other.path_forms)).is_err()
+            })
+        };
+        let alternatives = path.alternatives().unwrap_or_default();
+        let paths = alternatives.iter().map(String::as_str).chain([path.matched()]);
+        let readings = Vec::from_iter(paths.flat_map(other_splits));
+        if readings.iter().any(|reading| passes_by(reading) || passes_by(&lower_case(reading))) {
+            return Some(Err(PathError::OtherRoute));
+        }
+        Some(Ok(path))
+    }
+}
+
+/// The path for servers that split it at `%2F`, cut its segments at `;`, or do both in any order.
+fn other_splits(path: &str) -> impl Iterator<Item = String> {
+    let split = |path: &str| path.replace("%2F", "/").replace("%5C", "/");
+    let cut = |path: &str| {
+        Vec::from_iter(path.split('/').filter_map(|segment| segment.split(';').next())).join("/")
+    };
+    let all = [split(path), cut(path), split(&cut(path)), cut(&split(path))];
+    let merging = PathOptions { empty_segments: false, ..PathOptions::ALL };
+    let others = all.into_iter().filter(move |other| other != path);
+    others.filter_map(move |other| Some(normalize(&other, merging).ok()?.matched().to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::route::{Match, PathPattern};
+
+    #[test]
+    fn forms_hold_only_on_their_route() {
+        let none = PathOptions::default();
+        let routes = [
+            ("/s3/*", PathOptions { dot_segments: true, ..PathOptions::ALL }),
+            ("/s3/admin/*", none),
+            ("/projects/:id/issues", PathOptions { encoded_slash: true, ..none }),
+            ("/*", none),
+        ];
+        let routes = routes.map(|(path, path_forms)| {
+            (Match { path: PathPattern::parse(path).unwrap(), path_forms, ..Match::default() }, ())
+        });
+        let routes = Routes::new(routes.into()).unwrap();
+        let request = RouteRequest::new("a", "", "GET");
+        let forwarded = |target| {
+            let path = routes.normalize(target, none, || request)?;
+            let request = RouteRequest { path: path.matched(), ..request };
+            routes.find_unambiguous(&request, &path.alternatives()?)?;
+            Ok(path.path.into_owned())
+        };
+        for kept in ["/s3/a//b;c%2F%2520", "/s3/a/../b/.", "/s3/a%09b", "/projects/a%2Fb/issues"] {
+            assert_eq!(forwarded(kept), Ok(kept.to_owned()));
+        }
+        for (target, expected) in [
+            ("/a//b/../c", "/a/c"),
+            ("/a%2Fb", "encoded_slash"),
+            ("/a/../s3/b%2Fc", "encoded_slash"),
+            ("/projects/a;b/issues", "semicolon"),
+            ("/s3/a%00", "control_character"),
+            ("/s3/..%2Fa", "encoded_slash"),
+            ("/s3/admin/a;b", "semicolon"),
+            ("/s3/admin%2Fa", "other_route"),
+            ("/s3/%2FAdmin;x/a", "other_route"),
+            ("/s3/admin%253B/a", "other_route"),
+            ("/s3/admin%09/a", "other_route"),
+            ("/s3/.%09./a", "other_route"),
+            ("/s3//admin/a", "other_route"),
+            ("/s3/a/../admin", "other_route"),
+            ("/s3/a%2Fb/../c", "other_route"),
+            ("/s3/../a", "other_route"),
+        ] {
+            let found = forwarded(target).unwrap_or_else(|it: PathError| it.reason().to_owned());
+            assert_eq!(found, expected, "{target}");
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! The body of a client's request, in either protocol, and the ways in which it fails.
+
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use bytes::Bytes;
+use http_body::{Body, Frame, SizeHint};
+use hyper::body::Incoming;
+
+use crate::framing::Http2Body;
+
+/// A request's body, as it arrives.
+#[derive(Debug)]
+pub(crate) enum ClientBody {
+    Http1(Incoming),
+    Http2(Http2Body),
+    Empty,
+}
+
+/// Why a client's body was cut short. No upstream is to blame for it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum UploadError {
+    #[error("the request body exceeds `max_body_size`")]
+    TooLong,
+    #[error("the client sent an incomplete request body")]
+    Aborted,
+    #[error("timed out waiting for the client to send the request body")]
+    Timeout,
+}
+
+impl Body for ClientBody {
+    type Data = Bytes;
+    type Error = UploadError;
+
+    fn poll_frame(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, UploadError>>> {
+        match self.get_mut() {
+            Self::Http1(body) => Pin::new(body).poll_frame(cx).map_err(|_| UploadError::Aborted),
+            Self::Http2(body) => Pin::new(body).poll_frame(cx).map_err(|_| UploadError::Aborted),
+            Self::Empty => Poll::Ready(None),
+        }
+    }
+
+    #[inline]
+    fn is_end_stream(&self) -> bool {
+        match self {
+            Self::Http1(body) => body.is_end_stream(),
+            Self::Http2(body) => body.is_end_stream(),
+            Self::Empty => true,
+        }
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        match self {
+            Self::Http1(body) => body.size_hint(),
+            Self::Http2(body) => body.size_hint(),
+            Self::Empty => SizeHint::with_exact(0),
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! The body of an HTTP/2 request or response, whose waiting frames its connection can merge.
+
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::pin::Pin;
+use std::rc::{Rc, Weak};
+use std::task::{Context, Poll, Waker, ready};
+
+use bytes::{Buf, Bytes};
+use h2::{RecvStream, SendStream};
+use http::HeaderMap;
+use http::header::CONTENT_LENGTH;
+use http_body::{Body, Frame, SizeHint};
+
+/// Bytes of merged data that a reader gets at once.
+const CHUNK_BYTES: usize = 16 * 1024;
+
+/// A body whose window opens as it is read. Clones share their position.
+#[derive(Clone, Debug)]
+pub(crate) struct Http2Body(Rc<RefCell<State>>);
+
+#[derive(Debug)]
+struct State {
+    stream: RecvStream,
+    /// Data that comes before the stream's, and still counts against the window.
+    merged: VecDeque<Vec<u8>>,
+    /// The bytes that remain, if the message has a length.
+    remaining: Option<u64>,
+    /// The task that waits for the other clones to be dropped.
+    heir: Option<Waker>,
+}
+
+/// The bodies of one connection.
+#[derive(Debug, Default)]
+pub(crate) struct OpenBodies(RefCell<Vec<Weak<RefCell<State>>>>);
+
+impl OpenBodies {
+    /// The body of the message with these headers.
+    pub(crate) fn open(&self, stream: RecvStream, headers: &HeaderMap) -> Http2Body {
+        let remaining = headers.get(CONTENT_LENGTH).and_then(|it| it.to_str().ok()?.parse().ok());
+        let state = State { stream, merged: VecDeque::new(), remaining, heir: None };
+        let state = Rc::new(RefCell::new(state));
+        let mut all = self.0.borrow_mut();
+        if all.len() == all.capacity() {
+            all.retain(|body| body.strong_count() > 0);
+        }
+        all.push(Rc::downgrade(&state));
+        Http2Body(state)
+    }
+
+    /// Takes the waiting frames out of `h2`, without opening any window.
+    pub(super) fn merge_frames(&self) {
+        for body in self.0.borrow().iter().filter_map(Weak::upgrade) {
+            body.borrow_mut().merge_frames();
+        }
+    }
+}
+
+impl State {
+    fn merge_frames(&mut self) {
+        let mut bytes: usize = self.merged.iter().map(Vec::len).sum();
+        // A poll without data would replace the reader's waker.
+        let cx = &mut Context::from_waker(Waker::noop());
+        while bytes < self.stream.flow_control().used_capacity()
+            && let Poll::Ready(Some(Ok(data))) = self.stream.poll_data(cx)
+        {
+            bytes += data.len();
+            match self.merged.back_mut().filter(|last| last.len() + data.len() <= CHUNK_BYTES) {
+                Some(last) => last.extend_from_slice(&data),
+                None => self.merged.push_back(data.to_vec()),
+            }
+        }
+    }
+}
+
+impl Http2Body {
+    /// Polls until no other clone can read the body.
+    pub(crate) fn poll_unshared(&self, cx: &Context<'_>) -> Poll<()> {
+        if Rc::strong_count(&self.0) == 1 {
+            return Poll::Ready(());
+        }
+        self.0.borrow_mut().heir = Some(cx.waker().clone());
+        Poll::Pending
+    }
+}
+
+impl Drop for Http2Body {
+    fn drop(&mut self) {
+        if let Some(heir) = self.0.borrow_mut().heir.take() {
+            heir.wake();
+        }
+    }
+}
+
+impl Body for Http2Body {
+    type Data = Bytes;
+    type Error = h2::Error;
+
+    fn poll_frame(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, h2::Error>>> {
+        let State { stream, merged, remaining, .. } = &mut *self.0.borrow_mut();
+        let data = match merged.pop_front() {
+            Some(data) => Some(Bytes::from(data)),
+            None => ready!(stream.poll_data(cx)?),
+        };
+        let Some(data) = data else {
+            return Poll::Ready(ready!(stream.poll_trailers(cx)?).map(Frame::trailers).map(Ok));
+        };
+        let _ = stream.flow_control().release_capacity(data.len());
+        *remaining = remaining.map(|left| left.saturating_sub(data.len() as u64));
+        Poll::Ready(Some(Ok(Frame::data(data))))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        let state = self.0.borrow();
+        state.merged.is_empty() && state.stream.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.0.borrow().remaining.map_or_else(SizeHint::default, SizeHint::with_exact)
+    }
+}
+
+/// Polls until a stream may send; false if it has closed. Call it only with data in hand, or an idle
+/// stream would hold a part of the connection's window.
+pub(crate) fn poll_window(stream: &mut SendStream<impl Buf>, cx: &mut Context<'_>) -> Poll<bool> {
+    // `h2` asks for the rest when it gets the data.
+    stream.reserve_capacity(1);
+    while stream.capacity() == 0 {
+        if !matches!(ready!(stream.poll_capacity(cx)), Some(Ok(_))) {
+            return Poll::Ready(false);
+        }
+    }
+    Poll::Ready(true)
+}
