@@ -62,6 +62,7 @@ mod route_preview;
 mod route_table;
 mod routing;
 mod short_timeouts;
+mod status_match;
 mod sticky_cookie;
 mod supervisor;
 mod template;
@@ -106,13 +107,14 @@ pub use self::route_table::{
     ResponseTimeout, Route, RouteTable,
 };
 pub use self::short_timeouts::mark_short_timeouts;
+pub use self::status_match::StatusMatch;
 pub use self::sticky_cookie::StickyCookie;
 pub use self::supervisor::maintain;
 pub use self::template::{HeaderTemplate, JsonTemplate, Scope, TemplateError, TextTemplate};
 pub use self::traffic_split::{
     Directive, EdgeRollout, Sender, SplitMode, Sticky, VersionChoice, Versions,
 };
-pub use self::transform::{BodyEdits, ErrorFormat, QueryEdits, StatusMap, StatusMatch, Transform};
+pub use self::transform::{BodyEdits, ErrorFormat, QueryEdits, StatusMap, Transform};
 pub use self::upstream::{
     Balance, Decoded, EndpointHandle, EndpointStatus, HealthCheck, HealthCheckKind,
     ResponseDecoder, ResponseError, RetryOn, RouteBreaker, Service, UpstreamTls,

@@ -22,6 +22,7 @@ use super::{outlier_detection, transport};
 use crate::events::{self, log};
 use crate::grpc::grpc_status;
 use crate::protocol::Protocol;
+use crate::status_match::StatusMatch;
 
 /// Consecutive successes that mark an endpoint healthy.
 const HEALTHY_THRESHOLD: u32 = 2;
@@ -58,8 +59,8 @@ pub struct HealthCheck {
 pub enum HealthCheckKind {
     /// Take a connection.
     Tcp,
-    /// Answer a `GET` for this path with a status below 400.
-    Http(Box<str>),
+    /// Answer a `GET` for this path with one of these statuses.
+    Http(Box<str>, Box<[StatusMatch]>),
     /// Say `SERVING` to `grpc.health.v1.Health/Check`.
     Grpc,
 }
@@ -129,7 +130,7 @@ async fn probe(service: &Service, endpoint: &Endpoint, check: &HealthCheck) -> R
     let stream = transport::open(&endpoint.addr, service.tls.as_ref()).await.map_err(text)?;
     let (method, path, body) = match kind {
         HealthCheckKind::Tcp => return Ok(()),
-        HealthCheckKind::Http(path) => (Method::GET, &**path, Bytes::new()),
+        HealthCheckKind::Http(path, _) => (Method::GET, &**path, Bytes::new()),
         HealthCheckKind::Grpc => {
             (Method::POST, "/grpc.health.v1.Health/Check", Bytes::from_static(GRPC_REQUEST))
         }
@@ -190,8 +191,8 @@ async fn check_response(
 ) -> Result<(), String> {
     let status = response.status();
     let is_healthy = match kind {
-        HealthCheckKind::Grpc => status == StatusCode::OK,
-        _ => status.is_success() || status.is_redirection(),
+        HealthCheckKind::Http(_, expected) => expected.iter().any(|it| it.matches(status)),
+        _ => status == StatusCode::OK,
     };
     if !is_healthy {
         return Err(format!("status {}", status.as_u16()));

@@ -105,6 +105,19 @@ async fn split_skips_an_unhealthy_version() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+async fn only_expected_statuses_are_healthy() -> anyhow::Result<()> {
+    let check = "health_check: {interval: 20ms, timeout: 1m, expected_statuses: [2xx, 401]}";
+    let upstreams = format!("{{api: {{endpoints: ['$a'], {check}}}}}");
+    let (node, [a, _b]) = start(&upstreams, "service: api").await?;
+    for (index, status) in [303, 401, 403, 204].into_iter().enumerate() {
+        a.fail(100, status);
+        let events = node.wait_events("upstream_health", index + 1).await?;
+        assert_eq!(events[index]["is_well"], index % 2 == 1, "{status}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn new_and_recovered_endpoints_start_slowly() -> anyhow::Result<()> {
     // Only the checks take the endpoint out.
     let checks = "health_check: {interval: 100ms}, circuit_breaker: {consecutive_failures: 0}";

@@ -233,6 +233,10 @@ pub(crate) struct RawHealthCheck {
     pub(crate) r#type: RawHealthCheckKind,
     /// Path that `http` checks request. Default: `/`.
     pub(crate) path: String,
+    /// Statuses and classes of statuses that pass an `http` check, such as `[200, 401]`. Default:
+    /// `[2xx, 3xx]`. Range: 1 to 64 entries.
+    #[cfg_attr(test, schemars(with = "Vec<RawStatus>"))]
+    pub(crate) expected_statuses: Vec<String>,
     /// `Host` header of `http` and `grpc` checks. Default: the upstream's `host`, or else the
     /// endpoint as written.
     pub(crate) host: String,
@@ -250,6 +254,7 @@ impl Default for RawHealthCheck {
         Self {
             r#type: RawHealthCheckKind::Http,
             path: "/".to_owned(),
+            expected_statuses: vec!["2xx".to_owned(), "3xx".to_owned()],
             host: String::new(),
             headers: BTreeMap::new(),
             interval: HumanDuration(Duration::from_secs(5)),
@@ -263,7 +268,7 @@ impl Default for RawHealthCheck {
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawHealthCheckKind {
-    /// A `GET` request must return 2xx or 3xx.
+    /// A `GET` request must return one of `expected_statuses`.
     Http,
     /// The endpoint must accept a TCP connection.
     Tcp,

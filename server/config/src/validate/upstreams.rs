@@ -7,7 +7,7 @@ use std::time::Duration;
 use http::uri::PathAndQuery;
 use rustls::pki_types::ServerName;
 use tollgate_edge::{
-    Balance, HealthCheck, HealthCheckKind, Protocol, RetryOn, Service, UpstreamTls,
+    Balance, HealthCheck, HealthCheckKind, Protocol, RetryOn, Service, StatusMatch, UpstreamTls,
 };
 use tollgate_listen::tls::{ClientTls, KeyPairFiles};
 
@@ -138,6 +138,23 @@ fn balance(field: &Field<'_>, raw: &RawUpstream) -> Balance {
     }
 }
 
+fn expected_statuses(field: &Field<'_>, raw: &RawHealthCheck) -> Box<[StatusMatch]> {
+    /// More than there are registered final statuses.
+    const STATUSES_MAX: usize = 64;
+    let listed = &raw.expected_statuses;
+    let is_default = *listed == RawHealthCheck::default().expected_statuses;
+    if raw.r#type != RawHealthCheckKind::Http && !is_default {
+        let help = "remove `expected_statuses`, or set `type: http`";
+        field.reject("only an HTTP health check compares statuses", help);
+    } else if listed.is_empty() {
+        let help = "list at least one status, such as `[200]`";
+        field.reject_if_decoded("`expected_statuses` is empty, so every check would fail", help);
+    }
+    field.check_len(listed.len(), STATUSES_MAX);
+    let form = "a status from 200 to 599, or a class such as `2xx`";
+    field.parse_items(listed, form, StatusMatch::parse).into()
+}
+
 /// `None` if a header has no value, without which every check might fail.
 fn health_check(
     field: &Field<'_>,
@@ -173,11 +190,12 @@ fn health_check(
             None => is_complete = false,
         }
     }
+    let statuses = expected_statuses(&field.key("expected_statuses"), raw);
     let check = HealthCheck {
         host: host_header(&field.key("host"), &raw.host),
         headers,
         kind: match raw.r#type {
-            RawHealthCheckKind::Http => HealthCheckKind::Http(raw.path.as_str().into()),
+            RawHealthCheckKind::Http => HealthCheckKind::Http(raw.path.as_str().into(), statuses),
             RawHealthCheckKind::Tcp => HealthCheckKind::Tcp,
             RawHealthCheckKind::Grpc => HealthCheckKind::Grpc,
         },
