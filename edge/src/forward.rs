@@ -25,6 +25,7 @@ use crate::meter::Meter;
 use crate::protocol::Protocol;
 use crate::request_context::RequestContext;
 use crate::response::ResponseBody;
+use crate::reverse_rewrite;
 use crate::rewrite::{AMBIGUOUS_TARGET, rewrite_target};
 use crate::route_table::{Fallback, Forward};
 use crate::routing::RoutedRequest;
@@ -75,7 +76,7 @@ impl<D: Decide> Edge<D> {
             let mut result =
                 out_of_line(|| self.handshake(forward, &call, &head, upgrade, record)).await;
             record.record_outcome(&result, deadline);
-            conclude(&mut result, meter.as_ref(), affinity.as_deref(), record);
+            conclude(&mut result, ctx, forward, meter.as_ref(), affinity.as_deref(), record);
             return finalize(result, ctx, allowed);
         }
         let open = |body| self.open_upload(body, forward, &head, exchange.conn);
@@ -110,7 +111,7 @@ impl<D: Decide> Edge<D> {
         } else if let Ok(response) = &mut result {
             response.body_mut().recycle(head.headers);
         }
-        conclude(&mut result, meter.as_ref(), affinity.as_deref(), record);
+        conclude(&mut result, ctx, forward, meter.as_ref(), affinity.as_deref(), record);
         finalize(result, ctx, allowed)
     }
 
@@ -144,7 +145,9 @@ impl<D: Decide> Edge<D> {
         // Growing once costs less than growing as they come.
         let _ = headers.try_reserve(ADDED_HEADERS + allowed.set.len());
         forwarded::set_headers(headers, origin, ctx);
-        let prefix = forward.target.as_ref().and_then(|target| target.prefix(&ctx.path.path));
+        // An upstream that knows the prefix adds it too, and the client would get it twice.
+        let target = forward.target.as_ref().filter(|_| !forward.reverses_rewrite);
+        let prefix = target.and_then(|target| target.prefix(&ctx.path.path));
         prefix.into_iter().for_each(|prefix| forwarded::append_prefix(headers, prefix));
         cdn_loop::add_pass(headers);
         trace::propagate(headers, ctx.id, &self.ids);
@@ -173,15 +176,22 @@ fn request_head(
     RequestHead { method: forward.method.as_ref().unwrap_or(ctx.method).clone(), uri, headers }
 }
 
-/// Gives a result to the request's meter and affinity cookies, if it has any.
+/// Gives a result to the request's meter, reverse rewrite and affinity cookies, if it has any.
 #[inline]
 fn conclude(
     result: &mut Result<Response<ResponseBody>, UpstreamError>,
+    ctx: &RequestContext<'_>,
+    forward: &Forward,
     meter: Option<&Rc<Meter>>,
     affinity: Option<&Affinity<'_>>,
     record: &AccessRecord,
 ) {
     meter.into_iter().for_each(|meter| measure(meter, result, record));
+    if forward.reverses_rewrite
+        && let Ok(response) = result
+    {
+        reverse_rewrite::apply(response.headers_mut(), ctx, forward, record);
+    }
     if let (Some(affinity), Ok(response)) = (affinity, result) {
         affinity.set_cookies(response.headers_mut(), record);
     }

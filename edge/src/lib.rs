@@ -56,6 +56,7 @@ mod redirect_loop;
 mod request_context;
 mod request_trace;
 mod response;
+mod reverse_rewrite;
 mod rewrite;
 mod route_action;
 mod route_preview;

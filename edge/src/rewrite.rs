@@ -122,6 +122,60 @@ impl Rewrite {
         path.get(..end).filter(|prefix| !prefix.is_empty())
     }
 
+    /// Why an upstream's path does not show which path a client would request for it, if so.
+    pub fn irreversibility(&self, pattern: &PathPattern) -> Option<&'static str> {
+        let last = self.path.last();
+        if pattern.has_rest() && last != Some(&Segment::Rest) {
+            Some("it drops the `*` of `match.path`")
+        } else if self
+            .query
+            .iter()
+            .any(|(_, it)| matches!(it, Segment::Named(_)) && !self.path.contains(it))
+        {
+            Some("it moves a path parameter into the query")
+        } else if pattern.to_string().starts_with('~') && !matches!(last, Some(Segment::Named(_))) {
+            Some("it does not end in a group of the regular expression")
+        } else {
+            None
+        }
+    }
+
+    /// The client's and the upstream's path, without the captures in which both end and without
+    /// a final slash.
+    pub(crate) fn bases<'a>(
+        &self,
+        pattern: &PathPattern,
+        requested: &'a NormalizedPath<'_>,
+    ) -> (&'a str, String) {
+        let capture = |name: &str| pattern.capture_forwarded(name, requested).unwrap_or_default();
+        let (mut public, mut pieces) = (requested.path.trim_end_matches('/'), &*self.path);
+        while let [others @ .., last] = pieces {
+            let end = match last {
+                Segment::Rest => pattern.rest(&requested.path).trim_matches('/'),
+                Segment::Named(name) => capture(name).trim_matches('/'),
+                Segment::Text(text) if text.is_empty() => "",
+                Segment::Text(_) => break,
+            };
+            // By position, because another parameter may have the same value.
+            let is_last = |it: &str| {
+                it.ends_with('/') && std::ptr::eq(public[it.len()..].as_ptr(), end.as_ptr())
+            };
+            match public.strip_suffix(end) {
+                Some(before) if end.is_empty() || is_last(before) => {
+                    public = before.trim_end_matches('/')
+                }
+                _ => break,
+            }
+            pieces = others;
+        }
+        let upstream = pieces.iter().flat_map(|piece| match piece {
+            Segment::Text(text) => ["/", text],
+            Segment::Named(name) => ["/", capture(name)],
+            Segment::Rest => ["", ""],
+        });
+        (public, upstream.collect())
+    }
+
     /// Rewrites a path that matches `pattern`, and `query`. Client parameters named like the
     /// rewrite's own are dropped. `None` if the result is ambiguous.
     pub(crate) fn apply(

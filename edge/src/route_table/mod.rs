@@ -202,6 +202,8 @@ pub struct Forward {
     pub fallback: Option<Box<Fallback>>,
     /// The path rewrite, if any.
     pub target: Option<Rewrite>,
+    /// Whether URLs and cookies in response headers get the client's path and host back.
+    pub reverses_rewrite: bool,
     /// The method override, if any.
     pub method: Option<Method>,
     /// Changes to their query.
@@ -231,6 +233,7 @@ impl Forward {
             breakers: Box::default(),
             fallback: None,
             target: None,
+            reverses_rewrite: false,
             method: None,
             query: None,
             transform: None,

@@ -28,6 +28,7 @@ mod queues;
 mod repeated_decisions;
 mod request_heads;
 mod retries;
+mod reverse_rewrite;
 mod route_sync;
 mod route_versions;
 mod shared_caches;

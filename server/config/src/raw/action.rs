@@ -80,6 +80,12 @@ pub(crate) struct RawForward {
     /// ambiguous gets 400 (`target`).
     #[serde(default)]
     pub(crate) path: String,
+    /// Undoes `path` and `host` in the response's `Location`, `Content-Location`, `Refresh` and
+    /// `Set-Cookie`. Default: false.
+    ///
+    /// See `docs/edge.md#redirects-and-cookies`.
+    #[serde(default)]
+    pub(crate) reverse_rewrite: bool,
     /// Method sent to the upstream, in upper case. Default: the client's method.
     #[serde(default)]
     pub(crate) method: String,

@@ -143,6 +143,14 @@ fn forward_action(
         }
     };
     let target = path_rewrite(&field.key("path"), &raw.path, matches);
+    if raw.reverse_rewrite
+        && let Some(cause) = target.as_ref().and_then(|it| it.irreversibility(&matches?.path))
+    {
+        field.key("reverse_rewrite").reject(
+            format!("cannot reverse the rewrite to `{}`: {cause}", excerpt(&raw.path)),
+            "replace only a prefix, such as `/api/*` by `/v2/*`, or remove `reverse_rewrite`",
+        );
+    }
     let host = host_header(&field.key("host"), &raw.host);
     let answer_timeout = match raw.timeout {
         Timeout::Off => ResponseTimeout::Off,
@@ -175,6 +183,7 @@ fn forward_action(
         breakers,
         fallback: fallback.map(Box::new),
         target,
+        reverses_rewrite: raw.reverse_rewrite,
         method: upstream_method(&field.key("method"), &raw.method),
         query: None,
         transform: None,

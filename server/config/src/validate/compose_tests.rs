@@ -70,6 +70,11 @@ fn edit_error_has_its_path() {
             "error_format.body",
             "`{identity.user}`",
         ),
+        (
+            "upstream: {service: a, path: '/a?id=:id', reverse_rewrite: true}".to_owned(),
+            "upstream.reverse_rewrite",
+            "`/a?id=:id`",
+        ),
         ("direct_response: {}, response_body: {}".to_owned(), "response_body", "`upstream`"),
         (
             "direct_response: {}, upstream: {service: a}".to_owned(),

@@ -38,7 +38,7 @@ const FORMAT_NAMES: [(&str, &str); 3] =
     [("client_ips", "sources"), ("max_body_size", "body_bytes_max"), ("timeout", "answer_timeout")];
 
 /// Keys of `upstream` that no decision uses.
-const UNHASHED: [&str; 7] = [
+const UNHASHED: [&str; 8] = [
     "sticky",
     "sticky_cookie",
     "skip_unhealthy",
@@ -46,6 +46,7 @@ const UNHASHED: [&str; 7] = [
     "circuit_breaker",
     "fallback",
     "upgrades",
+    "reverse_rewrite",
 ];
 
 /// Digest length. Routes are not chosen by an adversary looking for collisions.
